@@ -201,10 +201,12 @@ impl WatchedCall {
     /// Reports whether the application only asks for the length of an output: its pointer is NULL, and one to a length follows. That's
     /// no call of its own for a fault plan.
     fn asks_for_length(&self) -> bool {
-        matches!(
-            self.arguments[..],
-            [.., (_, RawArgument::Bytes { is_null: true }), (_, RawArgument::Pointer { is_null: false })]
-        )
+        self.arguments.windows(2).any(|pair| {
+            matches!(
+                pair,
+                [(_, RawArgument::Bytes { is_null: true }), (_, RawArgument::Pointer { is_null: false })]
+            )
+        })
     }
 
     /// Returns the mechanism and the key.
@@ -213,9 +215,7 @@ impl WatchedCall {
             // Another thread may be in a call with the same session.
             session.ops.try_lock().ok()?.used_by(self.function)
         });
-        if let Some((mechanism, key)) = running {
-            return (Some(mechanism), Some(key));
-        }
+        let (running_mechanism, running_key) = running.unzip();
         let mechanism = self.arguments.iter().find_map(|(_, argument)| match argument {
             RawArgument::Mechanism(kind) => Some(*kind),
             _ => None,
@@ -225,7 +225,7 @@ impl WatchedCall {
             RawArgument::Number(handle) if names.contains(name) => Some(Handle(*handle)),
             _ => None,
         });
-        (mechanism, key)
+        (running_mechanism.or(mechanism), running_key.flatten().or(key))
     }
 
     /// Returns the code of AWS CloudHSM for a call without a session, if it refuses one that this cluster's profile allows.

@@ -45,6 +45,8 @@ const OF_SESSION: &[&str] = &[
     "C_GetSessionInfo",
     "C_SessionCancel",
     "C_GetSessionValidationFlags",
+    "C_GetOperationState",
+    "C_SetOperationState",
     "C_Login",
     "C_LoginUser",
     "C_Logout",
@@ -54,38 +56,13 @@ const OF_SESSION: &[&str] = &[
     "C_FindObjectsFinal",
     "C_SeedRandom",
     "C_GenerateRandom",
+    "C_AsyncComplete",
+    "C_AsyncGetID",
+    "C_AsyncJoin",
 ];
 /// Functions with a mechanism but without a key that exists already.
-const WITHOUT_KEY: &[&str] = &["C_DigestInit", "C_GenerateKey", "C_GenerateKeyPair"];
-/// Functions that continue an operation. The module announces them without its key and mechanism.
-const CONTINUES: &[&str] = &[
-    "C_Digest",
-    "C_DigestUpdate",
-    "C_DigestFinal",
-    "C_EncryptMessage",
-    "C_EncryptMessageBegin",
-    "C_EncryptMessageNext",
-    "C_MessageEncryptFinal",
-    "C_DecryptMessage",
-    "C_DecryptMessageBegin",
-    "C_DecryptMessageNext",
-    "C_MessageDecryptFinal",
-    "C_SignMessage",
-    "C_SignMessageBegin",
-    "C_SignMessageNext",
-    "C_MessageSignFinal",
-    "C_VerifyMessage",
-    "C_VerifyMessageBegin",
-    "C_VerifyMessageNext",
-    "C_MessageVerifyFinal",
-    "C_VerifySignature",
-    "C_VerifySignatureUpdate",
-    "C_VerifySignatureFinal",
-    "C_DigestEncryptUpdate",
-    "C_DecryptDigestUpdate",
-    "C_SignEncryptUpdate",
-    "C_DecryptVerifyUpdate",
-];
+const WITHOUT_KEY: &[&str] =
+    &["C_DigestInit", "C_Digest", "C_DigestUpdate", "C_DigestFinal", "C_GenerateKey", "C_GenerateKeyPair"];
 
 /// Something that a plan may not know of a call, so that a condition about it is never met.
 #[derive(Clone, Copy, Debug)]
@@ -100,8 +77,8 @@ impl Part {
     pub(crate) fn unknown_for(self, functions: &[&'static str]) -> Option<&'static str> {
         let lacking: &[&[&str]] = match self {
             Self::Session => &[OF_SLOT],
-            Self::Key => &[OF_SLOT, OF_SESSION, WITHOUT_KEY, CONTINUES],
-            Self::Mechanism => &[OF_SLOT, OF_SESSION, &USES_OBJECT, CONTINUES],
+            Self::Key => &[OF_SLOT, OF_SESSION, WITHOUT_KEY],
+            Self::Mechanism => &[OF_SLOT, OF_SESSION, &USES_OBJECT],
         };
         let lacks = |function: &&str| lacking.iter().any(|names| names.contains(function));
         functions.first().copied().filter(|_| functions.iter().all(lacks))
@@ -176,8 +153,7 @@ mod tests {
 
     #[test]
     fn the_lists_name_functions_of_the_standard() {
-        let lists =
-            [OPENS_SESSION, LOGS_IN, CREATES_KEY, &USES_OBJECT, OF_SLOT, OF_SESSION, WITHOUT_KEY, CONTINUES];
+        let lists = [OPENS_SESSION, LOGS_IN, CREATES_KEY, &USES_OBJECT, OF_SLOT, OF_SESSION, WITHOUT_KEY];
         for name in lists.into_iter().flatten() {
             assert_eq!(words::function(name), Ok(*name));
         }

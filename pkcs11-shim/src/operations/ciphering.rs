@@ -266,8 +266,8 @@ impl Ciphering {
 }
 
 impl Running for Ciphering {
-    fn uses(&self) -> Option<(MechanismType, Handle)> {
-        Some(self.keyed.uses())
+    fn uses(&self) -> (MechanismType, Option<Handle>) {
+        self.keyed.uses()
     }
 
     fn wants_login(&self) -> Option<Handle> {

@@ -102,4 +102,8 @@ impl Digesting {
     }
 }
 
-impl Running for Digesting {}
+impl Running for Digesting {
+    fn uses(&self) -> (MechanismType, Option<Handle>) {
+        (self.kind, None)
+    }
+}

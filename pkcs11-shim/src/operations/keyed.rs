@@ -96,8 +96,8 @@ impl Keyed {
     }
 
     /// Returns the mechanism and the key.
-    pub(super) fn uses(&self) -> (MechanismType, Handle) {
-        (self.mechanism.kind, self.key.handle)
+    pub(super) fn uses(&self) -> (MechanismType, Option<Handle>) {
+        (self.mechanism.kind, Some(self.key.handle))
     }
 
     /// Returns the operation for a request. The mechanism's parameters move into it.

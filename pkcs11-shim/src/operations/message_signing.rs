@@ -1,6 +1,6 @@
 //! Signatures of several messages with one key: PKCS#11 3.2, sections 5.14 and 5.16.
 
-use strongroom_model::{Error, Handle, Result, ReturnCode};
+use strongroom_model::{Error, Handle, MechanismType, Result, ReturnCode};
 use strongroom_wire::StreamKind;
 
 use super::signing::Signing;
@@ -124,6 +124,10 @@ impl Signers {
 }
 
 impl Running for Signers {
+    fn uses(&self) -> (MechanismType, Option<Handle>) {
+        self.fresh.uses()
+    }
+
     fn abandon(&mut self, nodes: &dyn Nodes) {
         if let Some(mut current) = self.current.take() {
             current.abandon(nodes);

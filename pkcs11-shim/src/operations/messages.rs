@@ -211,6 +211,10 @@ impl Current {
 }
 
 impl Running for Messages {
+    fn uses(&self) -> (MechanismType, Option<Handle>) {
+        self.keyed.uses()
+    }
+
     fn abandon(&mut self, nodes: &dyn Nodes) {
         if let Some(mut current) = self.current.take() {
             current.ciphering.abandon(nodes);
@@ -225,6 +229,10 @@ impl Running for Messages {
 }
 
 impl Running for Current {
+    fn uses(&self) -> (MechanismType, Option<Handle>) {
+        self.ciphering.uses()
+    }
+
     fn abandon(&mut self, nodes: &dyn Nodes) {
         self.ciphering.abandon(nodes);
     }

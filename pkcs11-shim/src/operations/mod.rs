@@ -59,9 +59,9 @@ use recovering::Recovering;
 use signing::Signing;
 use verify_signature::SignatureVerifier;
 
-/// Defines [`Operations`] from each kind of operation and its flag in `C_SessionCancel`.
+/// Defines [`Operations`] from each kind of operation, its flag in `C_SessionCancel`, and the functions that continue it.
 macro_rules! operations {
-    ($($kind:ident: $type:ty = $flag:ident;)*) => {
+    ($($kind:ident: $type:ty = $flag:ident, $($function:ident)*;)*) => {
         /// The active operations of a session: at most one of each kind.
         #[derive(Default)]
         pub(crate) struct Operations {
@@ -85,10 +85,19 @@ macro_rules! operations {
             }
 
             /// Returns the mechanism and the key of the operation that a function continues.
-            pub(crate) fn used_by(&self, function: &str) -> Option<(MechanismType, Handle)> {
-                let kinds = [$((cryptoki_sys::$flag, self.$kind.as_ref().and_then(Running::uses)),)*];
-                let flag = flag_of(function)?;
-                kinds.into_iter().filter(|(kind, _)| *kind == flag).find_map(|(_, used)| used)
+            pub(crate) fn used_by(&self, function: &str) -> Option<(MechanismType, Option<Handle>)> {
+                match function {
+                    $($(stringify!($function))|* => self.$kind.as_ref().map(Running::uses),)*
+                    _ => None,
+                }
+            }
+
+            /// Ends what an error of a function ends.
+            fn fail(&mut self, nodes: &dyn Nodes, function: &str) {
+                match function {
+                    $($(stringify!($function))|* => fail(&mut self.$kind, nodes, function),)*
+                    _ => {}
+                }
             }
 
             /// Cancels the operations in `flags`.
@@ -103,19 +112,23 @@ macro_rules! operations {
     };
 }
 
+// A function for two operations counts with the cipher, which it runs first.
 operations! {
-    encrypt: Ciphering = CKF_ENCRYPT;
-    decrypt: Ciphering = CKF_DECRYPT;
-    digest: Digesting = CKF_DIGEST;
-    sign: Signing = CKF_SIGN;
-    sign_recover: Recovering = CKF_SIGN_RECOVER;
-    verify: Signing = CKF_VERIFY;
-    verify_recover: Recovering = CKF_VERIFY_RECOVER;
-    verify_signature: SignatureVerifier = CKF_VERIFY;
-    message_encrypt: Messages = CKF_MESSAGE_ENCRYPT;
-    message_decrypt: Messages = CKF_MESSAGE_DECRYPT;
-    message_sign: Signers = CKF_MESSAGE_SIGN;
-    message_verify: Signers = CKF_MESSAGE_VERIFY;
+    encrypt: Ciphering = CKF_ENCRYPT, C_Encrypt C_EncryptUpdate C_EncryptFinal C_DigestEncryptUpdate C_SignEncryptUpdate;
+    decrypt: Ciphering = CKF_DECRYPT, C_Decrypt C_DecryptUpdate C_DecryptFinal C_DecryptDigestUpdate C_DecryptVerifyUpdate;
+    digest: Digesting = CKF_DIGEST, C_Digest C_DigestUpdate C_DigestKey C_DigestFinal;
+    sign: Signing = CKF_SIGN, C_Sign C_SignUpdate C_SignFinal;
+    sign_recover: Recovering = CKF_SIGN_RECOVER, C_SignRecover;
+    verify: Signing = CKF_VERIFY, C_Verify C_VerifyUpdate C_VerifyFinal;
+    verify_recover: Recovering = CKF_VERIFY_RECOVER, C_VerifyRecover;
+    verify_signature: SignatureVerifier = CKF_VERIFY, C_VerifySignature C_VerifySignatureUpdate C_VerifySignatureFinal;
+    message_encrypt: Messages = CKF_MESSAGE_ENCRYPT,
+        C_EncryptMessage C_EncryptMessageBegin C_EncryptMessageNext C_MessageEncryptFinal;
+    message_decrypt: Messages = CKF_MESSAGE_DECRYPT,
+        C_DecryptMessage C_DecryptMessageBegin C_DecryptMessageNext C_MessageDecryptFinal;
+    message_sign: Signers = CKF_MESSAGE_SIGN, C_SignMessage C_SignMessageBegin C_SignMessageNext C_MessageSignFinal;
+    message_verify: Signers = CKF_MESSAGE_VERIFY,
+        C_VerifyMessage C_VerifyMessageBegin C_VerifyMessageNext C_MessageVerifyFinal;
 }
 
 impl Operations {
@@ -206,36 +219,24 @@ trait Running {
         None
     }
 
-    /// Returns the mechanism and the key.
-    fn uses(&self) -> Option<(MechanismType, Handle)> {
-        None
-    }
+    /// Returns the mechanism, and the key if there is one.
+    fn uses(&self) -> (MechanismType, Option<Handle>);
 }
 
-/// Ends the operation that a function continues, since the function failed before it began (PKCS#11 3.2, section 5.2).
+/// Ends the operation that a function continues, since the function failed before it began.
 pub(crate) fn end_after_failure(session: &Session, function: &str) {
-    if let Some(flag) = flag_of(function) {
-        lock(&session.ops).cancel(session, flag);
-    }
+    lock(&session.ops).fail(session, function);
 }
 
-/// Returns the kind of operation that a function continues, as in `C_SessionCancel`.
-fn flag_of(function: &str) -> Option<CK_FLAGS> {
-    let of = |names: &[&str]| names.contains(&function);
-    if of(&["C_Sign", "C_SignUpdate", "C_SignFinal"]) {
-        Some(cryptoki_sys::CKF_SIGN)
-    } else if of(&["C_Verify", "C_VerifyUpdate", "C_VerifyFinal"]) {
-        Some(cryptoki_sys::CKF_VERIFY)
-    } else if of(&["C_Encrypt", "C_EncryptUpdate", "C_EncryptFinal"]) {
-        Some(cryptoki_sys::CKF_ENCRYPT)
-    } else if of(&["C_Decrypt", "C_DecryptUpdate", "C_DecryptFinal"]) {
-        Some(cryptoki_sys::CKF_DECRYPT)
-    } else if function == "C_SignRecover" {
-        Some(cryptoki_sys::CKF_SIGN_RECOVER)
-    } else if function == "C_VerifyRecover" {
-        Some(cryptoki_sys::CKF_VERIFY_RECOVER)
-    } else {
-        None
+/// Ends an operation after an error (PKCS#11 3.2, section 5.2). One for messages goes on, and loses only the message that comes in
+/// parts (section 5.9).
+fn fail<T: Running>(slot: &mut Option<T>, nodes: &dyn Nodes, function: &str) {
+    let Some(running) = slot else { return };
+    if !function.contains("Message") {
+        running.abandon(nodes);
+        *slot = None;
+    } else if function.ends_with("Next") {
+        running.abandon(nodes);
     }
 }
 

@@ -79,8 +79,8 @@ impl Recovering {
 }
 
 impl Running for Recovering {
-    fn uses(&self) -> Option<(MechanismType, Handle)> {
-        Some(self.keyed.uses())
+    fn uses(&self) -> (MechanismType, Option<Handle>) {
+        self.keyed.uses()
     }
 
     fn wants_login(&self) -> Option<Handle> {

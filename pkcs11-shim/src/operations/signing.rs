@@ -236,8 +236,8 @@ impl Signing {
 }
 
 impl Running for Signing {
-    fn uses(&self) -> Option<(MechanismType, Handle)> {
-        Some(self.keyed.uses())
+    fn uses(&self) -> (MechanismType, Option<Handle>) {
+        self.keyed.uses()
     }
 
     fn wants_login(&self) -> Option<Handle> {

@@ -1,6 +1,6 @@
 //! Verification with the signature before the data: PKCS#11 3.2, section 5.15, `C_VerifySignatureInit`.
 
-use strongroom_model::{Blob, Handle, Result, limits};
+use strongroom_model::{Blob, Handle, MechanismType, Result, limits};
 use strongroom_wire::StreamKind;
 
 use super::signing::Signing;
@@ -43,6 +43,10 @@ impl SignatureVerifier {
 }
 
 impl Running for SignatureVerifier {
+    fn uses(&self) -> (MechanismType, Option<Handle>) {
+        self.signing.uses()
+    }
+
     fn abandon(&mut self, nodes: &dyn Nodes) {
         self.signing.abandon(nodes);
     }

@@ -3,6 +3,7 @@
 mod backup_schedule;
 mod certificates;
 mod clusters;
+mod damaged_in_etcd;
 mod ending;
 mod machines;
 mod managed;

@@ -382,3 +382,28 @@ fn after_a_restore_daemons_stop_that_do_not_know_what_was_lost() {
     assert_eq!(accepted.load().unwrap().revision, 1);
     open_at(&client, 2, &[2], &two_remembers).unwrap();
 }
+
+#[test]
+fn records_are_discarded_only_if_nobody_has_committed_since_they_were_read() {
+    let client = Arc::default();
+    let (one, dead) = (open(&client, 1), open(&client, 2));
+    dead.commit(0, &[put("a", b"1")]).unwrap();
+    // Its presence stays in etcd, and never changes.
+    let read = || {
+        std::thread::scope(|scope| {
+            let reading = scope.spawn(|| one.read_abandoned());
+            while !reading.is_finished() {
+                client.pass(CURRENT_FOR);
+                std::thread::sleep(Duration::from_millis(10));
+            }
+            reading.join().unwrap().unwrap()
+        })
+    };
+    let early = read();
+    dead.commit(1, &[put("b", b"2")]).unwrap();
+    assert!(matches!(one.discard(&early), Err(StoreError::Stopped(_))));
+    assert_eq!(one.load().unwrap().records.len(), 2);
+    one.discard(&read()).unwrap();
+    let left = one.load().unwrap();
+    assert_eq!((left.revision, left.records.len()), (2, 0));
+}

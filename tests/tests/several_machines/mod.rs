@@ -1,8 +1,10 @@
 //! Clusters whose store is in etcd, on several machines.
 
+mod damage;
 mod failures;
 mod figures;
 mod history;
 mod moves;
+mod place;
 mod refusals;
 mod workload;

@@ -2,79 +2,19 @@
 
 use std::env;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use rustix::process::Signal;
-use strongroom_testkit::{run, run_any, run_with, strongroom, wait_until};
+use serde_json::json;
+use strongroom_testkit::{run, run_any, wait_until};
 use strongroom_tests::clock::at_another_time;
-use strongroom_tests::etcd::Member;
 use strongroom_tests::openssl::plain;
 use strongroom_tests::{alone, alone_with_own_network, program};
 
 use strongroom_tests::installation::{CRYPTO_USER, PATIENCE, install};
 
-/// An etcd, and home directories beside it.
-struct Place {
-    folder: PathBuf,
-    etcd: Member,
-}
-
-impl Place {
-    fn new(more: &[&str]) -> Self {
-        let folder = env::temp_dir();
-        let etcd = Member::alone(&folder, more);
-        Self { folder, etcd }
-    }
-
-    fn home(&self, name: &str) -> PathBuf {
-        self.folder.join(name).join("h")
-    }
-
-    fn strongroom(&self, home: &str, arguments: &[&str]) -> Command {
-        let mut command = Command::new(strongroom());
-        command.args(arguments).arg("--home").arg(self.home(home));
-        command.env("STRONGROOM_PIN", CRYPTO_USER).env("STRONGROOM_ROLE", "crypto-user");
-        command
-    }
-
-    /// Returns the command that creates a cluster in etcd.
-    fn up(&self, home: &str) -> Command {
-        let store = format!("etcd://{}", self.etcd.address);
-        self.strongroom(home, &["up", "--store", &store, "--nodes", "1", "--crypto-user", CRYPTO_USER])
-    }
-
-    fn restart_etcd(&mut self, meanwhile: impl FnOnce(&Path)) {
-        self.etcd.kill();
-        meanwhile(&self.folder);
-        self.etcd.start(Command::new(program("etcd", "etcd-server")));
-    }
-
-    fn keys(&self, home: &str) -> String {
-        run(&mut self.strongroom(home, &["key", "list"])).stdout()
-    }
-
-    fn create_key(&self, label: &str) {
-        run(&mut self.new_key(home_of_all(), label));
-    }
-
-    fn new_key(&self, home: &str, label: &str) -> Command {
-        let arguments = ["key", "generate-symmetric", "aes", "--key-length-bytes", "32", "--label", label];
-        self.strongroom(home, &arguments)
-    }
-}
-
-/// The home directory in which most tests create their cluster.
-const fn home_of_all() -> &'static str {
-    "a"
-}
-
-/// Runs a command that must fail, and checks what it says.
-#[track_caller]
-fn refused(command: &mut Command, expected: &str) {
-    let ended = run_with(command, b"", PATIENCE).expect_failure();
-    assert!(ended.report().contains(expected), "it doesn't say {expected:?}: {}", ended.report());
-}
+use super::place::{Place, refused};
 
 fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to.parent().expect("a folder")).expect("a folder");
@@ -239,15 +179,7 @@ fn a_full_etcd_refuses_changes_and_loses_nothing() {
         run(&mut place.up("a"));
         place.create_key("one");
         let alarm = |action: &str| {
-            let mut curl = Command::new(program("curl", "curl"));
-            curl.args([
-                "-sSf",
-                "--max-time",
-                "20",
-                "-d",
-                &format!(r#"{{"action": "{action}", "alarm": "NOSPACE"}}"#),
-            ]);
-            run(curl.arg(format!("http://{}/v3/maintenance/alarm", place.etcd.address)));
+            place.call_etcd("maintenance/alarm", &json!({"action": action, "alarm": "NOSPACE"}))
         };
         // As etcd does when it reaches its quota.
         alarm("ACTIVATE");

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use strongroom_cluster::{Cluster, ClusterError};
 use strongroom_crypto::seal::SealingKey;
-use strongroom_store::StoreFollower;
+use strongroom_store::{StoreError, StoreFollower};
 
 use super::opening::{Opened, cluster_names};
 use super::{Daemon, ending};
@@ -53,7 +53,10 @@ pub(super) fn open_shared(
         Err(ClusterError::Empty) => return Ok(Opened::Incomplete),
         // Other clusters there can be intact.
         Err(
-            error @ (ClusterError::Damaged { .. } | ClusterError::OtherRoot | ClusterError::WornOut { .. }),
+            error @ (ClusterError::Damaged { .. }
+            | ClusterError::Store(StoreError::Damaged { .. })
+            | ClusterError::OtherRoot
+            | ClusterError::WornOut { .. }),
         ) => {
             return Ok(Opened::Unserved(problem(&error).to_string()));
         }

@@ -11,16 +11,18 @@ use strongroom_node::Clock;
 
 use super::clusters::NameReservation;
 use super::{Daemon, SystemClock, ending};
-use crate::Home;
 use crate::control::{BackupSource, KeyCopies, Refusal, Restored};
 use crate::hsm_clock::HsmClock;
 use crate::root_key::RootKeys;
+use crate::{Home, files};
 
 /// Files that were moved out of the way. Their folder has the layout of a home directory, with the root keys that they need.
 pub(super) struct SetAside {
     home: Home,
     folder: Home,
     moved: Vec<PathBuf>,
+    /// Whether the folder has something that can't be moved back.
+    is_kept: bool,
 }
 
 impl SetAside {
@@ -39,7 +41,7 @@ impl SetAside {
             }
         };
         keys.write(folder.path())?;
-        Ok(Self { home: home.clone(), folder, moved: Vec::new() })
+        Ok(Self { home: home.clone(), folder, moved: Vec::new(), is_kept: false })
     }
 
     /// Moves a file or directory of the home directory, if it exists.
@@ -56,6 +58,13 @@ impl SetAside {
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             Err(error) => return Err(error),
         }
+        Ok(())
+    }
+
+    /// Writes a file that stays, also if the others are moved back.
+    pub(super) fn keep(&mut self, name: &str, content: &str) -> Result<(), String> {
+        files::write_new(&self.folder.path().join(name), content.as_bytes())?;
+        self.is_kept = true;
         Ok(())
     }
 
@@ -76,7 +85,9 @@ impl SetAside {
                 return;
             }
         }
-        let _ = fs::remove_dir_all(self.folder.path());
+        if !self.is_kept {
+            let _ = fs::remove_dir_all(self.folder.path());
+        }
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -158,17 +169,20 @@ impl Daemon {
         Ok((self.clusters.replace(name), true))
     }
 
-    /// Moves the files of a former cluster away.
+    /// Moves the files of a former cluster away, and its records in etcd.
     fn set_aside(&self, name: &str) -> Result<SetAside, String> {
-        let moved =
-            SetAside::begin(&self.home, &self.keys()).and_then(|mut files| match files.take_cluster(name) {
-                Ok(()) => Ok(files),
-                Err(error) => {
-                    files.undo();
-                    Err(error)
-                }
-            });
-        moved.map_err(|error| format!("the files of the former cluster {name} can't be moved away: {error}"))
+        let unmoved = |error| format!("the files of the former cluster {name} can't be moved away: {error}");
+        // A cluster here and one in etcd can have the same name. Then the one here is meant.
+        let is_here = self.home.cluster(name).exists();
+        let mut files = SetAside::begin(&self.home, &self.keys()).map_err(unmoved)?;
+        let from_etcd = if is_here { Ok(()) } else { self.take_from_etcd(name, &mut files) };
+        match from_etcd.and_then(|()| files.take_cluster(name).map_err(unmoved)) {
+            Ok(()) => Ok(files),
+            Err(problem) => {
+                files.undo();
+                Err(problem)
+            }
+        }
     }
 
     /// Deletes what a failed restore has left, and moves the files of the former cluster back.

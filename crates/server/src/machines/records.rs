@@ -25,7 +25,7 @@ impl SharedStores {
     pub(crate) fn records(&self, name: &'static str) -> Result<Arc<dyn Store>, StoreError> {
         let prefix = self.key("r/", &[name.as_bytes(), b"/"].concat());
         let memo = AcknowledgedFile::new(&self.home.shared().join(name).with_extension(MEMO));
-        Ok(Arc::new(SealedStore::new(self.open_at(prefix, memo)?, name, &self.records)))
+        Ok(Arc::new(SealedStore::new(Arc::new(self.open_at(prefix, memo)?), name, &self.records)))
     }
 
     /// Opens the records with a name. Those that are in the home directory move to etcd.

@@ -141,22 +141,22 @@ impl SharedStores {
 
     /// Opens the store of a cluster. `is_new` also adds its name.
     pub(crate) fn store(&self, name: &str, is_new: bool) -> Result<Arc<dyn Store>, StoreError> {
-        let name_key = self.cipher.encrypt(name.as_bytes());
         if is_new {
-            let then = vec![Operation::Put(self.key("n/", &name_key), vec![1])];
+            let then = vec![Operation::Put(self.key("n/", &self.cipher.encrypt(name.as_bytes())), vec![1])];
             let named = self.client.transact(&Transaction { then, ..Transaction::default() });
             named.map_err(|error| StoreError::from(&error))?;
         }
-        self.open_at(self.cluster_prefix(&name_key), self.memo(name))
+        Ok(Arc::new(self.store_of(name)?))
+    }
+
+    /// Opens the store of a cluster that etcd has.
+    pub(crate) fn store_of(&self, name: &str) -> Result<EtcdStore, StoreError> {
+        self.open_at(self.cluster_prefix(&self.cipher.encrypt(name.as_bytes())), self.memo(name))
     }
 
     /// Opens the store whose keys begin so.
-    pub(super) fn open_at(
-        &self,
-        prefix: Vec<u8>,
-        memo: AcknowledgedFile,
-    ) -> Result<Arc<dyn Store>, StoreError> {
-        let store = EtcdStore::open(EtcdParts {
+    pub(super) fn open_at(&self, prefix: Vec<u8>, memo: AcknowledgedFile) -> Result<EtcdStore, StoreError> {
+        EtcdStore::open(EtcdParts {
             client: Arc::clone(&self.client),
             prefix,
             cipher: Arc::<RecordKeyCipher>::clone(&self.cipher),
@@ -164,8 +164,7 @@ impl SharedStores {
             machine: machine_name(),
             place: self.place(),
             memo: Box::new(memo),
-        })?;
-        Ok(Arc::new(store))
+        })
     }
 
     /// Deletes a cluster with all of its records.

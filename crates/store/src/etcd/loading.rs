@@ -16,7 +16,7 @@ use crate::{Snapshot, StoreError};
 /// How often loading is tried again, if etcd deletes its history meanwhile.
 const ATTEMPTS: usize = 20;
 /// The time after which a daemon that runs has certainly written its presence, and another doesn't answer any more.
-const SIGN_OF_LIFE: Duration = WRITE_EVERY.saturating_add(SILENT_AFTER);
+pub(super) const SIGN_OF_LIFE: Duration = WRITE_EVERY.saturating_add(SILENT_AFTER);
 
 impl EtcdStore {
     /// Takes over from the last process with this daemon's id, after it has checked that there is none any more.
@@ -73,7 +73,7 @@ impl EtcdStore {
     }
 
     /// Reads everything but the records.
-    fn ask(&self) -> Result<Answer, StoreError> {
+    pub(super) fn ask(&self) -> Result<Answer, StoreError> {
         let get = |key: &Vec<u8>| Operation::Get(key.clone());
         let then = vec![
             get(&self.keys.head),
@@ -191,10 +191,10 @@ impl EtcdStore {
             Kind::Record(encrypted) => encrypted,
             _ => &[],
         };
-        self.cipher.decrypt(encrypted).ok_or_else(|| {
-            StoreError::Etcd(
-                "it has a record that this cluster didn't write: restore a snapshot of etcd".to_owned(),
-            )
+        self.cipher.decrypt(encrypted).ok_or_else(|| StoreError::Damaged {
+            file: "etcd".into(),
+            what: "it has a record that this cluster didn't write".to_owned(),
+            remedy: "restore a snapshot of etcd".to_owned(),
         })
     }
 }

@@ -10,6 +10,7 @@
 mod acknowledged;
 mod client;
 mod commits;
+mod discarding;
 mod keys;
 mod large_commits;
 mod loading;

@@ -397,13 +397,10 @@ impl SharedStore for EtcdStore {
         loop {
             let seen = self.state.signal.count();
             let now = self.client.now();
-            let (silent, first_end) = {
+            let (silent, out_since): (Vec<_>, Vec<_>) = {
                 let inner = self.state.lock();
                 let missing = inner.missing(revision, now);
-                let silent: Vec<_> =
-                    missing.map(|(id, seen)| (*id, seen.changed, seen.presence.clone())).collect();
-                let ends = inner.missing(revision, now).filter_map(|(_, seen)| seen.out_since);
-                (silent, ends.min().map(|since| since + SILENT_AFTER))
+                missing.map(|(id, seen)| ((*id, seen.changed, seen.presence.clone()), seen.out_since)).unzip()
             };
             if silent.is_empty() || now >= committed + SILENT_AFTER {
                 return;
@@ -415,7 +412,8 @@ impl SharedStore for EtcdStore {
             }
             let next = committed + if has_marked { SILENT_AFTER } else { PATIENCE };
             // No signal comes when a daemon that is out has certainly stopped answering.
-            let next = first_end.map_or(next, |end| end.min(next));
+            let next =
+                out_since.into_iter().flatten().fold(next, |next, since| next.min(since + SILENT_AFTER));
             self.client.rest(&self.state.signal, seen, next.saturating_sub(now));
         }
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 use strongroom_testkit::{Finished, bin_dir, python, run_with, strongroom};
-use strongroom_tests::pages::page;
+use strongroom_tests::pages::{page, recoveries};
 use tempfile::TempDir;
 
 const LIMIT: Duration = Duration::from_secs(240);
@@ -21,7 +21,7 @@ impl System {
         let system = Self::empty();
         system.unpack(&target().join("debian.tar"), system.0.path());
         fs::copy(package, system.0.path().join("tmp").join(name(package))).expect("a copy of the package");
-        for script in ["try.sh", "upgrade.sh", "port.sh"] {
+        for script in ["try.sh", "upgrade.sh", "port.sh", "restore.sh"] {
             fs::copy(folder().join(script), system.0.path().join("tmp").join(script)).expect("a script");
         }
         system
@@ -107,6 +107,16 @@ fn an_upgrade_of_the_debian_package_fails_no_handshake() {
     let package = package(".deb");
     let system = System::with(&package);
     system.run(&format!("dpkg --install /tmp/{0} && /tmp/upgrade.sh /tmp/{0}", name(&package)));
+}
+
+#[test]
+fn root_restores_a_backup_for_the_packaged_service() {
+    let package = package(".deb");
+    let [lost, damaged, store] = recoveries("/var/lib/strongroom");
+    let quoted = [store, lost, damaged].map(|lines| format!("'{}'", lines.trim().replace('\'', r"'\''")));
+    let said =
+        System::with(&package).run(&format!("/tmp/restore.sh /tmp/{} {}", name(&package), quoted.join(" ")));
+    assert_eq!(said.stdout().matches("Verified OK").count(), 3, "{}", said.report());
 }
 
 /// The page's lines, with tests that need the token.

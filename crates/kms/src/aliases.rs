@@ -166,19 +166,7 @@ mod tests {
     /// API reference, `UpdateAlias`.
     #[test]
     fn an_alias_moves_between_keys_of_the_same_type_and_usage() {
-        let key = |(spec, usage)| Core {
-            id: String::new(),
-            account: "111111111111".parse().unwrap(),
-            spec,
-            usage,
-            origin: crate::specs::KeyOrigin::AwsKms,
-            store: None,
-            external_id: None,
-            primary: None,
-            materials: Vec::new(),
-            rotation: None,
-            on_demand: 0,
-        };
+        let key = |(spec, usage)| crate::testing::core(spec, usage);
         for (old, new, can_move) in [
             ((S::SymmetricDefault, U::EncryptDecrypt), (S::SymmetricDefault, U::EncryptDecrypt), true),
             ((S::Rsa2048, U::SignVerify), (S::P256, U::SignVerify), true),

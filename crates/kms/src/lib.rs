@@ -38,6 +38,8 @@ mod specs;
 mod state;
 mod stores;
 mod tags;
+#[cfg(test)]
+mod testing;
 mod trail;
 mod values;
 mod worker;

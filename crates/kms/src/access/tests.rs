@@ -3,41 +3,12 @@
 //! The keys wait for imported key material, so no call needs a cluster.
 
 use serde_json::{Value, json};
-use strongroom_aws::{AccountId, Protocol, Region, Service, SystemClock};
-use strongroom_client::ClusterConfig;
-use strongroom_crypto::seal::SealingKey;
-use strongroom_store::MemoryStore;
+use strongroom_aws::{Protocol, Region, Service};
 
 use super::*;
 use crate::records::{Grant, GrantConstraints};
 use crate::state::Entry;
-use crate::{Clusters, CustomerCluster, KmsConfig};
-
-const OWNER: &str = "111111111111";
-const OTHER: &str = "222222222222";
-
-struct NoClusters;
-
-impl Clusters for NoClusters {
-    fn own(&self, _password: &str) -> Result<ClusterConfig, String> {
-        Err("these tests have no cluster".to_owned())
-    }
-
-    fn find(&self, _account: &AccountId, _region: &Region, _id: &str) -> Option<CustomerCluster> {
-        None
-    }
-}
-
-fn kms() -> Kms {
-    let config = KmsConfig {
-        regions: Vec::new(),
-        transition_delay_seconds: 0,
-        proxies: Vec::new(),
-        trail: "/dev/null".into(),
-    };
-    let store = Arc::new(MemoryStore::new());
-    Kms::open(store, Arc::new(NoClusters), Arc::new(SystemClock), SealingKey::generate(), config).unwrap()
-}
+use crate::testing::{OTHER, OWNER, empty_kms};
 
 /// Makes a call. `who` is an account, or one with a user or a role, such as `111111111111:user/ann`.
 fn call(kms: &Kms, who: &str, operation: &str, input: Value) -> Result<Value, Exception> {
@@ -85,7 +56,7 @@ const FOREIGN: &str = "because the resource does not exist in this Region";
 
 #[test]
 fn conditions_decide_as_aws_documents() {
-    let kms = kms();
+    let kms = empty_kms();
     let no_context = json!({"Null": {"kms:EncryptionContextKeys": "true"}});
     let context = json!({"Null": {"kms:EncryptionContextKeys": false}});
     let stage = json!({"StringEquals": {"kms:EncryptionContext:Stage": "Restricted"}});
@@ -114,7 +85,7 @@ fn conditions_decide_as_aws_documents() {
 
 #[test]
 fn each_denial_names_its_cause() {
-    let kms = kms();
+    let kms = empty_kms();
     let other = statement("Allow", OTHER, "*", json!({}));
     let denied = statement("Deny", OTHER, "DescribeKey", json!({}));
     let (open, closed) = (key(&kms, std::slice::from_ref(&other)), key(&kms, &[other.clone(), denied]));
@@ -143,7 +114,7 @@ fn each_denial_names_its_cause() {
 
 #[test]
 fn a_grant_allows_what_the_policy_leaves_open() {
-    let kms = kms();
+    let kms = empty_kms();
     let key = key(&kms, &[statement("Deny", OTHER, "GetPublicKey", json!({}))]);
     let ask = |operation: &str| denial(call(&kms, OTHER, operation, json!({"KeyId": key})));
     assert_eq!(ask("DescribeKey"), FOREIGN);
@@ -167,7 +138,7 @@ fn a_grant_allows_what_the_policy_leaves_open() {
 
 #[test]
 fn a_new_policy_must_let_its_caller_change_it_again() {
-    let kms = kms();
+    let kms = empty_kms();
     let only = |condition: Value| policy(&[statement("Allow", "*", "*", condition)]);
     for (condition, is_accepted) in [
         (json!({"StringEquals": {"kms:CallerAccount": OWNER}}), true),
@@ -198,7 +169,7 @@ fn a_new_policy_must_let_its_caller_change_it_again() {
 
 #[test]
 fn conditions_that_key_policies_cannot_have_are_refused() {
-    let kms = kms();
+    let kms = empty_kms();
     let key = key(&kms, &[]);
     let own = statement("Allow", OWNER, "*", json!({}));
     for (condition, why) in [
@@ -226,7 +197,7 @@ fn conditions_that_key_policies_cannot_have_are_refused() {
 /// AWS IAM User Guide, "AWS JSON policy elements: Principal": each must exist, and accounts of other partitions don't exist here.
 #[test]
 fn principals_of_other_partitions_are_refused_and_never_match() {
-    let kms = kms();
+    let kms = empty_kms();
     let own = statement("Allow", OWNER, "*", json!({}));
     let policy_for = |arn: &str| policy(&[own.clone(), statement("Allow", arn, "DescribeKey", json!({}))]);
     let (near, far) = ("arn:aws:iam::222222222222:root", "arn:aws-cn:iam::222222222222:root");
@@ -261,7 +232,7 @@ fn principals_of_other_partitions_are_refused_and_never_match() {
 
 #[test]
 fn a_policy_has_at_most_32_kilobytes() {
-    let kms = kms();
+    let kms = empty_kms();
     let key = key(&kms, &[]);
     let own = policy(&[statement("Allow", OWNER, "*", json!({}))]);
     for (len, name) in [(32_768, ""), (32_769, "LimitExceededException")] {
@@ -273,7 +244,7 @@ fn a_policy_has_at_most_32_kilobytes() {
 
 #[test]
 fn the_policy_of_ram_is_not_the_keys() {
-    let kms = kms();
+    let kms = empty_kms();
     let key = key(&kms, &[]);
     let request = |name: &str| json!({"KeyId": key, "PolicyName": name, "Policy": policy(&[statement("Allow", OWNER, "*", json!({}))])});
     let error = call(&kms, OWNER, "PutKeyPolicy", request("AWS_RAM")).unwrap_err();
@@ -291,7 +262,7 @@ fn the_policy_of_ram_is_not_the_keys() {
 
 #[test]
 fn a_policy_can_deny_calls_by_an_alias() {
-    let kms = kms();
+    let kms = empty_kms();
     let by_alias = json!({"StringEquals": {"kms:RequestAlias": "alias/a"}});
     let key = key(&kms, &[statement("Deny", "*", "DescribeKey", by_alias)]);
     call(&kms, OWNER, "CreateAlias", json!({"AliasName": "alias/a", "TargetKeyId": key})).unwrap();
@@ -302,7 +273,7 @@ fn a_policy_can_deny_calls_by_an_alias() {
 
 #[test]
 fn a_key_in_the_wrong_state_is_named() {
-    let kms = kms();
+    let kms = empty_kms();
     let key = key(&kms, &[]);
     let error = call(&kms, OWNER, "Encrypt", json!({"KeyId": key, "Plaintext": "eA=="})).unwrap_err();
     assert!(error.name == "KMSInvalidStateException" && error.message.contains(&key), "{}", error.message);

@@ -91,16 +91,8 @@ impl Asked {
         let caller = Caller::new("111111111111".parse().unwrap(), "us-east-1".parse().unwrap(), "");
         let core = Core {
             id: ID.to_owned(),
-            account: caller.account.clone(),
-            spec: KeySpec::Rsa2048,
-            usage: KeyUsage::SignVerify,
             origin: KeyOrigin::External,
-            store: None,
-            external_id: None,
-            primary: None,
-            materials: Vec::new(),
-            rotation: None,
-            on_demand: 0,
+            ..crate::testing::core(KeySpec::Rsa2048, KeyUsage::SignVerify)
         };
         Self { action, input, caller, core, context: None }
     }

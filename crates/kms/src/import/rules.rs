@@ -156,17 +156,8 @@ mod tests {
     /// Imports key material with these ids and members, one after the other.
     fn key_after(imports: &[(&str, Value)]) -> Result<Core, Exception> {
         let core = Core {
-            id: "key".to_owned(),
-            account: "111111111111".parse().unwrap(),
-            spec: KeySpec::SymmetricDefault,
-            usage: KeyUsage::EncryptDecrypt,
             origin: KeyOrigin::External,
-            store: None,
-            external_id: None,
-            primary: None,
-            materials: Vec::new(),
-            rotation: None,
-            on_demand: 0,
+            ..crate::testing::core(KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt)
         };
         imports
             .iter()

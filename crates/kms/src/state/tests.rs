@@ -9,7 +9,7 @@ use strongroom_store::{MemoryStore, StoreFollower};
 use super::*;
 use crate::keys::default_policy;
 use crate::records::{Backing, ConnectionState, Material};
-use crate::specs::{KeyOrigin, KeySpec, KeyUsage};
+use crate::specs::{KeySpec, KeyUsage};
 
 /// Returns records of all kinds with their deletions, in an order in which they can be written.
 fn entries() -> Vec<(Entry, Entry)> {
@@ -19,16 +19,9 @@ fn entries() -> Vec<(Entry, Entry)> {
     let material = Material { id: "material".to_owned(), since: Some(now), rotated_by: None, import: None };
     let core = Core {
         id: place.id.clone(),
-        account: account.clone(),
-        spec: KeySpec::SymmetricDefault,
-        usage: KeyUsage::EncryptDecrypt,
-        origin: KeyOrigin::AwsKms,
-        store: None,
-        external_id: None,
         primary: Some(region.clone()),
         materials: vec![material],
-        rotation: None,
-        on_demand: 0,
+        ..crate::testing::core(KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt)
     };
     let record = KeyRecord {
         place: place.clone(),

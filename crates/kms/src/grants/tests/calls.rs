@@ -1,48 +1,20 @@
 //! Calls to a KMS without clusters, which has one key.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use serde_json::json;
-use strongroom_aws::{Protocol, Service, SystemClock};
-use strongroom_client::ClusterConfig;
-use strongroom_crypto::seal::SealingKey;
-use strongroom_store::MemoryStore;
+use strongroom_aws::{Protocol, Service};
 
 use super::*;
+use crate::Kms;
 use crate::keys::default_policy;
 use crate::records::{KeyRecord, Material};
 use crate::state::Entry;
-use crate::{Clusters, CustomerCluster, Kms, KmsConfig};
-
-struct NoClusters;
-
-impl Clusters for NoClusters {
-    fn own(&self, _: &str) -> Result<ClusterConfig, String> {
-        Err("there are no clusters".to_owned())
-    }
-
-    fn find(
-        &self,
-        _: &strongroom_aws::AccountId,
-        _: &strongroom_aws::Region,
-        _: &str,
-    ) -> Option<CustomerCluster> {
-        None
-    }
-}
+use crate::testing::empty_kms;
 
 /// Returns a KMS with a symmetric key of the owner in two regions, and the key's ARN in the first.
 fn kms() -> (Kms, String) {
-    let config = KmsConfig {
-        regions: Vec::new(),
-        transition_delay_seconds: 0,
-        proxies: Vec::new(),
-        trail: "/dev/null".into(),
-    };
-    let store = Arc::new(MemoryStore::new());
-    let kms = Kms::open(store, Arc::new(NoClusters), Arc::new(SystemClock), SealingKey::generate(), config)
-        .unwrap();
+    let kms = empty_kms();
     let now = Timestamp::from_millis(0);
     let mut core = core(KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt);
     core.materials.push(Material { id: "1".to_owned(), since: Some(now), rotated_by: None, import: None });

@@ -10,11 +10,9 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 use strongroom_aws::{Caller, Timestamp};
 
-use crate::records::{Core, Grant, KeyPlace};
-use crate::specs::{KeyOrigin, KeySpec, KeyUsage};
-
-const OWNER: &str = "111111111111";
-const OTHER: &str = "222222222222";
+use crate::records::{Grant, KeyPlace};
+use crate::specs::{KeySpec, KeyUsage};
+use crate::testing::{OTHER, OWNER, core};
 
 /// Returns a caller from a text such as `111111111111 user/ann`. Without a name, it has all rights of its account.
 fn caller(text: &str) -> Caller {
@@ -26,23 +24,6 @@ fn caller(text: &str) -> Caller {
 
 fn role(account: &str) -> String {
     format!("arn:aws:iam::{account}:role/app")
-}
-
-/// Returns a key of the owner.
-fn core(spec: KeySpec, usage: KeyUsage) -> Core {
-    Core {
-        id: "1234abcd-12ab-34cd-56ef-1234567890ab".to_owned(),
-        account: OWNER.parse().unwrap(),
-        spec,
-        usage,
-        origin: KeyOrigin::AwsKms,
-        store: None,
-        external_id: None,
-        primary: None,
-        materials: Vec::new(),
-        rotation: None,
-        on_demand: 0,
-    }
 }
 
 /// Returns a grant for the owner's key with some members of a request.

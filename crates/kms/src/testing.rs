@@ -1,0 +1,58 @@
+//! What the unit tests share.
+
+use std::sync::Arc;
+
+use strongroom_aws::{AccountId, Region, SystemClock};
+use strongroom_client::ClusterConfig;
+use strongroom_crypto::seal::SealingKey;
+use strongroom_store::MemoryStore;
+
+use crate::records::Core;
+use crate::specs::{KeyOrigin, KeySpec, KeyUsage};
+use crate::{Clusters, CustomerCluster, Kms, KmsConfig};
+
+/// The account that owns the keys.
+pub(crate) const OWNER: &str = "111111111111";
+/// Another account.
+pub(crate) const OTHER: &str = "222222222222";
+
+struct NoClusters;
+
+impl Clusters for NoClusters {
+    fn own(&self, _password: &str) -> Result<ClusterConfig, String> {
+        Err("these tests have no cluster".to_owned())
+    }
+
+    fn find(&self, _account: &AccountId, _region: &Region, _id: &str) -> Option<CustomerCluster> {
+        None
+    }
+}
+
+/// Returns a KMS without keys and without clusters.
+pub(crate) fn empty_kms() -> Kms {
+    let config = KmsConfig {
+        regions: Vec::new(),
+        transition_delay_seconds: 0,
+        proxies: Vec::new(),
+        trail: "/dev/null".into(),
+    };
+    let store = Arc::new(MemoryStore::new());
+    Kms::open(store, Arc::new(NoClusters), Arc::new(SystemClock), SealingKey::generate(), config).unwrap()
+}
+
+/// Returns a key of the owner, without key material.
+pub(crate) fn core(spec: KeySpec, usage: KeyUsage) -> Core {
+    Core {
+        id: "1234abcd-12ab-34cd-56ef-1234567890ab".to_owned(),
+        account: OWNER.parse().unwrap(),
+        spec,
+        usage,
+        origin: KeyOrigin::AwsKms,
+        store: None,
+        external_id: None,
+        primary: None,
+        materials: Vec::new(),
+        rotation: None,
+        on_demand: 0,
+    }
+}

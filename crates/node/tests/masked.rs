@@ -152,6 +152,7 @@ fn only_its_owner_and_officers_take_a_key_and_only_to_a_clone() {
     for handle in [session, data] {
         assert!(refusal(&mut app, extract(handle, CLONE)).1.contains("only token keys"));
     }
+    assert_eq!(app.code(extract(key, &"x".repeat(64))), ReturnCode::OK);
     let long = "x".repeat(65);
     assert_eq!(app.code(extract(key, &long)), ReturnCode::ARGUMENTS_BAD);
 }
@@ -225,6 +226,28 @@ fn a_user_comes_with_password_and_count_of_wrong_ones() {
                 (ReturnCode::ARGUMENTS_BAD, format!("the user {name} exists already: choose another name"))
             );
         }
+    }
+}
+
+#[test]
+fn under_cloudhsm_the_nodes_of_the_clone_begin_with_the_count_of_wrong_passwords() {
+    let source = world(Profile::CloudHsm);
+    let clone = source.cloned(CLONE);
+    let (mut officer, mut there) = (source.officer(1), clone.officer(1));
+    // Six lock a user.
+    for (name, before, expected) in [("dora", 4, ReturnCode::OK), ("emma", 5, ReturnCode::PIN_LOCKED)] {
+        let attempt = |world: &World, password| world.client(2).login(Role::CryptoUser, Some(name), password);
+        create(&mut officer, name, Role::CryptoUser);
+        for _ in 0..before {
+            attempt(&source, "wrong-password").unwrap_err();
+        }
+        let masked = officer.bytes(extract_user(name, Role::CryptoUser));
+        assert_eq!(there.code(insert_user(name, Role::CryptoUser, &masked)), ReturnCode::OK);
+        attempt(&clone, "wrong-password").unwrap_err();
+        assert_eq!(
+            attempt(&clone, "new-password").map_or_else(|error| error.code, |_| ReturnCode::OK),
+            expected
+        );
     }
 }
 

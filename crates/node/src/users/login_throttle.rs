@@ -54,7 +54,7 @@ impl LoginThrottle {
                 tally.uncommitted = 0;
             }
             let count = recorded().saturating_add(tally.uncommitted);
-            if count < limit && count.saturating_add(tally.under_way) < limit {
+            if count.saturating_add(tally.under_way) < limit {
                 tally.under_way += 1;
                 return Some(LoginAttempt { login_throttle: self, whom, epoch });
             }
@@ -119,5 +119,53 @@ impl Drop for LoginAttempt<'_> {
 fn forget_if_idle(tallies: &mut HashMap<Whom, Tally>, whom: &Whom) {
     if tallies.get(whom).is_some_and(|tally| tally.uncommitted == 0 && tally.under_way == 0) {
         tallies.remove(whom);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc::channel;
+    use std::time::Duration;
+
+    use super::*;
+
+    const ROLE: Role = Role::CryptoUser;
+
+    fn app() -> UserName {
+        "app".parse().unwrap()
+    }
+
+    #[test]
+    fn no_more_passwords_are_checked_at_once_than_the_limit_has_left() {
+        let throttle = LoginThrottle::default();
+        let begin = || throttle.begin(ROLE, &app(), 1, 3, || 1).unwrap();
+        let (first, second) = (begin(), begin());
+        let (begun, third) = channel();
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                let _third = begin();
+                begun.send(()).unwrap();
+            });
+            let early = third.recv_timeout(Duration::from_millis(100));
+            drop(first);
+            assert!(early.is_err(), "it didn't wait");
+            third.recv_timeout(Duration::from_secs(60)).unwrap();
+        });
+        drop(second);
+        assert!(throttle.tallies.lock().is_empty());
+    }
+
+    #[test]
+    fn counts_in_memory_belong_to_one_password() {
+        let throttle = LoginThrottle::default();
+        let can_commit = |epoch| throttle.begin_commit(ROLE, &app(), epoch).is_some();
+        let old = throttle.begin(ROLE, &app(), 1, 6, || 0).unwrap();
+        assert!(!can_commit(1));
+        old.set_uncommitted(2);
+        assert!(can_commit(1) && !can_commit(2));
+        assert_eq!(throttle.tallies.lock()[&(ROLE, app())].under_way, 1);
+        let new = throttle.begin(ROLE, &app(), 2, 6, || 0).unwrap();
+        old.set_uncommitted(3);
+        assert_eq!(new.uncommitted(), 0);
     }
 }

@@ -159,6 +159,14 @@ fn two_officers_change_one_user_at_once() {
     assert_eq!(passwords.iter().filter(|password| works(password)).count(), 1, "one was the last");
 }
 
+#[test]
+fn the_label_of_a_token_has_at_most_32_bytes() {
+    let cluster = cluster(Profile::Standard, 1);
+    let init = |len| Request::InitToken { password: Blob::from(OFFICER.as_bytes()), label: "x".repeat(len) };
+    let mut client = cluster.client(0, 1);
+    assert_eq!([33, 32].map(|len| client.code(init(len))), [ReturnCode::ARGUMENTS_BAD, ReturnCode::OK]);
+}
+
 /// `C_InitPIN` and `C_InitToken` need the same approvals as the other ways to create users and change passwords.
 #[test]
 fn pins_are_no_way_around_a_quorum() {

@@ -94,6 +94,14 @@ fn anchors_come_and_go_by_numbers_that_never_come_back() {
     assert_eq!(references, [2, 3]);
 }
 
+/// RFC 5280, section 4.1.2.5.
+#[test]
+fn an_anchor_is_valid_in_its_first_and_in_its_last_second() {
+    let cluster = cluster(Profile::Standard, 1);
+    let anchor = certificate(&ec(&P256), Usage::Authority(None), NOW, NOW);
+    assert_eq!(cluster.officer("admin", 1).code(register(&anchor)), ReturnCode::OK);
+}
+
 #[test]
 fn what_cant_be_an_anchor_is_refused() {
     let cluster = cluster(Profile::Standard, 1);

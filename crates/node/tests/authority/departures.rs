@@ -52,12 +52,42 @@ fn who_must_approve_the_use_of_a_key_stays() {
     let mechanism = strongroom_model::Mechanism::plain(strongroom_model::MechanismType::AES_KEY_GEN);
     let request = Request::GenerateKey { mechanism, template };
     let extras = Some(Box::new(Extras { terms, ..Extras::default() }));
-    let reply = app.connection.handle(Envelope { attach: None, session: 1, extras, request });
+    let reply =
+        app.connection.handle(Envelope { attach: None, session: 1, extras, request: request.clone() });
     assert!(reply.result.is_ok(), "{:?}", reply.result);
     let mut officer = cluster.officer("admin", 2);
     let refused = officer.ask(delete(Role::CryptoUser, "other")).unwrap_err();
     assert_eq!(refused.code, ReturnCode::ACTION_PROHIBITED);
     assert!(refused.message.contains("too few users could approve"), "{refused}");
+
+    officer.ask(create("spare")).unwrap();
+    officer.ask(create("third")).unwrap();
+    let terms = KeyTerms { share_with: vec![name("spare"), name("third")], manage_quorum: 2, use_quorum: 2 };
+    app.ask_with(Extras { terms, ..Extras::default() }, request).unwrap();
+    assert_eq!(
+        officer.code(delete(Role::CryptoUser, "third")),
+        ReturnCode::OK,
+        "the owner and one more are two"
+    );
+}
+
+/// A PIN without a name belongs to the first crypto user, and to another one only after that has gone.
+#[test]
+fn the_default_user_changes_only_when_it_is_deleted() {
+    let cluster = cluster(Profile::Standard, 1);
+    let mut officer = cluster.officer("admin", 1);
+    for (request, expected) in [
+        (create("ann"), Some("app")),
+        (delete(Role::CryptoUser, "other"), Some("app")),
+        (create("zoe"), Some("app")),
+        (delete(Role::CryptoUser, "ann"), Some("app")),
+        (delete(Role::CryptoUser, "app"), Some("zoe")),
+        (delete(Role::CryptoUser, "zoe"), None),
+        (create("ben"), Some("ben")),
+    ] {
+        officer.ask(request.clone()).unwrap();
+        assert_eq!(cluster.nodes[0].info().default_user, expected.map(name), "after {request:?}");
+    }
 }
 
 #[test]

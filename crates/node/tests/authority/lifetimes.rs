@@ -1,4 +1,4 @@
-//! Lifetimes of quorum tokens.
+//! Lifetimes of quorum tokens and logouts.
 
 use std::sync::atomic::Ordering;
 
@@ -173,4 +173,15 @@ fn a_full_store_gives_up_the_expired_and_no_others() {
     let stored =
         cluster.fake_cluster.read(|state| state.keys().filter(|key| matches!(key, Key::Token(_))).count());
     assert_eq!(stored, limits::MAX_QUORUM_TOKENS / 2 + 1, "the expired are gone");
+}
+
+#[test]
+fn a_logout_is_remembered_as_long_as_its_tickets_could_be_valid() {
+    let cluster = cluster(Profile::Standard, 1);
+    let mut app = cluster.app(1);
+    assert_eq!(cluster.nodes[0].logged_in(), [(Role::CryptoUser, name("app"))].into());
+    app.ask(Request::Logout).unwrap();
+    let end = cluster.time.0.load(Ordering::Relaxed) + limits::TICKET_SECONDS;
+    let expired = |now| cluster.nodes[0].read(|state| state.expired_revocations(now).count());
+    assert_eq!((expired(end), expired(end + 1)), (0, 1));
 }

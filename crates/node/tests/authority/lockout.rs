@@ -33,6 +33,7 @@ fn under_cloudhsm_each_node_counts_for_itself() {
     assert_eq!(limit, 6);
     let (mut one, mut two) = (cluster.client(0, 1), cluster.client(1, 2));
     guess_wrong(&mut one, 5);
+    assert!(!one.user("app").locked);
     assert_eq!(attempt(&mut one, APP), ReturnCode::OK, "five don't");
     guess_wrong(&mut one, limit);
     assert_eq!(attempt(&mut one, APP), ReturnCode::PIN_LOCKED, "the right password fails, too");
@@ -100,7 +101,7 @@ fn a_node_that_is_cut_off_counts_in_memory_and_brings_it_along() {
 /// If the store refuses to count failed logins, the node counts them in memory, and the limit still holds.
 #[test]
 fn guesses_are_counted_when_nothing_can_be_committed() {
-    let cluster = cluster(Profile::Standard, 1);
+    let cluster = cluster(Profile::Standard, 2);
     let mut client = cluster.client(0, 1);
     guess_wrong(&mut client, 3);
     cluster.fake_cluster.broken.store(true, Ordering::Relaxed);
@@ -108,6 +109,31 @@ fn guesses_are_counted_when_nothing_can_be_committed() {
     assert_eq!(attempt(&mut client, APP), ReturnCode::PIN_LOCKED);
     cluster.fake_cluster.broken.store(false, Ordering::Relaxed);
     assert_eq!(attempt(&mut client, APP), ReturnCode::PIN_LOCKED);
+    assert_eq!(attempt(&mut cluster.client(1, 2), APP), ReturnCode::PIN_LOCKED, "the count is committed now");
+}
+
+#[test]
+fn a_right_password_resets_the_count_in_memory() {
+    let cluster = cluster(Profile::Standard, 1);
+    let mut client = cluster.client(0, 1);
+    cluster.fake_cluster.broken.store(true, Ordering::Relaxed);
+    guess_wrong(&mut client, limits::MAX_LOGIN_FAILURES - 1);
+    cluster.fake_cluster.broken.store(false, Ordering::Relaxed);
+    assert_eq!(attempt(&mut client, APP), ReturnCode::OK);
+    guess_wrong(&mut client, 1);
+    assert_eq!(attempt(&mut client, APP), ReturnCode::OK);
+}
+
+/// Otherwise each node would tell of one more password whether it's right.
+#[test]
+fn a_user_whom_another_node_locks_during_a_login_is_locked() {
+    for password in [APP, WRONG] {
+        let cluster = cluster(Profile::Standard, 2);
+        let mut elsewhere = cluster.client(1, 2);
+        guess_wrong(&mut elsewhere, limits::MAX_LOGIN_FAILURES - 1);
+        cluster.meanwhile(move || guess_wrong(&mut elsewhere, 1));
+        assert_eq!(attempt(&mut cluster.client(0, 1), password), ReturnCode::PIN_LOCKED);
+    }
 }
 
 #[test]

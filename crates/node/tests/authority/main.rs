@@ -6,6 +6,7 @@ mod bad_input;
 mod client_trust;
 #[path = "../common/mod.rs"]
 mod common;
+mod constraints;
 mod departures;
 mod factor;
 mod key_rules;

@@ -1,5 +1,7 @@
 //! Changes between a decision and its commit: the node decides again with the new state.
 
+use std::sync::atomic::Ordering;
+
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, Handle, Profile, ReturnCode, Role, Service, limits,
 };
@@ -254,4 +256,16 @@ fn an_approver_who_is_counted_on_keeps_the_key() {
     asks(&cluster, cluster.officer("otto", 2), vec![disable]);
     let raise = Request::SetQuorumValue { service: Service::User, value: 2 };
     assert_eq!(cluster.officer("admin", 1).code(raise), ReturnCode::ARGUMENTS_BAD);
+}
+
+/// Otherwise a client could see a key or a login on one node, and then its absence on another.
+#[test]
+fn an_answer_waits_until_all_nodes_have_what_it_reveals() {
+    let cluster = cluster(Profile::Standard, 1);
+    let mut app = cluster.app(1);
+    let handle = app.object(token_key()).handle;
+    let created = cluster.nodes[0].revision();
+    app.object(token_key());
+    app.object(Request::Object { handle });
+    assert_eq!(cluster.fake_cluster.awaited.load(Ordering::Relaxed), created);
 }

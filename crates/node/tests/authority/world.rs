@@ -33,6 +33,8 @@ pub(crate) struct FakeCluster {
     /// Whether the store refuses all changes.
     pub(crate) broken: AtomicBool,
     pub(crate) commits: AtomicUsize,
+    /// The revision that a node last waited for all others to have.
+    pub(crate) awaited: AtomicU64,
     /// Runs after the decision on the next change and before its commit.
     meanwhile: Mutex<Option<Meanwhile>>,
 }
@@ -102,6 +104,14 @@ impl ClusterHandle for FakeHandle {
         !self.0.cut[self.1].load(Ordering::Relaxed)
     }
 
+    fn settled(&self) -> Revision {
+        0
+    }
+
+    fn settle(&self, revision: Revision) {
+        self.0.awaited.store(revision, Ordering::Relaxed);
+    }
+
     fn must_be_up_to_date(&self, keys: &[Key]) -> Result<()> {
         let missed = self.0.missed.lock();
         if keys.iter().any(|key| missed.contains(key)) {
@@ -160,6 +170,7 @@ fn start(records: Vec<(Key, Revision, Record)>, nodes: usize) -> Cluster {
         missed: Mutex::default(),
         broken: AtomicBool::new(false),
         commits: AtomicUsize::new(0),
+        awaited: AtomicU64::new(0),
         meanwhile: Mutex::default(),
     });
     let time = Arc::new(Time(AtomicU64::new(1_700_000_000)));

@@ -50,7 +50,7 @@ impl ClusterHandle for FakeCluster {
     }
 
     fn members(&self) -> (Vec<Member>, u64) {
-        (Vec::new(), 1)
+        (vec![Member { node: NodeId(0), socket: String::new(), address: None }], 1)
     }
 
     fn epoch(&self) -> u64 {

@@ -133,6 +133,10 @@ impl Policy {
     ///
     /// What is wrong with the policy, in words that follow "the policy".
     pub fn read(text: &str, region: &Region) -> Result<Self, String> {
+        Self::parse(text, region).map_err(abridged)
+    }
+
+    fn parse(text: &str, region: &Region) -> Result<Self, String> {
         let unreadable = |error: serde_json::Error| format!("can't be read: {error}");
         let document: Document = serde_json::from_str(text).map_err(unreadable)?;
         let has_variables = match document.version.as_deref() {
@@ -191,6 +195,16 @@ impl Policy {
     }
 }
 
+/// Leaves out the middle of a long text. Messages quote the policy, and have their remedy at the end.
+fn abridged(text: String) -> String {
+    const KEPT: usize = 200;
+    let starts = || text.char_indices().map(|(at, _)| at);
+    match (starts().nth(KEPT), starts().nth_back(KEPT - 1)) {
+        (Some(head), Some(tail)) if head < tail => format!("{}...{}", &text[..head], &text[tail..]),
+        _ => text,
+    }
+}
+
 impl Statement {
     fn read(raw: RawStatement, number: usize, has_variables: bool, region: &Region) -> Result<Self, String> {
         let allows = match raw.effect.as_str() {
@@ -208,7 +222,7 @@ impl Statement {
         let resources = Selection::read("Resource", raw.resource, raw.not_resource)?;
         let conditions = raw.condition.map(|condition| condition::read_all(&condition, has_variables));
         Ok(Self {
-            name: raw.sid.filter(|sid| !sid.is_empty()).unwrap_or_else(|| number.to_string()),
+            name: raw.sid.filter(|sid| !sid.is_empty()).map_or_else(|| number.to_string(), abridged),
             allows,
             principals,
             actions,

@@ -6,6 +6,9 @@ use zeroize::Zeroizing;
 
 use crate::decode;
 
+/// The longest label, in bytes. Messages quote labels, and in a damaged file of one line a key can stand in the place of one.
+const MAX_LABEL: usize = 48;
+
 /// A PEM block.
 #[derive(Clone, Copy)]
 pub struct Block<'a> {
@@ -56,7 +59,8 @@ pub fn blocks(text: &str) -> Vec<Block<'_>> {
 
 /// Reads a block after its `-----BEGIN `.
 fn block(rest: &str) -> Option<Block<'_>> {
-    let (label, rest) = rest.split_once("-----").filter(|(label, _)| !label.contains('\n'))?;
+    let (label, rest) =
+        rest.split_once("-----").filter(|(label, _)| label.len() <= MAX_LABEL && !label.contains('\n'))?;
     let is_end = |end: &str| end.strip_prefix(label).is_some_and(|end| end.starts_with("-----"));
     let body = rest.split_once("-----END ").filter(|(_, end)| is_end(end)).map(|(body, _)| body);
     Some(Block { label, body })
@@ -138,6 +142,14 @@ mod tests {
             let said = read(file.as_bytes()).unwrap_err();
             assert!(said.contains(why), "{file}: {said}");
         }
+    }
+
+    #[test]
+    fn content_is_never_taken_for_a_label() {
+        let content = "MC4CAQAwBQYDK2VwBCIEIAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
+        assert!(
+            blocks(&format!("-----BEGIN PRIVATE KEY---- {content} -----END PRIVATE KEY-----")).is_empty()
+        );
     }
 
     #[test]

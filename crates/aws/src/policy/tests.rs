@@ -420,3 +420,16 @@ fn a_path_is_part_of_a_users_name() {
         assert_eq!(principal.includes(&caller, true), is_included, "{principal:?} {identity}");
     }
 }
+
+#[test]
+fn a_message_quotes_only_the_ends_of_a_long_text() {
+    let long = "ä".repeat(5000);
+    for (statement, remedy) in [
+        (format!(r#"{{"Effect":"{long}"}}"#), "use Allow or Deny"),
+        (format!(r#"{{"Effect":"Allow","Principal":"{long}"}}"#), "ARNs of users and roles"),
+        (format!(r#"{{"{long}":1}}"#), "`Condition`"),
+    ] {
+        let why = Policy::read(&format!(r#"{{"Statement":{statement}}}"#), &region()).unwrap_err();
+        assert!(why.chars().count() == 403 && why.ends_with(remedy), "{why}");
+    }
+}

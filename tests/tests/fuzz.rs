@@ -6,6 +6,8 @@
 mod checking;
 #[path = "../../fuzz/targets/decoding.rs"]
 mod decoding;
+#[path = "../../fuzz/targets/opening.rs"]
+mod opening;
 #[path = "../../fuzz/targets/planning.rs"]
 mod planning;
 #[path = "../../fuzz/targets/reading.rs"]
@@ -26,6 +28,8 @@ const PLANS: usize = 10_000;
 const REQUESTS: usize = 3_000;
 /// Random tokens. Each is a file.
 const TOKENS: usize = 3_000;
+/// Random ciphertexts. Each is a call to KMS.
+const CIPHERTEXTS: usize = 3_000;
 
 #[test]
 fn messages_of_any_bytes_are_decoded_or_refused() {
@@ -45,6 +49,13 @@ fn fault_plans_of_any_bytes_are_applied_or_refused() {
 #[test]
 fn requests_of_any_bytes_are_checked_or_refused() {
     replay("requests", REQUESTS, checking::request);
+}
+
+#[test]
+fn kms_refuses_every_change_of_a_ciphertext() {
+    let folder = tempfile::Builder::new().prefix("sr").tempdir().expect("a temporary folder");
+    let keys = opening::Keys::new(&folder.path().join("h"));
+    replay("ciphertexts", CIPHERTEXTS, |input| keys.open(input));
 }
 
 #[test]
@@ -100,7 +111,7 @@ fn random() -> StdRng {
     StdRng::seed_from_u64(seed)
 }
 
-fn replay(corpus: &str, inputs: usize, target: fn(&[u8])) {
+fn replay(corpus: &str, inputs: usize, target: impl Fn(&[u8])) {
     let kept = kept(corpus);
     kept.iter().for_each(|input| target(input));
     let mut random = random();

@@ -277,6 +277,19 @@ fn documents(line: &str) -> Vec<&str> {
         .collect()
 }
 
+/// The fuzz targets compile the module by a manifest of their own, which no other test reads.
+#[test]
+fn the_fuzz_targets_have_the_dependencies_of_the_module() {
+    let dependencies = |path: &str| -> BTreeSet<String> {
+        let manifest = fs::read_to_string(root().join(path)).expect("a manifest");
+        let table = manifest.split("\n[dependencies]\n").nth(1).expect("dependencies");
+        let lines = table.lines().take_while(|line| !line.starts_with('['));
+        lines.filter_map(|line| Some(line.split_once(['.', ' '])?.0.to_owned())).collect()
+    };
+    let missing = &dependencies("pkcs11-shim/Cargo.toml") - &dependencies("fuzz/Cargo.toml");
+    assert_none(&Vec::from_iter(missing), "fuzz/Cargo.toml lacks:");
+}
+
 /// Corpora are minimised before they're committed.
 #[test]
 fn what_fuzzing_starts_from_is_small() {

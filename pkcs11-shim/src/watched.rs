@@ -158,7 +158,9 @@ impl WatchedCall {
         };
         result.inspect_err(|error| {
             self.leave_removed_token(error.code);
-            if let Some(session) = &self.session {
+            if let Some(session) = &self.session
+                && error.code != ReturnCode::BUFFER_TOO_SMALL
+            {
                 operations::end_after_failure(session, self.function);
             }
         })

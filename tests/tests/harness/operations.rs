@@ -111,5 +111,12 @@ fn a_fault_in_a_part_ends_its_message_and_questions_for_the_length_do_not_count(
             .expect("C_MessageEncryptInit");
         assert_eq!([begin(), last(null()), last(output)], [Ok(()), Ok(()), FAILED]);
         assert_eq!([begin(), last(output)], [Ok(()), Ok(())]);
+
+        // An application tries again with more room.
+        cluster.load_plan("[[fault]]\nnth = 2\nreturn = 'CKR_BUFFER_TOO_SMALL'\n");
+        assert_eq!(
+            [begin(), last(output), last(output)],
+            [Ok(()), Err(ReturnCode::BUFFER_TOO_SMALL), Ok(())]
+        );
     });
 }

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
 use base64ct::{Base64, Encoding};
 use serde_json::{Value, json};
@@ -31,18 +32,17 @@ fn overwrite(place: &Place, key: &[u8]) {
     );
 }
 
-fn data(place: &Place, home: &str, words: &[&str]) -> Value {
-    let printed: Value =
-        serde_json::from_str(&run(&mut place.strongroom(home, words)).stdout()).expect("JSON");
+fn data(command: &mut Command) -> Value {
+    let printed: Value = serde_json::from_str(&run(command).stdout()).expect("JSON");
     printed["data"].clone()
 }
 
-/// Returns the words of the command that `strongroom status` advises.
-fn advice(place: &Place, home: &str) -> Vec<String> {
-    let status = data(place, home, &["status"]);
+/// Returns the command that `strongroom status` advises.
+fn advised(place: &Place, home: &str) -> Command {
+    let status = data(&mut place.strongroom(home, &["status"]));
     let problem = status["unserved"][0]["problem"].as_str().unwrap_or_else(|| panic!("{status}"));
     let command = problem.split('`').find_map(|part| part.strip_prefix("strongroom ")).expect("a command");
-    command.split(' ').map(str::to_owned).collect()
+    place.strongroom(home, &command.split(' ').collect::<Vec<_>>())
 }
 
 #[test]
@@ -54,34 +54,32 @@ fn the_advised_command_restores_it_for_all_machines() {
         run(&mut place.strongroom("b", &["join", &invitation]));
         place.create_key("saved");
         run(&mut place.strongroom("a", &["backup", "create"]));
-        place.create_key("lost");
+        place.create_key("newest");
         let damaged = newest_record(&place);
         run(&mut place.strongroom("a", &["down"]));
         overwrite(&place, &damaged);
         refused(&mut place.strongroom("a", &["up"]), "cluster default can't be served");
-        let advice = advice(&place, "a");
-        let restore: Vec<_> = advice.iter().map(String::as_str).collect();
 
         // The other machine has a later state than the backup.
-        refused(&mut place.strongroom("a", &restore), "another machine still serves it");
-        assert!(place.keys("b").contains("lost"));
+        refused(&mut advised(&place, "a"), "another machine still serves it");
+        run(&mut place.strongroom("b", &["backup", "create"]));
         run(&mut place.strongroom("b", &["down"]));
         refused(&mut place.strongroom("b", &["up"]), "cluster default can't be served");
 
-        let restored = data(&place, "a", &restore);
+        let restored = data(&mut advised(&place, "b"));
         let kept = Path::new(restored["set_aside"].as_str().expect("a folder")).join("default.etcd.jsonl");
         let kept = fs::read_to_string(kept).expect("the former records");
         assert!(kept.contains(&Base64::encode_string(&damaged)), "{kept}");
         wait_until("the other machine has the restored cluster", PATIENCE, || {
-            run_any(&mut place.strongroom("b", &["node", "add"])).success()
+            run_any(&mut place.strongroom("a", &["node", "add"])).success()
         });
-        run(&mut place.strongroom("b", &["up"]));
-        run(&mut place.new_key("b", "later"));
+        run(&mut place.strongroom("a", &["up"]));
+        run(&mut place.new_key("a", "later"));
         for home in ["a", "b"] {
             run(&mut place.strongroom(home, &["down"]));
             run(&mut place.strongroom(home, &["up"]));
             let keys = place.keys(home);
-            assert!(keys.contains("saved") && keys.contains("later") && !keys.contains("lost"), "{keys}");
+            assert!(["saved", "newest", "later"].iter().all(|label| keys.contains(label)), "{keys}");
         }
     });
 }
@@ -99,8 +97,7 @@ fn a_record_of_somebody_else_stops_only_its_cluster() {
         overwrite(&place, &foreign);
         run(&mut place.strongroom("a", &["up", "--cluster", "other"]));
         run(place.new_key("a", "elsewhere").args(["--cluster", "other"]));
-        let advice = advice(&place, "a");
-        run(&mut place.strongroom("a", &advice.iter().map(String::as_str).collect::<Vec<_>>()));
+        run(&mut advised(&place, "a"));
         assert!(
             run(&mut place.strongroom("a", &["key", "list", "--cluster", "default"]))
                 .stdout()

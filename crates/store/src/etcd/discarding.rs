@@ -28,8 +28,8 @@ impl EtcdStore {
             let serving: Vec<_> = answer.records.iter().filter(|record| self.may_serve(record)).collect();
             if serving.iter().any(|presence| !before.records.contains(presence)) {
                 return Err(StoreError::Stopped(
-                    "another machine still serves it from its memory, with the latest changes: run `strongroom backup create` and \
-                     `strongroom down` there, and then restore that backup"
+                    "another machine still serves it from its memory, with the latest changes: run `strongroom backup create`, \
+                     `strongroom down` and `strongroom up` there, and then the command that `strongroom status` prints there"
                         .to_owned(),
                 ));
             }

@@ -69,14 +69,14 @@ impl Clusters for OwnCluster {
 
 impl Keys {
     /// Starts a daemon in a new home directory, and creates the keys.
-    pub(crate) fn new(home: &Path) -> Self {
-        let home = Home::new(home);
+    pub(crate) fn new(folder: &Path) -> Self {
+        let home = Home::new(folder);
         let cluster = Arc::new(OwnCluster(Daemon::start(&home).expect("a daemon"), home));
         let config = KmsConfig {
             regions: Vec::new(),
             transition_delay_seconds: 0,
             proxies: Vec::new(),
-            trail: "/dev/null".into(),
+            trail: folder.join("cloudtrail.jsonl"),
         };
         let store = Arc::new(MemoryStore::new());
         let kms = Kms::open(store, cluster, Arc::new(SystemClock), SealingKey::generate(), config)

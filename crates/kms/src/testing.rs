@@ -1,5 +1,6 @@
 //! What the unit tests share.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use strongroom_aws::{AccountId, Region, SystemClock};
@@ -34,7 +35,8 @@ pub(crate) fn empty_kms() -> Kms {
         regions: Vec::new(),
         transition_delay_seconds: 0,
         proxies: Vec::new(),
-        trail: "/dev/null".into(),
+        // No file can be opened there. Not a device, because KMS renames the file when it has written enough.
+        trail: PathBuf::new(),
     };
     let store = Arc::new(MemoryStore::new());
     Kms::open(store, Arc::new(NoClusters), Arc::new(SystemClock), SealingKey::generate(), config).unwrap()

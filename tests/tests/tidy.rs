@@ -132,18 +132,25 @@ fn nothing_is_left_for_later() {
 
 #[test]
 fn every_dependency_has_a_reason() {
-    let manifest = fs::read_to_string(root().join("Cargo.toml")).expect("the workspace's manifest");
     let reasons = fs::read_to_string(root().join("docs/dependencies.md")).expect("docs/dependencies.md");
-    let table = manifest.split("[workspace.dependencies]").nth(1).expect("a table of dependencies");
-    let table = table.split("\n[").next().unwrap_or_default();
-    let missing: Vec<String> = table
-        .lines()
-        .filter_map(|line| line.split_once(" = "))
-        .map(|(name, _)| name.trim().to_string())
-        .filter(|name| !name.starts_with("strongroom-") && !name.starts_with('#'))
+    let missing: Vec<String> = crates_in("Cargo.toml", "workspace.dependencies")
+        .into_iter()
+        .filter(|name| !name.starts_with("strongroom-"))
         .filter(|name| !reasons.contains(&format!("`{name}`")))
         .collect();
     assert_none(&missing, "docs/dependencies.md has no line about:");
+}
+
+/// Returns the names of the crates in a table of a manifest.
+fn crates_in(manifest: &str, table: &str) -> BTreeSet<String> {
+    let text = fs::read_to_string(root().join(manifest)).expect("a manifest");
+    let (_, rest) = text.split_once(&format!("\n[{table}]\n")).expect("a table of dependencies");
+    rest.lines()
+        .take_while(|line| !line.starts_with('['))
+        .filter(|line| !line.starts_with('#'))
+        .filter_map(|line| line.split_once(" = "))
+        .map(|(key, _)| key.trim().trim_end_matches(".workspace").to_owned())
+        .collect()
 }
 
 #[test]
@@ -280,13 +287,9 @@ fn documents(line: &str) -> Vec<&str> {
 /// The fuzz targets compile the module by a manifest of their own, which no other test reads.
 #[test]
 fn the_fuzz_targets_have_the_dependencies_of_the_module() {
-    let dependencies = |path: &str| -> BTreeSet<String> {
-        let manifest = fs::read_to_string(root().join(path)).expect("a manifest");
-        let table = manifest.split("\n[dependencies]\n").nth(1).expect("dependencies");
-        let lines = table.lines().take_while(|line| !line.starts_with('['));
-        lines.filter_map(|line| Some(line.split_once(['.', ' '])?.0.to_owned())).collect()
-    };
-    let missing = &dependencies("pkcs11-shim/Cargo.toml") - &dependencies("fuzz/Cargo.toml");
+    let [module, fuzz] =
+        ["pkcs11-shim/Cargo.toml", "fuzz/Cargo.toml"].map(|path| crates_in(path, "dependencies"));
+    let missing = &module - &fuzz;
     assert_none(&Vec::from_iter(missing), "fuzz/Cargo.toml lacks:");
 }
 

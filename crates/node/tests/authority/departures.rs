@@ -1,7 +1,7 @@
 //! Deleting users.
 
 use strongroom_model::{AttributeType as A, Attributes, KeyTerms, Profile, ReturnCode, Role, limits};
-use strongroom_wire::{Envelope, Extras, Request, Response};
+use strongroom_wire::{Extras, Request, Response};
 
 use crate::common::{APP, OFFICER, OTHER};
 use crate::people::{change_password, create, delete, name, sentence};
@@ -51,10 +51,8 @@ fn who_must_approve_the_use_of_a_key_stays() {
     let template = Attributes::new().with(A::TOKEN, true).with(A::VALUE_LEN, 32);
     let mechanism = strongroom_model::Mechanism::plain(strongroom_model::MechanismType::AES_KEY_GEN);
     let request = Request::GenerateKey { mechanism, template };
-    let extras = Some(Box::new(Extras { terms, ..Extras::default() }));
-    let reply =
-        app.connection.handle(Envelope { attach: None, session: 1, extras, request: request.clone() });
-    assert!(reply.result.is_ok(), "{:?}", reply.result);
+    let result = app.ask_with(Extras { terms, ..Extras::default() }, request.clone());
+    assert!(result.is_ok(), "{result:?}");
     let mut officer = cluster.officer("admin", 2);
     let refused = officer.ask(delete(Role::CryptoUser, "other")).unwrap_err();
     assert_eq!(refused.code, ReturnCode::ACTION_PROHIBITED);

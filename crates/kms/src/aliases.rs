@@ -40,7 +40,7 @@ impl Kms {
     pub(crate) fn create_alias(&self, call: &Call<'_>, input: AliasInput) -> Result<Value, Exception> {
         let place = alias_place(call, &input.alias_name)?;
         let found = self.managed(call, &input.target_key_id, StateRule::Edit)?;
-        self.records.change(|state| {
+        self.change(|state| {
             if state.aliases.contains_key(&place) {
                 return Err(errors::already_exists(format!(
                     "An alias with the name {} already exists",
@@ -59,7 +59,7 @@ impl Kms {
         // The caller also needs the permission for the key that loses the alias.
         let old = self.records.read().aliases.get(&place).cloned().ok_or_else(|| not_found(&place))?;
         self.managed(call, &old.target, StateRule::Any)?;
-        self.records.change(|state| {
+        self.change(|state| {
             let alias = state.aliases.get(&place).ok_or_else(|| not_found(&place))?;
             if state.cores.get(&alias.target).is_some_and(|old| !can_replace(old, &found.core)) {
                 return Err(errors::validation(
@@ -79,7 +79,7 @@ impl Kms {
         let place = alias_place(call, &input.alias_name)?;
         let alias = self.records.read().aliases.get(&place).cloned().ok_or_else(|| not_found(&place))?;
         self.managed(call, &alias.target, StateRule::Any)?;
-        self.records.change(|_| Ok((vec![Entry::NoAlias(place.clone())], json!({}))))
+        self.change(|_| Ok((vec![Entry::NoAlias(place.clone())], json!({}))))
     }
 
     pub(crate) fn list_aliases(&self, call: &Call<'_>, input: ListAliasesInput) -> Result<Value, Exception> {

@@ -20,6 +20,9 @@ use crate::state::Entry;
 use crate::stores::SECRET;
 use crate::{Kms, errors};
 
+/// How long other machines may need to notice a change of a key store and log out.
+const OTHERS_NEED: Duration = Duration::from_secs(5);
+
 /// The number of characters in a password that KMS chooses for `kmsuser`.
 const PASSWORD: usize = 32;
 /// The time between two looks whether another machine has logged out.
@@ -171,7 +174,7 @@ impl Kms {
     }
 
     pub(crate) fn edit_store(&self, id: &str, edit: impl Fn(&mut KeyStore)) -> Result<(), Exception> {
-        self.records.change(|state| {
+        self.change(|state| {
             let Some(store) = state.stores.get(id) else { return Ok((Vec::new(), ())) };
             let mut store = (**store).clone();
             edit(&mut store);
@@ -223,7 +226,8 @@ impl Kms {
         };
         let find = || self.clusters.find(&store.account, &store.region, id);
         let mut cluster = find().ok_or(ConnectionError::ClusterNotFound)?;
-        let deadline = Instant::now() + self.records.others_need();
+        let deadline =
+            Instant::now() + if self.records.shared().is_some() { OTHERS_NEED } else { Duration::ZERO };
         while cluster.is_user_logged_in && Instant::now() < deadline {
             // Another machine may just be logging out.
             std::thread::sleep(PAUSE);

@@ -141,7 +141,7 @@ impl Kms {
         };
         check_room(&self.records.read(), call)?;
         let core = self.with_material(call, &record.place, core)?;
-        let made = self.records.change(|state| {
+        let made = self.change(|state| {
             check_room(state, call)?;
             self.check_store_of(state, &core)?;
             Ok((vec![Entry::Core(core.clone()), Entry::Key(Box::new(record.clone()))], ()))
@@ -221,7 +221,7 @@ impl Kms {
 
     /// Changes the record of a key.
     pub(crate) fn edit(&self, place: &KeyPlace, edit: impl Fn(&mut KeyRecord)) -> Result<(), Exception> {
-        self.records.change(|state| {
+        self.change(|state| {
             let mut record = record_of(state, place)?;
             edit(&mut record);
             Ok((vec![Entry::Key(Box::new(record))], ()))
@@ -235,7 +235,7 @@ impl Kms {
     ) -> Result<Value, Exception> {
         let found = self.managed(call, &input.key_id, StateRule::Deletion)?;
         let days = input.pending_window_in_days.unwrap_or(DELETION_DAYS);
-        let deletion = self.records.change(|state| {
+        let deletion = self.change(|state| {
             let mut record = record_of(state, found.place())?;
             let waits = is_primary(&found) && replicas(state, found.place()).next().is_some();
             let date = (!waits).then(|| call.now.plus_seconds(i64::from(days) * DAY));

@@ -52,20 +52,19 @@ use std::sync::Arc;
 use parking_lot::{Condvar, Mutex};
 use strongroom_aws::{Clock, Exception, Region, Timestamp};
 use strongroom_crypto::seal::SealingKey;
-use strongroom_store::Store;
+use strongroom_store::{Records, RecordsError, Store};
 
 use connections::Connection;
 use hsm::Hsm;
 use proxy::Proxies;
 use records::KeyPlace;
-use state::Records;
+use state::State;
 use trail::Trail;
 use worker::NextLook;
 
 pub use clusters::{Clusters, CustomerCluster, KMS_CLUSTER, KMS_USER};
 pub use proxy::ProxyAddress;
 pub use service::{API, OPERATIONS};
-pub use state::OpenError;
 pub use xks::{XksCluster, XksServer};
 
 /// The configuration of KMS.
@@ -83,7 +82,7 @@ pub struct KmsConfig {
 
 /// The keys, aliases, grants and key stores of all accounts and regions.
 pub struct Kms {
-    records: Records,
+    records: Records<State>,
     clusters: Arc<dyn Clusters>,
     clock: Arc<dyn Clock>,
     config: KmsConfig,
@@ -124,16 +123,16 @@ impl Kms {
     ///
     /// # Errors
     ///
-    /// [`OpenError`].
+    /// [`RecordsError`].
     pub fn open(
         store: Arc<dyn Store>,
         clusters: Arc<dyn Clusters>,
         clock: Arc<dyn Clock>,
         sealer: SealingKey,
         config: KmsConfig,
-    ) -> Result<Self, OpenError> {
+    ) -> Result<Self, RecordsError> {
         Ok(Self {
-            records: Records::open(store)?,
+            records: Records::open(store, State::default())?,
             clusters,
             sealer,
             own: Mutex::default(),
@@ -155,9 +154,10 @@ impl Kms {
     ///
     /// # Errors
     ///
-    /// [`OpenError`].
-    pub fn catch_up(&self) -> Result<(), OpenError> {
-        if self.records.catch_up()? {
+    /// [`RecordsError`].
+    pub fn catch_up(&self) -> Result<(), RecordsError> {
+        self.records.catch_up()?;
+        if self.records.read().take_store_news() {
             self.wake();
         }
         Ok(())

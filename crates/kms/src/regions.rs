@@ -55,7 +55,7 @@ impl Kms {
             deletion: None,
             passing: Some((PassingState::Creating, self.end_of(call.now))),
         };
-        self.records.change(|state| {
+        self.change(|state| {
             if state.keys.contains_key(&place) {
                 return Err(errors::already_exists(format!("Key {} already exists.", place.arn())));
             }
@@ -88,7 +88,7 @@ impl Kms {
         let place = KeyPlace { region: region.clone(), ..found.place().clone() };
         let end = self.end_of(call.now);
         let there = Caller { region: region.clone(), ..call.caller.clone() };
-        self.records.change(|state| {
+        self.change(|state| {
             if !state.keys.contains_key(&place) {
                 return Err(errors::not_found(format!(
                     "{} has no replica in {region}: call ReplicateKey first.",

@@ -68,7 +68,7 @@ impl Kms {
         }
         self.key_state(&self.records.read(), &found, call.now).check(StateRule::Rotation, &found.arn())?;
         check_primary(&found)?;
-        self.records.change(|state| {
+        self.change(|state| {
             let core = Core { rotation: rotation.clone(), ..core_of(state, &found.core.id)? };
             Ok((vec![Entry::Core(core)], json!({})))
         })
@@ -124,7 +124,7 @@ impl Kms {
         if !is_imported {
             self.generate(found.place(), &generated)?;
         }
-        let rotated = self.records.change(|state| {
+        let rotated = self.change(|state| {
             let mut core = core_of(state, &found.core.id)?;
             let is_due = core.rotation.as_ref().is_some_and(|rotation| rotation.next <= now);
             if by == RotationType::Automatic && !is_due {

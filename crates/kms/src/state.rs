@@ -1,52 +1,20 @@
-//! All records, in memory and in a store. Both have the same, and a change is in both or in none.
+//! All records of KMS in memory, and their stored form.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use strongroom_aws::Exception;
 use strongroom_aws::policy::Policy;
-use strongroom_store::{
-    Commit, Revision, SharedStore, Snapshot, Store, StoreError, Update, Write, check_current, settle, update,
-    wait_for_other,
-};
+use strongroom_store::{RecordSet, RecordsError, Write};
 
-use crate::errors;
 use crate::records::{Alias, AliasPlace, Core, Grant, KeyPlace, KeyRecord, KeyStore, WrappingKey};
+use crate::{Kms, errors};
 
 /// The first byte of each stored value: the version of the format.
 const FORMAT: u8 = 1;
-/// How often a change is tried if other daemons are faster.
-const ATTEMPTS: usize = 100;
-
-/// Why the records can't be read.
-#[derive(Debug, thiserror::Error)]
-pub enum OpenError {
-    /// The store can't be read.
-    #[error(transparent)]
-    Store(#[from] StoreError),
-    /// This version of the program can't read a record.
-    #[error("the record {0} can't be read: use the version of strongroom that wrote it, or a later one")]
-    Record(String),
-}
-
-/// The records, and the store that keeps them.
-pub(crate) struct Records {
-    store: Arc<dyn Store>,
-    /// Held while a change is decided and written. Readers don't wait for the disk.
-    position: Mutex<Position>,
-    state: RwLock<State>,
-}
-
-/// The store's state that the records in memory have.
-struct Position {
-    revision: Revision,
-    /// Whether a change of another daemon couldn't be read, so that the records in memory are incomplete.
-    must_load: bool,
-}
 
 /// The records in memory.
 #[derive(Default)]
@@ -61,6 +29,8 @@ pub(crate) struct State {
     pub(crate) materials: HashMap<String, String>,
     /// The places of multi-region keys, by their id.
     pub(crate) multi_region: HashMap<String, BTreeSet<KeyPlace>>,
+    /// Whether another machine can have changed a key store since [`State::take_store_news`].
+    has_store_news: AtomicBool,
 }
 
 /// A key in one region, with its parsed policy.
@@ -86,163 +56,68 @@ pub(crate) enum Entry {
     NoStore(String),
 }
 
-impl Records {
-    /// Reads the records of a store, which may be empty.
-    pub(crate) fn open(store: Arc<dyn Store>) -> Result<Self, OpenError> {
-        let snapshot = store.load()?;
-        let position = Position { revision: snapshot.revision, must_load: false };
-        let state = RwLock::new(State::read(snapshot)?);
-        Ok(Self { store, position: Mutex::new(position), state })
-    }
-
-    /// Returns the number of changes so far.
-    pub(crate) fn revision(&self) -> Revision {
-        self.position.lock().revision
-    }
-
-    pub(crate) fn read(&self) -> RwLockReadGuard<'_, State> {
-        self.state.read()
-    }
-
-    /// Checks that no other daemon can have changed the records without this one knowing it.
-    pub(crate) fn check_current(&self) -> Result<(), StoreError> {
-        check_current(&*self.store)
-    }
-
-    /// Returns whether this daemon does the work that one has to do for all.
-    pub(crate) fn leads(&self) -> bool {
-        self.store.shared().is_none_or(SharedStore::leads)
-    }
-
-    /// Returns how long other daemons may need to notice a change of a key store and log out.
-    pub(crate) fn others_need(&self) -> Duration {
-        if self.store.shared().is_some() { Duration::from_secs(5) } else { Duration::ZERO }
-    }
-
-    /// Applies what other daemons have changed. Returns whether a key store can have changed.
-    pub(crate) fn catch_up(&self) -> Result<bool, OpenError> {
-        self.catch_up_from(&mut self.position.lock())
-    }
-
-    fn catch_up_from(&self, position: &mut Position) -> Result<bool, OpenError> {
-        let Some(shared) = self.store.shared() else { return Ok(false) };
-        let news =
-            if position.must_load { Some(Update::All(self.store.load()?)) } else { update(&*self.store)? };
-        // Until everything is applied.
-        position.must_load = news.is_some();
-        let mut has_store = false;
-        match news {
-            None => {}
-            Some(Update::All(snapshot)) => {
-                has_store = true;
-                position.revision = snapshot.revision;
-                *self.state.write() = State::read(snapshot)?;
-            }
-            Some(Update::Commits(commits)) => {
-                let mut state = self.state.write();
-                for Commit { revision, writes } in commits {
-                    writes.iter().try_for_each(|write| state.receive(write))?;
-                    has_store |= writes.iter().any(|write| write.key.starts_with(b"s"));
-                    position.revision = revision;
-                }
-            }
-        }
-        position.must_load = false;
-        shared.applied(position.revision);
-        Ok(has_store)
-    }
-
+impl Kms {
     /// Makes the changes that `plan` decides on, by one commit, and returns its result. Changes wait for each other. If another
-    /// daemon was faster, `plan` decides again.
+    /// machine was faster, `plan` decides again.
     pub(crate) fn change<T>(
         &self,
         mut plan: impl FnMut(&State) -> Result<(Vec<Entry>, T), Exception>,
     ) -> Result<T, Exception> {
-        let failed = |error: &dyn std::fmt::Display| {
-            tracing::error!("the records of KMS can't be written: {error}");
-            errors::internal(format!("The records of KMS can't be written: {error}."))
-        };
-        for _ in 0..ATTEMPTS {
-            let mut position = self.position.lock();
-            self.catch_up_from(&mut position).map_err(|error| failed(&error))?;
-            let (entries, result) = plan(&self.state.read())?;
-            if entries.is_empty() {
-                return Ok(result);
-            }
-            let writes = entries.iter().map(write).collect::<Result<Vec<_>, _>>()?;
-            let revision = match self.store.commit(position.revision, &[writes]) {
-                Ok(revision) => revision,
-                Err(StoreError::Conflict { revision, .. }) if self.store.shared().is_some() => {
-                    drop(position);
-                    wait_for_other(&*self.store, revision);
-                    continue;
-                }
-                Err(error) => return Err(failed(&error)),
-            };
-            position.revision = revision;
-            {
-                let mut state = self.state.write();
-                for entry in entries {
-                    // Policies were parsed before they came into a record.
-                    state.apply(entry).map_err(errors::malformed_policy)?;
-                }
-            }
-            if let Some(shared) = self.store.shared() {
-                shared.applied(revision);
-            }
-            drop(position);
-            settle(&*self.store, revision);
-            return Ok(result);
-        }
-        Err(errors::dependency_timeout("Other machines change the records all the time. Repeat the call."))
+        let changed = self.records.change(|records| match plan(records) {
+            Ok((entries, result)) => records.commit(entries).map(|()| Ok(result)),
+            Err(refusal) => Ok(Err(refusal)),
+        });
+        changed.flatten().map_err(unwritten)?
     }
 }
 
-impl State {
-    fn read(snapshot: Snapshot) -> Result<Self, OpenError> {
-        let mut state = Self::default();
-        for (key, value) in snapshot.records {
-            state.receive(&Write { key, value: Some(value) })?;
-        }
-        Ok(state)
+fn unwritten(error: RecordsError) -> Exception {
+    if matches!(error, RecordsError::Contended) {
+        return errors::dependency_timeout(
+            "Other machines change the records all the time. Repeat the call.",
+        );
+    }
+    tracing::error!("the records of KMS can't be written: {error}");
+    errors::internal(format!("The records of KMS can't be written: {error}."))
+}
+
+impl RecordSet for State {
+    type Entry = Entry;
+    type Error = RecordsError;
+
+    fn emptied(&self) -> Self {
+        Self { has_store_news: AtomicBool::new(true), ..Self::default() }
     }
 
-    /// Applies a write of the store.
-    fn receive(&mut self, write: &Write) -> Result<(), OpenError> {
-        let unknown = || OpenError::Record(String::from_utf8_lossy(&write.key).into_owned());
-        let entry = match &write.value {
-            Some(value) => read(&write.key, value).ok_or_else(unknown)?,
-            None => match self.deletion(&write.key) {
-                Some(entry) => entry,
-                None => return Ok(()),
-            },
+    fn encode(entry: &Entry) -> Write {
+        // A grant's id is unique by itself.
+        let (kind, id, value) = match entry {
+            Entry::Core(core) => (b'c', core.id.clone(), Some(encode(core))),
+            Entry::NoCore(id) => (b'c', id.clone(), None),
+            Entry::Key(record) => (b'k', name_of_key(&record.place), Some(encode(&**record))),
+            Entry::NoKey(of) => (b'k', name_of_key(of), None),
+            Entry::Alias(of, alias) => (b'a', name_of_alias(of), Some(encode(&(of, alias)))),
+            Entry::NoAlias(of) => (b'a', name_of_alias(of), None),
+            Entry::Grant(grant) => (b'g', grant.id.clone(), Some(encode(grant))),
+            Entry::NoGrant(_, id) => (b'g', id.clone(), None),
+            Entry::WrappingKey(key) => (b'w', key.id.clone(), Some(encode(key))),
+            Entry::NoWrappingKey(id) => (b'w', id.clone(), None),
+            Entry::Store(store) => (b's', store.id.clone(), Some(encode(&**store))),
+            Entry::NoStore(id) => (b's', id.clone(), None),
         };
-        self.apply(entry).map_err(|_| unknown())
+        Write { key: [&[kind], &shortened(id)[..]].concat(), value }
     }
 
-    /// Returns the deletion of the record with a key, if there is one.
-    fn deletion(&self, key: &[u8]) -> Option<Entry> {
-        let (kind, id) = key.split_first()?;
-        let text = || String::from_utf8(id.to_vec()).ok();
-        Some(match kind {
-            b'c' => Entry::NoCore(text()?),
-            b'k' => Entry::NoKey(self.keys.keys().find(|place| name_of_key(place).as_bytes() == id)?.clone()),
-            b'a' => {
-                let mut places = self.aliases.keys();
-                Entry::NoAlias(places.find(|place| shortened(name_of_alias(place)) == id)?.clone())
-            }
-            b'g' => {
-                let id = text()?;
-                let (place, _) = self.grants.iter().find(|(_, grants)| grants.contains_key(&id))?;
-                Entry::NoGrant(place.clone(), id)
-            }
-            b'w' => Entry::NoWrappingKey(text()?),
-            b's' => Entry::NoStore(text()?),
-            _ => return None,
-        })
+    fn receive(&mut self, write: Write) -> Result<(), RecordsError> {
+        let entry = match &write.value {
+            Some(value) => Some(read(&write.key, value).ok_or_else(|| RecordsError::unreadable(&write.key))?),
+            None => self.deletion(&write.key),
+        };
+        *self.has_store_news.get_mut() |= matches!(entry, Some(Entry::Store(_) | Entry::NoStore(_)));
+        entry.map_or(Ok(()), |entry| self.apply(entry))
     }
 
-    fn apply(&mut self, entry: Entry) -> Result<(), String> {
+    fn apply(&mut self, entry: Entry) -> Result<(), RecordsError> {
         match entry {
             Entry::Core(core) => {
                 for material in &core.materials {
@@ -256,7 +131,8 @@ impl State {
                 }
             }
             Entry::Key(record) => {
-                let policy = Policy::read(&record.policy, &record.place.region)?;
+                let policy = Policy::read(&record.policy, &record.place.region)
+                    .map_err(|_| RecordsError::Unreadable(format!("k{}", name_of_key(&record.place))))?;
                 if record.place.id.starts_with("mrk-") {
                     let places = self.multi_region.entry(record.place.id.clone()).or_default();
                     places.insert(record.place.clone());
@@ -306,6 +182,35 @@ impl State {
     }
 }
 
+impl State {
+    /// Returns whether another machine can have changed a key store since the last call.
+    pub(crate) fn take_store_news(&self) -> bool {
+        self.has_store_news.swap(false, Ordering::Relaxed)
+    }
+
+    /// Returns the deletion of the record with a key, if there is one.
+    fn deletion(&self, key: &[u8]) -> Option<Entry> {
+        let (kind, id) = key.split_first()?;
+        let text = || String::from_utf8(id.to_vec()).ok();
+        Some(match kind {
+            b'c' => Entry::NoCore(text()?),
+            b'k' => Entry::NoKey(self.keys.keys().find(|place| name_of_key(place).as_bytes() == id)?.clone()),
+            b'a' => {
+                let mut places = self.aliases.keys();
+                Entry::NoAlias(places.find(|place| shortened(name_of_alias(place)) == id)?.clone())
+            }
+            b'g' => {
+                let id = text()?;
+                let (place, _) = self.grants.iter().find(|(_, grants)| grants.contains_key(&id))?;
+                Entry::NoGrant(place.clone(), id)
+            }
+            b'w' => Entry::NoWrappingKey(text()?),
+            b's' => Entry::NoStore(text()?),
+            _ => return None,
+        })
+    }
+}
+
 fn read(key: &[u8], value: &[u8]) -> Option<Entry> {
     let (kind, _) = key.split_first()?;
     Some(match kind {
@@ -320,25 +225,6 @@ fn read(key: &[u8], value: &[u8]) -> Option<Entry> {
         b's' => Entry::Store(Box::new(decode(value)?)),
         _ => return None,
     })
-}
-
-fn write(entry: &Entry) -> Result<Write, Exception> {
-    // A grant's id is unique by itself.
-    let (kind, id, value) = match entry {
-        Entry::Core(core) => (b'c', core.id.clone(), Some(encode(core)?)),
-        Entry::NoCore(id) => (b'c', id.clone(), None),
-        Entry::Key(record) => (b'k', name_of_key(&record.place), Some(encode(&**record)?)),
-        Entry::NoKey(of) => (b'k', name_of_key(of), None),
-        Entry::Alias(of, alias) => (b'a', name_of_alias(of), Some(encode(&(of, alias))?)),
-        Entry::NoAlias(of) => (b'a', name_of_alias(of), None),
-        Entry::Grant(grant) => (b'g', grant.id.clone(), Some(encode(grant)?)),
-        Entry::NoGrant(_, id) => (b'g', id.clone(), None),
-        Entry::WrappingKey(key) => (b'w', key.id.clone(), Some(encode(key)?)),
-        Entry::NoWrappingKey(id) => (b'w', id.clone(), None),
-        Entry::Store(store) => (b's', store.id.clone(), Some(encode(&**store)?)),
-        Entry::NoStore(id) => (b's', id.clone(), None),
-    };
-    Ok(Write { key: [&[kind], &shortened(id)[..]].concat(), value })
 }
 
 fn name_of_key(place: &KeyPlace) -> String {
@@ -359,11 +245,10 @@ fn digest(id: &str) -> Vec<u8> {
     strongroom_model::hex(&Sha256::digest(id)).into_bytes()
 }
 
-fn encode(record: &impl Serialize) -> Result<Vec<u8>, Exception> {
+fn encode(record: &impl Serialize) -> Vec<u8> {
     let mut value = vec![FORMAT];
-    serde_json::to_writer(&mut value, record)
-        .map_err(|error| errors::internal(format!("A record of KMS can't be encoded: {error}.")))?;
-    Ok(value)
+    serde_json::to_writer(&mut value, record).expect("the keys of all maps in records are text");
+    value
 }
 
 fn decode<T: DeserializeOwned>(value: &[u8]) -> Option<T> {

@@ -49,7 +49,7 @@ pub(crate) struct PageOfKey {
 impl Kms {
     pub(crate) fn tag_resource(&self, call: &Call<'_>, input: TagResourceInput) -> Result<Value, Exception> {
         let found = self.managed(call, &input.key_id, StateRule::Edit)?;
-        self.records.change(|state| {
+        self.change(|state| {
             let mut record = record_of(state, found.place())?;
             record.tags = read_tags(&record.tags, &input.tags)?;
             Ok((vec![Entry::Key(Box::new(record))], json!({})))

@@ -172,7 +172,7 @@ impl Kms {
     /// Deletes a key with its aliases and grants, and its material if no other region has the key. Does nothing if somebody has
     /// cancelled the deletion.
     fn delete(&self, place: &KeyPlace, now: Timestamp) -> Result<(), Exception> {
-        let deleted = self.records.change(|state| {
+        let deleted = self.change(|state| {
             let is_due = |found: &Found| {
                 let deletion = found.key.record.deletion.as_ref();
                 deletion.and_then(|deletion| deletion.date).is_some_and(|date| date <= now)
@@ -208,8 +208,7 @@ impl Kms {
         if ended.is_empty() {
             return Ok(());
         }
-        self.records
-            .change(|_| Ok((ended.iter().map(|key| Entry::NoWrappingKey(key.id.clone())).collect(), ())))?;
+        self.change(|_| Ok((ended.iter().map(|key| Entry::NoWrappingKey(key.id.clone())).collect(), ())))?;
         self.delete_wrapping(&ended);
         Ok(())
     }

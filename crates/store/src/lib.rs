@@ -16,12 +16,14 @@ mod follower;
 mod layout;
 mod memory;
 mod plan;
+mod records;
 mod sled_store;
 
 pub use error::StoreError;
 pub use etcd::{Commit, News, SharedStore};
 pub use follower::{StoreFollower, Update, check_current, settle, update, wait_for_other};
 pub use memory::{Fault, MemoryStore};
+pub use records::{Attempt, RecordSet, Records, RecordsError};
 pub use sled_store::SledStore;
 
 /// The number of changes that a store has accepted.

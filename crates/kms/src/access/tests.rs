@@ -132,7 +132,7 @@ fn a_grant_allows_what_the_policy_leaves_open() {
         operations: ["DescribeKey", "GetPublicKey"].map(str::to_owned).into(),
         constraints: GrantConstraints::default(),
     };
-    kms.records.change(|_| Ok((vec![Entry::Grant(grant.clone())], ()))).unwrap();
+    kms.change(|_| Ok((vec![Entry::Grant(grant.clone())], ()))).unwrap();
     assert_eq!((ask("DescribeKey"), ask("GetPublicKey"), ask("ListGrants")), ("", FOREIGN, FOREIGN));
 }
 
@@ -218,14 +218,13 @@ fn principals_of_other_partitions_are_refused_and_never_match() {
     }
     assert_eq!(denial(call(&kms, OTHER, "DescribeKey", json!({"KeyId": key}))), "");
     // Earlier versions stored such policies.
-    kms.records
-        .change(|state| {
-            let mut record =
-                state.keys.values().find(|found| found.record.place.arn() == key).unwrap().record.clone();
-            record.policy = policy_for(far);
-            Ok((vec![Entry::Key(Box::new(record))], ()))
-        })
-        .unwrap();
+    kms.change(|state| {
+        let mut record =
+            state.keys.values().find(|found| found.record.place.arn() == key).unwrap().record.clone();
+        record.policy = policy_for(far);
+        Ok((vec![Entry::Key(Box::new(record))], ()))
+    })
+    .unwrap();
     assert_eq!(denial(call(&kms, OTHER, "DescribeKey", json!({"KeyId": key}))), FOREIGN);
     call(&kms, OWNER, "DescribeKey", json!({"KeyId": key})).unwrap();
 }

@@ -107,7 +107,7 @@ impl Kms {
                 check_passed_on(call.caller, others, &grant)?;
             }
         }
-        let id = self.records.change(|state| {
+        let id = self.change(|state| {
             let known = state.grants.get(found.place());
             let is_repeated = |known: &Grant| grant.name.is_some() && is_same(known, &grant);
             let same = known.into_iter().flatten().find(|(_, known)| is_repeated(known));
@@ -242,7 +242,7 @@ impl Kms {
     }
 
     fn end_grant(&self, place: &KeyPlace, id: &str, is_dry: bool) -> Result<Value, Exception> {
-        self.records.change(|state| {
+        self.change(|state| {
             if !state.grants.get(place).is_some_and(|grants| grants.contains_key(id)) {
                 return Err(unknown_grant(id));
             }

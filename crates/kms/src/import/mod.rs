@@ -78,7 +78,7 @@ impl Kms {
         };
         let hsm = self.own_hsm()?;
         let public = generate_wrapping(&hsm, &wrapping, spec).map_err(|error| self.own_failed(error))?;
-        let ended = self.records.change(|state| {
+        let ended = self.change(|state| {
             let mut own: Vec<_> =
                 state.wrapping_keys.values().filter(|known| known.key == wrapping.key).collect();
             own.sort_by_key(|known| known.valid_to);
@@ -137,7 +137,7 @@ impl Kms {
             }
             _ => self.own_failed(error),
         })?;
-        let result = self.records.change(|state| {
+        let result = self.change(|state| {
             let core = core_of(state, &found.core.id)?;
             let core = with_import(core, &found.arn(), &id, valid_to, &input, call.now)?;
             Ok((vec![Entry::Core(core)], ()))
@@ -174,7 +174,7 @@ impl Kms {
         unless_valid_at: Option<Timestamp>,
     ) -> Result<bool, Exception> {
         let _imports = self.imports.lock();
-        let is_deleted = self.records.change(|state| {
+        let is_deleted = self.change(|state| {
             let mut core = core_of(state, &core.id)?;
             let material = core.materials.iter_mut().find(|material| material.id == id);
             let Some(material) = material else {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use strongroom_aws::Timestamp;
 use strongroom_store::etcd::MemoryEtcd;
-use strongroom_store::{MemoryStore, StoreFollower};
+use strongroom_store::{MemoryStore, Records, StoreFollower};
 
 use super::*;
 use crate::keys::default_policy;
@@ -85,14 +85,23 @@ fn entries() -> Vec<(Entry, Entry)> {
     all
 }
 
-fn put(records: &Records, entry: Entry) {
+fn put(records: &Records<State>, entry: Entry) {
     let mut entry = Some(entry);
-    records.change(|_| Ok((entry.take().into_iter().collect(), ()))).unwrap();
+    records.change(|records| records.commit(entry.take().into_iter().collect())).flatten().unwrap();
 }
 
-fn counts(records: &Records) -> [usize; 8] {
-    let State { cores, keys, aliases, grants, wrapping_keys, stores, materials, multi_region } =
-        &*records.read();
+fn counts(records: &Records<State>) -> [usize; 8] {
+    let State {
+        cores,
+        keys,
+        aliases,
+        grants,
+        wrapping_keys,
+        stores,
+        materials,
+        multi_region,
+        has_store_news: _,
+    } = &*records.read();
     [
         cores.len(),
         keys.len(),
@@ -110,7 +119,7 @@ fn records_and_deletions_reach_other_machines() {
     let etcd = Arc::new(MemoryEtcd::default());
     let open = |number: u8| {
         let store = etcd.store(number);
-        let records = Arc::new(Records::open(Arc::clone(&store)).unwrap());
+        let records = Arc::new(Records::open(Arc::clone(&store), State::default()).unwrap());
         let followed = Arc::clone(&records);
         let catch_up = move || followed.catch_up().map(drop).map_err(|error| error.to_string());
         (records, StoreFollower::start(&store, catch_up).unwrap())
@@ -118,7 +127,10 @@ fn records_and_deletions_reach_other_machines() {
     let [(one, _one), (two, _two)] = [1, 2].map(open);
     for (entry, deletion) in entries() {
         let before = counts(&two);
+        let is_store = matches!(entry, Entry::Store(_));
+        two.read().take_store_news();
         put(&one, entry);
+        assert_eq!(two.read().take_store_news(), is_store);
         two.check_current().unwrap();
         assert_eq!(counts(&two), counts(&one));
         assert_ne!(counts(&two), before);
@@ -129,12 +141,12 @@ fn records_and_deletions_reach_other_machines() {
 
 #[test]
 fn the_deletion_of_each_record_is_found_by_its_key() {
-    let records = Records::open(Arc::new(MemoryStore::new())).unwrap();
+    let records = Records::open(Arc::new(MemoryStore::new()), State::default()).unwrap();
     for (entry, deletion) in entries() {
-        let key = write(&entry).unwrap().key;
+        let key = State::encode(&entry).key;
         assert!(key.len() <= strongroom_store::MAX_KEY);
         put(&records, entry);
         let found = records.read().deletion(&key).unwrap();
-        assert_eq!(write(&found).unwrap(), write(&deletion).unwrap());
+        assert_eq!(State::encode(&found), State::encode(&deletion));
     }
 }

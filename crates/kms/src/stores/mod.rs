@@ -127,7 +127,7 @@ impl Kms {
         {
             self.check_proxy(call.operation, proxy, &store.region)?;
         }
-        let id = self.records.change(|state| {
+        let id = self.change(|state| {
             if let Some(known) = state.stores.values().find(|known| self.is_same(known, &store)) {
                 return Ok((Vec::new(), known.id.clone()));
             }
@@ -235,7 +235,7 @@ impl Kms {
                 }
             }
         }
-        self.records.change(|state| {
+        self.change(|state| {
             if state.stores.get(&store.id).is_none_or(|now| **now != store) {
                 return Err(errors::store_invalid_state(
                     "The key store changed while this call was carried out: call UpdateCustomKeyStore again.",
@@ -255,7 +255,7 @@ impl Kms {
         input: OneStore,
     ) -> Result<Value, Exception> {
         let store = self.store(call, &input.custom_key_store_id)?;
-        self.records.change(|state| {
+        self.change(|state| {
             let has_keys = state.cores.values().any(|core| core.store.as_ref() == Some(&store.id));
             if has_keys {
                 return Err(errors::store_has_keys(

@@ -1,22 +1,18 @@
-//! The list of backups. Each has an image ([`Images`]) and a file with its properties.
+//! The backups of a home directory, and the rules for changing them. Other machines may share the list.
 
-use std::collections::BTreeMap;
-use std::ffi::OsStr;
-use std::fs;
-use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use strongroom_crypto::random;
+use strongroom_store::{Attempt, Records, Store};
 
 use super::bucket::Bucket;
-use super::entry::Entry;
 use super::images::Images;
+use super::local_list::LocalList;
 use super::shared_list::{Change, SharedList};
 use crate::ServeError;
 use crate::control::{BackupInfo, BackupState};
-use crate::files;
 
 /// The characters of ids, as in AWS's.
 const ALPHABET: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
@@ -26,14 +22,11 @@ const MAX_COPIED: u64 = 64 * 1024 * 1024;
 
 /// The backups of a home directory.
 pub(super) struct Catalogue {
-    folder: PathBuf,
-    images: Images,
-    entries: Mutex<BTreeMap<String, BackupInfo>>,
-    /// Locked while a backup is changed, from reading its entry to writing it. Taken before `entries`.
+    local: Arc<LocalList>,
+    /// Locked while a backup is changed, from reading its entry to writing it. Once the list is shared, `shared` does that.
     changing: Mutex<()>,
-    last_number: AtomicU64,
     /// The list of all machines, if there are several.
-    shared: OnceLock<SharedList>,
+    shared: OnceLock<Records<SharedList>>,
 }
 
 /// Generates the id of a backup.
@@ -43,143 +36,86 @@ pub(super) fn new_id() -> String {
 }
 
 impl Catalogue {
-    /// Reads all entries. Logs those that can't be read, and leaves them as they are.
+    /// Reads the list of a home directory.
     pub(super) fn open(folder: &Path, bucket: Option<Bucket>) -> Result<Self, ServeError> {
-        let unreadable = |error| ServeError::io("read", folder, error);
-        let mut entries = BTreeMap::new();
-        let mut images = Vec::new();
-        for entry in fs::read_dir(folder).map_err(unreadable)? {
-            let path = entry.map_err(unreadable)?.path();
-            match path.extension().and_then(OsStr::to_str) {
-                // What was being written when the daemon was killed.
-                Some("new") => {
-                    files::remove(&path).map_err(|error| ServeError::io("remove", &path, error))?
-                }
-                Some("json") => match read_entry(&path) {
-                    Ok(info) => {
-                        entries.insert(info.id.clone(), info);
-                    }
-                    Err(problem) => tracing::warn!("{} is left alone: {problem}", path.display()),
-                },
-                Some("image") => images.push(path),
-                _ => {}
-            }
-        }
-        // Of one that was being made when the daemon was killed; but an entry may have been lost, too.
-        for path in images.iter().filter(|path| !path.with_extension("json").exists()) {
-            tracing::warn!(
-                "{0} is in no list of backups: remove it, or see what it is by  strongroom backup verify --file {0}",
-                path.display()
-            );
-        }
-        let images = Images::new(folder, bucket);
-        let last = entries.values().map(|info| info.number).max().unwrap_or(0);
-        Ok(Self {
-            folder: folder.to_owned(),
-            images,
-            entries: Mutex::new(entries),
-            changing: Mutex::default(),
-            last_number: AtomicU64::new(last),
-            shared: OnceLock::new(),
-        })
+        let local = Arc::new(LocalList::open(folder, bucket)?);
+        Ok(Self { local, changing: Mutex::default(), shared: OnceLock::new() })
     }
 
     /// Shares the list with other machines from now on.
-    pub(super) fn share(&self, list: SharedList) -> Result<(), String> {
-        let _ = self.shared.set(list);
+    pub(super) fn share(&self, store: Arc<dyn Store>) -> Result<(), String> {
+        let changing = self.changing.lock();
+        self.shared.get_or_init(|| Records::new(store, SharedList::new(&self.local)));
+        drop(changing);
         self.catch_up()
     }
 
     /// Applies what other machines have changed, and adds the backups to their list that it lacks.
     pub(super) fn catch_up(&self) -> Result<(), String> {
         let Some(shared) = self.shared.get() else { return Ok(()) };
-        let _changing = self.changing.lock();
-        loop {
-            self.take_changes(shared)?;
-            let mut lacking = self.list().into_iter().filter(|info| !shared.knows(&info.id)).peekable();
-            if lacking.peek().is_none() {
-                return Ok(());
-            }
-            for info in lacking {
-                if !shared.put(&info.id, Some(&info))? {
-                    break;
-                }
-            }
-        }
+        let added = shared.change_unsettled(|list| {
+            list.lacking().into_iter().try_for_each(|info| commit(list, Change::Put(Box::new(info))))
+        });
+        added.map_err(|error| error.0)?
     }
 
-    fn take_changes(&self, shared: &SharedList) -> Result<(), String> {
-        for change in shared.changes()? {
-            match change {
-                Change::Put(info) => {
-                    self.last_number.fetch_max(info.number, Ordering::Relaxed);
-                    if self.entries.lock().get(&info.id) != Some(&*info) {
-                        self.put(*info)?;
-                    }
-                }
-                Change::Deleted(id) => {
-                    self.entries.lock().remove(&id);
-                    self.images.remove_here(&id)?;
-                    self.remove_entry(&id)?;
-                }
-            }
-        }
-        shared.note_applied();
-        Ok(())
-    }
-
-    /// Changes a backup, here and for other machines.
-    fn change(
-        &self,
-        id: &str,
-        change: impl Fn(BackupInfo) -> Result<BackupInfo, String>,
-    ) -> Result<BackupInfo, String> {
+    /// Makes the change that `plan` decides on, here and for other machines, and returns its result.
+    fn change<T>(&self, plan: impl Fn() -> Result<(Option<Change>, T), String>) -> Result<T, String> {
         let changing = self.changing.lock();
         let Some(shared) = self.shared.get() else {
-            let info = change(self.find(id)?)?;
-            return self.put(info.clone()).map(|()| info);
-        };
-        loop {
-            self.take_changes(shared)?;
-            let info = change(self.find(id)?)?;
-            if shared.put(id, Some(&info))? {
-                self.put(info.clone())?;
-                shared.note_applied();
-                drop(changing);
-                shared.settle();
-                return Ok(info);
+            let (change, result) = plan()?;
+            match change {
+                Some(Change::Put(info)) => self.local.put(*info)?,
+                Some(Change::Deleted(id)) => self.local.forget(&id),
+                None => {}
             }
-        }
+            return Ok(result);
+        };
+        drop(changing);
+        let changed = shared.change(|list| {
+            let (change, result) = plan()?;
+            change.map_or(Ok(()), |change| commit(list, change)).map(|()| result)
+        });
+        changed.map_err(|error| error.0)?
+    }
+
+    /// Changes the properties of a backup.
+    fn modify(
+        &self,
+        id: &str,
+        modify: impl Fn(BackupInfo) -> Result<BackupInfo, String>,
+    ) -> Result<BackupInfo, String> {
+        self.change(|| {
+            let info = modify(self.find(id)?)?;
+            Ok((Some(Change::Put(Box::new(info.clone()))), info))
+        })
     }
 
     pub(super) fn images(&self) -> &Images {
-        &self.images
+        &self.local.images
     }
 
     /// Forgets all backups, whose files were moved away.
     pub(super) fn forget_all(&self) {
         let _changing = self.changing.lock();
-        self.entries.lock().clear();
+        self.local.forget_all();
     }
 
-    /// Returns all backups, the oldest first. Their numbers decide, because the clock can be set back. Earlier versions
-    /// stored no numbers.
+    /// Returns all backups, the oldest first.
     pub(super) fn list(&self) -> Vec<BackupInfo> {
-        let mut all: Vec<_> = self.entries.lock().values().cloned().collect();
-        all.sort_by(|a, b| (a.number, a.created, &a.id).cmp(&(b.number, b.created, &b.id)));
-        all
+        self.local.list()
     }
 
     /// Returns a number that is higher than those of all other backups.
     pub(super) fn next_number(&self) -> u64 {
-        self.last_number.fetch_add(1, Ordering::Relaxed) + 1
+        self.local.next_number()
     }
 
     /// Adds a backup. It exists when both the image and the entry are written.
     pub(super) fn add(&self, info: &BackupInfo, image: &[u8]) -> Result<(), String> {
-        self.images.add(&info.id, image)?;
-        self.put(info.clone()).inspect_err(|_| {
-            let _ = self.images.remove(&info.id);
+        self.images().add(&info.id, image)?;
+        self.local.put(info.clone()).inspect_err(|_| {
+            let _ = self.images().remove(&info.id);
         })?;
         if let Err(problem) = self.catch_up() {
             tracing::warn!("other machines don't know {} yet: {problem}", info.id);
@@ -191,20 +127,20 @@ impl Catalogue {
 
     /// Adds an image that another machine has sent.
     pub(super) fn add_copy(&self, id: &str, image: &[u8]) -> Result<(), String> {
-        self.images.add(id, image)?;
+        self.images().add(id, image)?;
         // The backup may have been deleted meanwhile. Otherwise its later deletion removes the image.
-        if self.find(id).is_err() { self.images.remove_here(id) } else { Ok(()) }
+        if self.find(id).is_err() { self.images().remove_here(id) } else { Ok(()) }
     }
 
     pub(super) fn image(&self, id: &str) -> Result<Vec<u8>, String> {
         self.find(id)?;
-        self.images.read(id)
+        self.images().read(id)
     }
 
     /// Returns the backups whose images aren't here, although they could be.
     pub(super) fn without_image(&self) -> Vec<BackupInfo> {
         let mut all = self.list();
-        all.retain(|info| info.bytes <= MAX_COPIED && self.images.is_missing(&info.id));
+        all.retain(|info| info.bytes <= MAX_COPIED && self.images().is_missing(&info.id));
         all
     }
 
@@ -214,14 +150,14 @@ impl Catalogue {
     }
 
     pub(super) fn delete(&self, id: &str, at: u64) -> Result<BackupInfo, String> {
-        self.change(id, |info| {
+        self.modify(id, |info| {
             let info = check_ready(info)?;
             Ok(BackupInfo { state: BackupState::PendingDeletion, delete_at: Some(at), ..info })
         })
     }
 
     pub(super) fn undelete(&self, id: &str) -> Result<BackupInfo, String> {
-        self.change(id, |info| {
+        self.modify(id, |info| {
             if info.state == BackupState::Ready {
                 return Err(format!("{id} isn't being deleted: there is nothing to take back"));
             }
@@ -230,62 +166,32 @@ impl Catalogue {
     }
 
     pub(super) fn keep(&self, id: &str, never_expires: bool) -> Result<BackupInfo, String> {
-        self.change(id, |info| Ok(BackupInfo { never_expires, ..check_ready(info)? }))
+        self.modify(id, |info| Ok(BackupInfo { never_expires, ..check_ready(info)? }))
     }
 
     /// Deletes the image, then the entry. Returns false if the backup has changed meanwhile: its deletion may have been
     /// cancelled.
     pub(super) fn purge(&self, info: &BackupInfo) -> Result<bool, String> {
-        {
-            let _changing = self.changing.lock();
-            let is_same = || self.entries.lock().get(&info.id) == Some(info);
-            if let Some(shared) = self.shared.get() {
-                loop {
-                    self.take_changes(shared)?;
-                    if !is_same() {
-                        return Ok(false);
-                    }
-                    if shared.put(&info.id, None)? {
-                        break;
-                    }
-                }
-                shared.note_applied();
-            }
-            if !is_same() {
-                return Ok(false);
-            }
-            // Nobody can have it back from here on, however long the service of a bucket takes.
-            self.entries.lock().remove(&info.id);
+        // Nobody can have it back from here on, however long the service of a bucket takes.
+        let is_deleted = self.change(|| {
+            let is_same = self.local.has(info);
+            Ok((is_same.then(|| Change::Deleted(info.id.clone())), is_same))
+        })?;
+        if is_deleted {
+            self.local.remove_everywhere(info)?;
         }
-        let removed = self.images.remove(&info.id).and_then(|()| self.remove_entry(&info.id));
-        removed.map(|()| true).inspect_err(|_| {
-            self.entries.lock().insert(info.id.clone(), info.clone());
-        })
+        Ok(is_deleted)
     }
 
     fn find(&self, id: &str) -> Result<BackupInfo, String> {
-        let found = self.entries.lock().get(id).cloned();
-        found
+        self.local
+            .get(id)
             .ok_or_else(|| format!("there is no backup {id}; `strongroom backup list` shows those there are"))
     }
+}
 
-    fn remove_entry(&self, id: &str) -> Result<(), String> {
-        let path = self.entry_path(id);
-        files::remove(&path).map_err(|error| format!("{}: {error}", path.display()))
-    }
-
-    fn put(&self, info: BackupInfo) -> Result<(), String> {
-        let path = self.entry_path(&info.id);
-        let text = serde_json::to_vec_pretty(&Entry::from(&info))
-            .map_err(|error| format!("{}: {error}", info.id))?;
-        files::replace(&path, &text, files::PRIVATE).map_err(|error| files::unwritten(&path, &error))?;
-        self.entries.lock().insert(info.id.clone(), info);
-        Ok(())
-    }
-
-    fn entry_path(&self, id: &str) -> PathBuf {
-        self.folder.join(id).with_extension("json")
-    }
+fn commit(list: &mut Attempt<'_, SharedList>, change: Change) -> Result<(), String> {
+    list.commit(vec![change]).map_err(|error| format!("the list of backups can't be changed: {}", error.0))
 }
 
 fn check_ready(info: BackupInfo) -> Result<BackupInfo, String> {
@@ -294,15 +200,5 @@ fn check_ready(info: BackupInfo) -> Result<BackupInfo, String> {
         BackupState::PendingDeletion => {
             Err(format!("{0} is being deleted: `strongroom backup undelete --id {0}` first", info.id))
         }
-    }
-}
-
-fn read_entry(path: &Path) -> Result<BackupInfo, String> {
-    let text = fs::read(path).map_err(|error| error.to_string())?;
-    let info = Entry::read(&text)?;
-    if path.file_stem().and_then(OsStr::to_str) == Some(&info.id) {
-        Ok(info)
-    } else {
-        Err("it tells of another backup than its name says".to_owned())
     }
 }

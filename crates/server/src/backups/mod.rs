@@ -1,13 +1,14 @@
 //! Makes, stores and deletes the backups of a home directory's clusters.
 //!
 //! The images are in `backups/` in the home directory, or in a bucket ([`images`]). The home directory also has the
-//! properties of each backup ([`Catalogue`]). Several machines share a list in etcd ([`SharedList`]).
+//! properties of each backup ([`Catalogue`]). Several machines share a list in etcd ([`shared_list`]).
 //! [`strongroom_cluster::Backup`] reads and writes the images.
 
 mod bucket;
 mod catalogue;
 mod entry;
 mod images;
+mod local_list;
 mod policy;
 mod shared_list;
 #[cfg(test)]
@@ -29,7 +30,6 @@ use crate::root_key::RootKeys;
 use crate::{Home, ServeError, files};
 use bucket::Bucket;
 use catalogue::Catalogue;
-use shared_list::SharedList;
 
 pub use bucket::BucketConfig;
 pub(crate) use images::OtherImages;
@@ -67,7 +67,7 @@ impl Backups {
     /// Shares the backups with other machines from now on. `store` has the list.
     pub(crate) fn share(&self, store: Arc<dyn Store>, others: Arc<dyn OtherImages>) -> Result<(), String> {
         self.catalogue.images().share(others);
-        self.catalogue.share(SharedList::new(store))
+        self.catalogue.share(store)
     }
 
     /// Applies what other machines have changed.

@@ -1,129 +1,96 @@
 //! The list of backups in etcd, which all machines share.
 //!
-//! Each machine also has the whole list in its home directory, so that it can read its backups while etcd is away. Deleted backups
-//! stay in etcd's list without properties. Otherwise a machine that was away would add them again.
+//! Each machine also has the whole list in its home directory, so that it can read its backups while etcd is unreachable. Deleted
+//! backups stay in etcd's list without properties. Otherwise a machine that missed the deletion would add them again.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-use strongroom_store::{Revision, Store, StoreError, Update, Write, settle, update, wait_for_other};
+use strongroom_store::{RecordSet, RecordsError, Write};
 
 use super::entry::Entry;
+use super::local_list::LocalList;
 use crate::control::BackupInfo;
 
-/// The list in etcd.
+/// What this machine knows of the list in etcd. It passes all changes on to the list in the home directory.
 pub(super) struct SharedList {
-    store: Arc<dyn Store>,
-    state: Mutex<State>,
-}
-
-struct State {
-    revision: Revision,
-    /// Whether everything has to be read.
-    must_load: bool,
+    local: Arc<LocalList>,
     /// The ids that etcd has, also those of deleted backups.
     known: BTreeSet<String>,
 }
 
-/// What another machine has changed.
+/// A change of the list.
 pub(super) enum Change {
     Put(Box<BackupInfo>),
     Deleted(String),
 }
 
+/// Why the list can't be read or changed.
+pub(super) struct ListError(pub(super) String);
+
+impl From<RecordsError> for ListError {
+    fn from(error: RecordsError) -> Self {
+        Self(error.to_string())
+    }
+}
+
 impl SharedList {
-    pub(super) fn new(store: Arc<dyn Store>) -> Self {
-        let state = State { revision: 0, must_load: true, known: BTreeSet::new() };
-        Self { store, state: Mutex::new(state) }
+    pub(super) fn new(local: &Arc<LocalList>) -> Self {
+        Self { local: Arc::clone(local), known: BTreeSet::new() }
     }
 
-    /// Returns what other machines have changed since the last call. The first call returns the whole list.
-    pub(super) fn changes(&self) -> Result<Vec<Change>, String> {
-        let mut state = self.state.lock();
-        let news =
-            if state.must_load { self.store.load().map(Update::All).map(Some) } else { update(&*self.store) };
-        let news = news.map_err(|error| error.to_string())?;
-        // Until everything is read.
-        state.must_load = news.is_some();
-        let (revision, writes) = match news {
-            None => (state.revision, Vec::new()),
-            Some(Update::All(snapshot)) => {
-                let write = |(key, value)| Write { key, value: Some(value) };
-                (snapshot.revision, snapshot.records.into_iter().map(write).collect())
-            }
-            Some(Update::Commits(commits)) => {
-                let revision = commits.last().map_or(state.revision, |commit| commit.revision);
-                (revision, commits.into_iter().flat_map(|commit| commit.writes).collect())
-            }
-        };
-        let changes = writes.iter().map(read).collect::<Result<Vec<_>, _>>()?;
-        state.known.extend(changes.iter().map(|change| change.id().to_owned()));
-        state.revision = revision;
-        state.must_load = false;
-        Ok(changes)
-    }
-
-    /// Tells the others that this machine has all changes that [`Self::changes`] has returned.
-    pub(super) fn note_applied(&self) {
-        if let Some(shared) = self.store.shared() {
-            shared.applied(self.state.lock().revision);
-        }
-    }
-
-    /// Returns whether etcd has a backup, or had it.
-    pub(super) fn knows(&self, id: &str) -> bool {
-        self.state.lock().known.contains(id)
-    }
-
-    /// Replaces the properties of a backup, or deletes them. Returns false if another machine was faster: [`Self::changes`] has what
-    /// it did.
-    pub(super) fn put(&self, id: &str, info: Option<&BackupInfo>) -> Result<bool, String> {
-        let value = match info {
-            Some(info) => serde_json::to_vec(&Entry::from(info)).map_err(|error| format!("{id}: {error}"))?,
-            None => Vec::new(),
-        };
-        let mut state = self.state.lock();
-        let write = Write { key: id.as_bytes().to_vec(), value: Some(value) };
-        match self.store.commit(state.revision, &[vec![write]]) {
-            Ok(revision) => {
-                state.revision = revision;
-                state.known.insert(id.to_owned());
-                Ok(true)
-            }
-            Err(StoreError::Conflict { revision, .. }) => {
-                drop(state);
-                wait_for_other(&*self.store, revision);
-                Ok(false)
-            }
-            Err(error) => Err(format!("the list of backups can't be changed: {error}")),
-        }
-    }
-
-    /// Waits until all machines have the last change. Call it without a lock that applying changes needs.
-    pub(super) fn settle(&self) {
-        let revision = self.state.lock().revision;
-        settle(&*self.store, revision);
+    /// Returns the backups of this machine that etcd never had.
+    pub(super) fn lacking(&self) -> Vec<BackupInfo> {
+        let mut all = self.local.list();
+        all.retain(|info| !self.known.contains(&info.id));
+        all
     }
 }
 
-impl Change {
-    fn id(&self) -> &str {
-        match self {
-            Self::Put(info) => &info.id,
-            Self::Deleted(id) => id,
-        }
-    }
-}
+impl RecordSet for SharedList {
+    type Entry = Change;
+    type Error = ListError;
 
-fn read(write: &Write) -> Result<Change, String> {
-    let id = String::from_utf8_lossy(&write.key).into_owned();
-    match &write.value {
-        Some(value) if !value.is_empty() => {
-            let info = Entry::read(value)
-                .map_err(|error| format!("the properties of {id} can't be read: {error}"))?;
-            Ok(Change::Put(Box::new(info)))
+    fn emptied(&self) -> Self {
+        Self::new(&self.local)
+    }
+
+    fn encode(change: &Change) -> Write {
+        let (id, value) = match change {
+            Change::Put(info) => (
+                &info.id,
+                serde_json::to_vec(&Entry::from(&**info)).expect("the keys of all maps in it are text"),
+            ),
+            Change::Deleted(id) => (id, Vec::new()),
+        };
+        Write { key: id.as_bytes().to_vec(), value: Some(value) }
+    }
+
+    fn apply(&mut self, change: Change) -> Result<(), ListError> {
+        match change {
+            Change::Put(info) => {
+                self.known.insert(info.id.clone());
+                if !self.local.has(&info) {
+                    self.local.put(*info).map_err(ListError)?;
+                }
+            }
+            // The machine that deletes a backup removes its files later, without a lock.
+            Change::Deleted(id) => {
+                self.local.forget(&id);
+                self.known.insert(id);
+            }
         }
-        _ => Ok(Change::Deleted(id)),
+        Ok(())
+    }
+
+    fn receive(&mut self, write: Write) -> Result<(), ListError> {
+        let id = String::from_utf8_lossy(&write.key).into_owned();
+        let Some(value) = write.value.filter(|value| !value.is_empty()) else {
+            self.apply(Change::Deleted(id.clone()))?;
+            return self.local.remove_here(&id).map_err(ListError);
+        };
+        let info = Entry::read(&value)
+            .map_err(|error| ListError(format!("the properties of {id} can't be read: {error}")))?;
+        self.apply(Change::Put(Box::new(info)))
     }
 }

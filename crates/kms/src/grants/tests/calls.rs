@@ -33,7 +33,7 @@ fn kms() -> (Kms, String) {
     };
     let there = KeyPlace { region: "eu-west-1".parse().unwrap(), ..place.clone() };
     let mut entries = Some(vec![Entry::Core(core), record(place.clone()), record(there)]);
-    kms.records.change(|_| Ok((entries.take().unwrap_or_default(), ()))).unwrap();
+    kms.change(|_| Ok((entries.take().unwrap_or_default(), ()))).unwrap();
     (kms, place.arn())
 }
 
@@ -272,7 +272,7 @@ fn a_key_has_at_most_50_000_grants() {
     let first = kms.records.read().grants.values().next().unwrap()[&id].as_ref().clone();
     let more = (0..49_998).map(|number| Entry::Grant(Grant { id: format!("{number:064}"), ..first.clone() }));
     let mut more = Some(more.collect());
-    kms.records.change(|_| Ok((more.take().unwrap_or_default(), ()))).unwrap();
+    kms.change(|_| Ok((more.take().unwrap_or_default(), ()))).unwrap();
     create(&kms, &key, json!({"Name": "last"}));
     let request =
         json!({"KeyId": key, "GranteePrincipal": role(OTHER), "Operations": ["Decrypt"], "Name": "one more"});

@@ -1,4 +1,4 @@
-//! Keeps the workspace liveable: what people agree on, and then forget, is checked here.
+//! Checks rules of the workspace that are easy to forget.
 
 use std::collections::BTreeSet;
 use std::env;
@@ -6,11 +6,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Files aim for 300 lines; this is the wall.
+/// The most lines of a file. Files aim for 300.
 const MAX_LINES: usize = 800;
 
-/// Where `unsafe` may stand: the two rooms that product code has for it, and code that only tests run.
-const UNSAFE_ROOMS: [&str; 5] =
+/// The folders that may use `unsafe`: two with product code, the others only for tests.
+const UNSAFE_FOLDERS: [&str; 5] =
     ["pkcs11-shim/", "crates/crypto/src/ffi/", "crates/testkit/", "tests/", "benches/"];
 
 /// Ends of the names of files that are read as text.
@@ -88,14 +88,14 @@ fn files_are_short() {
 }
 
 #[test]
-fn unsafe_code_stays_in_its_rooms() {
+fn unsafe_code_stays_in_its_folders() {
     let offences = offences(|path, line| {
         let code = line.split("//").next().unwrap_or_default();
-        let room = UNSAFE_ROOMS.iter().any(|room| path.starts_with(room));
+        let is_allowed = UNSAFE_FOLDERS.iter().any(|folder| path.starts_with(folder));
         let lint = code.contains("unsafe_code")
             || code.contains("unsafe_op_in_unsafe_fn")
             || code.contains("undocumented_unsafe");
-        path.ends_with(".rs") && !room && !lint && words(code).any(|word| word == "unsafe")
+        path.ends_with(".rs") && !is_allowed && !lint && words(code).any(|word| word == "unsafe")
     });
     assert_none(&offences, "`unsafe` belongs into pkcs11-shim/ and crates/crypto/src/ffi/ (tests apart):");
 }

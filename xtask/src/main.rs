@@ -1,9 +1,10 @@
-//! Chores of the workspace: `cargo xtask quickstart`, `cargo xtask test`, `cargo xtask tools`, `cargo xtask dist`.
+//! Chores of the workspace: `cargo xtask quickstart`, `cargo xtask test`, `cargo xtask lint`, `cargo xtask tools`, `cargo xtask dist`.
 
 #![forbid(unsafe_code)]
 
 mod compile;
 mod dist;
+mod lint;
 mod packages;
 mod quickstart;
 mod runner;
@@ -23,6 +24,7 @@ cargo xtask quickstart [--home DIR]   build, bring up a cluster, serve HTTPS wit
                                       (the cluster's home is target/quickstart unless named)
 cargo xtask test                      install what the tests need, then check, build and test everything
 cargo xtask test NAME                 only the tests of a crate, such as `node`, or of a client, such as `nginx`
+cargo xtask lint                      only check Python files and shell scripts
 cargo xtask tools                     only install what the tests need
 cargo xtask dist [--binaries DIR]     make the packages that users install, in target/dist
                                       (of new binaries for old systems, or of those in DIR)
@@ -41,6 +43,7 @@ fn main() -> ExitCode {
             ["quickstart", "--home", home] => quickstart::run(Some(Path::new(home))),
             ["test"] => test::run(),
             ["test", name] => test::run_some(name),
+            ["lint"] => lint::run(),
             ["tools"] => test::all_tools(),
             ["dist"] => dist::run(None),
             ["dist", "--binaries", folder] => dist::run(Some(Path::new(folder))),

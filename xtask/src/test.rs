@@ -8,7 +8,7 @@ use crate::packages;
 use crate::runner::{self, Job};
 use crate::selection::{self, END_TO_END, Selection};
 use crate::step::{Failure, cargo, output, step};
-use crate::{dist, suites, target};
+use crate::{dist, lint, suites, target};
 
 /// Tests that measure time or fill all cores, by the beginnings of their names. They run one by one, after the others.
 const ALONE: &[&str] = &[
@@ -49,7 +49,7 @@ pub(crate) fn run() -> Result<(), Failure> {
     packages::install(packages::ETCD)?;
     // Downloads and compilers hardly delay each other.
     let (tools, programs) = thread::scope(|scope| {
-        let tools = scope.spawn(tools);
+        let tools = scope.spawn(|| tools().and_then(|()| lint::run()));
         let programs = compile(&[&["--workspace", "--all-targets"], FEATURES].concat());
         (tools.join().expect("installing doesn't panic"), programs)
     });

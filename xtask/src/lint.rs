@@ -1,0 +1,59 @@
+//! `cargo xtask lint`: checks Python files and shell scripts. The builds check Rust and Java.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use crate::step::{Failure, output, step};
+use crate::{packages, target};
+
+/// The files that are older than these checks, one in each line.
+const EXEMPT: &str = "xtask/unlinted.txt";
+/// The tools from PyPI. `pytest` has the types that the plugin uses.
+const PYTHON_TOOLS: &[&str] = &["mypy==2.5.0", "pytest==9.2.0", "ruff==0.17.8"];
+
+/// Installs the tools, and runs them.
+pub(crate) fn run() -> Result<(), Failure> {
+    let tools = target().join("lint");
+    packages::install(&["python3-venv", "shellcheck"])?;
+    packages::install_python_in(&tools, PYTHON_TOOLS)?;
+    let files = new_files()?;
+    let python: Vec<_> = files.iter().filter(|file| file.ends_with(".py")).collect();
+    let scripts: Vec<_> = files.iter().filter(|file| is_script(file)).collect();
+
+    // Without names, ruff would check all files.
+    if !python.is_empty() {
+        let ruff = || Command::new(tools.join("bin/ruff"));
+        step("ruff check", ruff().args(["check", "--no-cache", "--"]).args(&python))?;
+        step("ruff format", ruff().args(["format", "--no-cache", "--diff", "--"]).args(&python))?;
+    }
+    step("mypy", Command::new(tools.join("bin/mypy")).arg("--cache-dir").arg(tools.join("cache")))?;
+    if !scripts.is_empty() {
+        step("shellcheck", Command::new("shellcheck").arg("--").args(&scripts))?;
+    }
+    Ok(())
+}
+
+/// Returns the files of the workspace that aren't exempt, also those that git doesn't have yet.
+fn new_files() -> Result<Vec<String>, Failure> {
+    let list = fs::read_to_string(EXEMPT)
+        .map_err(|error| Failure::new(format!("{EXEMPT} can't be read: {error}")))?;
+    let exempt: BTreeSet<_> = list.lines().filter(|line| !line.starts_with('#')).collect();
+    if let Some(gone) = exempt.iter().find(|file| !Path::new(file).is_file()) {
+        return Err(Failure::new(format!("{EXEMPT} lists {gone}, which doesn't exist: remove that line")));
+    }
+    let all =
+        output(Command::new("git").args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"]))?;
+    let is_new = |file: &&str| !exempt.contains(file) && Path::new(file).is_file();
+    Ok(all.split('\0').filter(is_new).map(str::to_owned).collect())
+}
+
+/// Returns whether a file is a shell script, by its name or its first line.
+fn is_script(file: &str) -> bool {
+    let names_a_shell = |line: &str| {
+        line.starts_with("#!") && line.split(['/', ' ']).any(|word| ["sh", "bash"].contains(&word))
+    };
+    file.ends_with(".sh")
+        || fs::read_to_string(file).is_ok_and(|text| text.lines().next().is_some_and(names_a_shell))
+}

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 use strongroom_testkit::{Finished, bin_dir, python, run_with, strongroom};
-use strongroom_tests::pages::{page, recoveries};
+use strongroom_tests::pages::{blocks, page, recoveries};
 use tempfile::TempDir;
 
 const LIMIT: Duration = Duration::from_secs(240);
@@ -123,8 +123,8 @@ fn root_restores_a_backup_for_the_packaged_service() {
 #[test]
 fn the_lines_for_ci_run_tests() {
     let package = package(".deb");
-    let page = page("docs/ci.md");
-    let steps = page.lines().filter_map(|line| line.trim().strip_prefix("- "));
+    let files = blocks(&page("docs/testing.md"), "## Continuous integration", "yaml").concat();
+    let steps = files.lines().filter_map(|line| line.trim().strip_prefix("- "));
     let lines: Vec<&str> = steps
         .filter(|step| !step.starts_with("uses:"))
         .map(|step| step.strip_prefix("run: ").unwrap_or(step))

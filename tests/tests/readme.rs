@@ -1,4 +1,5 @@
-//! What the README tells people to type works, in the order in which it stands there.
+//! What the README tells people to type works, in the order in which it stands there. So do the examples for Java, OpenSSH and Python in
+//! `docs/clients.md`, which use the same cluster and key.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -37,11 +38,16 @@ impl Drop for Checkout {
 #[test]
 fn what_it_tells_to_type_works() {
     let readme = page("README.md");
-    let lines: Vec<String> = blocks(&readme, "## Use it", "sh")
+    let clients = page("docs/clients.md");
+    let sections = [(&readme, "## Use it"), (&clients, "## Java 17 (SunPKCS11)"), (&clients, "## OpenSSH")];
+    let lines: Vec<String> = sections
+        .map(|(text, heading)| blocks(text, heading, "sh").concat())
         .concat()
         .lines()
-        // Built already; and nobody to log in to.
-        .filter(|line| *line != "cargo build --release" && !line.starts_with("ssh -I"))
+        // Built already; nobody to log in to; and no agent.
+        .filter(|line| {
+            *line != "cargo build --release" && !line.starts_with("ssh -I") && !line.starts_with("ssh-add")
+        })
         .map(str::to_string)
         .collect();
     assert!(lines.len() > 10, "too few lines were found: {lines:?}");
@@ -59,8 +65,8 @@ fn what_it_tells_to_type_works() {
     assert!(certificate.stdout().contains("localhost"));
     assert_eq!(fs::metadata(checkout.folder.path().join("sig")).expect("a signature").len(), 256);
 
-    let programs = blocks(&readme, "## Use it", "python");
-    assert_eq!(programs.len(), 1);
+    let programs = blocks(&clients, "## Python", "python");
+    assert_eq!(programs.len(), 2);
     let module = bin_dir().join("libstrongroom_pkcs11.so");
     let signed = run(checkout.command(python()).args(["-c", &programs[0]]).env("MODULE", module));
     assert_eq!(signed.stdout().trim().len(), 512, "{}", signed.report());

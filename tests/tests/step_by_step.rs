@@ -1,4 +1,4 @@
-//! `docs/lifecycle.md` from nothing to a signature: what it tells to type, in one shell, as it stands there.
+//! `docs/aws-api.md` from nothing to a signature: what it tells to type, in one shell, as it stands there.
 
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -34,7 +34,7 @@ STRONGROOM_ROLE=crypto-user STRONGROOM_PIN=$PIN strongroom key list > keys
 fn from_nothing_to_a_signature_by_the_page_as_it_stands() {
     // The page has the API at its usual port, and nodes at theirs.
     alone_with_own_network(|| {
-        let steps = blocks(&page("docs/lifecycle.md"), "## Step by step", "sh");
+        let steps = blocks(&page("docs/aws-api.md"), "## Step by step", "sh");
         let (application, operator) = steps.split_last().expect("the page's steps");
         assert!(operator.len() > 4 && application.contains("p11 --sign"), "{steps:?}");
         let script = [&operator.concat(), NO_SOCKETS, application, WITHOUT_A_PAIR, AFTERWARDS].concat();

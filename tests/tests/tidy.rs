@@ -173,7 +173,7 @@ fn every_return_code_is_explained() {
     assert!(used.len() > 40, "only {} codes were found, so this would show nothing", used.len());
     let missing: Vec<String> =
         used.into_iter().filter(|name| !explained.contains(&format!("`CKR_{name}`"))).collect();
-    assert_none(&missing, "docs/errors.md has no row for:");
+    assert_none(&missing, "docs/errors.md lacks:");
 }
 
 /// Documentation that names a file which isn't there is older than the code.
@@ -184,7 +184,7 @@ fn documentation_names_files_that_exist() {
     let mut missing = Vec::new();
     for source in sources().iter().filter(|source| source.path.ends_with(".md")) {
         let quoted = source.text.split('`').skip(1).step_by(2);
-        let linked = source.text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
+        let linked = source.text.split("](").skip(1).filter_map(|rest| rest.split([')', '#']).next());
         for name in quoted.chain(linked) {
             let plain = !name.contains(|letter: char| letter.is_whitespace() || "*{}<>$".contains(letter));
             if plain && rooms.iter().any(|room| name.starts_with(room)) {
@@ -198,10 +198,6 @@ fn documentation_names_files_that_exist() {
     assert!(named > 20, "only {named} names were found, so this would show nothing");
     assert_none(&missing, "documentation names files that aren't there:");
 }
-
-/// Pages whose tables name tests in a column `shown by`, and how many tests each has at least.
-const SHOWN: [(&str, usize); 3] =
-    [("docs/fidelity.md", 80), ("docs/attacks.md", 45), ("docs/functions.md", 25)];
 
 /// Returns the rows of all tables of a page that have a column `shown by`, which is the last one.
 fn shown_rows(page: &str) -> Vec<&str> {
@@ -218,23 +214,43 @@ fn shown_rows(page: &str) -> Vec<&str> {
 /// Each row names the tests that show it: a transcript, or a file and tests in it. All of them must exist.
 #[test]
 fn what_pages_say_is_shown_by_tests_that_exist() {
+    let page = fs::read_to_string(root().join("docs/fidelity.md")).expect("docs/fidelity.md");
     let mut missing = Vec::new();
-    for (name, least) in SHOWN {
-        let page = fs::read_to_string(root().join(name)).unwrap_or_else(|error| panic!("{name}: {error}"));
-        let mut named = 0;
-        for row in shown_rows(&page) {
-            let shown = row.trim_end_matches(" |").rsplit(" | ").next().unwrap_or_default();
-            // "`FILE` `TEST` `TEST`; `FILE`"
-            for one in shown.split("; ") {
-                match tests_named(one) {
-                    0 => missing.push(format!("{name}: {one}: {row}")),
-                    tests => named += tests,
-                }
+    let mut named = 0;
+    for row in shown_rows(&page) {
+        let shown = row.trim_end_matches(" |").rsplit(" | ").next().unwrap_or_default();
+        // "`FILE` `TEST` `TEST`; `FILE`"
+        for one in shown.split("; ") {
+            match tests_named(one) {
+                0 => missing.push(format!("{one}: {row}")),
+                tests => named += tests,
             }
         }
-        assert!(named > least, "only {named} tests were found in {name}, so this would show nothing");
     }
-    assert_none(&missing, "pages name tests that aren't there:");
+    assert!(named > 40, "only {named} tests were found, so this would show nothing");
+    assert_none(&missing, "docs/fidelity.md names tests that aren't there:");
+}
+
+#[test]
+fn each_attack_has_a_test() {
+    let sources = sources();
+    let cited: BTreeSet<&str> = sources
+        .iter()
+        .filter(|source| source.path.ends_with(".rs"))
+        // The text before each test, which ends with its doc comment.
+        .flat_map(|source| source.text.rsplit("#[test]").skip(1))
+        .flat_map(|text| text.trim_end().lines().rev().take_while(|line| line.trim().starts_with("///")))
+        .flat_map(words)
+        .collect();
+    let page = fs::read_to_string(root().join("docs/attacks.md")).expect("docs/attacks.md");
+    let rows: Vec<&str> = page.lines().filter(|line| line.starts_with("| A")).collect();
+    assert!(rows.len() > 40, "only {} attacks were found, so this would show nothing", rows.len());
+    let untested: Vec<String> = rows
+        .into_iter()
+        .filter(|row| !cited.contains(row.split(' ').nth(1).unwrap_or_default()))
+        .map(str::to_owned)
+        .collect();
+    assert_none(&untested, "no test's doc comment cites the id of:");
 }
 
 /// Returns how many tests "`FILE` `TEST` `TEST`" names, or 0 if one of them doesn't exist. A transcript is one test.

@@ -66,7 +66,7 @@ fn a_key_is_on_one_node_only() {
 #[test]
 fn there_are_no_sessions_left() {
     let cluster = Cluster::start();
-    load_example(&cluster, "There are no sessions left");
+    cluster.load_plan("[[fault]]\nnth = 3\nfull = \"sessions\"");
     assert_eq!(play(&cluster, &["open_sessions"]), "ok ok SessionCount ok");
 }
 

@@ -1,4 +1,4 @@
-//! Examples in which something happens to the cluster.
+//! Plans by which something happens to the cluster.
 
 use std::fs;
 
@@ -6,7 +6,7 @@ use strongroom_testkit::Cluster;
 use strongroom_tests::approver::Approver;
 use strongroom_tests::conversation::Conversation;
 
-use super::{cluster_with_key, data, load_example, play, refusal};
+use super::{cluster_with_key, data, play, refusal};
 
 #[test]
 fn users_differ_after_an_outage() {
@@ -14,7 +14,7 @@ fn users_differ_after_an_outage() {
     let cluster = builder.crypto_user("app", "apps-secret").start();
     let folder = cluster.folder().join("w");
     fs::create_dir(&folder).expect("a folder");
-    load_example(&cluster, "Users differ after an outage");
+    cluster.load_plan("[[fault]]\ndisconnect = 1");
     let mut officer = Conversation::of(&cluster, &folder, "admin", "admin", "admins-secret");
     officer.must("user create --username late --role crypto-user --password lates-secret");
     cluster.clear_plan();
@@ -29,7 +29,7 @@ fn a_backup_cannot_be_restored() {
     let backup = data(&cluster, &["backup", "create"]);
     let id = backup["id"].as_str().expect("an id");
     data(&cluster, &["backup", "verify", "--id", id]);
-    load_example(&cluster, "A backup can't be restored");
+    cluster.load_plan("[[fault]]\ndamage = \"backup\"");
     assert!(refusal(&cluster, &["backup", "verify", "--id", id]).contains("it was changed or cut short"));
     refusal(&cluster, &["backup", "restore", "--id", id, "--name", "clone"]);
 }
@@ -37,7 +37,7 @@ fn a_backup_cannot_be_restored() {
 #[test]
 fn the_token_is_removed_while_it_signs() {
     let cluster = cluster_with_key();
-    load_example(&cluster, "The token is removed while it signs");
+    cluster.load_plan("[[fault]]\nfunction = \"C_Sign\"\nnth = 2\nremove_token = true\nfor = \"500ms\"");
     assert_eq!(play(&cluster, &["sign_and_return"]), "ok DeviceRemoved SessionHandleInvalid ok");
 }
 
@@ -55,7 +55,7 @@ fn the_clock_jumps_past_the_expiry_of_a_quorum_token() {
     admin.must("quorum token-sign generate --service quorum --token token.json");
     approvers.iter().for_each(|approver| approver.approve(&folder.join("token.json")));
     let lower = "quorum token-sign set-quorum-value --service quorum --value 1 --approval token.json";
-    load_example(&cluster, "The clock jumps past the expiry of a quorum token");
+    cluster.load_plan("[[fault]]\nclock = \"+1h\"");
     admin.fails(lower);
     cluster.clear_plan();
     admin.must(lower);

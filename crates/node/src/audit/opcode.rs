@@ -193,12 +193,18 @@ mod tests {
     fn the_page_has_the_table() {
         let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/audit-log.md");
         let page = std::fs::read_to_string(page).unwrap();
-        for opcode in ALL {
-            let row = format!("| `{}` | {:#x} | {} |", opcode.name, opcode.number, opcode.log.label().0);
-            assert!(page.contains(&row), "docs/audit-log.md lacks {row}");
+        let mut listed = 0;
+        for log in ALL.iter().map(|opcode| opcode.log).collect::<HashSet<_>>() {
+            let start = format!("| {} | ", log.label().0);
+            let row = page.lines().find(|line| line.starts_with(&start)).unwrap_or_default();
+            for opcode in ALL.iter().filter(|opcode| opcode.log == log) {
+                let entry = format!("`{}` {:#x}", opcode.name, opcode.number);
+                let is_listed = row.split([',', '|']).any(|text| text.trim() == entry);
+                assert!(is_listed, "docs/audit-log.md lacks {entry} in the row {start}");
+            }
+            listed += row.split(',').count();
         }
-        let rows = page.lines().filter(|line| line.starts_with("| `CN_") || line.starts_with("| `SR_"));
-        assert_eq!(rows.count(), ALL.len());
+        assert_eq!(listed, ALL.len());
     }
 
     #[test]

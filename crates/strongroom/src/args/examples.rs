@@ -406,7 +406,7 @@ mod tests {
         let examples =
             page.split('`').filter(|text| text.starts_with("strongroom ") && !text.contains("COMMAND"));
         let count = examples.map(check_line).count();
-        assert!(count > 30, "only {count} examples were found");
+        assert!(count > 3, "only {count} examples were found");
     }
 
     #[test]

@@ -52,7 +52,7 @@ impl Level {
 
 static LEVEL: AtomicU8 = AtomicU8::new(0);
 /// The absolute path of the log file at the first `C_Initialize`. An application may change its working directory and
-/// its environment later (docs/functions.md, What clients rely on, 4).
+/// its environment later.
 static FILE: OnceLock<Option<PathBuf>> = OnceLock::new();
 
 /// The settings from the first configuration file.
@@ -117,7 +117,7 @@ pub(crate) fn write(level: Level, message: fmt::Arguments<'_>) {
     // The application must not fail because of the log.
     let _ = match FILE.get().cloned().flatten().or_else(configured) {
         // Opened for each message. Some daemons close all descriptors that they don't know, and open others under the
-        // same numbers (docs/functions.md, What clients rely on, 17).
+        // same numbers.
         Some(path) => std::fs::OpenOptions::new()
             .append(true)
             .create(true)

@@ -398,7 +398,7 @@ pub(crate) fn unexpected() -> Error {
 }
 
 /// Reads the configuration that the application has named, or searches for one. If there is none any more, returns the first one that
-/// this process had: some applications clear the environment in their workers (docs/functions.md, What clients rely on, 4).
+/// this process had: some applications clear the environment in their workers.
 fn configuration(named: Option<&Path>) -> std::result::Result<Config, ConfigError> {
     static FIRST: OnceLock<Config> = OnceLock::new();
     if let Some(named) = named {

@@ -115,8 +115,7 @@ pub(crate) fn mechanism_info(
     })
 }
 
-/// Returns the token's flags. Some applications decide by them which functions to call (docs/functions.md, What
-/// clients rely on, 7).
+/// Returns the token's flags. Some applications decide by them which functions to call.
 fn token_flags(cluster: &ClusterInfo) -> CK_FLAGS {
     let has_users = cluster.default_user.is_some() || cluster.profile == Profile::CloudHsm;
     // Only the state of a digest can be saved, and restoring it needs no key.

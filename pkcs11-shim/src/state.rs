@@ -91,7 +91,7 @@ pub(crate) fn changing() -> RwLockReadGuard<'static, ()> {
 }
 
 /// `C_Initialize` (PKCS#11 2.40, section 5.4). The module creates no threads, and always uses the operating system's
-/// locks instead of the application's (docs/functions.md, What clients rely on, 5).
+/// locks instead of the application's.
 pub(crate) fn initialize(arguments: Src<CK_C_INITIALIZE_ARGS>) -> Result<()> {
     let config = match arguments.get() {
         Some(arguments) => {

@@ -156,6 +156,7 @@ fn a_key_from_before_works_elsewhere_when_its_cluster_is_gone() {
     assert_eq!(encrypt(&module, &elsewhere.0.join("client.toml"), &slot, cluster.folder()), expected);
 }
 
+/// docs/attacks.md, A33.
 #[test]
 fn what_was_touched_or_is_of_another_installation_is_refused_and_nothing_has_changed() {
     let cluster = cluster();

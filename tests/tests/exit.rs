@@ -1,5 +1,5 @@
 //! The ends of processes and of modules: exits without `C_Finalize`, from handlers and from threads, `dlclose`,
-//! descriptors closed by others, signals, `exec` (docs/functions.md, What clients rely on, 1, 4, 15 and 17 to 19).
+//! descriptors closed by others, signals, `exec`. Real clients rely on all of this.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -30,6 +30,7 @@ fn an_exit_without_c_finalize_is_fine() {
     play_all(&["no_finalize", "exit_in_thread"]);
 }
 
+/// OpenSSL calls `C_Finalize` there, after other clean-up code.
 #[test]
 fn calls_in_exit_handlers_work() {
     play_all(&["atexit_after", "atexit_before", "thread_destructor"]);
@@ -60,6 +61,7 @@ fn what_a_process_prints_without_standard_output_reaches_no_node() {
     play_all(&["closes_standard"]);
 }
 
+/// NGINX's workers do that.
 #[test]
 fn a_process_that_gives_up_its_rights_its_environment_and_its_folder_goes_on() {
     play_all(&["turns_into_a_server"]);

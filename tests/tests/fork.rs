@@ -1,5 +1,5 @@
 //! Fork: children use what their parent has, with a second `C_Initialize` and without, and end what is theirs
-//! without ending the parent's (docs/functions.md, What clients rely on, 2 and 3).
+//! without ending the parent's.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! Threads: any number of them, in any session, at any moment (docs/functions.md, What clients rely on, 14 and 18).
+//! Threads: any number of them, in any session, at any moment.
 
 use std::sync::Barrier;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -8,7 +8,7 @@ use strongroom_server::ServeError;
 
 macro_rules! error_codes {
     ($($(#[doc = $meaning:literal])+ $name:ident = $code:literal,)*) => {
-        /// A code for failures that have no PKCS#11 return code. `docs/errors.md` explains each.
+        /// A code for failures that have no PKCS#11 return code. `docs/errors.md` lists them.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub(crate) enum ErrorCode {
             $($(#[doc = $meaning])+ $name,)*

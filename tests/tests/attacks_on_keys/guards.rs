@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// A1 to A3: keys whose usages give other keys away.
+/// A1, A2 and A3: keys whose usages give other keys away.
 #[test]
 fn no_key_wraps_and_decrypts_under_strict() {
     alone(|| {

@@ -1,4 +1,4 @@
-//! Before `C_Initialize`, its arguments, and after `C_Finalize` (docs/functions.md, What clients rely on, 5).
+//! Before `C_Initialize`, its arguments, and after `C_Finalize`.
 
 use std::ffi::{CString, c_void};
 use std::ptr;

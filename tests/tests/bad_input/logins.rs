@@ -1,4 +1,4 @@
-//! PINs and logins (docs/functions.md, What clients rely on, 8 and 9).
+//! PINs and logins.
 
 use cryptoki_sys::*;
 use strongroom_model::ReturnCode;

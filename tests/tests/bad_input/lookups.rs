@@ -1,4 +1,4 @@
-//! `C_GetAttributeValue` (docs/functions.md, What clients rely on, 11).
+//! `C_GetAttributeValue`.
 
 use std::ptr;
 

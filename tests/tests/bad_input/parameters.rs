@@ -1,5 +1,4 @@
-//! Mechanism parameters: of the wrong length, with pointers to nowhere, freed right after `Init` (docs/functions.md, What clients
-//! rely on, 12).
+//! Mechanism parameters: of the wrong length, with pointers to nowhere, freed right after `Init`.
 
 use std::ptr;
 

@@ -44,6 +44,7 @@ const KINDS: [CK_MECHANISM_TYPE; 24] = [
     0x7777_7777,
 ];
 
+/// docs/attacks.md, A37.
 #[test]
 fn sixty_thousand_calls_of_any_function_with_anything_crash_nothing_and_leak_nothing() {
     alone(|| {

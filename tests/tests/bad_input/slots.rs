@@ -1,4 +1,4 @@
-//! Slots, tokens and mechanisms (docs/functions.md, What clients rely on, 6, 7 and 15).
+//! Slots, tokens and mechanisms.
 
 use std::ptr;
 

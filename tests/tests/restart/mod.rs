@@ -1,5 +1,5 @@
 //! Daemons that end, die, stop and come back under running clients: login and token handles go on, session keys
-//! are gone and say so, nothing is ever wrong (docs/functions.md, What clients rely on, 20).
+//! are gone and say so, nothing is ever wrong.
 
 mod absent;
 mod frozen;

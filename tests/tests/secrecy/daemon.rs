@@ -25,6 +25,7 @@ fn go_on(session: Session<'_>) {
     }
 }
 
+/// docs/attacks.md, A39.
 #[test]
 fn destroyed_keys_are_gone_from_the_daemons_memory() {
     alone_with_own_mounts(|| {

@@ -127,7 +127,7 @@ fn exits_and_descriptors_are_as_by_sockets() {
     );
 }
 
-/// TLS adds C code to the module. It must not be exported or run at exit (docs/functions.md, What clients rely on, 1 and 15).
+/// TLS adds C code to the module. It must not be exported or run at exit.
 #[test]
 fn the_module_exports_and_leaves_nothing_more_than_without_tls() {
     let cluster = single_module();

@@ -186,7 +186,7 @@ Then, for example:
   {strongroom} status --human --home {home}
   {strongroom} down --home {home}
 
-README.md has set-ups for Java, OpenSSH, Python and others.",
+docs/clients.md has set-ups for Java, OpenSSH, Python and others.",
             config = self.config,
             module = self.module,
             pin = self.pin_file.display(),

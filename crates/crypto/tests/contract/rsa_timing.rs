@@ -92,6 +92,7 @@ fn takes_as_long_for_all(public: &Key, run: &dyn Fn(&[u8])) {
     panic!("seconds for {:?}, and for a class with more work:\n{said}", CLASSES.map(|(name, _)| name));
 }
 
+/// docs/attacks.md, A15t.
 #[test]
 fn bad_padding_takes_as_long_as_good() {
     let template = Attributes::new().with(AttributeType::MODULUS_BITS, 1024);

@@ -52,7 +52,8 @@ pub(super) fn find(arguments: &ImportSoftHsm) -> Result<Vec<Source>, Failure> {
 fn open(token: &Token, arguments: &ImportSoftHsm) -> Result<Source, Failure> {
     let pin = match &arguments.pin {
         Some(pin) => pin.read_new()?,
-        None => password::ask(&format!("the user PIN of the SoftHSM token {:?}", token.label()))?,
+        None => password::ask(&format!("the user PIN of the SoftHSM token {:?}", token.label()))
+            .map_err(|failure| failure.then("Use `--pin -` to read it from standard input"))?,
     };
     let objects = token.open(pin.as_bytes()).map_err(refused)?;
     let officer_pin = arguments.so_pin.as_ref().map(|pin| pin.read_new()).transpose()?;

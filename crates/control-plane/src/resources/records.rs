@@ -1,8 +1,12 @@
-//! What the estate keeps of clusters and HSMs, and beside the catalogue of backups.
+//! The records of clusters and HSMs, and the notes beside the catalogue of backups.
+//!
+//! The stored JSON is derived from these types, so a member's name must not change. A member that is added later is an `Option`,
+//! or has a `#[serde(default)]`.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
+use serde::{Deserialize, Serialize};
 use strongroom_model::NodeId;
 
 use super::data_plane::Kind;
@@ -16,14 +20,14 @@ use crate::{AccountId, Caller};
 pub(super) type Tags = BTreeMap<TagKey, TagValue>;
 
 /// Whose something is, and where.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Owner {
     pub(super) account: AccountId,
     pub(super) region: Region,
 }
 
 /// A cluster. One that is deleted is kept while there are backups of it.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct ClusterRecord {
     pub(super) owner: Owner,
     pub(super) id: ClusterId,
@@ -49,7 +53,7 @@ pub(super) struct ClusterRecord {
 }
 
 /// An HSM of a cluster.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct HsmRecord {
     pub(super) id: HsmId,
     pub(super) zone: AvailabilityZone,
@@ -59,16 +63,17 @@ pub(super) struct HsmRecord {
     pub(super) address: Option<Ipv4Addr>,
     /// Which node it is. None in `CREATE_IN_PROGRESS`: it's still to be made; in `DELETE_IN_PROGRESS`: it's gone.
     pub(super) node: Option<NodeId>,
-    /// The machine that makes and removes the node, if there are several.
-    pub(super) machine: Option<String>,
     pub(super) state: HsmState,
     /// When the state ends, if it's one that passes by itself.
     pub(super) until: Option<Timestamp>,
     pub(super) message: Option<String>,
+    /// The machine that makes and removes the node, if there are several.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) machine: Option<String>,
 }
 
 /// What is kept of a backup beside its entry in the catalogue.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct BackupNotes {
     pub(super) tags: Tags,
     pub(super) policy: Option<ResourcePolicy>,

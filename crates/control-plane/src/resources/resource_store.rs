@@ -1,4 +1,4 @@
-//! The estate's records, in memory and in a store: both have the same, and a change is in both or in none.
+//! The records, in memory and in a store: both have the same, and a change is in both or in none.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use strongroom_store::{Commit, Revision, SharedStore, Snapshot, Store, StoreErro
 
 use super::ResourceError;
 use super::records::{BackupNotes, ClusterRecord};
-use super::stored::{StoredCluster, StoredNotes, decode, encode};
+use super::stored::{decode, encode};
 use crate::ApiError;
 
 const CLUSTER: u8 = b'c';
@@ -60,11 +60,9 @@ impl ResourceStore {
         let (kind, id) = write.key.split_first().ok_or_else(unknown)?;
         let id = name(id);
         let entry = match (*kind, &write.value) {
-            (CLUSTER, Some(value)) => {
-                Entry::Cluster(Box::new(decode::<StoredCluster, _>(value).ok_or_else(unknown)?))
-            }
+            (CLUSTER, Some(value)) => Entry::Cluster(Box::new(decode(value).ok_or_else(unknown)?)),
             (CLUSTER, None) => Entry::NoCluster(id),
-            (BACKUP, Some(value)) => Entry::Backup(id, decode::<StoredNotes, _>(value).ok_or_else(unknown)?),
+            (BACKUP, Some(value)) => Entry::Backup(id, decode(value).ok_or_else(unknown)?),
             (BACKUP, None) => Entry::NoBackup(id),
             _ => return Err(unknown()),
         };
@@ -125,7 +123,7 @@ impl ResourceStore {
             if let (StoreError::Conflict { revision, .. }, Some(_)) = (&error, self.store.shared()) {
                 self.conflict = Some(*revision);
             } else {
-                tracing::error!("the estate's records can't be written: {error}");
+                tracing::error!("the records of clusters and backups can't be written: {error}");
             }
             ApiError::internal(format!("the records of clusters and backups can't be written: {error}"))
         })?;
@@ -158,11 +156,9 @@ impl ResourceStore {
 
 fn write(entry: &Entry) -> Result<Write, ApiError> {
     let (kind, id, value) = match entry {
-        Entry::Cluster(record) => {
-            (CLUSTER, record.id.as_str(), Some(encode(&StoredCluster::from(&**record))?))
-        }
+        Entry::Cluster(record) => (CLUSTER, record.id.as_str(), Some(encode(record)?)),
         Entry::NoCluster(id) => (CLUSTER, id.as_str(), None),
-        Entry::Backup(id, notes) => (BACKUP, id.as_str(), Some(encode(&StoredNotes::from(notes))?)),
+        Entry::Backup(id, notes) => (BACKUP, id.as_str(), Some(encode(notes)?)),
         Entry::NoBackup(id) => (BACKUP, id.as_str(), None),
     };
     Ok(Write { key: [&[kind], id.as_bytes()].concat(), value })

@@ -1,22 +1,18 @@
 //! The AWS API `cloudhsmv2`: its operations, and the clusters, HSMs and backups behind them.
 //!
-//! [`shapes`] has the inputs and outputs of the 18 operations. [`Operations`] is the interface that carries them out, and
-//! [`resources`] implements it. [`CloudHsmApi`] makes it a service of the AWS API.
+//! [`shapes`] has the inputs and outputs of the 18 operations. [`resources::ResourceManager`] carries them out, as a
+//! [`Service`](strongroom_aws::Service) with the table [`OPERATIONS`].
 
 #![forbid(unsafe_code)]
 
+mod answer;
 mod constraints;
-mod dispatch;
-mod error;
+pub mod errors;
 mod model;
-mod operations;
 pub mod resources;
 mod service;
 pub mod shapes;
 mod tokens;
 
-pub use dispatch::OPERATIONS;
-pub use error::{ApiError, ErrorKind};
-pub use operations::Operations;
-pub use service::{API, CloudHsmApi};
-pub use strongroom_aws::{AccountId, Caller};
+pub use answer::{Output, answer};
+pub use service::{API, OPERATIONS};

@@ -3,10 +3,10 @@
 use base64ct::{Base64UrlUnpadded, Encoding};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
+use strongroom_aws::{Caller, Exception};
 
-use crate::dispatch::Operation;
+use crate::errors;
 use crate::shapes::{Position, Timestamp};
-use crate::{ApiError, Caller};
 
 /// A digest of a list request: operation, account, region and filters, without the page.
 ///
@@ -18,13 +18,13 @@ const DIGEST: usize = 8;
 const TIME: usize = 8;
 
 impl List {
-    pub(crate) fn of(operation: Operation, caller: &Caller, request: &Value) -> Self {
+    pub(crate) fn of(operation: &str, caller: &Caller, request: &Value) -> Self {
         let mut request = request.clone();
         if let Value::Object(members) = &mut request {
             members.remove("NextToken");
             members.remove("MaxResults");
         }
-        let text = format!("{}\n{}\n{}\n{request}", operation.name(), caller.account, caller.region);
+        let text = format!("{operation}\n{}\n{}\n{request}", caller.account, caller.region);
         Self(shortened(&[text.as_bytes()]))
     }
 
@@ -35,10 +35,10 @@ impl List {
     }
 
     /// Replaces the token in a request by its position.
-    pub(crate) fn open_token(&self, request: &mut Value) -> Result<(), ApiError> {
+    pub(crate) fn open_token(&self, request: &mut Value) -> Result<(), Exception> {
         let Some(token) = request.get_mut("NextToken") else { return Ok(()) };
         let position = token.as_str().and_then(|token| self.position(token)).ok_or_else(|| {
-            ApiError::invalid(
+            errors::invalid(
                 "NextToken belongs to another request. Request the first page without it, and don't change Filters or the \
                  order between pages.",
             )
@@ -78,7 +78,7 @@ mod tests {
     #[test]
     fn the_longest_key_has_a_token() {
         let caller = Caller::new("123456789012".parse().unwrap(), "us-east-1".parse().unwrap(), "");
-        let list = List::of(Operation::ListTags, &caller, &json!({"ResourceId": "x", "MaxResults": 1}));
+        let list = List::of("ListTags", &caller, &json!({"ResourceId": "x", "MaxResults": 1}));
         for id in ["a".to_owned(), "\u{10330}".repeat(128)] {
             let position = Position { created: Timestamp::from_millis(-1), id };
             let token = list.token(&position);

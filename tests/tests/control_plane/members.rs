@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use strongroom_aws::{ApiConfig, ApiServer};
-use strongroom_control_plane::CloudHsmApi;
 use strongroom_testkit::{python, run};
 
 use crate::control_plane::echo::Echo;
@@ -13,8 +12,7 @@ use crate::control_plane::service::{Service, client_at, python_program};
 #[test]
 fn in_boto3() {
     let config = ApiConfig { listen: SocketAddr::from(([127, 0, 0, 1], 0)), ..ApiConfig::default() };
-    let server = ApiServer::start(config, vec![Arc::new(CloudHsmApi::new(Arc::new(Echo::default())))])
-        .expect("a server");
+    let server = ApiServer::start(config, vec![Arc::new(Echo::default())]).expect("a server");
     for protocol in ["json", "smithy-rpc-v2-cbor"] {
         let mut program = client_at(&format!("http://{}", server.local_addr()), python());
         run(program.arg(python_program("every_operation.py")).env("PROTOCOL", protocol));

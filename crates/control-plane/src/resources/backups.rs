@@ -1,14 +1,16 @@
 //! DescribeBackups, ModifyBackupAttributes, DeleteBackup and RestoreBackup.
 
+use strongroom_aws::{Caller, Exception};
+
 use super::data_plane::Image;
 use super::policy::SharedAction;
 use super::reconcile::DELETION_WINDOW;
 use super::records::{Owner, tag_list};
 use super::resource_store::ResourceStore;
 use super::work::{instant, seconds};
-use super::{Controller, State, pages};
+use super::{ResourceManager, State, pages};
+use crate::errors;
 use crate::shapes::*;
-use crate::{ApiError, Caller};
 
 /// The greatest number of backups in a page, as in the API's model.
 const PAGE: u32 = 50;
@@ -26,83 +28,86 @@ impl ResourceStore {
     }
 }
 
-impl Controller {
-    pub(super) fn describe_backups(
+impl ResourceManager {
+    /// Lists the caller's backups, or those that are shared with them.
+    pub(crate) fn describe_backups(
         &self,
-        state: &mut State,
-        now: Timestamp,
         caller: &Caller,
         input: DescribeBackupsInput,
-    ) -> Result<DescribeBackupsOutput, ApiError> {
-        let me = Owner::of(caller);
-        let is_for_me = |owner: &Owner, image: &Image| {
-            if input.shared == Some(true) {
-                self.is_shared(&state.resource_store, caller, owner, image, now, &SharedAction::Describe)
-            } else {
-                *owner == me
-            }
-        };
-        let all = self.plane.images().into_iter().filter_map(|image| {
-            let owner = state.resource_store.owner_of(&image)?;
-            if !is_for_me(&owner, &image) {
-                return None;
-            }
-            // Scripts rely on the order of creation when they use the first or the last backup.
-            let position =
-                Position { created: image.created, id: format!("{:016x} {}", image.number, image.id) };
-            Some((position, self.backup_view(&state.resource_store, &owner, &image, now)?))
-        });
-        let backups = all.filter(|(_, backup)| fits(&input.filters, backup)).collect();
-        let size = pages::size(input.max_results, PAGE);
-        // The API's model doesn't say which order is the default. This is newest first.
-        let is_ascending = input.sort_ascending == Some(true);
-        let (backups, next_token) =
-            pages::page(backups, is_ascending, input.next_token.as_ref(), size, |(position, _)| {
-                position.clone()
+    ) -> Result<Page<Backup>, Exception> {
+        self.with(caller, |state, now| {
+            let me = Owner::of(caller);
+            let is_for_me = |owner: &Owner, image: &Image| {
+                if input.shared == Some(true) {
+                    self.is_shared(&state.resource_store, caller, owner, image, now, &SharedAction::Describe)
+                } else {
+                    *owner == me
+                }
+            };
+            let all = self.plane.images().into_iter().filter_map(|image| {
+                let owner = state.resource_store.owner_of(&image)?;
+                if !is_for_me(&owner, &image) {
+                    return None;
+                }
+                // Scripts rely on the order of creation when they use the first or the last backup.
+                let position =
+                    Position { created: image.created, id: format!("{:016x} {}", image.number, image.id) };
+                Some((position, self.backup_view(&state.resource_store, &owner, &image, now)?))
             });
-        let backups = backups.into_iter().map(|(_, backup)| backup).collect();
-        Ok(DescribeBackupsOutput { backups, next_token })
+            let backups = all.filter(|(_, backup)| fits(&input.filters, backup)).collect();
+            let size = pages::size(input.max_results, PAGE);
+            // The API's model doesn't say which order is the default. This is newest first.
+            let is_ascending = input.sort_ascending == Some(true);
+            let Page { items, next_token } =
+                pages::page(backups, is_ascending, input.next_token.as_ref(), size, |(position, _)| {
+                    position.clone()
+                });
+            Ok(Page { items: items.into_iter().map(|(_, backup)| backup).collect(), next_token })
+        })
     }
 
-    pub(super) fn modify_backup_attributes(
+    /// Sets whether a backup expires.
+    pub(crate) fn modify_backup_attributes(
         &self,
-        state: &mut State,
-        now: Timestamp,
         caller: &Caller,
         input: ModifyBackupAttributesInput,
-    ) -> Result<ModifyBackupAttributesOutput, ApiError> {
-        let image = self.own_ready(state, now, caller, &input.backup_id, "be modified")?;
-        let image = self.plane.keep_image(&image.id, input.never_expires)?;
-        Ok(ModifyBackupAttributesOutput { backup: self.shown(state, caller, &image, now)? })
+    ) -> Result<Backup, Exception> {
+        self.with(caller, |state, now| {
+            let image = self.own_ready(state, now, caller, &input.backup_id, "be modified")?;
+            let image = self.plane.keep_image(&image.id, input.never_expires)?;
+            self.shown(state, caller, &image, now)
+        })
     }
 
-    pub(super) fn delete_backup(
+    /// Schedules the deletion of a backup in seven days.
+    pub(crate) fn delete_backup(
         &self,
-        state: &mut State,
-        now: Timestamp,
         caller: &Caller,
         input: DeleteBackupInput,
-    ) -> Result<DeleteBackupOutput, ApiError> {
-        let image = self.own_ready(state, now, caller, &input.backup_id, "be deleted")?;
-        let at = seconds(now.plus_seconds(DELETION_WINDOW));
-        let image = self.plane.delete_image(&image.id, at)?;
-        Ok(DeleteBackupOutput { backup: self.shown(state, caller, &image, now)? })
+    ) -> Result<Backup, Exception> {
+        self.with(caller, |state, now| {
+            let image = self.own_ready(state, now, caller, &input.backup_id, "be deleted")?;
+            let at = seconds(now.plus_seconds(DELETION_WINDOW));
+            let image = self.plane.delete_image(&image.id, at)?;
+            self.shown(state, caller, &image, now)
+        })
     }
 
-    pub(super) fn restore_backup(
+    /// Cancels the deletion of a backup.
+    pub(crate) fn restore_backup(
         &self,
-        state: &mut State,
-        now: Timestamp,
         caller: &Caller,
         input: RestoreBackupInput,
-    ) -> Result<RestoreBackupOutput, ApiError> {
-        let image = self.own_backup(state, now, caller, &input.backup_id)?;
-        let is = self.backup_state(&image, now);
-        if is != BackupState::PendingDeletion {
-            return Err(wrong_state(&image, is, "be restored", BackupState::PendingDeletion));
-        }
-        let image = self.plane.undelete_image(&image.id)?;
-        Ok(RestoreBackupOutput { backup: self.shown(state, caller, &image, now)? })
+    ) -> Result<Backup, Exception> {
+        self.with(caller, |state, now| {
+            let image = self.own_backup(state, now, caller, &input.backup_id)?;
+            let is = self.backup_state(&image, now);
+            if is != BackupState::PendingDeletion {
+                return Err(wrong_state(&image, is, "be restored", BackupState::PendingDeletion));
+            }
+            let image = self.plane.undelete_image(&image.id)?;
+            self.shown(state, caller, &image, now)
+        })
     }
 
     /// Returns a backup of the caller.
@@ -112,7 +117,7 @@ impl Controller {
         now: Timestamp,
         caller: &Caller,
         id: &BackupId,
-    ) -> Result<Image, ApiError> {
+    ) -> Result<Image, Exception> {
         let me = Owner::of(caller);
         let own = self.plane.images().into_iter().find(|image| {
             image.id == id.as_str()
@@ -120,10 +125,7 @@ impl Controller {
                 && self.backup_state(image, now) != BackupState::Deleted
         });
         own.ok_or_else(|| {
-            ApiError::not_found(format!(
-                "there is no backup {id} in region {} of your account",
-                caller.region
-            ))
+            errors::not_found(format!("there is no backup {id} in region {} of your account", caller.region))
         })
     }
 
@@ -135,7 +137,7 @@ impl Controller {
         caller: &Caller,
         id: &BackupId,
         what: &str,
-    ) -> Result<Image, ApiError> {
+    ) -> Result<Image, Exception> {
         let image = self.own_backup(state, now, caller, id)?;
         match self.backup_state(&image, now) {
             BackupState::Ready => Ok(image),
@@ -156,9 +158,9 @@ impl Controller {
         caller: &Caller,
         image: &Image,
         now: Timestamp,
-    ) -> Result<Backup, ApiError> {
+    ) -> Result<Backup, Exception> {
         self.backup_view(&state.resource_store, &Owner::of(caller), image, now).ok_or_else(|| {
-            ApiError::internal(format!(
+            errors::internal(format!(
                 "the entry of backup {} in the catalogue is invalid: see the daemon's log",
                 image.id
             ))
@@ -213,6 +215,6 @@ fn fits(filters: &BackupFilters, backup: &Backup) -> bool {
             .is_none_or(|wanted| wanted.contains(&(backup.never_expires == Some(true))))
 }
 
-fn wrong_state(image: &Image, is: BackupState, what: &str, wanted: BackupState) -> ApiError {
-    ApiError::invalid(format!("the backup {} is {is}: it can {what} only in state {wanted}", image.id))
+fn wrong_state(image: &Image, is: BackupState, what: &str, wanted: BackupState) -> Exception {
+    errors::invalid(format!("the backup {} is {is}: it can {what} only in state {wanted}", image.id))
 }

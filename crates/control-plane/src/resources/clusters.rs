@@ -1,11 +1,14 @@
 //! The operations on clusters that exist.
 
+use strongroom_aws::{Caller, Exception};
+
 use super::config::MAX_HSMS_OF_CLUSTER;
+use super::data_plane::BackupTrigger;
 use super::records::{ClusterRecord, Owner};
 use super::resource_store::ResourceStore;
-use super::{Controller, State, pages};
+use super::{ResourceManager, State, pages};
+use crate::errors;
 use crate::shapes::*;
-use crate::{ApiError, Caller};
 
 /// The greatest number of clusters in a page, as in the API's model
 /// (<https://github.com/boto/botocore>, botocore/data/cloudhsmv2/2017-04-28/service-2.json).
@@ -13,80 +16,81 @@ const PAGE: u32 = 25;
 
 impl ResourceStore {
     /// Returns a cluster of the caller that isn't deleted.
-    pub(super) fn cluster(&self, caller: &Caller, id: &ClusterId) -> Result<&ClusterRecord, ApiError> {
+    pub(super) fn cluster(&self, caller: &Caller, id: &ClusterId) -> Result<&ClusterRecord, Exception> {
         let own = self
             .clusters
             .get(id.as_str())
             .filter(|record| record.owner == Owner::of(caller) && record.state != ClusterState::Deleted);
         own.ok_or_else(|| {
-            ApiError::not_found(format!(
-                "there is no cluster {id} in region {} of your account",
-                caller.region
-            ))
+            errors::not_found(format!("there is no cluster {id} in region {} of your account", caller.region))
         })
     }
 }
 
-impl Controller {
-    pub(super) fn describe_clusters(
+impl ResourceManager {
+    /// Lists the caller's clusters.
+    ///
+    /// # Errors
+    ///
+    /// The exception for the caller.
+    pub fn describe_clusters(
         &self,
-        state: &mut State,
-        _now: Timestamp,
         caller: &Caller,
         input: DescribeClustersInput,
-    ) -> Result<DescribeClustersOutput, ApiError> {
-        let owner = Owner::of(caller);
-        let ClusterFilters { cluster_ids, vpc_ids, states } = input.filters;
-        // Deleted clusters are listed only on request.
-        let wants_deleted = states.as_ref().is_some_and(|states| states.contains(&ClusterState::Deleted));
-        let own = state.resource_store.clusters.values().filter(|record| {
-            record.owner == owner && (record.state != ClusterState::Deleted || wants_deleted)
-        });
-        let one_of = |wanted: &Option<Vec<String>>, value: &str| {
-            wanted.as_ref().is_none_or(|wanted| wanted.iter().any(|one| one == value))
-        };
-        let clusters = own
-            .filter(|record| one_of(&cluster_ids, record.id.as_str()) && one_of(&vpc_ids, &record.vpc))
-            .map(|record| self.cluster_view(record))
-            .filter(|cluster| states.as_ref().is_none_or(|states| states.contains(&cluster.state)))
-            .collect();
-        let size = pages::size(input.max_results, PAGE);
-        let (clusters, next_token) =
-            pages::page(clusters, true, input.next_token.as_ref(), size, |cluster: &Cluster| Position {
+    ) -> Result<Page<Cluster>, Exception> {
+        self.with(caller, |state, _| {
+            let owner = Owner::of(caller);
+            let ClusterFilters { cluster_ids, vpc_ids, states } = &input.filters;
+            // Deleted clusters are listed only on request.
+            let wants_deleted = states.as_ref().is_some_and(|states| states.contains(&ClusterState::Deleted));
+            let own = state.resource_store.clusters.values().filter(|record| {
+                record.owner == owner && (record.state != ClusterState::Deleted || wants_deleted)
+            });
+            let one_of = |wanted: &Option<Vec<String>>, value: &str| {
+                wanted.as_ref().is_none_or(|wanted| wanted.iter().any(|one| one == value))
+            };
+            let clusters = own
+                .filter(|record| one_of(cluster_ids, record.id.as_str()) && one_of(vpc_ids, &record.vpc))
+                .map(|record| self.cluster_view(record))
+                .filter(|cluster| states.as_ref().is_none_or(|states| states.contains(&cluster.state)))
+                .collect();
+            let size = pages::size(input.max_results, PAGE);
+            Ok(pages::page(clusters, true, input.next_token.as_ref(), size, |cluster: &Cluster| Position {
                 created: cluster.create_timestamp.unwrap_or(Timestamp::from_millis(0)),
                 id: cluster.cluster_id.as_str().to_owned(),
-            });
-        Ok(DescribeClustersOutput { clusters, next_token })
+            }))
+        })
     }
 
-    pub(super) fn initialize_cluster(
+    /// Installs the customer's certificates in a cluster.
+    pub(crate) fn initialize_cluster(
         &self,
-        state: &mut State,
-        now: Timestamp,
         caller: &Caller,
         input: InitializeClusterInput,
-    ) -> Result<InitializeClusterOutput, ApiError> {
-        let record = state.resource_store.cluster(caller, &input.cluster_id)?.clone();
-        if record.state != ClusterState::Uninitialized {
-            return Err(wrong_state(&record, "be initialized", "UNINITIALIZED"));
-        }
-        if !record.hsms.iter().any(|hsm| hsm.state == HsmState::Active) {
-            return Err(ApiError::invalid(format!(
-                "cluster {} has no ACTIVE HSM: call CreateHsm, wait until the HSM is ACTIVE, and sign the ClusterCsr of \
-                 DescribeClusters",
-                record.id
-            )));
-        }
-        let (signed, anchor) = (input.signed_cert.as_str(), input.trust_anchor.as_str());
-        self.plane.initialize(record.id.as_str(), signed, anchor)?;
-        let begun = self.initializing(record, signed.to_owned(), now);
-        let output =
-            InitializeClusterOutput { state: begun.state, state_message: begun.message().map(str::to_owned) };
-        // If this fails, `step` finds the certificate and continues.
-        match state.resource_store.save_cluster(begun) {
-            Err(error) if state.resource_store.take_conflict().is_none() => Err(error),
-            _ => Ok(output),
-        }
+    ) -> Result<InitializeClusterOutput, Exception> {
+        self.with(caller, |state, now| {
+            let record = state.resource_store.cluster(caller, &input.cluster_id)?.clone();
+            if record.state != ClusterState::Uninitialized {
+                return Err(wrong_state(&record, "be initialized", "UNINITIALIZED"));
+            }
+            if !record.hsms.iter().any(|hsm| hsm.state == HsmState::Active) {
+                return Err(errors::invalid(format!(
+                    "cluster {} has no ACTIVE HSM: call CreateHsm, wait until the HSM is ACTIVE, and sign the ClusterCsr of \
+                     DescribeClusters",
+                    record.id
+                )));
+            }
+            let (signed, anchor) = (input.signed_cert.as_str(), input.trust_anchor.as_str());
+            self.plane.initialize(record.id.as_str(), signed, anchor)?;
+            let begun = self.initializing(record, signed.to_owned(), now);
+            let output =
+                InitializeClusterOutput { state: begun.state, state_message: begun.message().map(str::to_owned) };
+            // If this fails, `step` finds the certificate and continues.
+            match state.resource_store.save_cluster(begun) {
+                Err(error) if state.resource_store.take_conflict().is_none() => Err(error),
+                _ => Ok(output),
+            }
+        })
     }
 
     /// Returns a cluster after its certificate was installed.
@@ -104,41 +108,50 @@ impl Controller {
         }
     }
 
-    pub(super) fn modify_cluster(
+    /// Changes a cluster's retention of backups or its HSM type. A change of the type makes a backup first, while other calls
+    /// are answered. What was checked before is checked again after it.
+    pub(crate) fn modify_cluster(
         &self,
-        state: &mut State,
-        now: Timestamp,
         caller: &Caller,
         input: ModifyClusterInput,
-    ) -> Result<ModifyClusterOutput, ApiError> {
-        let (mut record, target) = self.check_modify(state, caller, &input)?;
-        if let Some(policy) = input.backup_retention_policy {
-            record.retention = policy.value;
+    ) -> Result<Cluster, Exception> {
+        let changes_type = self.with(caller, |state, _| {
+            let (record, target) = self.check_modify(state, caller, &input)?;
+            Ok(target.map(|_| record.id))
+        })?;
+        if let Some(id) = changes_type.filter(|id| self.plane.nodes(id.as_str()).is_some()) {
+            self.plane.back_up(id.as_str(), BackupTrigger::Adding)?;
         }
-        if let Some(target) = target {
-            let is_back = record.rollback.is_some_and(|(former, _)| former == target);
-            record.state =
-                if is_back { ClusterState::RollbackInProgress } else { ClusterState::ModifyInProgress };
-            record.target = Some(target);
-            record.until = Some(self.end_of(now));
-        }
-        let cluster = self.cluster_view(&record);
-        state.resource_store.save_cluster(record)?;
-        // A new retention period applies at once.
-        state.swept = None;
-        Ok(ModifyClusterOutput { cluster })
+        self.with(caller, |state, now| {
+            let (mut record, target) = self.check_modify(state, caller, &input)?;
+            if let Some(policy) = input.backup_retention_policy {
+                record.retention = policy.value;
+            }
+            if let Some(target) = target {
+                let is_back = record.rollback.is_some_and(|(former, _)| former == target);
+                record.state =
+                    if is_back { ClusterState::RollbackInProgress } else { ClusterState::ModifyInProgress };
+                record.target = Some(target);
+                record.until = Some(self.end_of(now));
+            }
+            let cluster = self.cluster_view(&record);
+            state.resource_store.save_cluster(record)?;
+            // A new retention period applies at once.
+            state.swept = None;
+            Ok(cluster)
+        })
     }
 
     /// Returns the cluster that a ModifyCluster is for, and the new HSM type if it changes.
-    pub(super) fn check_modify(
+    fn check_modify(
         &self,
         state: &State,
         caller: &Caller,
         input: &ModifyClusterInput,
-    ) -> Result<(ClusterRecord, Option<HsmType>), ApiError> {
+    ) -> Result<(ClusterRecord, Option<HsmType>), Exception> {
         let record = state.resource_store.cluster(caller, &input.cluster_id)?.clone();
         if input.hsm_type.is_none() && input.backup_retention_policy.is_none() {
-            return Err(ApiError::invalid(
+            return Err(errors::invalid(
                 "there is nothing to modify: give HsmType, BackupRetentionPolicy or both",
             ));
         }
@@ -150,53 +163,54 @@ impl Controller {
         Ok((record, target))
     }
 
-    pub(super) fn delete_cluster(
+    /// Deletes a cluster that has no HSMs.
+    pub(crate) fn delete_cluster(
         &self,
-        state: &mut State,
-        now: Timestamp,
         caller: &Caller,
         input: DeleteClusterInput,
-    ) -> Result<DeleteClusterOutput, ApiError> {
-        let mut record = state.resource_store.cluster(caller, &input.cluster_id)?.clone();
-        if record.is_in_motion() {
-            return Err(ApiError::invalid(format!(
-                "cluster {} is {}: wait until that has ended, then delete it",
-                record.id, record.state
-            )));
-        }
-        if !record.hsms.is_empty() {
-            return Err(ApiError::invalid(format!(
-                "cluster {} has {} HSMs: call DeleteHsm for each first",
-                record.id,
-                record.hsms.len()
-            )));
-        }
-        record.state = ClusterState::DeleteInProgress;
-        record.until = Some(self.end_of(now));
-        let cluster = self.cluster_view(&record);
-        state.resource_store.save_cluster(record)?;
-        Ok(DeleteClusterOutput { cluster })
+    ) -> Result<Cluster, Exception> {
+        self.with(caller, |state, now| {
+            let mut record = state.resource_store.cluster(caller, &input.cluster_id)?.clone();
+            if record.is_in_motion() {
+                return Err(errors::invalid(format!(
+                    "cluster {} is {}: wait until that has ended, then delete it",
+                    record.id, record.state
+                )));
+            }
+            if !record.hsms.is_empty() {
+                return Err(errors::invalid(format!(
+                    "cluster {} has {} HSMs: call DeleteHsm for each first",
+                    record.id,
+                    record.hsms.len()
+                )));
+            }
+            record.state = ClusterState::DeleteInProgress;
+            record.until = Some(self.end_of(now));
+            let cluster = self.cluster_view(&record);
+            state.resource_store.save_cluster(record)?;
+            Ok(cluster)
+        })
     }
 }
 
 /// Checks that a cluster can change its HSM type.
-fn check_type_change(record: &ClusterRecord, target: HsmType) -> Result<(), ApiError> {
+fn check_type_change(record: &ClusterRecord, target: HsmType) -> Result<(), Exception> {
     let may_go_back = record.rollback.is_some_and(|(former, _)| former == target);
     if target == HsmType::Hsm1Medium && !may_go_back {
-        return Err(ApiError::invalid(format!(
+        return Err(errors::invalid(format!(
             "cluster {} has {} and can't change to {target}: that is possible only within 24 hours after the opposite change",
             record.id, record.kind.hsm
         )));
     }
     if record.hsms.len() >= MAX_HSMS_OF_CLUSTER {
-        return Err(ApiError::invalid(format!(
+        return Err(errors::invalid(format!(
             "cluster {} has {} HSMs, one too many for a change of HsmType: delete an HSM first",
             record.id,
             record.hsms.len()
         )));
     }
     if let Some(hsm) = record.hsms.iter().find(|hsm| hsm.state != HsmState::Active) {
-        return Err(ApiError::invalid(format!(
+        return Err(errors::invalid(format!(
             "{} of cluster {} is {}: wait until it's ACTIVE or gone",
             hsm.id, record.id, hsm.state
         )));
@@ -205,8 +219,8 @@ fn check_type_change(record: &ClusterRecord, target: HsmType) -> Result<(), ApiE
 }
 
 /// Returns the error for an operation that a cluster's state doesn't allow.
-pub(super) fn wrong_state(record: &ClusterRecord, what: &str, wanted: &str) -> ApiError {
-    ApiError::invalid(format!(
+pub(super) fn wrong_state(record: &ClusterRecord, what: &str, wanted: &str) -> Exception {
+    errors::invalid(format!(
         "cluster {} is {}: it can {what} only in state {wanted}",
         record.id, record.state
     ))

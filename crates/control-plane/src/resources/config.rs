@@ -1,10 +1,11 @@
 //! The part of the section `[aws]` that configures clusters and backups.
 
 use serde::Deserialize;
+use strongroom_aws::Exception;
 use strongroom_model::limits;
 
-use crate::ApiError;
 use crate::constraints::REGION;
+use crate::errors;
 use crate::shapes::Region;
 
 /// The greatest number of HSMs in a cluster. It's fixed, as on AWS (AWS CloudHSM User Guide, "AWS CloudHSM Quotas":
@@ -54,27 +55,27 @@ impl Default for ResourceConfig {
 }
 
 impl ResourceConfig {
-    pub(super) fn check_region(&self, region: &Region) -> Result<(), ApiError> {
+    pub(super) fn check_region(&self, region: &Region) -> Result<(), Exception> {
         if let Some(fault) = REGION.fault(region.as_str()) {
-            return Err(ApiError::invalid(format!("there is no CloudHSM in {region}: it {fault}")));
+            return Err(errors::invalid(format!("there is no CloudHSM in {region}: it {fault}")));
         }
         if self.regions.is_empty() || self.regions.contains(region) {
             return Ok(());
         }
         let known: Vec<_> = self.regions.iter().map(Region::as_str).collect();
-        Err(ApiError::invalid(format!("there is no region {region}: choose {}", known.join(", "))))
+        Err(errors::invalid(format!("there is no region {region}: choose {}", known.join(", "))))
     }
 
     /// Returns the error for an account that has reached a limit.
-    pub(super) fn limit(&self, what: &str, most: u32) -> ApiError {
+    pub(super) fn limit(&self, what: &str, most: u32) -> Exception {
         let message = format!(
             "the account has {most} {what} in this region, the maximum: delete one, or raise the limit in the section [aws] of the \
              daemon's configuration"
         );
         match self.limit_error {
-            LimitError::InvalidRequest => ApiError::invalid(message),
-            LimitError::Service => ApiError::service(message),
-            LimitError::ResourceLimitExceeded => ApiError::limit(message),
+            LimitError::InvalidRequest => errors::invalid(message),
+            LimitError::Service => errors::service(message),
+            LimitError::ResourceLimitExceeded => errors::limit(message),
         }
     }
 }

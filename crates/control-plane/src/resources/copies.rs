@@ -1,14 +1,16 @@
 //! Copies of backups, for other regions and for new clusters.
 
+use strongroom_aws::{Caller, Exception};
+
 use super::data_plane::{DataPlaneError, Image, Origin};
 use super::policy::SharedAction;
 use super::records::{BackupNotes, ClusterRecord, Owner, Tags};
 use super::resource_store::Entry;
 use super::tags::checked;
 use super::work::seconds;
-use super::{Controller, ResourceManager, State};
+use super::{ResourceManager, State};
+use crate::errors;
 use crate::shapes::*;
-use crate::{ApiError, Caller};
 
 /// A copy that can be made.
 struct Draft {
@@ -19,34 +21,30 @@ struct Draft {
 
 impl ResourceManager {
     /// Copies a backup to another region. That can take minutes, so other calls are answered meanwhile.
-    pub(super) fn copy_backup(
+    pub(crate) fn copy_backup_to_region(
         &self,
         caller: &Caller,
         input: CopyBackupToRegionInput,
-    ) -> Result<CopyBackupToRegionOutput, ApiError> {
+    ) -> Result<DestinationBackup, Exception> {
         let Draft { source, origin, tags } =
-            self.with(caller, |state, now| self.controller.draft_copy(state, now, caller, &input))?;
-        let copy = self.controller.plane.copy_image(&source.id, &origin)?;
+            self.with(caller, |state, now| self.draft_copy(state, now, caller, &input))?;
+        let copy = self.plane.copy_image(&source.id, &origin)?;
         if !tags.is_empty() {
             let saved = self.with(caller, |state, _| {
                 let notes = BackupNotes { tags: tags.clone(), policy: None };
                 state.resource_store.save(vec![Entry::Backup(copy.id.clone(), notes)])
             });
-            saved.inspect_err(|_| self.controller.drop_image(&copy.id, self.controller.clock.now()))?;
+            saved.inspect_err(|_| self.drop_image(&copy.id, self.clock.now()))?;
         }
-        let id = |text: &str| ApiError::internal(format!("{text} isn't a valid id"));
-        Ok(CopyBackupToRegionOutput {
-            destination_backup: DestinationBackup {
-                create_timestamp: Some(copy.created),
-                source_region: caller.region.clone(),
-                source_backup: input.backup_id,
-                source_cluster: source.cluster.parse().map_err(|_| id(&source.cluster))?,
-            },
+        let id = |text: &str| errors::internal(format!("{text} isn't a valid id"));
+        Ok(DestinationBackup {
+            create_timestamp: Some(copy.created),
+            source_region: caller.region.clone(),
+            source_backup: input.backup_id,
+            source_cluster: source.cluster.parse().map_err(|_| id(&source.cluster))?,
         })
     }
-}
 
-impl Controller {
     /// Checks a request for a copy in another region.
     fn draft_copy(
         &self,
@@ -54,18 +52,18 @@ impl Controller {
         now: Timestamp,
         caller: &Caller,
         input: &CopyBackupToRegionInput,
-    ) -> Result<Draft, ApiError> {
+    ) -> Result<Draft, Exception> {
         let source = self.own_ready(state, now, caller, &input.backup_id, "be copied")?;
         let region = &input.destination_region;
         self.config.check_region(region)?;
         if *region == caller.region {
-            return Err(ApiError::invalid(format!(
+            return Err(errors::invalid(format!(
                 "the backup {} is in {region} already: choose another DestinationRegion",
                 source.id
             )));
         }
         if region.partition() != caller.region.partition() {
-            return Err(ApiError::invalid(format!(
+            return Err(errors::invalid(format!(
                 "the region {region} is in the partition {}, and backups of {} can't leave the partition {}",
                 region.partition(),
                 caller.region,
@@ -73,7 +71,7 @@ impl Controller {
             )));
         }
         let tags = match &input.tag_list {
-            Some(tags) => checked(tags.clone())?,
+            Some(tags) => checked(tags)?,
             None => {
                 let notes = state.resource_store.backups.get(&source.id);
                 notes.map(|notes| notes.tags.clone()).unwrap_or_default()
@@ -98,13 +96,13 @@ impl Controller {
         now: Timestamp,
         caller: &Caller,
         source: &BackupRef,
-    ) -> Result<(Image, BackupId), ApiError> {
+    ) -> Result<(Image, BackupId), Exception> {
         let (location, id) = source.parts();
-        let id: BackupId = id.parse().map_err(ApiError::invalid)?;
+        let id: BackupId = id.parse().map_err(errors::invalid)?;
         if let Some((region, _)) = location
             && region != caller.region.as_str()
         {
-            return Err(ApiError::invalid(format!(
+            return Err(errors::invalid(format!(
                 "{source} isn't in the region of the new cluster: call CopyBackupToRegion first, and use the copy"
             )));
         }
@@ -115,7 +113,7 @@ impl Controller {
             _ => self.own_ready(state, now, caller, &id, "be the source of a cluster")?,
         };
         if !image.is_activated {
-            return Err(ApiError::invalid(format!(
+            return Err(errors::invalid(format!(
                 "the cluster of the backup {id} was never activated: use a later backup"
             )));
         }
@@ -129,7 +127,7 @@ impl Controller {
         caller: &Caller,
         arn: &BackupRef,
         id: &BackupId,
-    ) -> Result<Image, ApiError> {
+    ) -> Result<Image, Exception> {
         let shared = self.plane.images().into_iter().find(|image| {
             image.id == id.as_str()
                 && state.resource_store.owner_of(image).is_some_and(|owner| {
@@ -145,9 +143,7 @@ impl Controller {
                 })
         });
         shared.ok_or_else(|| {
-            ApiError::not_found(format!(
-                "there is no backup {arn} that is READY and shared with your account"
-            ))
+            errors::not_found(format!("there is no backup {arn} that is READY and shared with your account"))
         })
     }
 

@@ -1,12 +1,14 @@
 //! CreateCluster. Reading and copying the backup for a new cluster can take minutes, so other calls are answered meanwhile.
 
+use strongroom_aws::{Caller, Exception};
+
 use super::data_plane::{DataPlaneError, Image, Kind};
 use super::names::{hex_id, id};
 use super::records::{ClusterRecord, Owner};
 use super::tags::checked;
-use super::{Controller, ResourceManager, State, network};
+use super::{ResourceManager, State, network};
+use crate::errors;
 use crate::shapes::*;
-use crate::{ApiError, Caller};
 
 /// A cluster that can be created, and the backup that it's created from.
 struct Draft {
@@ -22,42 +24,41 @@ struct Seed {
 }
 
 impl ResourceManager {
-    /// Creates a cluster. What was checked before the backup was copied is checked again after it.
-    pub(super) fn create(
+    /// Creates a cluster without HSMs, empty or from a backup. What was checked before the backup was copied is checked again
+    /// after it.
+    pub(crate) fn create_cluster(
         &self,
         caller: &Caller,
-        input: &CreateClusterInput,
-    ) -> Result<CreateClusterOutput, ApiError> {
+        input: CreateClusterInput,
+    ) -> Result<Cluster, Exception> {
         let id: ClusterId = id("cluster")?;
         let draft = self.with(caller, |state, now| {
-            let draft = self.controller.draft(state, now, caller, input, &id)?;
+            let draft = self.draft(state, now, caller, &input, &id)?;
             // Until there is a record of the cluster, nothing else says that its copy is needed.
             state.seeding.insert(id.as_str().to_owned());
             Ok(draft)
         })?;
-        let seed = self.controller.seed_of(&draft);
-        let created = seed.clone().map_err(ApiError::from).and_then(|seed| {
+        let seed = self.seed_of(&draft);
+        let created = seed.clone().map_err(Exception::from).and_then(|seed| {
             self.with(caller, |state, now| {
-                let draft = self.controller.draft(state, now, caller, input, &id)?;
+                let draft = self.draft(state, now, caller, &input, &id)?;
                 let certificate = seed.as_ref().and_then(|seed| seed.certificate.clone());
                 let record = ClusterRecord { certificate, ..draft.record };
-                let cluster = self.controller.cluster_view(&record);
-                state.resource_store.save_cluster(record).map(|()| CreateClusterOutput { cluster })
+                let cluster = self.cluster_view(&record);
+                state.resource_store.save_cluster(record).map(|()| cluster)
             })
         });
         self.state.lock().seeding.remove(id.as_str());
         match (&created, seed) {
-            (Ok(_), _) => self.controller.plane.govern(&[id.as_str().to_owned()]),
+            (Ok(_), _) => self.plane.govern(&[id.as_str().to_owned()]),
             (Err(_), Ok(Some(seed))) => {
-                self.controller.drop_image(&seed.image.id, self.controller.clock.now());
+                self.drop_image(&seed.image.id, self.clock.now());
             }
             (Err(_), _) => {}
         }
         created
     }
-}
 
-impl Controller {
     /// Checks a request, and returns the cluster that it asks for.
     fn draft(
         &self,
@@ -66,9 +67,9 @@ impl Controller {
         caller: &Caller,
         input: &CreateClusterInput,
         id: &ClusterId,
-    ) -> Result<Draft, ApiError> {
+    ) -> Result<Draft, Exception> {
         let owner = Owner::of(caller);
-        let tags = checked(input.tag_list.clone().unwrap_or_default())?;
+        let tags = checked(input.tag_list.as_deref().unwrap_or_default())?;
         let subnets = network::zones(&state.resource_store, &owner, &input.subnet_ids)?;
         let (source, source_backup, kind) = match &input.source_backup_id {
             Some(source) => {
@@ -79,7 +80,7 @@ impl Controller {
             None => (None, None, new_kind(input.hsm_type, input.mode)?),
         };
         if kind.hsm == HsmType::Hsm1Medium && kind.mode == ClusterMode::NonFips {
-            return Err(ApiError::invalid(
+            return Err(errors::invalid(
                 "hsm1.medium has only the mode FIPS: choose that mode, or hsm2m.medium",
             ));
         }
@@ -126,11 +127,11 @@ impl Controller {
 /// Returns the kind of a new cluster. An hsm2m.medium has two modes, and AWS leaves the choice to the caller (Terraform's AWS
 /// provider, "aws_cloudhsm_v2_cluster":
 /// <https://github.com/hashicorp/terraform-provider-aws>, website/docs/r/cloudhsm_v2_cluster.html.markdown).
-fn new_kind(hsm: HsmType, mode: Option<ClusterMode>) -> Result<Kind, ApiError> {
+fn new_kind(hsm: HsmType, mode: Option<ClusterMode>) -> Result<Kind, Exception> {
     match (hsm, mode) {
         (_, Some(mode)) => Ok(Kind { hsm, mode }),
         (HsmType::Hsm1Medium, None) => Ok(Kind { hsm, mode: ClusterMode::Fips }),
-        (HsmType::Hsm2mMedium, None) => Err(ApiError::invalid(
+        (HsmType::Hsm2mMedium, None) => Err(errors::invalid(
             "a cluster of hsm2m.medium needs a Mode, which can't change later: set it to FIPS or NON_FIPS",
         )),
     }
@@ -142,20 +143,20 @@ fn kind_from_backup(
     of: Option<Kind>,
     hsm: HsmType,
     mode: Option<ClusterMode>,
-) -> Result<Kind, ApiError> {
+) -> Result<Kind, Exception> {
     let Some(of) = of else {
-        return Err(ApiError::invalid(format!(
+        return Err(errors::invalid(format!(
             "the cluster of {backup} doesn't have the profile cloudhsm: restore it with `strongroom backup restore`"
         )));
     };
     if let Some(mode) = mode.filter(|mode| *mode != of.mode) {
-        return Err(ApiError::invalid(format!(
+        return Err(errors::invalid(format!(
             "the cluster of {backup} has mode {}, which can't change to {mode}: leave Mode out",
             of.mode
         )));
     }
     if of.hsm == HsmType::Hsm2mMedium && hsm == HsmType::Hsm1Medium {
-        return Err(ApiError::invalid(format!(
+        return Err(errors::invalid(format!(
             "the cluster of {backup} has {}, which can't go back to {hsm}: use HsmType {}",
             of.hsm, of.hsm
         )));

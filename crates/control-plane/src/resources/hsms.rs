@@ -1,6 +1,9 @@
 //! CreateHsm and DeleteHsm. They only write what is to happen: [`super::work`] makes and removes the nodes.
 
 use std::net::Ipv4Addr;
+use std::time::{Duration, Instant};
+
+use strongroom_aws::{Caller, Exception};
 
 use super::clusters::wrong_state;
 use super::config::MAX_HSMS_OF_CLUSTER;
@@ -8,18 +11,84 @@ use super::names::{hex_id, id};
 use super::records::{ClusterRecord, HsmRecord, Owner};
 use super::resource_store::ResourceStore;
 use super::views::hsm_view;
-use super::{Controller, State};
+use super::{ResourceManager, State};
+use crate::errors;
 use crate::shapes::*;
-use crate::{ApiError, Caller};
 
-impl Controller {
-    pub(super) fn create_hsm(
+/// How long a call waits until another machine has recorded that a cluster was activated.
+const ACTIVATION: Duration = Duration::from_secs(10);
+
+impl ResourceManager {
+    /// Begins to create an HSM.
+    pub(crate) fn create_hsm(&self, caller: &Caller, input: CreateHsmInput) -> Result<Hsm, Exception> {
+        self.wait_for_activation(caller, &input.cluster_id)?;
+        self.with(caller, |state, now| self.add_hsm(state, now, caller, &input))
+    }
+
+    /// Begins to delete an HSM.
+    pub(crate) fn delete_hsm(&self, caller: &Caller, input: DeleteHsmInput) -> Result<HsmId, Exception> {
+        self.with(caller, |state, now| {
+            let mut record = state.resource_store.cluster(caller, &input.cluster_id)?.clone();
+            let hsm = chosen(&record, &input)?.clone();
+            if !matches!(
+                record.state,
+                ClusterState::Active | ClusterState::Initialized | ClusterState::Uninitialized
+            ) {
+                return Err(wrong_state(&record, "lose an HSM", "ACTIVE, INITIALIZED or UNINITIALIZED"));
+            }
+            if hsm.state == HsmState::DeleteInProgress {
+                return Err(errors::invalid(format!("{} is being deleted already", hsm.id)));
+            }
+            // An HSM with a message couldn't be created. Deleting it ends the retries.
+            let is_retried = hsm.message.is_some() && state.working_on.as_deref() != Some(hsm.id.as_str());
+            if hsm.state == HsmState::CreateInProgress && hsm.node.is_none() && !is_retried {
+                return Err(errors::invalid(format!(
+                    "{} is CREATE_IN_PROGRESS: wait until it's ACTIVE, then delete it",
+                    hsm.id
+                )));
+            }
+            // A node that is being made now belongs to another HSM.
+            let is_idle = state.working_on.is_none();
+            let unclaimed = || self.unclaimed_node(&record).filter(|_| is_idle).map(|node| node.node);
+            let node = hsm.node.or_else(unclaimed);
+            if let Some(hsm) = record.hsm_mut(&hsm.id) {
+                hsm.node = node;
+                hsm.state = HsmState::DeleteInProgress;
+                hsm.until = Some(self.end_of(now));
+                hsm.message = None;
+            }
+            state.resource_store.save_cluster(record)?;
+            Ok(hsm.id)
+        })
+    }
+
+    /// Has the activation of a cluster recorded, if it has just happened. The caller needn't wait until the background thread
+    /// notices it.
+    fn wait_for_activation(&self, caller: &Caller, id: &ClusterId) -> Result<(), Exception> {
+        let was_just_activated = || {
+            self.with(caller, |state, _| {
+                Ok(self.was_just_activated(state.resource_store.cluster(caller, id)?))
+            })
+        };
+        if was_just_activated()? {
+            self.reconcile();
+            let deadline = Instant::now() + ACTIVATION;
+            while self.store.shared().is_some() && was_just_activated()? && Instant::now() < deadline {
+                // Another machine makes the first backup.
+                std::thread::sleep(Duration::from_millis(50));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks a request for an HSM, and adds the HSM to its cluster's record.
+    fn add_hsm(
         &self,
         state: &mut State,
         now: Timestamp,
         caller: &Caller,
-        input: CreateHsmInput,
-    ) -> Result<CreateHsmOutput, ApiError> {
+        input: &CreateHsmInput,
+    ) -> Result<Hsm, Exception> {
         let mut record = state.resource_store.cluster(caller, &input.cluster_id)?.clone();
         match record.state {
             ClusterState::Active => {}
@@ -28,17 +97,17 @@ impl Controller {
             ClusterState::Uninitialized | ClusterState::InitializeInProgress | ClusterState::Initialized
                 if !record.hsms.is_empty() =>
             {
-                return Err(ApiError::invalid(format!(
+                return Err(errors::invalid(format!(
                     "Cluster '{}' already contains an HSM but has not yet been fully activated",
                     record.id
                 )));
             }
             _ => return Err(wrong_state(&record, "get an HSM", "ACTIVE, or UNINITIALIZED without HSMs")),
         }
-        let zone = input.availability_zone;
+        let zone = input.availability_zone.clone();
         let Some(subnet) = record.subnets.get(&zone).cloned() else {
             let known: Vec<_> = record.subnets.keys().map(AvailabilityZone::as_str).collect();
-            return Err(ApiError::invalid(format!(
+            return Err(errors::invalid(format!(
                 "cluster {} has no subnet in {zone}: choose {}",
                 record.id,
                 known.join(", ")
@@ -50,7 +119,7 @@ impl Controller {
             .map(|address| free_address(&state.resource_store, address))
             .transpose()?;
         if record.hsms.len() >= MAX_HSMS_OF_CLUSTER {
-            return Err(ApiError::invalid(format!(
+            return Err(errors::invalid(format!(
                 "cluster {} has {MAX_HSMS_OF_CLUSTER} HSMs, the maximum: delete one first",
                 record.id
             )));
@@ -93,63 +162,23 @@ impl Controller {
             until: Some(self.end_of(now)),
             message: None,
         };
-        let output = CreateHsmOutput { hsm: hsm_view(&record, &hsm, None) };
+        let view = hsm_view(&record, &hsm, None);
         record.hsms.push(hsm);
         state.resource_store.save_cluster(record)?;
-        Ok(output)
-    }
-
-    pub(super) fn delete_hsm(
-        &self,
-        state: &mut State,
-        now: Timestamp,
-        caller: &Caller,
-        input: DeleteHsmInput,
-    ) -> Result<DeleteHsmOutput, ApiError> {
-        let mut record = state.resource_store.cluster(caller, &input.cluster_id)?.clone();
-        let hsm = chosen(&record, &input)?.clone();
-        if !matches!(
-            record.state,
-            ClusterState::Active | ClusterState::Initialized | ClusterState::Uninitialized
-        ) {
-            return Err(wrong_state(&record, "lose an HSM", "ACTIVE, INITIALIZED or UNINITIALIZED"));
-        }
-        if hsm.state == HsmState::DeleteInProgress {
-            return Err(ApiError::invalid(format!("{} is being deleted already", hsm.id)));
-        }
-        // An HSM with a message couldn't be created. Deleting it ends the retries.
-        let is_retried = hsm.message.is_some() && state.working_on.as_deref() != Some(hsm.id.as_str());
-        if hsm.state == HsmState::CreateInProgress && hsm.node.is_none() && !is_retried {
-            return Err(ApiError::invalid(format!(
-                "{} is CREATE_IN_PROGRESS: wait until it's ACTIVE, then delete it",
-                hsm.id
-            )));
-        }
-        // A node that is being made now belongs to another HSM.
-        let is_idle = state.working_on.is_none();
-        let unclaimed = || self.unclaimed_node(&record).filter(|_| is_idle).map(|node| node.node);
-        let node = hsm.node.or_else(unclaimed);
-        if let Some(hsm) = record.hsm_mut(&hsm.id) {
-            hsm.node = node;
-            hsm.state = HsmState::DeleteInProgress;
-            hsm.until = Some(self.end_of(now));
-            hsm.message = None;
-        }
-        state.resource_store.save_cluster(record)?;
-        Ok(DeleteHsmOutput { hsm_id: hsm.id })
+        Ok(view)
     }
 }
 
 /// Checks that no other HSM has the requested address.
-fn free_address(resource_store: &ResourceStore, wanted: &IpAddress) -> Result<Ipv4Addr, ApiError> {
+fn free_address(resource_store: &ResourceStore, wanted: &IpAddress) -> Result<Ipv4Addr, Exception> {
     let address: Ipv4Addr = wanted.as_str().parse().map_err(|_| {
-        ApiError::invalid(format!(
+        errors::invalid(format!(
             "{wanted} isn't an IPv4 address: use four numbers from 0 to 255 without leading zeros"
         ))
     })?;
     let all = resource_store.clusters.values().flat_map(|record| &record.hsms);
     if let Some(other) = all.into_iter().find(|hsm| hsm.address == Some(address)) {
-        return Err(ApiError::invalid(format!(
+        return Err(errors::invalid(format!(
             "{} has the address {address}: choose another, or leave IpAddress out",
             other.id
         )));
@@ -157,7 +186,7 @@ fn free_address(resource_store: &ResourceStore, wanted: &IpAddress) -> Result<Ip
     Ok(address)
 }
 
-fn chosen<'a>(record: &'a ClusterRecord, input: &DeleteHsmInput) -> Result<&'a HsmRecord, ApiError> {
+fn chosen<'a>(record: &'a ClusterRecord, input: &DeleteHsmInput) -> Result<&'a HsmRecord, Exception> {
     let DeleteHsmInput { hsm_id, eni_id, eni_ip, .. } = input;
     let (what, found) = match (hsm_id, eni_id, eni_ip) {
         (Some(id), None, None) => (id.to_string(), record.hsms.iter().find(|hsm| hsm.id == *id)),
@@ -168,8 +197,8 @@ fn chosen<'a>(record: &'a ClusterRecord, input: &DeleteHsmInput) -> Result<&'a H
             (ip.to_string(), record.hsms.iter().find(has))
         }
         _ => {
-            return Err(ApiError::invalid("give exactly one of HsmId, EniId and EniIp to select the HSM"));
+            return Err(errors::invalid("give exactly one of HsmId, EniId and EniIp to select the HSM"));
         }
     };
-    found.ok_or_else(|| ApiError::not_found(format!("cluster {} has no HSM {what}", record.id)))
+    found.ok_or_else(|| errors::not_found(format!("cluster {} has no HSM {what}", record.id)))
 }

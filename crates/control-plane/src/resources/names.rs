@@ -5,8 +5,9 @@ use std::fmt;
 use rand::TryRng as _;
 use rand::rngs::SysRng;
 use sha2::{Digest as _, Sha256};
+use strongroom_aws::Exception;
 
-use crate::ApiError;
+use crate::errors;
 
 /// The characters of the API's ids, without upper case.
 const LETTERS: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
@@ -15,12 +16,12 @@ const ID_LEN: usize = 11;
 const HEX_LEN: usize = 17;
 
 /// Generates an id such as `cluster-...` or `hsm-...`.
-pub(super) fn id<T: TryFrom<String, Error: fmt::Display>>(prefix: &str) -> Result<T, ApiError> {
+pub(super) fn id<T: TryFrom<String, Error: fmt::Display>>(prefix: &str) -> Result<T, Exception> {
     generate(prefix, LETTERS, ID_LEN)
 }
 
 /// Generates an id such as `eni-...` or `sg-...`.
-pub(super) fn hex_id<T: TryFrom<String, Error: fmt::Display>>(prefix: &str) -> Result<T, ApiError> {
+pub(super) fn hex_id<T: TryFrom<String, Error: fmt::Display>>(prefix: &str) -> Result<T, Exception> {
     generate(prefix, HEX, HEX_LEN)
 }
 
@@ -35,14 +36,14 @@ fn generate<T: TryFrom<String, Error: fmt::Display>>(
     prefix: &str,
     alphabet: &[u8],
     len: usize,
-) -> Result<T, ApiError> {
+) -> Result<T, Exception> {
     let mut random = [0; HEX_LEN];
     SysRng.try_fill_bytes(&mut random).map_err(|error| {
-        ApiError::internal(format!("the operating system returned no random numbers: {error}"))
+        errors::internal(format!("the operating system returned no random numbers: {error}"))
     })?;
     // The lengths of both alphabets divide 256, so all characters are equally likely.
     let letters =
         random.iter().take(len).map(|byte| char::from(alphabet[usize::from(*byte) % alphabet.len()]));
     T::try_from(format!("{prefix}-{}", letters.collect::<String>()))
-        .map_err(|error| ApiError::internal(error.to_string()))
+        .map_err(|error| errors::internal(error.to_string()))
 }

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use strongroom_aws::Exception;
+
 use super::names::hex_id_of;
 use super::records::Owner;
 use super::resource_store::ResourceStore;
-use crate::ApiError;
+use crate::errors;
 use crate::shapes::{AvailabilityZone, ClusterState, SubnetId};
 
 /// Returns the VPC of all subnets of an account in a region.
@@ -19,17 +21,17 @@ pub(super) fn zones(
     resource_store: &ResourceStore,
     owner: &Owner,
     subnets: &[SubnetId],
-) -> Result<BTreeMap<AvailabilityZone, SubnetId>, ApiError> {
+) -> Result<BTreeMap<AvailabilityZone, SubnetId>, Exception> {
     let mut zones = BTreeMap::new();
     for (at, subnet) in subnets.iter().enumerate() {
         if subnets[..at].contains(subnet) {
-            return Err(ApiError::invalid(format!(
+            return Err(errors::invalid(format!(
                 "{subnet} is given twice: give one subnet for each availability zone"
             )));
         }
         let Some(zone) = known_zone(resource_store, owner, subnet) else { continue };
         if let Some(other) = zones.insert(zone.clone(), subnet.clone()) {
-            return Err(ApiError::invalid(format!(
+            return Err(errors::invalid(format!(
                 "{other} and {subnet} are both in {zone}: give one subnet for each availability zone"
             )));
         }
@@ -39,7 +41,7 @@ pub(super) fn zones(
             continue;
         }
         let free = all_zones(owner).find(|zone| !zones.contains_key(zone)).ok_or_else(|| {
-            ApiError::invalid(format!(
+            errors::invalid(format!(
                 "{} has no availability zone left for {subnet}: give fewer subnets",
                 owner.region
             ))

@@ -1,54 +1,59 @@
 //! Resource policies, which share backups with other accounts.
 
+use strongroom_aws::{Caller, Exception};
+
 use super::data_plane::Image;
 use super::policy::{Policy, SharedAction};
 use super::records::Owner;
 use super::resource_store::{Entry, ResourceStore};
-use super::{Controller, State};
+use super::{ResourceManager, State};
+use crate::errors;
 use crate::shapes::*;
-use crate::{ApiError, Caller};
 
-impl Controller {
-    pub(super) fn put_resource_policy(
+impl ResourceManager {
+    /// Sets the policy that shares a backup.
+    pub(crate) fn put_resource_policy(
         &self,
-        state: &mut State,
-        now: Timestamp,
         caller: &Caller,
         input: PutResourcePolicyInput,
-    ) -> Result<PutResourcePolicyOutput, ApiError> {
-        let id = backup_of(caller, &input.resource_arn)?;
-        let image = self.own_ready(state, now, caller, &id, "be shared")?;
-        Policy::read(input.policy.as_str(), &caller.region)?.check_partition(&caller.region)?;
-        self.set_policy(state, &image, Some(input.policy.clone()))?;
-        Ok(PutResourcePolicyOutput { resource_arn: input.resource_arn, policy: input.policy })
+    ) -> Result<PolicyOutput, Exception> {
+        self.with(caller, |state, now| {
+            let id = backup_of(caller, &input.resource_arn)?;
+            let image = self.own_ready(state, now, caller, &id, "be shared")?;
+            Policy::read(input.policy.as_str(), &caller.region)?.check_partition(&caller.region)?;
+            self.set_policy(state, &image, Some(input.policy.clone()))?;
+            Ok(PolicyOutput { resource_arn: input.resource_arn.clone(), policy: Some(input.policy.clone()) })
+        })
     }
 
-    pub(super) fn get_resource_policy(
+    /// Returns the policy of a backup, if it has one.
+    pub(crate) fn get_resource_policy(
         &self,
-        state: &mut State,
-        now: Timestamp,
         caller: &Caller,
         input: GetResourcePolicyInput,
-    ) -> Result<GetResourcePolicyOutput, ApiError> {
-        let id = backup_of(caller, &input.resource_arn)?;
-        let image = self.own_backup(state, now, caller, &id)?;
-        Ok(GetResourcePolicyOutput { policy: policy_of(&state.resource_store, &image).cloned() })
+    ) -> Result<Option<ResourcePolicy>, Exception> {
+        self.with(caller, |state, now| {
+            let id = backup_of(caller, &input.resource_arn)?;
+            let image = self.own_backup(state, now, caller, &id)?;
+            Ok(policy_of(&state.resource_store, &image).cloned())
+        })
     }
 
-    pub(super) fn delete_resource_policy(
+    /// Removes the policy of a backup, and returns it.
+    pub(crate) fn delete_resource_policy(
         &self,
-        state: &mut State,
-        now: Timestamp,
         caller: &Caller,
         input: DeleteResourcePolicyInput,
-    ) -> Result<DeleteResourcePolicyOutput, ApiError> {
-        let id = backup_of(caller, &input.resource_arn)?;
-        let image = self.own_backup(state, now, caller, &id)?;
-        let policy = policy_of(&state.resource_store, &image).cloned();
-        if policy.is_some() {
-            self.set_policy(state, &image, None)?;
-        }
-        Ok(DeleteResourcePolicyOutput { resource_arn: input.resource_arn, policy })
+    ) -> Result<PolicyOutput, Exception> {
+        self.with(caller, |state, now| {
+            let id = backup_of(caller, &input.resource_arn)?;
+            let image = self.own_backup(state, now, caller, &id)?;
+            let policy = policy_of(&state.resource_store, &image).cloned();
+            if policy.is_some() {
+                self.set_policy(state, &image, None)?;
+            }
+            Ok(PolicyOutput { resource_arn: input.resource_arn.clone(), policy })
+        })
     }
 
     /// Returns whether another account's backup is shared with the caller for an action.
@@ -75,7 +80,7 @@ impl Controller {
         state: &mut State,
         image: &Image,
         policy: Option<ResourcePolicy>,
-    ) -> Result<(), ApiError> {
+    ) -> Result<(), Exception> {
         let mut notes = state.resource_store.backups.get(&image.id).cloned().unwrap_or_default();
         notes.policy = policy;
         state.resource_store.save(vec![Entry::Backup(image.id.clone(), notes)])
@@ -87,18 +92,16 @@ fn policy_of<'a>(resource_store: &'a ResourceStore, image: &Image) -> Option<&'a
 }
 
 /// Returns the id in the ARN of a backup that belongs to the caller.
-fn backup_of(caller: &Caller, arn: &ResourceArn) -> Result<BackupId, ApiError> {
+fn backup_of(caller: &Caller, arn: &ResourceArn) -> Result<BackupId, Exception> {
     let (region, account, id) = arn.parts();
     let id: BackupId = id.parse().map_err(|_| {
-        ApiError::invalid(format!("{arn} isn't the ARN of a backup: only backups have policies"))
+        errors::invalid(format!("{arn} isn't the ARN of a backup: only backups have policies"))
     })?;
     if account != caller.account.as_str() {
-        return Err(ApiError::denied(format!(
-            "{arn} belongs to another account: only its owner can share it"
-        )));
+        return Err(errors::denied(format!("{arn} belongs to another account: only its owner can share it")));
     }
     if region != caller.region.as_str() {
-        return Err(ApiError::invalid(format!(
+        return Err(errors::invalid(format!(
             "{arn} isn't in the region of this call, {}: call the region of the backup",
             caller.region
         )));

@@ -2,10 +2,10 @@
 
 use serde::Deserialize;
 use serde_json::Value;
-use strongroom_aws::Region;
 use strongroom_aws::policy::{OneOrMore, Principal, matches};
+use strongroom_aws::{AccountId, Caller, Exception, Region};
 
-use crate::{AccountId, ApiError, Caller};
+use crate::errors;
 
 /// Something that a policy can allow other accounts.
 pub(super) enum SharedAction {
@@ -50,11 +50,11 @@ impl SharedAction {
 
 impl Policy {
     /// Parses the policy of a backup in a region. Rejects one that does anything else than allow actions to accounts.
-    pub(super) fn read(text: &str, region: &Region) -> Result<Self, ApiError> {
+    pub(super) fn read(text: &str, region: &Region) -> Result<Self, Exception> {
         let policy: Self = serde_json::from_str(text)
-            .map_err(|error| ApiError::invalid(format!("the policy can't be read: {error}")))?;
+            .map_err(|error| errors::invalid(format!("the policy can't be read: {error}")))?;
         if policy.statement.all().is_empty() {
-            return Err(ApiError::invalid("the policy has no Statement: add one with what it allows"));
+            return Err(errors::invalid("the policy has no Statement: add one with what it allows"));
         }
         for statement in policy.statement.all() {
             statement.check(region)?;
@@ -63,11 +63,11 @@ impl Policy {
     }
 
     /// Rejects a new policy with principals of another partition than the region's, which can't call.
-    pub(super) fn check_partition(&self, region: &Region) -> Result<(), ApiError> {
+    pub(super) fn check_partition(&self, region: &Region) -> Result<(), Exception> {
         let mut principals = self.statement.all().iter().flat_map(|statement| statement.principals(region));
         match principals.find_map(|principal| principal.fault(region)) {
             None => Ok(()),
-            Some(fault) => Err(ApiError::invalid(format!("the policy has an invalid Principal: {fault}"))),
+            Some(fault) => Err(errors::invalid(format!("the policy has an invalid Principal: {fault}"))),
         }
     }
 
@@ -87,15 +87,15 @@ impl Policy {
 }
 
 impl Statement {
-    fn check(&self, region: &Region) -> Result<(), ApiError> {
+    fn check(&self, region: &Region) -> Result<(), Exception> {
         if self.effect != "Allow" {
-            return Err(ApiError::invalid(format!(
+            return Err(errors::invalid(format!(
                 "the policy has Effect {:?}: use Allow, the only possible one",
                 self.effect
             )));
         }
         if self.principals(region).is_empty() {
-            return Err(ApiError::invalid(
+            return Err(errors::invalid(
                 "the policy's Principal must select accounts: use \"*\", or {\"AWS\": ...} with account numbers or IAM ARNs",
             ));
         }
@@ -104,12 +104,12 @@ impl Statement {
             action != "*" && !action.starts_with("cloudhsm:")
         });
         if let Some(action) = foreign {
-            return Err(ApiError::invalid(format!(
+            return Err(errors::invalid(format!(
                 "the policy's Action {action:?} isn't an action of CloudHSM: use one such as cloudhsm:DescribeBackups"
             )));
         }
         if self.action.all().is_empty() {
-            return Err(ApiError::invalid("the policy's Action is empty: add the actions to allow"));
+            return Err(errors::invalid("the policy's Action is empty: add the actions to allow"));
         }
         Ok(())
     }

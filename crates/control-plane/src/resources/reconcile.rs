@@ -7,7 +7,7 @@ use super::data_plane::Image;
 use super::records::{ClusterRecord, HsmRecord};
 use super::resource_store::Entry;
 use super::work::{instant, seconds};
-use super::{Controller, Kind, State};
+use super::{Kind, ResourceManager, State};
 use crate::shapes::{BackupState, ClusterState, HsmState, Timestamp};
 
 /// The interval at which expired backups are looked for, in seconds.
@@ -23,7 +23,7 @@ pub(super) const DELETION_WINDOW: i64 = 7 * DAY;
 /// How long a cluster can go back to its former HSM type, in seconds: 24 hours on AWS.
 const ROLLBACK_WINDOW: i64 = DAY;
 
-impl Controller {
+impl ResourceManager {
     /// Brings the records up to date. This is quick: what takes long is [`Self::next_work`].
     pub(super) fn advance(&self, state: &mut State, now: Timestamp) {
         self.tag_new_backups(state);

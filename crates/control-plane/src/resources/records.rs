@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
 use serde::{Deserialize, Serialize};
+use strongroom_aws::{AccountId, Caller};
 use strongroom_model::NodeId;
 
 use super::data_plane::Kind;
@@ -14,7 +15,6 @@ use crate::shapes::{
     AvailabilityZone, BackupId, ClusterId, ClusterState, EniId, HsmId, HsmState, HsmType, NetworkType,
     Region, ResourcePolicy, RetentionDays, SubnetId, Tag, TagKey, TagValue, Timestamp,
 };
-use crate::{AccountId, Caller};
 
 /// Tags, by key.
 pub(super) type Tags = BTreeMap<TagKey, TagValue>;

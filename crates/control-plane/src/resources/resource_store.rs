@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use strongroom_aws::Exception;
 use strongroom_store::{Commit, Revision, SharedStore, Snapshot, Store, StoreError, Update, Write, update};
 
 use super::ResourceError;
 use super::records::{BackupNotes, ClusterRecord};
 use super::stored::{decode, encode};
-use crate::ApiError;
+use crate::errors;
 
 const CLUSTER: u8 = b'c';
 const BACKUP: u8 = b'b';
@@ -114,7 +115,7 @@ impl ResourceStore {
     }
 
     /// Makes changes by one commit.
-    pub(super) fn save(&mut self, entries: Vec<Entry>) -> Result<(), ApiError> {
+    pub(super) fn save(&mut self, entries: Vec<Entry>) -> Result<(), Exception> {
         if entries.is_empty() {
             return Ok(());
         }
@@ -125,7 +126,7 @@ impl ResourceStore {
             } else {
                 tracing::error!("the records of clusters and backups can't be written: {error}");
             }
-            ApiError::internal(format!("the records of clusters and backups can't be written: {error}"))
+            errors::internal(format!("the records of clusters and backups can't be written: {error}"))
         })?;
         entries.into_iter().for_each(|entry| self.apply(entry));
         self.note_applied();
@@ -149,12 +150,12 @@ impl ResourceStore {
         }
     }
 
-    pub(super) fn save_cluster(&mut self, record: ClusterRecord) -> Result<(), ApiError> {
+    pub(super) fn save_cluster(&mut self, record: ClusterRecord) -> Result<(), Exception> {
         self.save(vec![Entry::Cluster(Box::new(record))])
     }
 }
 
-fn write(entry: &Entry) -> Result<Write, ApiError> {
+fn write(entry: &Entry) -> Result<Write, Exception> {
     let (kind, id, value) = match entry {
         Entry::Cluster(record) => (CLUSTER, record.id.as_str(), Some(encode(record)?)),
         Entry::NoCluster(id) => (CLUSTER, id.as_str(), None),

@@ -2,16 +2,17 @@
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use strongroom_aws::Exception;
 
-use crate::ApiError;
+use crate::errors;
 
 const FORMAT: u8 = 1;
 
 /// Encodes a record.
-pub(super) fn encode(record: &impl Serialize) -> Result<Vec<u8>, ApiError> {
+pub(super) fn encode(record: &impl Serialize) -> Result<Vec<u8>, Exception> {
     let mut value = vec![FORMAT];
     serde_json::to_writer(&mut value, record)
-        .map_err(|error| ApiError::internal(format!("a record can't be encoded: {error}")))?;
+        .map_err(|error| errors::internal(format!("a record can't be encoded: {error}")))?;
     Ok(value)
 }
 

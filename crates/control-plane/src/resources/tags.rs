@@ -1,11 +1,13 @@
 //! The tags of clusters and backups.
 
+use strongroom_aws::{Caller, Exception};
+
 use super::data_plane::Image;
 use super::records::{BackupNotes, Tags, tag_list};
 use super::resource_store::Entry;
-use super::{Controller, State, pages};
+use super::{ResourceManager, State, pages};
+use crate::errors;
 use crate::shapes::*;
-use crate::{ApiError, Caller};
 
 /// The greatest number of tags of a resource.
 const MAX_TAGS: usize = 50;
@@ -13,22 +15,22 @@ const MAX_TAGS: usize = 50;
 const PAGE: u32 = 100;
 
 /// Checks the tags of a request.
-pub(super) fn checked(list: Vec<Tag>) -> Result<Tags, ApiError> {
+pub(super) fn checked(list: &[Tag]) -> Result<Tags, Exception> {
     let mut tags = Tags::new();
     for Tag { key, value } in list {
         if key.as_str().to_ascii_lowercase().starts_with("aws:") {
-            return Err(ApiError::tag(format!(
+            return Err(errors::tag(format!(
                 "the tag {key} begins with aws:, which is reserved for AWS: choose another key"
             )));
         }
-        if tags.insert(key.clone(), value).is_some() {
-            return Err(ApiError::tag(format!("the tag {key} is given twice: give each key once")));
+        if tags.insert(key.clone(), value.clone()).is_some() {
+            return Err(errors::tag(format!("the tag {key} is given twice: give each key once")));
         }
     }
     Ok(tags)
 }
 
-impl Controller {
+impl ResourceManager {
     /// Gives each new backup the tags that its cluster has now. Others keep theirs, and so do copies.
     pub(super) fn tag_new_backups(&self, state: &mut State) {
         let images = self.plane.images();
@@ -48,53 +50,40 @@ impl Controller {
         }
     }
 
-    pub(super) fn list_tags(
-        &self,
-        state: &mut State,
-        now: Timestamp,
-        caller: &Caller,
-        input: ListTagsInput,
-    ) -> Result<ListTagsOutput, ApiError> {
-        let tags = self.tags_of(state, now, caller, &input.resource_id)?;
-        let size = pages::size(input.max_results, PAGE);
-        let position =
-            |tag: &Tag| Position { created: Timestamp::from_millis(0), id: tag.key.as_str().to_owned() };
-        let (tag_list, next_token) =
-            pages::page(tag_list(&tags), true, input.next_token.as_ref(), size, position);
-        Ok(ListTagsOutput { tag_list, next_token })
+    /// Lists the tags of a cluster or a backup by key.
+    pub(crate) fn list_tags(&self, caller: &Caller, input: ListTagsInput) -> Result<Page<Tag>, Exception> {
+        self.with(caller, |state, now| {
+            let tags = self.tags_of(state, now, caller, &input.resource_id)?;
+            let size = pages::size(input.max_results, PAGE);
+            let position =
+                |tag: &Tag| Position { created: Timestamp::from_millis(0), id: tag.key.as_str().to_owned() };
+            Ok(pages::page(tag_list(&tags), true, input.next_token.as_ref(), size, position))
+        })
     }
 
-    pub(super) fn tag_resource(
-        &self,
-        state: &mut State,
-        now: Timestamp,
-        caller: &Caller,
-        input: TagResourceInput,
-    ) -> Result<TagResourceOutput, ApiError> {
-        let mut tags = self.tags_of(state, now, caller, &input.resource_id)?;
-        tags.extend(checked(input.tag_list)?);
-        if tags.len() > MAX_TAGS {
-            return Err(ApiError::limit(format!(
-                "{} would have {} tags, and the maximum is {MAX_TAGS}: remove some with UntagResource",
-                input.resource_id,
-                tags.len()
-            )));
-        }
-        self.set_tags(state, &input.resource_id, tags)?;
-        Ok(TagResourceOutput {})
+    /// Adds tags, and replaces those with the same keys.
+    pub(crate) fn tag_resource(&self, caller: &Caller, input: TagResourceInput) -> Result<(), Exception> {
+        self.with(caller, |state, now| {
+            let mut tags = self.tags_of(state, now, caller, &input.resource_id)?;
+            tags.extend(checked(&input.tag_list)?);
+            if tags.len() > MAX_TAGS {
+                return Err(errors::limit(format!(
+                    "{} would have {} tags, and the maximum is {MAX_TAGS}: remove some with UntagResource",
+                    input.resource_id,
+                    tags.len()
+                )));
+            }
+            self.set_tags(state, &input.resource_id, tags)
+        })
     }
 
-    pub(super) fn untag_resource(
-        &self,
-        state: &mut State,
-        now: Timestamp,
-        caller: &Caller,
-        input: UntagResourceInput,
-    ) -> Result<UntagResourceOutput, ApiError> {
-        let mut tags = self.tags_of(state, now, caller, &input.resource_id)?;
-        tags.retain(|key, _| !input.tag_key_list.contains(key));
-        self.set_tags(state, &input.resource_id, tags)?;
-        Ok(UntagResourceOutput {})
+    /// Removes tags. A missing key isn't an error.
+    pub(crate) fn untag_resource(&self, caller: &Caller, input: UntagResourceInput) -> Result<(), Exception> {
+        self.with(caller, |state, now| {
+            let mut tags = self.tags_of(state, now, caller, &input.resource_id)?;
+            tags.retain(|key, _| !input.tag_key_list.contains(key));
+            self.set_tags(state, &input.resource_id, tags)
+        })
     }
 
     fn tags_of(
@@ -103,11 +92,11 @@ impl Controller {
         now: Timestamp,
         caller: &Caller,
         id: &ResourceId,
-    ) -> Result<Tags, ApiError> {
+    ) -> Result<Tags, Exception> {
         match id.as_str().parse::<ClusterId>() {
             Ok(cluster) => Ok(state.resource_store.cluster(caller, &cluster)?.tags.clone()),
             Err(_) => {
-                let backup = id.as_str().parse().map_err(ApiError::invalid)?;
+                let backup = id.as_str().parse().map_err(errors::invalid)?;
                 let image = self.own_backup(state, now, caller, &backup)?;
                 Ok(state
                     .resource_store
@@ -119,7 +108,7 @@ impl Controller {
         }
     }
 
-    fn set_tags(&self, state: &mut State, id: &ResourceId, tags: Tags) -> Result<(), ApiError> {
+    fn set_tags(&self, state: &mut State, id: &ResourceId, tags: Tags) -> Result<(), Exception> {
         let entry = match state.resource_store.clusters.get(id.as_str()) {
             Some(record) => {
                 let mut record = record.clone();

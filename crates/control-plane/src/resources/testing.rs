@@ -13,16 +13,16 @@ use crate::shapes::{Certificates, Timestamp};
 
 /// A clock that stands still until a test moves it.
 #[derive(Debug)]
-pub struct HandClock(AtomicI64);
+pub(super) struct HandClock(AtomicI64);
 
 impl HandClock {
     /// Creates a clock that shows a time, in seconds since 1970.
-    pub fn at(seconds: i64) -> Self {
+    pub(super) fn at(seconds: i64) -> Self {
         Self(AtomicI64::new(seconds * 1000))
     }
 
     /// Moves the clock forward.
-    pub fn pass(&self, seconds: i64) {
+    pub(super) fn pass(&self, seconds: i64) {
         self.0.fetch_add(seconds * 1000, Ordering::Relaxed);
     }
 }
@@ -35,7 +35,7 @@ impl Clock for HandClock {
 
 /// Clusters in memory. A cluster's content is a set of words; any text serves as a certificate.
 #[derive(Debug)]
-pub struct MemoryPlane {
+pub(super) struct MemoryPlane {
     clock: Arc<HandClock>,
     world: Mutex<World>,
     /// Held while a node is made or removed.
@@ -71,7 +71,7 @@ struct Content {
 
 impl MemoryPlane {
     /// Creates a data plane without clusters. Its backups are made at the time of `clock`.
-    pub fn new(clock: &Arc<HandClock>) -> Self {
+    pub(super) fn new(clock: &Arc<HandClock>) -> Self {
         Self {
             clock: Arc::clone(clock),
             world: Mutex::default(),
@@ -81,45 +81,45 @@ impl MemoryPlane {
     }
 
     /// Makes every call that makes or removes a node wait until the guard is dropped.
-    pub fn hold_nodes(&self) -> MutexGuard<'_, ()> {
+    pub(super) fn hold_nodes(&self) -> MutexGuard<'_, ()> {
         self.nodes.lock()
     }
 
     /// Makes every call that copies an image wait until the guard is dropped.
-    pub fn hold_copies(&self) -> MutexGuard<'_, ()> {
+    pub(super) fn hold_copies(&self) -> MutexGuard<'_, ()> {
         self.copies.lock()
     }
 
     /// Gives a cluster its first officer.
-    pub fn activate(&self, cluster: &str) {
+    pub(super) fn activate(&self, cluster: &str) {
         self.change(cluster, |content| content.is_activated = true);
     }
 
     /// Puts a word into a cluster.
-    pub fn put(&self, cluster: &str, word: &str) {
+    pub(super) fn put(&self, cluster: &str, word: &str) {
         self.change(cluster, |content| {
             content.words.insert(word.to_owned());
         });
     }
 
     /// Returns the words in a cluster, or `None` if it has no nodes.
-    pub fn words(&self, cluster: &str) -> Option<Vec<String>> {
+    pub(super) fn words(&self, cluster: &str) -> Option<Vec<String>> {
         let world = self.world.lock();
         Some(world.clusters.get(cluster)?.content.words.iter().cloned().collect())
     }
 
     /// Returns the kind of a cluster that has nodes.
-    pub fn kind(&self, cluster: &str) -> Option<Kind> {
+    pub(super) fn kind(&self, cluster: &str) -> Option<Kind> {
         self.world.lock().clusters.get(cluster).map(|cluster| cluster.kind)
     }
 
     /// Makes all changes fail from now on, or succeed again.
-    pub fn set_failing(&self, failing: bool) {
+    pub(super) fn set_failing(&self, failing: bool) {
         self.world.lock().failing = failing;
     }
 
     /// Makes a node fail, or work again.
-    pub fn set_degraded(&self, cluster: &str, node: NodeId, degraded: bool) {
+    pub(super) fn set_degraded(&self, cluster: &str, node: NodeId, degraded: bool) {
         let mut world = self.world.lock();
         let key = (cluster.to_owned(), node);
         if degraded {

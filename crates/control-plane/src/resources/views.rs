@@ -1,6 +1,6 @@
 //! Clusters and HSMs as the API shows them.
 
-use super::Controller;
+use super::ResourceManager;
 use super::data_plane::PlacedNode;
 use super::records::{ClusterRecord, HsmRecord, tag_list};
 use crate::shapes::{
@@ -8,7 +8,7 @@ use crate::shapes::{
     HsmState,
 };
 
-impl Controller {
+impl ResourceManager {
     /// Returns a cluster with the present state of its nodes.
     pub(super) fn cluster_view(&self, record: &ClusterRecord) -> Cluster {
         let nodes = self.plane.nodes(record.id.as_str());

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use super::data_plane::{BackupTrigger, DataPlaneError, Image, PlacedNode};
 use super::records::{ClusterRecord, HsmRecord};
-use super::{Controller, State};
+use super::{ResourceManager, State};
 use crate::shapes::{ClusterState, HsmState, Timestamp};
 
 /// The delay before failed work is repeated, in seconds.
@@ -56,7 +56,7 @@ impl Work {
     }
 }
 
-impl Controller {
+impl ResourceManager {
     /// Returns the next piece of work that the records ask for.
     pub(super) fn next_work(&self, state: &State, now: Timestamp) -> Option<Work> {
         state.resource_store.clusters.values().find_map(|cluster| {

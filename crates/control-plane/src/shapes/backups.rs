@@ -38,17 +38,6 @@ pub struct BackupFilters {
     pub never_expires: Option<Vec<bool>>,
 }
 
-/// The output of DescribeBackups.
-#[derive(Debug, Clone, PartialEq, Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct DescribeBackupsOutput {
-    /// The backups.
-    pub backups: Vec<Backup>,
-    /// The position of the page's end, if there are more pages.
-    #[serde(skip)]
-    pub next_token: Option<Position>,
-}
-
 /// The input of ModifyBackupAttributes.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -57,14 +46,6 @@ pub struct ModifyBackupAttributesInput {
     pub backup_id: BackupId,
     /// Whether it never expires.
     pub never_expires: bool,
-}
-
-/// The output of ModifyBackupAttributes.
-#[derive(Debug, Clone, PartialEq, Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct ModifyBackupAttributesOutput {
-    /// The resource after the call.
-    pub backup: Backup,
 }
 
 /// The input of CopyBackupToRegion.
@@ -77,14 +58,6 @@ pub struct CopyBackupToRegionInput {
     pub backup_id: BackupId,
     /// The tags of the copy. By default it has its source's.
     pub tag_list: Option<Vec<Tag>>,
-}
-
-/// The output of CopyBackupToRegion.
-#[derive(Debug, Clone, PartialEq, Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct CopyBackupToRegionOutput {
-    /// The copy, without its id.
-    pub destination_backup: DestinationBackup,
 }
 
 /// A copy in another region. To get its id, call DescribeBackups in that region with the filter `sourceBackupIds`.
@@ -110,28 +83,12 @@ pub struct DeleteBackupInput {
     pub backup_id: BackupId,
 }
 
-/// The output of DeleteBackup.
-#[derive(Debug, Clone, PartialEq, Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct DeleteBackupOutput {
-    /// The resource after the call.
-    pub backup: Backup,
-}
-
 /// The input of RestoreBackup.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct RestoreBackupInput {
     /// The id of the backup.
     pub backup_id: BackupId,
-}
-
-/// The output of RestoreBackup.
-#[derive(Debug, Clone, PartialEq, Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct RestoreBackupOutput {
-    /// The resource after the call.
-    pub backup: Backup,
 }
 
 /// A backup.

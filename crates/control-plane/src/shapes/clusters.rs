@@ -30,14 +30,6 @@ pub struct CreateClusterInput {
     pub mode: Option<ClusterMode>,
 }
 
-/// The output of CreateCluster.
-#[derive(Debug, Clone, PartialEq, Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct CreateClusterOutput {
-    /// The resource after the call.
-    pub cluster: Cluster,
-}
-
 /// The input of DescribeClusters.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -71,17 +63,6 @@ impl DescribeClustersInput {
     }
 }
 
-/// The output of DescribeClusters.
-#[derive(Debug, Clone, PartialEq, Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct DescribeClustersOutput {
-    /// The clusters.
-    pub clusters: Vec<Cluster>,
-    /// The position of the page's end, if there are more pages.
-    #[serde(skip)]
-    pub next_token: Option<Position>,
-}
-
 /// The input of InitializeCluster.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -95,13 +76,11 @@ pub struct InitializeClusterInput {
 }
 
 /// The output of InitializeCluster.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "PascalCase")]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InitializeClusterOutput {
     /// Its state.
     pub state: ClusterState,
     /// An explanation of the state.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub state_message: Option<String>,
 }
 
@@ -117,28 +96,12 @@ pub struct ModifyClusterInput {
     pub cluster_id: ClusterId,
 }
 
-/// The output of ModifyCluster.
-#[derive(Debug, Clone, PartialEq, Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct ModifyClusterOutput {
-    /// The resource after the call.
-    pub cluster: Cluster,
-}
-
 /// The input of DeleteCluster.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct DeleteClusterInput {
     /// The id of the cluster.
     pub cluster_id: ClusterId,
-}
-
-/// The output of DeleteCluster.
-#[derive(Debug, Clone, PartialEq, Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct DeleteClusterOutput {
-    /// The resource after the call.
-    pub cluster: Cluster,
 }
 
 /// A cluster.

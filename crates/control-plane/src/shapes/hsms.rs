@@ -16,14 +16,6 @@ pub struct CreateHsmInput {
     pub ip_address: Option<IpAddress>,
 }
 
-/// The output of CreateHsm.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct CreateHsmOutput {
-    /// The resource after the call.
-    pub hsm: Hsm,
-}
-
 /// The input of DeleteHsm. It must have exactly one of the three last members.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -36,14 +28,6 @@ pub struct DeleteHsmInput {
     pub eni_id: Option<EniId>,
     /// Its address.
     pub eni_ip: Option<IpAddress>,
-}
-
-/// The output of DeleteHsm.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct DeleteHsmOutput {
-    /// Its id.
-    pub hsm_id: HsmId,
 }
 
 /// An HSM.

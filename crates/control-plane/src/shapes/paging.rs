@@ -1,10 +1,19 @@
-//! Positions in lists, for pages.
+//! Pages of lists, and positions in them.
 
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
 use super::Timestamp;
+
+/// A part of a list.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Page<T> {
+    /// The items.
+    pub items: Vec<T>,
+    /// The position of the page's end, if there are more pages.
+    pub next_token: Option<Position>,
+}
 
 /// The position of a page's last item in the order of the list. The next page begins after it, even if items were added or
 /// deleted. Callers see it as `NextToken`.

@@ -1,6 +1,6 @@
 //! The operations on resource policies.
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use super::{ResourceArn, ResourcePolicy};
 
@@ -16,31 +16,12 @@ pub struct PutResourcePolicyInput {
     pub policy: ResourcePolicy,
 }
 
-/// The output of PutResourcePolicy.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct PutResourcePolicyOutput {
-    /// The ARN of the backup.
-    pub resource_arn: ResourceArn,
-    /// The policy.
-    pub policy: ResourcePolicy,
-}
-
 /// The input of GetResourcePolicy.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct GetResourcePolicyInput {
     /// The ARN of the backup.
     pub resource_arn: ResourceArn,
-}
-
-/// The output of GetResourcePolicy.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct GetResourcePolicyOutput {
-    /// The policy, if there is one.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub policy: Option<ResourcePolicy>,
 }
 
 /// The input of DeleteResourcePolicy.
@@ -51,13 +32,11 @@ pub struct DeleteResourcePolicyInput {
     pub resource_arn: ResourceArn,
 }
 
-/// The output of DeleteResourcePolicy.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct DeleteResourcePolicyOutput {
+/// The output of PutResourcePolicy and DeleteResourcePolicy.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PolicyOutput {
     /// The ARN of the backup.
     pub resource_arn: ResourceArn,
-    /// The removed policy, if there was one.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// The new policy, or the removed one if there was one.
     pub policy: Option<ResourcePolicy>,
 }

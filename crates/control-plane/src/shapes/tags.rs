@@ -26,17 +26,6 @@ pub struct ListTagsInput {
     pub max_results: Option<u32>,
 }
 
-/// The output of ListTags.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct ListTagsOutput {
-    /// The tags, sorted by key.
-    pub tag_list: Vec<Tag>,
-    /// The position of the page's end, if there are more pages.
-    #[serde(skip)]
-    pub next_token: Option<Position>,
-}
-
 /// The input of TagResource.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -47,10 +36,6 @@ pub struct TagResourceInput {
     pub tag_list: Vec<Tag>,
 }
 
-/// The output of TagResource.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
-pub struct TagResourceOutput {}
-
 /// The input of UntagResource.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -60,7 +45,3 @@ pub struct UntagResourceInput {
     /// The keys of the tags, from 1 to 50.
     pub tag_key_list: Vec<TagKey>,
 }
-
-/// The output of UntagResource.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
-pub struct UntagResourceOutput {}

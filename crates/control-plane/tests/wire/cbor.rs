@@ -2,8 +2,8 @@
 
 use ciborium::Value as Cbor;
 use serde_json::json;
-use strongroom_control_plane::{ApiError, ErrorKind};
 
+use crate::echo::exceptions;
 use crate::http::{Server, as_cbor, cbor_request, untagged};
 use crate::json::expected;
 use crate::samples::samples;
@@ -77,12 +77,12 @@ fn indefinite_lengths() {
 #[test]
 fn each_exception() {
     let server = Server::start();
-    for kind in ErrorKind::ALL {
-        *server.echo.refuse.lock().unwrap() = Some(ApiError::new(kind, "What is wrong."));
+    for (exception, name, status) in exceptions("What is wrong.") {
+        *server.echo.refuse.lock().unwrap() = Some(exception);
         let reply = server.cbor("DescribeClusters", &as_cbor(&json!({})));
-        assert_eq!(reply.status, kind.status());
-        assert_eq!(reply.error(), (kind.name().to_owned(), "What is wrong.".to_owned()));
-        let full = format!("com.amazonaws.cloudhsmv2#{}", kind.name());
+        assert_eq!(reply.status, status);
+        assert_eq!(reply.error(), (name.to_owned(), "What is wrong.".to_owned()));
+        let full = format!("com.amazonaws.cloudhsmv2#{name}");
         assert_eq!(untagged(&reply.cbor())["__type"], full.as_str());
     }
 }

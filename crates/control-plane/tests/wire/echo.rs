@@ -1,12 +1,14 @@
-//! Operations in memory, which record their inputs and return outputs with all members.
+//! The API without resources behind it: it records its inputs, and returns outputs with all members.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use serde_json::Value;
+use strongroom_aws::{Api, Caller, Exception, Operation, Protocol, Service};
 use strongroom_control_plane::shapes::*;
-use strongroom_control_plane::{ApiError, Caller, Operations};
+use strongroom_control_plane::{API, OPERATIONS, answer, errors};
 
 /// The recorded calls, and the next answer.
 #[derive(Default)]
@@ -14,7 +16,7 @@ pub(crate) struct Echo {
     /// The inputs and callers of all calls, in the format of `Debug`.
     pub(crate) asked: Mutex<Vec<(Caller, String)>>,
     /// The error for the next call, if any.
-    pub(crate) refuse: Mutex<Option<ApiError>>,
+    pub(crate) refuse: Mutex<Option<Exception>>,
     /// The duration of each call.
     pub(crate) slow: Mutex<Duration>,
     /// Whether the next call panics.
@@ -24,7 +26,7 @@ pub(crate) struct Echo {
 }
 
 impl Echo {
-    fn ask(&self, caller: &Caller, input: &dyn std::fmt::Debug) -> Result<(), ApiError> {
+    fn ask(&self, caller: &Caller, input: &dyn std::fmt::Debug) -> Result<(), Exception> {
         self.calls.fetch_add(1, Ordering::SeqCst);
         self.asked.lock().unwrap().push((caller.clone(), format!("{input:?}")));
         let slow = *self.slow.lock().unwrap();
@@ -141,172 +143,92 @@ fn backup() -> Backup {
 /// The number of items in each list.
 pub(crate) const LISTED: i64 = 7;
 
-/// Returns the numbers of the items in a page, and the position of its end.
-fn page(after: Option<&Position>, most: Option<u32>) -> (Vec<i64>, Option<Position>) {
+/// Returns a page of a list. `item` returns the item with a number, from 1.
+fn page<T>(after: Option<Position>, most: Option<u32>, item: fn(i64) -> T) -> Page<T> {
     let first = after.map_or(1, |position| position.created.millis() + 1);
     let last = (first - 1 + i64::from(most.unwrap_or(100))).min(LISTED);
-    let next = (last < LISTED)
+    let next_token = (last < LISTED)
         .then(|| Position { created: Timestamp::from_millis(last), id: format!("item {last}") });
-    ((first..=last).collect(), next)
+    Page { items: (first..=last).map(item).collect(), next_token }
 }
 
-impl Operations for Echo {
-    fn create_cluster(
+/// Returns the seven exceptions of the model with a message, each with the name and the status that it must have.
+pub(crate) fn exceptions(message: &str) -> [(Exception, &'static str, u16); 7] {
+    [
+        (errors::denied(message), "CloudHsmAccessDeniedException", 400),
+        (errors::internal(message), "CloudHsmInternalFailureException", 500),
+        (errors::invalid(message), "CloudHsmInvalidRequestException", 400),
+        (errors::not_found(message), "CloudHsmResourceNotFoundException", 400),
+        (errors::limit(message), "CloudHsmResourceLimitExceededException", 400),
+        (errors::service(message), "CloudHsmServiceException", 400),
+        (errors::tag(message), "CloudHsmTagException", 400),
+    ]
+}
+
+impl Service for Echo {
+    fn api(&self) -> &'static Api {
+        &API
+    }
+
+    fn operation(&self, name: &str) -> Option<Operation> {
+        OPERATIONS.iter().find(|operation| operation.name == name).copied()
+    }
+
+    fn perform(
         &self,
         caller: &Caller,
-        input: CreateClusterInput,
-    ) -> Result<CreateClusterOutput, ApiError> {
-        self.ask(caller, &input)?;
-        Ok(CreateClusterOutput { cluster: cluster() })
-    }
-
-    fn describe_clusters(
-        &self,
-        caller: &Caller,
-        input: DescribeClustersInput,
-    ) -> Result<DescribeClustersOutput, ApiError> {
-        self.ask(caller, &input)?;
-        let (numbers, next_token) = page(input.next_token.as_ref(), input.max_results);
-        let clusters = numbers.iter().map(|number| if *number == 1 { cluster() } else { bare_cluster() });
-        Ok(DescribeClustersOutput { clusters: clusters.collect(), next_token })
-    }
-
-    fn initialize_cluster(
-        &self,
-        caller: &Caller,
-        input: InitializeClusterInput,
-    ) -> Result<InitializeClusterOutput, ApiError> {
-        self.ask(caller, &input)?;
-        let state_message = Some("Initialising.".to_owned());
-        Ok(InitializeClusterOutput { state: ClusterState::InitializeInProgress, state_message })
-    }
-
-    fn modify_cluster(
-        &self,
-        caller: &Caller,
-        input: ModifyClusterInput,
-    ) -> Result<ModifyClusterOutput, ApiError> {
-        self.ask(caller, &input)?;
-        Ok(ModifyClusterOutput { cluster: cluster() })
-    }
-
-    fn delete_cluster(
-        &self,
-        caller: &Caller,
-        input: DeleteClusterInput,
-    ) -> Result<DeleteClusterOutput, ApiError> {
-        self.ask(caller, &input)?;
-        Ok(DeleteClusterOutput { cluster: cluster() })
-    }
-
-    fn create_hsm(&self, caller: &Caller, input: CreateHsmInput) -> Result<CreateHsmOutput, ApiError> {
-        self.ask(caller, &input)?;
-        Ok(CreateHsmOutput { hsm: hsm() })
-    }
-
-    fn delete_hsm(&self, caller: &Caller, input: DeleteHsmInput) -> Result<DeleteHsmOutput, ApiError> {
-        self.ask(caller, &input)?;
-        Ok(DeleteHsmOutput { hsm_id: id("hsm-abcdefg2345") })
-    }
-
-    fn describe_backups(
-        &self,
-        caller: &Caller,
-        input: DescribeBackupsInput,
-    ) -> Result<DescribeBackupsOutput, ApiError> {
-        self.ask(caller, &input)?;
-        let (numbers, next_token) = page(input.next_token.as_ref(), input.max_results);
-        Ok(DescribeBackupsOutput { backups: numbers.iter().map(|_| backup()).collect(), next_token })
-    }
-
-    fn modify_backup_attributes(
-        &self,
-        caller: &Caller,
-        input: ModifyBackupAttributesInput,
-    ) -> Result<ModifyBackupAttributesOutput, ApiError> {
-        self.ask(caller, &input)?;
-        Ok(ModifyBackupAttributesOutput { backup: backup() })
-    }
-
-    fn copy_backup_to_region(
-        &self,
-        caller: &Caller,
-        input: CopyBackupToRegionInput,
-    ) -> Result<CopyBackupToRegionOutput, ApiError> {
-        self.ask(caller, &input)?;
-        Ok(CopyBackupToRegionOutput {
-            destination_backup: DestinationBackup {
+        operation: Operation,
+        input: Value,
+        protocol: Protocol,
+    ) -> Result<Vec<u8>, Exception> {
+        /// Records an input of a type, and answers with the output that a function makes of it.
+        macro_rules! echo {
+            ($input:ty, $output:expr) => {
+                answer(caller, operation.name, input, protocol, |input: $input| {
+                    self.ask(caller, &input).map(|()| input).map($output)
+                })
+            };
+        }
+        match operation.name {
+            "CreateCluster" => echo!(CreateClusterInput, |_| cluster()),
+            "DescribeClusters" => echo!(DescribeClustersInput, |input| {
+                let item = |number| if number == 1 { cluster() } else { bare_cluster() };
+                page(input.next_token, input.max_results, item)
+            }),
+            "InitializeCluster" => echo!(InitializeClusterInput, |_| InitializeClusterOutput {
+                state: ClusterState::InitializeInProgress,
+                state_message: Some("Initialising.".to_owned()),
+            }),
+            "ModifyCluster" => echo!(ModifyClusterInput, |_| cluster()),
+            "DeleteCluster" => echo!(DeleteClusterInput, |_| cluster()),
+            "CreateHsm" => echo!(CreateHsmInput, |_| hsm()),
+            "DeleteHsm" => echo!(DeleteHsmInput, |_| hsm().hsm_id),
+            "DescribeBackups" => {
+                echo!(DescribeBackupsInput, |input| page(input.next_token, input.max_results, |_| backup()))
+            }
+            "ModifyBackupAttributes" => echo!(ModifyBackupAttributesInput, |_| backup()),
+            "CopyBackupToRegion" => echo!(CopyBackupToRegionInput, |_| DestinationBackup {
                 create_timestamp: Some(Timestamp::from_millis(946_684_800_000)),
                 source_region: id("us-east-1"),
                 source_backup: id("backup-abcdefg2345"),
                 source_cluster: id("cluster-abcdefg2345"),
-            },
-        })
-    }
-
-    fn delete_backup(
-        &self,
-        caller: &Caller,
-        input: DeleteBackupInput,
-    ) -> Result<DeleteBackupOutput, ApiError> {
-        self.ask(caller, &input)?;
-        Ok(DeleteBackupOutput { backup: backup() })
-    }
-
-    fn restore_backup(
-        &self,
-        caller: &Caller,
-        input: RestoreBackupInput,
-    ) -> Result<RestoreBackupOutput, ApiError> {
-        self.ask(caller, &input)?;
-        Ok(RestoreBackupOutput { backup: backup() })
-    }
-
-    fn list_tags(&self, caller: &Caller, input: ListTagsInput) -> Result<ListTagsOutput, ApiError> {
-        self.ask(caller, &input)?;
-        let (numbers, next_token) = page(input.next_token.as_ref(), input.max_results);
-        let tag = |number: &i64| Tag { key: id(&number.to_string()), value: id("") };
-        Ok(ListTagsOutput { tag_list: numbers.iter().map(tag).collect(), next_token })
-    }
-
-    fn tag_resource(&self, caller: &Caller, input: TagResourceInput) -> Result<TagResourceOutput, ApiError> {
-        self.ask(caller, &input)?;
-        Ok(TagResourceOutput {})
-    }
-
-    fn untag_resource(
-        &self,
-        caller: &Caller,
-        input: UntagResourceInput,
-    ) -> Result<UntagResourceOutput, ApiError> {
-        self.ask(caller, &input)?;
-        Ok(UntagResourceOutput {})
-    }
-
-    fn put_resource_policy(
-        &self,
-        caller: &Caller,
-        input: PutResourcePolicyInput,
-    ) -> Result<PutResourcePolicyOutput, ApiError> {
-        self.ask(caller, &input)?;
-        Ok(PutResourcePolicyOutput { resource_arn: input.resource_arn, policy: input.policy })
-    }
-
-    fn get_resource_policy(
-        &self,
-        caller: &Caller,
-        input: GetResourcePolicyInput,
-    ) -> Result<GetResourcePolicyOutput, ApiError> {
-        self.ask(caller, &input)?;
-        Ok(GetResourcePolicyOutput { policy: None })
-    }
-
-    fn delete_resource_policy(
-        &self,
-        caller: &Caller,
-        input: DeleteResourcePolicyInput,
-    ) -> Result<DeleteResourcePolicyOutput, ApiError> {
-        self.ask(caller, &input)?;
-        Ok(DeleteResourcePolicyOutput { resource_arn: input.resource_arn, policy: Some(id("{}")) })
+            }),
+            "DeleteBackup" => echo!(DeleteBackupInput, |_| backup()),
+            "RestoreBackup" => echo!(RestoreBackupInput, |_| backup()),
+            "ListTags" => echo!(ListTagsInput, |input| {
+                let tag = |number: i64| Tag { key: id(&number.to_string()), value: id("") };
+                page(input.next_token, input.max_results, tag)
+            }),
+            "TagResource" => echo!(TagResourceInput, drop),
+            "UntagResource" => echo!(UntagResourceInput, drop),
+            "PutResourcePolicy" => echo!(PutResourcePolicyInput, |input| {
+                PolicyOutput { resource_arn: input.resource_arn, policy: Some(input.policy) }
+            }),
+            "GetResourcePolicy" => echo!(GetResourcePolicyInput, |_| None::<ResourcePolicy>),
+            "DeleteResourcePolicy" => echo!(DeleteResourcePolicyInput, |input| {
+                PolicyOutput { resource_arn: input.resource_arn, policy: Some(id("{}")) }
+            }),
+            other => panic!("no output for {other}"),
+        }
     }
 }

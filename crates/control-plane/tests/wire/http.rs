@@ -8,7 +8,6 @@ use std::time::Duration;
 use ciborium::Value as Cbor;
 use serde_json::Value;
 use strongroom_aws::{ApiConfig, ApiServer, Limits, Service};
-use strongroom_control_plane::CloudHsmApi;
 
 use crate::echo::Echo;
 
@@ -27,7 +26,7 @@ pub(crate) struct Reply {
 
 /// Returns the API with operations that answer by themselves.
 pub(crate) fn api(echo: Arc<Echo>) -> Vec<Arc<dyn Service>> {
-    vec![Arc::new(CloudHsmApi::new(echo))]
+    vec![echo]
 }
 
 pub(crate) fn config() -> ApiConfig {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use strongroom_control_plane::ApiError;
+use strongroom_control_plane::errors;
 
 use crate::http::{Reply, Server, json_request};
 
@@ -65,7 +65,7 @@ fn first_attempts_are_made_whatever_their_id() {
 #[test]
 fn a_failure_is_tried_again() {
     let server = Server::start();
-    *server.echo.refuse.lock().unwrap() = Some(ApiError::internal("The disk is full."));
+    *server.echo.refuse.lock().unwrap() = Some(errors::internal("The disk is full."));
     assert_eq!(attempt(&server, 1, "CreateCluster", &input(), "one").status, 500);
     assert_eq!(attempt(&server, 2, "CreateCluster", &input(), "one").status, 200);
     assert_eq!(server.echo.count(), 2);

@@ -1,8 +1,8 @@
 //! Tests of AWS JSON 1.1.
 
 use serde_json::{Value, json};
-use strongroom_control_plane::{ApiError, ErrorKind};
 
+use crate::echo::exceptions;
 use crate::http::{Server, json_request};
 use crate::samples::samples;
 
@@ -103,12 +103,11 @@ fn what_is_absent_or_unknown() {
 #[test]
 fn each_exception() {
     let server = Server::start();
-    for kind in ErrorKind::ALL {
-        *server.echo.refuse.lock().unwrap() = Some(ApiError::new(kind, "What is wrong: \"ü\"."));
+    for (exception, name, status) in exceptions("What is wrong: \"ü\".") {
+        *server.echo.refuse.lock().unwrap() = Some(exception);
         let reply = server.json("DescribeClusters", &json!({}));
-        let status = if kind == ErrorKind::InternalFailure { 500 } else { 400 };
         assert_eq!(reply.status, status);
-        assert_eq!(reply.error(), (kind.name().to_owned(), "What is wrong: \"ü\".".to_owned()));
+        assert_eq!(reply.error(), (name.to_owned(), "What is wrong: \"ü\".".to_owned()));
     }
     *server.echo.panic.lock().unwrap() = true;
     let reply = server.json("DescribeClusters", &json!({}));

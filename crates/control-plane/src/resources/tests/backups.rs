@@ -3,19 +3,17 @@
 use super::super::{BackupTrigger, DataPlane as _, Image};
 use super::*;
 
-fn delete(world: &World, id: &BackupId) -> Result<Backup, ApiError> {
-    let output = world.resources().delete_backup(&ann(), DeleteBackupInput { backup_id: id.clone() });
-    output.map(|output| output.backup)
+fn delete(world: &World, id: &BackupId) -> Result<Backup, Exception> {
+    world.resources().delete_backup(&ann(), DeleteBackupInput { backup_id: id.clone() })
 }
 
-fn restore(world: &World, id: &BackupId) -> Result<Backup, ApiError> {
-    let output = world.resources().restore_backup(&ann(), RestoreBackupInput { backup_id: id.clone() });
-    output.map(|output| output.backup)
+fn restore(world: &World, id: &BackupId) -> Result<Backup, Exception> {
+    world.resources().restore_backup(&ann(), RestoreBackupInput { backup_id: id.clone() })
 }
 
-fn keep(world: &World, id: &BackupId, never_expires: bool) -> Result<Backup, ApiError> {
+fn keep(world: &World, id: &BackupId, never_expires: bool) -> Result<Backup, Exception> {
     let input = ModifyBackupAttributesInput { backup_id: id.clone(), never_expires };
-    world.resources().modify_backup_attributes(&ann(), input).map(|output| output.backup)
+    world.resources().modify_backup_attributes(&ann(), input)
 }
 
 fn copy(
@@ -23,10 +21,10 @@ fn copy(
     id: &BackupId,
     region: &str,
     tags: Option<Vec<Tag>>,
-) -> Result<DestinationBackup, ApiError> {
+) -> Result<DestinationBackup, Exception> {
     let destination_region = region.parse().unwrap();
     let input = CopyBackupToRegionInput { destination_region, backup_id: id.clone(), tag_list: tags };
-    world.resources().copy_backup_to_region(&ann(), input).map(|output| output.destination_backup)
+    world.resources().copy_backup_to_region(&ann(), input)
 }
 
 fn back_up(world: &World, id: &ClusterId) -> Image {
@@ -53,18 +51,18 @@ fn a_deleted_backup_can_be_restored_for_seven_days() {
     assert_eq!(going.backup_state, BackupState::PendingDeletion);
     let now = super::super::Clock::now(&*world.clock);
     assert_eq!(going.delete_timestamp, Some(now.plus_seconds(7 * DAY)));
-    refused(delete(&world, &ids[0]), ErrorKind::InvalidRequest, "PENDING_DELETION");
-    refused(keep(&world, &ids[0], true), ErrorKind::InvalidRequest, "PENDING_DELETION");
-    refused(copy(&world, &ids[0], "eu-west-1", None), ErrorKind::InvalidRequest, "PENDING_DELETION");
-    refused(world.clone_of(&ann(), ids[0].as_str()), ErrorKind::InvalidRequest, "PENDING_DELETION");
+    refused(delete(&world, &ids[0]), INVALID, "PENDING_DELETION");
+    refused(keep(&world, &ids[0], true), INVALID, "PENDING_DELETION");
+    refused(copy(&world, &ids[0], "eu-west-1", None), INVALID, "PENDING_DELETION");
+    refused(world.clone_of(&ann(), ids[0].as_str()), INVALID, "PENDING_DELETION");
     world.clock.pass(7 * DAY - 1);
     let back = restore(&world, &ids[0]).unwrap();
     assert_eq!((back.backup_state, back.delete_timestamp), (BackupState::Ready, None));
-    refused(restore(&world, &ids[0]), ErrorKind::InvalidRequest, "READY");
+    refused(restore(&world, &ids[0]), INVALID, "READY");
 
     delete(&world, &ids[0]).unwrap();
     world.clock.pass(7 * DAY);
-    refused(restore(&world, &ids[0]), ErrorKind::ResourceNotFound, ids[0].as_str());
+    refused(restore(&world, &ids[0]), NOT_FOUND, ids[0].as_str());
     assert_eq!(world.backups(&ann()).len(), 1);
 }
 
@@ -87,7 +85,7 @@ fn a_backup_that_is_being_made_is_left_alone() {
         copy(&world, &backup.backup_id, "eu-west-1", None).map(drop),
         world.clone_of(&ann(), backup.backup_id.as_str()).map(drop),
     ] {
-        refused(result, ErrorKind::InvalidRequest, "CREATE_IN_PROGRESS");
+        refused(result, INVALID, "CREATE_IN_PROGRESS");
     }
 }
 
@@ -143,7 +141,7 @@ fn a_script_deletes_what_is_older_than_a_date_page_by_page() {
         };
         let output = world.resources().describe_backups(&ann(), input).unwrap();
         pages += 1;
-        for backup in output.backups.iter().filter(|backup| backup.create_timestamp.unwrap() < limit) {
+        for backup in output.items.iter().filter(|backup| backup.create_timestamp.unwrap() < limit) {
             delete(&world, &backup.backup_id).unwrap();
         }
         next_token = output.next_token;
@@ -193,7 +191,7 @@ fn a_copy_in_another_region_outlives_its_source() {
     let cluster = source.cluster_id.clone().unwrap();
     let (resource_id, tag_list) = (ids[0].as_str().parse().unwrap(), vec![tag("who", "me")]);
     world.resources().tag_resource(&ann(), TagResourceInput { resource_id, tag_list }).unwrap();
-    refused(copy(&world, &ids[0], "us-east-1", None), ErrorKind::InvalidRequest, "already");
+    refused(copy(&world, &ids[0], "us-east-1", None), INVALID, "already");
     world.clock.pass(HOUR);
     let copied_backup = copy(&world, &ids[0], "eu-west-1", None).unwrap();
     assert_eq!((copied_backup.source_region.as_str(), &copied_backup.source_backup), ("us-east-1", &ids[0]));
@@ -224,8 +222,8 @@ fn a_copy_in_another_region_outlives_its_source() {
     assert!(copied.copy_timestamp > copied.create_timestamp);
     assert!(copied.backup_arn.as_ref().unwrap().contains("eu-west-1:111111111111:backup/backup-"));
     copy(&world, &ids[0], "sa-east-1", Some(vec![tag("other", "tags")])).unwrap();
-    refused(copy(&world, &ids[0], "us-gov-west-1", None), ErrorKind::InvalidRequest, "partition aws-us-gov");
-    refused(copy(&world, &ids[0], "eusc-de-east-1", None), ErrorKind::InvalidRequest, "no CloudHSM");
+    refused(copy(&world, &ids[0], "us-gov-west-1", None), INVALID, "partition aws-us-gov");
+    refused(copy(&world, &ids[0], "eusc-de-east-1", None), INVALID, "no CloudHSM");
     assert_eq!(world.backups(&caller("111111111111", "sa-east-1"))[0].tag_list, [tag("other", "tags")]);
 
     // After the source and its cluster are deleted, the copy still creates a cluster.
@@ -241,10 +239,10 @@ fn a_copy_in_another_region_outlives_its_source() {
     let clone = world.clone_of(&there, copied.backup_id.as_str()).unwrap();
     assert_eq!(clone.source_backup_id.as_ref(), Some(&copied.backup_id));
     assert_eq!(clone.certificates.unwrap().cluster_certificate.as_deref(), Some("signed"));
-    refused(world.clone_of(&ann(), copied.backup_id.as_str()), ErrorKind::ResourceNotFound, "no backup");
+    refused(world.clone_of(&ann(), copied.backup_id.as_str()), NOT_FOUND, "no backup");
     refused(
         world.clone_of(&ann(), copied.backup_arn.as_ref().unwrap()),
-        ErrorKind::InvalidRequest,
+        INVALID,
         "region of the new cluster",
     );
 }
@@ -288,7 +286,7 @@ fn a_cluster_of_a_backup_is_active_without_hsms_and_needs_its_source_no_more() {
 fn a_cluster_of_a_backup_keeps_its_mode_and_may_have_newer_hsms() {
     let world = World::new();
     let older = CreateClusterInput { hsm_type: HsmType::Hsm1Medium, ..create_input() };
-    let id = world.resources().create_cluster(&ann(), older).unwrap().cluster.cluster_id;
+    let id = world.resources().create_cluster(&ann(), older).unwrap().cluster_id;
     world.add_hsm(&ann(), &id).unwrap();
     world.wait();
     world.initialize(&ann(), &id).unwrap();
@@ -304,8 +302,8 @@ fn a_cluster_of_a_backup_keeps_its_mode_and_may_have_newer_hsms() {
         ..create_input()
     };
     let other_mode = of(HsmType::Hsm2mMedium, Some(ClusterMode::NonFips));
-    refused(world.resources().create_cluster(&ann(), other_mode), ErrorKind::InvalidRequest, "Mode");
-    let clone = world.resources().create_cluster(&ann(), of(HsmType::Hsm2mMedium, None)).unwrap().cluster;
+    refused(world.resources().create_cluster(&ann(), other_mode), INVALID, "Mode");
+    let clone = world.resources().create_cluster(&ann(), of(HsmType::Hsm2mMedium, None)).unwrap();
     world.add_hsm(&ann(), &clone.cluster_id).unwrap();
     assert_eq!(world.plane.kind(clone.cluster_id.as_str()).unwrap().hsm, HsmType::Hsm2mMedium);
     world.clock.pass(5);
@@ -316,7 +314,7 @@ fn a_cluster_of_a_backup_keeps_its_mode_and_may_have_newer_hsms() {
         hsm_type: HsmType::Hsm1Medium,
         ..create_input()
     };
-    refused(world.resources().create_cluster(&ann(), back), ErrorKind::InvalidRequest, "go back");
+    refused(world.resources().create_cluster(&ann(), back), INVALID, "go back");
 }
 
 #[test]
@@ -332,7 +330,7 @@ fn the_newest_backup_comes_first_though_several_are_made_at_once() {
     loop {
         let input = DescribeBackupsInput { max_results: Some(5), next_token, ..Default::default() };
         let output = world.resources().describe_backups(&ann(), input).unwrap();
-        found.extend(output.backups.iter().map(|backup| backup.backup_id.to_string()));
+        found.extend(output.items.iter().map(|backup| backup.backup_id.to_string()));
         next_token = output.next_token;
         if next_token.is_none() {
             break;

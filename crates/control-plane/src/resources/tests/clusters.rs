@@ -70,14 +70,14 @@ fn states_take_the_time_that_is_configured() {
     let id = world.create(&ann()).cluster_id;
     world.clock.pass(9);
     assert_eq!(states(&world, &id).0, ClusterState::CreateInProgress);
-    refused(world.add_hsm(&ann(), &id), ErrorKind::InvalidRequest, "CREATE_IN_PROGRESS");
+    refused(world.add_hsm(&ann(), &id), INVALID, "CREATE_IN_PROGRESS");
     world.clock.pass(1);
     assert_eq!(states(&world, &id).0, ClusterState::Uninitialized);
 
     world.add_hsm(&ann(), &id).unwrap();
     assert_eq!(states(&world, &id).1, [HsmState::CreateInProgress]);
     assert_eq!(world.cluster(&ann(), &id).certificates, Some(Certificates::default()));
-    refused(world.initialize(&ann(), &id), ErrorKind::InvalidRequest, "no ACTIVE HSM");
+    refused(world.initialize(&ann(), &id), INVALID, "no ACTIVE HSM");
     world.clock.pass(10);
     world.initialize(&ann(), &id).unwrap();
     assert_eq!(states(&world, &id).0, ClusterState::InitializeInProgress);
@@ -92,21 +92,21 @@ fn states_take_the_time_that_is_configured() {
     let hsm = world.cluster(&ann(), &id).hsms[0].hsm_id.clone();
     world.drop_hsm(&ann(), &id, &hsm).unwrap();
     assert_eq!(states(&world, &id).1, [HsmState::DeleteInProgress]);
-    refused(world.drop_hsm(&ann(), &id, &hsm), ErrorKind::InvalidRequest, "already");
-    refused(world.delete(&ann(), &id), ErrorKind::InvalidRequest, "1 HSMs");
+    refused(world.drop_hsm(&ann(), &id, &hsm), INVALID, "already");
+    refused(world.delete(&ann(), &id), INVALID, "1 HSMs");
     world.clock.pass(10);
     assert_eq!(states(&world, &id).1, []);
     let going = world.delete(&ann(), &id).unwrap();
     assert_eq!(going.state, ClusterState::DeleteInProgress);
     assert_eq!(going.state_message.as_deref(), Some("The cluster is being deleted."));
-    refused(world.delete(&ann(), &id), ErrorKind::InvalidRequest, "DELETE_IN_PROGRESS");
+    refused(world.delete(&ann(), &id), INVALID, "DELETE_IN_PROGRESS");
     world.clock.pass(10);
     assert!(world.find(&ann(), &id).is_none());
-    refused(world.delete(&ann(), &id), ErrorKind::ResourceNotFound, id.as_str());
+    refused(world.delete(&ann(), &id), NOT_FOUND, id.as_str());
     // A filter shows the deleted cluster, and its backups stay.
     let filters = ClusterFilters { states: Some(vec![ClusterState::Deleted]), ..Default::default() };
     let input = DescribeClustersInput { filters, ..Default::default() };
-    assert_eq!(world.resources().describe_clusters(&ann(), input).unwrap().clusters[0].cluster_id, id);
+    assert_eq!(world.resources().describe_clusters(&ann(), input).unwrap().items[0].cluster_id, id);
     assert_eq!(world.backups(&ann()).len(), 2);
 }
 
@@ -132,19 +132,19 @@ fn a_cluster_without_hsms_comes_back_from_its_newest_backup() {
     let zone: AvailabilityZone = "us-east-1a".parse().unwrap();
     let input =
         CreateHsmInput { cluster_id: id.clone(), availability_zone: zone, ip_address: Some(address.clone()) };
-    let hsm = world.resources().create_hsm(&ann(), input.clone()).unwrap().hsm;
+    let hsm = world.resources().create_hsm(&ann(), input.clone()).unwrap();
     world.manager.reconcile();
     assert_eq!(hsm.eni_ip.as_deref(), Some(address.as_str()));
     assert_ne!(hsm.hsm_id, first.hsm_id);
     assert_eq!(world.plane.words(id.as_str()).unwrap(), ["early", "late"]);
     // The address is used now.
-    refused(world.resources().create_hsm(&ann(), input), ErrorKind::InvalidRequest, hsm.hsm_id.as_str());
+    refused(world.resources().create_hsm(&ann(), input), INVALID, hsm.hsm_id.as_str());
 
     world.drop_hsm(&ann(), &id, &hsm.hsm_id).unwrap();
     for backup in world.backups(&ann()) {
         world.resources().delete_backup(&ann(), DeleteBackupInput { backup_id: backup.backup_id }).unwrap();
     }
-    refused(world.add_hsm(&ann(), &id), ErrorKind::InvalidRequest, "RestoreBackup");
+    refused(world.add_hsm(&ann(), &id), INVALID, "RestoreBackup");
     assert!(world.cluster(&ann(), &id).hsms.is_empty(), "what was refused has left nothing");
 }
 
@@ -171,7 +171,7 @@ fn without_its_only_hsm_a_cluster_that_is_not_activated_has_another_key_or_the_s
     assert_eq!(bundle.cluster_certificate.as_deref(), Some("signed"));
     assert_eq!(states(&world, &id).0, ClusterState::Initialized);
     let never_activated = world.backups(&ann())[0].backup_id.clone();
-    refused(world.clone_of(&ann(), never_activated.as_str()), ErrorKind::InvalidRequest, "never activated");
+    refused(world.clone_of(&ann(), never_activated.as_str()), INVALID, "never activated");
 }
 
 #[test]
@@ -179,8 +179,8 @@ fn only_the_older_type_of_hsm_has_a_mode_of_its_own() {
     let world = World::new();
     let without = |hsm_type| CreateClusterInput { hsm_type, mode: None, ..create_input() };
     let create = |input| world.resources().create_cluster(&ann(), input);
-    refused(create(without(HsmType::Hsm2mMedium)), ErrorKind::InvalidRequest, "needs a Mode");
-    let older = create(without(HsmType::Hsm1Medium)).unwrap().cluster;
+    refused(create(without(HsmType::Hsm2mMedium)), INVALID, "needs a Mode");
+    let older = create(without(HsmType::Hsm1Medium)).unwrap();
     assert_eq!(older.mode, Some(ClusterMode::Fips));
 }
 
@@ -189,8 +189,8 @@ fn the_type_of_hsm_changes_and_for_a_day_back() {
     let world = World::with(ResourceConfig { transition_delay_seconds: 10, ..ResourceConfig::default() });
     let older = CreateClusterInput { hsm_type: HsmType::Hsm1Medium, ..create_input() };
     let odd = CreateClusterInput { mode: Some(ClusterMode::NonFips), ..older.clone() };
-    refused(world.resources().create_cluster(&ann(), odd), ErrorKind::InvalidRequest, "only the mode FIPS");
-    let id = world.resources().create_cluster(&ann(), older).unwrap().cluster.cluster_id;
+    refused(world.resources().create_cluster(&ann(), odd), INVALID, "only the mode FIPS");
+    let id = world.resources().create_cluster(&ann(), older).unwrap().cluster_id;
     world.wait();
     world.add_hsm(&ann(), &id).unwrap();
     world.wait();
@@ -201,13 +201,13 @@ fn the_type_of_hsm_changes_and_for_a_day_back() {
     let modify = |to: HsmType| {
         let input =
             ModifyClusterInput { hsm_type: Some(to), backup_retention_policy: None, cluster_id: id.clone() };
-        world.resources().modify_cluster(&ann(), input).map(|output| output.cluster)
+        world.resources().modify_cluster(&ann(), input)
     };
     let kind = || world.plane.kind(id.as_str()).unwrap().hsm;
     let backups = world.backups(&ann()).len();
     assert_eq!(modify(HsmType::Hsm2mMedium).unwrap().state, ClusterState::ModifyInProgress);
     assert_eq!(world.backups(&ann()).len(), backups + 1);
-    refused(world.add_hsm(&ann(), &id), ErrorKind::InvalidRequest, "MODIFY_IN_PROGRESS");
+    refused(world.add_hsm(&ann(), &id), INVALID, "MODIFY_IN_PROGRESS");
     world.wait();
     let cluster = world.cluster(&ann(), &id);
     assert_eq!(
@@ -224,7 +224,7 @@ fn the_type_of_hsm_changes_and_for_a_day_back() {
     modify(HsmType::Hsm2mMedium).unwrap();
     world.clock.pass(DAY + HOUR);
     assert_eq!(world.cluster(&ann(), &id).hsm_type_rollback_expiration, None);
-    refused(modify(HsmType::Hsm1Medium), ErrorKind::InvalidRequest, "within 24 hours");
+    refused(modify(HsmType::Hsm1Medium), INVALID, "within 24 hours");
 }
 
 #[test]
@@ -240,9 +240,9 @@ fn there_are_limits_and_they_are_configured() {
     for _ in 1..28 {
         world.add_hsm(&ann(), &id).unwrap();
     }
-    refused(world.add_hsm(&ann(), &id), ErrorKind::InvalidRequest, "28 HSMs");
+    refused(world.add_hsm(&ann(), &id), INVALID, "28 HSMs");
     world.create(&ann());
-    refused(world.resources().create_cluster(&ann(), create_input()), ErrorKind::Service, "2 clusters");
+    refused(world.resources().create_cluster(&ann(), create_input()), SERVICE, "2 clusters");
     // The limits are separate for each region and account.
     world.create(&caller("111111111111", "eu-west-1"));
     world.create(&caller("222222222222", "us-east-1"));
@@ -252,16 +252,12 @@ fn there_are_limits_and_they_are_configured() {
     for _ in 1..6 {
         world.add_hsm(&ann(), &id).unwrap();
     }
-    refused(world.add_hsm(&ann(), &id), ErrorKind::InvalidRequest, "6 HSMs");
+    refused(world.add_hsm(&ann(), &id), INVALID, "6 HSMs");
     let only = ResourceConfig { regions: vec!["us-east-1".parse().unwrap()], ..ResourceConfig::default() };
     let world = World::with(only);
     world.create(&ann());
     let elsewhere = caller("111111111111", "eu-west-1");
-    refused(
-        world.resources().create_cluster(&elsewhere, create_input()),
-        ErrorKind::InvalidRequest,
-        "us-east-1",
-    );
+    refused(world.resources().create_cluster(&elsewhere, create_input()), INVALID, "us-east-1");
 }
 
 #[test]
@@ -272,7 +268,7 @@ fn each_subnet_has_a_zone_of_its_own_and_keeps_it() {
         ..create_input()
     };
     let mapped = |names: &[&str]| {
-        let cluster = world.resources().create_cluster(&ann(), subnets(names)).unwrap().cluster;
+        let cluster = world.resources().create_cluster(&ann(), subnets(names)).unwrap();
         let mapping: Vec<_> =
             cluster.subnet_mapping.iter().map(|(zone, subnet)| format!("{zone} {subnet}")).collect();
         (mapping, cluster.vpc_id.unwrap())
@@ -284,14 +280,10 @@ fn each_subnet_has_a_zone_of_its_own_and_keeps_it() {
     assert_eq!(vpc, same_vpc);
     refused(
         world.resources().create_cluster(&ann(), subnets(&["bbbbbbbb", "cccccccc"])),
-        ErrorKind::InvalidRequest,
+        INVALID,
         "both in us-east-1b",
     );
-    refused(
-        world.resources().create_cluster(&ann(), subnets(&["dddddddd", "dddddddd"])),
-        ErrorKind::InvalidRequest,
-        "twice",
-    );
+    refused(world.resources().create_cluster(&ann(), subnets(&["dddddddd", "dddddddd"])), INVALID, "twice");
 }
 
 #[test]
@@ -308,7 +300,7 @@ fn pages_of_clusters_are_whole_though_clusters_come_and_go() {
     loop {
         let input = DescribeClustersInput { max_results: Some(2), next_token, ..Default::default() };
         let output = world.resources().describe_clusters(&ann(), input).unwrap();
-        seen.extend(output.clusters.iter().map(|cluster| cluster.cluster_id.clone()));
+        seen.extend(output.items.iter().map(|cluster| cluster.cluster_id.clone()));
         next_token = output.next_token;
         // The last item of a page is deleted before the next page is requested.
         let last = seen.last().unwrap().clone();

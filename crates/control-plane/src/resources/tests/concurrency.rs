@@ -7,25 +7,25 @@ fn other_calls_are_answered_while_a_slow_node_is_made() {
     let world = World::new();
     let (id, other) = (world.active(&ann()), world.active(&ann()));
     let held = world.plane.hold_nodes();
-    let hsm = world.manager.create_hsm(&ann(), create_hsm_input(&ann(), &id)).unwrap().hsm;
+    let hsm = world.manager.create_hsm(&ann(), create_hsm_input(&ann(), &id)).unwrap();
     std::thread::scope(|scope| {
         scope.spawn(|| world.manager.reconcile());
         world.wait_for_work();
         let manager = &world.manager;
-        let clusters = manager.describe_clusters(&ann(), DescribeClustersInput::default()).unwrap().clusters;
+        let clusters = manager.describe_clusters(&ann(), DescribeClustersInput::default()).unwrap().items;
         let shown = clusters.iter().flat_map(|cluster| &cluster.hsms).find(|one| one.hsm_id == hsm.hsm_id);
         assert_eq!(shown, Some(&hsm));
         assert_eq!((hsm.state, hsm.eni_ip.is_some()), (HsmState::CreateInProgress, true));
         manager.create_cluster(&ann(), create_input()).unwrap();
-        assert!(manager.describe_backups(&ann(), Default::default()).unwrap().backups.len() >= 2);
+        assert!(manager.describe_backups(&ann(), Default::default()).unwrap().items.len() >= 2);
         // The same cluster can get and lose other HSMs, but not the one that is being made.
         let deletion = manager.delete_hsm(&ann(), delete_hsm_input(&id, &hsm.hsm_id));
-        refused(deletion, ErrorKind::InvalidRequest, "CREATE_IN_PROGRESS");
+        refused(deletion, INVALID, "CREATE_IN_PROGRESS");
         let deletion = manager.delete_cluster(&ann(), DeleteClusterInput { cluster_id: id.clone() });
-        refused(deletion, ErrorKind::InvalidRequest, "2 HSMs");
+        refused(deletion, INVALID, "2 HSMs");
         let first = clusters.iter().find(|cluster| cluster.cluster_id == id).unwrap().hsms[0].hsm_id.clone();
         manager.delete_hsm(&ann(), delete_hsm_input(&id, &first)).unwrap();
-        let third = manager.create_hsm(&ann(), create_hsm_input(&ann(), &id)).unwrap().hsm;
+        let third = manager.create_hsm(&ann(), create_hsm_input(&ann(), &id)).unwrap();
         assert_ne!(third.eni_ip, hsm.eni_ip);
         manager.create_hsm(&ann(), create_hsm_input(&ann(), &other)).unwrap();
         drop(held);
@@ -59,13 +59,13 @@ fn other_calls_are_answered_while_a_backup_is_copied() {
         while manager.state.lock().seeding.is_empty() {
             std::thread::yield_now();
         }
-        let clusters = manager.describe_clusters(&ann(), DescribeClustersInput::default()).unwrap().clusters;
+        let clusters = manager.describe_clusters(&ann(), DescribeClustersInput::default()).unwrap().items;
         assert_eq!(clusters.iter().map(|cluster| &cluster.cluster_id).collect::<Vec<_>>(), [&id]);
         manager.create_hsm(&ann(), create_hsm_input(&ann(), &id)).unwrap();
         manager.reconcile();
         drop(held);
         copied.join().unwrap().unwrap();
-        cloned.join().unwrap().unwrap().cluster
+        cloned.join().unwrap().unwrap()
     });
     // Its copy outlives the next look for what has expired.
     world.clock.pass(HOUR);

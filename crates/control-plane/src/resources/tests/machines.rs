@@ -44,7 +44,7 @@ impl Machines {
 
 impl Machine {
     fn create(&self) -> ClusterId {
-        self.manager.create_cluster(&ann(), create_input()).unwrap().cluster.cluster_id
+        self.manager.create_cluster(&ann(), create_input()).unwrap().cluster_id
     }
 
     fn clusters(&self) -> Vec<Cluster> {
@@ -52,7 +52,7 @@ impl Machine {
         loop {
             let input = DescribeClustersInput { next_token, ..Default::default() };
             let output = self.manager.describe_clusters(&ann(), input).unwrap();
-            all.extend(output.clusters);
+            all.extend(output.items);
             next_token = output.next_token;
             if next_token.is_none() {
                 return all;

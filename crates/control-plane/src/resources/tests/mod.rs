@@ -5,18 +5,27 @@ mod clusters;
 mod concurrency;
 mod machines;
 mod restarts;
+mod service;
 mod sharing;
 mod states;
 mod tagging;
 
 use std::sync::Arc;
 
+use strongroom_aws::{Caller, Exception};
 use strongroom_store::MemoryStore;
 
 use super::testing::{HandClock, MemoryPlane};
 use super::{ResourceConfig, ResourceManager};
 use crate::shapes::*;
-use crate::{ApiError, Caller, ErrorKind, Operations as _};
+
+const DENIED: &str = "CloudHsmAccessDeniedException";
+const INTERNAL: &str = "CloudHsmInternalFailureException";
+const INVALID: &str = "CloudHsmInvalidRequestException";
+const LIMIT: &str = "CloudHsmResourceLimitExceededException";
+const NOT_FOUND: &str = "CloudHsmResourceNotFoundException";
+const SERVICE: &str = "CloudHsmServiceException";
+const TAG: &str = "CloudHsmTagException";
 
 const HOUR: i64 = 3600;
 const DAY: i64 = 24 * HOUR;
@@ -75,7 +84,7 @@ impl World {
     }
 
     fn create(&self, caller: &Caller) -> Cluster {
-        self.resources().create_cluster(caller, create_input()).unwrap().cluster
+        self.resources().create_cluster(caller, create_input()).unwrap()
     }
 
     fn cluster(&self, caller: &Caller, id: &ClusterId) -> Cluster {
@@ -85,24 +94,24 @@ impl World {
     fn find(&self, caller: &Caller, id: &ClusterId) -> Option<Cluster> {
         let filters = ClusterFilters { cluster_ids: Some(vec![id.to_string()]), ..Default::default() };
         let input = DescribeClustersInput { filters, ..Default::default() };
-        self.resources().describe_clusters(caller, input).unwrap().clusters.pop()
+        self.resources().describe_clusters(caller, input).unwrap().items.pop()
     }
 
     /// Requests an HSM, and has it made.
-    fn add_hsm(&self, caller: &Caller, id: &ClusterId) -> Result<Hsm, ApiError> {
-        let hsm = self.resources().create_hsm(caller, create_hsm_input(caller, id)).map(|output| output.hsm);
+    fn add_hsm(&self, caller: &Caller, id: &ClusterId) -> Result<Hsm, Exception> {
+        let hsm = self.resources().create_hsm(caller, create_hsm_input(caller, id));
         self.manager.reconcile();
         hsm
     }
 
     /// Requests the deletion of an HSM, and has it removed.
-    fn drop_hsm(&self, caller: &Caller, id: &ClusterId, hsm: &HsmId) -> Result<HsmId, ApiError> {
+    fn drop_hsm(&self, caller: &Caller, id: &ClusterId, hsm: &HsmId) -> Result<HsmId, Exception> {
         let deleted = self.resources().delete_hsm(caller, delete_hsm_input(id, hsm));
         self.manager.reconcile();
-        deleted.map(|output| output.hsm_id)
+        deleted
     }
 
-    fn initialize(&self, caller: &Caller, id: &ClusterId) -> Result<InitializeClusterOutput, ApiError> {
+    fn initialize(&self, caller: &Caller, id: &ClusterId) -> Result<InitializeClusterOutput, Exception> {
         let input = InitializeClusterInput {
             cluster_id: id.clone(),
             signed_cert: "signed".parse().unwrap(),
@@ -111,9 +120,8 @@ impl World {
         self.resources().initialize_cluster(caller, input)
     }
 
-    fn delete(&self, caller: &Caller, id: &ClusterId) -> Result<Cluster, ApiError> {
-        let output = self.resources().delete_cluster(caller, DeleteClusterInput { cluster_id: id.clone() });
-        output.map(|output| output.cluster)
+    fn delete(&self, caller: &Caller, id: &ClusterId) -> Result<Cluster, Exception> {
+        self.resources().delete_cluster(caller, DeleteClusterInput { cluster_id: id.clone() })
     }
 
     /// Creates a cluster that is `ACTIVE` and has an HSM.
@@ -135,7 +143,7 @@ impl World {
         loop {
             let input = DescribeBackupsInput { next_token, sort_ascending: Some(true), ..Default::default() };
             let output = self.resources().describe_backups(caller, input).unwrap();
-            all.extend(output.backups);
+            all.extend(output.items);
             next_token = output.next_token;
             if next_token.is_none() {
                 return all;
@@ -144,17 +152,17 @@ impl World {
     }
 
     fn list(&self, caller: &Caller, input: DescribeBackupsInput) -> Vec<Backup> {
-        self.resources().describe_backups(caller, input).unwrap().backups
+        self.resources().describe_backups(caller, input).unwrap().items
     }
 
     /// Creates a cluster from a backup.
-    fn clone_of(&self, caller: &Caller, source: &str) -> Result<Cluster, ApiError> {
+    fn clone_of(&self, caller: &Caller, source: &str) -> Result<Cluster, Exception> {
         let input = CreateClusterInput {
             source_backup_id: Some(source.parse().unwrap()),
             mode: None,
             ..create_input()
         };
-        self.resources().create_cluster(caller, input).map(|output| output.cluster)
+        self.resources().create_cluster(caller, input)
     }
 }
 
@@ -204,8 +212,8 @@ fn tag(key: &str, value: &str) -> Tag {
 
 /// Checks that an operation failed with an exception, and with these words in its message.
 #[track_caller]
-fn refused<T: std::fmt::Debug>(result: Result<T, ApiError>, kind: ErrorKind, words: &str) {
+fn refused<T: std::fmt::Debug>(result: Result<T, Exception>, name: &str, words: &str) {
     let error = result.unwrap_err();
-    assert_eq!(error.kind, kind, "{error}");
+    assert_eq!(error.name, name, "{error}");
     assert!(error.message.contains(words), "{error}");
 }

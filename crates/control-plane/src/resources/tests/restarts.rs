@@ -134,7 +134,7 @@ fn a_certificate_that_was_taken_counts_though_it_was_not_noted() {
     world.add_hsm(&ann(), &id).unwrap();
     world.wait();
     world.store.fail(0, StoreFault::Lost);
-    refused(world.initialize(&ann(), &id), ErrorKind::InternalFailure, "can't be written");
+    refused(world.initialize(&ann(), &id), INTERNAL, "can't be written");
     world.restart();
     let cluster = world.cluster(&ann(), &id);
     assert_eq!(cluster.state, ClusterState::Initialized);
@@ -148,7 +148,7 @@ fn what_cannot_be_written_is_refused_and_nothing_has_changed() {
     let backup_id = world.backups(&ann())[0].backup_id.clone();
     let (before, images) = (world.cluster(&ann(), &id), world.plane.images().len());
     world.store.set_full(true);
-    let full = |result: Result<(), ApiError>| refused(result, ErrorKind::InternalFailure, "can't be written");
+    let full = |result: Result<(), Exception>| refused(result, INTERNAL, "can't be written");
     full(world.resources().create_cluster(&ann(), create_input()).map(drop));
     full(world.clone_of(&ann(), backup_id.as_str()).map(drop));
     full(world.add_hsm(&ann(), &id).map(drop));

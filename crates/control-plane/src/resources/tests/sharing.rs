@@ -24,11 +24,11 @@ fn a_backup_is_shared_with_whom_its_policy_names() {
     };
     let get = || {
         let input = GetResourcePolicyInput { resource_arn: arn.clone() };
-        world.resources().get_resource_policy(&ann(), input).unwrap().policy
+        world.resources().get_resource_policy(&ann(), input).unwrap()
     };
     assert_eq!(get(), None);
     let both = policy("222222222222", r#"["cloudhsm:DescribeBackups","cloudhsm:CreateCluster"]"#);
-    assert_eq!(put(&ann(), &arn, both.clone()).unwrap().policy, both);
+    assert_eq!(put(&ann(), &arn, both.clone()).unwrap().policy, Some(both.clone()));
     assert_eq!(get(), Some(both));
     assert_eq!(shared(&ben).len(), 1);
     assert!(world.backups(&ben).is_empty() && shared(&eve).is_empty() && shared(&ann()).is_empty());
@@ -37,19 +37,19 @@ fn a_backup_is_shared_with_whom_its_policy_names() {
     let clone = world.clone_of(&ben, arn.as_str()).unwrap();
     assert_eq!(clone.source_backup_id.as_ref(), Some(&backup.backup_id));
     world.add_hsm(&ben, &clone.cluster_id).unwrap();
-    refused(world.clone_of(&eve, arn.as_str()), ErrorKind::ResourceNotFound, "shared");
-    refused(world.clone_of(&ben, backup.backup_id.as_str()), ErrorKind::ResourceNotFound, "no backup");
-    refused(put(&ben, &arn, policy("333333333333", "\"*\"")), ErrorKind::AccessDenied, "another account");
+    refused(world.clone_of(&eve, arn.as_str()), NOT_FOUND, "shared");
+    refused(world.clone_of(&ben, backup.backup_id.as_str()), NOT_FOUND, "no backup");
+    refused(put(&ben, &arn, policy("333333333333", "\"*\"")), DENIED, "another account");
 
     put(&ann(), &arn, policy("222222222222", r#""cloudhsm:DescribeBackups""#)).unwrap();
     assert_eq!(shared(&ben).len(), 1);
-    refused(world.clone_of(&ben, arn.as_str()), ErrorKind::ResourceNotFound, "shared");
+    refused(world.clone_of(&ben, arn.as_str()), NOT_FOUND, "shared");
 
     // A backup that is being deleted isn't shared any more, and can't be.
     let input = DeleteBackupInput { backup_id: backup.backup_id.clone() };
     world.resources().delete_backup(&ann(), input).unwrap();
     assert!(shared(&ben).is_empty());
-    refused(put(&ann(), &arn, policy("*", "\"*\"")), ErrorKind::InvalidRequest, "PENDING_DELETION");
+    refused(put(&ann(), &arn, policy("*", "\"*\"")), INVALID, "PENDING_DELETION");
     let input = RestoreBackupInput { backup_id: backup.backup_id.clone() };
     world.resources().restore_backup(&ann(), input).unwrap();
     assert_eq!(shared(&ben).len(), 1);
@@ -70,12 +70,12 @@ fn policies_are_for_ones_own_backups() {
         world.resources().put_resource_policy(who, PutResourcePolicyInput { resource_arn, policy })
     };
     let arn = backup.backup_arn.unwrap();
-    refused(put(&ann(), &arn, "{"), ErrorKind::InvalidRequest, "can't be read");
+    refused(put(&ann(), &arn, "{"), INVALID, "can't be read");
     let good = policy("222222222222", "\"*\"");
     let of_cluster = format!("arn:aws:cloudhsm:us-east-1:111111111111:cluster/{cluster}");
-    refused(put(&ann(), &of_cluster, good.as_str()), ErrorKind::InvalidRequest, "only backups");
+    refused(put(&ann(), &of_cluster, good.as_str()), INVALID, "only backups");
     let unknown = "arn:aws:cloudhsm:us-east-1:111111111111:backup/backup-abcdefghijk";
-    refused(put(&ann(), unknown, good.as_str()), ErrorKind::ResourceNotFound, "backup-abcdefghijk");
+    refused(put(&ann(), unknown, good.as_str()), NOT_FOUND, "backup-abcdefghijk");
     let elsewhere = caller("111111111111", "eu-west-1");
-    refused(put(&elsewhere, &arn, good.as_str()), ErrorKind::InvalidRequest, "region of this call");
+    refused(put(&elsewhere, &arn, good.as_str()), INVALID, "region of this call");
 }

@@ -31,7 +31,7 @@ fn clusters(world: &World) -> Vec<(ClusterState, ClusterId)> {
     world.initialize(&me, &initializing).unwrap();
     world.delete(&me, &deleting).unwrap();
     // The cluster has this type already, so nothing changes.
-    let same = modify(world, &me, &modified, HsmType::Hsm2mMedium).unwrap().cluster;
+    let same = modify(world, &me, &modified, HsmType::Hsm2mMedium).unwrap();
     assert_eq!(same.state, ClusterState::Active);
     modify(world, &me, &going_back, HsmType::Hsm1Medium).unwrap();
     modify(world, &me, &modifying, HsmType::Hsm2mMedium).unwrap();
@@ -51,7 +51,7 @@ fn clusters(world: &World) -> Vec<(ClusterState, ClusterId)> {
 /// Creates an `ACTIVE` cluster of the older type, with an HSM.
 fn older(world: &World, me: &Caller) -> ClusterId {
     let input = CreateClusterInput { hsm_type: HsmType::Hsm1Medium, ..create_input() };
-    let id = world.resources().create_cluster(me, input).unwrap().cluster.cluster_id;
+    let id = world.resources().create_cluster(me, input).unwrap().cluster_id;
     world.wait();
     world.add_hsm(me, &id).unwrap();
     world.wait();
@@ -62,7 +62,7 @@ fn older(world: &World, me: &Caller) -> ClusterId {
     id
 }
 
-fn modify(world: &World, me: &Caller, id: &ClusterId, to: HsmType) -> Result<ModifyClusterOutput, ApiError> {
+fn modify(world: &World, me: &Caller, id: &ClusterId, to: HsmType) -> Result<Cluster, Exception> {
     let input =
         ModifyClusterInput { hsm_type: Some(to), backup_retention_policy: None, cluster_id: id.clone() };
     world.resources().modify_cluster(me, input)
@@ -82,12 +82,12 @@ fn an_operation_in_a_wrong_state_is_refused_and_changes_nothing() {
     for (state, id) in &all {
         let before = world.cluster(&me, id);
         assert_eq!(before.state, *state);
-        let check = |what: &str, allowed: &[ClusterState], result: Result<(), ApiError>| {
+        let check = |what: &str, allowed: &[ClusterState], result: Result<(), Exception>| {
             if allowed.contains(state) {
                 return;
             }
             let error = result.expect_err(&format!("{what} in {state}"));
-            assert_eq!(error.kind, ErrorKind::InvalidRequest, "{what} in {state}: {error}");
+            assert_eq!(error.name, INVALID, "{what} in {state}: {error}");
             assert_eq!(world.cluster(&me, id), before, "{what} in {state}");
         };
         use ClusterState::*;
@@ -123,7 +123,7 @@ fn the_second_hsm_before_activation_is_refused_in_the_words_of_aws() {
     world.add_hsm(&ann(), &id).unwrap();
     let words = format!("Cluster '{id}' already contains an HSM but has not yet been fully activated");
     let error = world.add_hsm(&ann(), &id).unwrap_err();
-    assert_eq!((error.kind, error.message.as_str()), (ErrorKind::InvalidRequest, words.as_str()));
+    assert_eq!((error.name, error.message.as_str()), (INVALID, words.as_str()));
     world.initialize(&ann(), &id).unwrap();
     world.wait();
     assert_eq!(world.add_hsm(&ann(), &id).unwrap_err().message, words);
@@ -138,7 +138,7 @@ fn what_is_not_there_or_not_ones_own_is_not_found() {
     let strangers = [caller("222222222222", "us-east-1"), caller("111111111111", "eu-west-1")];
     for who in &strangers {
         let resources = world.resources();
-        let gone = |result: Result<(), ApiError>| refused(result, ErrorKind::ResourceNotFound, "there is no");
+        let gone = |result: Result<(), Exception>| refused(result, NOT_FOUND, "there is no");
         assert!(world.find(who, &id).is_none() && world.backups(who).is_empty());
         gone(world.initialize(who, &id).map(drop));
         gone(world.add_hsm(who, &id).map(drop));
@@ -173,7 +173,7 @@ fn what_is_not_there_or_not_ones_own_is_not_found() {
         }
     }
     let other: HsmId = "hsm-abcdefghijk".parse().unwrap();
-    refused(world.drop_hsm(&ann(), &id, &other), ErrorKind::ResourceNotFound, "hsm-abcdefghijk");
+    refused(world.drop_hsm(&ann(), &id, &other), NOT_FOUND, "hsm-abcdefghijk");
 }
 
 #[test]
@@ -188,12 +188,12 @@ fn an_hsm_is_chosen_in_exactly_one_way() {
     let input = DeleteHsmInput { cluster_id: id.clone(), hsm_id: None, eni_id: None, eni_ip: None };
     let both = DeleteHsmInput { hsm_id: Some(hsms[0].hsm_id.clone()), eni_ip: ip(&hsms[0]), ..input.clone() };
     for wrong in [input.clone(), both] {
-        refused(world.resources().delete_hsm(&ann(), wrong), ErrorKind::InvalidRequest, "exactly one");
+        refused(world.resources().delete_hsm(&ann(), wrong), INVALID, "exactly one");
     }
     let by_eni = DeleteHsmInput { eni_id: hsms[1].eni_id.clone(), ..input.clone() };
-    assert_eq!(world.resources().delete_hsm(&ann(), by_eni).unwrap().hsm_id, hsms[1].hsm_id);
+    assert_eq!(world.resources().delete_hsm(&ann(), by_eni).unwrap(), hsms[1].hsm_id);
     let by_ip = DeleteHsmInput { eni_ip: ip(&hsms[2]), ..input };
-    assert_eq!(world.resources().delete_hsm(&ann(), by_ip).unwrap().hsm_id, hsms[2].hsm_id);
+    assert_eq!(world.resources().delete_hsm(&ann(), by_ip).unwrap(), hsms[2].hsm_id);
     world.wait();
     let left: Vec<_> = world.cluster(&ann(), &id).hsms.into_iter().map(|hsm| hsm.hsm_id).collect();
     assert_eq!(left, [hsms[0].hsm_id.clone()]);
@@ -205,29 +205,25 @@ fn what_makes_no_sense_is_refused() {
     let id = world.active(&ann());
     let nothing =
         ModifyClusterInput { hsm_type: None, backup_retention_policy: None, cluster_id: id.clone() };
-    refused(world.resources().modify_cluster(&ann(), nothing), ErrorKind::InvalidRequest, "nothing");
+    refused(world.resources().modify_cluster(&ann(), nothing), INVALID, "nothing");
     let hsm = |zone: &str, address: Option<&str>| CreateHsmInput {
         cluster_id: id.clone(),
         availability_zone: zone.parse().unwrap(),
         ip_address: address.map(|address| address.parse().unwrap()),
     };
-    refused(
-        world.resources().create_hsm(&ann(), hsm("us-east-1b", None)),
-        ErrorKind::InvalidRequest,
-        "us-east-1a",
-    );
+    refused(world.resources().create_hsm(&ann(), hsm("us-east-1b", None)), INVALID, "us-east-1a");
     refused(
         world.resources().create_hsm(&ann(), hsm("us-east-1a", Some("127.0.0.256"))),
-        ErrorKind::InvalidRequest,
+        INVALID,
         "0 to 255",
     );
     let fresh = world.create(&ann()).cluster_id;
     world.wait();
-    refused(world.initialize(&ann(), &fresh), ErrorKind::InvalidRequest, "CreateHsm");
+    refused(world.initialize(&ann(), &fresh), INVALID, "CreateHsm");
     world.add_hsm(&ann(), &fresh).unwrap();
     let same: Cert = "one and the same".parse().unwrap();
     let input =
         InitializeClusterInput { cluster_id: fresh.clone(), signed_cert: same.clone(), trust_anchor: same };
-    refused(world.resources().initialize_cluster(&ann(), input), ErrorKind::InvalidRequest, "the same");
+    refused(world.resources().initialize_cluster(&ann(), input), INVALID, "the same");
     assert_eq!(world.cluster(&ann(), &fresh).state, ClusterState::Uninitialized);
 }

@@ -3,7 +3,7 @@
 use super::super::{BackupTrigger, DataPlane as _};
 use super::*;
 
-fn add(world: &World, id: &str, tags: Vec<Tag>) -> Result<TagResourceOutput, ApiError> {
+fn add(world: &World, id: &str, tags: Vec<Tag>) -> Result<(), Exception> {
     world
         .resources()
         .tag_resource(&ann(), TagResourceInput { resource_id: id.parse().unwrap(), tag_list: tags })
@@ -14,8 +14,8 @@ fn list(world: &World, id: &str, max_results: Option<u32>) -> Vec<Tag> {
     loop {
         let input = ListTagsInput { resource_id: id.parse().unwrap(), next_token, max_results };
         let output = world.resources().list_tags(&ann(), input).unwrap();
-        assert!(output.tag_list.len() <= max_results.unwrap_or(100) as usize);
-        tags.extend(output.tag_list);
+        assert!(output.items.len() <= max_results.unwrap_or(100) as usize);
+        tags.extend(output.items);
         next_token = output.next_token;
         if next_token.is_none() {
             return tags;
@@ -27,7 +27,7 @@ fn list(world: &World, id: &str, max_results: Option<u32>) -> Vec<Tag> {
 fn clusters_and_backups_have_tags_by_key() {
     let world = World::new();
     let input = CreateClusterInput { tag_list: Some(vec![tag("b", "1"), tag("a", "2")]), ..create_input() };
-    let cluster = world.resources().create_cluster(&ann(), input).unwrap().cluster;
+    let cluster = world.resources().create_cluster(&ann(), input).unwrap();
     assert_eq!(cluster.tag_list, [tag("a", "2"), tag("b", "1")]);
     let active = world.active(&ann());
     let backup = world.backups(&ann())[0].backup_id.clone();
@@ -75,14 +75,10 @@ fn there_are_fifty_tags_and_none_twice() {
     let many = |count: usize| (0..count).map(|at| tag(&format!("key{at:02}"), "v")).collect::<Vec<_>>();
     add(&world, id.as_str(), many(50)).unwrap();
     add(&world, id.as_str(), many(3)).unwrap();
-    refused(
-        add(&world, id.as_str(), vec![tag("one more", "v")]),
-        ErrorKind::ResourceLimitExceeded,
-        "the maximum is 50",
-    );
-    refused(add(&world, id.as_str(), vec![tag("a", "1"), tag("a", "2")]), ErrorKind::Tag, "twice");
-    refused(add(&world, id.as_str(), vec![tag("aws:a", "1")]), ErrorKind::Tag, "aws:");
+    refused(add(&world, id.as_str(), vec![tag("one more", "v")]), LIMIT, "the maximum is 50");
+    refused(add(&world, id.as_str(), vec![tag("a", "1"), tag("a", "2")]), TAG, "twice");
+    refused(add(&world, id.as_str(), vec![tag("aws:a", "1")]), TAG, "aws:");
     assert_eq!(list(&world, id.as_str(), Some(7)), many(50));
     let input = CreateClusterInput { tag_list: Some(vec![tag("AWS:a", "1")]), ..create_input() };
-    refused(world.resources().create_cluster(&ann(), input), ErrorKind::Tag, "aws:");
+    refused(world.resources().create_cluster(&ann(), input), TAG, "aws:");
 }

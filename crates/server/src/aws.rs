@@ -9,7 +9,6 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde::de::{Deserializer, Error as _};
 use strongroom_aws::{ApiConfig, ApiServer, Service};
-use strongroom_control_plane::CloudHsmApi;
 use strongroom_control_plane::resources::{ResourceConfig, ResourceManager, SystemClock};
 use strongroom_kms::{Kms, KmsConfig, ProxyAddress};
 use strongroom_store::{SledStore, Store, StoreError, StoreFollower};
@@ -127,8 +126,8 @@ impl Aws {
         if let Some(config) = config {
             let (opened, follower) = open_kms(home, daemon, &resources, &config)?;
             followers.push(follower);
-            let cloudhsm = CloudHsmApi::new(Arc::<ResourceManager>::clone(&resources));
-            let services: Vec<Arc<dyn Service>> = vec![Arc::new(cloudhsm), Arc::<Kms>::clone(&opened)];
+            let cloudhsm = Arc::<ResourceManager>::clone(&resources);
+            let services: Vec<Arc<dyn Service>> = vec![cloudhsm, Arc::<Kms>::clone(&opened)];
             let started = ApiServer::start(config.api, services).map_err(|error| problem(&error))?;
             tracing::info!("serving the AWS APIs of CloudHSM and KMS at http://{}", started.local_addr());
             let (of_kms, running) = (Arc::clone(&opened), running.clone());

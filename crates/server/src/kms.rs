@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use strongroom_aws::{AccountId, Caller, Clock, Region, Timestamp};
 use strongroom_client::{ClusterConfig, Endpoint, Tls, TlsFiles};
-use strongroom_control_plane::Operations;
 use strongroom_control_plane::resources::ResourceManager;
 use strongroom_control_plane::shapes::{ClusterState, DescribeClustersInput, HsmState};
 use strongroom_kms::{Clusters, CustomerCluster, KMS_CLUSTER, KMS_USER};
@@ -112,7 +111,7 @@ impl Clusters for KmsClusters {
     fn find(&self, account: &AccountId, region: &Region, id: &str) -> Option<CustomerCluster> {
         let caller = Caller::new(account.clone(), region.clone(), "");
         let input = DescribeClustersInput::one(id.parse().ok()?);
-        let clusters = self.resources.describe_clusters(&caller, input).ok()?.clusters;
+        let clusters = self.resources.describe_clusters(&caller, input).ok()?.items;
         let cluster = clusters.into_iter().find(|cluster| cluster.state != ClusterState::Deleted)?;
         let active = cluster.hsms.iter().filter(|hsm| hsm.state == HsmState::Active);
         let zones =

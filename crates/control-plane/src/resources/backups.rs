@@ -6,16 +6,16 @@ use super::data_plane::Image;
 use super::policy::SharedAction;
 use super::reconcile::DELETION_WINDOW;
 use super::records::{Owner, tag_list};
-use super::resource_store::ResourceStore;
+use super::stored::Resources;
 use super::work::{instant, seconds};
-use super::{ResourceManager, State, pages};
+use super::{ResourceManager, pages};
 use crate::errors;
 use crate::shapes::*;
 
 /// The greatest number of backups in a page, as in the API's model.
 const PAGE: u32 = 50;
 
-impl ResourceStore {
+impl Resources {
     /// Returns the owner of a backup, or `None` if the API didn't create its cluster.
     pub(super) fn owner_of(&self, image: &Image) -> Option<Owner> {
         match &image.origin {
@@ -35,24 +35,24 @@ impl ResourceManager {
         caller: &Caller,
         input: DescribeBackupsInput,
     ) -> Result<Page<Backup>, Exception> {
-        self.with(caller, |state, now| {
+        self.with(caller, |resources, now| {
             let me = Owner::of(caller);
             let is_for_me = |owner: &Owner, image: &Image| {
                 if input.shared == Some(true) {
-                    self.is_shared(&state.resource_store, caller, owner, image, now, &SharedAction::Describe)
+                    self.is_shared(resources, caller, owner, image, now, &SharedAction::Describe)
                 } else {
                     *owner == me
                 }
             };
             let all = self.plane.images().into_iter().filter_map(|image| {
-                let owner = state.resource_store.owner_of(&image)?;
+                let owner = resources.owner_of(&image)?;
                 if !is_for_me(&owner, &image) {
                     return None;
                 }
                 // Scripts rely on the order of creation when they use the first or the last backup.
                 let position =
                     Position { created: image.created, id: format!("{:016x} {}", image.number, image.id) };
-                Some((position, self.backup_view(&state.resource_store, &owner, &image, now)?))
+                Some((position, self.backup_view(resources, &owner, &image, now)?))
             });
             let backups = all.filter(|(_, backup)| fits(&input.filters, backup)).collect();
             let size = pages::size(input.max_results, PAGE);
@@ -72,10 +72,10 @@ impl ResourceManager {
         caller: &Caller,
         input: ModifyBackupAttributesInput,
     ) -> Result<Backup, Exception> {
-        self.with(caller, |state, now| {
-            let image = self.own_ready(state, now, caller, &input.backup_id, "be modified")?;
+        self.with(caller, |resources, now| {
+            let image = self.own_ready(resources, now, caller, &input.backup_id, "be modified")?;
             let image = self.plane.keep_image(&image.id, input.never_expires)?;
-            self.shown(state, caller, &image, now)
+            self.shown(resources, caller, &image, now)
         })
     }
 
@@ -85,11 +85,11 @@ impl ResourceManager {
         caller: &Caller,
         input: DeleteBackupInput,
     ) -> Result<Backup, Exception> {
-        self.with(caller, |state, now| {
-            let image = self.own_ready(state, now, caller, &input.backup_id, "be deleted")?;
+        self.with(caller, |resources, now| {
+            let image = self.own_ready(resources, now, caller, &input.backup_id, "be deleted")?;
             let at = seconds(now.plus_seconds(DELETION_WINDOW));
             let image = self.plane.delete_image(&image.id, at)?;
-            self.shown(state, caller, &image, now)
+            self.shown(resources, caller, &image, now)
         })
     }
 
@@ -99,21 +99,21 @@ impl ResourceManager {
         caller: &Caller,
         input: RestoreBackupInput,
     ) -> Result<Backup, Exception> {
-        self.with(caller, |state, now| {
-            let image = self.own_backup(state, now, caller, &input.backup_id)?;
+        self.with(caller, |resources, now| {
+            let image = self.own_backup(resources, now, caller, &input.backup_id)?;
             let is = self.backup_state(&image, now);
             if is != BackupState::PendingDeletion {
                 return Err(wrong_state(&image, is, "be restored", BackupState::PendingDeletion));
             }
             let image = self.plane.undelete_image(&image.id)?;
-            self.shown(state, caller, &image, now)
+            self.shown(resources, caller, &image, now)
         })
     }
 
     /// Returns a backup of the caller.
     pub(super) fn own_backup(
         &self,
-        state: &State,
+        resources: &Resources,
         now: Timestamp,
         caller: &Caller,
         id: &BackupId,
@@ -121,7 +121,7 @@ impl ResourceManager {
         let me = Owner::of(caller);
         let own = self.plane.images().into_iter().find(|image| {
             image.id == id.as_str()
-                && state.resource_store.owner_of(image).as_ref() == Some(&me)
+                && resources.owner_of(image).as_ref() == Some(&me)
                 && self.backup_state(image, now) != BackupState::Deleted
         });
         own.ok_or_else(|| {
@@ -132,13 +132,13 @@ impl ResourceManager {
     /// Returns a backup of the caller that is `READY`.
     pub(super) fn own_ready(
         &self,
-        state: &State,
+        resources: &Resources,
         now: Timestamp,
         caller: &Caller,
         id: &BackupId,
         what: &str,
     ) -> Result<Image, Exception> {
-        let image = self.own_backup(state, now, caller, id)?;
+        let image = self.own_backup(resources, now, caller, id)?;
         match self.backup_state(&image, now) {
             BackupState::Ready => Ok(image),
             is => Err(wrong_state(&image, is, what, BackupState::Ready)),
@@ -154,12 +154,12 @@ impl ResourceManager {
 
     fn shown(
         &self,
-        state: &State,
+        resources: &Resources,
         caller: &Caller,
         image: &Image,
         now: Timestamp,
     ) -> Result<Backup, Exception> {
-        self.backup_view(&state.resource_store, &Owner::of(caller), image, now).ok_or_else(|| {
+        self.backup_view(resources, &Owner::of(caller), image, now).ok_or_else(|| {
             errors::internal(format!(
                 "the entry of backup {} in the catalogue is invalid: see the daemon's log",
                 image.id
@@ -170,7 +170,7 @@ impl ResourceManager {
     /// Returns a backup as the API shows it, or `None` if it's deleted.
     fn backup_view(
         &self,
-        resource_store: &ResourceStore,
+        resources: &Resources,
         owner: &Owner,
         image: &Image,
         now: Timestamp,
@@ -180,8 +180,7 @@ impl ResourceManager {
             return None;
         }
         let origin = image.origin.as_ref();
-        let tags =
-            resource_store.backups.get(&image.id).map(|notes| tag_list(&notes.tags)).unwrap_or_default();
+        let tags = resources.backups.get(&image.id).map(|notes| tag_list(&notes.tags)).unwrap_or_default();
         Some(Backup {
             backup_id: image.id.parse().ok()?,
             backup_arn: Some(owner.arn_of_backup(&image.id)),

@@ -5,8 +5,8 @@ use strongroom_aws::{Caller, Exception};
 use super::config::MAX_HSMS_OF_CLUSTER;
 use super::data_plane::BackupTrigger;
 use super::records::{ClusterRecord, Owner};
-use super::resource_store::ResourceStore;
-use super::{ResourceManager, State, pages};
+use super::stored::{Resources, save_cluster};
+use super::{ResourceManager, pages};
 use crate::errors;
 use crate::shapes::*;
 
@@ -14,7 +14,7 @@ use crate::shapes::*;
 /// (<https://github.com/boto/botocore>, botocore/data/cloudhsmv2/2017-04-28/service-2.json).
 const PAGE: u32 = 25;
 
-impl ResourceStore {
+impl Resources {
     /// Returns a cluster of the caller that isn't deleted.
     pub(super) fn cluster(&self, caller: &Caller, id: &ClusterId) -> Result<&ClusterRecord, Exception> {
         let own = self
@@ -38,12 +38,12 @@ impl ResourceManager {
         caller: &Caller,
         input: DescribeClustersInput,
     ) -> Result<Page<Cluster>, Exception> {
-        self.with(caller, |state, _| {
+        self.with(caller, |resources, _| {
             let owner = Owner::of(caller);
             let ClusterFilters { cluster_ids, vpc_ids, states } = &input.filters;
             // Deleted clusters are listed only on request.
             let wants_deleted = states.as_ref().is_some_and(|states| states.contains(&ClusterState::Deleted));
-            let own = state.resource_store.clusters.values().filter(|record| {
+            let own = resources.clusters.values().filter(|record| {
                 record.owner == owner && (record.state != ClusterState::Deleted || wants_deleted)
             });
             let one_of = |wanted: &Option<Vec<String>>, value: &str| {
@@ -68,8 +68,13 @@ impl ResourceManager {
         caller: &Caller,
         input: InitializeClusterInput,
     ) -> Result<InitializeClusterOutput, Exception> {
-        self.with(caller, |state, now| {
-            let record = state.resource_store.cluster(caller, &input.cluster_id)?.clone();
+        // If another machine is faster, the certificates stay installed, and a second attempt would find the wrong state.
+        let mut installed: Option<InitializeClusterOutput> = None;
+        let result = self.with(caller, |resources, now| {
+            if let Some(output) = &installed {
+                return Ok(output.clone());
+            }
+            let record = resources.cluster(caller, &input.cluster_id)?.clone();
             if record.state != ClusterState::Uninitialized {
                 return Err(wrong_state(&record, "be initialized", "UNINITIALIZED"));
             }
@@ -86,11 +91,11 @@ impl ResourceManager {
             let output =
                 InitializeClusterOutput { state: begun.state, state_message: begun.message().map(str::to_owned) };
             // If this fails, `step` finds the certificate and continues.
-            match state.resource_store.save_cluster(begun) {
-                Err(error) if state.resource_store.take_conflict().is_none() => Err(error),
-                _ => Ok(output),
-            }
-        })
+            let saved = save_cluster(resources, begun);
+            installed = resources.has_lost().then(|| output.clone());
+            saved.map(|()| output)
+        });
+        installed.map_or(result, Ok)
     }
 
     /// Returns a cluster after its certificate was installed.
@@ -115,15 +120,15 @@ impl ResourceManager {
         caller: &Caller,
         input: ModifyClusterInput,
     ) -> Result<Cluster, Exception> {
-        let changes_type = self.with(caller, |state, _| {
-            let (record, target) = self.check_modify(state, caller, &input)?;
+        let changes_type = self.with(caller, |resources, _| {
+            let (record, target) = self.check_modify(resources, caller, &input)?;
             Ok(target.map(|_| record.id))
         })?;
         if let Some(id) = changes_type.filter(|id| self.plane.nodes(id.as_str()).is_some()) {
             self.plane.back_up(id.as_str(), BackupTrigger::Adding)?;
         }
-        self.with(caller, |state, now| {
-            let (mut record, target) = self.check_modify(state, caller, &input)?;
+        self.with(caller, |resources, now| {
+            let (mut record, target) = self.check_modify(resources, caller, &input)?;
             if let Some(policy) = input.backup_retention_policy {
                 record.retention = policy.value;
             }
@@ -135,9 +140,9 @@ impl ResourceManager {
                 record.until = Some(self.end_of(now));
             }
             let cluster = self.cluster_view(&record);
-            state.resource_store.save_cluster(record)?;
+            save_cluster(resources, record)?;
             // A new retention period applies at once.
-            state.swept = None;
+            self.progress.lock().swept = None;
             Ok(cluster)
         })
     }
@@ -145,11 +150,11 @@ impl ResourceManager {
     /// Returns the cluster that a ModifyCluster is for, and the new HSM type if it changes.
     fn check_modify(
         &self,
-        state: &State,
+        resources: &Resources,
         caller: &Caller,
         input: &ModifyClusterInput,
     ) -> Result<(ClusterRecord, Option<HsmType>), Exception> {
-        let record = state.resource_store.cluster(caller, &input.cluster_id)?.clone();
+        let record = resources.cluster(caller, &input.cluster_id)?.clone();
         if input.hsm_type.is_none() && input.backup_retention_policy.is_none() {
             return Err(errors::invalid(
                 "there is nothing to modify: give HsmType, BackupRetentionPolicy or both",
@@ -169,8 +174,8 @@ impl ResourceManager {
         caller: &Caller,
         input: DeleteClusterInput,
     ) -> Result<Cluster, Exception> {
-        self.with(caller, |state, now| {
-            let mut record = state.resource_store.cluster(caller, &input.cluster_id)?.clone();
+        self.with(caller, |resources, now| {
+            let mut record = resources.cluster(caller, &input.cluster_id)?.clone();
             if record.is_in_motion() {
                 return Err(errors::invalid(format!(
                     "cluster {} is {}: wait until that has ended, then delete it",
@@ -187,7 +192,7 @@ impl ResourceManager {
             record.state = ClusterState::DeleteInProgress;
             record.until = Some(self.end_of(now));
             let cluster = self.cluster_view(&record);
-            state.resource_store.save_cluster(record)?;
+            save_cluster(resources, record)?;
             Ok(cluster)
         })
     }

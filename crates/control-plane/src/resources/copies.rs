@@ -2,13 +2,13 @@
 
 use strongroom_aws::{Caller, Exception};
 
+use super::ResourceManager;
 use super::data_plane::{DataPlaneError, Image, Origin};
 use super::policy::SharedAction;
 use super::records::{BackupNotes, ClusterRecord, Owner, Tags};
-use super::resource_store::Entry;
+use super::stored::{Entry, Resources, save};
 use super::tags::checked;
 use super::work::seconds;
-use super::{ResourceManager, State};
 use crate::errors;
 use crate::shapes::*;
 
@@ -27,12 +27,12 @@ impl ResourceManager {
         input: CopyBackupToRegionInput,
     ) -> Result<DestinationBackup, Exception> {
         let Draft { source, origin, tags } =
-            self.with(caller, |state, now| self.draft_copy(state, now, caller, &input))?;
+            self.with(caller, |resources, now| self.draft_copy(resources, now, caller, &input))?;
         let copy = self.plane.copy_image(&source.id, &origin)?;
         if !tags.is_empty() {
-            let saved = self.with(caller, |state, _| {
+            let saved = self.with(caller, |resources, _| {
                 let notes = BackupNotes { tags: tags.clone(), policy: None };
-                state.resource_store.save(vec![Entry::Backup(copy.id.clone(), notes)])
+                save(resources, vec![Entry::Backup(copy.id.clone(), notes)])
             });
             saved.inspect_err(|_| self.drop_image(&copy.id, self.clock.now()))?;
         }
@@ -48,12 +48,12 @@ impl ResourceManager {
     /// Checks a request for a copy in another region.
     fn draft_copy(
         &self,
-        state: &State,
+        resources: &Resources,
         now: Timestamp,
         caller: &Caller,
         input: &CopyBackupToRegionInput,
     ) -> Result<Draft, Exception> {
-        let source = self.own_ready(state, now, caller, &input.backup_id, "be copied")?;
+        let source = self.own_ready(resources, now, caller, &input.backup_id, "be copied")?;
         let region = &input.destination_region;
         self.config.check_region(region)?;
         if *region == caller.region {
@@ -73,7 +73,7 @@ impl ResourceManager {
         let tags = match &input.tag_list {
             Some(tags) => checked(tags)?,
             None => {
-                let notes = state.resource_store.backups.get(&source.id);
+                let notes = resources.backups.get(&source.id);
                 notes.map(|notes| notes.tags.clone()).unwrap_or_default()
             }
         };
@@ -92,7 +92,7 @@ impl ResourceManager {
     /// Returns the backup for a new cluster: one of the caller's, or one that is shared with them.
     pub(super) fn source(
         &self,
-        state: &State,
+        resources: &Resources,
         now: Timestamp,
         caller: &Caller,
         source: &BackupRef,
@@ -108,9 +108,9 @@ impl ResourceManager {
         }
         let image = match location {
             Some((_, account)) if account != caller.account.as_str() => {
-                self.shared_backup(state, now, caller, source, &id)?
+                self.shared_backup(resources, now, caller, source, &id)?
             }
-            _ => self.own_ready(state, now, caller, &id, "be the source of a cluster")?,
+            _ => self.own_ready(resources, now, caller, &id, "be the source of a cluster")?,
         };
         if !image.is_activated {
             return Err(errors::invalid(format!(
@@ -122,7 +122,7 @@ impl ResourceManager {
 
     fn shared_backup(
         &self,
-        state: &State,
+        resources: &Resources,
         now: Timestamp,
         caller: &Caller,
         arn: &BackupRef,
@@ -130,16 +130,9 @@ impl ResourceManager {
     ) -> Result<Image, Exception> {
         let shared = self.plane.images().into_iter().find(|image| {
             image.id == id.as_str()
-                && state.resource_store.owner_of(image).is_some_and(|owner| {
+                && resources.owner_of(image).is_some_and(|owner| {
                     owner.arn_of_backup(&image.id) == arn.as_str()
-                        && self.is_shared(
-                            &state.resource_store,
-                            caller,
-                            &owner,
-                            image,
-                            now,
-                            &SharedAction::Restore,
-                        )
+                        && self.is_shared(resources, caller, &owner, image, now, &SharedAction::Restore)
                 })
         });
         shared.ok_or_else(|| {

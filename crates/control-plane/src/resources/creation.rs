@@ -5,8 +5,9 @@ use strongroom_aws::{Caller, Exception};
 use super::data_plane::{DataPlaneError, Image, Kind};
 use super::names::{hex_id, id};
 use super::records::{ClusterRecord, Owner};
+use super::stored::{Resources, save_cluster};
 use super::tags::checked;
-use super::{ResourceManager, State, network};
+use super::{ResourceManager, network};
 use crate::errors;
 use crate::shapes::*;
 
@@ -32,23 +33,23 @@ impl ResourceManager {
         input: CreateClusterInput,
     ) -> Result<Cluster, Exception> {
         let id: ClusterId = id("cluster")?;
-        let draft = self.with(caller, |state, now| {
-            let draft = self.draft(state, now, caller, &input, &id)?;
+        let draft = self.with(caller, |resources, now| {
+            let draft = self.draft(resources, now, caller, &input, &id)?;
             // Until there is a record of the cluster, nothing else says that its copy is needed.
-            state.seeding.insert(id.as_str().to_owned());
+            self.progress.lock().seeding.insert(id.as_str().to_owned());
             Ok(draft)
         })?;
         let seed = self.seed_of(&draft);
         let created = seed.clone().map_err(Exception::from).and_then(|seed| {
-            self.with(caller, |state, now| {
-                let draft = self.draft(state, now, caller, &input, &id)?;
+            self.with(caller, |resources, now| {
+                let draft = self.draft(resources, now, caller, &input, &id)?;
                 let certificate = seed.as_ref().and_then(|seed| seed.certificate.clone());
                 let record = ClusterRecord { certificate, ..draft.record };
                 let cluster = self.cluster_view(&record);
-                state.resource_store.save_cluster(record).map(|()| cluster)
+                save_cluster(resources, record).map(|()| cluster)
             })
         });
-        self.state.lock().seeding.remove(id.as_str());
+        self.progress.lock().seeding.remove(id.as_str());
         match (&created, seed) {
             (Ok(_), _) => self.plane.govern(&[id.as_str().to_owned()]),
             (Err(_), Ok(Some(seed))) => {
@@ -62,7 +63,7 @@ impl ResourceManager {
     /// Checks a request, and returns the cluster that it asks for.
     fn draft(
         &self,
-        state: &State,
+        resources: &Resources,
         now: Timestamp,
         caller: &Caller,
         input: &CreateClusterInput,
@@ -70,10 +71,10 @@ impl ResourceManager {
     ) -> Result<Draft, Exception> {
         let owner = Owner::of(caller);
         let tags = checked(input.tag_list.as_deref().unwrap_or_default())?;
-        let subnets = network::zones(&state.resource_store, &owner, &input.subnet_ids)?;
+        let subnets = network::zones(resources, &owner, &input.subnet_ids)?;
         let (source, source_backup, kind) = match &input.source_backup_id {
             Some(source) => {
-                let (image, backup) = self.source(state, now, caller, source)?;
+                let (image, backup) = self.source(resources, now, caller, source)?;
                 let kind = kind_from_backup(&image.id, image.kind, input.hsm_type, input.mode)?;
                 (Some(image), Some(backup), kind)
             }
@@ -84,7 +85,7 @@ impl ResourceManager {
                 "hsm1.medium has only the mode FIPS: choose that mode, or hsm2m.medium",
             ));
         }
-        let own = state.resource_store.clusters.values();
+        let own = resources.clusters.values();
         let count =
             own.filter(|record| record.owner == owner && record.state != ClusterState::Deleted).count();
         if count >= self.config.clusters_per_account as usize {

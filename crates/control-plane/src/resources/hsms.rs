@@ -5,13 +5,13 @@ use std::time::{Duration, Instant};
 
 use strongroom_aws::{Caller, Exception};
 
+use super::ResourceManager;
 use super::clusters::wrong_state;
 use super::config::MAX_HSMS_OF_CLUSTER;
 use super::names::{hex_id, id};
 use super::records::{ClusterRecord, HsmRecord, Owner};
-use super::resource_store::ResourceStore;
+use super::stored::{Attempt, Resources, save_cluster};
 use super::views::hsm_view;
-use super::{ResourceManager, State};
 use crate::errors;
 use crate::shapes::*;
 
@@ -22,13 +22,14 @@ impl ResourceManager {
     /// Begins to create an HSM.
     pub(crate) fn create_hsm(&self, caller: &Caller, input: CreateHsmInput) -> Result<Hsm, Exception> {
         self.wait_for_activation(caller, &input.cluster_id)?;
-        self.with(caller, |state, now| self.add_hsm(state, now, caller, &input))
+        self.with(caller, |resources, now| self.add_hsm(resources, now, caller, &input))
     }
 
     /// Begins to delete an HSM.
     pub(crate) fn delete_hsm(&self, caller: &Caller, input: DeleteHsmInput) -> Result<HsmId, Exception> {
-        self.with(caller, |state, now| {
-            let mut record = state.resource_store.cluster(caller, &input.cluster_id)?.clone();
+        self.with(caller, |resources, now| {
+            let mut record = resources.cluster(caller, &input.cluster_id)?.clone();
+            let working_on = self.progress.lock().working_on.clone();
             let hsm = chosen(&record, &input)?.clone();
             if !matches!(
                 record.state,
@@ -40,7 +41,7 @@ impl ResourceManager {
                 return Err(errors::invalid(format!("{} is being deleted already", hsm.id)));
             }
             // An HSM with a message couldn't be created. Deleting it ends the retries.
-            let is_retried = hsm.message.is_some() && state.working_on.as_deref() != Some(hsm.id.as_str());
+            let is_retried = hsm.message.is_some() && working_on.as_deref() != Some(hsm.id.as_str());
             if hsm.state == HsmState::CreateInProgress && hsm.node.is_none() && !is_retried {
                 return Err(errors::invalid(format!(
                     "{} is CREATE_IN_PROGRESS: wait until it's ACTIVE, then delete it",
@@ -48,7 +49,7 @@ impl ResourceManager {
                 )));
             }
             // A node that is being made now belongs to another HSM.
-            let is_idle = state.working_on.is_none();
+            let is_idle = working_on.is_none();
             let unclaimed = || self.unclaimed_node(&record).filter(|_| is_idle).map(|node| node.node);
             let node = hsm.node.or_else(unclaimed);
             if let Some(hsm) = record.hsm_mut(&hsm.id) {
@@ -57,7 +58,7 @@ impl ResourceManager {
                 hsm.until = Some(self.end_of(now));
                 hsm.message = None;
             }
-            state.resource_store.save_cluster(record)?;
+            save_cluster(resources, record)?;
             Ok(hsm.id)
         })
     }
@@ -65,15 +66,12 @@ impl ResourceManager {
     /// Has the activation of a cluster recorded, if it has just happened. The caller needn't wait until the background thread
     /// notices it.
     fn wait_for_activation(&self, caller: &Caller, id: &ClusterId) -> Result<(), Exception> {
-        let was_just_activated = || {
-            self.with(caller, |state, _| {
-                Ok(self.was_just_activated(state.resource_store.cluster(caller, id)?))
-            })
-        };
+        let was_just_activated =
+            || self.with(caller, |resources, _| Ok(self.was_just_activated(resources.cluster(caller, id)?)));
         if was_just_activated()? {
             self.reconcile();
             let deadline = Instant::now() + ACTIVATION;
-            while self.store.shared().is_some() && was_just_activated()? && Instant::now() < deadline {
+            while self.records.shared().is_some() && was_just_activated()? && Instant::now() < deadline {
                 // Another machine makes the first backup.
                 std::thread::sleep(Duration::from_millis(50));
             }
@@ -84,12 +82,12 @@ impl ResourceManager {
     /// Checks a request for an HSM, and adds the HSM to its cluster's record.
     fn add_hsm(
         &self,
-        state: &mut State,
+        resources: &mut Attempt<'_>,
         now: Timestamp,
         caller: &Caller,
         input: &CreateHsmInput,
     ) -> Result<Hsm, Exception> {
-        let mut record = state.resource_store.cluster(caller, &input.cluster_id)?.clone();
+        let mut record = resources.cluster(caller, &input.cluster_id)?.clone();
         match record.state {
             ClusterState::Active => {}
             ClusterState::Uninitialized | ClusterState::Initialized if record.hsms.is_empty() => {}
@@ -113,11 +111,8 @@ impl ResourceManager {
                 known.join(", ")
             )));
         };
-        let requested = input
-            .ip_address
-            .as_ref()
-            .map(|address| free_address(&state.resource_store, address))
-            .transpose()?;
+        let requested =
+            input.ip_address.as_ref().map(|address| free_address(resources, address)).transpose()?;
         if record.hsms.len() >= MAX_HSMS_OF_CLUSTER {
             return Err(errors::invalid(format!(
                 "cluster {} has {MAX_HSMS_OF_CLUSTER} HSMs, the maximum: delete one first",
@@ -125,7 +120,7 @@ impl ResourceManager {
             )));
         }
         let owner = Owner::of(caller);
-        let own = state.resource_store.clusters.values().filter(|record| record.owner == owner);
+        let own = resources.clusters.values().filter(|record| record.owner == owner);
         if own.map(|record| record.hsms.len()).sum::<usize>() >= self.config.hsms_per_account as usize {
             return Err(self.config.limit("HSMs", self.config.hsms_per_account));
         }
@@ -135,11 +130,11 @@ impl ResourceManager {
         if record.state != ClusterState::Uninitialized && !has_nodes {
             self.newest_image(&record)?;
         }
-        let own = state.resource_store.own_machine();
+        let own = self.own_machine();
         let machine = match requested {
             // The address is one of this machine.
             Some(_) => own.clone(),
-            None => state.resource_store.machine_for(&record),
+            None => self.machine_for(&record),
         };
         let address = if machine == own {
             let unmade = record.hsms.iter().filter(|hsm| hsm.node.is_none() && hsm.machine == own);
@@ -164,19 +159,19 @@ impl ResourceManager {
         };
         let view = hsm_view(&record, &hsm, None);
         record.hsms.push(hsm);
-        state.resource_store.save_cluster(record)?;
+        save_cluster(resources, record)?;
         Ok(view)
     }
 }
 
 /// Checks that no other HSM has the requested address.
-fn free_address(resource_store: &ResourceStore, wanted: &IpAddress) -> Result<Ipv4Addr, Exception> {
+fn free_address(resources: &Resources, wanted: &IpAddress) -> Result<Ipv4Addr, Exception> {
     let address: Ipv4Addr = wanted.as_str().parse().map_err(|_| {
         errors::invalid(format!(
             "{wanted} isn't an IPv4 address: use four numbers from 0 to 255 without leading zeros"
         ))
     })?;
-    let all = resource_store.clusters.values().flat_map(|record| &record.hsms);
+    let all = resources.clusters.values().flat_map(|record| &record.hsms);
     if let Some(other) = all.into_iter().find(|hsm| hsm.address == Some(address)) {
         return Err(errors::invalid(format!(
             "{} has the address {address}: choose another, or leave IpAddress out",

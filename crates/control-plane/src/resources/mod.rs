@@ -19,7 +19,6 @@ mod policies;
 mod policy;
 mod reconcile;
 mod records;
-mod resource_store;
 mod stored;
 mod tags;
 #[cfg(test)]
@@ -35,11 +34,11 @@ use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 use strongroom_aws::{Caller, Exception};
-use strongroom_store::{Store, StoreError, check_current, settle, wait_for_other};
+use strongroom_store::{Records, RecordsError, Store};
 
 use crate::errors;
 use crate::shapes::Timestamp;
-use resource_store::ResourceStore;
+use stored::{Attempt, Resources};
 use work::{Retries, Work};
 
 pub use config::{LimitError, ResourceConfig};
@@ -48,8 +47,6 @@ pub use strongroom_aws::{Clock, SystemClock};
 
 /// How often [`ResourceManager::run`] looks for changes in the clusters, such as an activation.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// How often a call is tried if other machines are faster.
-const ATTEMPTS: usize = 100;
 
 /// Clusters, HSMs and backups of all accounts and regions.
 ///
@@ -59,18 +56,18 @@ pub struct ResourceManager {
     config: ResourceConfig,
     plane: Arc<dyn DataPlane>,
     clock: Arc<dyn Clock>,
-    store: Arc<dyn Store>,
-    state: Mutex<State>,
-    /// Held while work is carried out, so that two threads don't make the same node. Taken before `state`.
+    records: Records<Resources>,
+    /// Taken after `records`, and never held during a commit.
+    progress: Mutex<Progress>,
+    /// Held while work is carried out, so that two threads don't make the same node. Taken before `records`.
     worker: Mutex<()>,
-    /// Signals new work, and the end.
+    /// Signals new work, and the end. It belongs to `progress`.
     woken: Condvar,
 }
 
-/// The state that one call at a time reads and changes. No thread locks it while it makes or removes a node, or
-/// copies a backup.
-struct State {
-    resource_store: ResourceStore,
+/// What this machine is doing and has done, which isn't stored.
+#[derive(Default)]
+struct Progress {
     retries: Retries,
     /// The id of the HSM or cluster that is worked on.
     working_on: Option<String>,
@@ -83,63 +80,46 @@ struct State {
     is_closed: bool,
 }
 
-/// Why [`ResourceManager::open`] failed.
-#[derive(Debug, thiserror::Error)]
-pub enum ResourceError {
-    /// The store can't be read.
-    #[error(transparent)]
-    Store(#[from] StoreError),
-    /// This version of the program can't read a record.
-    #[error("the record {0} can't be read: use the version of strongroom that wrote it, or a later one")]
-    Record(String),
-}
-
 impl ResourceManager {
     /// Reads the records of a store, which may be empty. Work that was interrupted goes on with [`Self::run`].
     ///
     /// # Errors
     ///
-    /// [`ResourceError`].
+    /// [`RecordsError`].
     pub fn open(
         store: Arc<dyn Store>,
         plane: Arc<dyn DataPlane>,
         clock: Arc<dyn Clock>,
         config: ResourceConfig,
-    ) -> Result<Self, ResourceError> {
-        let mut resource_store = ResourceStore::open(Arc::clone(&store))?;
-        resource_store.adopt_hsms()?;
-        let governed: Vec<_> = resource_store.clusters.keys().cloned().collect();
-        plane.govern(&governed);
-        let state = State {
-            resource_store,
-            retries: Retries::default(),
-            working_on: None,
-            swept: None,
-            seeding: BTreeSet::new(),
-            known_images: plane.images().into_iter().map(|image| image.id).collect(),
-            is_closed: false,
-        };
+    ) -> Result<Self, RecordsError> {
+        let records = Records::open(store, Resources::new(&plane))?;
+        let known_images = plane.images().into_iter().map(|image| image.id).collect();
+        let progress = Mutex::new(Progress { known_images, ..Progress::default() });
         let (worker, woken) = Default::default();
-        Ok(Self { config, plane, clock, store, state: Mutex::new(state), worker, woken })
+        let manager = Self { config, plane, clock, records, progress, worker, woken };
+        manager.adopt_hsms()?;
+        Ok(manager)
     }
 
     /// Brings everything up to date, and makes and removes nodes, until [`Self::close`] is called.
     pub fn run(&self) {
         loop {
             self.reconcile();
-            let mut state = self.state.lock();
-            if state.is_closed {
+            let resources = self.records.read();
+            let mut progress = self.progress.lock();
+            if progress.is_closed {
                 return;
             }
-            if self.next_work(&state, self.clock.now()).is_none() {
-                self.woken.wait_for(&mut state, LOOK_EVERY);
+            if self.next_work(&resources, &progress, self.clock.now()).is_none() {
+                drop(resources);
+                self.woken.wait_for(&mut progress, LOOK_EVERY);
             }
         }
     }
 
     /// Ends [`Self::run`] after the piece of work that it's at. The rest is done after the next start.
     pub fn close(&self) {
-        self.state.lock().is_closed = true;
+        self.progress.lock().is_closed = true;
         self.woken.notify_all();
     }
 
@@ -147,9 +127,11 @@ impl ResourceManager {
     ///
     /// # Errors
     ///
-    /// [`ResourceError`].
-    pub fn catch_up(&self) -> Result<(), ResourceError> {
-        if self.apply_news(&mut self.state.lock())? {
+    /// [`RecordsError`].
+    pub fn catch_up(&self) -> Result<(), RecordsError> {
+        if self.records.catch_up()? {
+            // Without the lock, `run` could miss the signal just before it waits.
+            let _progress = self.progress.lock();
             self.woken.notify_all();
         }
         Ok(())
@@ -160,83 +142,64 @@ impl ResourceManager {
         let _worker = self.worker.lock();
         while let Some(work) = self.begin_work() {
             let result = self.carry_out(&work);
-            let recorded = self.up_to_date(|state, now| {
-                state.working_on = None;
-                self.finish(state, &work, result.clone(), now);
+            let recorded = self.change(|resources, now| {
+                self.progress.lock().working_on = None;
+                self.finish(resources, &work, result.clone(), now);
                 Ok(())
             });
             if recorded.is_err() {
-                let mut state = self.state.lock();
-                state.working_on = None;
-                state.retries.put_off(work.id(), self.clock.now());
+                let mut progress = self.progress.lock();
+                progress.working_on = None;
+                progress.retries.put_off(work.id(), self.clock.now());
             }
         }
     }
 
     fn begin_work(&self) -> Option<Work> {
-        let begun = self.up_to_date(|state, now| {
-            let work = self.next_work(state, now).filter(|_| !state.is_closed);
-            state.working_on = work.as_ref().map(|work| work.id().to_owned());
+        let begun = self.change(|resources, now| {
+            let mut progress = self.progress.lock();
+            let work = self.next_work(resources, &progress, now).filter(|_| !progress.is_closed);
+            progress.working_on = work.as_ref().map(|work| work.id().to_owned());
             Ok(work)
         });
         // The next round tries again.
         begun.ok().flatten()
     }
 
-    /// Calls `act` with records that are up to date.
+    /// Carries out a step of a call as [`Self::change`] does, and wakes [`Self::run`] if there is work.
     fn with<T>(
         &self,
         caller: &Caller,
-        mut act: impl FnMut(&mut State, Timestamp) -> Result<T, Exception>,
+        mut act: impl FnMut(&mut Attempt<'_>, Timestamp) -> Result<T, Exception>,
     ) -> Result<T, Exception> {
         self.config.check_region(&caller.region)?;
-        self.up_to_date(|state, now| {
-            let result = act(state, now);
-            if self.next_work(state, now).is_some() {
+        self.change(|resources, now| {
+            let result = act(resources, now);
+            if self.next_work(resources, &self.progress.lock(), now).is_some() {
                 self.woken.notify_all();
             }
             result
         })
     }
 
-    /// Calls `act` with records that are up to date. If another machine changes them at the same time, this calls it again.
-    fn up_to_date<T>(
+    /// Makes the changes that are due, and calls `act`. If another machine was faster, [`Records::change`] repeats both.
+    ///
+    /// Other calls wait meanwhile, so `act` must not make or remove a node, or copy a backup.
+    fn change<T>(
         &self,
-        mut act: impl FnMut(&mut State, Timestamp) -> Result<T, Exception>,
+        mut act: impl FnMut(&mut Attempt<'_>, Timestamp) -> Result<T, Exception>,
     ) -> Result<T, Exception> {
-        for _ in 0..ATTEMPTS {
-            let mut state = self.state.lock();
-            self.apply_news(&mut state).map_err(|error| errors::internal(error.to_string()))?;
-            check_current(&*self.store).map_err(|error| errors::internal(error.to_string()))?;
-            let before = state.resource_store.revision();
+        let changed = self.records.change(|resources| {
+            self.records.check_current().map_err(|error| errors::internal(error.to_string()))?;
             let now = self.clock.now();
-            self.advance(&mut state, now);
-            let conflict = state.resource_store.take_conflict();
-            let result = if conflict.is_none() { Some(act(&mut state, now)) } else { None };
-            let conflict = conflict.or_else(|| state.resource_store.take_conflict());
-            let revision = state.resource_store.revision();
-            drop(state);
-            match (result, conflict) {
-                (Some(result), None) => {
-                    if revision != before {
-                        settle(&*self.store, revision);
-                    }
-                    return result;
-                }
-                (_, other) => wait_for_other(&*self.store, other.unwrap_or(revision)),
+            self.advance(resources, now);
+            if resources.has_lost() {
+                // `act` can change the data plane, so it must not decide by stale records. No caller sees this error.
+                return Err(errors::internal("another machine was faster"));
             }
-        }
-        Err(errors::internal("other machines change the records all the time: repeat the call"))
-    }
-
-    /// Applies what other machines have changed. Returns whether there was anything.
-    fn apply_news(&self, state: &mut State) -> Result<bool, ResourceError> {
-        let has_changed = state.resource_store.catch_up()?;
-        if has_changed {
-            let governed: Vec<_> = state.resource_store.clusters.keys().cloned().collect();
-            self.plane.govern(&governed);
-        }
-        Ok(has_changed)
+            act(resources, now)
+        });
+        changed.map_err(|error| errors::internal(error.to_string()))?
     }
 
     /// Returns the end of a state that begins at `begin`.

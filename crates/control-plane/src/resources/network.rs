@@ -6,7 +6,7 @@ use strongroom_aws::Exception;
 
 use super::names::hex_id_of;
 use super::records::Owner;
-use super::resource_store::ResourceStore;
+use super::stored::Resources;
 use crate::errors;
 use crate::shapes::{AvailabilityZone, ClusterState, SubnetId};
 
@@ -18,7 +18,7 @@ pub(super) fn vpc(owner: &Owner) -> String {
 /// Returns the subnet in each zone. A subnet that another cluster of the account uses keeps its zone. The others get the first
 /// free zones in the order of the request.
 pub(super) fn zones(
-    resource_store: &ResourceStore,
+    resources: &Resources,
     owner: &Owner,
     subnets: &[SubnetId],
 ) -> Result<BTreeMap<AvailabilityZone, SubnetId>, Exception> {
@@ -29,7 +29,7 @@ pub(super) fn zones(
                 "{subnet} is given twice: give one subnet for each availability zone"
             )));
         }
-        let Some(zone) = known_zone(resource_store, owner, subnet) else { continue };
+        let Some(zone) = known_zone(resources, owner, subnet) else { continue };
         if let Some(other) = zones.insert(zone.clone(), subnet.clone()) {
             return Err(errors::invalid(format!(
                 "{other} and {subnet} are both in {zone}: give one subnet for each availability zone"
@@ -51,8 +51,8 @@ pub(super) fn zones(
     Ok(zones)
 }
 
-fn known_zone(resource_store: &ResourceStore, owner: &Owner, subnet: &SubnetId) -> Option<AvailabilityZone> {
-    let own = resource_store
+fn known_zone(resources: &Resources, owner: &Owner, subnet: &SubnetId) -> Option<AvailabilityZone> {
+    let own = resources
         .clusters
         .values()
         .filter(|cluster| cluster.owner == *owner && cluster.state != ClusterState::Deleted);

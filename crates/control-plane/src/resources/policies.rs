@@ -2,11 +2,11 @@
 
 use strongroom_aws::{Caller, Exception};
 
+use super::ResourceManager;
 use super::data_plane::Image;
 use super::policy::{Policy, SharedAction};
 use super::records::Owner;
-use super::resource_store::{Entry, ResourceStore};
-use super::{ResourceManager, State};
+use super::stored::{Attempt, Entry, Resources, save};
 use crate::errors;
 use crate::shapes::*;
 
@@ -17,11 +17,11 @@ impl ResourceManager {
         caller: &Caller,
         input: PutResourcePolicyInput,
     ) -> Result<PolicyOutput, Exception> {
-        self.with(caller, |state, now| {
+        self.with(caller, |resources, now| {
             let id = backup_of(caller, &input.resource_arn)?;
-            let image = self.own_ready(state, now, caller, &id, "be shared")?;
+            let image = self.own_ready(resources, now, caller, &id, "be shared")?;
             Policy::read(input.policy.as_str(), &caller.region)?.check_partition(&caller.region)?;
-            self.set_policy(state, &image, Some(input.policy.clone()))?;
+            self.set_policy(resources, &image, Some(input.policy.clone()))?;
             Ok(PolicyOutput { resource_arn: input.resource_arn.clone(), policy: Some(input.policy.clone()) })
         })
     }
@@ -32,10 +32,10 @@ impl ResourceManager {
         caller: &Caller,
         input: GetResourcePolicyInput,
     ) -> Result<Option<ResourcePolicy>, Exception> {
-        self.with(caller, |state, now| {
+        self.with(caller, |resources, now| {
             let id = backup_of(caller, &input.resource_arn)?;
-            let image = self.own_backup(state, now, caller, &id)?;
-            Ok(policy_of(&state.resource_store, &image).cloned())
+            let image = self.own_backup(resources, now, caller, &id)?;
+            Ok(policy_of(resources, &image).cloned())
         })
     }
 
@@ -45,12 +45,12 @@ impl ResourceManager {
         caller: &Caller,
         input: DeleteResourcePolicyInput,
     ) -> Result<PolicyOutput, Exception> {
-        self.with(caller, |state, now| {
+        self.with(caller, |resources, now| {
             let id = backup_of(caller, &input.resource_arn)?;
-            let image = self.own_backup(state, now, caller, &id)?;
-            let policy = policy_of(&state.resource_store, &image).cloned();
+            let image = self.own_backup(resources, now, caller, &id)?;
+            let policy = policy_of(resources, &image).cloned();
             if policy.is_some() {
-                self.set_policy(state, &image, None)?;
+                self.set_policy(resources, &image, None)?;
             }
             Ok(PolicyOutput { resource_arn: input.resource_arn.clone(), policy })
         })
@@ -59,7 +59,7 @@ impl ResourceManager {
     /// Returns whether another account's backup is shared with the caller for an action.
     pub(super) fn is_shared(
         &self,
-        resource_store: &ResourceStore,
+        resources: &Resources,
         caller: &Caller,
         owner: &Owner,
         image: &Image,
@@ -70,25 +70,25 @@ impl ResourceManager {
         if is_elsewhere || self.backup_state(image, now) != BackupState::Ready {
             return false;
         }
-        let policy = policy_of(resource_store, image)
-            .and_then(|text| Policy::read(text.as_str(), &caller.region).ok());
+        let policy =
+            policy_of(resources, image).and_then(|text| Policy::read(text.as_str(), &caller.region).ok());
         policy.is_some_and(|policy| policy.allows(caller, action, &owner.arn_of_backup(&image.id)))
     }
 
     fn set_policy(
         &self,
-        state: &mut State,
+        resources: &mut Attempt<'_>,
         image: &Image,
         policy: Option<ResourcePolicy>,
     ) -> Result<(), Exception> {
-        let mut notes = state.resource_store.backups.get(&image.id).cloned().unwrap_or_default();
+        let mut notes = resources.backups.get(&image.id).cloned().unwrap_or_default();
         notes.policy = policy;
-        state.resource_store.save(vec![Entry::Backup(image.id.clone(), notes)])
+        save(resources, vec![Entry::Backup(image.id.clone(), notes)])
     }
 }
 
-fn policy_of<'a>(resource_store: &'a ResourceStore, image: &Image) -> Option<&'a ResourcePolicy> {
-    resource_store.backups.get(&image.id)?.policy.as_ref()
+fn policy_of<'a>(resources: &'a Resources, image: &Image) -> Option<&'a ResourcePolicy> {
+    resources.backups.get(&image.id)?.policy.as_ref()
 }
 
 /// Returns the id in the ARN of a backup that belongs to the caller.

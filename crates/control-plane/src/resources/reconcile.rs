@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use super::data_plane::Image;
 use super::records::{ClusterRecord, HsmRecord};
-use super::resource_store::Entry;
+use super::stored::{Attempt, Entry, Resources, save, save_cluster};
 use super::work::{instant, seconds};
-use super::{Kind, ResourceManager, State};
+use super::{Kind, ResourceManager};
 use crate::shapes::{BackupState, ClusterState, HsmState, Timestamp};
 
 /// The interval at which expired backups are looked for, in seconds.
@@ -25,22 +25,21 @@ const ROLLBACK_WINDOW: i64 = DAY;
 
 impl ResourceManager {
     /// Brings the records up to date. This is quick: what takes long is [`Self::next_work`].
-    pub(super) fn advance(&self, state: &mut State, now: Timestamp) {
-        self.tag_new_backups(state);
-        let ids: Vec<_> = state.resource_store.clusters.keys().cloned().collect();
+    pub(super) fn advance(&self, resources: &mut Attempt<'_>, now: Timestamp) {
+        self.tag_new_backups(resources);
+        let ids: Vec<_> = resources.clusters.keys().cloned().collect();
         for id in ids {
-            while let Some(next) =
-                state.resource_store.clusters.get(&id).and_then(|record| self.step(record, now))
-            {
-                if state.resource_store.save_cluster(next).is_err() {
-                    // The store has logged the error. The next call tries again.
+            while let Some(next) = resources.clusters.get(&id).and_then(|record| self.step(record, now)) {
+                if save_cluster(resources, next).is_err() {
+                    // `save` has logged the error. The next call tries again.
                     return;
                 }
             }
         }
-        if state.swept.is_none_or(|swept| now >= swept.plus_seconds(SWEEP_EVERY)) {
-            state.swept = Some(now);
-            self.sweep(state, now);
+        let swept = self.progress.lock().swept;
+        if swept.is_none_or(|swept| now >= swept.plus_seconds(SWEEP_EVERY)) {
+            self.progress.lock().swept = Some(now);
+            self.sweep(resources, now);
         }
     }
 
@@ -112,13 +111,13 @@ impl ResourceManager {
     }
 
     /// Deletes expired backups, and forgets deleted clusters and backups that nothing needs any more.
-    fn sweep(&self, state: &mut State, now: Timestamp) {
-        if !state.resource_store.leads() {
+    fn sweep(&self, resources: &mut Attempt<'_>, now: Timestamp) {
+        if !self.records.leads() {
             return;
         }
         let images = self.plane.images();
         let mut forgotten = Vec::new();
-        for record in state.resource_store.clusters.values() {
+        for record in resources.clusters.values() {
             let is_deleted = record.state == ClusterState::Deleted;
             let is_needed = images.iter().any(|image| image.cluster == record.id.as_str());
             if is_deleted && !is_needed && record.until.is_none_or(|until| now >= until) {
@@ -126,11 +125,11 @@ impl ResourceManager {
             }
         }
         let is_gone = |id: &&String| !images.iter().any(|image| image.id == **id);
-        forgotten.extend(state.resource_store.backups.keys().filter(is_gone).cloned().map(Entry::NoBackup));
-        // The store has logged an error. Nothing is lost: the next sweep tries again.
-        let _ = state.resource_store.save(forgotten);
+        forgotten.extend(resources.backups.keys().filter(is_gone).cloned().map(Entry::NoBackup));
+        // `save` has logged an error. Nothing is lost: the next sweep tries again.
+        let _ = save(resources, forgotten);
 
-        for (image, at) in self.expired(state, &images, now) {
+        for (image, at) in self.expired(resources, &images, now) {
             match self.plane.delete_image(&image.id, at) {
                 Ok(_) => tracing::info!("backup {} of cluster {} has expired", image.id, image.cluster),
                 Err(error) => {
@@ -143,7 +142,12 @@ impl ResourceManager {
     /// Returns the backups that have expired, and when to delete each. The last good backup of a cluster doesn't expire, nor do
     /// copies (AWS CloudHSM User Guide, "Configuring AWS CloudHSM backup retention policy":
     /// <https://github.com/awsdocs/aws-cloudhsm-user-guide>).
-    fn expired<'a>(&self, state: &State, images: &'a [Image], now: Timestamp) -> Vec<(&'a Image, u64)> {
+    fn expired<'a>(
+        &self,
+        resources: &Resources,
+        images: &'a [Image],
+        now: Timestamp,
+    ) -> Vec<(&'a Image, u64)> {
         // The data plane lists the oldest first.
         let good = images.iter().filter(|image| image.origin.is_none() && image.delete_at.is_none());
         let last: BTreeMap<&str, &str> =
@@ -151,20 +155,20 @@ impl ResourceManager {
         let mut expired = Vec::new();
         for image in images.iter().filter(|image| image.delete_at.is_none()) {
             if let Some(cluster) = image.origin.as_ref().and_then(|origin| origin.seed_of.as_ref()) {
-                let record = state.resource_store.clusters.get(cluster);
+                let record = resources.clusters.get(cluster);
                 // Other machines don't know for which clusters this one copies a backup.
-                let is_new = state.resource_store.own_machine().is_some()
+                let is_new = self.own_machine().is_some()
                     && now
                         < instant(image.origin.as_ref().map_or(0, |origin| origin.copied))
                             .plus_seconds(SEEDING);
-                let is_needed = state.seeding.contains(cluster)
+                let is_needed = self.progress.lock().seeding.contains(cluster)
                     || record.map_or(is_new, |record| record.state != ClusterState::Deleted);
                 if !is_needed {
                     expired.push((image, seconds(now)));
                 }
                 continue;
             }
-            let Some(record) = state.resource_store.clusters.get(&image.cluster) else { continue };
+            let Some(record) = resources.clusters.get(&image.cluster) else { continue };
             let is_last = last.get(image.cluster.as_str()).is_some_and(|id| *id == image.id);
             let days = i64::from(record.retention.days());
             let has_expired = now >= image.created.plus_seconds(days * DAY);

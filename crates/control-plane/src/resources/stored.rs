@@ -1,30 +1,127 @@
-//! The stored form of a record: a byte for the format, then the JSON that [`super::records`] derives.
+//! All records in memory, and their stored form: a byte for the format, then the JSON that [`super::records`] derives.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use strongroom_aws::Exception;
+use strongroom_store::{RecordSet, RecordsError, Write};
 
+use super::DataPlane;
+use super::records::{BackupNotes, ClusterRecord};
 use crate::errors;
 
 const FORMAT: u8 = 1;
+const CLUSTER_KEY: u8 = b'c';
+const BACKUP_KEY: u8 = b'b';
 
-/// Encodes a record.
-pub(super) fn encode(record: &impl Serialize) -> Result<Vec<u8>, Exception> {
+/// All records, by the ids of their clusters and backups.
+pub(super) struct Resources {
+    pub(super) clusters: BTreeMap<String, ClusterRecord>,
+    pub(super) backups: BTreeMap<String, BackupNotes>,
+    /// It learns of the clusters that come from the store.
+    plane: Arc<dyn DataPlane>,
+}
+
+/// One attempt at a change of the records.
+pub(super) type Attempt<'a> = strongroom_store::Attempt<'a, Resources>;
+
+/// A change of one record.
+pub(super) enum Entry {
+    Cluster(Box<ClusterRecord>),
+    /// Forgets a cluster.
+    NoCluster(String),
+    Backup(String, BackupNotes),
+    /// Forgets what was noted of a backup.
+    NoBackup(String),
+}
+
+impl Resources {
+    pub(super) fn new(plane: &Arc<dyn DataPlane>) -> Self {
+        Self { clusters: BTreeMap::new(), backups: BTreeMap::new(), plane: Arc::clone(plane) }
+    }
+}
+
+impl RecordSet for Resources {
+    type Entry = Entry;
+    type Error = RecordsError;
+
+    fn emptied(&self) -> Self {
+        Self::new(&self.plane)
+    }
+
+    fn encode(entry: &Entry) -> Write {
+        let (kind, id, value) = match entry {
+            Entry::Cluster(record) => (CLUSTER_KEY, record.id.as_str(), Some(encode(record))),
+            Entry::NoCluster(id) => (CLUSTER_KEY, id.as_str(), None),
+            Entry::Backup(id, notes) => (BACKUP_KEY, id.as_str(), Some(encode(notes))),
+            Entry::NoBackup(id) => (BACKUP_KEY, id.as_str(), None),
+        };
+        Write { key: [&[kind], id.as_bytes()].concat(), value }
+    }
+
+    fn apply(&mut self, entry: Entry) -> Result<(), RecordsError> {
+        match entry {
+            Entry::Cluster(record) => drop(self.clusters.insert(record.id.as_str().to_owned(), *record)),
+            Entry::NoCluster(id) => drop(self.clusters.remove(&id)),
+            Entry::Backup(id, notes) => drop(self.backups.insert(id, notes)),
+            Entry::NoBackup(id) => drop(self.backups.remove(&id)),
+        }
+        Ok(())
+    }
+
+    fn receive(&mut self, write: Write) -> Result<(), RecordsError> {
+        self.apply(read(&write).ok_or_else(|| RecordsError::unreadable(&write.key))?)
+    }
+
+    fn caught_up(&self) {
+        self.plane.govern(&self.clusters.keys().cloned().collect::<Vec<_>>());
+    }
+}
+
+/// Makes changes by one commit, and logs a failure.
+pub(super) fn save(resources: &mut Attempt<'_>, entries: Vec<Entry>) -> Result<(), Exception> {
+    resources.commit(entries).map_err(|error| {
+        let message = format!("the records of clusters and backups can't be written: {error}");
+        if !resources.has_lost() {
+            tracing::error!("{message}");
+        }
+        errors::internal(message)
+    })
+}
+
+pub(super) fn save_cluster(resources: &mut Attempt<'_>, record: ClusterRecord) -> Result<(), Exception> {
+    save(resources, vec![Entry::Cluster(Box::new(record))])
+}
+
+/// Returns the change that a write of the store makes; `None` if this version doesn't know it.
+fn read(write: &Write) -> Option<Entry> {
+    let (kind, id) = write.key.split_first()?;
+    let id = String::from_utf8_lossy(id).into_owned();
+    Some(match (*kind, &write.value) {
+        (CLUSTER_KEY, Some(value)) => Entry::Cluster(decode(value)?),
+        (CLUSTER_KEY, None) => Entry::NoCluster(id),
+        (BACKUP_KEY, Some(value)) => Entry::Backup(id, decode(value)?),
+        (BACKUP_KEY, None) => Entry::NoBackup(id),
+        _ => return None,
+    })
+}
+
+fn encode(record: &impl Serialize) -> Vec<u8> {
     let mut value = vec![FORMAT];
-    serde_json::to_writer(&mut value, record)
-        .map_err(|error| errors::internal(format!("a record can't be encoded: {error}")))?;
-    Ok(value)
+    serde_json::to_writer(&mut value, record).expect("the maps of a record have texts as keys");
+    value
 }
 
 /// Decodes a record; `None` if it isn't one, or has another format.
-pub(super) fn decode<T: DeserializeOwned>(value: &[u8]) -> Option<T> {
+fn decode<T: DeserializeOwned>(value: &[u8]) -> Option<T> {
     let (&FORMAT, json) = value.split_first()? else { return None };
     serde_json::from_slice(json).ok()
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::records::{BackupNotes, ClusterRecord};
     use super::*;
 
     /// As Strongroom 0.1 wrote it; so does this version.
@@ -47,14 +144,14 @@ mod tests {
     #[test]
     fn records_are_read_and_written_as_they_always_were() {
         let cluster: ClusterRecord = decode(&value(1, CLUSTER)).unwrap();
-        let written = encode(&cluster).unwrap();
+        let written = encode(&cluster);
         assert_eq!(String::from_utf8(written).unwrap(), format!("\u{1}{CLUSTER}"));
         let notes: BackupNotes = decode(&value(1, NOTES)).unwrap();
-        assert_eq!(encode(&notes).unwrap(), value(1, NOTES));
+        assert_eq!(encode(&notes), value(1, NOTES));
 
         // With several machines, an HSM has one more member.
         let placed = value(1, &CLUSTER.replace(r#""why""#, r#""why","machine":"0102""#));
-        assert_eq!(encode(&decode::<ClusterRecord>(&placed).unwrap()).unwrap(), placed);
+        assert_eq!(encode(&decode::<ClusterRecord>(&placed).unwrap()), placed);
 
         let unknown = CLUSTER.replace("MODIFY_IN_PROGRESS", "ASLEEP");
         for bad in [value(2, CLUSTER), value(1, &unknown), value(1, NOTES), Vec::new()] {

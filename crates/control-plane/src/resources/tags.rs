@@ -4,8 +4,8 @@ use strongroom_aws::{Caller, Exception};
 
 use super::data_plane::Image;
 use super::records::{BackupNotes, Tags, tag_list};
-use super::resource_store::Entry;
-use super::{ResourceManager, State, pages};
+use super::stored::{Attempt, Entry, Resources, save};
+use super::{ResourceManager, pages};
 use crate::errors;
 use crate::shapes::*;
 
@@ -32,28 +32,28 @@ pub(super) fn checked(list: &[Tag]) -> Result<Tags, Exception> {
 
 impl ResourceManager {
     /// Gives each new backup the tags that its cluster has now. Others keep theirs, and so do copies.
-    pub(super) fn tag_new_backups(&self, state: &mut State) {
+    pub(super) fn tag_new_backups(&self, resources: &mut Attempt<'_>) {
         let images = self.plane.images();
-        let is_new = |image: &&Image| !state.known_images.contains(&image.id);
+        let is_new = |image: &&Image| !self.progress.lock().known_images.contains(&image.id);
         let tags_for = |image: &Image| {
-            let record = state.resource_store.clusters.get(&image.cluster)?;
+            let record = resources.clusters.get(&image.cluster)?;
             // On another machine, somebody may have changed them already.
-            let has_own = state.resource_store.backups.contains_key(&image.id);
+            let has_own = resources.backups.contains_key(&image.id);
             let is_due = image.origin.is_none() && !record.tags.is_empty() && !has_own;
             let notes = BackupNotes { tags: record.tags.clone(), policy: None };
             is_due.then(|| Entry::Backup(image.id.clone(), notes))
         };
         let tagged = images.iter().filter(is_new).filter_map(tags_for).collect();
-        // The store has logged an error. The next call tries again.
-        if state.resource_store.save(tagged).is_ok() {
-            state.known_images = images.into_iter().map(|image| image.id).collect();
+        // `save` has logged an error. The next call tries again.
+        if save(resources, tagged).is_ok() {
+            self.progress.lock().known_images = images.into_iter().map(|image| image.id).collect();
         }
     }
 
     /// Lists the tags of a cluster or a backup by key.
     pub(crate) fn list_tags(&self, caller: &Caller, input: ListTagsInput) -> Result<Page<Tag>, Exception> {
-        self.with(caller, |state, now| {
-            let tags = self.tags_of(state, now, caller, &input.resource_id)?;
+        self.with(caller, |resources, now| {
+            let tags = self.tags_of(resources, now, caller, &input.resource_id)?;
             let size = pages::size(input.max_results, PAGE);
             let position =
                 |tag: &Tag| Position { created: Timestamp::from_millis(0), id: tag.key.as_str().to_owned() };
@@ -63,8 +63,8 @@ impl ResourceManager {
 
     /// Adds tags, and replaces those with the same keys.
     pub(crate) fn tag_resource(&self, caller: &Caller, input: TagResourceInput) -> Result<(), Exception> {
-        self.with(caller, |state, now| {
-            let mut tags = self.tags_of(state, now, caller, &input.resource_id)?;
+        self.with(caller, |resources, now| {
+            let mut tags = self.tags_of(resources, now, caller, &input.resource_id)?;
             tags.extend(checked(&input.tag_list)?);
             if tags.len() > MAX_TAGS {
                 return Err(errors::limit(format!(
@@ -73,54 +73,49 @@ impl ResourceManager {
                     tags.len()
                 )));
             }
-            self.set_tags(state, &input.resource_id, tags)
+            self.set_tags(resources, &input.resource_id, tags)
         })
     }
 
     /// Removes tags. A missing key isn't an error.
     pub(crate) fn untag_resource(&self, caller: &Caller, input: UntagResourceInput) -> Result<(), Exception> {
-        self.with(caller, |state, now| {
-            let mut tags = self.tags_of(state, now, caller, &input.resource_id)?;
+        self.with(caller, |resources, now| {
+            let mut tags = self.tags_of(resources, now, caller, &input.resource_id)?;
             tags.retain(|key, _| !input.tag_key_list.contains(key));
-            self.set_tags(state, &input.resource_id, tags)
+            self.set_tags(resources, &input.resource_id, tags)
         })
     }
 
     fn tags_of(
         &self,
-        state: &State,
+        resources: &Resources,
         now: Timestamp,
         caller: &Caller,
         id: &ResourceId,
     ) -> Result<Tags, Exception> {
         match id.as_str().parse::<ClusterId>() {
-            Ok(cluster) => Ok(state.resource_store.cluster(caller, &cluster)?.tags.clone()),
+            Ok(cluster) => Ok(resources.cluster(caller, &cluster)?.tags.clone()),
             Err(_) => {
                 let backup = id.as_str().parse().map_err(errors::invalid)?;
-                let image = self.own_backup(state, now, caller, &backup)?;
-                Ok(state
-                    .resource_store
-                    .backups
-                    .get(&image.id)
-                    .map(|notes| notes.tags.clone())
-                    .unwrap_or_default())
+                let image = self.own_backup(resources, now, caller, &backup)?;
+                Ok(resources.backups.get(&image.id).map(|notes| notes.tags.clone()).unwrap_or_default())
             }
         }
     }
 
-    fn set_tags(&self, state: &mut State, id: &ResourceId, tags: Tags) -> Result<(), Exception> {
-        let entry = match state.resource_store.clusters.get(id.as_str()) {
+    fn set_tags(&self, resources: &mut Attempt<'_>, id: &ResourceId, tags: Tags) -> Result<(), Exception> {
+        let entry = match resources.clusters.get(id.as_str()) {
             Some(record) => {
                 let mut record = record.clone();
                 record.tags = tags;
                 Entry::Cluster(Box::new(record))
             }
             None => {
-                let mut notes = state.resource_store.backups.get(id.as_str()).cloned().unwrap_or_default();
+                let mut notes = resources.backups.get(id.as_str()).cloned().unwrap_or_default();
                 notes.tags = tags;
                 Entry::Backup(id.as_str().to_owned(), notes)
             }
         };
-        state.resource_store.save(vec![entry])
+        save(resources, vec![entry])
     }
 }

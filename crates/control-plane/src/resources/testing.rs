@@ -42,6 +42,8 @@ pub(super) struct MemoryPlane {
     nodes: Mutex<()>,
     /// Held while an image is copied.
     copies: Mutex<()>,
+    /// Taken after a certificate is installed.
+    certificates: Mutex<()>,
 }
 
 #[derive(Debug, Default)]
@@ -77,6 +79,7 @@ impl MemoryPlane {
             world: Mutex::default(),
             nodes: Mutex::default(),
             copies: Mutex::default(),
+            certificates: Mutex::default(),
         }
     }
 
@@ -88,6 +91,11 @@ impl MemoryPlane {
     /// Makes every call that copies an image wait until the guard is dropped.
     pub(super) fn hold_copies(&self) -> MutexGuard<'_, ()> {
         self.copies.lock()
+    }
+
+    /// Makes every call that has installed a certificate wait until the guard is dropped.
+    pub(super) fn hold_certificates(&self) -> MutexGuard<'_, ()> {
+        self.certificates.lock()
     }
 
     /// Gives a cluster its first officer.
@@ -291,6 +299,7 @@ impl DataPlane for MemoryPlane {
             return Err(DataPlaneError::Refused("SignedCert and TrustAnchor are the same".to_owned()));
         }
         self.change(cluster, |content| content.certificate = Some(signed.to_owned()));
+        drop(self.certificates.lock());
         Ok(())
     }
 

@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 
 use super::data_plane::{BackupTrigger, DataPlaneError, Image, PlacedNode};
 use super::records::{ClusterRecord, HsmRecord};
-use super::{ResourceManager, State};
+use super::stored::{Attempt, Resources, save_cluster};
+use super::{Progress, ResourceManager};
 use crate::shapes::{ClusterState, HsmState, Timestamp};
 
 /// The delay before failed work is repeated, in seconds.
@@ -58,22 +59,21 @@ impl Work {
 
 impl ResourceManager {
     /// Returns the next piece of work that the records ask for.
-    pub(super) fn next_work(&self, state: &State, now: Timestamp) -> Option<Work> {
-        state.resource_store.clusters.values().find_map(|cluster| {
-            let task = self.task_of(state, cluster, |id| state.retries.may_try(id, now))?;
+    pub(super) fn next_work(
+        &self,
+        resources: &Resources,
+        progress: &Progress,
+        now: Timestamp,
+    ) -> Option<Work> {
+        resources.clusters.values().find_map(|cluster| {
+            let task = self.task_of(cluster, |id| progress.retries.may_try(id, now))?;
             Some(Work { cluster: cluster.clone(), task })
         })
     }
 
-    fn task_of(
-        &self,
-        state: &State,
-        cluster: &ClusterRecord,
-        may_try: impl Fn(&str) -> bool,
-    ) -> Option<Task> {
-        let records = &state.resource_store;
+    fn task_of(&self, cluster: &ClusterRecord, may_try: impl Fn(&str) -> bool) -> Option<Task> {
         for hsm in &cluster.hsms {
-            if !may_try(hsm.id.as_str()) || !records.is_responsible(hsm) {
+            if !may_try(hsm.id.as_str()) || !self.is_responsible(hsm) {
                 continue;
             }
             match (hsm.state, hsm.node) {
@@ -84,7 +84,8 @@ impl ResourceManager {
             }
         }
         let id = cluster.id.as_str();
-        (records.leads() && may_try(id) && self.was_just_activated(cluster)).then_some(Task::BackUpActivated)
+        (self.records.leads() && may_try(id) && self.was_just_activated(cluster))
+            .then_some(Task::BackUpActivated)
     }
 
     /// Returns whether another machine has created the cluster, and this one is about to open it.
@@ -119,14 +120,14 @@ impl ResourceManager {
     /// Records the result of a piece of work.
     pub(super) fn finish(
         &self,
-        state: &mut State,
+        resources: &mut Attempt<'_>,
         work: &Work,
         result: Result<Option<PlacedNode>, DataPlaneError>,
         now: Timestamp,
     ) {
-        let Some(before) = state.resource_store.clusters.get(work.cluster.id.as_str()) else { return };
+        let Some(before) = resources.clusters.get(work.cluster.id.as_str()) else { return };
         let mut record = before.clone();
-        let own_machine = state.resource_store.own_machine();
+        let own_machine = self.own_machine();
         let mut has_failed = result.is_err();
         match &work.task {
             Task::MakeNode(hsm) | Task::RemoveNode(hsm) => {
@@ -151,12 +152,13 @@ impl ResourceManager {
         }
         if record != *before {
             // If this can't be written, the work is repeated, and finds that it's done.
-            has_failed |= state.resource_store.save_cluster(record).is_err();
+            has_failed |= save_cluster(resources, record).is_err();
         }
+        let retries = &mut self.progress.lock().retries;
         if has_failed {
-            state.retries.put_off(work.id(), now);
+            retries.put_off(work.id(), now);
         } else {
-            state.retries.0.remove(work.id());
+            retries.0.remove(work.id());
         }
     }
 

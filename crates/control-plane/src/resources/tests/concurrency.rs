@@ -56,7 +56,7 @@ fn other_calls_are_answered_while_a_backup_is_copied() {
     let cloned = std::thread::scope(|scope| {
         let copied = scope.spawn(copy);
         let cloned = scope.spawn(clone);
-        while manager.state.lock().seeding.is_empty() {
+        while manager.progress.lock().seeding.is_empty() {
             std::thread::yield_now();
         }
         let clusters = manager.describe_clusters(&ann(), DescribeClustersInput::default()).unwrap().items;
@@ -72,7 +72,7 @@ fn other_calls_are_answered_while_a_backup_is_copied() {
     manager.reconcile();
     world.add_hsm(&ann(), &cloned.cluster_id).unwrap();
     assert_eq!(world.backups(&caller("111111111111", "eu-west-1")).len(), 1);
-    assert!(manager.state.lock().seeding.is_empty());
+    assert!(manager.progress.lock().seeding.is_empty());
 }
 
 #[test]

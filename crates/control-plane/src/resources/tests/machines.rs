@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use strongroom_store::StoreFollower;
 use strongroom_store::etcd::MemoryEtcd;
 
+use super::super::DataPlane as _;
 use super::*;
 
 /// A machine with its own resource manager.
@@ -62,8 +63,8 @@ impl Machine {
 
     /// Returns the machines of a cluster's HSMs.
     fn places(&self, id: &ClusterId) -> Vec<Option<String>> {
-        let state = self.manager.state.lock();
-        state.resource_store.clusters[id.as_str()].hsms.iter().map(|hsm| hsm.machine.clone()).collect()
+        let resources = self.manager.records.read();
+        resources.clusters[id.as_str()].hsms.iter().map(|hsm| hsm.machine.clone()).collect()
     }
 }
 
@@ -102,12 +103,7 @@ fn the_hsms_of_a_cluster_are_on_different_machines_and_another_takes_over() {
     assert!(machines.plane.words(id.as_str()).is_none(), "the machine that was asked makes the HSM");
     two.manager.reconcile();
     assert_eq!(one.clusters()[0].hsms[0].state, HsmState::Active);
-    let input = InitializeClusterInput {
-        cluster_id: id.clone(),
-        signed_cert: "signed".parse().unwrap(),
-        trust_anchor: "anchor".parse().unwrap(),
-    };
-    one.manager.initialize_cluster(&ann(), input).unwrap();
+    one.manager.initialize_cluster(&ann(), initialize_input(&id)).unwrap();
     assert_eq!(state(&two), ClusterState::Initialized);
     machines.plane.activate(id.as_str());
     one.manager.reconcile();
@@ -121,4 +117,28 @@ fn the_hsms_of_a_cluster_are_on_different_machines_and_another_takes_over() {
     let hsms = two.clusters().remove(0).hsms;
     assert_eq!(hsms.iter().map(|hsm| hsm.state).collect::<Vec<_>>(), [HsmState::Active; 2]);
     assert_eq!(two.places(&id), [2, 2].map(|number| Some(format!("{number:02x}").repeat(16))));
+}
+
+#[test]
+fn initialize_cluster_succeeds_if_another_machine_records_the_certificate_first() {
+    let machines = Machines::new();
+    let (one, two) = (machines.start(1), machines.start(2));
+    let id = one.create();
+    one.manager.create_hsm(&ann(), create_hsm_input(&ann(), &id)).unwrap();
+    one.manager.reconcile();
+    let held = machines.plane.hold_certificates();
+    let output = std::thread::scope(|scope| {
+        let initializing = scope.spawn(|| one.manager.initialize_cluster(&ann(), initialize_input(&id)));
+        while machines.plane.certificates(id.as_str()).unwrap().cluster_certificate.is_none() {
+            std::thread::yield_now();
+        }
+        scope.spawn(|| two.manager.reconcile());
+        while two.manager.records.read().clusters[id.as_str()].state == ClusterState::Uninitialized {
+            std::thread::yield_now();
+        }
+        drop(held);
+        initializing.join().unwrap()
+    });
+    assert_eq!(output.unwrap().state, ClusterState::InitializeInProgress);
+    assert_eq!([one, two].map(|machine| machine.clusters()[0].state), [ClusterState::Initialized; 2]);
 }

@@ -72,7 +72,7 @@ impl World {
 
     /// Waits until another thread makes or removes a node.
     fn wait_for_work(&self) {
-        while self.manager.state.lock().working_on.is_none() {
+        while self.manager.progress.lock().working_on.is_none() {
             std::thread::yield_now();
         }
     }
@@ -112,12 +112,7 @@ impl World {
     }
 
     fn initialize(&self, caller: &Caller, id: &ClusterId) -> Result<InitializeClusterOutput, Exception> {
-        let input = InitializeClusterInput {
-            cluster_id: id.clone(),
-            signed_cert: "signed".parse().unwrap(),
-            trust_anchor: "anchor".parse().unwrap(),
-        };
-        self.resources().initialize_cluster(caller, input)
+        self.resources().initialize_cluster(caller, initialize_input(id))
     }
 
     fn delete(&self, caller: &Caller, id: &ClusterId) -> Result<Cluster, Exception> {
@@ -200,6 +195,14 @@ fn create_input() -> CreateClusterInput {
 fn create_hsm_input(caller: &Caller, id: &ClusterId) -> CreateHsmInput {
     let availability_zone = format!("{}a", caller.region).parse().unwrap();
     CreateHsmInput { cluster_id: id.clone(), availability_zone, ip_address: None }
+}
+
+fn initialize_input(id: &ClusterId) -> InitializeClusterInput {
+    InitializeClusterInput {
+        cluster_id: id.clone(),
+        signed_cert: "signed".parse().unwrap(),
+        trust_anchor: "anchor".parse().unwrap(),
+    }
 }
 
 fn delete_hsm_input(id: &ClusterId, hsm: &HsmId) -> DeleteHsmInput {

@@ -4,6 +4,7 @@
 #![forbid(unsafe_code)]
 
 mod attribute;
+mod backup;
 mod blob;
 mod bounded;
 mod error;
@@ -20,6 +21,7 @@ mod user;
 
 pub use self::time::DateTime;
 pub use attribute::{AttributeType, Attributes, Shape, Value};
+pub use backup::{BackupInfo, BackupOrigin, BackupReason, BackupState};
 pub use blob::{Blob, wipe};
 pub use bounded::at_most;
 pub use error::{Error, Result, ReturnCode};

@@ -3,11 +3,9 @@
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use strongroom_control_plane::resources::{
-    BackupTrigger, DataPlane, DataPlaneError, Image, Kind, Origin, PlacedNode,
-};
+use strongroom_control_plane::resources::{DataPlane, DataPlaneError, PlacedNode};
 use strongroom_control_plane::shapes;
-use strongroom_model::{CloudHsmOptions, HsmType, Mode, NodeId};
+use strongroom_model::{CloudHsmOptions, NodeId};
 
 use crate::Daemon;
 use crate::backups::Backups;
@@ -64,21 +62,21 @@ impl DataPlane for RealPlane {
     fn create(
         &self,
         cluster: &str,
-        kind: Kind,
+        options: CloudHsmOptions,
         address: Option<Ipv4Addr>,
     ) -> Result<PlacedNode, DataPlaneError> {
-        let node = self.0.create_managed(cluster, cloudhsm_options(kind), address).map_err(failed)?;
+        let node = self.0.create_managed(cluster, options, address).map_err(failed)?;
         self.placed(cluster, node)
     }
 
     fn restore(
         &self,
         cluster: &str,
-        kind: Kind,
+        options: CloudHsmOptions,
         image: &str,
         address: Option<Ipv4Addr>,
     ) -> Result<PlacedNode, DataPlaneError> {
-        let made = self.0.restore_managed(cluster, cloudhsm_options(kind), image, address);
+        let made = self.0.restore_managed(cluster, options, image, address);
         self.placed(cluster, made.map_err(failed)?)
     }
 
@@ -117,107 +115,42 @@ impl DataPlane for RealPlane {
         self.0.status_of(cluster).is_some_and(|status| status.initialized)
     }
 
-    fn change_kind(&self, cluster: &str, kind: Kind) -> Result<(), DataPlaneError> {
+    fn change_kind(&self, cluster: &str, options: CloudHsmOptions) -> Result<(), DataPlaneError> {
         let quirks = self.0.status_of(cluster).map(|status: ClusterStatus| status.cloudhsm_options.quirks);
-        let cloudhsm_options =
-            CloudHsmOptions { quirks: quirks.unwrap_or_default(), ..cloudhsm_options(kind) };
+        let cloudhsm_options = CloudHsmOptions { quirks: quirks.unwrap_or_default(), ..options };
         self.0.set_cloudhsm_options(cluster, cloudhsm_options).map_err(failed)
     }
 
-    fn back_up(&self, cluster: &str, trigger: BackupTrigger) -> Result<Image, DataPlaneError> {
-        let reason = match trigger {
-            BackupTrigger::Activated => BackupReason::Activated,
-            BackupTrigger::Adding => BackupReason::NodeAdded,
-            BackupTrigger::Removing => BackupReason::NodeRemoved,
-        };
-        self.0.back_up(cluster, reason).map(image).map_err(failed)
+    fn back_up(&self, cluster: &str, reason: BackupReason) -> Result<BackupInfo, DataPlaneError> {
+        self.0.back_up(cluster, reason).map_err(failed)
     }
 
-    fn images(&self) -> Vec<Image> {
-        self.backups().list(None).into_iter().map(image).collect()
+    fn images(&self) -> Vec<BackupInfo> {
+        self.backups().list(None)
     }
 
     fn certificate_in(&self, image: &str) -> Result<Option<String>, DataPlaneError> {
         self.backups().certificate_in(image).map_err(DataPlaneError::Failed)
     }
 
-    fn copy_image(&self, id: &str, origin: &Origin) -> Result<Image, DataPlaneError> {
-        let Origin { account, region, source_region, source_image: _, source_cluster, copied, seed_of } =
-            origin.clone();
-        let origin = BackupOrigin { account, region, source_region, source_cluster, copied, seed_of };
-        self.backups().copy_for(id, origin).map(image).map_err(DataPlaneError::Failed)
+    fn copy_image(&self, id: &str, origin: BackupOrigin) -> Result<BackupInfo, DataPlaneError> {
+        self.backups().copy_for(id, origin).map_err(DataPlaneError::Failed)
     }
 
-    fn delete_image(&self, id: &str, at: u64) -> Result<Image, DataPlaneError> {
-        self.backups().delete_at(id, at).map(image).map_err(DataPlaneError::Failed)
+    fn delete_image(&self, id: &str, at: u64) -> Result<BackupInfo, DataPlaneError> {
+        self.backups().delete_at(id, at).map_err(DataPlaneError::Failed)
     }
 
-    fn undelete_image(&self, id: &str) -> Result<Image, DataPlaneError> {
-        self.backups().undelete(id).map(image).map_err(DataPlaneError::Failed)
+    fn undelete_image(&self, id: &str) -> Result<BackupInfo, DataPlaneError> {
+        self.backups().undelete(id).map_err(DataPlaneError::Failed)
     }
 
-    fn keep_image(&self, id: &str, forever: bool) -> Result<Image, DataPlaneError> {
-        self.backups().keep(id, forever).map(image).map_err(DataPlaneError::Failed)
+    fn keep_image(&self, id: &str, forever: bool) -> Result<BackupInfo, DataPlaneError> {
+        self.backups().keep(id, forever).map_err(DataPlaneError::Failed)
     }
 
     fn govern(&self, clusters: &[String]) {
         self.backups().leave(clusters);
-    }
-}
-
-fn image(info: BackupInfo) -> Image {
-    let source_image = info.source.clone().unwrap_or_default();
-    Image {
-        created: created(&info),
-        id: info.id,
-        cluster: info.cluster,
-        number: info.number,
-        kind: info.cloudhsm_options.map(kind),
-        is_activated: info.users > 0,
-        // A copy that `strongroom backup copy` made never expires.
-        never_expires: info.never_expires || (info.source.is_some() && info.origin.is_none()),
-        delete_at: info.delete_at,
-        origin: info.origin.map(|origin| Origin {
-            account: origin.account,
-            region: origin.region,
-            source_region: origin.source_region,
-            source_image,
-            source_cluster: origin.source_cluster,
-            copied: origin.copied,
-            seed_of: origin.seed_of,
-        }),
-    }
-}
-
-fn created(info: &BackupInfo) -> shapes::Timestamp {
-    let millis = info.created.saturating_mul(1000).saturating_add(info.millis.into());
-    shapes::Timestamp::from_millis(i64::try_from(millis).unwrap_or(i64::MAX))
-}
-
-fn kind(cloudhsm_options: CloudHsmOptions) -> Kind {
-    Kind {
-        hsm: match cloudhsm_options.hsm {
-            HsmType::Hsm1 => shapes::HsmType::Hsm1Medium,
-            HsmType::Hsm2m => shapes::HsmType::Hsm2mMedium,
-        },
-        mode: match cloudhsm_options.mode {
-            Mode::Fips => shapes::ClusterMode::Fips,
-            Mode::NonFips => shapes::ClusterMode::NonFips,
-        },
-    }
-}
-
-fn cloudhsm_options(kind: Kind) -> CloudHsmOptions {
-    CloudHsmOptions {
-        hsm: match kind.hsm {
-            shapes::HsmType::Hsm1Medium => HsmType::Hsm1,
-            shapes::HsmType::Hsm2mMedium => HsmType::Hsm2m,
-        },
-        mode: match kind.mode {
-            shapes::ClusterMode::Fips => Mode::Fips,
-            shapes::ClusterMode::NonFips => Mode::NonFips,
-        },
-        ..CloudHsmOptions::default()
     }
 }
 

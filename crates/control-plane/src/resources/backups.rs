@@ -1,11 +1,11 @@
 //! DescribeBackups, ModifyBackupAttributes, DeleteBackup and RestoreBackup.
 
 use strongroom_aws::{Caller, Exception};
+use strongroom_model::BackupInfo;
 
-use super::data_plane::Image;
 use super::policy::SharedAction;
 use super::reconcile::DELETION_WINDOW;
-use super::records::{Owner, tag_list};
+use super::records::{Kind, Owner, tag_list};
 use super::stored::Resources;
 use super::work::{instant, seconds};
 use super::{ResourceManager, pages};
@@ -17,7 +17,7 @@ const PAGE: u32 = 50;
 
 impl Resources {
     /// Returns the owner of a backup, or `None` if the API didn't create its cluster.
-    pub(super) fn owner_of(&self, image: &Image) -> Option<Owner> {
+    pub(super) fn owner_of(&self, image: &BackupInfo) -> Option<Owner> {
         match &image.origin {
             Some(origin) if origin.seed_of.is_some() => None,
             Some(origin) => {
@@ -37,7 +37,7 @@ impl ResourceManager {
     ) -> Result<Page<Backup>, Exception> {
         self.with(caller, |resources, now| {
             let me = Owner::of(caller);
-            let is_for_me = |owner: &Owner, image: &Image| {
+            let is_for_me = |owner: &Owner, image: &BackupInfo| {
                 if input.shared == Some(true) {
                     self.is_shared(resources, caller, owner, image, now, &SharedAction::Describe)
                 } else {
@@ -51,7 +51,7 @@ impl ResourceManager {
                 }
                 // Scripts rely on the order of creation when they use the first or the last backup.
                 let position =
-                    Position { created: image.created, id: format!("{:016x} {}", image.number, image.id) };
+                    Position { created: created(&image), id: format!("{:016x} {}", image.number, image.id) };
                 Some((position, self.backup_view(resources, &owner, &image, now)?))
             });
             let backups = all.filter(|(_, backup)| fits(&input.filters, backup)).collect();
@@ -117,7 +117,7 @@ impl ResourceManager {
         now: Timestamp,
         caller: &Caller,
         id: &BackupId,
-    ) -> Result<Image, Exception> {
+    ) -> Result<BackupInfo, Exception> {
         let me = Owner::of(caller);
         let own = self.plane.images().into_iter().find(|image| {
             image.id == id.as_str()
@@ -137,7 +137,7 @@ impl ResourceManager {
         caller: &Caller,
         id: &BackupId,
         what: &str,
-    ) -> Result<Image, Exception> {
+    ) -> Result<BackupInfo, Exception> {
         let image = self.own_backup(resources, now, caller, id)?;
         match self.backup_state(&image, now) {
             BackupState::Ready => Ok(image),
@@ -156,7 +156,7 @@ impl ResourceManager {
         &self,
         resources: &Resources,
         caller: &Caller,
-        image: &Image,
+        image: &BackupInfo,
         now: Timestamp,
     ) -> Result<Backup, Exception> {
         self.backup_view(resources, &Owner::of(caller), image, now).ok_or_else(|| {
@@ -172,7 +172,7 @@ impl ResourceManager {
         &self,
         resources: &Resources,
         owner: &Owner,
-        image: &Image,
+        image: &BackupInfo,
         now: Timestamp,
     ) -> Option<Backup> {
         let state = self.backup_state(image, now);
@@ -180,24 +180,35 @@ impl ResourceManager {
             return None;
         }
         let origin = image.origin.as_ref();
+        let kind = image.cloudhsm_options.map(Kind::of);
         let tags = resources.backups.get(&image.id).map(|notes| tag_list(&notes.tags)).unwrap_or_default();
         Some(Backup {
             backup_id: image.id.parse().ok()?,
             backup_arn: Some(owner.arn_of_backup(&image.id)),
             backup_state: state,
             cluster_id: Some(image.cluster.parse().ok()?),
-            create_timestamp: Some(image.created),
+            create_timestamp: Some(created(image)),
             copy_timestamp: origin.map(|origin| instant(origin.copied)),
-            never_expires: Some(image.never_expires),
+            never_expires: Some(never_expires(image)),
             source_region: origin.and_then(|origin| origin.source_region.parse().ok()),
-            source_backup: origin.and_then(|origin| origin.source_image.parse().ok()),
+            source_backup: origin.and(image.source.as_ref()).and_then(|source| source.parse().ok()),
             source_cluster: origin.and_then(|origin| origin.source_cluster.parse().ok()),
             delete_timestamp: image.delete_at.map(instant),
             tag_list: tags,
-            hsm_type: image.kind.map(|kind| kind.hsm),
-            mode: image.kind.map(|kind| kind.mode),
+            hsm_type: kind.map(|kind| kind.hsm),
+            mode: kind.map(|kind| kind.mode),
         })
     }
+}
+
+/// Returns when a backup was made. A copy in another region has its source's time.
+pub(super) fn created(image: &BackupInfo) -> Timestamp {
+    Timestamp::from_millis(instant(image.created).millis().saturating_add(image.millis.into()))
+}
+
+/// Returns whether the retention policy ignores a backup. It also ignores a copy that `strongroom backup copy` made.
+pub(super) fn never_expires(image: &BackupInfo) -> bool {
+    image.never_expires || (image.source.is_some() && image.origin.is_none())
 }
 
 fn fits(filters: &BackupFilters, backup: &Backup) -> bool {
@@ -214,6 +225,6 @@ fn fits(filters: &BackupFilters, backup: &Backup) -> bool {
             .is_none_or(|wanted| wanted.contains(&(backup.never_expires == Some(true))))
 }
 
-fn wrong_state(image: &Image, is: BackupState, what: &str, wanted: BackupState) -> Exception {
+fn wrong_state(image: &BackupInfo, is: BackupState, what: &str, wanted: BackupState) -> Exception {
     errors::invalid(format!("the backup {} is {is}: it can {what} only in state {wanted}", image.id))
 }

@@ -1,9 +1,9 @@
 //! The operations on clusters that exist.
 
 use strongroom_aws::{Caller, Exception};
+use strongroom_model::BackupReason;
 
 use super::config::MAX_HSMS_OF_CLUSTER;
-use super::data_plane::BackupTrigger;
 use super::records::{ClusterRecord, Owner};
 use super::stored::{Resources, save_cluster};
 use super::{ResourceManager, pages};
@@ -125,7 +125,8 @@ impl ResourceManager {
             Ok(target.map(|_| record.id))
         })?;
         if let Some(id) = changes_type.filter(|id| self.plane.nodes(id.as_str()).is_some()) {
-            self.plane.back_up(id.as_str(), BackupTrigger::Adding)?;
+            // Backups have no reason of their own for this.
+            self.plane.back_up(id.as_str(), BackupReason::NodeAdded)?;
         }
         self.with(caller, |resources, now| {
             let (mut record, target) = self.check_modify(resources, caller, &input)?;

@@ -1,9 +1,11 @@
 //! Copies of backups, for other regions and for new clusters.
 
 use strongroom_aws::{Caller, Exception};
+use strongroom_model::{BackupInfo, BackupOrigin};
 
 use super::ResourceManager;
-use super::data_plane::{DataPlaneError, Image, Origin};
+use super::backups::created;
+use super::data_plane::DataPlaneError;
 use super::policy::SharedAction;
 use super::records::{BackupNotes, ClusterRecord, Owner, Tags};
 use super::stored::{Entry, Resources, save};
@@ -14,8 +16,8 @@ use crate::shapes::*;
 
 /// A copy that can be made.
 struct Draft {
-    source: Image,
-    origin: Origin,
+    source: BackupInfo,
+    origin: BackupOrigin,
     tags: Tags,
 }
 
@@ -28,7 +30,7 @@ impl ResourceManager {
     ) -> Result<DestinationBackup, Exception> {
         let Draft { source, origin, tags } =
             self.with(caller, |resources, now| self.draft_copy(resources, now, caller, &input))?;
-        let copy = self.plane.copy_image(&source.id, &origin)?;
+        let copy = self.plane.copy_image(&source.id, origin)?;
         if !tags.is_empty() {
             let saved = self.with(caller, |resources, _| {
                 let notes = BackupNotes { tags: tags.clone(), policy: None };
@@ -38,7 +40,7 @@ impl ResourceManager {
         }
         let id = |text: &str| errors::internal(format!("{text} isn't a valid id"));
         Ok(DestinationBackup {
-            create_timestamp: Some(copy.created),
+            create_timestamp: Some(created(&copy)),
             source_region: caller.region.clone(),
             source_backup: input.backup_id,
             source_cluster: source.cluster.parse().map_err(|_| id(&source.cluster))?,
@@ -77,11 +79,10 @@ impl ResourceManager {
                 notes.map(|notes| notes.tags.clone()).unwrap_or_default()
             }
         };
-        let origin = Origin {
+        let origin = BackupOrigin {
             account: caller.account.as_str().to_owned(),
             region: region.as_str().to_owned(),
             source_region: caller.region.as_str().to_owned(),
-            source_image: source.id.clone(),
             source_cluster: source.cluster.clone(),
             copied: seconds(now),
             seed_of: None,
@@ -96,7 +97,7 @@ impl ResourceManager {
         now: Timestamp,
         caller: &Caller,
         source: &BackupRef,
-    ) -> Result<(Image, BackupId), Exception> {
+    ) -> Result<(BackupInfo, BackupId), Exception> {
         let (location, id) = source.parts();
         let id: BackupId = id.parse().map_err(errors::invalid)?;
         if let Some((region, _)) = location
@@ -112,7 +113,7 @@ impl ResourceManager {
             }
             _ => self.own_ready(resources, now, caller, &id, "be the source of a cluster")?,
         };
-        if !image.is_activated {
+        if image.users == 0 {
             return Err(errors::invalid(format!(
                 "the cluster of the backup {id} was never activated: use a later backup"
             )));
@@ -127,7 +128,7 @@ impl ResourceManager {
         caller: &Caller,
         arn: &BackupRef,
         id: &BackupId,
-    ) -> Result<Image, Exception> {
+    ) -> Result<BackupInfo, Exception> {
         let shared = self.plane.images().into_iter().find(|image| {
             image.id == id.as_str()
                 && resources.owner_of(image).is_some_and(|owner| {
@@ -141,17 +142,20 @@ impl ResourceManager {
     }
 
     /// Copies a backup for a new cluster, so that the cluster's first HSM can be created after the source is deleted.
-    pub(super) fn seed(&self, record: &ClusterRecord, image: &Image) -> Result<Image, DataPlaneError> {
+    pub(super) fn seed(
+        &self,
+        record: &ClusterRecord,
+        image: &BackupInfo,
+    ) -> Result<BackupInfo, DataPlaneError> {
         let Owner { account, region } = &record.owner;
-        let origin = Origin {
+        let origin = BackupOrigin {
             account: account.as_str().to_owned(),
             region: region.as_str().to_owned(),
             source_region: region.as_str().to_owned(),
-            source_image: image.id.clone(),
             source_cluster: image.cluster.clone(),
             copied: seconds(record.created),
             seed_of: Some(record.id.as_str().to_owned()),
         };
-        self.plane.copy_image(&image.id, &origin)
+        self.plane.copy_image(&image.id, origin)
     }
 }

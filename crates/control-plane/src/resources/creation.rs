@@ -1,10 +1,11 @@
 //! CreateCluster. Reading and copying the backup for a new cluster can take minutes, so other calls are answered meanwhile.
 
 use strongroom_aws::{Caller, Exception};
+use strongroom_model::BackupInfo;
 
-use super::data_plane::{DataPlaneError, Image, Kind};
+use super::data_plane::DataPlaneError;
 use super::names::{hex_id, id};
-use super::records::{ClusterRecord, Owner};
+use super::records::{ClusterRecord, Kind, Owner};
 use super::stored::{Resources, save_cluster};
 use super::tags::checked;
 use super::{ResourceManager, network};
@@ -14,13 +15,13 @@ use crate::shapes::*;
 /// A cluster that can be created, and the backup that it's created from.
 struct Draft {
     record: ClusterRecord,
-    source: Option<Image>,
+    source: Option<BackupInfo>,
 }
 
 /// A new cluster's own copy of a backup, and the certificate of the cluster in it.
 #[derive(Clone)]
 struct Seed {
-    image: Image,
+    image: BackupInfo,
     certificate: Option<String>,
 }
 
@@ -75,7 +76,12 @@ impl ResourceManager {
         let (source, source_backup, kind) = match &input.source_backup_id {
             Some(source) => {
                 let (image, backup) = self.source(resources, now, caller, source)?;
-                let kind = kind_from_backup(&image.id, image.kind, input.hsm_type, input.mode)?;
+                let kind = kind_from_backup(
+                    &image.id,
+                    image.cloudhsm_options.map(Kind::of),
+                    input.hsm_type,
+                    input.mode,
+                )?;
                 (Some(image), Some(backup), kind)
             }
             None => (None, None, new_kind(input.hsm_type, input.mode)?),

@@ -7,10 +7,9 @@
 use std::fmt;
 use std::net::Ipv4Addr;
 
-use serde::{Deserialize, Serialize};
-use strongroom_model::NodeId;
+use strongroom_model::{BackupInfo, BackupOrigin, BackupReason, CloudHsmOptions, NodeId};
 
-use crate::shapes::{Certificates, ClusterMode, HsmType, Timestamp};
+use crate::shapes::Certificates;
 
 /// The clusters behind the API, by the ids that the API gives them, and the images of their backups.
 ///
@@ -42,11 +41,11 @@ pub trait DataPlane: Send + Sync {
     fn create(
         &self,
         cluster: &str,
-        kind: Kind,
+        options: CloudHsmOptions,
         address: Option<Ipv4Addr>,
     ) -> Result<PlacedNode, DataPlaneError>;
 
-    /// Creates a cluster with one node from an image, which may be of another kind.
+    /// Creates a cluster with one node from an image, which may have other options.
     ///
     /// # Errors
     ///
@@ -54,7 +53,7 @@ pub trait DataPlane: Send + Sync {
     fn restore(
         &self,
         cluster: &str,
-        kind: Kind,
+        options: CloudHsmOptions,
         image: &str,
         address: Option<Ipv4Addr>,
     ) -> Result<PlacedNode, DataPlaneError>;
@@ -98,22 +97,22 @@ pub trait DataPlane: Send + Sync {
     /// Returns whether a cluster has its first officer.
     fn is_activated(&self, cluster: &str) -> bool;
 
-    /// Changes the HSM type and mode of a cluster.
+    /// Changes the HSM type and mode of a cluster. It keeps its quirks.
     ///
     /// # Errors
     ///
     /// [`DataPlaneError`]; then nothing has changed.
-    fn change_kind(&self, cluster: &str, kind: Kind) -> Result<(), DataPlaneError>;
+    fn change_kind(&self, cluster: &str, options: CloudHsmOptions) -> Result<(), DataPlaneError>;
 
-    /// Makes a backup of a cluster. A cluster has one backup for [`BackupTrigger::Activated`]: a second call returns the first.
+    /// Makes a backup of a cluster. A cluster has one backup for [`BackupReason::Activated`]: a second call returns the first.
     ///
     /// # Errors
     ///
     /// [`DataPlaneError`]; then there is no image.
-    fn back_up(&self, cluster: &str, trigger: BackupTrigger) -> Result<Image, DataPlaneError>;
+    fn back_up(&self, cluster: &str, reason: BackupReason) -> Result<BackupInfo, DataPlaneError>;
 
     /// Returns all images, the oldest first; a copy has the position of its source, or a later one.
-    fn images(&self) -> Vec<Image>;
+    fn images(&self) -> Vec<BackupInfo>;
 
     /// Returns the certificate of the cluster in an image as PEM, or `None` if the cluster had none.
     ///
@@ -127,40 +126,31 @@ pub trait DataPlane: Send + Sync {
     /// # Errors
     ///
     /// [`DataPlaneError`]; then there is no copy.
-    fn copy_image(&self, image: &str, origin: &Origin) -> Result<Image, DataPlaneError>;
+    fn copy_image(&self, image: &str, origin: BackupOrigin) -> Result<BackupInfo, DataPlaneError>;
 
     /// Schedules the deletion of an image, in seconds since 1970.
     ///
     /// # Errors
     ///
     /// [`DataPlaneError`]; then nothing has changed.
-    fn delete_image(&self, image: &str, at: u64) -> Result<Image, DataPlaneError>;
+    fn delete_image(&self, image: &str, at: u64) -> Result<BackupInfo, DataPlaneError>;
 
     /// Cancels the deletion of an image.
     ///
     /// # Errors
     ///
     /// [`DataPlaneError`]; then nothing has changed.
-    fn undelete_image(&self, image: &str) -> Result<Image, DataPlaneError>;
+    fn undelete_image(&self, image: &str) -> Result<BackupInfo, DataPlaneError>;
 
     /// Sets whether the retention policy ignores an image.
     ///
     /// # Errors
     ///
     /// [`DataPlaneError`]; then nothing has changed.
-    fn keep_image(&self, image: &str, forever: bool) -> Result<Image, DataPlaneError>;
+    fn keep_image(&self, image: &str, forever: bool) -> Result<BackupInfo, DataPlaneError>;
 
     /// Stops the data plane from expiring the backups of these clusters: the resource manager does it.
     fn govern(&self, clusters: &[String]);
-}
-
-/// The HSM type and mode of a cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Kind {
-    /// The type of its HSMs.
-    pub hsm: HsmType,
-    /// Its mode.
-    pub mode: ClusterMode,
 }
 
 /// A node and its address.
@@ -174,60 +164,6 @@ pub struct PlacedNode {
     pub is_well: bool,
     /// Whether it's on this machine.
     pub is_here: bool,
-}
-
-/// Why a backup is made.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum BackupTrigger {
-    /// The cluster has its first officer.
-    Activated,
-    /// An HSM is about to be added, or the cluster's HSM type to be changed.
-    Adding,
-    /// An HSM is about to be removed.
-    Removing,
-}
-
-/// A backup's image with its entry in the catalogue.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Image {
-    /// Its id, as the API's `BackupId`.
-    pub id: String,
-    /// The cluster that was backed up.
-    pub cluster: String,
-    /// When it was made.
-    pub created: Timestamp,
-    /// Its place in the order in which images were made, also within one instant.
-    pub number: u64,
-    /// The cluster's kind at that time; `None` for a cluster of another profile.
-    pub kind: Option<Kind>,
-    /// Whether it contains an officer.
-    pub is_activated: bool,
-    /// Whether the retention policy ignores it.
-    pub never_expires: bool,
-    /// When it will be deleted, if that is scheduled.
-    pub delete_at: Option<u64>,
-    /// Its origin, if the API copied it.
-    pub origin: Option<Origin>,
-}
-
-/// The origin and the owner of a copied image.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Origin {
-    /// The account that owns the copy.
-    pub account: String,
-    /// The region of the copy.
-    pub region: String,
-    /// The region it was copied from.
-    pub source_region: String,
-    /// The image it was copied from.
-    pub source_image: String,
-    /// The cluster that was backed up.
-    pub source_cluster: String,
-    /// When it was copied.
-    pub copied: u64,
-    /// The new cluster that this copy is for, so that it can be created after its source is deleted. The API doesn't show such
-    /// a copy as a backup.
-    pub seed_of: Option<String>,
 }
 
 /// Why a data plane didn't carry out a call. The message says what happened and what to do.

@@ -42,7 +42,7 @@ use stored::{Attempt, Resources};
 use work::{Retries, Work};
 
 pub use config::{LimitError, ResourceConfig};
-pub use data_plane::{BackupTrigger, DataPlane, DataPlaneError, Image, Kind, Origin, PlacedNode};
+pub use data_plane::{DataPlane, DataPlaneError, PlacedNode};
 pub use strongroom_aws::{Clock, SystemClock};
 
 /// How often [`ResourceManager::run`] looks for changes in the clusters, such as an activation.

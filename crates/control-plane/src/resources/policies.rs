@@ -1,9 +1,9 @@
 //! Resource policies, which share backups with other accounts.
 
 use strongroom_aws::{Caller, Exception};
+use strongroom_model::BackupInfo;
 
 use super::ResourceManager;
-use super::data_plane::Image;
 use super::policy::{Policy, SharedAction};
 use super::records::Owner;
 use super::stored::{Attempt, Entry, Resources, save};
@@ -62,7 +62,7 @@ impl ResourceManager {
         resources: &Resources,
         caller: &Caller,
         owner: &Owner,
-        image: &Image,
+        image: &BackupInfo,
         now: Timestamp,
         action: &SharedAction,
     ) -> bool {
@@ -78,7 +78,7 @@ impl ResourceManager {
     fn set_policy(
         &self,
         resources: &mut Attempt<'_>,
-        image: &Image,
+        image: &BackupInfo,
         policy: Option<ResourcePolicy>,
     ) -> Result<(), Exception> {
         let mut notes = resources.backups.get(&image.id).cloned().unwrap_or_default();
@@ -87,7 +87,7 @@ impl ResourceManager {
     }
 }
 
-fn policy_of<'a>(resources: &'a Resources, image: &Image) -> Option<&'a ResourcePolicy> {
+fn policy_of<'a>(resources: &'a Resources, image: &BackupInfo) -> Option<&'a ResourcePolicy> {
     resources.backups.get(&image.id)?.policy.as_ref()
 }
 

@@ -3,11 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use super::data_plane::Image;
-use super::records::{ClusterRecord, HsmRecord};
+use strongroom_model::BackupInfo;
+
+use super::ResourceManager;
+use super::backups::{created, never_expires};
+use super::records::{ClusterRecord, HsmRecord, Kind};
 use super::stored::{Attempt, Entry, Resources, save, save_cluster};
 use super::work::{instant, seconds};
-use super::{Kind, ResourceManager};
 use crate::shapes::{BackupState, ClusterState, HsmState, Timestamp};
 
 /// The interval at which expired backups are looked for, in seconds.
@@ -97,7 +99,7 @@ impl ResourceManager {
         let target = next.target.take()?;
         let kind = Kind { hsm: target, ..next.kind };
         if self.plane.nodes(next.id.as_str()).is_some()
-            && let Err(error) = self.plane.change_kind(next.id.as_str(), kind)
+            && let Err(error) = self.plane.change_kind(next.id.as_str(), kind.options())
         {
             tracing::warn!("cluster {} can't change to {target}, retrying: {error}", next.id);
             return None;
@@ -145,9 +147,9 @@ impl ResourceManager {
     fn expired<'a>(
         &self,
         resources: &Resources,
-        images: &'a [Image],
+        images: &'a [BackupInfo],
         now: Timestamp,
-    ) -> Vec<(&'a Image, u64)> {
+    ) -> Vec<(&'a BackupInfo, u64)> {
         // The data plane lists the oldest first.
         let good = images.iter().filter(|image| image.origin.is_none() && image.delete_at.is_none());
         let last: BTreeMap<&str, &str> =
@@ -171,8 +173,8 @@ impl ResourceManager {
             let Some(record) = resources.clusters.get(&image.cluster) else { continue };
             let is_last = last.get(image.cluster.as_str()).is_some_and(|id| *id == image.id);
             let days = i64::from(record.retention.days());
-            let has_expired = now >= image.created.plus_seconds(days * DAY);
-            if has_expired && image.origin.is_none() && !image.never_expires && !is_last {
+            let has_expired = now >= created(image).plus_seconds(days * DAY);
+            if has_expired && image.origin.is_none() && !never_expires(image) && !is_last {
                 expired.push((image, seconds(now.plus_seconds(DELETION_WINDOW))));
             }
         }
@@ -180,9 +182,9 @@ impl ResourceManager {
     }
 
     /// Returns the state of a backup.
-    pub(super) fn backup_state(&self, image: &Image, now: Timestamp) -> BackupState {
+    pub(super) fn backup_state(&self, image: &BackupInfo, now: Timestamp) -> BackupState {
         // A copy has its source's creation time.
-        let appeared = image.origin.as_ref().map_or(image.created, |origin| instant(origin.copied));
+        let appeared = image.origin.as_ref().map_or(created(image), |origin| instant(origin.copied));
         match image.delete_at {
             Some(at) if now >= instant(at) => BackupState::Deleted,
             Some(_) => BackupState::PendingDeletion,

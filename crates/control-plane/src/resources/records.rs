@@ -8,12 +8,11 @@ use std::net::Ipv4Addr;
 
 use serde::{Deserialize, Serialize};
 use strongroom_aws::{AccountId, Caller};
-use strongroom_model::NodeId;
+use strongroom_model::{self as model, CloudHsmOptions, NodeId};
 
-use super::data_plane::Kind;
 use crate::shapes::{
-    AvailabilityZone, BackupId, ClusterId, ClusterState, EniId, HsmId, HsmState, HsmType, NetworkType,
-    Region, ResourcePolicy, RetentionDays, SubnetId, Tag, TagKey, TagValue, Timestamp,
+    AvailabilityZone, BackupId, ClusterId, ClusterMode, ClusterState, EniId, HsmId, HsmState, HsmType,
+    NetworkType, Region, ResourcePolicy, RetentionDays, SubnetId, Tag, TagKey, TagValue, Timestamp,
 };
 
 /// Tags, by key.
@@ -24,6 +23,13 @@ pub(super) type Tags = BTreeMap<TagKey, TagValue>;
 pub(super) struct Owner {
     pub(super) account: AccountId,
     pub(super) region: Region,
+}
+
+/// The HSM type and mode of a cluster, in the words of the API.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Kind {
+    pub(super) hsm: HsmType,
+    pub(super) mode: ClusterMode,
 }
 
 /// A cluster. One that is deleted is kept while there are backups of it.
@@ -88,6 +94,36 @@ impl Owner {
     pub(super) fn arn_of_backup(&self, id: &str) -> String {
         let partition = if self.region.as_str().contains("-gov-") { "aws-us-gov" } else { "aws" };
         format!("arn:{partition}:cloudhsm:{}:{}:backup/{id}", self.region, self.account)
+    }
+}
+
+impl Kind {
+    pub(super) fn of(options: CloudHsmOptions) -> Self {
+        Self {
+            hsm: match options.hsm {
+                model::HsmType::Hsm1 => HsmType::Hsm1Medium,
+                model::HsmType::Hsm2m => HsmType::Hsm2mMedium,
+            },
+            mode: match options.mode {
+                model::Mode::Fips => ClusterMode::Fips,
+                model::Mode::NonFips => ClusterMode::NonFips,
+            },
+        }
+    }
+
+    /// Returns the options of a cluster of this kind, with the usual quirks.
+    pub(super) fn options(self) -> CloudHsmOptions {
+        CloudHsmOptions {
+            hsm: match self.hsm {
+                HsmType::Hsm1Medium => model::HsmType::Hsm1,
+                HsmType::Hsm2mMedium => model::HsmType::Hsm2m,
+            },
+            mode: match self.mode {
+                ClusterMode::Fips => model::Mode::Fips,
+                ClusterMode::NonFips => model::Mode::NonFips,
+            },
+            ..CloudHsmOptions::default()
+        }
     }
 }
 

@@ -1,8 +1,8 @@
 //! The tags of clusters and backups.
 
 use strongroom_aws::{Caller, Exception};
+use strongroom_model::BackupInfo;
 
-use super::data_plane::Image;
 use super::records::{BackupNotes, Tags, tag_list};
 use super::stored::{Attempt, Entry, Resources, save};
 use super::{ResourceManager, pages};
@@ -34,8 +34,8 @@ impl ResourceManager {
     /// Gives each new backup the tags that its cluster has now. Others keep theirs, and so do copies.
     pub(super) fn tag_new_backups(&self, resources: &mut Attempt<'_>) {
         let images = self.plane.images();
-        let is_new = |image: &&Image| !self.progress.lock().known_images.contains(&image.id);
-        let tags_for = |image: &Image| {
+        let is_new = |image: &&BackupInfo| !self.progress.lock().known_images.contains(&image.id);
+        let tags_for = |image: &BackupInfo| {
             let record = resources.clusters.get(&image.cluster)?;
             // On another machine, somebody may have changed them already.
             let has_own = resources.backups.contains_key(&image.id);

@@ -6,9 +6,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
-use strongroom_model::NodeId;
+use strongroom_model::{BackupInfo, BackupOrigin, BackupReason, BackupState, CloudHsmOptions, NodeId};
 
-use super::{BackupTrigger, Clock, DataPlane, DataPlaneError, Image, Kind, Origin, PlacedNode};
+use super::records::Kind;
+use super::work::seconds;
+use super::{Clock, DataPlane, DataPlaneError, PlacedNode};
 use crate::shapes::{Certificates, Timestamp};
 
 /// A clock that stands still until a test moves it.
@@ -49,7 +51,7 @@ pub(super) struct MemoryPlane {
 #[derive(Debug, Default)]
 struct World {
     clusters: BTreeMap<String, Cluster>,
-    images: Vec<(Image, Content)>,
+    images: Vec<(BackupInfo, Content)>,
     made: u64,
     failing: bool,
     degraded: BTreeSet<(String, NodeId)>,
@@ -57,7 +59,7 @@ struct World {
 
 #[derive(Debug)]
 struct Cluster {
-    kind: Kind,
+    options: CloudHsmOptions,
     nodes: Vec<PlacedNode>,
     next: u16,
     content: Content,
@@ -118,7 +120,7 @@ impl MemoryPlane {
 
     /// Returns the kind of a cluster that has nodes.
     pub(super) fn kind(&self, cluster: &str) -> Option<Kind> {
-        self.world.lock().clusters.get(cluster).map(|cluster| cluster.kind)
+        self.world.lock().clusters.get(cluster).map(|cluster| Kind::of(cluster.options))
     }
 
     /// Makes all changes fail from now on, or succeed again.
@@ -146,7 +148,7 @@ impl MemoryPlane {
     fn make(
         &self,
         name: &str,
-        kind: Kind,
+        options: CloudHsmOptions,
         content: impl FnOnce(&World) -> Result<Content, DataPlaneError>,
         address: Option<Ipv4Addr>,
     ) -> Result<PlacedNode, DataPlaneError> {
@@ -157,12 +159,12 @@ impl MemoryPlane {
         let csr = world.made + 1;
         let node = world.place(0, address);
         let content = Content { csr, ..content };
-        let cluster = Cluster { kind, nodes: vec![node], next: 1, content };
+        let cluster = Cluster { options, nodes: vec![node], next: 1, content };
         world.clusters.insert(name.to_owned(), cluster);
         Ok(node)
     }
 
-    fn image(&self, id: &str, change: impl FnOnce(&mut Image)) -> Result<Image, DataPlaneError> {
+    fn image(&self, id: &str, change: impl FnOnce(&mut BackupInfo)) -> Result<BackupInfo, DataPlaneError> {
         let mut world = self.world.lock();
         world.check()?;
         let found = world.images.iter_mut().find(|(image, _)| image.id == id);
@@ -188,7 +190,7 @@ impl World {
         PlacedNode { node: NodeId(node), address, is_well: true, is_here: true }
     }
 
-    fn add_image(&mut self, image: Image, content: Content) -> Image {
+    fn add_image(&mut self, image: BackupInfo, content: Content) -> BackupInfo {
         self.made += 1;
         // As with real images, the order of the ids isn't the order of creation.
         let digits = format!("{:08o}", self.made)
@@ -196,7 +198,7 @@ impl World {
             .rev()
             .map(|digit| char::from(digit - b'0' + b'a'))
             .collect::<String>();
-        let image = Image { id: format!("backup-mem{digits}"), number: self.made, ..image };
+        let image = BackupInfo { id: format!("backup-mem{digits}"), number: self.made, ..image };
         self.images.push((image.clone(), content));
         image
     }
@@ -222,16 +224,16 @@ impl DataPlane for MemoryPlane {
     fn create(
         &self,
         cluster: &str,
-        kind: Kind,
+        options: CloudHsmOptions,
         address: Option<Ipv4Addr>,
     ) -> Result<PlacedNode, DataPlaneError> {
-        self.make(cluster, kind, |_| Ok(Content::default()), address)
+        self.make(cluster, options, |_| Ok(Content::default()), address)
     }
 
     fn restore(
         &self,
         cluster: &str,
-        kind: Kind,
+        options: CloudHsmOptions,
         image: &str,
         address: Option<Ipv4Addr>,
     ) -> Result<PlacedNode, DataPlaneError> {
@@ -241,7 +243,7 @@ impl DataPlane for MemoryPlane {
                 .map(|(_, content)| content.clone())
                 .ok_or_else(|| DataPlaneError::Refused(format!("there is no image {image}")))
         };
-        self.make(cluster, kind, content, address)
+        self.make(cluster, options, content, address)
     }
 
     fn add_node(&self, cluster: &str, address: Option<Ipv4Addr>) -> Result<PlacedNode, DataPlaneError> {
@@ -271,7 +273,7 @@ impl DataPlane for MemoryPlane {
     fn close(&self, cluster: &str, keep: bool) -> Result<(), DataPlaneError> {
         let _nodes = self.nodes.lock();
         if keep {
-            self.back_up(cluster, BackupTrigger::Removing)?;
+            self.back_up(cluster, BackupReason::NodeRemoved)?;
         }
         let mut world = self.world.lock();
         world.check()?;
@@ -307,36 +309,43 @@ impl DataPlane for MemoryPlane {
         self.world.lock().clusters.get(cluster).is_some_and(|cluster| cluster.content.is_activated)
     }
 
-    fn change_kind(&self, cluster: &str, kind: Kind) -> Result<(), DataPlaneError> {
+    fn change_kind(&self, cluster: &str, options: CloudHsmOptions) -> Result<(), DataPlaneError> {
         let mut world = self.world.lock();
         world.check()?;
         if let Some(cluster) = world.clusters.get_mut(cluster) {
-            cluster.kind = kind;
+            cluster.options = options;
         }
         Ok(())
     }
 
-    fn back_up(&self, cluster: &str, _trigger: BackupTrigger) -> Result<Image, DataPlaneError> {
+    fn back_up(&self, cluster: &str, reason: BackupReason) -> Result<BackupInfo, DataPlaneError> {
         let mut world = self.world.lock();
         world.check()?;
         let found = world.clusters.get(cluster);
         let found = found.ok_or_else(|| DataPlaneError::Refused(format!("there is no cluster {cluster}")))?;
-        let (kind, content) = (found.kind, found.content.clone());
-        let image = Image {
+        let (options, content) = (found.options, found.content.clone());
+        let image = BackupInfo {
             id: String::new(),
+            state: BackupState::Ready,
             cluster: cluster.to_owned(),
-            created: self.clock.now(),
-            number: 0,
-            kind: Some(kind),
-            is_activated: content.is_activated,
+            serial: String::new(),
+            created: seconds(self.clock.now()),
+            millis: 0,
+            reason,
             never_expires: false,
             delete_at: None,
+            source: None,
+            bytes: 0,
+            users: content.is_activated.into(),
+            objects: 0,
+            number: 0,
+            cloudhsm_options: Some(options),
             origin: None,
         };
         Ok(world.add_image(image, content))
     }
 
-    fn images(&self) -> Vec<Image> {
+    fn images(&self) -> Vec<BackupInfo> {
         self.world.lock().images.iter().map(|(image, _)| image.clone()).collect()
     }
 
@@ -348,26 +357,27 @@ impl DataPlane for MemoryPlane {
             .ok_or_else(|| DataPlaneError::Refused(format!("there is no image {image}")))
     }
 
-    fn copy_image(&self, image: &str, origin: &Origin) -> Result<Image, DataPlaneError> {
+    fn copy_image(&self, image: &str, origin: BackupOrigin) -> Result<BackupInfo, DataPlaneError> {
         let _copies = self.copies.lock();
         let mut world = self.world.lock();
         world.check()?;
         let found = world.images.iter().find(|(other, _)| other.id == image).cloned();
         let (of, content) =
             found.ok_or_else(|| DataPlaneError::Refused(format!("there is no image {image}")))?;
-        let copy = Image { origin: Some(origin.clone()), never_expires: false, ..of };
+        let copy =
+            BackupInfo { source: Some(of.id.clone()), origin: Some(origin), never_expires: false, ..of };
         Ok(world.add_image(copy, content))
     }
 
-    fn delete_image(&self, image: &str, at: u64) -> Result<Image, DataPlaneError> {
+    fn delete_image(&self, image: &str, at: u64) -> Result<BackupInfo, DataPlaneError> {
         self.image(image, |image| image.delete_at = Some(at))
     }
 
-    fn undelete_image(&self, image: &str) -> Result<Image, DataPlaneError> {
+    fn undelete_image(&self, image: &str) -> Result<BackupInfo, DataPlaneError> {
         self.image(image, |image| image.delete_at = None)
     }
 
-    fn keep_image(&self, image: &str, forever: bool) -> Result<Image, DataPlaneError> {
+    fn keep_image(&self, image: &str, forever: bool) -> Result<BackupInfo, DataPlaneError> {
         self.image(image, |image| image.never_expires = forever)
     }
 

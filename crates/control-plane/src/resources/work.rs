@@ -6,7 +6,9 @@
 
 use std::collections::BTreeMap;
 
-use super::data_plane::{BackupTrigger, DataPlaneError, Image, PlacedNode};
+use strongroom_model::{BackupInfo, BackupReason};
+
+use super::data_plane::{DataPlaneError, PlacedNode};
 use super::records::{ClusterRecord, HsmRecord};
 use super::stored::{Attempt, Resources, save_cluster};
 use super::{Progress, ResourceManager};
@@ -109,7 +111,7 @@ impl ResourceManager {
             Task::RemoveNode(hsm) => self.remove_node(cluster, hsm).map(|()| None),
             Task::BackUpActivated => {
                 // The cluster can be used without this backup, and the next change makes another.
-                if let Err(error) = self.plane.back_up(cluster.id.as_str(), BackupTrigger::Activated) {
+                if let Err(error) = self.plane.back_up(cluster.id.as_str(), BackupReason::Activated) {
                     tracing::warn!("cluster {} was activated, but can't be backed up: {error}", cluster.id);
                 }
                 Ok(None)
@@ -166,16 +168,16 @@ impl ResourceManager {
         let id = cluster.id.as_str();
         if self.plane.nodes(id).is_none() {
             if cluster.state == ClusterState::Uninitialized {
-                return self.plane.create(id, cluster.kind, hsm.address);
+                return self.plane.create(id, cluster.kind.options(), hsm.address);
             }
             let image = self.newest_image(cluster)?;
-            return self.plane.restore(id, cluster.kind, &image.id, hsm.address);
+            return self.plane.restore(id, cluster.kind.options(), &image.id, hsm.address);
         }
         if let Some(node) = self.unclaimed_node(cluster) {
             return Ok(node);
         }
         if cluster.state == ClusterState::Active {
-            self.plane.back_up(id, BackupTrigger::Adding)?;
+            self.plane.back_up(id, BackupReason::NodeAdded)?;
         }
         self.plane.add_node(id, hsm.address)
     }
@@ -200,16 +202,16 @@ impl ResourceManager {
             return self.plane.close(id, is_active || cluster.state == ClusterState::Initialized);
         }
         if is_active {
-            self.plane.back_up(id, BackupTrigger::Removing)?;
+            self.plane.back_up(id, BackupReason::NodeRemoved)?;
         }
         self.plane.remove_node(id, node)
     }
 
     /// Returns the image from which a cluster without HSMs is restored.
-    pub(super) fn newest_image(&self, cluster: &ClusterRecord) -> Result<Image, DataPlaneError> {
+    pub(super) fn newest_image(&self, cluster: &ClusterRecord) -> Result<BackupInfo, DataPlaneError> {
         let id = cluster.id.as_str();
-        let seed_of = |image: &Image| image.origin.as_ref()?.seed_of.clone();
-        let is_own = |image: &Image| image.origin.is_none() && image.cluster == id;
+        let seed_of = |image: &BackupInfo| image.origin.as_ref()?.seed_of.clone();
+        let is_own = |image: &BackupInfo| image.origin.is_none() && image.cluster == id;
         // The data plane lists the oldest first. A seed was copied when the cluster was created.
         let (deleted, good): (Vec<_>, Vec<_>) = self
             .plane

@@ -1,6 +1,8 @@
 //! Tests of backups.
 
-use super::super::{BackupTrigger, DataPlane as _, Image};
+use strongroom_model::{BackupInfo, BackupReason};
+
+use super::super::DataPlane as _;
 use super::*;
 
 fn delete(world: &World, id: &BackupId) -> Result<Backup, Exception> {
@@ -27,8 +29,8 @@ fn copy(
     world.resources().copy_backup_to_region(&ann(), input)
 }
 
-fn back_up(world: &World, id: &ClusterId) -> Image {
-    world.plane.back_up(id.as_str(), BackupTrigger::Adding).unwrap()
+fn back_up(world: &World, id: &ClusterId) -> BackupInfo {
+    world.plane.back_up(id.as_str(), BackupReason::NodeAdded).unwrap()
 }
 
 /// Creates a cluster with several backups, an hour apart, and returns their ids, the oldest first.
@@ -276,7 +278,7 @@ fn a_cluster_of_a_backup_is_active_without_hsms_and_needs_its_source_no_more() {
     world.delete(&ann(), &clone).unwrap();
     world.wait();
     world.wait();
-    let seed = |image: &Image| {
+    let seed = |image: &BackupInfo| {
         image.origin.as_ref().is_some_and(|origin| origin.seed_of.is_some()) && image.delete_at.is_none()
     };
     assert!(!world.plane.images().iter().any(seed));

@@ -1,6 +1,8 @@
 //! Tests of tags.
 
-use super::super::{BackupTrigger, DataPlane as _};
+use strongroom_model::BackupReason;
+
+use super::super::DataPlane as _;
 use super::*;
 
 fn add(world: &World, id: &str, tags: Vec<Tag>) -> Result<(), Exception> {
@@ -50,7 +52,7 @@ fn clusters_and_backups_have_tags_by_key() {
 fn a_backup_has_the_tags_that_its_cluster_had_when_it_was_made() {
     let mut world = World::new();
     let id = world.active(&ann());
-    let back_up = |world: &World| world.plane.back_up(id.as_str(), BackupTrigger::Adding).unwrap().id;
+    let back_up = |world: &World| world.plane.back_up(id.as_str(), BackupReason::NodeAdded).unwrap().id;
     let tags_of = |world: &World, backup: &str| list(world, backup, None);
     let untagged = world.backups(&ann())[0].backup_id.to_string();
     add(&world, id.as_str(), vec![tag("team", "pay")]).unwrap();

@@ -1,0 +1,102 @@
+//! The description of a backup, for the daemon, its commands and the AWS API.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::CloudHsmOptions;
+
+/// A backup.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupInfo {
+    /// Its id.
+    pub id: String,
+    /// Its state.
+    pub state: BackupState,
+    /// The name of its cluster at that time.
+    pub cluster: String,
+    /// The cluster's serial number, 16 hex digits.
+    pub serial: String,
+    /// When it was made or copied, in seconds since 1970.
+    pub created: u64,
+    /// The milliseconds of that time.
+    pub millis: u16,
+    /// The reason for making it.
+    pub reason: BackupReason,
+    /// Whether the retention policy ignores it.
+    pub never_expires: bool,
+    /// When it will be deleted, in seconds since 1970, if that is scheduled.
+    pub delete_at: Option<u64>,
+    /// The backup that it's a copy of.
+    pub source: Option<String>,
+    /// The size of its image.
+    pub bytes: u64,
+    /// The number of officers and crypto users in it.
+    pub users: u64,
+    /// The number of token objects in it.
+    pub objects: u64,
+    /// Its place in the order in which backups were made. A copy by `strongroom backup copy` has its source's number.
+    pub number: u64,
+    /// The HSM type, mode and quirks that the cluster emulated, if it had the profile `cloudhsm`.
+    pub cloudhsm_options: Option<CloudHsmOptions>,
+    /// Its origin, if the AWS API copied it.
+    pub origin: Option<BackupOrigin>,
+}
+
+/// The origin and the owner of a copy that the AWS API made.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupOrigin {
+    /// The account that owns the copy.
+    pub account: String,
+    /// The region of the copy.
+    pub region: String,
+    /// The region it was copied from.
+    pub source_region: String,
+    /// The cluster that was backed up.
+    pub source_cluster: String,
+    /// When it was copied, in seconds since 1970.
+    pub copied: u64,
+    /// The new cluster that the copy is for, if any.
+    pub seed_of: Option<String>,
+}
+
+/// The state of a backup. A backup that is being made, or is deleted, isn't listed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+pub enum BackupState {
+    /// It can be used.
+    Ready,
+    /// It will be deleted within seven days.
+    PendingDeletion,
+}
+
+/// Why a backup was made.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum BackupReason {
+    /// A user requested it.
+    Requested,
+    /// The cluster had got its first officer.
+    Activated,
+    /// A node was about to be added.
+    NodeAdded,
+    /// A node was about to be removed.
+    NodeRemoved,
+    /// The schedule required it.
+    Scheduled,
+    /// It's a copy of another.
+    Copied,
+}
+
+impl fmt::Display for BackupReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Requested => "requested",
+            Self::Activated => "activated",
+            Self::NodeAdded => "node-added",
+            Self::NodeRemoved => "node-removed",
+            Self::Scheduled => "scheduled",
+            Self::Copied => "copied",
+        })
+    }
+}

@@ -1,71 +1,71 @@
 //! Copies of backups, for other regions and for new clusters.
 
-use super::data_plane::{DataPlaneError, Image, Origin};
+use strongroom_aws::{Caller, Exception};
+use strongroom_model::{BackupInfo, BackupOrigin};
+
+use super::ResourceManager;
+use super::backups::created;
+use super::data_plane::DataPlaneError;
 use super::policy::SharedAction;
 use super::records::{BackupNotes, ClusterRecord, Owner, Tags};
-use super::resource_store::Entry;
+use super::stored::{Entry, Resources, save};
 use super::tags::checked;
 use super::work::seconds;
-use super::{Controller, ResourceManager, State};
+use crate::errors;
 use crate::shapes::*;
-use crate::{ApiError, Caller};
 
 /// A copy that can be made.
 struct Draft {
-    source: Image,
-    origin: Origin,
+    source: BackupInfo,
+    origin: BackupOrigin,
     tags: Tags,
 }
 
 impl ResourceManager {
     /// Copies a backup to another region. That can take minutes, so other calls are answered meanwhile.
-    pub(super) fn copy_backup(
+    pub(crate) fn copy_backup_to_region(
         &self,
         caller: &Caller,
         input: CopyBackupToRegionInput,
-    ) -> Result<CopyBackupToRegionOutput, ApiError> {
+    ) -> Result<DestinationBackup, Exception> {
         let Draft { source, origin, tags } =
-            self.with(caller, |state, now| self.controller.draft_copy(state, now, caller, &input))?;
-        let copy = self.controller.plane.copy_image(&source.id, &origin)?;
+            self.with(caller, |resources, now| self.draft_copy(resources, now, caller, &input))?;
+        let copy = self.plane.copy_image(&source.id, origin)?;
         if !tags.is_empty() {
-            let saved = self.with(caller, |state, _| {
+            let saved = self.with(caller, |resources, _| {
                 let notes = BackupNotes { tags: tags.clone(), policy: None };
-                state.resource_store.save(vec![Entry::Backup(copy.id.clone(), notes)])
+                save(resources, vec![Entry::Backup(copy.id.clone(), notes)])
             });
-            saved.inspect_err(|_| self.controller.drop_image(&copy.id, self.controller.clock.now()))?;
+            saved.inspect_err(|_| self.drop_image(&copy.id, self.clock.now()))?;
         }
-        let id = |text: &str| ApiError::internal(format!("{text} isn't a valid id"));
-        Ok(CopyBackupToRegionOutput {
-            destination_backup: DestinationBackup {
-                create_timestamp: Some(copy.created),
-                source_region: caller.region.clone(),
-                source_backup: input.backup_id,
-                source_cluster: source.cluster.parse().map_err(|_| id(&source.cluster))?,
-            },
+        let id = |text: &str| errors::internal(format!("{text} isn't a valid id"));
+        Ok(DestinationBackup {
+            create_timestamp: Some(created(&copy)),
+            source_region: caller.region.clone(),
+            source_backup: input.backup_id,
+            source_cluster: source.cluster.parse().map_err(|_| id(&source.cluster))?,
         })
     }
-}
 
-impl Controller {
     /// Checks a request for a copy in another region.
     fn draft_copy(
         &self,
-        state: &State,
+        resources: &Resources,
         now: Timestamp,
         caller: &Caller,
         input: &CopyBackupToRegionInput,
-    ) -> Result<Draft, ApiError> {
-        let source = self.own_ready(state, now, caller, &input.backup_id, "be copied")?;
+    ) -> Result<Draft, Exception> {
+        let source = self.own_ready(resources, now, caller, &input.backup_id, "be copied")?;
         let region = &input.destination_region;
         self.config.check_region(region)?;
         if *region == caller.region {
-            return Err(ApiError::invalid(format!(
+            return Err(errors::invalid(format!(
                 "the backup {} is in {region} already: choose another DestinationRegion",
                 source.id
             )));
         }
         if region.partition() != caller.region.partition() {
-            return Err(ApiError::invalid(format!(
+            return Err(errors::invalid(format!(
                 "the region {region} is in the partition {}, and backups of {} can't leave the partition {}",
                 region.partition(),
                 caller.region,
@@ -73,17 +73,16 @@ impl Controller {
             )));
         }
         let tags = match &input.tag_list {
-            Some(tags) => checked(tags.clone())?,
+            Some(tags) => checked(tags)?,
             None => {
-                let notes = state.resource_store.backups.get(&source.id);
+                let notes = resources.backups.get(&source.id);
                 notes.map(|notes| notes.tags.clone()).unwrap_or_default()
             }
         };
-        let origin = Origin {
+        let origin = BackupOrigin {
             account: caller.account.as_str().to_owned(),
             region: region.as_str().to_owned(),
             source_region: caller.region.as_str().to_owned(),
-            source_image: source.id.clone(),
             source_cluster: source.cluster.clone(),
             copied: seconds(now),
             seed_of: None,
@@ -94,28 +93,28 @@ impl Controller {
     /// Returns the backup for a new cluster: one of the caller's, or one that is shared with them.
     pub(super) fn source(
         &self,
-        state: &State,
+        resources: &Resources,
         now: Timestamp,
         caller: &Caller,
         source: &BackupRef,
-    ) -> Result<(Image, BackupId), ApiError> {
+    ) -> Result<(BackupInfo, BackupId), Exception> {
         let (location, id) = source.parts();
-        let id: BackupId = id.parse().map_err(ApiError::invalid)?;
+        let id: BackupId = id.parse().map_err(errors::invalid)?;
         if let Some((region, _)) = location
             && region != caller.region.as_str()
         {
-            return Err(ApiError::invalid(format!(
+            return Err(errors::invalid(format!(
                 "{source} isn't in the region of the new cluster: call CopyBackupToRegion first, and use the copy"
             )));
         }
         let image = match location {
             Some((_, account)) if account != caller.account.as_str() => {
-                self.shared_backup(state, now, caller, source, &id)?
+                self.shared_backup(resources, now, caller, source, &id)?
             }
-            _ => self.own_ready(state, now, caller, &id, "be the source of a cluster")?,
+            _ => self.own_ready(resources, now, caller, &id, "be the source of a cluster")?,
         };
-        if !image.is_activated {
-            return Err(ApiError::invalid(format!(
+        if image.users == 0 {
+            return Err(errors::invalid(format!(
                 "the cluster of the backup {id} was never activated: use a later backup"
             )));
         }
@@ -124,45 +123,39 @@ impl Controller {
 
     fn shared_backup(
         &self,
-        state: &State,
+        resources: &Resources,
         now: Timestamp,
         caller: &Caller,
         arn: &BackupRef,
         id: &BackupId,
-    ) -> Result<Image, ApiError> {
+    ) -> Result<BackupInfo, Exception> {
         let shared = self.plane.images().into_iter().find(|image| {
             image.id == id.as_str()
-                && state.resource_store.owner_of(image).is_some_and(|owner| {
+                && resources.owner_of(image).is_some_and(|owner| {
                     owner.arn_of_backup(&image.id) == arn.as_str()
-                        && self.is_shared(
-                            &state.resource_store,
-                            caller,
-                            &owner,
-                            image,
-                            now,
-                            &SharedAction::Restore,
-                        )
+                        && self.is_shared(resources, caller, &owner, image, now, &SharedAction::Restore)
                 })
         });
         shared.ok_or_else(|| {
-            ApiError::not_found(format!(
-                "there is no backup {arn} that is READY and shared with your account"
-            ))
+            errors::not_found(format!("there is no backup {arn} that is READY and shared with your account"))
         })
     }
 
     /// Copies a backup for a new cluster, so that the cluster's first HSM can be created after the source is deleted.
-    pub(super) fn seed(&self, record: &ClusterRecord, image: &Image) -> Result<Image, DataPlaneError> {
+    pub(super) fn seed(
+        &self,
+        record: &ClusterRecord,
+        image: &BackupInfo,
+    ) -> Result<BackupInfo, DataPlaneError> {
         let Owner { account, region } = &record.owner;
-        let origin = Origin {
+        let origin = BackupOrigin {
             account: account.as_str().to_owned(),
             region: region.as_str().to_owned(),
             source_region: region.as_str().to_owned(),
-            source_image: image.id.clone(),
             source_cluster: image.cluster.clone(),
             copied: seconds(record.created),
             seed_of: Some(record.id.as_str().to_owned()),
         };
-        self.plane.copy_image(&image.id, &origin)
+        self.plane.copy_image(&image.id, origin)
     }
 }

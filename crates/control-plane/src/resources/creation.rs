@@ -1,89 +1,97 @@
 //! CreateCluster. Reading and copying the backup for a new cluster can take minutes, so other calls are answered meanwhile.
 
-use super::data_plane::{DataPlaneError, Image, Kind};
+use strongroom_aws::{Caller, Exception};
+use strongroom_model::BackupInfo;
+
+use super::data_plane::DataPlaneError;
 use super::names::{hex_id, id};
-use super::records::{ClusterRecord, Owner};
+use super::records::{ClusterRecord, Kind, Owner};
+use super::stored::{Resources, save_cluster};
 use super::tags::checked;
-use super::{Controller, ResourceManager, State, network};
+use super::{ResourceManager, network};
+use crate::errors;
 use crate::shapes::*;
-use crate::{ApiError, Caller};
 
 /// A cluster that can be created, and the backup that it's created from.
 struct Draft {
     record: ClusterRecord,
-    source: Option<Image>,
+    source: Option<BackupInfo>,
 }
 
 /// A new cluster's own copy of a backup, and the certificate of the cluster in it.
 #[derive(Clone)]
 struct Seed {
-    image: Image,
+    image: BackupInfo,
     certificate: Option<String>,
 }
 
 impl ResourceManager {
-    /// Creates a cluster. What was checked before the backup was copied is checked again after it.
-    pub(super) fn create(
+    /// Creates a cluster without HSMs, empty or from a backup. What was checked before the backup was copied is checked again
+    /// after it.
+    pub(crate) fn create_cluster(
         &self,
         caller: &Caller,
-        input: &CreateClusterInput,
-    ) -> Result<CreateClusterOutput, ApiError> {
+        input: CreateClusterInput,
+    ) -> Result<Cluster, Exception> {
         let id: ClusterId = id("cluster")?;
-        let draft = self.with(caller, |state, now| {
-            let draft = self.controller.draft(state, now, caller, input, &id)?;
+        let draft = self.with(caller, |resources, now| {
+            let draft = self.draft(resources, now, caller, &input, &id)?;
             // Until there is a record of the cluster, nothing else says that its copy is needed.
-            state.seeding.insert(id.as_str().to_owned());
+            self.progress.lock().seeding.insert(id.as_str().to_owned());
             Ok(draft)
         })?;
-        let seed = self.controller.seed_of(&draft);
-        let created = seed.clone().map_err(ApiError::from).and_then(|seed| {
-            self.with(caller, |state, now| {
-                let draft = self.controller.draft(state, now, caller, input, &id)?;
+        let seed = self.seed_of(&draft);
+        let created = seed.clone().map_err(Exception::from).and_then(|seed| {
+            self.with(caller, |resources, now| {
+                let draft = self.draft(resources, now, caller, &input, &id)?;
                 let certificate = seed.as_ref().and_then(|seed| seed.certificate.clone());
                 let record = ClusterRecord { certificate, ..draft.record };
-                let cluster = self.controller.cluster_view(&record);
-                state.resource_store.save_cluster(record).map(|()| CreateClusterOutput { cluster })
+                let cluster = self.cluster_view(&record);
+                save_cluster(resources, record).map(|()| cluster)
             })
         });
-        self.state.lock().seeding.remove(id.as_str());
+        self.progress.lock().seeding.remove(id.as_str());
         match (&created, seed) {
-            (Ok(_), _) => self.controller.plane.govern(&[id.as_str().to_owned()]),
+            (Ok(_), _) => self.plane.govern(&[id.as_str().to_owned()]),
             (Err(_), Ok(Some(seed))) => {
-                self.controller.drop_image(&seed.image.id, self.controller.clock.now());
+                self.drop_image(&seed.image.id, self.clock.now());
             }
             (Err(_), _) => {}
         }
         created
     }
-}
 
-impl Controller {
     /// Checks a request, and returns the cluster that it asks for.
     fn draft(
         &self,
-        state: &State,
+        resources: &Resources,
         now: Timestamp,
         caller: &Caller,
         input: &CreateClusterInput,
         id: &ClusterId,
-    ) -> Result<Draft, ApiError> {
+    ) -> Result<Draft, Exception> {
         let owner = Owner::of(caller);
-        let tags = checked(input.tag_list.clone().unwrap_or_default())?;
-        let subnets = network::zones(&state.resource_store, &owner, &input.subnet_ids)?;
+        let tags = checked(input.tag_list.as_deref().unwrap_or_default())?;
+        let subnets = network::zones(resources, &owner, &input.subnet_ids)?;
         let (source, source_backup, kind) = match &input.source_backup_id {
             Some(source) => {
-                let (image, backup) = self.source(state, now, caller, source)?;
-                let kind = kind_from_backup(&image.id, image.kind, input.hsm_type, input.mode)?;
+                let (image, backup) = self.source(resources, now, caller, source)?;
+                let kind = kind_from_backup(
+                    &image.id,
+                    image.cloudhsm_options.map(Kind::of),
+                    input.hsm_type,
+                    input.mode,
+                )?;
                 (Some(image), Some(backup), kind)
             }
             None => (None, None, new_kind(input.hsm_type, input.mode)?),
         };
         if kind.hsm == HsmType::Hsm1Medium && kind.mode == ClusterMode::NonFips {
-            return Err(ApiError::invalid(
+            return Err(errors::invalid(
                 "hsm1.medium has only the mode FIPS: choose that mode, or hsm2m.medium",
             ));
         }
-        let own = state.resource_store.clusters.values();
+        let own = resources.clusters.values();
         let count =
             own.filter(|record| record.owner == owner && record.state != ClusterState::Deleted).count();
         if count >= self.config.clusters_per_account as usize {
@@ -126,11 +134,11 @@ impl Controller {
 /// Returns the kind of a new cluster. An hsm2m.medium has two modes, and AWS leaves the choice to the caller (Terraform's AWS
 /// provider, "aws_cloudhsm_v2_cluster":
 /// <https://github.com/hashicorp/terraform-provider-aws>, website/docs/r/cloudhsm_v2_cluster.html.markdown).
-fn new_kind(hsm: HsmType, mode: Option<ClusterMode>) -> Result<Kind, ApiError> {
+fn new_kind(hsm: HsmType, mode: Option<ClusterMode>) -> Result<Kind, Exception> {
     match (hsm, mode) {
         (_, Some(mode)) => Ok(Kind { hsm, mode }),
         (HsmType::Hsm1Medium, None) => Ok(Kind { hsm, mode: ClusterMode::Fips }),
-        (HsmType::Hsm2mMedium, None) => Err(ApiError::invalid(
+        (HsmType::Hsm2mMedium, None) => Err(errors::invalid(
             "a cluster of hsm2m.medium needs a Mode, which can't change later: set it to FIPS or NON_FIPS",
         )),
     }
@@ -142,20 +150,20 @@ fn kind_from_backup(
     of: Option<Kind>,
     hsm: HsmType,
     mode: Option<ClusterMode>,
-) -> Result<Kind, ApiError> {
+) -> Result<Kind, Exception> {
     let Some(of) = of else {
-        return Err(ApiError::invalid(format!(
+        return Err(errors::invalid(format!(
             "the cluster of {backup} doesn't have the profile cloudhsm: restore it with `strongroom backup restore`"
         )));
     };
     if let Some(mode) = mode.filter(|mode| *mode != of.mode) {
-        return Err(ApiError::invalid(format!(
+        return Err(errors::invalid(format!(
             "the cluster of {backup} has mode {}, which can't change to {mode}: leave Mode out",
             of.mode
         )));
     }
     if of.hsm == HsmType::Hsm2mMedium && hsm == HsmType::Hsm1Medium {
-        return Err(ApiError::invalid(format!(
+        return Err(errors::invalid(format!(
             "the cluster of {backup} has {}, which can't go back to {hsm}: use HsmType {}",
             of.hsm, of.hsm
         )));

@@ -4,6 +4,7 @@ use std::mem::{align_of, size_of};
 
 use cryptoki_sys::{CK_FUNCTION_LIST, CK_FUNCTION_LIST_3_0, CK_FUNCTION_LIST_3_2, CK_VERSION};
 
+use super::cryptography::*;
 use super::functions::*;
 use super::interfaces::{C_GetInterface, C_GetInterfaceList};
 use super::messages::*;

@@ -1,5 +1,6 @@
 //! The C ABI: a macro that defines the entry points, and the types of their arguments.
 
+mod cryptography;
 mod functions;
 mod input;
 mod interfaces;
@@ -30,7 +31,8 @@ pub(crate) use output::{Dest, List, Out, OutBuffer};
 ///   CloudHSM, whose library doesn't have the function.
 ///
 /// The body runs inside `unsafe`, so it can create [`In`], [`Out`], [`Src`], [`Dest`] and templates from the
-/// arguments. The application guarantees that these are valid.
+/// arguments. The application guarantees that these are valid. So a body only wraps the arguments and passes them to
+/// safe functions: checks and decisions belong there.
 macro_rules! entry_points {
     ($($(#[$doc:meta])* $kind:ident $(($session:ident))? fn $name:ident($($argument:ident: $type:ty),* $(,)?) $body:expr;)*) => {
         $(

@@ -1,10 +1,12 @@
 //! The other entry points that PKCS#11 3.0 and 3.2 added.
 
 use cryptoki_sys::*;
+use strongroom_model::Handle;
 
 use super::{Dest, In, Out, Src, entry_points};
+use crate::operations::{self, Operations, SignatureVerifier, run_step, run_verify_init};
 use crate::template::Template;
-use crate::{login, operations, session};
+use crate::{login, session};
 
 entry_points! {
     /// PKCS#11 3.2, section 5.6.
@@ -24,16 +26,22 @@ entry_points! {
     beyond(session) fn C_VerifySignatureInit(
         session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, key: CK_OBJECT_HANDLE, signature: *mut CK_BYTE,
         signature_len: CK_ULONG,
-    ) |m| operations::verify_signature_init(m, session, Src::new(mechanism), key, In::new(signature, signature_len));
+    ) |m| run_verify_init(m, session, Operations::verify_signature, Src::new(mechanism), |nodes, parsed| {
+        SignatureVerifier::new(nodes, parsed, Handle(key), In::new(signature, signature_len))
+    });
     /// PKCS#11 3.2, section 5.15.
     beyond(session) fn C_VerifySignature(session: CK_SESSION_HANDLE, data: *mut CK_BYTE, data_len: CK_ULONG)
-        |m| operations::verify_signature(m, session, In::new(data, data_len));
+        |m| run_step(m, session, Operations::verify_signature, |verifier, nodes| {
+            verifier.whole(nodes, In::new(data, data_len))
+        });
     /// PKCS#11 3.2, section 5.15.
     beyond(session) fn C_VerifySignatureUpdate(session: CK_SESSION_HANDLE, part: *mut CK_BYTE, part_len: CK_ULONG)
-        |m| operations::verify_signature_update(m, session, In::new(part, part_len));
+        |m| run_step(m, session, Operations::verify_signature, |verifier, nodes| {
+            verifier.update(nodes, In::new(part, part_len))
+        });
     /// PKCS#11 3.2, section 5.15.
     beyond(session) fn C_VerifySignatureFinal(session: CK_SESSION_HANDLE)
-        |m| operations::verify_signature_final(m, session);
+        |m| run_step(m, session, Operations::verify_signature, SignatureVerifier::last);
 
     /// PKCS#11 3.2, section 5.18.
     beyond(session) fn C_WrapKeyAuthenticated(

@@ -21,7 +21,7 @@ const HELD: usize = 64 * 1024;
 
 /// The encryption or decryption of a message.
 #[derive(Clone)]
-pub(super) struct Ciphering {
+pub(crate) struct Ciphering {
     direction: Direction,
     keyed: Keyed,
     cipher: Cipher,
@@ -74,7 +74,7 @@ impl Ciphering {
     }
 
     /// `C_Encrypt` and `C_Decrypt`: PKCS#11 3.2, sections 5.8 and 5.10.
-    pub(super) fn whole(&mut self, nodes: &dyn Nodes, data: In<'_>, out: &Out) -> Result<After> {
+    pub(crate) fn whole(&mut self, nodes: &dyn Nodes, data: In<'_>, out: &Out) -> Result<After> {
         let data = data.bytes()?;
         match &self.state {
             State::Fresh => {}
@@ -110,7 +110,7 @@ impl Ciphering {
     }
 
     /// `C_EncryptUpdate` and `C_DecryptUpdate`.
-    pub(super) fn update(&mut self, nodes: &dyn Nodes, data: In<'_>, out: &Out) -> Result<After> {
+    pub(crate) fn update(&mut self, nodes: &dyn Nodes, data: In<'_>, out: &Out) -> Result<After> {
         if let Some(result) = self.next(nodes, data, out)? {
             out.fill(&result)?;
         }
@@ -179,7 +179,7 @@ impl Ciphering {
     }
 
     /// `C_EncryptFinal` and `C_DecryptFinal`.
-    pub(super) fn last(&mut self, nodes: &dyn Nodes, out: &Out) -> Result<After> {
+    pub(crate) fn last(&mut self, nodes: &dyn Nodes, out: &Out) -> Result<After> {
         if matches!(self.state, State::Done { of: None, .. }) {
             return self.deliver(out);
         }

@@ -13,7 +13,7 @@ use crate::slot::unexpected;
 
 /// The computation of a digest.
 #[derive(Clone)]
-pub(super) struct Digesting {
+pub(crate) struct Digesting {
     kind: MechanismType,
     hasher: Hasher,
     /// True if there was data already.
@@ -52,7 +52,7 @@ impl Digesting {
     }
 
     /// `C_Digest`: PKCS#11 3.2, section 5.12.
-    pub(super) fn whole(&mut self, data: In<'_>, out: &Out) -> Result<After> {
+    pub(crate) fn whole(&mut self, data: In<'_>, out: &Out) -> Result<After> {
         if self.begun {
             return Err(ReturnCode::OPERATION_ACTIVE.into());
         }
@@ -64,14 +64,14 @@ impl Digesting {
     }
 
     /// `C_DigestUpdate`.
-    pub(super) fn update(&mut self, data: In<'_>) -> Result<After> {
+    pub(crate) fn update(&mut self, data: In<'_>) -> Result<After> {
         self.begun = true;
         self.hasher.update(data.bytes()?);
         Ok(After::GoesOn)
     }
 
     /// `C_DigestKey`. The module needs the key's value for it, so the key must be readable.
-    pub(super) fn key(&mut self, nodes: &dyn Nodes, handle: Handle) -> Result<After> {
+    pub(crate) fn key(&mut self, nodes: &dyn Nodes, handle: Handle) -> Result<After> {
         let key = nodes.key(handle)?;
         let indigestible = || {
             Error::new(
@@ -93,7 +93,7 @@ impl Digesting {
     }
 
     /// `C_DigestFinal`.
-    pub(super) fn last(&mut self, out: &Out) -> Result<After> {
+    pub(crate) fn last(&mut self, out: &Out) -> Result<After> {
         if !out.size(self.hasher.len())? {
             return Ok(After::GoesOn);
         }

@@ -24,7 +24,7 @@ pub(super) struct Keyed {
 
 /// The use of a key in an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Purpose {
+pub(crate) enum Purpose {
     Encrypt,
     Decrypt,
     Sign,

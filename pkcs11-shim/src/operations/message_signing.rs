@@ -10,7 +10,7 @@ use crate::params::Parsed;
 
 /// The creation or verification of several signatures with one key and mechanism.
 #[derive(Clone)]
-pub(super) struct Signers {
+pub(crate) struct Signers {
     /// The state at the beginning of each message.
     fresh: Signing,
     /// The current message, if it comes in parts.
@@ -23,12 +23,12 @@ impl Signers {
     /// # Errors
     ///
     /// Those of [`Signing::new`].
-    pub(super) fn new(nodes: &dyn Nodes, kind: StreamKind, parsed: Parsed, key: Handle) -> Result<Self> {
+    pub(crate) fn new(nodes: &dyn Nodes, kind: StreamKind, parsed: Parsed, key: Handle) -> Result<Self> {
         Ok(Self { fresh: Signing::new(nodes, kind, parsed, key)?, current: None })
     }
 
     /// `C_SignMessage`.
-    pub(super) fn sign(
+    pub(crate) fn sign(
         &mut self,
         nodes: &dyn Nodes,
         parameter: Block,
@@ -39,7 +39,7 @@ impl Signers {
     }
 
     /// `C_VerifyMessage`.
-    pub(super) fn verify(
+    pub(crate) fn verify(
         &mut self,
         nodes: &dyn Nodes,
         parameter: Block,
@@ -50,13 +50,13 @@ impl Signers {
     }
 
     /// `C_SignMessageBegin` and `C_VerifyMessageBegin`.
-    pub(super) fn begin(&mut self, parameter: Block) -> Result<After> {
+    pub(crate) fn begin(&mut self, parameter: Block) -> Result<After> {
         self.one(parameter, Ok).map(|one| self.current = Some(one))?;
         Ok(After::GoesOn)
     }
 
     /// `C_SignMessageNext`. It's the last part if the pointer to the signature's length isn't null.
-    pub(super) fn sign_next(
+    pub(crate) fn sign_next(
         &mut self,
         nodes: &dyn Nodes,
         parameter: Block,
@@ -77,7 +77,7 @@ impl Signers {
     }
 
     /// `C_VerifyMessageNext`. It's the last part if there is a signature.
-    pub(super) fn verify_next(
+    pub(crate) fn verify_next(
         &mut self,
         nodes: &dyn Nodes,
         parameter: Block,
@@ -94,7 +94,7 @@ impl Signers {
     }
 
     /// `C_MessageSignFinal` and `C_MessageVerifyFinal`.
-    pub(super) fn last(&mut self) -> Result<After> {
+    pub(crate) fn last(&mut self) -> Result<After> {
         match self.current {
             None => Ok(After::Over),
             Some(_) => Err(incomplete_message()),

@@ -17,7 +17,7 @@ use crate::params::{MAX_AAD, Parsed};
 
 /// The encryption or decryption of several messages with one key.
 #[derive(Clone)]
-pub(super) struct Messages {
+pub(crate) struct Messages {
     direction: Direction,
     keyed: Keyed,
     algorithm: Algorithm,
@@ -41,7 +41,7 @@ impl Messages {
     /// # Errors
     ///
     /// Those of [`Keyed::new`]; `CKR_MECHANISM_INVALID` for a mechanism without parameters for each message.
-    pub(super) fn new(
+    pub(crate) fn new(
         nodes: &dyn Nodes,
         direction: Direction,
         mechanism: CK_MECHANISM,
@@ -56,7 +56,7 @@ impl Messages {
     }
 
     /// `C_EncryptMessage` and `C_DecryptMessage`.
-    pub(super) fn whole(
+    pub(crate) fn whole(
         &mut self,
         nodes: &dyn Nodes,
         parameter: Block,
@@ -91,7 +91,7 @@ impl Messages {
     }
 
     /// `C_EncryptMessageBegin` and `C_DecryptMessageBegin`.
-    pub(super) fn begin(&mut self, nodes: &dyn Nodes, parameter: Block, associated: In<'_>) -> Result<After> {
+    pub(crate) fn begin(&mut self, nodes: &dyn Nodes, parameter: Block, associated: In<'_>) -> Result<After> {
         self.check_no_message()?;
         let message = MessageParams::read(self.aead, parameter)?;
         let associated = associated.at_most(MAX_AAD)?;
@@ -108,7 +108,7 @@ impl Messages {
     }
 
     /// `C_EncryptMessageNext` and `C_DecryptMessageNext`. An error ends this message only.
-    pub(super) fn next(
+    pub(crate) fn next(
         &mut self,
         nodes: &dyn Nodes,
         parameter: Block,
@@ -127,7 +127,7 @@ impl Messages {
     }
 
     /// `C_MessageEncryptFinal` and `C_MessageDecryptFinal`.
-    pub(super) fn last(&mut self) -> Result<After> {
+    pub(crate) fn last(&mut self) -> Result<After> {
         self.check_no_message().map(|()| After::Over)
     }
 

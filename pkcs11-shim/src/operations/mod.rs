@@ -15,7 +15,6 @@ mod key_calls;
 mod keyed;
 mod keys;
 mod lengths;
-mod message_calls;
 mod message_signing;
 mod messages;
 mod nonces;
@@ -46,18 +45,18 @@ pub(crate) use asynchronous::*;
 pub(crate) use calls::*;
 pub(crate) use dual::*;
 pub(crate) use key_calls::*;
-pub(crate) use lengths::mac_len;
-pub(crate) use message_calls::*;
+pub(crate) use keyed::Purpose;
+pub(crate) use lengths::{Direction, mac_len};
+pub(crate) use message_signing::Signers;
+pub(crate) use messages::Messages;
 pub(crate) use random::{RandomBlock, generate_random, seed_random};
+pub(crate) use recovering::Recovering;
 pub(crate) use saved::*;
+pub(crate) use signing::Signing;
+pub(crate) use verify_signature::SignatureVerifier;
 
 use ciphering::Ciphering;
 use digesting::Digesting;
-use message_signing::Signers;
-use messages::Messages;
-use recovering::Recovering;
-use signing::Signing;
-use verify_signature::SignatureVerifier;
 
 /// Defines [`Operations`] from each kind of operation, its flag in `C_SessionCancel`, and the functions that continue it.
 macro_rules! operations {
@@ -69,6 +68,13 @@ macro_rules! operations {
         }
 
         impl Operations {
+            $(
+            /// Returns the place of this kind of operation. Entry points pass the function as a [`Field`].
+            pub(crate) fn $kind(&mut self) -> &mut Option<$type> {
+                &mut self.$kind
+            }
+            )*
+
             /// Returns the operations that a forked child can continue.
             pub(crate) fn in_child(mut self: Box<Self>) -> Box<Self> {
                 $(
@@ -131,6 +137,9 @@ operations! {
         C_VerifyMessage C_VerifyMessageBegin C_VerifyMessageNext C_MessageVerifyFinal;
 }
 
+/// A function that selects one operation of a session, such as [`Operations::sign`].
+type Field<T> = fn(&mut Operations) -> &mut Option<T>;
+
 impl Operations {
     /// Cancels all operations.
     fn abandon(&mut self, nodes: &dyn Nodes) {
@@ -157,7 +166,7 @@ impl Operations {
 }
 
 /// The cluster, as operations use it. [`Session`] implements this, at the end of the file; tests have a substitute.
-trait Nodes {
+pub(crate) trait Nodes {
     /// Returns a key's information, from the cache if it's there.
     ///
     /// # Errors
@@ -199,13 +208,13 @@ trait Nodes {
 }
 
 /// The state of an operation after a successful call.
-enum After {
+pub(crate) enum After {
     GoesOn,
     Over,
 }
 
 /// An active operation.
-trait Running {
+pub(crate) trait Running {
     /// Reports whether a forked child can continue a copy. An operation that a node has begun stays with the parent.
     fn survives_fork(&self) -> bool {
         true

@@ -11,7 +11,7 @@ use crate::params::Parsed;
 
 /// The creation or verification of a signature that contains the signed data.
 #[derive(Clone)]
-pub(super) struct Recovering {
+pub(crate) struct Recovering {
     keyed: Keyed,
     algorithm: Algorithm,
     /// The signature's length in bytes.
@@ -26,7 +26,7 @@ impl Recovering {
     /// # Errors
     ///
     /// As [`Keyed::new`].
-    pub(super) fn new(nodes: &dyn Nodes, purpose: Purpose, parsed: Parsed, key: Handle) -> Result<Self> {
+    pub(crate) fn new(nodes: &dyn Nodes, purpose: Purpose, parsed: Parsed, key: Handle) -> Result<Self> {
         let algorithm = parsed.spec.algorithm;
         let keyed = Keyed::new(nodes, purpose, parsed, key)?;
         // Only RSA supports this.
@@ -35,7 +35,7 @@ impl Recovering {
     }
 
     /// `C_SignRecover`.
-    pub(super) fn sign(&mut self, nodes: &dyn Nodes, data: In<'_>, out: &Out) -> Result<After> {
+    pub(crate) fn sign(&mut self, nodes: &dyn Nodes, data: In<'_>, out: &Out) -> Result<After> {
         self.keyed.check_login(nodes)?;
         let data = data.bytes()?;
         let Keyed { key, mechanism } = &self.keyed;
@@ -50,7 +50,7 @@ impl Recovering {
     }
 
     /// `C_VerifyRecover`. A wrong signature is reported before a small buffer.
-    pub(super) fn verify(&mut self, nodes: &dyn Nodes, signature: In<'_>, out: &Out) -> Result<After> {
+    pub(crate) fn verify(&mut self, nodes: &dyn Nodes, signature: In<'_>, out: &Out) -> Result<After> {
         let signature = signature.bytes()?;
         if signature.len() != self.len {
             return Err(Error::new(

@@ -16,7 +16,7 @@ const HELD: usize = 64 * 1024;
 
 /// The creation or verification of a signature or MAC.
 #[derive(Clone)]
-pub(super) struct Signing {
+pub(crate) struct Signing {
     kind: StreamKind,
     keyed: Keyed,
     takes: Takes,
@@ -54,7 +54,7 @@ impl Signing {
     /// # Errors
     ///
     /// As [`Keyed::new`].
-    pub(super) fn new(nodes: &dyn Nodes, kind: StreamKind, parsed: Parsed, key: Handle) -> Result<Self> {
+    pub(crate) fn new(nodes: &dyn Nodes, kind: StreamKind, parsed: Parsed, key: Handle) -> Result<Self> {
         let spec = parsed.spec;
         let keyed = Keyed::new(nodes, kind, parsed, key)?;
         let mac = lengths::mac_len(spec, &keyed.mechanism.params);
@@ -91,7 +91,7 @@ impl Signing {
     }
 
     /// `C_Sign`: PKCS#11 3.2, section 5.13.
-    pub(super) fn sign(&mut self, nodes: &dyn Nodes, data: In<'_>, out: &Out) -> Result<After> {
+    pub(crate) fn sign(&mut self, nodes: &dyn Nodes, data: In<'_>, out: &Out) -> Result<After> {
         self.check_fresh()?;
         self.check_login(nodes)?;
         let data = data.bytes()?;
@@ -109,7 +109,7 @@ impl Signing {
     }
 
     /// `C_SignUpdate` and `C_VerifyUpdate`.
-    pub(super) fn update(&mut self, nodes: &dyn Nodes, data: In<'_>) -> Result<After> {
+    pub(crate) fn update(&mut self, nodes: &dyn Nodes, data: In<'_>) -> Result<After> {
         if self.one_part {
             return Err(Error::new(
                 ReturnCode::MECHANISM_INVALID,
@@ -122,7 +122,7 @@ impl Signing {
     }
 
     /// `C_SignFinal`.
-    pub(super) fn sign_final(&mut self, nodes: &dyn Nodes, out: &Out) -> Result<After> {
+    pub(crate) fn sign_final(&mut self, nodes: &dyn Nodes, out: &Out) -> Result<After> {
         self.check_login(nodes)?;
         if !out.size(self.len)? {
             return Ok(After::GoesOn);
@@ -132,7 +132,7 @@ impl Signing {
     }
 
     /// `C_Verify`: PKCS#11 3.2, section 5.15.
-    pub(super) fn verify(&mut self, nodes: &dyn Nodes, data: In<'_>, signature: In<'_>) -> Result<After> {
+    pub(crate) fn verify(&mut self, nodes: &dyn Nodes, data: In<'_>, signature: In<'_>) -> Result<After> {
         self.check_fresh()?;
         let signature = self.checked(signature)?;
         self.feed(nodes, data.bytes()?, CHUNK)?;
@@ -141,7 +141,7 @@ impl Signing {
     }
 
     /// `C_VerifyFinal`.
-    pub(super) fn verify_final(&mut self, nodes: &dyn Nodes, signature: In<'_>) -> Result<After> {
+    pub(crate) fn verify_final(&mut self, nodes: &dyn Nodes, signature: In<'_>) -> Result<After> {
         let signature = self.checked(signature)?;
         self.finish(nodes, signature)?;
         Ok(After::Over)

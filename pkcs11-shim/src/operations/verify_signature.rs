@@ -10,7 +10,7 @@ use crate::params::Parsed;
 
 /// The verification of a message against a signature.
 #[derive(Clone)]
-pub(super) struct SignatureVerifier {
+pub(crate) struct SignatureVerifier {
     signing: Signing,
     signature: Blob,
 }
@@ -21,23 +21,23 @@ impl SignatureVerifier {
     /// # Errors
     ///
     /// Those of [`Signing::new`], and `CKR_ARGUMENTS_BAD` for a missing signature.
-    pub(super) fn new(nodes: &dyn Nodes, parsed: Parsed, key: Handle, signature: In<'_>) -> Result<Self> {
+    pub(crate) fn new(nodes: &dyn Nodes, parsed: Parsed, key: Handle, signature: In<'_>) -> Result<Self> {
         let signature = Blob::from(signature.at_most(limits::MAX_OBJECT)?);
         Ok(Self { signing: Signing::new(nodes, StreamKind::Verify, parsed, key)?, signature })
     }
 
     /// `C_VerifySignature`.
-    pub(super) fn whole(&mut self, nodes: &dyn Nodes, data: In<'_>) -> Result<After> {
+    pub(crate) fn whole(&mut self, nodes: &dyn Nodes, data: In<'_>) -> Result<After> {
         self.signing.verify(nodes, data, In::of(&self.signature))
     }
 
     /// `C_VerifySignatureUpdate`.
-    pub(super) fn update(&mut self, nodes: &dyn Nodes, data: In<'_>) -> Result<After> {
+    pub(crate) fn update(&mut self, nodes: &dyn Nodes, data: In<'_>) -> Result<After> {
         self.signing.update(nodes, data)
     }
 
     /// `C_VerifySignatureFinal`.
-    pub(super) fn last(&mut self, nodes: &dyn Nodes) -> Result<After> {
+    pub(crate) fn last(&mut self, nodes: &dyn Nodes) -> Result<After> {
         self.signing.verify_final(nodes, In::of(&self.signature))
     }
 }

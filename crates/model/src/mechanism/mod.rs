@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::KeyType;
 
 mod algorithm;
+pub mod algorithm_sizes;
 mod derivation;
 mod hash;
 mod numbers;

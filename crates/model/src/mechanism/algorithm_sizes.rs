@@ -1,0 +1,36 @@
+//! Sizes that the module and the algorithms must agree on, since the module checks parameters and answers queries for a length
+//! without a request.
+
+/// The block size of AES in bytes.
+pub const AES_BLOCK: usize = 16;
+/// The block size of DES in bytes.
+pub const DES_BLOCK: usize = 8;
+/// The block size of ChaCha20 in bytes (RFC 8439, section 2.3).
+pub const CHACHA20_BLOCK: usize = 64;
+/// The length of Poly1305's tag in bytes.
+pub const POLY1305_TAG: usize = 16;
+/// The block size of AES key wrap, which is also the length that it adds, in bytes (RFC 3394).
+pub const SEMIBLOCK: usize = AES_BLOCK / 2;
+/// The largest data unit of AES-XTS in bytes: 2^20 blocks (NIST SP 800-38E).
+pub const MAX_DATA_UNIT: usize = AES_BLOCK << 20;
+/// The length of an initialisation vector that a node generates for AES-GCM, in bytes.
+pub const GENERATED_IV: usize = 12;
+/// The longest initialisation vector of AES-GCM and AES-GMAC, in bytes.
+pub const MAX_IV: usize = 1024;
+
+/// The smallest RSA modulus of a private key, and of a public key that encrypts, in bits. Smaller public keys can only verify.
+pub const MIN_RSA_BITS: u32 = 1024;
+/// The shortest padding of PKCS #1 v1.5 in bytes (RFC 8017, section 7.2).
+pub const PKCS1_OVERHEAD: usize = 11;
+/// The steps of the modulus for ANSI X9.31, in bits.
+pub const X931_STEP: u32 = 256;
+
+/// The longest context of a signature in bytes: EdDSA (RFC 8032, section 5), ML-DSA (FIPS 204) and SLH-DSA (FIPS 205).
+pub const MAX_CONTEXT: usize = 255;
+/// The length of ML-DSA's mu, which represents the message, in bytes (FIPS 204, algorithm 7).
+pub const MU: usize = 64;
+/// The lengths of the signatures of ML-DSA-44, ML-DSA-65 and ML-DSA-87 in bytes (FIPS 204, table 2).
+pub const ML_DSA_SIGNATURES: &[usize] = &[2420, 3309, 4627];
+/// The lengths of SLH-DSA's signatures in bytes, in the order of `CKP_SLH_DSA_*` (FIPS 205, table 2).
+pub const SLH_DSA_SIGNATURES: &[usize] =
+    &[7856, 7856, 17088, 17088, 16224, 16224, 35664, 35664, 29792, 29792, 49856, 49856];

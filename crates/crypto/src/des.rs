@@ -1,10 +1,11 @@
 //! DES with keys of single, double and triple length (FIPS 46-3), for applications that still need it.
 
+use strongroom_model::algorithm_sizes::DES_BLOCK;
 use strongroom_model::{Algorithm, Blob, Error, Params, Result, ReturnCode};
 use zeroize::Zeroizing;
 
 use crate::family::{AlgorithmFamily, Job, Order, no_params};
-use crate::ffi::cipher::{Cipher, DES_BLOCK, Mode};
+use crate::ffi::cipher::{Cipher, Mode};
 use crate::stream::{Running, StreamKind};
 use crate::{aes, random};
 
@@ -41,8 +42,8 @@ impl AlgorithmFamily for Des {
         order.check_len(value_len, sizes.contains(&(value_len as u64)))?;
         let mut value = new_key(value_len);
         // A key with equal parts is equivalent to a shorter key.
-        while value.len() > BLOCK && value[..BLOCK] == value[BLOCK..2 * BLOCK]
-            || value.len() > 2 * BLOCK && value[BLOCK..2 * BLOCK] == value[2 * BLOCK..]
+        while value.len() > KEY_PART && value[..KEY_PART] == value[KEY_PART..2 * KEY_PART]
+            || value.len() > 2 * KEY_PART && value[KEY_PART..2 * KEY_PART] == value[2 * KEY_PART..]
         {
             value = new_key(value_len);
         }
@@ -138,7 +139,7 @@ fn bad_iv() -> Error {
 }
 
 /// Length of a part of a key in bytes.
-const BLOCK: usize = 8;
+const KEY_PART: usize = 8;
 
 fn new_key(len: usize) -> Blob {
     let mut value = random::blob(len);

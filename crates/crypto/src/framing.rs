@@ -3,6 +3,7 @@
 
 use std::borrow::Cow;
 
+use strongroom_model::algorithm_sizes::{MAX_CONTEXT, MU};
 use strongroom_model::{
     Algorithm, Blob, Error, Hash, Hedge, Mechanism, MechanismSpec, MechanismType, Params, Result, ReturnCode,
     SignContext,
@@ -14,9 +15,6 @@ use crate::family::Job;
 use crate::ffi::shake::{Shake, Sponge};
 use crate::operation::{self, Input};
 use crate::stream::Running;
-
-/// The longest context in bytes.
-const MAX_CONTEXT: usize = 255;
 
 /// The prefix of a message, and its form.
 pub(crate) struct Framing<'a> {
@@ -102,7 +100,7 @@ impl<'a> Framing<'a> {
             (Form::Hashed(prehash), Input::Message(message)) => return Ok(prehash.digest(message)?.into()),
             (Form::Hashed(prehash), Input::Digest(bytes)) => (prehash.len(), bytes),
             (Form::OfDigest(prehash), input) => (prehash.len(), input.bytes()),
-            (Form::Mu, input) => (crate::ffi::pqdsa::MU, input.bytes()),
+            (Form::Mu, input) => (MU, input.bytes()),
         };
         if bytes.len() == prehash {
             return Ok(bytes.into());

@@ -3,22 +3,20 @@
 
 mod cbc;
 
+use strongroom_model::algorithm_sizes::{DES_BLOCK, MAX_IV};
 use strongroom_model::{Algorithm, Blob, Error, Hash, MechanismSpec, Params, Result, ReturnCode};
 use subtle::ConstantTimeEq;
 
 use self::cbc::CbcMac;
 use crate::family::{AlgorithmFamily, Job};
 use crate::ffi::cipher::chacha::Poly1305;
-use crate::ffi::cipher::{BLOCK, Cipher, DES_BLOCK, Mode};
+use crate::ffi::cipher::{BLOCK, Cipher, Mode};
 use crate::ffi::mac as ffi;
 use crate::operation::Input;
 use crate::stream::{Running, StreamKind};
 
 /// The longest MAC in bytes: that of SHA-512.
 const LONGEST: usize = 64;
-
-/// The longest IV of GMAC in bytes.
-const MAX_IV: usize = 1024;
 
 /// Message authentication codes.
 pub(crate) struct Mac;

@@ -7,11 +7,12 @@ use std::fmt;
 use std::sync::Arc;
 
 use ml_dsa::{ExpandedSigningKey, MlDsa44, MlDsa65, MlDsa87, MlDsaParams, SigningKey};
+use strongroom_model::algorithm_sizes::MU;
 use strongroom_model::{Attributes, Blob, Error, Hedge, Mechanism, Result, ReturnCode};
 use zeroize::Zeroizing;
 
 use crate::family::{AlgorithmFamily, Job, Order, no_params};
-use crate::ffi::pqdsa::{Dsa, DsaKey, MU, SEED};
+use crate::ffi::pqdsa::{Dsa, DsaKey, SEED};
 use crate::ffi::shake::{Shake, Sponge};
 use crate::framing::{Form, Framing, Prehash, shaken};
 use crate::large_stack::with_large_stack;

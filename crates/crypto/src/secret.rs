@@ -3,15 +3,12 @@
 use std::fmt;
 
 use strongroom_model::{
-    AttributeType, Attributes, Blob, Error, KeyType, MechanismSpec, MechanismType, Params, Result, ReturnCode,
+    AttributeType, Attributes, Blob, Error, Hash, KeyType, MechanismSpec, MechanismType, Params, Result,
+    ReturnCode, limits,
 };
 
 use crate::family::{AlgorithmFamily, Order, no_params};
 use crate::{aes, des, digest, random};
-use strongroom_model::Hash;
-
-/// The longest generic secret in bytes.
-const MAX_SECRET: usize = 4096;
 
 /// Generic secrets.
 pub(crate) struct Secrets;
@@ -52,7 +49,7 @@ impl SecretKey {
             KeyType::Des2 => value.len() == 16,
             KeyType::Des3 => value.len() == 24,
             KeyType::ChaCha20 | KeyType::Poly1305 => value.len() == 32,
-            _ => (1..=MAX_SECRET).contains(&value.len()),
+            _ => (1..=limits::MAX_SECRET).contains(&value.len()),
         };
         if !fits {
             return Err(Error::new(

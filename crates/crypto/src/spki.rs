@@ -4,6 +4,7 @@ use ::rsa::pkcs1;
 use p256::pkcs8::der::asn1::{AnyRef, BitStringRef, ObjectIdentifier, UintRef};
 use p256::pkcs8::der::{self, Decode, Encode, Reader, SliceReader, Tag, Tagged};
 use p256::pkcs8::spki::{AlgorithmIdentifierRef, SubjectPublicKeyInfoRef};
+use strongroom_model::algorithm_sizes::MIN_RSA_BITS;
 use strongroom_model::{AttributeType, Attributes, Error, KeyType, ObjectClass, Result, ReturnCode};
 
 use crate::Key;
@@ -13,7 +14,7 @@ use crate::ffi::kem::Kem;
 use crate::ffi::pqdsa::Dsa;
 use crate::hashbased;
 use crate::octets::ByteCurve;
-use crate::rsa::{MIN_BITS, RsaPublic};
+use crate::rsa::RsaPublic;
 use crate::sets::{self, ParameterSet};
 
 /// Decodes a public key. Returns its type and the attributes of its material, which AWS-LC has checked.
@@ -65,7 +66,7 @@ pub fn from_public_key_info(der: &[u8]) -> Result<(KeyType, Attributes)> {
     };
     let key = Key::from_attributes(ObjectClass::PublicKey, key_type, &attributes)?;
     // Shorter keys only come in as attributes. Nobody can be trusted who signs with them.
-    if key_type == KeyType::Rsa && key.size() < MIN_BITS {
+    if key_type == KeyType::Rsa && key.size() < MIN_RSA_BITS {
         return Err(malformed(format!("an RSA key of {} bits is too short", key.size())));
     }
     Ok((key_type, attributes))

@@ -1,6 +1,7 @@
 //! Key wrapping with associated data: PKCS#11 3.2, section 5.18, `C_WrapKeyAuthenticated`, and section 6.13, "Authenticated Wrap".
 
 use cryptoki_sys::CK_MECHANISM;
+use strongroom_model::algorithm_sizes::GENERATED_IV;
 use strongroom_model::{
     Attributes, Blob, Error, Handle, Mechanism, MechanismType, Result, ReturnCode, limits,
 };
@@ -11,9 +12,6 @@ use super::{Nodes, keys};
 use crate::abi::{Block, In, Out};
 use crate::params::message::{Aead, Generator, MessageParams, refusal};
 use crate::params::{MAX_AAD, Parsed};
-
-/// The length of a nonce that a node generates, in bytes.
-const NODE_NONCE: usize = 12;
 
 /// The parameters of `C_WrapKey` and `C_UnwrapKey` for the same ciphers: `CK_GCM_WRAP_PARAMS` or `CK_CCM_WRAP_PARAMS`.
 pub(super) struct WrapParams {
@@ -80,7 +78,7 @@ fn sealed(
     if matches!(message.generator, Generator::Counter | Generator::CounterXor) {
         return Err(refusal("can't use a counter for the nonces of wrapped keys: use random ones"));
     }
-    let whole = message.nonce()?.len() == NODE_NONCE && message.fixed_bits == 0;
+    let whole = message.nonce()?.len() == GENERATED_IV && message.fixed_bits == 0;
     // Without a nonce, the node generates one and returns it before the wrapped key. The profile `strict` requires that.
     let by_node = kind == MechanismType::AES_GCM && message.generator == Generator::Random && whole;
     let nonce = if by_node { Blob::new() } else { Nonces::default().next(nodes, message)? };
@@ -88,7 +86,7 @@ fn sealed(
     if !by_node {
         return Ok((nonce, wrapped));
     }
-    let (nonce, wrapped) = wrapped.split_at_checked(NODE_NONCE).ok_or(ReturnCode::DEVICE_ERROR)?;
+    let (nonce, wrapped) = wrapped.split_at_checked(GENERATED_IV).ok_or(ReturnCode::DEVICE_ERROR)?;
     Ok((Blob::from(nonce), Blob::from(wrapped)))
 }
 

@@ -4,13 +4,11 @@
 //! application then can't repeat one, which would reveal the authentication key (docs/attacks.md, A25).
 
 use cryptoki_sys::CK_MECHANISM;
+use strongroom_model::algorithm_sizes::GENERATED_IV;
 use strongroom_model::{Blob, MechanismType, Params, ProfileSettings, Quirk, Result, ReturnCode};
 
 use crate::abi::OutBuffer;
 use crate::params::{Parsed, iv_room};
-
-/// Length of such an initialisation vector in bytes.
-const LEN: usize = 12;
 
 /// The application's `pIv`. Like AWS CloudHSM's library, the module writes to it when it has the result, so the
 /// application must keep it valid until then.
@@ -40,7 +38,7 @@ impl IvWriteback {
             return Ok(None);
         }
         let Params::Gcm { iv, .. } = &mut parsed.mechanism.params else { return Ok(None) };
-        if iv.len() != LEN {
+        if iv.len() != GENERATED_IV {
             return Err(strongroom_model::Error::new(
                 ReturnCode::MECHANISM_PARAM_INVALID,
                 "the cluster generates an initialisation vector of 12 bytes: pIv must have 12 bytes for it",
@@ -53,7 +51,7 @@ impl IvWriteback {
 
     /// Writes the initialisation vector to `pIv`, and returns the rest of the result.
     pub(super) fn deliver(self, result: &[u8]) -> Result<Blob> {
-        let (iv, rest) = result.split_at_checked(LEN).ok_or(ReturnCode::DEVICE_ERROR)?;
+        let (iv, rest) = result.split_at_checked(GENERATED_IV).ok_or(ReturnCode::DEVICE_ERROR)?;
         self.0.put(0, iv)?;
         Ok(Blob::from(rest))
     }

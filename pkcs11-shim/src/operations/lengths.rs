@@ -1,24 +1,14 @@
 //! The lengths of results. With these the module answers queries for a length, and notices a small buffer, without a
 //! request.
 
+use strongroom_model::algorithm_sizes::{
+    AES_BLOCK, CHACHA20_BLOCK, DES_BLOCK, GENERATED_IV, MAX_DATA_UNIT, PKCS1_OVERHEAD, POLY1305_TAG,
+    SEMIBLOCK,
+};
 use strongroom_model::{
     Algorithm, Mechanism, MechanismSpec, MechanismType, ObjectInfo, Params, Result, ReturnCode, Tls,
 };
 
-const BLOCK: usize = 16;
-const DES_BLOCK: usize = 8;
-/// The block size of ChaCha20 in bytes (RFC 8439, section 2.3).
-const CHACHA20_BLOCK: usize = 64;
-/// The length of the initialisation vector that `CKM_CLOUDHSM_AES_GCM` generates, in bytes.
-const GENERATED_IV: usize = 12;
-/// The length of Poly1305's tag in bytes.
-const POLY1305: usize = 16;
-/// The most data for AES-XTS, in bytes (NIST SP 800-38E).
-const DATA_UNIT: usize = BLOCK << 20;
-/// The block size of key wrapping, which is also the length that it adds, in bytes (RFC 3394).
-const SEMIBLOCK: usize = 8;
-/// The length of the padding of PKCS#1 v1.5, in bytes (RFC 8017, section 7.2).
-pub(super) const PKCS1_OVERHEAD: usize = 11;
 /// The longest input for which these calculations can't overflow.
 const MAX_LEN: usize = usize::MAX / 4;
 
@@ -76,11 +66,11 @@ pub(crate) fn mac_len(spec: &MechanismSpec, params: &Params) -> Option<usize> {
     match (spec.algorithm, spec.hash, params) {
         (Algorithm::Hmac | Algorithm::HmacGeneral, Some(hash), _) => Some(hash.len()),
         (Algorithm::AesGmac, _, Params::Gcm { tag_bits, .. }) => Some(usize::from(*tag_bits) / 8),
-        (Algorithm::AesCmac | Algorithm::AesCmacGeneral | Algorithm::AesMacGeneral, ..) => Some(BLOCK),
-        (Algorithm::AesXcbcMac | Algorithm::AesGmac | Algorithm::Poly1305, ..) => Some(BLOCK),
+        (Algorithm::AesCmac | Algorithm::AesCmacGeneral | Algorithm::AesMacGeneral, ..) => Some(AES_BLOCK),
+        (Algorithm::AesXcbcMac | Algorithm::AesGmac | Algorithm::Poly1305, ..) => Some(AES_BLOCK),
         (Algorithm::AesXcbcMac96, ..) => Some(12),
         (Algorithm::DesCmac | Algorithm::DesCmacGeneral | Algorithm::DesMacGeneral, ..) => Some(DES_BLOCK),
-        (Algorithm::AesMac, ..) => Some(BLOCK / 2),
+        (Algorithm::AesMac, ..) => Some(AES_BLOCK / 2),
         (Algorithm::Ssl3Mac, Some(hash), _) => Some(hash.len()),
         (Algorithm::TlsMac, _, Params::Tls(Tls::Finished { len, .. })) => usize::try_from(*len).ok(),
         (Algorithm::DesMac, ..) => Some(DES_BLOCK / 2),
@@ -159,14 +149,14 @@ impl Cipher {
             (Algorithm::RsaOaep, Params::Oaep { hash, .. }) => {
                 Ok(Self::Rsa { modulus, overhead: 2 * hash.len() + 2 })
             }
-            (Algorithm::AesEcb | Algorithm::AesCbc, _) => Ok(Self::Blocks(BLOCK)),
-            (Algorithm::AesCbcPad, _) => Ok(Self::Padded(BLOCK)),
+            (Algorithm::AesEcb | Algorithm::AesCbc, _) => Ok(Self::Blocks(AES_BLOCK)),
+            (Algorithm::AesCbcPad, _) => Ok(Self::Padded(AES_BLOCK)),
             (Algorithm::DesEcb | Algorithm::DesCbc, _) => Ok(Self::Blocks(DES_BLOCK)),
             (Algorithm::DesCbcPad, _) => Ok(Self::Padded(DES_BLOCK)),
             (Algorithm::AesOfb, _) => Ok(Self::Bytes),
             (Algorithm::AesCtr, Params::Ctr { bits, block }) => {
                 let last = u128::MAX.checked_shr(128 - u32::from(*bits)).unwrap_or(0);
-                Ok(Self::counted(last, u128::from_be_bytes(*block) & last, BLOCK))
+                Ok(Self::counted(last, u128::from_be_bytes(*block) & last, AES_BLOCK))
             }
             (Algorithm::ChaCha20, Params::ChaCha20 { counter, nonce }) => {
                 // RFC 8439: a nonce of 96 bits has a counter of 32.
@@ -179,12 +169,12 @@ impl Cipher {
             (Algorithm::DesOfb64 | Algorithm::DesOfb8 | Algorithm::DesCfb64 | Algorithm::DesCfb8, _) => {
                 Ok(Self::Bytes)
             }
-            (Algorithm::AesCts, _) => Ok(Self::Stealing { held: BLOCK + 1 }),
-            (Algorithm::AesXts, _) => Ok(Self::Stealing { held: BLOCK }),
+            (Algorithm::AesCts, _) => Ok(Self::Stealing { held: AES_BLOCK + 1 }),
+            (Algorithm::AesXts, _) => Ok(Self::Stealing { held: AES_BLOCK }),
             (Algorithm::AesCcm, Params::Ccm { mac_len, data_len, .. }) => {
                 Ok(Self::Sealed { tag: usize::from(*mac_len), stated: Some(*data_len) })
             }
-            (Algorithm::ChaCha20Poly1305, _) => Ok(Self::Sealed { tag: POLY1305, stated: None }),
+            (Algorithm::ChaCha20Poly1305, _) => Ok(Self::Sealed { tag: POLY1305_TAG, stated: None }),
             (Algorithm::AesGcm, Params::Gcm { tag_bits, .. })
                 if mechanism.kind == MechanismType::CLOUDHSM_AES_GCM =>
             {
@@ -253,10 +243,10 @@ impl Cipher {
             (Self::Padded(block), Direction::Decrypt) => {
                 (len > 0 && len.is_multiple_of(block)).then_some(Size::at_most(len))
             }
-            (Self::Stealing { held: BLOCK }, _) => {
-                (BLOCK..=DATA_UNIT).contains(&len).then_some(Size::exactly(len))
+            (Self::Stealing { held: AES_BLOCK }, _) => {
+                (AES_BLOCK..=MAX_DATA_UNIT).contains(&len).then_some(Size::exactly(len))
             }
-            (Self::Stealing { .. }, _) => (len >= BLOCK).then_some(Size::exactly(len)),
+            (Self::Stealing { .. }, _) => (len >= AES_BLOCK).then_some(Size::exactly(len)),
             (Self::Bytes, _) => Some(Size::exactly(len)),
             (Self::Counted { most }, _) => (len as u64 <= most).then_some(Size::exactly(len)),
             (Self::Tagged { tag }, Direction::Encrypt) => Some(Size::exactly(len + tag)),
@@ -301,7 +291,7 @@ impl Cipher {
                     total / block as u64 * block as u64
                 }
                 (Self::Stealing { held }, _) => {
-                    total.saturating_sub(held as u64) / BLOCK as u64 * BLOCK as u64
+                    total.saturating_sub(held as u64) / AES_BLOCK as u64 * AES_BLOCK as u64
                 }
                 (Self::Bytes | Self::Counted { .. }, _) | (Self::Tagged { .. }, Direction::Encrypt) => total,
                 _ => 0,

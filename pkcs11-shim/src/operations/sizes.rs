@@ -1,18 +1,12 @@
 //! Checks that depend on the sizes of key, parameters and data. A node would refuse them only with the data, which is too late for an
 //! `Init` function and for a query of a length.
 
+use strongroom_model::algorithm_sizes::{MIN_RSA_BITS, MU, PKCS1_OVERHEAD, X931_STEP};
 use strongroom_model::{
     Algorithm, Error, MechanismSpec, ObjectClass, ObjectInfo, Params, Result, ReturnCode, SignContext,
 };
 
 use super::keyed::Purpose;
-
-/// The shortest RSA key in bits that encrypts. Shorter public keys can only verify.
-const MIN_RSA_BITS: u32 = 1024;
-/// The steps of the modulus for ANSI X9.31, in bits.
-const X931_STEP: u32 = 256;
-/// The length of ML-DSA's mu in bytes (FIPS 204, algorithm 7).
-const MU: usize = 64;
 
 /// Checks that a mechanism with these parameters can use a key of this size.
 ///
@@ -76,7 +70,7 @@ pub(super) fn check_signed(
     len: usize,
 ) -> Result<()> {
     let fits = match (algorithm, params) {
-        (Algorithm::RsaPkcs, _) => len + super::lengths::PKCS1_OVERHEAD <= rsa_len(key),
+        (Algorithm::RsaPkcs, _) => len + PKCS1_OVERHEAD <= rsa_len(key),
         (Algorithm::RsaX509, _) => len <= rsa_len(key),
         (Algorithm::RsaPss, Params::Pss { hash, .. }) => len == hash.len(),
         (

@@ -3,14 +3,13 @@
 use cryptoki_sys::{
     CK_ECDH_AES_KEY_WRAP_PARAMS, CK_ECDH1_DERIVE_PARAMS, CK_EDDSA_PARAMS, CK_FALSE, CK_TRUE, CKD_NULL,
 };
+use strongroom_model::algorithm_sizes::MAX_CONTEXT;
 use strongroom_model::{AgreementKdf, Params, Result};
 
 use super::{MAX_LABEL, Parameter, bytes};
 
 /// The most bytes in a public point. P-521 needs 136, in a DER OCTET STRING.
 const MAX_POINT: usize = 1024;
-/// The longest context of EdDSA in bytes (RFC 8032 section 5.1).
-const MAX_CONTEXT: usize = 255;
 
 /// # Safety
 ///

@@ -6,9 +6,10 @@ use cryptoki_sys::{
     CK_GENERATOR_FUNCTION, CK_SALSA20_CHACHA20_POLY1305_MSG_PARAMS, CKG_GENERATE, CKG_GENERATE_COUNTER,
     CKG_GENERATE_COUNTER_XOR, CKG_GENERATE_RANDOM, CKG_NO_GENERATE,
 };
+use strongroom_model::algorithm_sizes::MAX_IV;
 use strongroom_model::{Blob, Error, MechanismType, Params, Result, ReturnCode};
 
-use super::{MAX_AAD, MAX_IV};
+use super::MAX_AAD;
 use crate::abi::{Block, In, OutBuffer};
 
 /// An authenticated cipher with parameters for each message.

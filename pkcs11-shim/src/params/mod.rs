@@ -29,8 +29,6 @@ use crate::abi::{In, Src};
 pub(crate) use outputs::ParamOutputs;
 pub(crate) use symmetric::iv_room;
 
-/// The longest initialisation vector for AES-GCM, in bytes.
-const MAX_IV: usize = 1024;
 /// The most additional authenticated data in bytes.
 pub(crate) const MAX_AAD: usize = 4 * 1024 * 1024;
 /// The most bytes in an OAEP label, and in the shared data of a key derivation.

@@ -4,12 +4,10 @@ use cryptoki_sys::{
     CK_HASH_SIGN_ADDITIONAL_CONTEXT, CK_HEDGE_TYPE, CK_SIGN_ADDITIONAL_CONTEXT, CKH_DETERMINISTIC_REQUIRED,
     CKH_HEDGE_PREFERRED, CKH_HEDGE_REQUIRED,
 };
+use strongroom_model::algorithm_sizes::MAX_CONTEXT;
 use strongroom_model::{Hash, Hedge, MechanismType, Params, Result, SignContext};
 
 use super::{Parameter, bytes};
-
-/// The longest context in bytes (FIPS 204, FIPS 205).
-const MAX_CONTEXT: usize = 255;
 
 /// # Safety
 ///

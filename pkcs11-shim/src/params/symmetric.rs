@@ -6,16 +6,12 @@ use cryptoki_sys::{
     CK_AES_CTR_PARAMS, CK_CCM_PARAMS, CK_CHACHA20_PARAMS, CK_GCM_PARAMS, CK_MECHANISM,
     CK_SALSA20_CHACHA20_POLY1305_PARAMS,
 };
+use strongroom_model::algorithm_sizes::{AES_BLOCK, DES_BLOCK, MAX_IV};
 use strongroom_model::{Algorithm, Blob, MechanismSpec, MechanismType, Params, Result};
 
-use super::{MAX_AAD, MAX_IV, Parameter, bytes};
+use super::{MAX_AAD, Parameter, bytes};
 use crate::abi::OutBuffer;
 use crate::operations::mac_len;
-
-/// The block size of AES in bytes.
-const BLOCK: usize = 16;
-/// The block size of DES in bytes.
-const DES_BLOCK: usize = 8;
 
 /// `CK_GCM_PARAMS` of PKCS#11 2.30, without `ulIvBits`. SunPKCS11 tries it first.
 #[repr(C)]
@@ -63,7 +59,7 @@ impl Parameter {
                 | Algorithm::AesCfb1
                 | Algorithm::AesCfb8
                 | Algorithm::AesCfb64
-                | Algorithm::AesCfb128 => Params::Iv(self.iv(BLOCK)?),
+                | Algorithm::AesCfb128 => Params::Iv(self.iv(AES_BLOCK)?),
                 Algorithm::DesCbc
                 | Algorithm::DesCbcPad
                 | Algorithm::DesOfb64

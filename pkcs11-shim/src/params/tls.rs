@@ -5,11 +5,10 @@ use strongroom_model::{
     Algorithm, ConnectionSizes, Hash, MechanismSpec, Params, Randoms, Result, Tls, limits,
 };
 
+use super::derive::MAX_PIECE;
 use super::{Parameter, bytes};
 use crate::abi::Src;
 
-/// The most bytes in random data, a label, a seed or a context.
-const MAX_PIECE: usize = 64 * 1024;
 /// `ulServerOrClient`.
 const SERVER: u64 = 1;
 const CLIENT: u64 = 2;

@@ -1,6 +1,7 @@
 //! Modes with ciphertext stealing: CBC-CS1 (addendum to NIST SP 800-38A) and XTS (IEEE 1619, NIST SP 800-38E). An incomplete last
 //! block takes bytes from the block before it, so the stream holds back the data that may be needed.
 
+use strongroom_model::algorithm_sizes::MAX_DATA_UNIT;
 use strongroom_model::{Algorithm, Blob, MechanismSpec, Params, Result};
 use zeroize::Zeroizing;
 
@@ -9,8 +10,6 @@ use super::{Job, bad_params, check_key, library_failed};
 use crate::ffi::cipher::{BLOCK, BlockCipher, Cipher, Mode};
 use crate::stream::Running;
 
-/// The largest data unit of XTS in bytes: 2^20 blocks (NIST SP 800-38E).
-const DATA_UNIT: usize = BLOCK << 20;
 /// The length of the parts that are processed at once, because XTS needs a copy of them.
 const CHUNK: usize = 4096;
 
@@ -54,8 +53,10 @@ impl CtsXtsStream {
 
     fn take(&mut self, data: &[u8]) -> Result<Blob> {
         self.total = self.total.saturating_add(data.len());
-        if matches!(self.mode, Steals::Xts(_)) && self.total > DATA_UNIT {
-            return Err(self.job.bad_length(format!("a data unit of AES-XTS has {DATA_UNIT} bytes at most")));
+        if matches!(self.mode, Steals::Xts(_)) && self.total > MAX_DATA_UNIT {
+            return Err(self
+                .job
+                .bad_length(format!("a data unit of AES-XTS has {MAX_DATA_UNIT} bytes at most")));
         }
         let mut all = std::mem::take(&mut self.held);
         all.extend(data);

@@ -2,15 +2,13 @@
 //!
 //! They use AWS-LC's block cipher. AWS-LC's own KWP accepts no initial value from the caller, which PKCS#11 allows.
 
+use strongroom_model::algorithm_sizes::SEMIBLOCK;
 use strongroom_model::{Blob, Params, Result};
 use subtle::{Choice, ConstantTimeEq, ConstantTimeGreater};
 use zeroize::Zeroizing;
 
 use super::{Job, bad_params, check_key, library_failed, padding};
 use crate::ffi::cipher::{BLOCK, BlockCipher};
-
-/// The length of half a block, which is the unit of key wrap.
-const HALF: usize = BLOCK / 2;
 
 /// The initial value of KW unless the caller has one (RFC 3394 section 2.2.3.1).
 const KW_ICV: [u8; 8] = [0xa6; 8];
@@ -22,17 +20,17 @@ const KWP_ICV: [u8; 4] = [0xa6, 0x59, 0x59, 0xa6];
 pub(super) fn kw(job: Job, value: &[u8], params: &Params, data: &[u8]) -> Result<Blob> {
     let cipher = cipher(job, value)?;
     let icv = initial_value(params, KW_ICV)?;
-    let smallest = if job.encrypts() { 2 * HALF } else { 3 * HALF };
-    if data.len() < smallest || !data.len().is_multiple_of(HALF) {
+    let smallest = if job.encrypts() { 2 * SEMIBLOCK } else { 3 * SEMIBLOCK };
+    if data.len() < smallest || !data.len().is_multiple_of(SEMIBLOCK) {
         return Err(job.bad_length(format!(
             "AES key wrap takes {smallest} bytes or more, in steps of 8, not {}",
             data.len()
         )));
     }
     if job.encrypts() {
-        let mut out = Blob::zeroed(HALF + data.len());
-        out[..HALF].copy_from_slice(&icv);
-        out[HALF..].copy_from_slice(data);
+        let mut out = Blob::zeroed(SEMIBLOCK + data.len());
+        out[..SEMIBLOCK].copy_from_slice(&icv);
+        out[SEMIBLOCK..].copy_from_slice(data);
         forward(&cipher, &mut out);
         Ok(out)
     } else {
@@ -41,34 +39,34 @@ pub(super) fn kw(job: Job, value: &[u8], params: &Params, data: &[u8]) -> Result
         if !bool::from(found.ct_eq(&icv)) {
             return Err(job.corrupt());
         }
-        Ok(Blob::from(&halves[HALF..]))
+        Ok(Blob::from(&halves[SEMIBLOCK..]))
     }
 }
 
 /// Wraps a key with KW after zeros up to complete half blocks (PKCS#11 3.2 section 6.16). The key has at least 9 bytes, because KW
 /// needs two half blocks.
 pub(super) fn kw_zeros(value: &[u8], params: &Params, key: &[u8]) -> Result<Blob> {
-    if key.len() <= HALF {
+    if key.len() <= SEMIBLOCK {
         let message = format!("AES key wrap takes keys of 9 bytes or more, not {}", key.len());
         return Err(Job::Wrap.bad_length(message));
     }
-    kw(Job::Wrap, value, params, &padding::with_zeros(key, HALF))
+    kw(Job::Wrap, value, params, &padding::with_zeros(key, SEMIBLOCK))
 }
 
 /// Wraps or unwraps with KW after PKCS#7 padding to half blocks (PKCS#11 3.2, `CKM_AES_KEY_WRAP_PKCS7`). The data has at least 8
 /// bytes, because KW needs two half blocks.
 pub(super) fn kw_pkcs7(job: Job, value: &[u8], params: &Params, data: &[u8]) -> Result<Blob> {
     if job.encrypts() {
-        if data.len() < HALF {
+        if data.len() < SEMIBLOCK {
             return Err(job.bad_length(format!("AES key wrap takes 8 bytes or more, not {}", data.len())));
         }
-        let (padding, count) = padding::pad(data.len(), HALF);
+        let (padding, count) = padding::pad(data.len(), SEMIBLOCK);
         let mut padded = Blob::from(data);
         padded.extend(&padding[..count]);
         return kw(job, value, params, &padded);
     }
     let mut padded = kw(job, value, params, data)?;
-    let last = padded.len() - HALF;
+    let last = padded.len() - SEMIBLOCK;
     let len = padding::unpad(&padded[last..]).ok_or_else(|| job.corrupt())?;
     padded.truncate(last + len);
     Ok(padded)
@@ -93,14 +91,14 @@ pub(super) fn kwp(job: Job, value: &[u8], params: &Params, data: &[u8]) -> Resul
         let len = u32::try_from(data.len()).ok().filter(|len| *len > 0).ok_or_else(|| {
             job.bad_length(format!("AES key wrap with padding takes 1 to 2^32-1 bytes, not {}", data.len()))
         })?;
-        let mut out = Blob::zeroed(HALF + data.len().next_multiple_of(HALF));
+        let mut out = Blob::zeroed(SEMIBLOCK + data.len().next_multiple_of(SEMIBLOCK));
         out[..4].copy_from_slice(&icv);
-        out[4..HALF].copy_from_slice(&len.to_be_bytes());
-        out[HALF..HALF + data.len()].copy_from_slice(data);
+        out[4..SEMIBLOCK].copy_from_slice(&len.to_be_bytes());
+        out[SEMIBLOCK..SEMIBLOCK + data.len()].copy_from_slice(data);
         forward(&cipher, &mut out);
         return Ok(out);
     }
-    if data.len() < BLOCK || !data.len().is_multiple_of(HALF) {
+    if data.len() < BLOCK || !data.len().is_multiple_of(SEMIBLOCK) {
         return Err(job.bad_length(format!(
             "AES key wrap with padding yields 16 bytes or more, in steps of 8, not {}",
             data.len()
@@ -108,22 +106,22 @@ pub(super) fn kwp(job: Job, value: &[u8], params: &Params, data: &[u8]) -> Resul
     }
     let mut halves = Blob::from(data);
     let found = backward(&cipher, &mut halves);
-    let padded = &halves[HALF..];
+    let padded = &halves[SEMIBLOCK..];
     let len = kwp_len(&found, icv, padded).ok_or_else(|| job.corrupt())?;
     Ok(Blob::from(&padded[..len]))
 }
 
 /// Returns the data's length, if the initial value, the length and the padding are right. Neither the result nor the time reveals
 /// which of them is wrong (RFC 5649 section 3).
-fn kwp_len(found: &[u8; HALF], icv: [u8; 4], padded: &[u8]) -> Option<usize> {
+fn kwp_len(found: &[u8; SEMIBLOCK], icv: [u8; 4], padded: &[u8]) -> Option<usize> {
     let mut len = [0; 4];
     len.copy_from_slice(&found[4..]);
     let len = u32::from_be_bytes(len);
     let most = u32::try_from(padded.len()).ok()?;
     // `padded` has at least 8 bytes. The last half block has 1 to 8 bytes of data.
-    let least = most - HALF as u32 + 1;
+    let least = most - SEMIBLOCK as u32 + 1;
     let mut good: Choice = found[..4].ct_eq(&icv) & !len.ct_gt(&most) & !least.ct_gt(&len);
-    for (place, byte) in (least..most).zip(&padded[padded.len() - HALF + 1..]) {
+    for (place, byte) in (least..most).zip(&padded[padded.len() - SEMIBLOCK + 1..]) {
         let is_data = len.ct_gt(&place);
         good &= is_data | byte.ct_eq(&0);
     }
@@ -155,44 +153,44 @@ fn forward(cipher: &BlockCipher, halves: &mut [u8]) {
         halves.copy_from_slice(&*block);
         return;
     }
-    let (first, rest) = halves.split_at_mut(HALF);
-    block[..HALF].copy_from_slice(first);
+    let (first, rest) = halves.split_at_mut(SEMIBLOCK);
+    block[..SEMIBLOCK].copy_from_slice(first);
     let mut step: u64 = 0;
     for _ in 0..6 {
-        for half in rest.chunks_exact_mut(HALF) {
+        for half in rest.chunks_exact_mut(SEMIBLOCK) {
             step += 1;
-            block[HALF..].copy_from_slice(half);
+            block[SEMIBLOCK..].copy_from_slice(half);
             cipher.apply(&mut block);
             count(&mut block, step);
-            half.copy_from_slice(&block[HALF..]);
+            half.copy_from_slice(&block[SEMIBLOCK..]);
         }
     }
-    first.copy_from_slice(&block[..HALF]);
+    first.copy_from_slice(&block[..SEMIBLOCK]);
 }
 
 /// Applies the inverse of [`forward`]. Returns the first half block, which the caller must check.
-fn backward(cipher: &BlockCipher, halves: &mut [u8]) -> Zeroizing<[u8; HALF]> {
-    let mut found = Zeroizing::new([0; HALF]);
+fn backward(cipher: &BlockCipher, halves: &mut [u8]) -> Zeroizing<[u8; SEMIBLOCK]> {
+    let mut found = Zeroizing::new([0; SEMIBLOCK]);
     let mut block = Zeroizing::new([0; BLOCK]);
-    let (first, rest) = halves.split_at_mut(HALF);
-    block[..HALF].copy_from_slice(first);
-    if rest.len() == HALF {
-        block[HALF..].copy_from_slice(rest);
+    let (first, rest) = halves.split_at_mut(SEMIBLOCK);
+    block[..SEMIBLOCK].copy_from_slice(first);
+    if rest.len() == SEMIBLOCK {
+        block[SEMIBLOCK..].copy_from_slice(rest);
         cipher.apply(&mut block);
-        rest.copy_from_slice(&block[HALF..]);
+        rest.copy_from_slice(&block[SEMIBLOCK..]);
     } else {
-        let mut step = (rest.len() / HALF * 6) as u64;
+        let mut step = (rest.len() / SEMIBLOCK * 6) as u64;
         for _ in 0..6 {
-            for half in rest.chunks_exact_mut(HALF).rev() {
+            for half in rest.chunks_exact_mut(SEMIBLOCK).rev() {
                 count(&mut block, step);
-                block[HALF..].copy_from_slice(half);
+                block[SEMIBLOCK..].copy_from_slice(half);
                 cipher.apply(&mut block);
-                half.copy_from_slice(&block[HALF..]);
+                half.copy_from_slice(&block[SEMIBLOCK..]);
                 step -= 1;
             }
         }
     }
-    found.copy_from_slice(&block[..HALF]);
+    found.copy_from_slice(&block[..SEMIBLOCK]);
     found
 }
 

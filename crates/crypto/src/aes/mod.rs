@@ -15,6 +15,7 @@ mod known_answers;
 #[cfg(test)]
 mod tests;
 
+use strongroom_model::algorithm_sizes::GENERATED_IV;
 use strongroom_model::{
     Algorithm, Blob, Error, MechanismSpec, MechanismType, Params, Result, ReturnCode, limits,
 };
@@ -82,9 +83,6 @@ impl AlgorithmFamily for Aes {
 
 /// The longest tag in bytes.
 const TAG: usize = 16;
-
-/// The length of a generated IV in bytes.
-const MADE_IV: usize = 12;
 
 /// Returns whether a value can be a key of XTS: two AES keys that differ (FIPS 140-3 IG C.I).
 pub(crate) fn is_xts_key(value: &[u8]) -> bool {
@@ -216,9 +214,9 @@ fn with_made_iv<'a>(
         return Ok(None);
     }
     let (iv, data) = if job.encrypts() {
-        (random::blob(MADE_IV), data)
+        (random::blob(GENERATED_IV), data)
     } else {
-        let parts = data.split_at_checked(MADE_IV);
+        let parts = data.split_at_checked(GENERATED_IV);
         let (iv, rest) = parts.ok_or_else(|| job.bad_length("the data is shorter than an IV"))?;
         (Blob::from(iv), rest)
     };

@@ -1,10 +1,11 @@
 //! AES encryption and decryption of data in parts.
 
+use strongroom_model::algorithm_sizes::{DES_BLOCK, MAX_IV};
 use strongroom_model::{Algorithm, Blob, Error, MechanismSpec, Params, Result, ReturnCode, limits};
 
 use super::{Job, bad_params, check_key, finish_gcm, library_failed, padding};
 use crate::ffi::Failed;
-use crate::ffi::cipher::{BLOCK, Cipher, DES_BLOCK, Mode};
+use crate::ffi::cipher::{BLOCK, Cipher, Mode};
 use crate::stream::Running;
 
 /// A running encryption or decryption of data in parts of any size. Operations in one call and those with DES use it, too.
@@ -249,14 +250,11 @@ pub(super) struct Gcm<'a> {
 }
 
 impl<'a> Gcm<'a> {
-    /// The longest IV in bytes.
-    const MAX_IV: usize = 1024;
-
     pub(super) fn from_params(params: &'a Params) -> Result<Self> {
         let Params::Gcm { iv, aad, tag_bits } = params else {
             return Err(bad_params("AES-GCM takes an IV, additional data and a tag's length"));
         };
-        if !(1..=Self::MAX_IV).contains(&iv.len()) {
+        if !(1..=MAX_IV).contains(&iv.len()) {
             return Err(bad_params(format!("the IV of AES-GCM has 1 to 1024 bytes, not {}", iv.len())));
         }
         if !(8..=128).contains(tag_bits) || !tag_bits.is_multiple_of(8) {

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use ed448_goldilocks::shake::Shake256;
 use ed448_goldilocks::shake::digest::Update;
 use ed448_goldilocks::{PreHasherXof, Signature, SigningKey, VerifyingKey};
+use strongroom_model::algorithm_sizes::MAX_CONTEXT;
 use strongroom_model::{Attributes, Blob, Error, Hash, Params, Result, ReturnCode, limits};
 
 use crate::family::{AlgorithmFamily, Job, Order, no_params};
@@ -20,8 +21,6 @@ use crate::operation::Input;
 use crate::stream::{self, Running, StreamKind};
 use crate::{Key, KeyPair, digest, random};
 
-/// The longest context in bytes (RFC 8032 sections 5.1 and 5.2).
-const MAX_CONTEXT: usize = 255;
 /// The most data of a signature in parts, in bytes. The pure schemes hash it twice, so all of it is kept.
 const MAX_GATHERED: usize = limits::MAX_DATA;
 /// Length of an Ed448 signature in bytes.

@@ -8,15 +8,13 @@ use std::os::raw::{c_int, c_void};
 use std::ptr::{self, NonNull};
 
 use aws_lc_sys as c;
+use strongroom_model::algorithm_sizes::{AES_BLOCK, DES_BLOCK};
 use zeroize::{Zeroize, Zeroizing};
 
 use super::{Failed, check, failed, non_null};
 
 /// The length of a block of AES in bytes.
-pub(crate) const BLOCK: usize = 16;
-
-/// The length of a block of DES in bytes.
-pub(crate) const DES_BLOCK: usize = 8;
+pub(crate) const BLOCK: usize = AES_BLOCK;
 
 /// The most data in one call of AWS-LC, whose lengths are C ints.
 const CHUNK: usize = 1 << 30;

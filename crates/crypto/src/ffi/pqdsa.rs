@@ -5,6 +5,7 @@ use aws_lc_sys::{
     EVP_PKEY_verify, EVP_PKEY_verify_init, NID_MLDSA44, NID_MLDSA65, NID_MLDSA87,
 };
 use strongroom_model::Blob;
+use strongroom_model::algorithm_sizes::{ML_DSA_SIGNATURES, MU};
 
 use super::pkey::Pkey;
 use super::{Failed, check, failed};
@@ -19,8 +20,6 @@ pub(crate) enum Dsa {
 
 /// Length of the seed (xi) in bytes.
 pub(crate) const SEED: usize = 32;
-/// Length of mu, which represents the message, in bytes.
-pub(crate) const MU: usize = 64;
 
 impl Dsa {
     /// Returns the length of the public key in bytes.
@@ -44,9 +43,9 @@ impl Dsa {
     /// Returns the length of a signature in bytes.
     pub(crate) const fn signature_len(self) -> usize {
         match self {
-            Self::MlDsa44 => 2420,
-            Self::MlDsa65 => 3309,
-            Self::MlDsa87 => 4627,
+            Self::MlDsa44 => ML_DSA_SIGNATURES[0],
+            Self::MlDsa65 => ML_DSA_SIGNATURES[1],
+            Self::MlDsa87 => ML_DSA_SIGNATURES[2],
         }
     }
 

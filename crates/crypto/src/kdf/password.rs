@@ -1,13 +1,11 @@
 //! Keys from passwords: PBKDF2 (RFC 8018) and PKCS #12's own function (RFC 7292 appendix B).
 
+use strongroom_model::algorithm_sizes::DES_BLOCK;
 use strongroom_model::{Blob, Error, Hash, KeyType, PasswordBased, Result, ReturnCode, limits};
 
 use crate::digest::digest_into;
 use crate::family::{Derived, Order};
 use crate::ffi::derive as ffi;
-
-/// Length of the initialisation vectors of DES.
-const DES_BLOCK: usize = 8;
 
 /// The purposes of PKCS #12's function (RFC 7292 appendix B.3).
 #[derive(Clone, Copy, Debug)]

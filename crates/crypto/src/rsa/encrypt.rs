@@ -1,20 +1,21 @@
 //! Encryption: RSAES-PKCS1-v1_5, RSAES-OAEP and raw RSA.
 
+use strongroom_model::algorithm_sizes::{MIN_RSA_BITS, PKCS1_OVERHEAD};
 use strongroom_model::{Algorithm, Blob, Error, MechanismSpec, Params, Result, ReturnCode};
 
-use super::{MIN_BITS, RsaPrivate, RsaPublic, pkcs1};
+use super::{RsaPrivate, RsaPublic, pkcs1};
 use crate::ffi::rsa::Oaep;
 
 pub(crate) fn encrypt(key: &RsaPublic, spec: &MechanismSpec, params: &Params, data: &[u8]) -> Result<Blob> {
     let scheme = Scheme::new(spec, params)?;
-    if key.bits() < MIN_BITS {
+    if key.bits() < MIN_RSA_BITS {
         return Err(Error::new(
             ReturnCode::KEY_SIZE_RANGE,
-            format!("a {}-bit key can only verify: encryption needs {MIN_BITS} bits", key.bits()),
+            format!("a {}-bit key can only verify: encryption needs {MIN_RSA_BITS} bits", key.bits()),
         ));
     }
     let longest = match scheme {
-        Scheme::Pkcs1 => key.len() - pkcs1::OVERHEAD,
+        Scheme::Pkcs1 => key.len() - PKCS1_OVERHEAD,
         Scheme::Oaep(oaep) => longest_in_oaep(key, oaep)?,
         Scheme::Raw => key.len(),
     };
@@ -68,7 +69,7 @@ pub(crate) fn decrypt(
             })
         }
         Scheme::Pkcs1 => {
-            let longest = public.len() - pkcs1::OVERHEAD;
+            let longest = public.len() - PKCS1_OVERHEAD;
             let possible: Vec<u32> =
                 lengths.iter().filter(|len| **len <= longest).map(|len| *len as u32).collect();
             if possible.is_empty() && !lengths.is_empty() {

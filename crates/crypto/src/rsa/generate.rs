@@ -1,8 +1,9 @@
 //! Generates RSA key pairs.
 
+use strongroom_model::algorithm_sizes::MIN_RSA_BITS;
 use strongroom_model::{AttributeType, Attributes, Error, Result, ReturnCode};
 
-use super::{MAX_BITS, MIN_BITS, RsaPrivate, public_attributes};
+use super::{MAX_BITS, RsaPrivate, public_attributes};
 use crate::ffi::bignum::Number;
 use crate::ffi::{Failed, dh};
 use crate::{Key, KeyPair};
@@ -25,11 +26,11 @@ pub(super) fn pair(template: &Attributes) -> Result<KeyPair> {
     })?;
     let bits = u32::try_from(bits)
         .ok()
-        .filter(|bits| (MIN_BITS..=MAX_BITS).contains(bits) && bits % 2 == 0)
+        .filter(|bits| (MIN_RSA_BITS..=MAX_BITS).contains(bits) && bits % 2 == 0)
         .ok_or_else(|| {
             Error::new(
                 ReturnCode::KEY_SIZE_RANGE,
-                format!("an RSA modulus has an even number of {MIN_BITS} to {MAX_BITS} bits, not {bits}"),
+                format!("an RSA modulus has an even number of {MIN_RSA_BITS} to {MAX_BITS} bits, not {bits}"),
             )
         })?;
     let exponent = template.bytes(AttributeType::PUBLIC_EXPONENT).unwrap_or(&USUAL_EXPONENT);

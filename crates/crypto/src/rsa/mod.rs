@@ -26,8 +26,6 @@ use crate::operation::{Input, recoded};
 use crate::stream::StreamKind;
 use crate::{Key, KeyPair, digest};
 
-/// The smallest modulus of a private key in bits, and of a public key that encrypts.
-pub(crate) const MIN_BITS: u32 = 1024;
 /// The smallest modulus of a public key in bits. Old signatures can be verified with it.
 pub(crate) const MIN_PUBLIC_BITS: u32 = 512;
 /// The largest modulus in bits.

@@ -1,8 +1,9 @@
 //! Converts the numbers of an RSA key from and to attributes, and computes missing ones.
 
+use strongroom_model::algorithm_sizes::MIN_RSA_BITS;
 use strongroom_model::{AttributeType, Attributes, Error, Result, ReturnCode};
 
-use super::{MAX_BITS, MIN_BITS, MIN_PUBLIC_BITS};
+use super::{MAX_BITS, MIN_PUBLIC_BITS};
 use crate::ffi::Failed;
 use crate::ffi::bignum::Number;
 use crate::ffi::rsa::PrivateNumbers;
@@ -20,7 +21,7 @@ const BASES: [u64; 40] = [
 /// Returns a private key's numbers, and computes missing ones. AWS-LC checks later that they belong together.
 pub(crate) fn complete(attributes: &Attributes) -> Result<PrivateNumbers> {
     let n = required(attributes, AttributeType::MODULUS)?;
-    check_modulus(&n, MIN_BITS)?;
+    check_modulus(&n, MIN_RSA_BITS)?;
     let d = required(attributes, AttributeType::PRIVATE_EXPONENT)?;
     if d >= n {
         return Err(inconsistent());

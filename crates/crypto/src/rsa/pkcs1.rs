@@ -1,13 +1,11 @@
 //! PKCS #1 v1.5 padding (RFC 8017 sections 7.2 and 9.2).
 
 use strongroom_model::Hash;
+use strongroom_model::algorithm_sizes::PKCS1_OVERHEAD;
 use subtle::{Choice, ConditionallySelectable, ConstantTimeEq, ConstantTimeGreater};
 use zeroize::Zeroizing;
 
 use crate::mac;
-
-/// The shortest padding in bytes.
-pub(super) const OVERHEAD: usize = 11;
 
 /// Returns the DigestInfo of a digest.
 pub(super) fn digest_info(hash: Hash, digest: &[u8]) -> Vec<u8> {
@@ -98,7 +96,7 @@ fn message_len(block: &[u8]) -> (Choice, u32) {
 fn alternative(ciphertext: &[u8], secret: &[u8], len: usize) -> (Zeroizing<Vec<u8>>, u32) {
     let key = Zeroizing::new(mac::hmac(Hash::Sha256, secret, &[ciphertext]));
     let lengths = stretch(&key, b"length", 256);
-    let longest = (len - OVERHEAD) as u32;
+    let longest = (len - PKCS1_OVERHEAD) as u32;
     // The smallest 2^x - 1 that isn't below the longest length.
     let mask = (longest + 1).next_power_of_two() - 1;
     let mut chosen = 0;

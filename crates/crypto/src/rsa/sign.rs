@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use strongroom_model::algorithm_sizes::PKCS1_OVERHEAD;
 use strongroom_model::{Algorithm, Blob, Error, Hash, MechanismSpec, Params, Result, ReturnCode};
 
 use super::{RsaPrivate, RsaPublic, pkcs1, x931};
@@ -84,10 +85,10 @@ fn to_pad<'a>(
         Some(hash) => pkcs1::digest_info(hash, &hashed(hash, input)?).into(),
         None => Cow::from(input.bytes()),
     };
-    if data.len() > key.len() - pkcs1::OVERHEAD {
+    if data.len() > key.len() - PKCS1_OVERHEAD {
         return Err(Error::new(
             ReturnCode::DATA_LEN_RANGE,
-            format!("the key signs up to {} bytes, not {}", key.len() - pkcs1::OVERHEAD, data.len()),
+            format!("the key signs up to {} bytes, not {}", key.len() - PKCS1_OVERHEAD, data.len()),
         ));
     }
     Ok(data)

@@ -1,5 +1,6 @@
 //! Signatures of ANSI X9.31 (PKCS#11 3.2, "ANSI X9.31 RSA"), for applications that still need them.
 
+use strongroom_model::algorithm_sizes::X931_STEP;
 use strongroom_model::{Blob, Error, Hash, MechanismSpec, Params, Result, ReturnCode};
 
 use super::sign::hashed;
@@ -12,8 +13,6 @@ use crate::operation::Input;
 const LAST: u8 = 0xcc;
 /// The shortest header in bytes.
 const OVERHEAD: usize = 2;
-/// The standard's moduli have 1,024 bits and more in these steps.
-const STEP: u32 = 256;
 
 /// Signs. Returns the smaller of the two valid numbers.
 pub(super) fn sign(
@@ -53,12 +52,12 @@ pub(super) fn verify(
 /// Checks that the standard allows the length of the modulus.
 pub(super) fn check(key: &RsaPublic, params: &Params) -> Result<()> {
     no_params(params)?;
-    if key.bits().is_multiple_of(STEP) {
+    if key.bits().is_multiple_of(X931_STEP) {
         return Ok(());
     }
     Err(Error::new(
         ReturnCode::KEY_SIZE_RANGE,
-        format!("ANSI X9.31 takes moduli of 1,024 bits and more in steps of {STEP}, not {}", key.bits()),
+        format!("ANSI X9.31 takes moduli of 1,024 bits and more in steps of {X931_STEP}, not {}", key.bits()),
     ))
 }
 

@@ -5,13 +5,13 @@ use super::*;
 const ENCRYPT: Direction = Direction::Encrypt;
 const DECRYPT: Direction = Direction::Decrypt;
 const STREAMED: [Cipher; 9] = [
-    Cipher::Blocks(BLOCK),
-    Cipher::Padded(BLOCK),
+    Cipher::Blocks(AES_BLOCK),
+    Cipher::Padded(AES_BLOCK),
     Cipher::Blocks(DES_BLOCK),
     Cipher::Padded(DES_BLOCK),
     Cipher::Bytes,
-    Cipher::Stealing { held: BLOCK },
-    Cipher::Stealing { held: BLOCK + 1 },
+    Cipher::Stealing { held: AES_BLOCK },
+    Cipher::Stealing { held: AES_BLOCK + 1 },
     Cipher::Tagged { tag: 16 },
     Cipher::Sealed { tag: 12, stated: None },
 ];
@@ -103,11 +103,11 @@ fn rsa_leaves_room_for_its_padding() {
 
 #[test]
 fn lengths_of_secret_key_ciphers() {
-    assert_eq!(exact(Cipher::Padded(BLOCK).whole(ENCRYPT, 0)), 16);
-    assert_eq!(exact(Cipher::Padded(BLOCK).whole(ENCRYPT, 16)), 32);
-    assert_eq!(Cipher::Padded(BLOCK).whole(DECRYPT, 32).unwrap(), Size::at_most(32));
-    assert!(Cipher::Padded(BLOCK).whole(DECRYPT, 0).is_err());
-    assert!(Cipher::Blocks(BLOCK).whole(ENCRYPT, 17).is_err());
+    assert_eq!(exact(Cipher::Padded(AES_BLOCK).whole(ENCRYPT, 0)), 16);
+    assert_eq!(exact(Cipher::Padded(AES_BLOCK).whole(ENCRYPT, 16)), 32);
+    assert_eq!(Cipher::Padded(AES_BLOCK).whole(DECRYPT, 32).unwrap(), Size::at_most(32));
+    assert!(Cipher::Padded(AES_BLOCK).whole(DECRYPT, 0).is_err());
+    assert!(Cipher::Blocks(AES_BLOCK).whole(ENCRYPT, 17).is_err());
     assert_eq!(exact(Cipher::Tagged { tag: 12 }.whole(DECRYPT, 12)), 0);
     assert!(Cipher::Tagged { tag: 16 }.whole(DECRYPT, 15).is_err());
     assert_eq!(exact(Cipher::KeyWrap.whole(ENCRYPT, 16)), 24);
@@ -119,7 +119,7 @@ fn lengths_of_secret_key_ciphers() {
 
 #[test]
 fn absurd_lengths_are_refused() {
-    for cipher in [Cipher::Padded(BLOCK), Cipher::Bytes, Cipher::KeyWrapPad, Cipher::Tagged { tag: 16 }] {
+    for cipher in [Cipher::Padded(AES_BLOCK), Cipher::Bytes, Cipher::KeyWrapPad, Cipher::Tagged { tag: 16 }] {
         assert!(cipher.whole(ENCRYPT, usize::MAX).is_err());
     }
     assert!(Cipher::Bytes.last(ENCRYPT, u64::MAX).is_err());
@@ -144,11 +144,11 @@ fn parts_and_the_last_one_add_up_to_the_whole() {
 
 #[test]
 fn decryption_with_padding_holds_back_a_block() {
-    assert_eq!(Cipher::Padded(BLOCK).part(DECRYPT, 0, 16), 0);
-    assert_eq!(Cipher::Padded(BLOCK).part(DECRYPT, 16, 15), 0);
-    assert_eq!(Cipher::Padded(BLOCK).part(DECRYPT, 16, 16), 16);
-    assert_eq!(Cipher::Padded(BLOCK).part(DECRYPT, 0, 32), 16);
-    assert_eq!(Cipher::Padded(BLOCK).last(DECRYPT, 32).unwrap(), Size::at_most(16));
+    assert_eq!(Cipher::Padded(AES_BLOCK).part(DECRYPT, 0, 16), 0);
+    assert_eq!(Cipher::Padded(AES_BLOCK).part(DECRYPT, 16, 15), 0);
+    assert_eq!(Cipher::Padded(AES_BLOCK).part(DECRYPT, 16, 16), 16);
+    assert_eq!(Cipher::Padded(AES_BLOCK).part(DECRYPT, 0, 32), 16);
+    assert_eq!(Cipher::Padded(AES_BLOCK).last(DECRYPT, 32).unwrap(), Size::at_most(16));
     assert_eq!(Cipher::Tagged { tag: 16 }.part(DECRYPT, 0, 100), 0);
     assert_eq!(exact(Cipher::Tagged { tag: 16 }.last(DECRYPT, 100)), 84);
 }

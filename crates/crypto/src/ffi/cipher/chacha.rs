@@ -3,15 +3,16 @@
 use std::ptr::{self, NonNull};
 
 use aws_lc_sys as c;
+use strongroom_model::algorithm_sizes::{CHACHA20_BLOCK, POLY1305_TAG};
 
 use crate::ffi::{Failed, check, failed, non_null};
 
 /// The length of a key in bytes.
 pub(crate) const KEY: usize = 32;
 /// The length of a block of the key stream in bytes.
-pub(crate) const BLOCK: usize = 64;
+pub(crate) const BLOCK: usize = CHACHA20_BLOCK;
 /// The length of a tag in bytes.
-pub(crate) const TAG: usize = 16;
+pub(crate) const TAG: usize = POLY1305_TAG;
 
 /// Encrypts or decrypts `data`, beginning with block `counter`. `out` has the same length. Block 0 follows block 2^32 - 1.
 pub(crate) fn apply(key: &[u8; KEY], nonce: &[u8; 12], counter: u32, data: &[u8], out: &mut [u8]) {

@@ -3,6 +3,7 @@
 use strongroom_model::Hash;
 
 use crate::ffi::mac as ffi;
+use crate::ffi::shake::Shake;
 
 /// Returns the digest of the concatenated parts.
 pub fn digest(hash: Hash, parts: &[&[u8]]) -> Vec<u8> {
@@ -21,6 +22,39 @@ pub(crate) fn digest_into(hash: Hash, parts: &[&[u8]], out: &mut [u8]) {
         digest.update(part).expect(OUT_OF_MEMORY);
     }
     digest.finish(out).expect(OUT_OF_MEMORY);
+}
+
+/// Returns a hash's object identifier in DER, with tag and length.
+pub(crate) fn oid(hash: Hash) -> &'static [u8] {
+    match hash {
+        // 1.2.840.113549.2.5
+        Hash::Md5 => &[0x06, 0x08, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x02, 0x05],
+        // 1.3.14.3.2.26
+        Hash::Sha1 => &[0x06, 0x05, 0x2b, 0x0e, 0x03, 0x02, 0x1a],
+        Hash::Sha256 => &const { nist_oid(1) },
+        Hash::Sha384 => &const { nist_oid(2) },
+        Hash::Sha512 => &const { nist_oid(3) },
+        Hash::Sha224 => &const { nist_oid(4) },
+        Hash::Sha512_224 => &const { nist_oid(5) },
+        Hash::Sha512_256 => &const { nist_oid(6) },
+        Hash::Sha3_224 => &const { nist_oid(7) },
+        Hash::Sha3_256 => &const { nist_oid(8) },
+        Hash::Sha3_384 => &const { nist_oid(9) },
+        Hash::Sha3_512 => &const { nist_oid(10) },
+    }
+}
+
+/// As [`oid`], for SHAKE.
+pub(crate) fn shake_oid(shake: Shake) -> &'static [u8] {
+    match shake {
+        Shake::Shake128 => &const { nist_oid(11) },
+        Shake::Shake256 => &const { nist_oid(12) },
+    }
+}
+
+/// Returns an object identifier below 2.16.840.1.101.3.4.2, where NIST's hashes are.
+const fn nist_oid(last: u8) -> [u8; 11] {
+    [0x06, 0x09, 0x60, 0x86, 0x48, 0x01, 0x65, 0x03, 0x04, 0x02, last]
 }
 
 /// A running digest of data in parts.

@@ -10,7 +10,7 @@ use strongroom_model::{
 };
 
 use crate::Key;
-use crate::digest::digest;
+use crate::digest::{digest, oid, shake_oid};
 use crate::family::Job;
 use crate::ffi::shake::{Shake, Sponge};
 use crate::operation::{self, Input};
@@ -82,12 +82,12 @@ impl<'a> Framing<'a> {
     /// Returns the prefix of the message or its digest.
     pub(crate) fn prefix(&self) -> Vec<u8> {
         let (separator, oid) = match self.form {
-            Form::Pure | Form::Mu => (0, None),
-            Form::Hashed(prehash) | Form::OfDigest(prehash) => (1, Some(prehash.oid())),
+            Form::Pure | Form::Mu => (0, &[][..]),
+            Form::Hashed(prehash) | Form::OfDigest(prehash) => (1, prehash.oid()),
         };
         // It's at most 255.
         let len = self.context.len() as u8;
-        [&[separator, len][..], self.context, oid.as_ref().map_or(&[], <[u8; 11]>::as_slice)].concat()
+        [&[separator, len][..], self.context, oid].concat()
     }
 
     /// Returns the data after the prefix: the message or its digest, which is computed if necessary.
@@ -144,25 +144,12 @@ impl Prehash {
         }
     }
 
-    /// Returns the object identifier in DER. NIST's hashes are below 2.16.840.1.101.3.4.2.
-    fn oid(self) -> [u8; 11] {
-        let last = match self {
-            Self::Hash(Hash::Sha256) => 1,
-            Self::Hash(Hash::Sha384) => 2,
-            Self::Hash(Hash::Sha512) => 3,
-            Self::Hash(Hash::Sha224) => 4,
-            Self::Hash(Hash::Sha512_224) => 5,
-            Self::Hash(Hash::Sha512_256) => 6,
-            Self::Hash(Hash::Sha3_224) => 7,
-            Self::Hash(Hash::Sha3_256) => 8,
-            Self::Hash(Hash::Sha3_384) => 9,
-            Self::Hash(Hash::Sha3_512) => 10,
-            Self::Shake(Shake::Shake128) => 11,
-            Self::Shake(Shake::Shake256) => 12,
-            // `of` refuses these.
-            Self::Hash(Hash::Sha1 | Hash::Md5) => unreachable!("a hash that signs nothing here"),
-        };
-        [0x06, 0x09, 0x60, 0x86, 0x48, 0x01, 0x65, 0x03, 0x04, 0x02, last]
+    /// Returns the object identifier in DER.
+    fn oid(self) -> &'static [u8] {
+        match self {
+            Self::Hash(hash) => oid(hash),
+            Self::Shake(shake) => shake_oid(shake),
+        }
     }
 
     fn digest(self, message: &[u8]) -> Result<Vec<u8>> {

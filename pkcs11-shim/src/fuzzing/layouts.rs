@@ -43,8 +43,8 @@ pub(super) const GCM_WRAP: Layout = &[Pointer, Length, Number, Number, Pointer, 
 pub(super) const CCM_WRAP: Layout = &[Number, Pointer, Length, Number, Number, Pointer, Length, Number];
 
 /// Mechanisms of AWS CloudHSM.
-const CLOUDHSM_AES_GCM: u64 = CKM_VENDOR_DEFINED | 0x1087;
-const CLOUDHSM_KDF: u64 = CKM_VENDOR_DEFINED | 1;
+const CLOUDHSM_AES_GCM: u64 = MechanismType::CLOUDHSM_AES_GCM.0;
+const CLOUDHSM_KDF: u64 = MechanismType::CLOUDHSM_SP800_108_COUNTER_KDF.0;
 /// A mechanism of this module's own.
 const EXTERNAL_MU: u64 = MechanismType::STRONGROOM_ML_DSA_EXTERNAL_MU.0;
 

@@ -151,10 +151,7 @@ impl Parameter {
 
     /// Returns the hash of an HMAC. The standard has the digest mechanism here; Java's provider passes the HMAC mechanism.
     fn hash_of_prf(self, kind: u64) -> Result<Hash> {
-        match Hash::ALL.into_iter().find(|hash| hmac_of(*hash) == kind) {
-            Some(hash) => Ok(hash),
-            None => self.hash(kind),
-        }
+        Hash::from_hmac(MechanismType(kind)).map_or_else(|| self.hash(kind), Ok)
     }
 
     /// Returns the pseudorandom function of a MAC mechanism.
@@ -162,24 +159,7 @@ impl Parameter {
         if kind == CKM_AES_CMAC {
             return Ok(Prf::Cmac);
         }
-        let hmac = Hash::ALL.into_iter().find(|hash| hmac_of(*hash) == kind);
+        let hmac = Hash::from_hmac(MechanismType(kind));
         hmac.map(Prf::Hmac).ok_or_else(|| self.refusal("takes an HMAC or AES-CMAC as its PRF"))
-    }
-}
-
-const fn hmac_of(hash: Hash) -> u64 {
-    match hash {
-        Hash::Md5 => CKM_MD5_HMAC,
-        Hash::Sha1 => CKM_SHA_1_HMAC,
-        Hash::Sha224 => CKM_SHA224_HMAC,
-        Hash::Sha256 => CKM_SHA256_HMAC,
-        Hash::Sha384 => CKM_SHA384_HMAC,
-        Hash::Sha512 => CKM_SHA512_HMAC,
-        Hash::Sha512_224 => CKM_SHA512_224_HMAC,
-        Hash::Sha512_256 => CKM_SHA512_256_HMAC,
-        Hash::Sha3_224 => CKM_SHA3_224_HMAC,
-        Hash::Sha3_256 => CKM_SHA3_256_HMAC,
-        Hash::Sha3_384 => CKM_SHA3_384_HMAC,
-        Hash::Sha3_512 => CKM_SHA3_512_HMAC,
     }
 }

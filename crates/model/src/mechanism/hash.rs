@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Algorithm, MechanismSpec, MechanismType};
+use super::{Algorithm, MechanismType};
 
 /// A hash function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -95,10 +95,12 @@ impl Hash {
 
     /// Returns the hash of a digest mechanism such as `CKM_SHA256`.
     pub fn from_mechanism(kind: MechanismType) -> Option<Self> {
-        match kind.spec() {
-            Some(MechanismSpec { algorithm: Algorithm::Digest, hash, .. }) => *hash,
-            _ => None,
-        }
+        kind.spec().filter(|spec| spec.algorithm == Algorithm::Digest)?.hash
+    }
+
+    /// Returns the hash of an HMAC mechanism such as `CKM_SHA256_HMAC`; `None` for `CKM_SHA256_HMAC_GENERAL`.
+    pub fn from_hmac(kind: MechanismType) -> Option<Self> {
+        kind.spec().filter(|spec| spec.algorithm == Algorithm::Hmac)?.hash
     }
 
     /// Returns the hash of a mask generation function such as `CKG_MGF1_SHA256`.

@@ -9,9 +9,11 @@ use crate::KeyType;
 mod algorithm;
 pub mod algorithm_sizes;
 mod derivation;
+mod family;
 mod hash;
 mod numbers;
 mod params;
+mod result_length;
 mod signing;
 mod table;
 
@@ -20,8 +22,10 @@ pub use derivation::{
     AgreementKdf, ConnectionSizes, Hkdf, Ike, Kbkdf, KbkdfField, NumberFormat, PasswordBased, Prf, Randoms,
     Salt, Tls,
 };
+pub use family::Family;
 pub use hash::Hash;
 pub use params::Params;
+pub use result_length::ResultLength;
 pub use signing::{Hedge, SignContext};
 pub use table::MECHANISMS;
 

@@ -1,4 +1,4 @@
-//! The mechanism table.
+//! The mechanism table. `algorithm.rs` has the family and the length of the result for the algorithm in each row.
 
 use super::{Algorithm, Hash, MechanismSpec, MechanismType, Purposes, numbers};
 use crate::KeyType;

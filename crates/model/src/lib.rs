@@ -27,9 +27,9 @@ pub use handle::{Handle, NodeId, ObjectLocation};
 pub use hex::hex;
 pub use limits::{DEFAULT_PORT, Limits};
 pub use mechanism::{
-    AgreementKdf, Algorithm, ConnectionSizes, Hash, Hedge, Hkdf, Ike, Kbkdf, KbkdfField, MECHANISMS,
+    AgreementKdf, Algorithm, ConnectionSizes, Family, Hash, Hedge, Hkdf, Ike, Kbkdf, KbkdfField, MECHANISMS,
     Mechanism, MechanismSpec, MechanismType, NumberFormat, Params, PasswordBased, Prf, Purposes, Randoms,
-    Salt, SignContext, Tls, algorithm_sizes,
+    ResultLength, Salt, SignContext, Tls, algorithm_sizes,
 };
 pub use object::{KeyType, ObjectClass, ObjectInfo, Usage};
 pub use profile_settings::{CloudHsmOptions, HsmType, Mode, ProfileSettings, Quirk, Quirks};

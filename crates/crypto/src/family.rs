@@ -3,125 +3,39 @@
 use std::sync::Arc;
 
 use strongroom_model::{
-    Algorithm, Attributes, Blob, Error, Mechanism, MechanismSpec, Params, Result, ReturnCode,
+    Attributes, Blob, Error, Family, Mechanism, MechanismSpec, Params, Result, ReturnCode,
 };
 
 use crate::secret::{SecretKey, Secrets};
 use crate::stream::{self, Running, StreamKind};
-use crate::{Input, Key, KeyPair, aes, chacha, des, ec, edwards, kdf, mac, mlkem, montgomery, rsa};
+use crate::{
+    Input, Key, KeyPair, aes, chacha, des, dh, dsa, ec, edwards, hashbased, kdf, mac, mldsa, mlkem,
+    montgomery, rsa, slhdsa,
+};
 
-/// Returns the family of an algorithm; `None` for digests, which need no key, and for derivations from keys of all families.
-pub(crate) fn of(algorithm: Algorithm) -> Option<&'static dyn AlgorithmFamily> {
-    Some(match algorithm {
-        Algorithm::RsaKeyPairGen
-        | Algorithm::RsaPkcs
-        | Algorithm::RsaPss
-        | Algorithm::RsaOaep
-        | Algorithm::RsaX509
-        | Algorithm::RsaX931
-        | Algorithm::RsaAesKeyWrap => &rsa::Rsa,
-        Algorithm::EcKeyPairGen | Algorithm::Ecdsa | Algorithm::Ecdh | Algorithm::EcdhAesKeyWrap => &ec::Ec,
-        Algorithm::EdwardsKeyPairGen | Algorithm::Eddsa => &edwards::Edwards,
-        Algorithm::MontgomeryKeyPairGen => &montgomery::Montgomery,
-        Algorithm::AesKeyGen
-        | Algorithm::AesEcb
-        | Algorithm::AesCbc
-        | Algorithm::AesCbcPad
-        | Algorithm::AesCtr
-        | Algorithm::AesGcm
-        | Algorithm::AesCcm
-        | Algorithm::AesXts
-        | Algorithm::AesXtsKeyGen
-        | Algorithm::AesOfb
-        | Algorithm::AesCfb1
-        | Algorithm::AesCfb8
-        | Algorithm::AesCfb64
-        | Algorithm::AesCfb128
-        | Algorithm::AesCts
-        | Algorithm::AesKw
-        | Algorithm::AesKwPkcs7
-        | Algorithm::AesKwp => &aes::Aes,
-        Algorithm::DesKeyGen
-        | Algorithm::DesEcb
-        | Algorithm::DesCbc
-        | Algorithm::DesCbcPad
-        | Algorithm::DesOfb64
-        | Algorithm::DesOfb8
-        | Algorithm::DesCfb64
-        | Algorithm::DesCfb8 => &des::Des,
-        Algorithm::ChaChaKeyGen | Algorithm::ChaCha20 | Algorithm::ChaCha20Poly1305 => &chacha::ChaCha,
-        Algorithm::Hmac
-        | Algorithm::HmacGeneral
-        | Algorithm::AesCmac
-        | Algorithm::AesCmacGeneral
-        | Algorithm::AesMac
-        | Algorithm::AesMacGeneral
-        | Algorithm::AesXcbcMac
-        | Algorithm::AesXcbcMac96
-        | Algorithm::AesGmac
-        | Algorithm::DesCmac
-        | Algorithm::DesCmacGeneral
-        | Algorithm::DesMac
-        | Algorithm::DesMacGeneral
-        | Algorithm::Poly1305 => &mac::Mac,
-        Algorithm::MlKemKeyPairGen | Algorithm::MlKem => &mlkem::MlKem,
-        Algorithm::MlDsaKeyPairGen
-        | Algorithm::MlDsa
-        | Algorithm::HashMlDsa
-        | Algorithm::MlDsaOfDigest
-        | Algorithm::MlDsaMu => &crate::mldsa::MlDsa,
-        Algorithm::SlhDsaKeyPairGen
-        | Algorithm::SlhDsa
-        | Algorithm::HashSlhDsa
-        | Algorithm::SlhDsaOfDigest => &crate::slhdsa::SlhDsa,
-        Algorithm::Hss | Algorithm::Xmss | Algorithm::XmssMt => &crate::hashbased::HashBased,
-        Algorithm::ParameterGen
-        | Algorithm::SeededParameterGen
-        | Algorithm::DhKeyPairGen
-        | Algorithm::DhDerive
-        | Algorithm::X942Derive => &crate::dh::Dh,
-        Algorithm::DsaKeyPairGen | Algorithm::Dsa => &crate::dsa::Dsa,
-        Algorithm::PublicFromPrivate => return None,
-        Algorithm::KbkdfCounter
-        | Algorithm::KbkdfFeedback
-        | Algorithm::KbkdfDoublePipeline
-        | Algorithm::HkdfDerive
-        | Algorithm::HkdfData
-        | Algorithm::HkdfKeyGen
-        | Algorithm::Pbkdf2
-        | Algorithm::Pkcs12Pbe
-        | Algorithm::ConcatenateKey
-        | Algorithm::ConcatenateData
-        | Algorithm::ConcatenateToData
-        | Algorithm::XorData
-        | Algorithm::ExtractBits
-        | Algorithm::EncryptData
-        | Algorithm::HashDerive
-        | Algorithm::Shake128Derive
-        | Algorithm::Shake256Derive
-        | Algorithm::TlsPreMasterGen
-        | Algorithm::Ssl3Master
-        | Algorithm::Ssl3MasterDh
-        | Algorithm::Ssl3KeyAndMac
-        | Algorithm::Ssl3Mac
-        | Algorithm::TlsMaster
-        | Algorithm::TlsMasterDh
-        | Algorithm::TlsKeyAndMac
-        | Algorithm::TlsPrf
-        | Algorithm::Tls12Master
-        | Algorithm::Tls12MasterDh
-        | Algorithm::Tls12ExtendedMaster
-        | Algorithm::Tls12ExtendedMasterDh
-        | Algorithm::Tls12KeyAndMac
-        | Algorithm::Tls12KeySafe
-        | Algorithm::TlsMac
-        | Algorithm::TlsKdf
-        | Algorithm::Ike2PrfPlus
-        | Algorithm::IkePrf
-        | Algorithm::Ike1Prf
-        | Algorithm::Ike1Extended => &kdf::Kdf,
-        Algorithm::GenericKeyGen => &Secrets,
-        Algorithm::Digest => return None,
+/// Returns the implementation of a mechanism's family, if the mechanism has the purpose (`CKF_*`).
+fn family_for(spec: &MechanismSpec, purpose: u64) -> Option<&'static dyn AlgorithmFamily> {
+    if !spec.purposes.contains(purpose) {
+        return None;
+    }
+    Some(match spec.algorithm.family() {
+        Family::Rsa => &rsa::Rsa,
+        Family::Ec => &ec::Ec,
+        Family::Edwards => &edwards::Edwards,
+        Family::Montgomery => &montgomery::Montgomery,
+        Family::Aes => &aes::Aes,
+        Family::Des => &des::Des,
+        Family::ChaCha => &chacha::ChaCha,
+        Family::Mac => &mac::Mac,
+        Family::MlKem => &mlkem::MlKem,
+        Family::MlDsa => &mldsa::MlDsa,
+        Family::SlhDsa => &slhdsa::SlhDsa,
+        Family::HashBased => &hashbased::HashBased,
+        Family::Dh => &dh::Dh,
+        Family::Dsa => &dsa::Dsa,
+        Family::Kdf => &kdf::Kdf,
+        Family::Secrets => &Secrets,
+        Family::None => return None,
     })
 }
 
@@ -295,7 +209,7 @@ impl<'a> Job<'a> {
     /// `MECHANISM_INVALID` if the mechanism doesn't have the purpose.
     pub(crate) fn new(key: &'a Key, mechanism: &'a Mechanism, purpose: u64) -> Result<Self> {
         let spec = spec(mechanism)?;
-        let family = of(spec.algorithm).filter(|_| spec.purposes.contains(purpose)).ok_or_else(|| {
+        let family = family_for(spec, purpose).ok_or_else(|| {
             Error::new(ReturnCode::MECHANISM_INVALID, format!("{} doesn't support this operation", spec.name))
         })?;
         Ok(Self { key, spec, params: &mechanism.params, family })
@@ -337,7 +251,7 @@ impl<'a> Order<'a> {
     /// Checks that the mechanism has the purpose.
     pub(crate) fn new(mechanism: &'a Mechanism, purpose: u64) -> Result<Self> {
         let spec = spec(mechanism)?;
-        let family = of(spec.algorithm).filter(|_| spec.purposes.contains(purpose)).ok_or_else(|| {
+        let family = family_for(spec, purpose).ok_or_else(|| {
             Error::new(ReturnCode::MECHANISM_INVALID, format!("{} doesn't generate such keys", spec.name))
         })?;
         Ok(Self { spec, params: &mechanism.params, family })

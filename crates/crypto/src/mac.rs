@@ -3,8 +3,8 @@
 
 mod cbc;
 
-use strongroom_model::algorithm_sizes::{DES_BLOCK, MAX_IV};
-use strongroom_model::{Algorithm, Blob, Error, Hash, MechanismSpec, Params, Result, ReturnCode};
+use strongroom_model::algorithm_sizes::MAX_IV;
+use strongroom_model::{Algorithm, Blob, Error, Family, Hash, MechanismSpec, Params, Result, ReturnCode};
 use subtle::ConstantTimeEq;
 
 use self::cbc::CbcMac;
@@ -135,7 +135,7 @@ impl MacStream {
     }
 
     fn start(value: &[u8], spec: &MechanismSpec, params: &Params) -> Result<Self> {
-        let (full, usual, general) = lengths(spec)?;
+        let (full, general) = (full_len(spec)?, spec.takes_mac_len());
         check_key(value, spec)?;
         let len = match (params, spec.algorithm) {
             (Params::Gcm { iv, aad, tag_bits }, Algorithm::AesGmac) => {
@@ -145,7 +145,7 @@ impl MacStream {
                 let len = usize::try_from(*len).ok().filter(|len| (1..=full).contains(len));
                 len.ok_or_else(|| bad_params(format!("{} makes 1 to {full} bytes", spec.name)))?
             }
-            (Params::None, algorithm) if !general && algorithm != Algorithm::AesGmac => usual,
+            (Params::None, algorithm) if !general && algorithm != Algorithm::AesGmac => full,
             _ => return Err(bad_params(format!("{} takes other parameters", spec.name))),
         };
         let state = match (spec.algorithm, spec.hash) {
@@ -223,24 +223,13 @@ impl MacStream {
     }
 }
 
-/// Returns the full and the default length of a mechanism's MAC in bytes, and whether the caller can choose the length.
-fn lengths(spec: &MechanismSpec) -> Result<(usize, usize, bool)> {
-    Ok(match (spec.algorithm, spec.hash) {
-        (Algorithm::Hmac, Some(hash)) => (hash.len(), hash.len(), false),
-        (Algorithm::HmacGeneral, Some(hash)) => (hash.len(), hash.len(), true),
-        (Algorithm::AesCmac | Algorithm::AesXcbcMac | Algorithm::AesGmac | Algorithm::Poly1305, _) => {
-            (BLOCK, BLOCK, false)
-        }
-        (Algorithm::AesCmacGeneral | Algorithm::AesMacGeneral, _) => (BLOCK, BLOCK, true),
-        (Algorithm::AesMac, _) => (BLOCK, BLOCK / 2, false),
-        (Algorithm::AesXcbcMac96, _) => (BLOCK, 12, false),
-        (Algorithm::DesCmac, _) => (DES_BLOCK, DES_BLOCK, false),
-        (Algorithm::DesCmacGeneral | Algorithm::DesMacGeneral, _) => (DES_BLOCK, DES_BLOCK, true),
-        (Algorithm::DesMac, _) => (DES_BLOCK, DES_BLOCK / 2, false),
-        _ => {
-            let message = format!("{} isn't a message authentication code", spec.name);
-            return Err(Error::new(ReturnCode::MECHANISM_INVALID, message));
-        }
+/// Returns the length of a mechanism's MAC in bytes; the longest if the caller chooses it.
+fn full_len(spec: &MechanismSpec) -> Result<usize> {
+    spec.mac_len(&Params::None).filter(|_| spec.algorithm.family() == Family::Mac).ok_or_else(|| {
+        Error::new(
+            ReturnCode::MECHANISM_INVALID,
+            format!("{} isn't a message authentication code", spec.name),
+        )
     })
 }
 

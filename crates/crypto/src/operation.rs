@@ -1,4 +1,4 @@
-//! Operations with a key on all data at once. The family of the mechanism carries them out: `family.rs` has a table.
+//! Operations with a key on all data at once. The family of the mechanism carries them out (`family.rs`).
 
 use strongroom_model::{Blob, Error, Mechanism, Purposes, Result, ReturnCode};
 

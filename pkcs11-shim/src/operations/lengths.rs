@@ -1,12 +1,9 @@
 //! The lengths of results. With these the module answers queries for a length, and notices a small buffer, without a
-//! request.
+//! request. The table of algorithms has the rule for each one ([`ResultLength`]); this file applies it to key, parameters and data.
 
-use strongroom_model::algorithm_sizes::{
-    AES_BLOCK, CHACHA20_BLOCK, DES_BLOCK, GENERATED_IV, MAX_DATA_UNIT, PKCS1_OVERHEAD, POLY1305_TAG,
-    SEMIBLOCK,
-};
+use strongroom_model::algorithm_sizes::{AES_BLOCK, CHACHA20_BLOCK, GENERATED_IV, MAX_DATA_UNIT, SEMIBLOCK};
 use strongroom_model::{
-    Algorithm, Mechanism, MechanismSpec, MechanismType, ObjectInfo, Params, Result, ReturnCode, Tls,
+    Algorithm, Mechanism, MechanismType, ObjectInfo, Params, Result, ResultLength, ReturnCode,
 };
 
 /// The longest input for which these calculations can't overflow.
@@ -57,49 +54,20 @@ pub(super) enum Cipher {
     KeyWrapPad,
 }
 
-/// Returns the length of a MAC in bytes, or `None` for other mechanisms. If the parameters select the length and are
-/// missing, returns the longest.
-pub(crate) fn mac_len(spec: &MechanismSpec, params: &Params) -> Option<usize> {
-    if let Params::MacLen(len) = params {
-        return usize::try_from(*len).ok();
-    }
-    match (spec.algorithm, spec.hash, params) {
-        (Algorithm::Hmac | Algorithm::HmacGeneral, Some(hash), _) => Some(hash.len()),
-        (Algorithm::AesGmac, _, Params::Gcm { tag_bits, .. }) => Some(usize::from(*tag_bits) / 8),
-        (Algorithm::AesCmac | Algorithm::AesCmacGeneral | Algorithm::AesMacGeneral, ..) => Some(AES_BLOCK),
-        (Algorithm::AesXcbcMac | Algorithm::AesGmac | Algorithm::Poly1305, ..) => Some(AES_BLOCK),
-        (Algorithm::AesXcbcMac96, ..) => Some(12),
-        (Algorithm::DesCmac | Algorithm::DesCmacGeneral | Algorithm::DesMacGeneral, ..) => Some(DES_BLOCK),
-        (Algorithm::AesMac, ..) => Some(AES_BLOCK / 2),
-        (Algorithm::Ssl3Mac, Some(hash), _) => Some(hash.len()),
-        (Algorithm::TlsMac, _, Params::Tls(Tls::Finished { len, .. })) => usize::try_from(*len).ok(),
-        (Algorithm::DesMac, ..) => Some(DES_BLOCK / 2),
-        _ => None,
-    }
-}
-
 /// Returns the length of a signature in bytes.
 ///
 /// # Errors
 ///
 /// `CKR_MECHANISM_INVALID` for an algorithm without signatures.
-pub(super) fn signature(algorithm: Algorithm, hash: Option<usize>, key: &ObjectInfo) -> Result<usize> {
+pub(super) fn signature(algorithm: Algorithm, key: &ObjectInfo) -> Result<usize> {
     let bytes = (key.size as usize).div_ceil(8);
-    match (algorithm, hash) {
-        (Algorithm::RsaPkcs | Algorithm::RsaPss | Algorithm::RsaX509 | Algorithm::RsaX931, _) => Ok(bytes),
-        (Algorithm::Ecdsa, _) => Ok(2 * bytes),
-        (Algorithm::Dsa, _) => Ok(2 * usize::from(key.subprime_bits).div_ceil(8)),
-        // FIPS 204 table 2; the size is the number of the parameter set.
-        (Algorithm::MlDsa | Algorithm::HashMlDsa | Algorithm::MlDsaOfDigest | Algorithm::MlDsaMu, _) => {
-            of_set(&[2420, 3309, 4627], key)
-        }
-        (Algorithm::Hss | Algorithm::Xmss | Algorithm::XmssMt, _) => Ok(ANY),
-        // FIPS 205 table 2.
-        (Algorithm::SlhDsa | Algorithm::HashSlhDsa | Algorithm::SlhDsaOfDigest, _) => {
-            of_set(&[7856, 7856, 17088, 17088, 16224, 16224, 35664, 35664, 29792, 29792, 49856, 49856], key)
-        }
-        // The curve's bits and one more, twice (RFC 8032).
-        (Algorithm::Eddsa, _) => Ok(2 * (key.size as usize / 8 + 1)),
+    match algorithm.result_length() {
+        Some(ResultLength::Modulus | ResultLength::RsaBlock { .. }) => Ok(bytes),
+        Some(ResultLength::TwiceOrder) => Ok(2 * bytes),
+        Some(ResultLength::TwiceSubprime) => Ok(2 * usize::from(key.subprime_bits).div_ceil(8)),
+        Some(ResultLength::PointAndScalar) => Ok(2 * (key.size as usize / 8 + 1)),
+        Some(ResultLength::OfSet(lengths)) => of_set(lengths, key),
+        Some(ResultLength::Variable) => Ok(ANY),
         _ => Err(ReturnCode::MECHANISM_INVALID.into()),
     }
 }
@@ -109,7 +77,7 @@ pub(super) const ANY: usize = 0;
 /// The longest such signature in bytes: longer than those of HSS, XMSS and XMSS^MT (PKCS#11 3.2, sections 6.65 and 6.66).
 pub(super) const MAX_SIGNATURE: usize = 128 * 1024;
 
-/// Returns the length for a key's parameter set. The first set has number 1.
+/// Returns the length for a key's parameter set. The key's size is the number of the set, and the first set has number 1.
 fn of_set(lengths: &[usize], key: &ObjectInfo) -> Result<usize> {
     let set = (key.size as usize).checked_sub(1).and_then(|at| lengths.get(at));
     set.copied().ok_or_else(|| ReturnCode::KEY_TYPE_INCONSISTENT.into())
@@ -143,49 +111,37 @@ impl Cipher {
     /// `CKR_MECHANISM_INVALID` for a mechanism without encryption.
     pub(super) fn of(mechanism: &Mechanism, algorithm: Algorithm, key: &ObjectInfo) -> Result<Self> {
         let modulus = (key.size as usize).div_ceil(8);
-        match (algorithm, &mechanism.params) {
-            (Algorithm::RsaPkcs, _) => Ok(Self::Rsa { modulus, overhead: PKCS1_OVERHEAD }),
-            (Algorithm::RsaX509, _) => Ok(Self::Rsa { modulus, overhead: 0 }),
-            (Algorithm::RsaOaep, Params::Oaep { hash, .. }) => {
+        let rule = algorithm.result_length().ok_or(ReturnCode::MECHANISM_INVALID)?;
+        match (rule, &mechanism.params) {
+            (ResultLength::RsaBlock { overhead }, _) => Ok(Self::Rsa { modulus, overhead }),
+            (ResultLength::RsaOaep, Params::Oaep { hash, .. }) => {
                 Ok(Self::Rsa { modulus, overhead: 2 * hash.len() + 2 })
             }
-            (Algorithm::AesEcb | Algorithm::AesCbc, _) => Ok(Self::Blocks(AES_BLOCK)),
-            (Algorithm::AesCbcPad, _) => Ok(Self::Padded(AES_BLOCK)),
-            (Algorithm::DesEcb | Algorithm::DesCbc, _) => Ok(Self::Blocks(DES_BLOCK)),
-            (Algorithm::DesCbcPad, _) => Ok(Self::Padded(DES_BLOCK)),
-            (Algorithm::AesOfb, _) => Ok(Self::Bytes),
-            (Algorithm::AesCtr, Params::Ctr { bits, block }) => {
+            (ResultLength::Blocks(block), _) => Ok(Self::Blocks(block)),
+            (ResultLength::Padded(block), _) => Ok(Self::Padded(block)),
+            (ResultLength::Bytes, _) => Ok(Self::Bytes),
+            (ResultLength::Ctr, Params::Ctr { bits, block }) => {
                 let last = u128::MAX.checked_shr(128 - u32::from(*bits)).unwrap_or(0);
                 Ok(Self::counted(last, u128::from_be_bytes(*block) & last, AES_BLOCK))
             }
-            (Algorithm::ChaCha20, Params::ChaCha20 { counter, nonce }) => {
+            (ResultLength::ChaCha20, Params::ChaCha20 { counter, nonce }) => {
                 // RFC 8439: a nonce of 96 bits has a counter of 32.
                 let last = if nonce.len() == 12 { u64::from(u32::MAX) } else { u64::MAX };
                 Ok(Self::counted(last.into(), (*counter).into(), CHACHA20_BLOCK))
             }
-            (Algorithm::AesCfb1 | Algorithm::AesCfb8 | Algorithm::AesCfb64 | Algorithm::AesCfb128, _) => {
-                Ok(Self::Bytes)
-            }
-            (Algorithm::DesOfb64 | Algorithm::DesOfb8 | Algorithm::DesCfb64 | Algorithm::DesCfb8, _) => {
-                Ok(Self::Bytes)
-            }
-            (Algorithm::AesCts, _) => Ok(Self::Stealing { held: AES_BLOCK + 1 }),
-            (Algorithm::AesXts, _) => Ok(Self::Stealing { held: AES_BLOCK }),
-            (Algorithm::AesCcm, Params::Ccm { mac_len, data_len, .. }) => {
+            (ResultLength::Stealing { held }, _) => Ok(Self::Stealing { held }),
+            (ResultLength::Ccm, Params::Ccm { mac_len, data_len, .. }) => {
                 Ok(Self::Sealed { tag: usize::from(*mac_len), stated: Some(*data_len) })
             }
-            (Algorithm::ChaCha20Poly1305, _) => Ok(Self::Sealed { tag: POLY1305_TAG, stated: None }),
-            (Algorithm::AesGcm, Params::Gcm { tag_bits, .. })
-                if mechanism.kind == MechanismType::CLOUDHSM_AES_GCM =>
-            {
-                Ok(Self::Prefixed { tag: usize::from(*tag_bits) / 8 })
+            (ResultLength::Sealed { tag }, _) => Ok(Self::Sealed { tag, stated: None }),
+            (ResultLength::Gcm, Params::Gcm { tag_bits, .. }) => {
+                let tag = usize::from(*tag_bits) / 8;
+                let is_prefixed = mechanism.kind == MechanismType::CLOUDHSM_AES_GCM;
+                Ok(if is_prefixed { Self::Prefixed { tag } } else { Self::Tagged { tag } })
             }
-            (Algorithm::AesGcm, Params::Gcm { tag_bits, .. }) => {
-                Ok(Self::Tagged { tag: usize::from(*tag_bits) / 8 })
-            }
-            (Algorithm::AesKw, _) => Ok(Self::KeyWrap),
-            (Algorithm::AesKwPkcs7, _) => Ok(Self::KeyWrapPkcs7),
-            (Algorithm::AesKwp, _) => Ok(Self::KeyWrapPad),
+            (ResultLength::KeyWrap, _) => Ok(Self::KeyWrap),
+            (ResultLength::KeyWrapPkcs7, _) => Ok(Self::KeyWrapPkcs7),
+            (ResultLength::KeyWrapPad, _) => Ok(Self::KeyWrapPad),
             _ => Err(ReturnCode::MECHANISM_INVALID.into()),
         }
     }

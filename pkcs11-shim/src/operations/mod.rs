@@ -46,7 +46,7 @@ pub(crate) use calls::*;
 pub(crate) use dual::*;
 pub(crate) use key_calls::*;
 pub(crate) use keyed::Purpose;
-pub(crate) use lengths::{Direction, mac_len};
+pub(crate) use lengths::Direction;
 pub(crate) use message_signing::Signers;
 pub(crate) use messages::Messages;
 pub(crate) use random::{RandomBlock, generate_random, seed_random};

@@ -57,10 +57,10 @@ impl Signing {
     pub(crate) fn new(nodes: &dyn Nodes, kind: StreamKind, parsed: Parsed, key: Handle) -> Result<Self> {
         let spec = parsed.spec;
         let keyed = Keyed::new(nodes, kind, parsed, key)?;
-        let mac = lengths::mac_len(spec, &keyed.mechanism.params);
+        let mac = spec.mac_len(&keyed.mechanism.params);
         let len = match mac {
             Some(len) => len,
-            None => lengths::signature(spec.algorithm, spec.hash.map(Hash::len), &keyed.key)?,
+            None => lengths::signature(spec.algorithm, &keyed.key)?,
         };
         let takes = match (spec.algorithm, spec.hash) {
             _ if mac.is_some() => Takes::Parts,

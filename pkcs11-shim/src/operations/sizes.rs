@@ -1,9 +1,10 @@
 //! Checks that depend on the sizes of key, parameters and data. A node would refuse them only with the data, which is too late for an
 //! `Init` function and for a query of a length.
 
-use strongroom_model::algorithm_sizes::{MIN_RSA_BITS, MU, PKCS1_OVERHEAD, X931_STEP};
+use strongroom_model::algorithm_sizes::{MIN_RSA_BITS, MU, X931_STEP};
 use strongroom_model::{
-    Algorithm, Error, MechanismSpec, ObjectClass, ObjectInfo, Params, Result, ReturnCode, SignContext,
+    Algorithm, Error, MechanismSpec, ObjectClass, ObjectInfo, Params, Result, ResultLength, ReturnCode,
+    SignContext,
 };
 
 use super::keyed::Purpose;
@@ -69,15 +70,15 @@ pub(super) fn check_signed(
     key: &ObjectInfo,
     len: usize,
 ) -> Result<()> {
-    let fits = match (algorithm, params) {
-        (Algorithm::RsaPkcs, _) => len + PKCS1_OVERHEAD <= rsa_len(key),
-        (Algorithm::RsaX509, _) => len <= rsa_len(key),
-        (Algorithm::RsaPss, Params::Pss { hash, .. }) => len == hash.len(),
+    let fits = match (algorithm.result_length(), algorithm, params) {
+        (Some(ResultLength::RsaBlock { overhead }), ..) => len + overhead <= rsa_len(key),
+        (_, Algorithm::RsaPss, Params::Pss { hash, .. }) => len == hash.len(),
         (
+            _,
             Algorithm::MlDsaOfDigest | Algorithm::SlhDsaOfDigest,
             Params::Context(SignContext { hash: Some(hash), .. }),
         ) => len == hash.len(),
-        (Algorithm::MlDsaMu, _) => len == MU,
+        (_, Algorithm::MlDsaMu, _) => len == MU,
         _ => true,
     };
     if fits {

@@ -11,7 +11,6 @@ use strongroom_model::{Algorithm, Blob, MechanismSpec, MechanismType, Params, Re
 
 use super::{MAX_AAD, Parameter, bytes};
 use crate::abi::OutBuffer;
-use crate::operations::mac_len;
 
 /// `CK_GCM_PARAMS` of PKCS#11 2.30, without `ulIvBits`. SunPKCS11 tries it first.
 #[repr(C)]
@@ -78,12 +77,7 @@ impl Parameter {
                 Algorithm::AesCcm => self.ccm()?,
                 Algorithm::ChaCha20 => self.chacha20()?,
                 Algorithm::ChaCha20Poly1305 => self.chacha20_poly1305()?,
-                Algorithm::HmacGeneral
-                | Algorithm::AesCmacGeneral
-                | Algorithm::AesMacGeneral
-                | Algorithm::DesCmacGeneral
-                | Algorithm::DesMacGeneral
-                | Algorithm::Ssl3Mac => self.mac_len(spec)?,
+                _ if spec.takes_mac_len() => self.mac_len(spec)?,
                 _ => return Ok(None),
             }
         };
@@ -111,7 +105,7 @@ impl Parameter {
         // SAFETY: see the type.
         let len: u64 = unsafe { self.structure()? };
         match u32::try_from(len) {
-            Ok(len) if len > 0 && mac_len(spec, &Params::None).is_some_and(|full| len as usize <= full) => {
+            Ok(len) if len > 0 && spec.mac_len(&Params::None).is_some_and(|full| len as usize <= full) => {
                 Ok(Params::MacLen(len))
             }
             _ => Err(self.refusal("takes a length of 1 byte up to that of the whole MAC")),

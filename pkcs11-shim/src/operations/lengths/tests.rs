@@ -1,4 +1,5 @@
-use strongroom_model::{Handle, KeyType, MECHANISMS, ObjectClass, Usage};
+use strongroom_model::algorithm_sizes::DES_BLOCK;
+use strongroom_model::{Handle, KeyType, MECHANISMS, ObjectClass, Tls, Usage};
 
 use super::*;
 
@@ -39,17 +40,17 @@ fn exact(size: Result<Size>) -> usize {
 
 #[test]
 fn signatures_are_as_long_as_the_key_says() {
-    let rsa = |bits| signature(Algorithm::RsaPss, None, &key(KeyType::Rsa, bits)).unwrap();
+    let rsa = |bits| signature(Algorithm::RsaPss, &key(KeyType::Rsa, bits)).unwrap();
     assert_eq!([rsa(1024), rsa(2048), rsa(2049)], [128, 256, 257]);
-    let ec = |bits| signature(Algorithm::Ecdsa, None, &key(KeyType::Ec, bits)).unwrap();
+    let ec = |bits| signature(Algorithm::Ecdsa, &key(KeyType::Ec, bits)).unwrap();
     assert_eq!([ec(224), ec(256), ec(384), ec(521)], [56, 64, 96, 132]);
-    let eddsa = |bits| signature(Algorithm::Eddsa, None, &key(KeyType::EcEdwards, bits)).unwrap();
+    let eddsa = |bits| signature(Algorithm::Eddsa, &key(KeyType::EcEdwards, bits)).unwrap();
     assert_eq!([eddsa(255), eddsa(448)], [64, 114]);
-    let mac = |kind: MechanismType, params| mac_len(kind.spec().unwrap(), &params).unwrap();
+    let mac = |kind: MechanismType, params| kind.spec().unwrap().mac_len(&params).unwrap();
     assert_eq!(mac(MechanismType::AES_CMAC, Params::None), 16);
     assert_eq!(mac(MechanismType::SHA384_HMAC, Params::None), 48);
     assert_eq!(mac(MechanismType::SHA384_HMAC_GENERAL, Params::MacLen(7)), 7);
-    assert!(signature(Algorithm::AesCbc, None, &key(KeyType::Aes, 32)).is_err());
+    assert!(signature(Algorithm::AesCbc, &key(KeyType::Aes, 32)).is_err());
 }
 
 #[test]
@@ -80,9 +81,8 @@ fn every_mechanism_that_encrypts_has_a_cipher_and_every_one_that_signs_a_length(
             assert!(Cipher::of(&mechanism, row.algorithm, &key).is_ok(), "{}", row.name);
         }
         if row.purposes.contains(cryptoki_sys::CKF_SIGN) {
-            let hash = row.hash.map(strongroom_model::Hash::len);
-            let mac = mac_len(row, &mechanism.params);
-            assert!(mac.is_some() || signature(row.algorithm, hash, &key).is_ok(), "{}", row.name);
+            let mac = row.mac_len(&mechanism.params);
+            assert!(mac.is_some() || signature(row.algorithm, &key).is_ok(), "{}", row.name);
         }
     }
 }

@@ -158,8 +158,8 @@ pub struct Wanted<'a> {
     pub others: &'a [Arc<Key>],
     /// The lengths of further keys (NIST SP 800-108).
     pub further: &'a [usize],
-    /// Whether anybody may read a key: the base key, then `others`. Others are guarded against being found out piece by piece
-    /// (docs/attacks.md, A13), and so are keys that are missing here.
+    /// Whether anybody may read each key: first the base key, then those in `others`. Keys with `false`, and keys without a value
+    /// here, are protected from being guessed piece by piece (docs/attacks.md, A13).
     pub readable: &'a [bool],
 }
 

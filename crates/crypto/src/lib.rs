@@ -17,7 +17,7 @@ mod ec;
 mod edwards;
 mod encoded;
 mod family;
-#[allow(unsafe_code, reason = "the one room of this crate that calls C")]
+#[allow(unsafe_code, reason = "the only module of this crate that calls C")]
 mod ffi;
 mod framing;
 mod generate;

@@ -2,33 +2,33 @@
 
 use strongroom_model::{Blob, Params, Result};
 
-use super::{Job, bad_params, check_key};
+use super::{Action, bad_params, check_key};
 use crate::ffi::cipher::ccm::Ccm;
 
 /// Encrypts or decrypts with CCM. The MAC follows the ciphertext. Decryption returns nothing unless the MAC is right.
-pub(super) fn ccm(job: Job, value: &[u8], params: &Params, data: &[u8]) -> Result<Blob> {
-    check_key(job, value)?;
+pub(super) fn ccm(action: Action, value: &[u8], params: &Params, data: &[u8]) -> Result<Blob> {
+    check_key(action, value)?;
     let (stated, mac_len) = check_params(params)?;
     let Params::Ccm { nonce, aad, .. } = params else { return Err(other_params()) };
-    let len = if job.encrypts() { Some(data.len()) } else { data.len().checked_sub(mac_len) };
-    let wraps = matches!(job, Job::Wrap | Job::Unwrap);
+    let len = if action.encrypts() { Some(data.len()) } else { data.len().checked_sub(mac_len) };
+    let wraps = matches!(action, Action::Wrap | Action::Unwrap);
     let fits = |len: &usize| (wraps || *len as u64 == stated) && is_countable(*len, nonce.len());
     let len = len.filter(fits).ok_or_else(|| {
-        job.bad_length(format!(
+        action.bad_length(format!(
             "{} bytes came, but ulDataLen is {stated} and the MAC has {mac_len}",
             data.len()
         ))
     })?;
     let engine = Ccm { key: value, nonce, aad };
-    if job.encrypts() {
+    if action.encrypts() {
         let mut out = Blob::zeroed(len + mac_len);
         let (ciphertext, mac) = out.split_at_mut(len);
-        engine.seal(data, ciphertext, mac).map_err(|_| job.bad_length("too much data for CCM"))?;
+        engine.seal(data, ciphertext, mac).map_err(|_| action.bad_length("too much data for CCM"))?;
         return Ok(out);
     }
     let (ciphertext, mac) = data.split_at(len);
     let mut plain = Blob::zeroed(len);
-    engine.open(ciphertext, mac, &mut plain).map_err(|_| job.corrupt())?;
+    engine.open(ciphertext, mac, &mut plain).map_err(|_| action.corrupt())?;
     Ok(plain)
 }
 

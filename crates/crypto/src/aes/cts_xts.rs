@@ -6,7 +6,7 @@ use strongroom_model::{Algorithm, Blob, MechanismSpec, Params, Result};
 use zeroize::Zeroizing;
 
 use super::stream::block_of;
-use super::{Job, bad_params, check_key, library_failed};
+use super::{Action, bad_params, check_key, library_failed};
 use crate::ffi::cipher::{BLOCK, BlockCipher, Cipher, Mode};
 use crate::stream::Running;
 
@@ -15,7 +15,7 @@ const CHUNK: usize = 4096;
 
 /// A running operation.
 pub(super) struct CtsXtsStream {
-    job: Job,
+    action: Action,
     mode: Steals,
     /// Data that waits for the following data.
     held: Blob,
@@ -30,18 +30,18 @@ enum Steals {
 
 impl CtsXtsStream {
     /// Begins an operation with CTS or XTS.
-    pub(super) fn start(job: Job, value: &[u8], spec: &MechanismSpec, params: &Params) -> Result<Self> {
+    pub(super) fn start(action: Action, value: &[u8], spec: &MechanismSpec, params: &Params) -> Result<Self> {
         let Params::Iv(iv) = params else {
             return Err(bad_params(format!("{} takes an initialisation vector", spec.name)));
         };
         let iv = block_of(iv, BLOCK)?;
         let mode = if spec.algorithm == Algorithm::AesXts {
-            Steals::Xts(Xts::new(job, value, iv)?)
+            Steals::Xts(Xts::new(action, value, iv)?)
         } else {
-            check_key(job, value)?;
-            Steals::Cts(Cts::new(job, value, iv)?)
+            check_key(action, value)?;
+            Steals::Cts(Cts::new(action, value, iv)?)
         };
-        Ok(Self { job, mode, held: Blob::new(), total: 0 })
+        Ok(Self { action, mode, held: Blob::new(), total: 0 })
     }
 
     /// Processes all data at once.
@@ -55,7 +55,7 @@ impl CtsXtsStream {
         self.total = self.total.saturating_add(data.len());
         if matches!(self.mode, Steals::Xts(_)) && self.total > MAX_DATA_UNIT {
             return Err(self
-                .job
+                .action
                 .bad_length(format!("a data unit of AES-XTS has {MAX_DATA_UNIT} bytes at most")));
         }
         let mut all = std::mem::take(&mut self.held);
@@ -76,7 +76,7 @@ impl CtsXtsStream {
 
     fn end(self) -> Result<Blob> {
         if self.held.len() < BLOCK {
-            return Err(self.job.bad_length("the mode takes a block of 16 bytes or more"));
+            return Err(self.action.bad_length("the mode takes a block of 16 bytes or more"));
         }
         match self.mode {
             Steals::Cts(cts) => cts.end(&self.held),
@@ -103,8 +103,8 @@ struct Cts {
 }
 
 impl Cts {
-    fn new(job: Job, value: &[u8], iv: &[u8]) -> Result<Self> {
-        let encrypts = job.encrypts();
+    fn new(action: Action, value: &[u8], iv: &[u8]) -> Result<Self> {
+        let encrypts = action.encrypts();
         let cbc = Cipher::new(Mode::Cbc, encrypts, value, iv).map_err(|_| library_failed())?;
         let decrypting =
             if encrypts { None } else { Some(BlockCipher::new(false, value).map_err(|_| library_failed())?) };
@@ -161,13 +161,13 @@ struct Xts {
 
 impl Xts {
     /// `value` has both keys. The second one is for the tweak.
-    fn new(job: Job, value: &[u8], unit: &[u8]) -> Result<Self> {
+    fn new(action: Action, value: &[u8], unit: &[u8]) -> Result<Self> {
         let (first, second) = value.split_at(value.len() / 2);
-        check_key(job, first)?;
+        check_key(action, first)?;
         let mut tweak = [0; BLOCK];
         tweak.copy_from_slice(unit);
         BlockCipher::new(true, second).map_err(|_| library_failed())?.apply(&mut tweak);
-        let encrypts = job.encrypts();
+        let encrypts = action.encrypts();
         let ecb = Cipher::new(Mode::Ecb, encrypts, first, &[]).map_err(|_| library_failed())?;
         Ok(Self { ecb, tweak: u128::from_le_bytes(tweak), encrypts })
     }

@@ -4,7 +4,7 @@ use strongroom_model::{Blob, Params, Result};
 use zeroize::Zeroizing;
 
 use super::stream::block_of;
-use super::{Job, bad_params, check_key, library_failed};
+use super::{Action, bad_params, check_key, library_failed};
 use crate::ffi::cipher::{BLOCK, BlockCipher};
 use crate::stream::Running;
 
@@ -24,15 +24,15 @@ pub(super) struct Feedback {
 }
 
 impl Feedback {
-    pub(super) fn start(job: Job, value: &[u8], params: &Params) -> Result<Self> {
-        check_key(job, value)?;
+    pub(super) fn start(action: Action, value: &[u8], params: &Params) -> Result<Self> {
+        check_key(action, value)?;
         let Params::Iv(iv) = params else { return Err(bad_params("AES-CFB takes an initialisation vector")) };
         let mut register = [0; BLOCK];
         register.copy_from_slice(block_of(iv, BLOCK)?);
         // Both directions encrypt the register.
         let cipher = BlockCipher::new(true, value).map_err(|_| library_failed())?;
         let stream = Zeroizing::new([0; BLOCK]);
-        Ok(Self { cipher, encrypts: job.encrypts(), register, stream, used: SEGMENT })
+        Ok(Self { cipher, encrypts: action.encrypts(), register, stream, used: SEGMENT })
     }
 
     pub(super) fn apply(&mut self, data: &[u8]) -> Blob {

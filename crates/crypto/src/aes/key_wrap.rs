@@ -7,7 +7,7 @@ use strongroom_model::{Blob, Params, Result};
 use subtle::{Choice, ConstantTimeEq, ConstantTimeGreater};
 use zeroize::Zeroizing;
 
-use super::{Job, bad_params, check_key, library_failed, padding};
+use super::{Action, bad_params, check_key, library_failed, padding};
 use crate::ffi::cipher::{BLOCK, BlockCipher};
 
 /// The initial value of KW unless the caller has one (RFC 3394 section 2.2.3.1).
@@ -17,17 +17,17 @@ const KW_ICV: [u8; 8] = [0xa6; 8];
 const KWP_ICV: [u8; 4] = [0xa6, 0x59, 0x59, 0xa6];
 
 /// Wraps or unwraps with KW. The data has at least 16 bytes, in steps of 8. The wrapped data has 8 more.
-pub(super) fn kw(job: Job, value: &[u8], params: &Params, data: &[u8]) -> Result<Blob> {
-    let cipher = cipher(job, value)?;
+pub(super) fn kw(action: Action, value: &[u8], params: &Params, data: &[u8]) -> Result<Blob> {
+    let cipher = cipher(action, value)?;
     let icv = initial_value(params, KW_ICV)?;
-    let smallest = if job.encrypts() { 2 * SEMIBLOCK } else { 3 * SEMIBLOCK };
+    let smallest = if action.encrypts() { 2 * SEMIBLOCK } else { 3 * SEMIBLOCK };
     if data.len() < smallest || !data.len().is_multiple_of(SEMIBLOCK) {
-        return Err(job.bad_length(format!(
+        return Err(action.bad_length(format!(
             "AES key wrap takes {smallest} bytes or more, in steps of 8, not {}",
             data.len()
         )));
     }
-    if job.encrypts() {
+    if action.encrypts() {
         let mut out = Blob::zeroed(SEMIBLOCK + data.len());
         out[..SEMIBLOCK].copy_from_slice(&icv);
         out[SEMIBLOCK..].copy_from_slice(data);
@@ -37,7 +37,7 @@ pub(super) fn kw(job: Job, value: &[u8], params: &Params, data: &[u8]) -> Result
         let mut halves = Blob::from(data);
         let found = backward(&cipher, &mut halves);
         if !bool::from(found.ct_eq(&icv)) {
-            return Err(job.corrupt());
+            return Err(action.corrupt());
         }
         Ok(Blob::from(&halves[SEMIBLOCK..]))
     }
@@ -48,26 +48,26 @@ pub(super) fn kw(job: Job, value: &[u8], params: &Params, data: &[u8]) -> Result
 pub(super) fn kw_zeros(value: &[u8], params: &Params, key: &[u8]) -> Result<Blob> {
     if key.len() <= SEMIBLOCK {
         let message = format!("AES key wrap takes keys of 9 bytes or more, not {}", key.len());
-        return Err(Job::Wrap.bad_length(message));
+        return Err(Action::Wrap.bad_length(message));
     }
-    kw(Job::Wrap, value, params, &padding::with_zeros(key, SEMIBLOCK))
+    kw(Action::Wrap, value, params, &padding::with_zeros(key, SEMIBLOCK))
 }
 
 /// Wraps or unwraps with KW after PKCS#7 padding to half blocks (PKCS#11 3.2, `CKM_AES_KEY_WRAP_PKCS7`). The data has at least 8
 /// bytes, because KW needs two half blocks.
-pub(super) fn kw_pkcs7(job: Job, value: &[u8], params: &Params, data: &[u8]) -> Result<Blob> {
-    if job.encrypts() {
+pub(super) fn kw_pkcs7(action: Action, value: &[u8], params: &Params, data: &[u8]) -> Result<Blob> {
+    if action.encrypts() {
         if data.len() < SEMIBLOCK {
-            return Err(job.bad_length(format!("AES key wrap takes 8 bytes or more, not {}", data.len())));
+            return Err(action.bad_length(format!("AES key wrap takes 8 bytes or more, not {}", data.len())));
         }
         let (padding, count) = padding::pad(data.len(), SEMIBLOCK);
         let mut padded = Blob::from(data);
         padded.extend(&padding[..count]);
-        return kw(job, value, params, &padded);
+        return kw(action, value, params, &padded);
     }
-    let mut padded = kw(job, value, params, data)?;
+    let mut padded = kw(action, value, params, data)?;
     let last = padded.len() - SEMIBLOCK;
-    let len = padding::unpad(&padded[last..]).ok_or_else(|| job.corrupt())?;
+    let len = padding::unpad(&padded[last..]).ok_or_else(|| action.corrupt())?;
     padded.truncate(last + len);
     Ok(padded)
 }
@@ -84,12 +84,13 @@ pub(super) fn must_be_usual(params: &Params) -> Result<()> {
 }
 
 /// Wraps or unwraps with KWP. The data has at least 1 byte. The wrapped data is padded to a multiple of 8 and has 8 more.
-pub(super) fn kwp(job: Job, value: &[u8], params: &Params, data: &[u8]) -> Result<Blob> {
-    let cipher = cipher(job, value)?;
+pub(super) fn kwp(action: Action, value: &[u8], params: &Params, data: &[u8]) -> Result<Blob> {
+    let cipher = cipher(action, value)?;
     let icv = initial_value(params, KWP_ICV)?;
-    if job.encrypts() {
+    if action.encrypts() {
         let len = u32::try_from(data.len()).ok().filter(|len| *len > 0).ok_or_else(|| {
-            job.bad_length(format!("AES key wrap with padding takes 1 to 2^32-1 bytes, not {}", data.len()))
+            action
+                .bad_length(format!("AES key wrap with padding takes 1 to 2^32-1 bytes, not {}", data.len()))
         })?;
         let mut out = Blob::zeroed(SEMIBLOCK + data.len().next_multiple_of(SEMIBLOCK));
         out[..4].copy_from_slice(&icv);
@@ -99,7 +100,7 @@ pub(super) fn kwp(job: Job, value: &[u8], params: &Params, data: &[u8]) -> Resul
         return Ok(out);
     }
     if data.len() < BLOCK || !data.len().is_multiple_of(SEMIBLOCK) {
-        return Err(job.bad_length(format!(
+        return Err(action.bad_length(format!(
             "AES key wrap with padding yields 16 bytes or more, in steps of 8, not {}",
             data.len()
         )));
@@ -107,7 +108,7 @@ pub(super) fn kwp(job: Job, value: &[u8], params: &Params, data: &[u8]) -> Resul
     let mut halves = Blob::from(data);
     let found = backward(&cipher, &mut halves);
     let padded = &halves[SEMIBLOCK..];
-    let len = kwp_len(&found, icv, padded).ok_or_else(|| job.corrupt())?;
+    let len = kwp_len(&found, icv, padded).ok_or_else(|| action.corrupt())?;
     Ok(Blob::from(&padded[..len]))
 }
 
@@ -128,9 +129,9 @@ fn kwp_len(found: &[u8; SEMIBLOCK], icv: [u8; 4], padded: &[u8]) -> Option<usize
     bool::from(good).then_some(len as usize)
 }
 
-fn cipher(job: Job, value: &[u8]) -> Result<BlockCipher> {
-    check_key(job, value)?;
-    BlockCipher::new(job.encrypts(), value).map_err(|_| library_failed())
+fn cipher(action: Action, value: &[u8]) -> Result<BlockCipher> {
+    check_key(action, value)?;
+    BlockCipher::new(action.encrypts(), value).map_err(|_| library_failed())
 }
 
 fn initial_value<const N: usize>(params: &Params, default: [u8; N]) -> Result<[u8; N]> {

@@ -21,7 +21,7 @@ use strongroom_model::{
 };
 use subtle::ConstantTimeEq;
 
-use crate::family::{AlgorithmFamily, Job as Call, Order, no_params};
+use crate::family::{AlgorithmFamily, Job, Order, no_params};
 use crate::ffi::cipher::{BLOCK, Cipher};
 use crate::random;
 use crate::stream::{self as streams, Running, StreamKind};
@@ -34,21 +34,21 @@ pub use stream::AesStream;
 pub(crate) struct Aes;
 
 impl AlgorithmFamily for Aes {
-    fn encrypt(&self, call: &Call<'_>, data: &[u8]) -> Result<Blob> {
-        encrypt(&call.secret()?.value, call.spec, call.params, data)
+    fn encrypt(&self, job: &Job<'_>, data: &[u8]) -> Result<Blob> {
+        encrypt(&job.secret()?.value, job.spec, job.params, data)
     }
 
-    fn decrypt(&self, call: &Call<'_>, data: &[u8]) -> Result<Blob> {
-        decrypt(&call.secret()?.value, call.spec, call.params, data)
+    fn decrypt(&self, job: &Job<'_>, data: &[u8]) -> Result<Blob> {
+        decrypt(&job.secret()?.value, job.spec, job.params, data)
     }
 
-    fn wrap(&self, call: &Call<'_>, plain: &[u8]) -> Result<Blob> {
-        wrap(&call.secret()?.value, call.spec, call.params, plain)
+    fn wrap(&self, job: &Job<'_>, plain: &[u8]) -> Result<Blob> {
+        wrap(&job.secret()?.value, job.spec, job.params, plain)
     }
 
-    fn unwrap(&self, call: &Call<'_>, wrapped: &[u8], lengths: &[usize]) -> Result<Blob> {
-        let key = unwrap(&call.secret()?.value, call.spec, call.params, wrapped)?;
-        Ok(without_zeros(call.spec, key, lengths))
+    fn unwrap(&self, job: &Job<'_>, wrapped: &[u8], lengths: &[usize]) -> Result<Blob> {
+        let key = unwrap(&job.secret()?.value, job.spec, job.params, wrapped)?;
+        Ok(without_zeros(job.spec, key, lengths))
     }
 
     fn generate_secret(&self, order: &Order<'_>, value_len: usize) -> Result<Blob> {
@@ -65,18 +65,20 @@ impl AlgorithmFamily for Aes {
         Ok(random::blob(value_len))
     }
 
-    fn open(&self, kind: StreamKind, call: &Call<'_>) -> Result<Box<dyn Running>> {
-        let (value, spec, params) = (&call.secret()?.value, call.spec, call.params);
-        let job = if kind == StreamKind::Encrypt { Job::Encrypt } else { Job::Decrypt };
+    fn open(&self, kind: StreamKind, job: &Job<'_>) -> Result<Box<dyn Running>> {
+        let (value, spec, params) = (&job.secret()?.value, job.spec, job.params);
+        let action = if kind == StreamKind::Encrypt { Action::Encrypt } else { Action::Decrypt };
         Ok(match spec.algorithm {
-            Algorithm::AesCts | Algorithm::AesXts => Box::new(CtsXtsStream::start(job, value, spec, params)?),
-            Algorithm::AesCfb64 => Box::new(Feedback::start(job, value, params)?),
-            Algorithm::AesCcm => {
-                check_key(job, value)?;
-                ccm::check_params(params)?;
-                streams::gathered(kind, call, limits::MAX_DATA + TAG)
+            Algorithm::AesCts | Algorithm::AesXts => {
+                Box::new(CtsXtsStream::start(action, value, spec, params)?)
             }
-            _ => Box::new(AesStream::start(job, value, spec, params)?),
+            Algorithm::AesCfb64 => Box::new(Feedback::start(action, value, params)?),
+            Algorithm::AesCcm => {
+                check_key(action, value)?;
+                ccm::check_params(params)?;
+                streams::gathered(kind, job, limits::MAX_DATA + TAG)
+            }
+            _ => Box::new(AesStream::start(action, value, spec, params)?),
         })
     }
 }
@@ -98,7 +100,7 @@ pub(crate) fn is_xts_key(value: &[u8]) -> bool {
 /// doesn't encrypt with AES; `DATA_LEN_RANGE` for data of a length that the mode doesn't accept (ECB and CBC: complete blocks;
 /// CTR: as many as the counter allows; KW: at least 16 bytes in steps of 8; KWP: at least 1 byte).
 pub fn encrypt(value: &[u8], spec: &MechanismSpec, params: &Params, data: &[u8]) -> Result<Blob> {
-    run(Job::Encrypt, value, spec, params, data)
+    run(Action::Encrypt, value, spec, params, data)
 }
 
 /// Decrypts all data at once.
@@ -108,7 +110,7 @@ pub fn encrypt(value: &[u8], spec: &MechanismSpec, params: &Params, data: &[u8])
 /// As [`encrypt`], with `ENCRYPTED_DATA_LEN_RANGE` for lengths, and `ENCRYPTED_DATA_INVALID` for a wrong tag, padding or
 /// integrity check. The error doesn't reveal which of them is wrong.
 pub fn decrypt(value: &[u8], spec: &MechanismSpec, params: &Params, data: &[u8]) -> Result<Blob> {
-    run(Job::Decrypt, value, spec, params, data)
+    run(Action::Decrypt, value, spec, params, data)
 }
 
 /// Wraps the bytes of a key: KW, KWP, CBC, CBC-PAD, CCM or GCM. KW and CBC append zeros, to fill a block.
@@ -118,7 +120,7 @@ pub fn decrypt(value: &[u8], spec: &MechanismSpec, params: &Params, data: &[u8])
 /// As [`encrypt`], with `WRAPPING_KEY_SIZE_RANGE` for the wrapping key and `KEY_SIZE_RANGE` for the
 /// length of the wrapped one.
 pub fn wrap(value: &[u8], spec: &MechanismSpec, params: &Params, key: &[u8]) -> Result<Blob> {
-    run(Job::Wrap, value, wraps(spec)?, params, key)
+    run(Action::Wrap, value, wraps(spec)?, params, key)
 }
 
 /// Unwraps the bytes of a key, with the zeros after them.
@@ -128,39 +130,39 @@ pub fn wrap(value: &[u8], spec: &MechanismSpec, params: &Params, key: &[u8]) -> 
 /// As [`decrypt`], with `UNWRAPPING_KEY_SIZE_RANGE` for the unwrapping key, `WRAPPED_KEY_LEN_RANGE` for
 /// lengths and `WRAPPED_KEY_INVALID` where a check fails.
 pub fn unwrap(value: &[u8], spec: &MechanismSpec, params: &Params, wrapped: &[u8]) -> Result<Blob> {
-    run(Job::Unwrap, value, wraps(spec)?, params, wrapped)
+    run(Action::Unwrap, value, wraps(spec)?, params, wrapped)
 }
 
-fn run(job: Job, value: &[u8], spec: &MechanismSpec, params: &Params, data: &[u8]) -> Result<Blob> {
+fn run(action: Action, value: &[u8], spec: &MechanismSpec, params: &Params, data: &[u8]) -> Result<Blob> {
     if is_vendors_wrap(spec.kind) {
         key_wrap::must_be_usual(params)?;
     }
     match spec.algorithm {
-        Algorithm::AesKw if job == Job::Wrap && !is_vendors_wrap(spec.kind) => {
+        Algorithm::AesKw if action == Action::Wrap && !is_vendors_wrap(spec.kind) => {
             key_wrap::kw_zeros(value, params, data)
         }
-        Algorithm::AesKw => key_wrap::kw(job, value, params, data),
-        Algorithm::AesCbc | Algorithm::DesCbc if job == Job::Wrap => {
+        Algorithm::AesKw => key_wrap::kw(action, value, params, data),
+        Algorithm::AesCbc | Algorithm::DesCbc if action == Action::Wrap => {
             let padded = padding::with_zeros(data, filled_block(spec).unwrap_or(1));
-            AesStream::start(job, value, spec, params)?.run(&padded)
+            AesStream::start(action, value, spec, params)?.run(&padded)
         }
-        Algorithm::AesKwPkcs7 => key_wrap::kw_pkcs7(job, value, params, data),
-        Algorithm::AesKwp => key_wrap::kwp(job, value, params, data),
-        Algorithm::AesCcm => ccm::ccm(job, value, params, data),
-        Algorithm::AesCts | Algorithm::AesXts => CtsXtsStream::start(job, value, spec, params)?.run(data),
-        Algorithm::AesCfb64 => Ok(Feedback::start(job, value, params)?.apply(data)),
-        Algorithm::AesGcm => match with_made_iv(job, spec, params, data)? {
-            Some((params, data)) if job.encrypts() => {
+        Algorithm::AesKwPkcs7 => key_wrap::kw_pkcs7(action, value, params, data),
+        Algorithm::AesKwp => key_wrap::kwp(action, value, params, data),
+        Algorithm::AesCcm => ccm::ccm(action, value, params, data),
+        Algorithm::AesCts | Algorithm::AesXts => CtsXtsStream::start(action, value, spec, params)?.run(data),
+        Algorithm::AesCfb64 => Ok(Feedback::start(action, value, params)?.apply(data)),
+        Algorithm::AesGcm => match with_made_iv(action, spec, params, data)? {
+            Some((params, data)) if action.encrypts() => {
                 let Params::Gcm { iv, .. } = &params else { return Err(bad_params("AES-GCM takes an IV")) };
                 let mut out = iv.clone();
-                out.extend(&AesStream::start(job, value, spec, &params)?.run(data)?);
+                out.extend(&AesStream::start(action, value, spec, &params)?.run(data)?);
                 Ok(out)
             }
-            Some((params, data)) => open_gcm(job, value, &params, data),
-            None if job.encrypts() => AesStream::start(job, value, spec, params)?.run(data),
-            None => open_gcm(job, value, params, data),
+            Some((params, data)) => open_gcm(action, value, &params, data),
+            None if action.encrypts() => AesStream::start(action, value, spec, params)?.run(data),
+            None => open_gcm(action, value, params, data),
         },
-        _ => AesStream::start(job, value, spec, params)?.run(data),
+        _ => AesStream::start(action, value, spec, params)?.run(data),
     }
 }
 
@@ -199,7 +201,7 @@ const fn is_vendors_wrap(kind: MechanismType) -> bool {
 /// Generates the IV of AES-GCM if the caller gives none, or reads it from the start of the ciphertext. `CKM_CLOUDHSM_AES_GCM` always
 /// works this way. Returns the parameters with the IV, and the data without it.
 fn with_made_iv<'a>(
-    job: Job,
+    action: Action,
     spec: &MechanismSpec,
     params: &Params,
     data: &'a [u8],
@@ -213,47 +215,47 @@ fn with_made_iv<'a>(
         }
         return Ok(None);
     }
-    let (iv, data) = if job.encrypts() {
+    let (iv, data) = if action.encrypts() {
         (random::blob(GENERATED_IV), data)
     } else {
         let parts = data.split_at_checked(GENERATED_IV);
-        let (iv, rest) = parts.ok_or_else(|| job.bad_length("the data is shorter than an IV"))?;
+        let (iv, rest) = parts.ok_or_else(|| action.bad_length("the data is shorter than an IV"))?;
         (Blob::from(iv), rest)
     };
     Ok(Some((Params::Gcm { iv, aad: aad.clone(), tag_bits: *tag_bits }, data)))
 }
 
 /// Decrypts with GCM. Unlike a stream it needs no copy of the ciphertext.
-fn open_gcm(job: Job, value: &[u8], params: &Params, data: &[u8]) -> Result<Blob> {
-    check_key(job, value)?;
+fn open_gcm(action: Action, value: &[u8], params: &Params, data: &[u8]) -> Result<Blob> {
+    check_key(action, value)?;
     let gcm = stream::Gcm::from_params(params)?;
-    let cipher = gcm.cipher(job, value)?;
-    finish_gcm(job, cipher, gcm.tag_len, data)
+    let cipher = gcm.cipher(action, value)?;
+    finish_gcm(action, cipher, gcm.tag_len, data)
 }
 
 /// Decrypts `data`, which ends with the tag. The cipher has processed the additional data. Returns the plaintext only if the tag
 /// is right.
-fn finish_gcm(job: Job, mut cipher: Cipher, tag_len: usize, data: &[u8]) -> Result<Blob> {
+fn finish_gcm(action: Action, mut cipher: Cipher, tag_len: usize, data: &[u8]) -> Result<Blob> {
     let Some(len) = data.len().checked_sub(tag_len) else {
-        return Err(job.bad_length(format!("{} bytes are too few for a GCM tag of {tag_len}", data.len())));
+        return Err(action.bad_length(format!("{} bytes are too few for a GCM tag of {tag_len}", data.len())));
     };
     let (ciphertext, tag) = data.split_at(len);
     let mut plain = Blob::zeroed(len);
-    cipher.update(ciphertext, &mut plain).map_err(|_| job.bad_length("too much data for GCM"))?;
-    cipher.check_tag(tag).map_err(|_| job.corrupt())?;
+    cipher.update(ciphertext, &mut plain).map_err(|_| action.bad_length("too much data for GCM"))?;
+    cipher.check_tag(tag).map_err(|_| action.corrupt())?;
     Ok(plain)
 }
 
-/// The operation, which determines the return codes.
+/// What the cipher does with the data. It determines the return codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Job {
+enum Action {
     Encrypt,
     Decrypt,
     Wrap,
     Unwrap,
 }
 
-impl Job {
+impl Action {
     const fn encrypts(self) -> bool {
         matches!(self, Self::Encrypt | Self::Wrap)
     }
@@ -284,14 +286,14 @@ impl Job {
     }
 }
 
-fn check_key(job: Job, value: &[u8]) -> Result<()> {
+fn check_key(action: Action, value: &[u8]) -> Result<()> {
     if matches!(value.len(), 16 | 24 | 32) {
         return Ok(());
     }
-    let code = match job {
-        Job::Encrypt | Job::Decrypt => ReturnCode::KEY_SIZE_RANGE,
-        Job::Wrap => ReturnCode::WRAPPING_KEY_SIZE_RANGE,
-        Job::Unwrap => ReturnCode::UNWRAPPING_KEY_SIZE_RANGE,
+    let code = match action {
+        Action::Encrypt | Action::Decrypt => ReturnCode::KEY_SIZE_RANGE,
+        Action::Wrap => ReturnCode::WRAPPING_KEY_SIZE_RANGE,
+        Action::Unwrap => ReturnCode::UNWRAPPING_KEY_SIZE_RANGE,
     };
     Err(Error::new(code, format!("an AES key has 16, 24 or 32 bytes, not {}", value.len())))
 }

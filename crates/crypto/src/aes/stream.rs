@@ -3,7 +3,7 @@
 use strongroom_model::algorithm_sizes::{DES_BLOCK, MAX_IV};
 use strongroom_model::{Algorithm, Blob, Error, MechanismSpec, Params, Result, ReturnCode, limits};
 
-use super::{Job, bad_params, check_key, finish_gcm, library_failed, padding};
+use super::{Action, bad_params, check_key, finish_gcm, library_failed, padding};
 use crate::ffi::Failed;
 use crate::ffi::cipher::{BLOCK, Cipher, Mode};
 use crate::stream::Running;
@@ -13,7 +13,7 @@ use crate::stream::Running;
 /// GCM decryption returns no data until the tag is verified. It keeps the ciphertext until [`Self::finish`], up to
 /// [`limits::MAX_DATA`] bytes.
 pub struct AesStream {
-    job: Job,
+    action: Action,
     cipher: Cipher,
     kind: Kind,
 }
@@ -58,16 +58,16 @@ impl AesStream {
     /// `KEY_SIZE_RANGE`, `MECHANISM_PARAM_INVALID`, and `MECHANISM_INVALID` for mechanisms that need all data at once (KW, KWP)
     /// or don't encrypt with AES.
     pub fn open(encrypt: bool, value: &[u8], spec: &MechanismSpec, params: &Params) -> Result<Self> {
-        Self::start(if encrypt { Job::Encrypt } else { Job::Decrypt }, value, spec, params)
+        Self::start(if encrypt { Action::Encrypt } else { Action::Decrypt }, value, spec, params)
     }
 
-    pub(super) fn start(job: Job, value: &[u8], spec: &MechanismSpec, params: &Params) -> Result<Self> {
+    pub(super) fn start(action: Action, value: &[u8], spec: &MechanismSpec, params: &Params) -> Result<Self> {
         if !is_des(spec.algorithm) {
-            check_key(job, value)?;
+            check_key(action, value)?;
         }
         let cipher =
-            |mode, iv: &[u8]| Cipher::new(mode, job.encrypts(), value, iv).map_err(|_| library_failed());
-        let padded = || if job.encrypts() { Kind::Pad } else { Kind::Unpad { held: Blob::new() } };
+            |mode, iv: &[u8]| Cipher::new(mode, action.encrypts(), value, iv).map_err(|_| library_failed());
+        let padded = || if action.encrypts() { Kind::Pad } else { Kind::Unpad { held: Blob::new() } };
         let (cipher, kind) = match (spec.algorithm, params) {
             (Algorithm::AesEcb, Params::None) => (cipher(Mode::Ecb, &[])?, Kind::Blocks),
             (Algorithm::AesCbc, Params::Iv(iv)) => (cipher(Mode::Cbc, block_of(iv, BLOCK)?)?, Kind::Blocks),
@@ -91,12 +91,12 @@ impl AesStream {
             (Algorithm::AesGcm, params) => {
                 let gcm = Gcm::from_params(params)?;
                 let tag_len = gcm.tag_len;
-                let kind = if job.encrypts() {
+                let kind = if action.encrypts() {
                     Kind::Seal { tag_len }
                 } else {
                     Kind::Open { tag_len, data: Blob::new() }
                 };
-                (gcm.cipher(job, value)?, kind)
+                (gcm.cipher(action, value)?, kind)
             }
             (Algorithm::AesKw | Algorithm::AesKwPkcs7 | Algorithm::AesKwp, _) => {
                 let message = format!("{} doesn't work on data in parts", spec.name);
@@ -110,7 +110,7 @@ impl AesStream {
                 return Err(Error::new(ReturnCode::MECHANISM_INVALID, message));
             }
         };
-        Ok(Self { job, cipher, kind })
+        Ok(Self { action, cipher, kind })
     }
 
     /// Processes the next part. Returns the output so far, which can be empty. After an error the stream can't be used any more.
@@ -134,7 +134,7 @@ impl AesStream {
     pub fn finish(self) -> Result<Blob> {
         let mut out = Blob::zeroed(self.finish_len());
         if let Kind::Open { tag_len, data } = self.kind {
-            return finish_gcm(self.job, self.cipher, tag_len, &data);
+            return finish_gcm(self.action, self.cipher, tag_len, &data);
         }
         let written = self.finish_into(&mut out)?;
         out.truncate(written);
@@ -171,14 +171,14 @@ impl AesStream {
     }
 
     fn update_into(&mut self, data: &[u8], out: &mut [u8]) -> Result<usize> {
-        let too_much = || self.job.bad_length("too much data for one operation");
+        let too_much = || self.action.bad_length("too much data for one operation");
         match &mut self.kind {
             Kind::Blocks | Kind::Pad | Kind::Seal { .. } => {
                 self.cipher.update(data, out).map_err(|_| too_much())
             }
             Kind::Counter { left } => {
                 *left = left.checked_sub(data.len() as u128).ok_or_else(|| {
-                    self.job.bad_length("the counter would wrap around: use more bits or a lower start")
+                    self.action.bad_length("the counter would wrap around: use more bits or a lower start")
                 })?;
                 self.cipher.update(data, out).map_err(|_| too_much())
             }
@@ -186,7 +186,7 @@ impl AesStream {
             Kind::Open { tag_len, data: buffer } => {
                 if buffer.len() + data.len() > limits::MAX_DATA + *tag_len {
                     let message = format!("GCM decrypts {} bytes at most in one operation", limits::MAX_DATA);
-                    return Err(self.job.bad_length(message));
+                    return Err(self.action.bad_length(message));
                 }
                 buffer.extend(data);
                 Ok(0)
@@ -197,7 +197,7 @@ impl AesStream {
     fn finish_into(mut self, out: &mut [u8]) -> Result<usize> {
         let (pending, block) = (self.cipher.pending(), self.cipher.block());
         if pending != 0 && !matches!(self.kind, Kind::Pad) {
-            return Err(self.job.bad_length(format!("the data isn't a multiple of {block} bytes long")));
+            return Err(self.action.bad_length(format!("the data isn't a multiple of {block} bytes long")));
         }
         match self.kind {
             Kind::Blocks | Kind::Counter { .. } => Ok(0),
@@ -207,9 +207,9 @@ impl AesStream {
             }
             Kind::Unpad { held } => {
                 if held.is_empty() {
-                    return Err(self.job.bad_length("there is no data, not even padding"));
+                    return Err(self.action.bad_length("there is no data, not even padding"));
                 }
-                let len = padding::unpad(&held).ok_or_else(|| self.job.corrupt())?;
+                let len = padding::unpad(&held).ok_or_else(|| self.action.corrupt())?;
                 out[..len].copy_from_slice(&held[..len]);
                 Ok(len)
             }
@@ -264,9 +264,9 @@ impl<'a> Gcm<'a> {
     }
 
     /// Creates a cipher, and processes the additional data.
-    pub(super) fn cipher(&self, job: Job, value: &[u8]) -> Result<Cipher> {
+    pub(super) fn cipher(&self, action: Action, value: &[u8]) -> Result<Cipher> {
         let mut cipher =
-            Cipher::new(Mode::Gcm, job.encrypts(), value, self.iv).map_err(|_| library_failed())?;
+            Cipher::new(Mode::Gcm, action.encrypts(), value, self.iv).map_err(|_| library_failed())?;
         cipher.aad(self.aad).map_err(|_| library_failed())?;
         Ok(cipher)
     }

@@ -164,8 +164,8 @@ pub struct Wanted<'a> {
 }
 
 impl Wanted<'_> {
-    /// Returns whether the key at this place is guarded: 0 is the base key.
-    pub(crate) fn guards(&self, place: usize) -> bool {
+    /// Returns whether the key at this place is protected from being guessed: 0 is the base key.
+    pub(crate) fn protects(&self, place: usize) -> bool {
         self.readable.get(place) != Some(&true)
     }
 }

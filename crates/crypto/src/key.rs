@@ -204,10 +204,8 @@ impl Key {
     pub fn check_value(&self) -> Result<[u8; 3]> {
         let material = match self {
             Self::Secret(key) => return key.check_value(),
-            Self::DhPrivate(key) => {
-                key.public()?.attributes().bytes(AttributeType::VALUE).unwrap_or_default().to_vec()
-            }
-            Self::DhPublic(key) => key.attributes().bytes(AttributeType::VALUE).unwrap_or_default().to_vec(),
+            Self::DhPrivate(key) => number_of(&key.public()?.attributes(), AttributeType::VALUE).to_vec(),
+            Self::DhPublic(key) => number_of(&key.attributes(), AttributeType::VALUE).to_vec(),
             Self::DsaPrivate(key) => key.public_value().to_vec(),
             Self::DsaPublic(key) => key.value().to_vec(),
             Self::RsaPrivate(key) => key.public().modulus().to_vec(),
@@ -315,4 +313,9 @@ pub fn curve_bits(key_type: KeyType, attributes: &Attributes) -> u32 {
         _ => Ok(0),
     };
     bits.unwrap_or(0)
+}
+
+/// Returns a number from the attributes that a parsed key has returned. Templates and other input must not come here.
+pub(crate) fn number_of(attributes: &Attributes, attribute: AttributeType) -> &[u8] {
+    attributes.bytes(attribute).expect("a parsed key returns all its numbers")
 }

@@ -14,6 +14,7 @@ use crate::ec::{Curve, EcPrivate};
 use crate::ffi::cipher::BLOCK;
 use crate::ffi::kem::Kem;
 use crate::ffi::pqdsa::Dsa;
+use crate::key::number_of;
 use crate::octets::ByteCurve;
 use crate::rsa::RsaPrivate;
 use crate::seeded;
@@ -112,7 +113,7 @@ fn decode_info(der: &[u8]) -> der::Result<PrivateKeyInfoRef<'_>> {
 fn dh_info(key: &Attributes) -> Result<Blob> {
     let key_type = if key.contains(AttributeType::SUBPRIME) { KeyType::X942Dh } else { KeyType::Dh };
     let encode = || -> der::Result<Blob> {
-        let value = UintRef::new(key.bytes(AttributeType::VALUE).unwrap_or_default())?;
+        let value = UintRef::new(number_of(key, AttributeType::VALUE))?;
         let value = Zeroizing::new(value.to_der()?);
         spki::with_dh_group(key_type, key, |algorithm| info(algorithm, &value))
     };
@@ -122,7 +123,7 @@ fn dh_info(key: &Attributes) -> Result<Blob> {
 /// Encodes a key of DSA: its number (PKCS#11 3.2 section 6.7).
 fn dsa_info(key: &Attributes) -> Result<Blob> {
     let encode = || -> der::Result<Blob> {
-        let value = UintRef::new(key.bytes(AttributeType::VALUE).unwrap_or_default())?;
+        let value = UintRef::new(number_of(key, AttributeType::VALUE))?;
         let value = Zeroizing::new(value.to_der()?);
         spki::with_dsa_group(key, |algorithm| info(algorithm, &value))
     };
@@ -131,7 +132,7 @@ fn dsa_info(key: &Attributes) -> Result<Blob> {
 
 fn rsa_info(key: &RsaPrivate) -> Result<Blob> {
     let numbers = key.attributes()?;
-    let number = |attribute| UintRef::new(numbers.bytes(attribute).unwrap_or_default());
+    let number = |attribute| UintRef::new(number_of(&numbers, attribute));
     let encode = || -> der::Result<Blob> {
         let key = pkcs1::RsaPrivateKey {
             modulus: number(AttributeType::MODULUS)?,

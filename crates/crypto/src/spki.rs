@@ -13,6 +13,7 @@ use crate::ec::{Curve, octet_string};
 use crate::ffi::kem::Kem;
 use crate::ffi::pqdsa::Dsa;
 use crate::hashbased;
+use crate::key::number_of;
 use crate::octets::ByteCurve;
 use crate::rsa::RsaPublic;
 use crate::sets::{self, ParameterSet};
@@ -129,7 +130,7 @@ const DH_OIDS: [(ObjectIdentifier, KeyType); 2] = [
 pub(crate) fn dh(key: &DhPublic) -> Result<Vec<u8>> {
     let attributes = key.attributes();
     let encode = || -> der::Result<Vec<u8>> {
-        let value = UintRef::new(attributes.bytes(AttributeType::VALUE).unwrap_or_default())?.to_der()?;
+        let value = UintRef::new(number_of(&attributes, AttributeType::VALUE))?.to_der()?;
         with_dh_group(key.key_type(), &attributes, |algorithm| info(algorithm, &value))
     };
     encode().map_err(too_large)
@@ -142,10 +143,12 @@ pub(crate) fn with_dh_group<T>(
     then: impl FnOnce(AlgorithmIdentifierRef<'_>) -> der::Result<T>,
 ) -> der::Result<T> {
     let mut numbers = Vec::new();
-    for attribute in [AttributeType::PRIME, AttributeType::BASE, AttributeType::SUBPRIME] {
-        if let Some(number) = group.bytes(attribute) {
-            numbers.extend(UintRef::new(number)?.to_der()?);
-        }
+    for attribute in [AttributeType::PRIME, AttributeType::BASE] {
+        numbers.extend(UintRef::new(number_of(group, attribute))?.to_der()?);
+    }
+    // Only the groups of X9.42 have a subprime.
+    if let Some(subprime) = group.bytes(AttributeType::SUBPRIME) {
+        numbers.extend(UintRef::new(subprime)?.to_der()?);
     }
     let oid = DH_OIDS.iter().find(|(_, known)| *known == key_type).map_or(DH_OIDS[0].0, |(oid, _)| *oid);
     then(AlgorithmIdentifierRef { oid, parameters: Some(AnyRef::new(Tag::Sequence, &numbers)?) })
@@ -188,7 +191,7 @@ pub(crate) fn with_dsa_group<T>(
 ) -> der::Result<T> {
     let mut numbers = Vec::new();
     for attribute in DSA_GROUP {
-        numbers.extend(UintRef::new(group.bytes(attribute).unwrap_or_default())?.to_der()?);
+        numbers.extend(UintRef::new(number_of(group, attribute))?.to_der()?);
     }
     then(AlgorithmIdentifierRef { oid: DSA_OID, parameters: Some(AnyRef::new(Tag::Sequence, &numbers)?) })
 }

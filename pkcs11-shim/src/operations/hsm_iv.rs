@@ -37,7 +37,9 @@ impl IvWriteback {
         if !hsm_generates_iv(profile_settings, parsed.mechanism.kind) {
             return Ok(None);
         }
-        let Params::Gcm { iv, .. } = &mut parsed.mechanism.params else { return Ok(None) };
+        let Params::Gcm { iv, .. } = &mut parsed.mechanism.params else {
+            unreachable!("`parse` gives CKM_AES_GCM the parameters of GCM")
+        };
         if iv.len() != GENERATED_IV {
             return Err(strongroom_model::Error::new(
                 ReturnCode::MECHANISM_PARAM_INVALID,

@@ -21,7 +21,7 @@ use std::mem::size_of;
 
 use cryptoki_sys::CK_MECHANISM;
 use strongroom_model::{
-    Algorithm, Blob, Error, Hash, Mechanism, MechanismSpec, MechanismType, Params, Result, ReturnCode,
+    Algorithm, Blob, Error, Mechanism, MechanismSpec, MechanismType, Params, Result, ReturnCode,
 };
 
 use crate::abi::{In, Src};
@@ -107,7 +107,7 @@ unsafe fn parse_for(ck: CK_MECHANISM, verifies: bool) -> Result<Parsed> {
             Algorithm::SeededParameterGen => parameter.parameter_seed()?,
             Algorithm::HkdfDerive | Algorithm::HkdfData => parameter.hkdf()?,
             Algorithm::Pbkdf2 => parameter.pbkdf2()?,
-            Algorithm::Pkcs12Pbe => parameter.pbe(spec.hash.unwrap_or(Hash::Sha1))?,
+            Algorithm::Pkcs12Pbe => parameter.pbe(spec.hash.expect("the table has the hash of each PBE"))?,
             Algorithm::ConcatenateKey => parameter.other_key()?,
             Algorithm::ConcatenateData | Algorithm::ConcatenateToData | Algorithm::XorData => {
                 parameter.string_data()?

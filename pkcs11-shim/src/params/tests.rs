@@ -7,6 +7,8 @@ use cryptoki_sys::*;
 use strongroom_model::MECHANISMS;
 
 use super::message::{Aead, MessageParams};
+use strongroom_model::Hash;
+
 use super::*;
 use crate::abi::Block;
 

@@ -141,7 +141,9 @@ impl<'a> Data<'a> {
             match part {
                 PrfInput::Stays(bytes) => data.extend(bytes),
                 PrfInput::Secret(bytes) => data.extend(bytes),
-                PrfInput::Counter(format) => data.extend(&encoded(*format, counter).unwrap_or_default()),
+                PrfInput::Counter(format) => data.extend(
+                    &encoded(*format, counter).expect("`new` has checked that the last counter fits"),
+                ),
                 PrfInput::Iteration => data.extend(variable),
             }
         }

@@ -14,7 +14,7 @@ pub(super) fn base_and_key(base: &[u8], wanted: &Wanted<'_>) -> Result<Blob> {
     let joined = base_and_data(base, other, wanted)?;
     let of_other = joined.len().saturating_sub(base.len());
     // Without bytes of the other key nothing is revealed.
-    if of_other > 0 && wanted.guards(1) {
+    if of_other > 0 && wanted.protects(1) {
         must_keep(of_other, other.len())?;
     }
     Ok(joined)
@@ -115,7 +115,7 @@ pub(super) fn shake(spec: &MechanismSpec, base: &[u8], len: Option<usize>) -> Re
 
 /// Checks with [`must_keep`] how much a derived key has of the base key, unless anybody may read that.
 pub(super) fn guard(wanted: &Wanted<'_>, kept: usize, all: usize) -> Result<()> {
-    if wanted.guards(0) { must_keep(kept, all) } else { Ok(()) }
+    if wanted.protects(0) { must_keep(kept, all) } else { Ok(()) }
 }
 
 /// Checks that a derived key doesn't contain only a few bytes of another one. Guessing them would reveal the other key piece by

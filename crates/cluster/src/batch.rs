@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use strongroom_formats::NEWEST;
 use strongroom_model::{Blob, NodeId};
-use strongroom_node::state::{Expect, Key, Pending, Replica, Revision, Written};
+use strongroom_node::state::{Expect, Pending, RecordKey, Replica, Revision, Written};
 use strongroom_store::Write;
 
 use crate::draft::{Draft, DraftWrite};
@@ -37,8 +37,8 @@ pub(crate) struct Batch<'a> {
     fingerprint: Fingerprint,
     changes: Vec<Vec<Write>>,
     writes: Vec<Written>,
-    stale_records: Vec<(NodeId, Key, Option<StaleRecord>)>,
-    replicated: Vec<Key>,
+    stale_records: Vec<(NodeId, RecordKey, Option<StaleRecord>)>,
+    replicated: Vec<RecordKey>,
     registers: Vec<(Vec<u8>, Blob)>,
 }
 
@@ -55,9 +55,9 @@ pub(crate) struct Sealed {
     pub(crate) fingerprint: Fingerprint,
     pub(crate) notes: Vec<Note>,
     /// The records that nodes miss from now on; `None` for those that they no longer miss.
-    pub(crate) stale_records: Vec<(NodeId, Key, Option<StaleRecord>)>,
+    pub(crate) stale_records: Vec<(NodeId, RecordKey, Option<StaleRecord>)>,
     /// The records that nodes get although the batch doesn't write them.
-    pub(crate) replicated: Vec<Key>,
+    pub(crate) replicated: Vec<RecordKey>,
 }
 
 impl<'a> Batch<'a> {
@@ -131,7 +131,7 @@ impl<'a> Batch<'a> {
     }
 
     /// Adds the deletion of expired records to the last change. Skips records that the batch writes.
-    pub(crate) fn sweep(&mut self, expired: impl Iterator<Item = Key>) {
+    pub(crate) fn sweep(&mut self, expired: impl Iterator<Item = RecordKey>) {
         let revision = self.revision();
         if self.changes.is_empty() {
             return;
@@ -177,7 +177,7 @@ impl<'a> Batch<'a> {
 
     /// Records which nodes miss a change of this record, with the version that they have. Nodes that get the change no
     /// longer miss an earlier one.
-    fn note_who_misses(&mut self, revision: Revision, key: &Key) {
+    fn note_who_misses(&mut self, revision: Revision, key: &RecordKey) {
         if !may_be_stale(key) {
             return;
         }
@@ -195,7 +195,7 @@ impl<'a> Batch<'a> {
         }
     }
 
-    fn end_lag(&mut self, revision: Revision, node: NodeId, key: &Key) -> bool {
+    fn end_lag(&mut self, revision: Revision, node: NodeId, key: &RecordKey) -> bool {
         let stale_records = self.stale_records(node, key);
         if stale_records {
             self.write(revision, keys::encode_stale(node, key), None, None);
@@ -205,11 +205,11 @@ impl<'a> Batch<'a> {
     }
 
     /// Returns whether a node has an older version of a record, after the changes so far.
-    fn stale_records(&self, node: NodeId, key: &Key) -> bool {
+    fn stale_records(&self, node: NodeId, key: &RecordKey) -> bool {
         self.version(&keys::encode_stale(node, key), None).is_some()
     }
 
-    fn write(&mut self, revision: Revision, bytes: Vec<u8>, plain: Option<&Blob>, key: Option<&Key>) {
+    fn write(&mut self, revision: Revision, bytes: Vec<u8>, plain: Option<&Blob>, key: Option<&RecordKey>) {
         let sealer = self.batch_base.sealer;
         if let Some(old) = self.version(&bytes, key) {
             self.fingerprint.remove(sealer.mark(&bytes, old));
@@ -225,7 +225,7 @@ impl<'a> Batch<'a> {
     }
 
     /// Returns the version of a record after the changes so far.
-    fn version(&self, bytes: &[u8], key: Option<&Key>) -> Option<Revision> {
+    fn version(&self, bytes: &[u8], key: Option<&RecordKey>) -> Option<Revision> {
         match (self.versions.get(bytes), key) {
             (Some(version), _) => *version,
             (None, Some(key)) => self.batch_base.master.version(key),

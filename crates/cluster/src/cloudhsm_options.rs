@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use strongroom_model::CloudHsmOptions;
-use strongroom_node::state::{Change, Expect, Key, Policy, Record};
+use strongroom_node::state::{Change, Expect, Policy, Record, RecordKey};
 
 use crate::draft::Draft;
 use crate::{Cluster, ClusterError};
@@ -16,7 +16,8 @@ impl Cluster {
     ///
     /// [`ClusterError::Refused`] if the cluster has no policy yet; errors of the store. Then nothing has changed.
     pub fn set_cloudhsm_options(&self, cloudhsm_options: CloudHsmOptions) -> Result<(), ClusterError> {
-        let Some((version, Record::Policy(policy))) = self.coordinator.read(|state| state.get(&Key::Policy))
+        let Some((version, Record::Policy(policy))) =
+            self.coordinator.read(|state| state.get(&RecordKey::Policy))
         else {
             return Err(ClusterError::Refused(format!("cluster {} has no policy yet", self.name())));
         };
@@ -25,7 +26,7 @@ impl Cluster {
         }
         let policy = Record::Policy(Arc::new(Policy { cloudhsm_options, ..(*policy).clone() }));
         // Should another change of the policy come between, this one is refused and may be tried again.
-        let change = Change::of(Key::Policy, Expect::Version(version), Some(policy));
+        let change = Change::of(RecordKey::Policy, Expect::Version(version), Some(policy));
         Ok(self.coordinator.write(Draft::of(change)?)?)
     }
 }

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{CloudHsmOptions, Profile, Role, UserName};
 use strongroom_node::Clock;
-use strongroom_node::state::{Key, Record, Revision};
+use strongroom_node::state::{Record, RecordKey, Revision};
 use strongroom_store::Store;
 
 use crate::commit_coordinator::{CommitCoordinator, CoordinatorParts};
@@ -128,7 +128,7 @@ impl Cluster {
     /// Returns whether a user exists, and whether somebody is logged in as that user. It takes a moment until this machine knows of
     /// a login on another.
     pub fn user_state(&self, role: Role, user: &UserName) -> (bool, bool) {
-        let key = Key::User(role, user.clone());
+        let key = RecordKey::User(role, user.clone());
         let exists = self.coordinator.read(|state| state.version(&key).is_some());
         let links = self.coordinator.roster.read().links.clone();
         let is_here = links.iter().any(|link| link.is_logged_in(role, user));
@@ -137,7 +137,7 @@ impl Cluster {
 
     /// Returns the epoch of a user, which a new password changes, or `None` if there is no such user.
     pub fn user_epoch(&self, role: Role, user: &UserName) -> Option<u64> {
-        match self.coordinator.read(|state| state.get(&Key::User(role, user.clone())))? {
+        match self.coordinator.read(|state| state.get(&RecordKey::User(role, user.clone())))? {
             (_, Record::User(user)) => Some(user.epoch),
             _ => None,
         }

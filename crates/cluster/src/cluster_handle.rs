@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use strongroom_model::{Error, Handle, ReturnCode, Role, UserName};
-use strongroom_node::state::{Change, ClusterHandle, CommitError, Expect, Key, Revision};
+use strongroom_node::state::{Change, ClusterHandle, CommitError, Expect, RecordKey, Revision};
 use strongroom_wire::Member;
 
 use crate::commit_coordinator::CommitCoordinator;
@@ -45,10 +45,10 @@ impl NodeClusterHandle {
 
     /// Returns the error for a conflict that repeating can't resolve: the node has an older version of one of these
     /// records than the cluster.
-    fn outdated(&self, keys: &[Key]) -> Option<Error> {
+    fn outdated(&self, keys: &[RecordKey]) -> Option<Error> {
         let outdated = self.coordinator.lagging(self.link.id(), keys)?;
         let what = match &outdated {
-            Key::User(role, name) => format!("the record of {role} {name}"),
+            RecordKey::User(role, name) => format!("the record of {role} {name}"),
             _ => "the policy".to_owned(),
         };
         let message = format!(
@@ -115,7 +115,7 @@ impl ClusterHandle for NodeClusterHandle {
         self.coordinator.settle(revision);
     }
 
-    fn must_be_up_to_date(&self, keys: &[Key]) -> Result<(), Error> {
+    fn must_be_up_to_date(&self, keys: &[RecordKey]) -> Result<(), Error> {
         self.outdated(keys).map_or(Ok(()), Err)
     }
 

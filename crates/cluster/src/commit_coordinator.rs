@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, RwLock};
 use strongroom_model::{Error, NodeId, Profile, ReturnCode};
 use strongroom_node::Clock;
-use strongroom_node::state::{Change, CommitError, Key, Replica, Revision, Update};
+use strongroom_node::state::{Change, CommitError, RecordKey, Replica, Revision, Update};
 use strongroom_store::{Store, StoreError};
 use strongroom_wire::Member;
 
@@ -301,7 +301,7 @@ impl CommitCoordinator {
         let now = self.clock.now();
         if leader_state.next_sweep <= now {
             leader_state.next_sweep = now + SWEEP_EVERY;
-            batch.sweep(master.expired_revocations(now).map(Key::Revocation).take(SWEEP_MOST));
+            batch.sweep(master.expired_revocations(now).map(RecordKey::Revocation).take(SWEEP_MOST));
         }
         (outcomes, batch.seal())
     }

@@ -8,7 +8,7 @@ use strongroom_crypto::password::typed;
 use strongroom_crypto::random;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{Blob, CloudHsmOptions, NodeId, Profile, Role, UserName, limits};
-use strongroom_node::state::{Change, Expect, Key, Policy, Record, Replica, User};
+use strongroom_node::state::{Change, Expect, Policy, Record, RecordKey, Replica, User};
 use strongroom_node::{PasswordLimits, check_name};
 use strongroom_store::{Store, Write};
 
@@ -100,7 +100,8 @@ impl CreateOptions {
             default_user: self.crypto_users.first().map(|(name, _)| name.clone()),
             quorum: Default::default(),
         };
-        let mut change = Change::of(Key::Policy, Expect::Absent, Some(Record::Policy(Arc::new(policy))));
+        let mut change =
+            Change::of(RecordKey::Policy, Expect::Absent, Some(Record::Policy(Arc::new(policy))));
         let officer =
             self.officer_password.iter().map(|password| Ok((Role::Admin, OFFICER.parse()?, password)));
         let crypto_users =
@@ -113,19 +114,19 @@ impl CreateOptions {
             self.certificates.identity(serial, self.cloudhsm_options.mode, masking, now)?
         {
             let record = Record::Identity(Arc::new(identity));
-            change = change.and(Key::Identity, Expect::Absent, Some(record));
+            change = change.and(RecordKey::Identity, Expect::Absent, Some(record));
         }
         Ok(change)
     }
 }
 
 /// Creates users with these passwords, on all cores: hashing them takes most of a cluster's creation.
-fn hash_passwords(users: Vec<(Role, UserName, &Blob)>) -> Result<Vec<(Key, User)>, ClusterError> {
+fn hash_passwords(users: Vec<(Role, UserName, &Blob)>) -> Result<Vec<(RecordKey, User)>, ClusterError> {
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let share = users.len().div_ceil(cores).max(1);
     let hash = |users: &[(Role, UserName, &Blob)]| -> Result<Vec<_>, ClusterError> {
         let user = |(role, name, password): &(Role, UserName, &Blob)| {
-            Ok((Key::User(*role, name.clone()), User::with_password(password)?))
+            Ok((RecordKey::User(*role, name.clone()), User::with_password(password)?))
         };
         users.iter().map(user).collect()
     };

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use strongroom_model::{Blob, Error, NodeId, ReturnCode};
-use strongroom_node::state::{Change, CommitConstraint, Expect, Key, Record, Revision};
+use strongroom_node::state::{Change, CommitConstraint, Expect, Record, RecordKey, Revision};
 use strongroom_store::{MAX_COMMIT, MAX_VALUE, StoreError};
 
 use crate::keys;
@@ -18,12 +18,12 @@ const MAX_CHANGE: usize = MAX_COMMIT - 1024 * 1024;
 pub(crate) struct Draft {
     pub(crate) writes: Vec<DraftWrite>,
     /// The records that the change depends on but doesn't write.
-    pub(crate) checks: Vec<(Vec<u8>, Key, Expect)>,
+    pub(crate) checks: Vec<(Vec<u8>, RecordKey, Expect)>,
     pub(crate) constraints: Vec<CommitConstraint>,
     /// The expected versions of records that only the cluster uses; `None` for those that mustn't exist.
     pub(crate) expected: Vec<(Vec<u8>, Option<Revision>)>,
     /// The stale records that nodes get with this change in their current version.
-    pub(crate) ended: Vec<(NodeId, Key)>,
+    pub(crate) ended: Vec<(NodeId, RecordKey)>,
     size: usize,
 }
 
@@ -33,7 +33,7 @@ pub(crate) struct DraftWrite {
     /// The new content; `None` deletes the record.
     pub(crate) plain: Option<Blob>,
     /// The write for the nodes' replicas; `None` for a record that only the cluster uses.
-    pub(crate) node: Option<(Key, Expect, Option<Record>)>,
+    pub(crate) node: Option<(RecordKey, Expect, Option<Record>)>,
 }
 
 impl Draft {
@@ -88,7 +88,7 @@ impl Draft {
     }
 
     /// Makes nodes get the current versions of these stale records.
-    pub(crate) fn and_end(mut self, stale_records: impl IntoIterator<Item = (NodeId, Key)>) -> Self {
+    pub(crate) fn and_end(mut self, stale_records: impl IntoIterator<Item = (NodeId, RecordKey)>) -> Self {
         self.ended.extend(stale_records);
         self
     }

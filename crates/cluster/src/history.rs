@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use strongroom_node::state::{Key, Revision};
+use strongroom_node::state::{RecordKey, Revision};
 
 /// The number of keys that are kept. A node that missed more gets the complete state.
 const MAX_KEYS: usize = 65_536;
@@ -13,7 +13,7 @@ pub(crate) struct History {
     /// The revision before the first batch.
     start: Revision,
     /// The keys that each batch wrote, with the revision after it.
-    groups: VecDeque<(Revision, Vec<Key>)>,
+    groups: VecDeque<(Revision, Vec<RecordKey>)>,
     keys: usize,
     most: usize,
 }
@@ -25,7 +25,7 @@ impl History {
     }
 
     /// Adds the keys that a batch wrote.
-    pub(crate) fn push(&mut self, to: Revision, keys: Vec<Key>) {
+    pub(crate) fn push(&mut self, to: Revision, keys: Vec<RecordKey>) {
         self.keys += keys.len();
         self.groups.push_back((to, keys));
         while self.keys > self.most {
@@ -36,7 +36,7 @@ impl History {
     }
 
     /// Returns the keys that were written after a revision, each once. Returns `None` if the history begins later.
-    pub(crate) fn since(&self, revision: Revision) -> Option<BTreeSet<&Key>> {
+    pub(crate) fn since(&self, revision: Revision) -> Option<BTreeSet<&RecordKey>> {
         if revision < self.start {
             return None;
         }
@@ -59,7 +59,7 @@ mod tests {
 
     #[test]
     fn what_is_forgotten_isnt_taken_for_nothing() {
-        let key = |n| Key::Object(Handle(n));
+        let key = |n| RecordKey::Object(Handle(n));
         let mut history = History::new(10);
         history.shorten(3);
         assert!(history.since(9).is_none());

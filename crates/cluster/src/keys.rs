@@ -1,7 +1,7 @@
 //! The keys of records in the store: a letter for the kind, then the record's identity.
 
 use strongroom_model::{Handle, NodeId, Role, UserName};
-use strongroom_node::state::Key;
+use strongroom_node::state::RecordKey;
 use strongroom_store::etcd::DaemonId;
 use strongroom_wire::InstanceId;
 
@@ -23,16 +23,16 @@ pub(crate) const RESTORING: &[u8] = b"m/restoring";
 pub(crate) const STATE: &[u8] = b"m/state";
 
 /// Encodes the key of a record that nodes have.
-pub(crate) fn encode(key: &Key) -> Vec<u8> {
+pub(crate) fn encode(key: &RecordKey) -> Vec<u8> {
     match key {
-        Key::Policy => b"p".to_vec(),
-        Key::User(role, name) => [&[b'u', letter(*role)], name.as_str().as_bytes()].concat(),
-        Key::Object(handle) => [b"o".as_slice(), &handle.0.to_be_bytes()].concat(),
-        Key::Revocation(instance) => [b"x".as_slice(), &instance.0].concat(),
-        Key::Token(id) => [b"q".as_slice(), id].concat(),
-        Key::Identity => b"i".to_vec(),
-        Key::ClientTrust => b"t".to_vec(),
-        Key::Failures(node, role, name) => {
+        RecordKey::Policy => b"p".to_vec(),
+        RecordKey::User(role, name) => [&[b'u', letter(*role)], name.as_str().as_bytes()].concat(),
+        RecordKey::Object(handle) => [b"o".as_slice(), &handle.0.to_be_bytes()].concat(),
+        RecordKey::Revocation(instance) => [b"x".as_slice(), &instance.0].concat(),
+        RecordKey::Token(id) => [b"q".as_slice(), id].concat(),
+        RecordKey::Identity => b"i".to_vec(),
+        RecordKey::ClientTrust => b"t".to_vec(),
+        RecordKey::Failures(node, role, name) => {
             [b"f".as_slice(), &node.0.to_be_bytes(), &[letter(*role)], name.as_str().as_bytes()].concat()
         }
     }
@@ -59,21 +59,21 @@ fn user(letter: u8, name: &[u8]) -> Option<(Role, UserName)> {
 }
 
 /// Decodes a result of [`encode`]. Returns `None` for other keys.
-pub(crate) fn decode(bytes: &[u8]) -> Option<Key> {
+pub(crate) fn decode(bytes: &[u8]) -> Option<RecordKey> {
     match bytes {
-        b"p" => Some(Key::Policy),
-        b"i" => Some(Key::Identity),
-        b"t" => Some(Key::ClientTrust),
+        b"p" => Some(RecordKey::Policy),
+        b"i" => Some(RecordKey::Identity),
+        b"t" => Some(RecordKey::ClientTrust),
         [b'u', role, name @ ..] => {
             let (role, name) = user(*role, name)?;
-            Some(Key::User(role, name))
+            Some(RecordKey::User(role, name))
         }
-        [b'o', handle @ ..] => Some(Key::Object(Handle(u64::from_be_bytes(handle.try_into().ok()?)))),
-        [b'x', instance @ ..] => Some(Key::Revocation(InstanceId(instance.try_into().ok()?))),
-        [b'q', id @ ..] => Some(Key::Token(id.try_into().ok()?)),
+        [b'o', handle @ ..] => Some(RecordKey::Object(Handle(u64::from_be_bytes(handle.try_into().ok()?)))),
+        [b'x', instance @ ..] => Some(RecordKey::Revocation(InstanceId(instance.try_into().ok()?))),
+        [b'q', id @ ..] => Some(RecordKey::Token(id.try_into().ok()?)),
         [b'f', high, low, role, name @ ..] => {
             let (role, name) = user(*role, name)?;
-            Some(Key::Failures(NodeId(u16::from_be_bytes([*high, *low])), role, name))
+            Some(RecordKey::Failures(NodeId(u16::from_be_bytes([*high, *low])), role, name))
         }
         _ => None,
     }
@@ -115,12 +115,12 @@ pub(crate) fn kind(bytes: &[u8]) -> &'static str {
 }
 
 /// Encodes the key of a node's stale record.
-pub(crate) fn encode_stale(node: NodeId, key: &Key) -> Vec<u8> {
+pub(crate) fn encode_stale(node: NodeId, key: &RecordKey) -> Vec<u8> {
     [b"l".as_slice(), &node.0.to_be_bytes(), &encode(key)].concat()
 }
 
 /// Decodes a result of [`encode_stale`]. Returns `None` for other keys.
-pub(crate) fn decode_stale(bytes: &[u8]) -> Option<(NodeId, Key)> {
+pub(crate) fn decode_stale(bytes: &[u8]) -> Option<(NodeId, RecordKey)> {
     let [b'l', high, low, key @ ..] = bytes else { return None };
     Some((NodeId(u16::from_be_bytes([*high, *low])), decode(key)?))
 }
@@ -133,15 +133,15 @@ mod tests {
     fn keys_survive_and_nothing_else_is_one() {
         let name = || "app".parse().unwrap();
         let keys = [
-            Key::Policy,
-            Key::Identity,
-            Key::ClientTrust,
-            Key::User(Role::Admin, name()),
-            Key::User(Role::CryptoUser, name()),
-            Key::Object(Handle(0x0102_0304_0506_0708)),
-            Key::Revocation(InstanceId([7; 16])),
-            Key::Token([8; 32]),
-            Key::Failures(NodeId(300), Role::Admin, name()),
+            RecordKey::Policy,
+            RecordKey::Identity,
+            RecordKey::ClientTrust,
+            RecordKey::User(Role::Admin, name()),
+            RecordKey::User(Role::CryptoUser, name()),
+            RecordKey::Object(Handle(0x0102_0304_0506_0708)),
+            RecordKey::Revocation(InstanceId([7; 16])),
+            RecordKey::Token([8; 32]),
+            RecordKey::Failures(NodeId(300), Role::Admin, name()),
         ];
         for key in keys {
             let bytes = encode(&key);

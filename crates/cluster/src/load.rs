@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use strongroom_crypto::seal::SealingKey;
 use strongroom_formats::{NEWEST, Unreadable};
-use strongroom_node::state::{Key, Record, Revision};
+use strongroom_node::state::{Record, RecordKey, Revision};
 use strongroom_store::Snapshot;
 
 use crate::ClusterError;
@@ -27,7 +27,7 @@ pub(crate) struct Loaded {
 /// All records but the first.
 pub(crate) struct Content {
     pub(crate) revision: Revision,
-    pub(crate) records: Vec<(Key, Revision, Record)>,
+    pub(crate) records: Vec<(RecordKey, Revision, Record)>,
     pub(crate) fingerprint: Fingerprint,
     pub(crate) registers: Registers,
     /// The records that nodes missed.
@@ -116,7 +116,11 @@ pub(crate) struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    pub(crate) fn record(&self, bytes: &[u8], value: &[u8]) -> Result<(Revision, Key, Record), ClusterError> {
+    pub(crate) fn record(
+        &self,
+        bytes: &[u8],
+        value: &[u8],
+    ) -> Result<(Revision, RecordKey, Record), ClusterError> {
         let (version, record) = self.open::<Record>(bytes, value)?;
         match keys::decode(bytes) {
             Some(key) if record.fits(&key) => Ok((version, key, record)),

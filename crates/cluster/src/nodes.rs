@@ -6,7 +6,7 @@ use std::sync::Arc;
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{Handle, NodeId};
-use strongroom_node::state::{Change, Expect, Key, Replica, Revision};
+use strongroom_node::state::{Change, Expect, RecordKey, Replica, Revision};
 use strongroom_node::{Clock, Node, NodeParts};
 use strongroom_wire::Member;
 
@@ -385,7 +385,7 @@ impl CommitCoordinator {
     /// Returns a change that deletes the records of nodes that aren't in `members`, and all quorum tokens, because
     /// their requesters lost their connections when the daemon ended.
     pub(crate) fn remains(&self, members: &[NodeId]) -> Result<Draft, ClusterError> {
-        self.ended(members, |key| matches!(key, Key::Token(_)))
+        self.ended(members, |key| matches!(key, RecordKey::Token(_)))
     }
 
     /// Returns a change that deletes the records of nodes that aren't in `members`.
@@ -393,10 +393,11 @@ impl CommitCoordinator {
         self.ended(members, |_| false)
     }
 
-    fn ended(&self, members: &[NodeId], also: impl Fn(&Key) -> bool) -> Result<Draft, ClusterError> {
+    fn ended(&self, members: &[NodeId], also: impl Fn(&RecordKey) -> bool) -> Result<Draft, ClusterError> {
         let gone = |node: &NodeId| !members.contains(node);
         let counts = |state: &Replica| {
-            let has_ended = |key: &Key| matches!(key, Key::Failures(node, ..) if gone(node)) || also(key);
+            let has_ended =
+                |key: &RecordKey| matches!(key, RecordKey::Failures(node, ..) if gone(node)) || also(key);
             state
                 .keys()
                 .filter(has_ended)

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use strongroom_model::{Error, NodeId, ReturnCode, Role, UserName};
-use strongroom_node::state::{Key, Record, Replica, Revision, Update, Written};
+use strongroom_node::state::{Record, RecordKey, Replica, Revision, Update, Written};
 
 use crate::ClusterError;
 use crate::commit_coordinator::{CommitCoordinator, LeaderState};
@@ -142,7 +142,7 @@ impl CommitCoordinator {
         let (node, from, to) = (link.id(), link.acked(), master.revision());
         match leader_state.history.since(from) {
             Some(keys) => {
-                let present = |key: &Key| match stale_records.get(node, key) {
+                let present = |key: &RecordKey| match stale_records.get(node, key) {
                     Some(stale_record) => older(key.clone(), stale_record.clone(), to),
                     None => written(key.clone(), &master),
                 };
@@ -167,7 +167,7 @@ impl CommitCoordinator {
     }
 
     /// Returns the first of these records of which a node has an older version than the cluster.
-    pub(crate) fn lagging(&self, node: NodeId, keys: &[Key]) -> Option<Key> {
+    pub(crate) fn lagging(&self, node: NodeId, keys: &[RecordKey]) -> Option<RecordKey> {
         let stale_records = self.stale_records.read();
         keys.iter().find(|key| stale_records.get(node, key).is_some()).cloned()
     }
@@ -187,11 +187,11 @@ impl CommitCoordinator {
             );
             return Err(Error::new(ReturnCode::DEVICE_ERROR, message));
         }
-        let key = Key::User(role, user.clone());
+        let key = RecordKey::User(role, user.clone());
         let stale_records: Vec<_> = {
             let stale_records = self.stale_records.read();
-            let wanted = |(_, lagging): &(NodeId, &Key)| {
-                **lagging == key || matches!(lagging, Key::Policy | Key::ClientTrust)
+            let wanted = |(_, lagging): &(NodeId, &RecordKey)| {
+                **lagging == key || matches!(lagging, RecordKey::Policy | RecordKey::ClientTrust)
             };
             stale_records.iter().filter(wanted).map(|(node, key)| (node, key.clone())).collect()
         };
@@ -217,7 +217,7 @@ fn present(
     master: &Replica,
     stale_records: &StaleRecords,
     node: NodeId,
-) -> impl Iterator<Item = (Key, Revision, Record)> {
+) -> impl Iterator<Item = (RecordKey, Revision, Record)> {
     let older = stale_records.of(node).filter_map(|(key, stale_record)| {
         let (version, record) = stale_record.clone()?;
         Some((key.clone(), version, record))
@@ -226,12 +226,12 @@ fn present(
 }
 
 /// Returns the write that gives a node the committed version of a record.
-fn written(key: Key, state: &Replica) -> Written {
+fn written(key: RecordKey, state: &Replica) -> Written {
     let found = state.get(&key);
     older(key, found, state.revision())
 }
 
-fn older(key: Key, found: Option<(Revision, Record)>, now: Revision) -> Written {
+fn older(key: RecordKey, found: Option<(Revision, Record)>, now: Revision) -> Written {
     match found {
         Some((version, record)) => Written { key, version, record: Some(record) },
         None => Written { key, version: now, record: None },

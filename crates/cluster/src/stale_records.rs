@@ -8,18 +8,18 @@
 use std::collections::BTreeMap;
 
 use strongroom_model::NodeId;
-use strongroom_node::state::{Key, Record, Revision};
+use strongroom_node::state::{Record, RecordKey, Revision};
 
 /// The older version of a record that a node has; `None` if it doesn't have the record.
 pub(crate) type StaleRecord = Option<(Revision, Record)>;
 
 /// The stale records of all nodes.
 #[derive(Debug, Default)]
-pub(crate) struct StaleRecords(BTreeMap<NodeId, BTreeMap<Key, StaleRecord>>);
+pub(crate) struct StaleRecords(BTreeMap<NodeId, BTreeMap<RecordKey, StaleRecord>>);
 
 impl StaleRecords {
     /// Sets a node's version of a record; `None` if it has the committed one.
-    pub(crate) fn set(&mut self, node: NodeId, key: Key, stale_record: Option<StaleRecord>) {
+    pub(crate) fn set(&mut self, node: NodeId, key: RecordKey, stale_record: Option<StaleRecord>) {
         match stale_record {
             Some(stale_record) => {
                 self.0.entry(node).or_default().insert(key, stale_record);
@@ -41,22 +41,22 @@ impl StaleRecords {
     }
 
     /// Returns a node's stale version of a record; `None` if it has the committed one.
-    pub(crate) fn get(&self, node: NodeId, key: &Key) -> Option<&StaleRecord> {
+    pub(crate) fn get(&self, node: NodeId, key: &RecordKey) -> Option<&StaleRecord> {
         self.0.get(&node)?.get(key)
     }
 
     /// Returns a node's stale records.
-    pub(crate) fn of(&self, node: NodeId) -> impl Iterator<Item = (&Key, &StaleRecord)> {
+    pub(crate) fn of(&self, node: NodeId) -> impl Iterator<Item = (&RecordKey, &StaleRecord)> {
         self.0.get(&node).into_iter().flatten()
     }
 
     /// Returns the node and the key of each stale record.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (NodeId, &Key)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (NodeId, &RecordKey)> {
         self.0.iter().flat_map(|(node, stale_records)| stale_records.keys().map(|key| (*node, key)))
     }
 }
 
 /// Returns whether nodes can miss changes of a record: only those of users, policy and accepted clients.
-pub(crate) const fn may_be_stale(key: &Key) -> bool {
-    matches!(key, Key::Policy | Key::ClientTrust | Key::User(..))
+pub(crate) const fn may_be_stale(key: &RecordKey) -> bool {
+    matches!(key, RecordKey::Policy | RecordKey::ClientTrust | RecordKey::User(..))
 }

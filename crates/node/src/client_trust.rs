@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use strongroom_crypto::Key as CryptoKey;
+use strongroom_crypto::Key;
 use strongroom_crypto::x509::Certificate;
 use strongroom_model::{
     Blob, Error, FIRST_OFFICER, HsmType, KeyType, MtlsEnforcement, Profile, Result, ReturnCode, Service,
@@ -14,7 +14,7 @@ use strongroom_model::{
 use strongroom_wire::{Response, TrustAnchorInfo};
 
 use crate::access::Caller;
-use crate::state::{Change, ClientTrust, Expect, Key, Record, Replica, TrustAnchor};
+use crate::state::{Change, ClientTrust, Expect, Record, RecordKey, Replica, TrustAnchor};
 
 /// The sizes of RSA keys of trust anchors, in bits (AWS CloudHSM User Guide, "Register a trust anchor with CloudHSM CLI":
 /// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/cloudhsm_cli-cluster-mtls-register-trust-anchor.html>).
@@ -115,14 +115,14 @@ impl Caller<'_> {
 
     fn change_trust<T>(&self, change: impl Fn(&mut ClientTrust) -> Result<T>) -> Result<T> {
         self.must_have_current_policy()?;
-        self.node.cluster_handle.must_be_up_to_date(&[Key::ClientTrust])?;
+        self.node.cluster_handle.must_be_up_to_date(&[RecordKey::ClientTrust])?;
         self.commit(|replica| {
             let approved = self.officers_approval(replica, Service::Cluster)?;
             let mut trust = trust(replica);
             let made = change(&mut trust)?;
-            let expect = replica.version(&Key::ClientTrust).map_or(Expect::Absent, Expect::Version);
+            let expect = replica.version(&RecordKey::ClientTrust).map_or(Expect::Absent, Expect::Version);
             let record = Some(Record::ClientTrust(Arc::new(trust)));
-            Ok((Change::of(Key::ClientTrust, expect, record).approved(approved), made))
+            Ok((Change::of(RecordKey::ClientTrust, expect, record).approved(approved), made))
         })
     }
 }
@@ -135,7 +135,7 @@ fn check(der: &[u8], now: u64) -> Result<()> {
         anchor.public_key().map_err(|error| refused(&format!("has a key that can't be used: {error}")))?;
     let fits = match (key_type, &key) {
         (KeyType::Rsa, key) => RSA_BITS.contains(&key.size()),
-        (KeyType::Ec, CryptoKey::EcPublic(key)) => CURVES.contains(&key.curve().name),
+        (KeyType::Ec, Key::EcPublic(key)) => CURVES.contains(&key.curve().name),
         _ => false,
     };
     if !fits {

@@ -18,7 +18,7 @@ use strongroom_model::{
 use strongroom_wire::{Response, encode_secret};
 
 use crate::access::{Caller, Located};
-use crate::state::{CommitConstraint, Expect, Key, Record, Replica, User};
+use crate::state::{CommitConstraint, Expect, Record, RecordKey, Replica, User};
 
 /// The encrypted content.
 #[derive(Serialize, Deserialize)]
@@ -87,7 +87,7 @@ impl Caller<'_> {
 
     pub(crate) fn extract_masked_user(&self, role: Role, name: &UserName, to: String) -> Result<Response> {
         self.must_have_current_policy()?;
-        self.node.cluster_handle.must_be_up_to_date(&[Key::User(role, name.clone())])?;
+        self.node.cluster_handle.must_be_up_to_date(&[RecordKey::User(role, name.clone())])?;
         let content = {
             let replica = self.node.replica.read();
             let user = replica
@@ -119,7 +119,7 @@ impl Caller<'_> {
             let approval = self.officers_approval(replica, Service::User)?;
             let mut change = self.new_user(replica, role, name, &user)?;
             for member in &members {
-                let key = Key::Failures(member.node, role, name.clone());
+                let key = RecordKey::Failures(member.node, role, name.clone());
                 change = change.and(key, Expect::Absent, Some(Record::Failures(content.failures)));
             }
             Ok((change.approved(approval), ()))

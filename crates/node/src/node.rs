@@ -13,7 +13,7 @@ use crate::audit::{self, AuditSink, Beginning, Journal};
 use crate::connection::Connection;
 use crate::count::{Memory, SessionKeys};
 use crate::process_group::ProcessGroup;
-use crate::state::{ClusterHandle, Committed, Key, Replica, Revision, Update};
+use crate::state::{ClusterHandle, Committed, RecordKey, Replica, Revision, Update};
 use crate::users::NodeAuthState;
 
 /// A source of the time.
@@ -183,7 +183,7 @@ impl Node {
         self.journal.applied(&events);
         if revision > before {
             for write in update.writes.iter().filter(|write| write.version > before) {
-                if let (Key::Revocation(instance), Some(_)) = (&write.key, &write.record) {
+                if let (RecordKey::Revocation(instance), Some(_)) = (&write.key, &write.record) {
                     self.log_out(*instance);
                 }
             }

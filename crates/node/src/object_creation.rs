@@ -15,7 +15,7 @@ use crate::cluster_limits::ClusterLimit;
 use crate::object::StoredObject;
 use crate::rules;
 use crate::sharing::check_sharee;
-use crate::state::{Change, CommitConstraint, Expect, Key as RecordKey, Record, Replica};
+use crate::state::{Change, CommitConstraint, Expect, Record, RecordKey, Replica};
 
 impl Caller<'_> {
     /// Checks what can be checked before the key is made: whether the caller can create such an object, whether the terms in

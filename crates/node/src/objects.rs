@@ -12,7 +12,7 @@ use strongroom_wire::{Found, Response};
 use crate::access::Caller;
 use crate::object::{StoredObject, class_of, key_type_of};
 use crate::rules::{self, Origin};
-use crate::state::{Change, Expect, Key as RecordKey, Record};
+use crate::state::{Change, Expect, Record, RecordKey};
 
 impl Caller<'_> {
     pub(crate) fn create(&self, template: Attributes) -> Result<Response> {

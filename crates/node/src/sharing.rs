@@ -14,7 +14,7 @@ use strongroom_wire::{Ownership, QuorumSettings, Request, Response};
 use crate::access::{Caller, Located};
 use crate::object::StoredObject;
 use crate::quorum::invalid_value;
-use crate::state::{Change, Expect, Key as RecordKey, Record, Replica};
+use crate::state::{Change, Expect, Record, RecordKey, Replica};
 
 /// Under `cloudhsm` a key must have both quorum values above 1, or none. AWS's guide doesn't say so; it was observed on
 /// CloudHSM.

@@ -11,7 +11,7 @@ use strongroom_wire::Readiness;
 
 use crate::access::Caller;
 use crate::node::Node;
-use crate::state::{Key, Revision};
+use crate::state::{RecordKey, Revision};
 use crate::ticket::Principal;
 
 /// Whether a node can use the cluster's state for one request.
@@ -90,7 +90,7 @@ impl Node {
     pub(crate) fn uncertain_login(&self, principal: &Principal, connected: bool) -> Option<Error> {
         if connected {
             let (role, user) = principal.who();
-            return self.cluster_handle.must_be_up_to_date(&[Key::User(role, user)]).err();
+            return self.cluster_handle.must_be_up_to_date(&[RecordKey::User(role, user)]).err();
         }
         Some(self.disconnected("can't check the login"))
     }

@@ -12,7 +12,7 @@ use strongroom_model::{
     ObjectClass, Profile, Result, ReturnCode, Role, Service, UserName,
 };
 use strongroom_node::audit::{AuditSink, Beginning, Event};
-use strongroom_node::state::{Committed, Key, Record, Revocation, User};
+use strongroom_node::state::{Committed, Record, RecordKey, Revocation, User};
 use strongroom_wire::*;
 
 #[derive(Default)]
@@ -412,24 +412,24 @@ fn changes_by_other_nodes_are_recorded_on_arrival() {
     let (public, private) = app.p256(true);
     log.take();
     let mut revision = world.node.revision();
-    let mut arrive = |writes: Vec<(Key, Option<Record>)>| {
+    let mut arrive = |writes: Vec<(RecordKey, Option<Record>)>| {
         revision += 1;
         world.node.apply(&Committed { revision, writes });
         log.take().iter().map(|event| (event.opcode.name, event.keys, event.session)).collect::<Vec<_>>()
     };
     let user = |password: &[u8]| Record::User(Arc::new(User::with_password(password).unwrap()));
-    let bob = Key::User(Role::CryptoUser, "bob".parse().unwrap());
+    let bob = RecordKey::User(Role::CryptoUser, "bob".parse().unwrap());
     let node = 0x0100_4001;
     assert_eq!(arrive(vec![(bob.clone(), Some(user(b"one")))]), [("CN_CREATE_USER", None, node)]);
     assert_eq!(arrive(vec![(bob.clone(), Some(user(b"two")))]), [("CN_CHANGE_PSWD", None, node)]);
     assert_eq!(arrive(vec![(bob, None)]), [("CN_DELETE_USER", None, node)]);
     assert_eq!(
-        arrive(vec![(Key::Object(public), None), (Key::Object(private), None)]),
+        arrive(vec![(RecordKey::Object(public), None), (RecordKey::Object(private), None)]),
         [("CN_DESTROY_OBJECT", Some((public.0, 0)), node), ("CN_DESTROY_OBJECT", Some((private.0, 0)), node)]
     );
     // The node's own deletions aren't recorded.
     let expired = Record::Revocation(Revocation { expires: 1 });
-    assert_eq!(arrive(vec![(Key::Revocation(InstanceId([7; 16])), Some(expired))]), []);
+    assert_eq!(arrive(vec![(RecordKey::Revocation(InstanceId([7; 16])), Some(expired))]), []);
 }
 
 #[test]

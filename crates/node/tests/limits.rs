@@ -9,7 +9,7 @@ use strongroom_model::{
     AttributeType as A, Attributes, Blob, CloudHsmOptions, HsmType, Limits, Mechanism, MechanismType, Mode,
     ObjectClass, Params, Profile, ProfileSettings, Quirk, Result, ReturnCode, Role, limits,
 };
-use strongroom_node::state::{Key, Record, Revision, User};
+use strongroom_node::state::{Record, RecordKey, Revision, User};
 use strongroom_wire::{Login, Operation, Request, Response, StreamKind};
 
 fn aes(token: bool) -> Request {
@@ -233,9 +233,9 @@ fn the_older_hsm_has_room_for_fewer_keys() {
 fn the_older_hsm_has_room_for_fewer_users() {
     let someone = Arc::new(User::with_password(b"some-password").unwrap());
     // Each world already has an officer and two crypto users.
-    let crowd = (3..limits::HSM1_USERS - 1).map(|number| -> (Key, Revision, Record) {
+    let crowd = (3..limits::HSM1_USERS - 1).map(|number| -> (RecordKey, Revision, Record) {
         let name = format!("user{number}").parse().unwrap();
-        (Key::User(Role::CryptoUser, name), 1, Record::User(Arc::clone(&someone)))
+        (RecordKey::User(Role::CryptoUser, name), 1, Record::User(Arc::clone(&someone)))
     });
     let create = |name: &str| {
         let user = Some(name.parse().unwrap());

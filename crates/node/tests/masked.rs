@@ -287,13 +287,16 @@ fn making_a_user_of_another_cluster_takes_as_many_as_making_one() {
 
 /// A clone whose service `user` has the quorum value 2.
 fn guarded_clone(source: &World) -> World {
-    use strongroom_node::state::{Change, ClusterHandle, Expect, Key, Policy, Record};
+    use strongroom_node::state::{Change, ClusterHandle, Expect, Policy, Record, RecordKey};
     let clone = source.cloned(CLONE);
     let policy = clone.node.read(|state| (**state.policy().expect("a policy")).clone());
     let mut quorum = policy.quorum;
     quorum.user = 2;
     let policy = Record::Policy(std::sync::Arc::new(Policy { quorum, ..policy }));
-    clone.fake_cluster.commit(Change::of(Key::Policy, Expect::Anything, Some(policy))).expect("a commit");
+    clone
+        .fake_cluster
+        .commit(Change::of(RecordKey::Policy, Expect::Anything, Some(policy)))
+        .expect("a commit");
     clone
 }
 

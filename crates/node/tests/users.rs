@@ -8,7 +8,7 @@ use common::{APP, OFFICER, OTHER, empty_world, operation, world};
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, MechanismType, Profile, ReturnCode, Role, limits,
 };
-use strongroom_node::state::{Committed, Key, Record, Revocation};
+use strongroom_node::state::{Committed, Record, RecordKey, Revocation};
 use strongroom_wire::{Attach, Envelope, Login, Request, Response};
 
 fn label(name: &str) -> Attributes {
@@ -121,7 +121,7 @@ fn a_logout_on_another_node_ends_private_session_objects_here() {
     let logout = Record::Revocation(Revocation { expires: u64::MAX });
     world.node.apply(&Committed {
         revision: world.node.revision() + 1,
-        writes: vec![(Key::Revocation(app.hello.instance), Some(logout))],
+        writes: vec![(RecordKey::Revocation(app.hello.instance), Some(logout))],
     });
     app.login(Role::CryptoUser, Some("app"), APP).unwrap();
     assert_eq!(app.find(Attributes::new()), [public]);

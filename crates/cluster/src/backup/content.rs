@@ -7,7 +7,7 @@ use strongroom_crypto::random;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_formats::{Unreadable, read, v2, write};
 use strongroom_model::{Blob, CloudHsmOptions, NodeId, Profile, Role, UserName};
-use strongroom_node::state::{Identity, Key, Policy, Record, Revision, User};
+use strongroom_node::state::{Identity, Policy, Record, RecordKey, Revision, User};
 use strongroom_store::{Store, Write};
 
 use super::RestoreOptions;
@@ -28,7 +28,7 @@ pub(super) struct Content {
     masking: Blob,
     /// The next free handle for a token object.
     next_handle: u64,
-    records: Vec<(Key, Record)>,
+    records: Vec<(RecordKey, Record)>,
     /// The wrong passwords of each user, if nodes count them separately: the highest count.
     failures: BTreeMap<(Role, UserName), u32>,
 }
@@ -51,8 +51,8 @@ impl Content {
             for (key, _, record) in state.records() {
                 match (&key, &record) {
                     // Logins, and what waits for approval, belong to the cluster that runs.
-                    (Key::Revocation(_) | Key::Token(_), _) => {}
-                    (Key::Failures(_, role, name), Record::Failures(count)) => {
+                    (RecordKey::Revocation(_) | RecordKey::Token(_), _) => {}
+                    (RecordKey::Failures(_, role, name), Record::Failures(count)) => {
                         let most = failures.entry((*role, name.clone())).or_insert(0);
                         *most = (*most).max(*count);
                     }
@@ -76,7 +76,7 @@ impl Content {
 
     pub(super) fn encode(&self) -> Blob {
         let Self { serial, profile, masking, next_handle, records, failures } = self;
-        let record = |(key, record): &(Key, Record)| v2::BackupRecord {
+        let record = |(key, record): &(RecordKey, Record)| v2::BackupRecord {
             key: keys::encode(key),
             record: record.into(),
         };
@@ -138,7 +138,7 @@ impl Content {
         &self,
         nodes: &[NodeId],
         cloudhsm_options: Option<CloudHsmOptions>,
-    ) -> impl Iterator<Item = (Key, Record)> {
+    ) -> impl Iterator<Item = (RecordKey, Record)> {
         let kept = self.records.iter().map(move |(key, record)| match record {
             Record::Policy(policy) => {
                 let cloudhsm_options = cloudhsm_options.unwrap_or(policy.cloudhsm_options);
@@ -153,7 +153,7 @@ impl Content {
         let counts = self.failures.iter().flat_map(move |((role, name), count)| {
             nodes
                 .iter()
-                .map(move |node| (Key::Failures(*node, *role, name.clone()), Record::Failures(*count)))
+                .map(move |node| (RecordKey::Failures(*node, *role, name.clone()), Record::Failures(*count)))
         });
         kept.chain(counts)
     }

@@ -17,7 +17,7 @@ use strongroom_crypto::seal::SealingKey;
 use strongroom_crypto::x509::{PemKind, to_pem};
 use strongroom_crypto::{random, to_pkcs8};
 use strongroom_model::{Blob, Mode, hex};
-use strongroom_node::state::{Change, CommitError, Expect, Identity, Key, Record};
+use strongroom_node::state::{Change, CommitError, Expect, Identity, Record, RecordKey};
 
 pub use authority::{Authority, AuthorityKind};
 pub use hardware::HardwareRoots;
@@ -131,7 +131,7 @@ impl Cluster {
     pub fn initialize(&self, signed: &str, trust_anchor: &str) -> Result<(), ClusterError> {
         let refuse = |message: String| Err(ClusterError::Refused(message));
         let Some((version, Record::Identity(identity))) =
-            self.coordinator.read(|state| state.get(&Key::Identity))
+            self.coordinator.read(|state| state.get(&RecordKey::Identity))
         else {
             return refuse(format!(
                 "cluster {} has no key for TLS, so it can't be initialized: create a new cluster",
@@ -152,7 +152,8 @@ impl Cluster {
         initialized.cluster = Some(signed.der().to_vec());
         initialized.trust_anchor = Some(anchor.der().to_vec());
         let record = Record::Identity(Arc::new(initialized));
-        match self.coordinator.commit(Change::of(Key::Identity, Expect::Version(version), Some(record))) {
+        match self.coordinator.commit(Change::of(RecordKey::Identity, Expect::Version(version), Some(record)))
+        {
             Ok(_) => Ok(()),
             Err(CommitError::Failed(error)) => Err(error.into()),
             Err(CommitError::Conflict) => {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use strongroom_node::state::Key;
+use strongroom_node::state::RecordKey;
 
 use super::effects::{Effect, Outcome};
 
@@ -23,7 +23,7 @@ pub(super) struct Action {
     /// The effects that are possible even if the step was refused.
     pub(super) anyway: Vec<Effect>,
     /// The stale records that this step updates on nodes.
-    pub(super) replicates: Vec<Key>,
+    pub(super) replicates: Vec<RecordKey>,
 }
 
 impl Action {

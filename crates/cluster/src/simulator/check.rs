@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use strongroom_model::{NodeId, Profile};
-use strongroom_node::state::{Key, Record, Replica, Revision};
+use strongroom_node::state::{Record, RecordKey, Replica, Revision};
 
 use super::action::Action;
 use super::effects::{Effect, Outcome, explain};
@@ -71,10 +71,10 @@ impl World {
         let after = self.moment()?;
         let now = self.now();
         let expected = &self.expected;
-        let expired = |key: &Key, record: &Record| match record {
+        let expired = |key: &RecordKey, record: &Record| match record {
             Record::Revocation(logout) => logout.expires < now,
             // If the daemon that removed the node didn't know them yet, the next start deletes them.
-            Record::Failures(_) => matches!(key, Key::Failures(node, ..) if !expected.contains(node)),
+            Record::Failures(_) => matches!(key, RecordKey::Failures(node, ..) if !expected.contains(node)),
             // Tokens end with their client's login or connection, or expire. They only must not return.
             Record::Token(_) => true,
             _ => false,
@@ -135,9 +135,10 @@ impl World {
     /// Checks that only records which were written while a node couldn't be reached are stale on it.
     fn check_lags(&self, action: &Action, after: &Moment) -> Result<(), String> {
         let (old, new) = (&self.before.content, &after.content);
-        let version = |content: &Content, key: &Key| content.records.get(key).map(|record| record.version);
-        let written = |key: &Key| version(old, key) != version(new, key);
-        let stale_record = |content: &Content, at: &(NodeId, Key)| {
+        let version =
+            |content: &Content, key: &RecordKey| content.records.get(key).map(|record| record.version);
+        let written = |key: &RecordKey| version(old, key) != version(new, key);
+        let stale_record = |content: &Content, at: &(NodeId, RecordKey)| {
             content
                 .stale_records
                 .get(at)

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use strongroom_model::{NodeId, Role, UserName};
-use strongroom_node::state::{Key, Revision};
+use strongroom_node::state::{RecordKey, Revision};
 use strongroom_node::{Connection, Node};
 use strongroom_wire::{
     Attach, Availability, Envelope, Extras, Hello, InstanceId, Readiness, Reply, Request, Response, Ticket,
@@ -145,7 +145,7 @@ impl World {
         let claimed = conn.speaks_for.is_some() || matches!(attach, Some(Attach::Ticket(_)));
         // A node that has missed changes can't know whether a login has ended.
         let missed = |login: &Login| {
-            let key = Key::User(login.role, login.user.clone());
+            let key = RecordKey::User(login.role, login.user.clone());
             let coordinator = self.cluster.as_ref().map(|cluster| &cluster.coordinator);
             !connected
                 || coordinator.is_some_and(|coordinator| coordinator.lagging(node.id(), &[key]).is_some())

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use strongroom_model::{Blob, Profile, ReturnCode, Role};
 use strongroom_node::Node;
-use strongroom_node::state::{Change, ClusterHandle, CommitError, Expect, Key, Record, Revision};
+use strongroom_node::state::{Change, ClusterHandle, CommitError, Expect, Record, RecordKey, Revision};
 use strongroom_wire::Request;
 
 use super::action::Action;
@@ -24,7 +24,7 @@ impl World {
         let Some(cluster) = self.cluster.take() else { return Ok(action) };
         for _ in 0..2 + self.rng.below(3) {
             let name = self.some_name(Role::CryptoUser);
-            let key = Key::User(Role::CryptoUser, name.clone());
+            let key = RecordKey::User(Role::CryptoUser, name.clone());
             let at = self.rng.below(PASSWORDS.len());
             let record = self.user(Role::CryptoUser, &name, at);
             let (expect, effect) = match cluster.coordinator.read(|state| state.version(&key)) {
@@ -110,7 +110,7 @@ impl World {
             Effect::Reset(None, Role::Admin, officer.clone()),
         ]);
         // The store's record is used, because the node may not have the change yet.
-        let key = Key::User(Role::Admin, officer.clone());
+        let key = RecordKey::User(Role::Admin, officer.clone());
         let stored =
             self.cluster.as_ref().and_then(|cluster| cluster.coordinator.read(|state| state.get(&key)));
         if let Some((_, Record::User(user))) = stored {

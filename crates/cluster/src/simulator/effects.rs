@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashSet};
 
 use strongroom_model::{Handle, NodeId, Role, UserName};
-use strongroom_node::state::{Key, Record};
+use strongroom_node::state::{Record, RecordKey};
 use strongroom_wire::InstanceId;
 
 use super::action::Action;
@@ -33,42 +33,47 @@ pub(super) enum Effect {
 }
 
 impl Effect {
-    fn is(&self, key: &Key, old: Option<&Record>, new: Option<&Record>) -> bool {
+    fn is(&self, key: &RecordKey, old: Option<&Record>, new: Option<&Record>) -> bool {
         let (made, gone) = (old.is_none() && new.is_some(), old.is_some() && new.is_none());
         let changed = old.is_some() && new.is_some();
         match (self, key) {
-            (Self::ObjectMade(handle), Key::Object(found)) => {
+            (Self::ObjectMade(handle), RecordKey::Object(found)) => {
                 made && handle.is_none_or(|handle| handle == *found)
             }
-            (Self::ObjectChanged(handle), Key::Object(found)) => changed && handle == found,
-            (Self::ObjectGone(handle), Key::Object(found)) => gone && handle == found,
-            (Self::UserMade(role, name), Key::User(found, other)) => made && (role, name) == (found, other),
-            (Self::UserChanged(role, name), Key::User(found, other)) => {
+            (Self::ObjectChanged(handle), RecordKey::Object(found)) => changed && handle == found,
+            (Self::ObjectGone(handle), RecordKey::Object(found)) => gone && handle == found,
+            (Self::UserMade(role, name), RecordKey::User(found, other)) => {
+                made && (role, name) == (found, other)
+            }
+            (Self::UserChanged(role, name), RecordKey::User(found, other)) => {
                 changed && (role, name) == (found, other)
             }
-            (Self::UserGone(role, name), Key::User(found, other)) => gone && (role, name) == (found, other),
-            (Self::Counted(None, role, name), Key::User(found, other)) => {
+            (Self::UserGone(role, name), RecordKey::User(found, other)) => {
+                gone && (role, name) == (found, other)
+            }
+            (Self::Counted(None, role, name), RecordKey::User(found, other)) => {
                 (role, name) == (found, other) && failures(new) > failures(old) && only_failures(old, new)
             }
-            (Self::Reset(None, role, name), Key::User(found, other)) => {
+            (Self::Reset(None, role, name), RecordKey::User(found, other)) => {
                 (role, name) == (found, other) && failures(new) == 0 && only_failures(old, new)
             }
-            (Self::Counted(Some(node), role, name), Key::Failures(at, found, other)) => {
+            (Self::Counted(Some(node), role, name), RecordKey::Failures(at, found, other)) => {
                 (node, role, name) == (at, found, other) && failures(new) > failures(old)
             }
-            (Self::Reset(Some(node), role, name), Key::Failures(at, found, other)) => {
+            (Self::Reset(Some(node), role, name), RecordKey::Failures(at, found, other)) => {
                 (node, role, name) == (at, found, other) && gone
             }
             // A new password or a deletion resets the counters on all nodes.
-            (Self::UserChanged(role, name) | Self::UserGone(role, name), Key::Failures(_, found, other)) => {
-                (role, name) == (found, other) && gone
-            }
-            (Self::LoggedOut(instance), Key::Revocation(found)) => new.is_some() && instance == found,
-            (Self::PolicyChanged, Key::Policy) => new.is_some(),
-            (Self::TokenMade, Key::Token(_)) => made,
-            (Self::TokenChanged(id), Key::Token(found)) => changed && id == found,
-            (Self::TokenGone(id), Key::Token(found)) => gone && id == found,
-            (Self::NodeGone(node), Key::Failures(at, ..)) => gone && node == at,
+            (
+                Self::UserChanged(role, name) | Self::UserGone(role, name),
+                RecordKey::Failures(_, found, other),
+            ) => (role, name) == (found, other) && gone,
+            (Self::LoggedOut(instance), RecordKey::Revocation(found)) => new.is_some() && instance == found,
+            (Self::PolicyChanged, RecordKey::Policy) => new.is_some(),
+            (Self::TokenMade, RecordKey::Token(_)) => made,
+            (Self::TokenChanged(id), RecordKey::Token(found)) => changed && id == found,
+            (Self::TokenGone(id), RecordKey::Token(found)) => gone && id == found,
+            (Self::NodeGone(node), RecordKey::Failures(at, ..)) => gone && node == at,
             _ => false,
         }
     }
@@ -101,9 +106,9 @@ pub(super) fn explain(
     new: &Content,
     action: &Action,
     deleted: &mut DeletedRecords,
-    expired: impl Fn(&Key, &Record) -> bool,
+    expired: impl Fn(&RecordKey, &Record) -> bool,
 ) -> Result<(), String> {
-    let keys: BTreeSet<&Key> = old.records.keys().chain(new.records.keys()).collect();
+    let keys: BTreeSet<&RecordKey> = old.records.keys().chain(new.records.keys()).collect();
     let mut seen = vec![false; action.must.len()];
     for key in keys {
         let (before, after) = (old.records.get(key), new.records.get(key));
@@ -144,16 +149,16 @@ pub(super) fn explain(
 }
 
 impl DeletedRecords {
-    fn bury(&mut self, key: &Key, old: Option<&Record>, new: Option<&Record>) -> Result<(), String> {
+    fn bury(&mut self, key: &RecordKey, old: Option<&Record>, new: Option<&Record>) -> Result<(), String> {
         let back = |there: bool| {
             if there { Err(format!("{} has come back", Named(key))) } else { Ok(()) }
         };
         match (key, old, new) {
-            (Key::Object(handle), None, Some(_)) => back(self.objects.contains(handle)),
-            (Key::Object(handle), Some(_), None) => back(!self.objects.insert(*handle)),
-            (Key::Token(id), None, Some(_)) => back(self.tokens.contains(id)),
-            (Key::Token(id), Some(_), None) => back(!self.tokens.insert(*id)),
-            (Key::User(role, name), old, new) => {
+            (RecordKey::Object(handle), None, Some(_)) => back(self.objects.contains(handle)),
+            (RecordKey::Object(handle), Some(_), None) => back(!self.objects.insert(*handle)),
+            (RecordKey::Token(id), None, Some(_)) => back(self.tokens.contains(id)),
+            (RecordKey::Token(id), Some(_), None) => back(!self.tokens.insert(*id)),
+            (RecordKey::User(role, name), old, new) => {
                 let (old, new) = (epoch(old), epoch(new));
                 if old != new {
                     let grave = |epoch| (*role, name.clone(), epoch);

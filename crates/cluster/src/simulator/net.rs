@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use strongroom_node::state::{Key, Revision, Update};
+use strongroom_node::state::{RecordKey, Revision, Update};
 
 use super::Planted;
 use super::seeded_rng::SeededRng;
@@ -134,10 +134,10 @@ impl Inner {
     /// Changes a message as the planted fault requires.
     fn spoil(&mut self, update: Arc<Update>) -> Arc<Update> {
         let catches_up = update.base.is_none_or(|base| base + 1 < update.to);
-        let doomed = |key: &Key| match self.planted {
+        let doomed = |key: &RecordKey| match self.planted {
             Some(Planted::SkipOnHeal) => catches_up,
-            Some(Planted::ForgetDeletion) => matches!(key, Key::Object(_)),
-            Some(Planted::ForgetLogout) => matches!(key, Key::Revocation(_)),
+            Some(Planted::ForgetDeletion) => matches!(key, RecordKey::Object(_)),
+            Some(Planted::ForgetLogout) => matches!(key, RecordKey::Revocation(_)),
             _ => false,
         };
         let deletes = self.planted == Some(Planted::ForgetDeletion);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use strongroom_model::{NodeId, Role};
 use strongroom_node::Node;
-use strongroom_node::state::Key;
+use strongroom_node::state::RecordKey;
 use strongroom_wire::Request;
 
 use super::action::Action;
@@ -122,7 +122,7 @@ impl World {
         let role = if self.rng.chance(300) { Role::Admin } else { Role::CryptoUser };
         let user = self.some_name(role);
         let mut action = Action::new("replicate", format!("{}: {role} {user}", self.doing));
-        action.replicates = vec![Key::User(role, user.clone()), Key::Policy];
+        action.replicates = vec![RecordKey::User(role, user.clone()), RecordKey::Policy];
         let ok = if self.rng.chance(500) {
             let answer = self.ask(client, node, None, Request::ReplicateUser { role, user })?;
             self.judge(&answer, &ExpectedOperation::Officer(None, 0), false)?;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use strongroom_node::state::{Change, Expect, Key, Record, Replica, Revocation, User};
+use strongroom_node::state::{Change, Expect, Record, RecordKey, Replica, Revocation, User};
 use strongroom_wire::InstanceId;
 
 use super::action::Action;
@@ -14,7 +14,8 @@ impl World {
     /// Causes the planted fault once, as soon as possible.
     pub(super) fn plant(&mut self) -> Option<Action> {
         let coordinator = Arc::clone(&self.cluster.as_ref()?.coordinator);
-        let commit = |key: Key, record| coordinator.commit(Change::of(key, Expect::Anything, record)).ok();
+        let commit =
+            |key: RecordKey, record| coordinator.commit(Change::of(key, Expect::Anything, record)).ok();
         match self.planted? {
             Planted::HandleTwice => drop(coordinator.rewind_handles().then_some(())?),
             Planted::ResetCount => {
@@ -32,7 +33,7 @@ impl World {
             }
             Planted::WriteUnasked => {
                 let record = Record::Revocation(Revocation { expires: u64::MAX });
-                commit(Key::Revocation(InstanceId([99; 16])), Some(record))?;
+                commit(RecordKey::Revocation(InstanceId([99; 16])), Some(record))?;
             }
             Planted::ForgetLag => {
                 let stale_records: Vec<_> =
@@ -59,7 +60,7 @@ impl World {
     }
 }
 
-fn reset(key: Key, record: &Record) -> Option<(Key, Option<Record>)> {
+fn reset(key: RecordKey, record: &Record) -> Option<(RecordKey, Option<Record>)> {
     match record {
         Record::User(user) if user.failures > 0 => {
             let user = User { failures: 0, ..(**user).clone() };

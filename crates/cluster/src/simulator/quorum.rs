@@ -2,13 +2,13 @@
 
 use std::sync::{Arc, OnceLock};
 
-use strongroom_crypto::{Input, Key as CryptoKey};
+use strongroom_crypto::{Input, Key};
 use strongroom_model::{
     AttributeType, Attributes, Blob, Handle, Hash, KeyTerms, Mechanism, MechanismType, Role, Service,
     UserName,
 };
 use strongroom_node::Node;
-use strongroom_node::state::{Key, Record};
+use strongroom_node::state::{Record, RecordKey};
 use strongroom_wire::{Approval, Extras, Operation, Request, Response, Signature};
 
 use super::action::Action;
@@ -41,7 +41,7 @@ struct Approved {
 }
 
 struct Pair {
-    key: CryptoKey,
+    key: Key,
     spki: Blob,
 }
 
@@ -186,7 +186,7 @@ impl World {
             .views()
             .find_map(|view| view.tokens.get(&approved.id))
             .map(|token| Record::Token(Arc::clone(token)));
-        self.last_token = token.map(|token| (Key::Token(approved.id), token));
+        self.last_token = token.map(|token| (RecordKey::Token(approved.id), token));
         Ok(action.must([Effect::TokenGone(approved.id)]))
     }
 

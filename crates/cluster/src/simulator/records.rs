@@ -6,7 +6,7 @@ use std::sync::Arc;
 use strongroom_formats::NEWEST;
 use strongroom_model::{Blob, NodeId};
 use strongroom_node::Node;
-use strongroom_node::state::{Key, Record, Revision};
+use strongroom_node::state::{Record, RecordKey, Revision};
 
 use super::sim_store::State;
 use crate::keys;
@@ -25,14 +25,14 @@ pub(super) struct Opened {
 /// The content of the store at one revision.
 #[derive(Debug, Default)]
 pub(super) struct Content {
-    pub(super) records: BTreeMap<Key, Arc<Opened>>,
+    pub(super) records: BTreeMap<RecordKey, Arc<Opened>>,
     /// The stale records of nodes, or `None` where a node lacks the record.
-    pub(super) stale_records: BTreeMap<(NodeId, Key), Option<Arc<Opened>>>,
+    pub(super) stale_records: BTreeMap<(NodeId, RecordKey), Option<Arc<Opened>>>,
 }
 
 impl Content {
     /// Returns the record that a node should have, which may be stale.
-    pub(super) fn of(&self, node: NodeId, key: &Key) -> Option<&Arc<Opened>> {
+    pub(super) fn of(&self, node: NodeId, key: &RecordKey) -> Option<&Arc<Opened>> {
         match self.stale_records.get(&(node, key.clone())) {
             Some(stale_record) => stale_record.as_ref(),
             None => self.records.get(key),
@@ -58,8 +58,8 @@ pub(super) struct Library {
 
 #[derive(Clone)]
 enum Page {
-    Record(Key, Arc<Opened>),
-    StaleRecord(NodeId, Key, Option<Arc<Opened>>),
+    Record(RecordKey, Arc<Opened>),
+    StaleRecord(NodeId, RecordKey, Option<Arc<Opened>>),
     Note,
 }
 
@@ -127,7 +127,7 @@ impl Library {
     pub(super) fn compare(&mut self, node: &Node, content: &Content) -> Result<(), String> {
         let records: Vec<_> = node.read(|replica| replica.records().collect());
         let (id, revision) = (node.id(), node.revision());
-        let place = |key: &Key| format!("node {} at revision {revision}: {}", id.0, Named(key));
+        let place = |key: &RecordKey| format!("node {} at revision {revision}: {}", id.0, Named(key));
         let count = records.len();
         for (key, version, record) in records {
             let expected =
@@ -162,19 +162,19 @@ impl Library {
 }
 
 /// A record's key, for messages.
-pub(super) struct Named<'a>(pub(super) &'a Key);
+pub(super) struct Named<'a>(pub(super) &'a RecordKey);
 
 impl std::fmt::Display for Named<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self.0 {
-            Key::Policy => write!(f, "the policy"),
-            Key::User(role, name) => write!(f, "{role} {name}"),
-            Key::Object(handle) => write!(f, "object {handle}"),
-            Key::Revocation(instance) => write!(f, "the logout of client {}", instance.0[0]),
-            Key::Token(_) => write!(f, "a quorum token"),
-            Key::Identity => write!(f, "the cluster's key and certificates"),
-            Key::ClientTrust => write!(f, "the clients that are accepted"),
-            Key::Failures(node, role, name) => write!(f, "node {}'s count for {role} {name}", node.0),
+            RecordKey::Policy => write!(f, "the policy"),
+            RecordKey::User(role, name) => write!(f, "{role} {name}"),
+            RecordKey::Object(handle) => write!(f, "object {handle}"),
+            RecordKey::Revocation(instance) => write!(f, "the logout of client {}", instance.0[0]),
+            RecordKey::Token(_) => write!(f, "a quorum token"),
+            RecordKey::Identity => write!(f, "the cluster's key and certificates"),
+            RecordKey::ClientTrust => write!(f, "the clients that are accepted"),
+            RecordKey::Failures(node, role, name) => write!(f, "node {}'s count for {role} {name}", node.0),
         }
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use strongroom_model::{Blob, Profile, ReturnCode, Role, Service, UserName};
 use strongroom_node::Node;
-use strongroom_node::state::{Change, Expect, Key, Policy, Record, User};
+use strongroom_node::state::{Change, Expect, Policy, Record, RecordKey, User};
 use strongroom_wire::{Login as Credentials, Request, Response};
 
 use super::action::Action;
@@ -33,7 +33,7 @@ impl World {
         let mut change = Change::default();
         for (role, name) in [(Role::Admin, "admin"), (Role::CryptoUser, "app"), (Role::CryptoUser, "ben")] {
             change = change.and(
-                Key::User(role, named(name)),
+                RecordKey::User(role, named(name)),
                 Expect::Absent,
                 Some(self.user(role, &named(name), 0)),
             );
@@ -154,16 +154,19 @@ impl World {
             return Ok(action.must(effects).may([Effect::PolicyChanged]));
         }
         let mut change =
-            Change::of(Key::User(role, name.clone()), Expect::Absent, Some(self.user(role, &name, at)));
+            Change::of(RecordKey::User(role, name.clone()), Expect::Absent, Some(self.user(role, &name, at)));
         let mut action = action.must(effects);
-        if let Some((version, policy)) = node.read(|state| state.get(&Key::Policy))
+        if let Some((version, policy)) = node.read(|state| state.get(&RecordKey::Policy))
             && let Record::Policy(policy) = policy
             && policy.default_user.is_none()
             && role == Role::CryptoUser
         {
             let policy = Policy { default_user: Some(name), ..(*policy).clone() };
-            change =
-                change.and(Key::Policy, Expect::Version(version), Some(Record::Policy(Arc::new(policy))));
+            change = change.and(
+                RecordKey::Policy,
+                Expect::Version(version),
+                Some(Record::Policy(Arc::new(policy))),
+            );
             action = action.must([Effect::PolicyChanged]);
         }
         self.commit_at(node, change, action)
@@ -182,10 +185,11 @@ impl World {
         };
         let at = self.rng.below(PASSWORDS.len());
         let fresh = User { epoch: self.rng.next(), password: self.hash(at), failures: 0, ..(**old).clone() };
-        let key = Key::User(role, name.clone());
+        let key = RecordKey::User(role, name.clone());
         let mut change = Change::of(key, Expect::Version(*version), Some(Record::User(Arc::new(fresh))));
         for (counter, version) in view.counts(role, &name) {
-            change = change.and(Key::Failures(counter, role, name.clone()), Expect::Version(version), None);
+            change =
+                change.and(RecordKey::Failures(counter, role, name.clone()), Expect::Version(version), None);
         }
         self.commit_at(node, change, action.must([Effect::UserChanged(role, name)]))
     }

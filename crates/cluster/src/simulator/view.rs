@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use strongroom_model::{Handle, NodeId, Profile, Role, UserName};
-use strongroom_node::state::{Key, Policy, QuorumToken, Record, Revision, User};
+use strongroom_node::state::{Policy, QuorumToken, Record, RecordKey, Revision, User};
 use strongroom_node::{Node, StoredObject};
 use strongroom_wire::InstanceId;
 
@@ -45,22 +45,22 @@ impl View {
         view
     }
 
-    fn add(&mut self, key: Key, version: Revision, record: Record) {
+    fn add(&mut self, key: RecordKey, version: Revision, record: Record) {
         match (key, record) {
             (_, Record::Policy(policy)) => self.policy = Some(policy),
-            (Key::User(role, name), Record::User(user)) => {
+            (RecordKey::User(role, name), Record::User(user)) => {
                 self.users.insert((role, name), (version, user));
             }
-            (Key::Object(handle), Record::Object(object)) => {
+            (RecordKey::Object(handle), Record::Object(object)) => {
                 self.objects.insert(handle, (version, object));
             }
-            (Key::Revocation(instance), _) => {
+            (RecordKey::Revocation(instance), _) => {
                 self.logouts.insert(instance, version);
             }
-            (Key::Token(id), Record::Token(token)) => {
+            (RecordKey::Token(id), Record::Token(token)) => {
                 self.tokens.insert(id, token);
             }
-            (Key::Failures(node, role, name), Record::Failures(count)) => {
+            (RecordKey::Failures(node, role, name), Record::Failures(count)) => {
                 self.failures.insert((node, role, name), (version, count));
             }
             _ => {}

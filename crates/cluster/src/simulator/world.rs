@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{Blob, Handle, NodeId, Profile};
-use strongroom_node::state::{Key, Record, Replica, Revision};
+use strongroom_node::state::{Record, RecordKey, Replica, Revision};
 use strongroom_node::{Clock, Node};
 use strongroom_store::Store;
 use strongroom_wire::Availability;
@@ -65,12 +65,12 @@ pub(super) struct World {
     /// Whether the store was broken before this step.
     pub(super) was_broken: bool,
     /// The last deleted object.
-    pub(super) last_deleted: Option<(Key, Record)>,
+    pub(super) last_deleted: Option<(RecordKey, Record)>,
     /// All quorum tokens that clients received, and those that were used.
     pub(super) tokens: Vec<Token>,
     pub(super) used: HashSet<[u8; 32]>,
     /// The last quorum token that ended.
-    pub(super) last_token: Option<(Key, Record)>,
+    pub(super) last_token: Option<(RecordKey, Record)>,
     /// A description of the step, for error messages.
     pub(super) doing: String,
     pub(super) before: Moment,
@@ -244,8 +244,8 @@ impl World {
     }
 
     /// Returns the record of a token object.
-    pub(super) fn record(&self, handle: Handle) -> Option<(Key, Record)> {
-        let key = Key::Object(handle);
+    pub(super) fn record(&self, handle: Handle) -> Option<(RecordKey, Record)> {
+        let key = RecordKey::Object(handle);
         let record = self.cluster.as_ref()?.coordinator.read(|state| state.get(&key))?.1;
         Some((key, record))
     }

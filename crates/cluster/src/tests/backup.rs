@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use strongroom_model::{Blob, CloudHsmOptions, HsmType, NodeId, Role};
-use strongroom_node::state::{Change, Expect, Key, Record};
+use strongroom_node::state::{Change, Expect, Record, RecordKey};
 use strongroom_store::Fault;
 
 use super::{Fixture, HandClock, TestStore, content, empty, options, user, user_key};
@@ -47,7 +47,7 @@ fn a_restored_cluster_has_everything_and_its_own_life() {
     let fixture = Fixture::new();
     let cluster = fixture.create(&options()).unwrap();
     let handle = cluster.coordinator.fresh_handle().unwrap();
-    let failures = Key::Failures(NodeId(1), Role::CryptoUser, "app".parse().unwrap());
+    let failures = RecordKey::Failures(NodeId(1), Role::CryptoUser, "app".parse().unwrap());
     let change = Change::of(user_key("ben"), Expect::Absent, user(7));
     cluster.coordinator.commit(change.and(failures, Expect::Absent, Some(Record::Failures(4)))).unwrap();
 
@@ -67,7 +67,7 @@ fn a_restored_cluster_has_everything_and_its_own_life() {
     assert!(keys.contains(&user_key("ben")) && !keys.contains(&user_key("late")));
     // A count of wrong passwords isn't lost by way of a backup: every node goes on from the highest.
     for node in 0..3 {
-        assert!(keys.contains(&Key::Failures(NodeId(node), Role::CryptoUser, "app".parse().unwrap())));
+        assert!(keys.contains(&RecordKey::Failures(NodeId(node), Role::CryptoUser, "app".parse().unwrap())));
     }
     // Logins of the old cluster are void in the new one, and its handles go on.
     assert_ne!(epoch(&clone, "ben"), 7);

@@ -342,7 +342,7 @@ fn backups_carry_certificates_and_which_clients_are_accepted() {
         enforced: true,
     };
     let record = Some(Record::ClientTrust(Arc::new(trust)));
-    cluster.coordinator.commit(Change::of(Key::ClientTrust, Expect::Absent, record)).unwrap();
+    cluster.coordinator.commit(Change::of(RecordKey::ClientTrust, Expect::Absent, record)).unwrap();
     assert!(all_equal(&cluster));
     let told = cluster.client_trust();
     assert_eq!((told.anchors, told.enforced), (vec![vec![1, 2, 3]], true));
@@ -378,7 +378,7 @@ fn the_private_key_lies_nowhere_in_the_clear() {
         fixture.create(&CreateOptions { certificates: Issue::SelfIssued(authority), ..empty() }).unwrap();
     let key = cluster.tls_identity().unwrap().key;
     // The record as the replicas have it, too.
-    let Some((_, record)) = cluster.coordinator.read(|state| state.get(&Key::Identity)) else {
+    let Some((_, record)) = cluster.coordinator.read(|state| state.get(&RecordKey::Identity)) else {
         panic!("no key")
     };
     let replicated = record.encode();

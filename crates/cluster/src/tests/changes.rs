@@ -7,7 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use strongroom_model::ReturnCode;
 use strongroom_node::state::{
-    Change, CommitConstraint, CommitError, Counted, Expect, Key, Record, Revocation,
+    Change, CommitConstraint, CommitError, Counted, Expect, Record, RecordKey, Revocation,
 };
 use strongroom_wire::InstanceId;
 
@@ -104,7 +104,7 @@ fn what_a_change_only_looks_at_must_be_so_too() {
         .demanding(CommitConstraint::NothingOf("a".parse().unwrap()));
     commit(met).unwrap();
     let left: Vec<_> =
-        cluster.coordinator.read(|state| state.keys().filter(|key| *key != Key::Policy).collect());
+        cluster.coordinator.read(|state| state.keys().filter(|key| *key != RecordKey::Policy).collect());
     assert_eq!(left, [user_key("b")]);
 }
 
@@ -123,7 +123,8 @@ fn demands_are_made_of_what_is_committed_together_too() {
             .collect();
         threads.into_iter().map(|thread| thread.join().unwrap()).sum()
     });
-    let users = cluster.coordinator.read(|state| state.keys().filter(|key| *key != Key::Policy).count());
+    let users =
+        cluster.coordinator.read(|state| state.keys().filter(|key| *key != RecordKey::Policy).count());
     assert_eq!((won, users), (5, 5));
 }
 
@@ -193,13 +194,13 @@ fn expired_logouts_go_with_a_later_change() {
     let fixture = Fixture::new();
     let cluster = fixture.create(&empty()).unwrap();
     let logout = |instance: u8, expires| {
-        let key = Key::Revocation(InstanceId([instance; 16]));
+        let key = RecordKey::Revocation(InstanceId([instance; 16]));
         Change::of(key, Expect::Anything, Some(Record::Revocation(Revocation { expires })))
     };
     cluster.coordinator.commit(logout(1, 100)).unwrap();
     cluster.coordinator.commit(logout(2, 1_000_000)).unwrap();
     let has = |cluster: &Cluster, instance: u8| {
-        let key = Key::Revocation(InstanceId([instance; 16]));
+        let key = RecordKey::Revocation(InstanceId([instance; 16]));
         cluster.coordinator.read(|state| state.version(&key)).is_some()
     };
     cluster.coordinator.commit(set_user("a", Expect::Absent)).unwrap();

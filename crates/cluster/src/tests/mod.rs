@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{Blob, NodeId, Profile, ReturnCode, Role};
 use strongroom_node::Clock;
-use strongroom_node::state::{Change, CommitError, Expect, Key, Record, Replica, Revision, User};
+use strongroom_node::state::{Change, CommitError, Expect, Record, RecordKey, Replica, Revision, User};
 use strongroom_store::{MemoryStore, Snapshot, Store, StoreError, Write};
 
 use crate::cluster_handle::NodeClusterHandle;
@@ -132,8 +132,8 @@ fn empty() -> CreateOptions {
     CreateOptions { officer_password: None, crypto_users: Vec::new(), uninitialized: true, ..options() }
 }
 
-fn user_key(name: &str) -> Key {
-    Key::User(Role::CryptoUser, name.parse().unwrap())
+fn user_key(name: &str) -> RecordKey {
+    RecordKey::User(Role::CryptoUser, name.parse().unwrap())
 }
 
 fn user(epoch: u64) -> Option<Record> {
@@ -151,7 +151,7 @@ fn set_user(name: &str, expect: Expect) -> Change {
 }
 
 /// Everything that a cluster's master and nodes know: keys and versions.
-fn content(cluster: &Cluster) -> Vec<(Key, Option<Revision>)> {
+fn content(cluster: &Cluster) -> Vec<(RecordKey, Option<Revision>)> {
     let mut content: Vec<_> = cluster
         .coordinator
         .read(|state| state.keys().map(|key| (key.clone(), state.version(&key))).collect());

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use strongroom_model::{NodeId, Profile, Role};
-use strongroom_node::state::{Change, ClusterHandle, Expect, Key, Record};
+use strongroom_node::state::{Change, ClusterHandle, Expect, Record, RecordKey};
 
 use super::{Fixture, ONE, ZERO, all_equal, cluster_handle, empty, epoch, set_user, user, user_key, write};
 use crate::{Cluster, ClusterError, CreateOptions};
@@ -86,7 +86,7 @@ fn nodes_are_added_and_removed_for_good() {
     write(&cluster, "a", 2);
     assert!(all_equal(&cluster));
 
-    let counted = Key::Failures(ONE, Role::CryptoUser, "a".parse().unwrap());
+    let counted = RecordKey::Failures(ONE, Role::CryptoUser, "a".parse().unwrap());
     cluster
         .coordinator
         .commit(Change::of(counted.clone(), Expect::Absent, Some(Record::Failures(3))))

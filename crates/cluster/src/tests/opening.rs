@@ -2,7 +2,7 @@
 
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{Blob, Handle, Profile, Role};
-use strongroom_node::state::{Expect, Key};
+use strongroom_node::state::{Expect, RecordKey};
 use strongroom_store::{Fault, Snapshot};
 
 use super::{Fixture, content, empty, options, set_user};
@@ -29,8 +29,8 @@ fn a_cluster_is_made_by_one_commit_and_opens_as_it_was() {
     let app = "app".parse().unwrap();
     assert_eq!(cluster.nodes()[1].info().default_user, Some(app));
     let keys: Vec<_> = content(&cluster).into_iter().map(|(key, _)| key).collect();
-    let admin = Key::User(Role::Admin, "admin".parse().unwrap());
-    assert_eq!(keys, [Key::Policy, admin, super::user_key("app")]);
+    let admin = RecordKey::User(Role::Admin, "admin".parse().unwrap());
+    assert_eq!(keys, [RecordKey::Policy, admin, super::user_key("app")]);
     // One commit makes it, one notes its start.
     assert_eq!(made.revision, 2);
 

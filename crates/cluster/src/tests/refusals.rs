@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use strongroom_model::{Handle, ReturnCode, limits};
-use strongroom_node::state::{Change, Expect, Key, Record, User};
+use strongroom_node::state::{Change, Expect, Record, RecordKey, User};
 use strongroom_store::Fault;
 
 use super::{Fixture, code, content, empty, revisions, set_user, user, user_key};
@@ -83,7 +83,7 @@ fn a_token_with_all_the_objects_there_may_be_can_be_initialised() {
     let cluster = fixture.create(&empty()).unwrap();
     let objects = 1..=limits::MAX_TOKEN_OBJECTS as u64;
     let change = objects.fold(set_user("admin", Expect::Absent), |change, number| {
-        change.and(Key::Object(Handle(number)), Expect::Anything, None)
+        change.and(RecordKey::Object(Handle(number)), Expect::Anything, None)
     });
     cluster.coordinator.commit(change).unwrap();
     assert_eq!(revisions(&cluster), vec![3; 3]);
@@ -93,7 +93,7 @@ fn a_token_with_all_the_objects_there_may_be_can_be_initialised() {
 fn a_record_of_the_wrong_kind_is_refused() {
     let fixture = Fixture::new();
     let cluster = fixture.create(&empty()).unwrap();
-    let change = Change::of(Key::Policy, Expect::Anything, user(1));
+    let change = Change::of(RecordKey::Policy, Expect::Anything, user(1));
     assert_eq!(code(cluster.coordinator.commit(change).unwrap_err()), ReturnCode::GENERAL_ERROR);
     assert!(fixture.open().is_ok());
 }

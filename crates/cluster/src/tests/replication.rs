@@ -2,7 +2,7 @@
 
 use strongroom_model::{NodeId, Profile, ReturnCode, Role};
 use strongroom_node::state::{
-    Change, ClusterHandle, CommitError, Expect, Key, Record, Replica, Update, Written,
+    Change, ClusterHandle, CommitError, Expect, Record, RecordKey, Replica, Update, Written,
 };
 
 use super::{
@@ -16,8 +16,8 @@ fn cloudhsm() -> CreateOptions {
 }
 
 fn write_policy(cluster: &Cluster) {
-    let (_, policy) = cluster.coordinator.read(|state| state.get(&Key::Policy)).unwrap();
-    cluster.coordinator.commit(Change::of(Key::Policy, Expect::Anything, Some(policy))).unwrap();
+    let (_, policy) = cluster.coordinator.read(|state| state.get(&RecordKey::Policy)).unwrap();
+    cluster.coordinator.commit(Change::of(RecordKey::Policy, Expect::Anything, Some(policy))).unwrap();
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn under_cloudhsm_users_and_the_policy_stay_behind_until_they_are_replicated() {
     write(&cluster, "other", 2);
     write_policy(&cluster);
     cluster.coordinator.commit(Change::of(user_key("deleted"), Expect::Anything, None)).unwrap();
-    let counted = Key::Failures(ONE, Role::CryptoUser, "changed".parse().unwrap());
+    let counted = RecordKey::Failures(ONE, Role::CryptoUser, "changed".parse().unwrap());
     cluster
         .coordinator
         .commit(Change::of(counted.clone(), Expect::Absent, Some(Record::Failures(1))))
@@ -197,7 +197,11 @@ fn messages_that_are_old_late_or_wrong_change_nothing() {
         Update { base: None, to: head, writes: Vec::new() },
         Update { base: None, to: 1, writes: Vec::new() },
         Update { base: Some(head + 1), to: head + 2, writes: vec![written(user_key("a"), head + 2, None)] },
-        Update { base: Some(head), to: head + 1, writes: vec![written(Key::Policy, head + 1, user(1))] },
+        Update {
+            base: Some(head),
+            to: head + 1,
+            writes: vec![written(RecordKey::Policy, head + 1, user(1))],
+        },
         Update { base: Some(head + 9), to: head, writes: vec![written(user_key("a"), head, None)] },
     ];
     for update in harmless {

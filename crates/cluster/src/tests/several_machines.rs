@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{Blob, NodeId, Profile, Role};
-use strongroom_node::state::{Change, ClusterHandle, Expect, Key, Record, Replica};
+use strongroom_node::state::{Change, ClusterHandle, Expect, Record, RecordKey, Replica};
 use strongroom_store::etcd::{DaemonId, EtcdParts, EtcdStore, MemoryEtcd, MemoryMemo};
 use strongroom_store::{MemoryStore, Store};
 use strongroom_wire::Member;
@@ -214,7 +214,7 @@ fn a_machine_that_starts_again_has_its_nodes_and_what_it_missed() {
     assert!(two.nodes()[0].boot() > boot);
     cluster_handle(&two, NodeId(2)).commit(set_user("b", Expect::Absent)).unwrap();
     assert_eq!(epoch(&one, ZERO, "b"), Some(1));
-    assert!(one.coordinator.read(|state| state.version(&Key::Policy)).is_some());
+    assert!(one.coordinator.read(|state| state.version(&RecordKey::Policy)).is_some());
 }
 
 #[test]

@@ -9,7 +9,7 @@ use strongroom_wire::{Hello, InstanceId};
 
 use super::event::{AuditSink, Event, NODE_SESSION};
 use super::{opcode, replicated};
-use crate::state::{Change, Key, Record, Replica};
+use crate::state::{Change, Record, RecordKey, Replica};
 use crate::ticket::Principal;
 
 /// The most logins that the journal remembers for one process. If there are more, it may log an old one again.
@@ -25,7 +25,7 @@ pub(crate) struct Journal {
     sink: OnceLock<Arc<dyn AuditSink>>,
     clients: Mutex<Clients>,
     /// The records that this node's uncommitted changes write, with the number of these changes.
-    own: Mutex<HashMap<Key, usize>>,
+    own: Mutex<HashMap<RecordKey, usize>>,
     failures: Mutex<Failures>,
 }
 
@@ -55,7 +55,7 @@ struct Client {
 /// A change that this node commits, until this is dropped.
 pub(crate) struct UnderWay<'a> {
     journal: &'a Journal,
-    keys: Vec<Key>,
+    keys: Vec<RecordKey>,
 }
 
 impl Journal {
@@ -184,8 +184,12 @@ impl Journal {
     pub(crate) fn committing(&self, change: &Change) -> UnderWay<'_> {
         let mut keys = Vec::new();
         if self.is_on() {
-            let is_logged =
-                |key: &&Key| matches!(key, Key::Object(_) | Key::User(..) | Key::Policy | Key::ClientTrust);
+            let is_logged = |key: &&RecordKey| {
+                matches!(
+                    key,
+                    RecordKey::Object(_) | RecordKey::User(..) | RecordKey::Policy | RecordKey::ClientTrust
+                )
+            };
             keys.extend(change.writes.iter().map(|write| &write.key).filter(is_logged).cloned());
             let mut own = self.own.lock();
             keys.iter().for_each(|key| *own.entry(key.clone()).or_default() += 1);
@@ -197,7 +201,7 @@ impl Journal {
     pub(crate) fn replicated<'a>(
         &self,
         state: &Replica,
-        writes: impl Iterator<Item = (&'a Key, Option<&'a Record>)> + Clone,
+        writes: impl Iterator<Item = (&'a RecordKey, Option<&'a Record>)> + Clone,
     ) -> Vec<Event> {
         if !self.is_on() {
             return Vec::new();

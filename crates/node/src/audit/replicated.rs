@@ -8,7 +8,7 @@ use strongroom_model::Role;
 
 use super::event::Event;
 use super::opcode;
-use crate::state::{Key, Record, Replica};
+use crate::state::{Record, RecordKey, Replica};
 
 /// A change that deletes more records than this deletes everything in the cluster. It's logged as one event.
 const MAX_DELETIONS: usize = 256;
@@ -16,12 +16,12 @@ const MAX_DELETIONS: usize = 256;
 /// Returns the events for writes before they're applied to `state`. `is_own` returns whether this node commits a record.
 pub(super) fn events<'a>(
     state: &Replica,
-    writes: impl Iterator<Item = (&'a Key, Option<&'a Record>)> + Clone,
-    is_own: impl Fn(&Key) -> bool,
+    writes: impl Iterator<Item = (&'a RecordKey, Option<&'a Record>)> + Clone,
+    is_own: impl Fn(&RecordKey) -> bool,
 ) -> Vec<Event> {
     let foreign = writes.filter(|(key, _)| !is_own(key));
-    let is_deletion = |(key, record): &(&Key, Option<&Record>)| {
-        record.is_none() && matches!(key, Key::User(..) | Key::Object(_))
+    let is_deletion = |(key, record): &(&RecordKey, Option<&Record>)| {
+        record.is_none() && matches!(key, RecordKey::User(..) | RecordKey::Object(_))
     };
     if foreign.clone().filter(is_deletion).count() > MAX_DELETIONS {
         return vec![Event::by_node(opcode::ZEROIZE)];
@@ -29,9 +29,9 @@ pub(super) fn events<'a>(
     foreign.filter_map(|(key, record)| event(state, key, record)).collect()
 }
 
-fn event(state: &Replica, key: &Key, new: Option<&Record>) -> Option<Event> {
+fn event(state: &Replica, key: &RecordKey, new: Option<&Record>) -> Option<Event> {
     match (key, new) {
-        (Key::Object(handle), new) => {
+        (RecordKey::Object(handle), new) => {
             let old = state.object(*handle).map(|record| &record.value);
             let opcode = match (old, new) {
                 (None, Some(Record::Object(_))) => opcode::INSERT_MASKED_OBJECT_USER,
@@ -42,7 +42,7 @@ fn event(state: &Replica, key: &Key, new: Option<&Record>) -> Option<Event> {
             };
             Some(Event::by_node(opcode).about_key(*handle))
         }
-        (Key::User(role, name), new) => {
+        (RecordKey::User(role, name), new) => {
             let old = state.user(*role, name).map(|record| &record.value);
             // The unactivated admin becomes the first officer when its password is set.
             if *role == Role::Admin && old.is_none() && !state.is_initialized() {
@@ -62,7 +62,7 @@ fn event(state: &Replica, key: &Key, new: Option<&Record>) -> Option<Event> {
             };
             Some(Event::by_node(opcode).about_user(*role, name))
         }
-        (Key::Policy, Some(Record::Policy(new))) => {
+        (RecordKey::Policy, Some(Record::Policy(new))) => {
             let old = state.policy()?;
             if old.quorum == new.quorum {
                 return None;
@@ -76,7 +76,7 @@ fn event(state: &Replica, key: &Key, new: Option<&Record>) -> Option<Event> {
             };
             Some(Event::by_node(opcode))
         }
-        (Key::ClientTrust, Some(Record::ClientTrust(new))) => {
+        (RecordKey::ClientTrust, Some(Record::ClientTrust(new))) => {
             let old = state.client_trust().map_or(0, |old| old.anchors.len());
             let opcode = match new.anchors.len().cmp(&old) {
                 Ordering::Greater => opcode::REGISTER_TRUST_ANCHOR,

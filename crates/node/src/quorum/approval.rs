@@ -11,7 +11,7 @@ use super::verified::{Signer, VerifiedApproval};
 use super::{messages, token};
 use crate::access::Caller;
 use crate::object::StoredObject;
-use crate::state::{Change, Expect, Key, QuorumToken, Replica, Revision, Versioned, Write};
+use crate::state::{Change, Expect, QuorumToken, RecordKey, Replica, Revision, Versioned, Write};
 
 /// The most approvals with one request. The operations that need most need one for each of two keys.
 pub(super) const MAX_APPROVALS: usize = 8;
@@ -22,12 +22,12 @@ pub(crate) struct Approved {
     /// Deletes the approved token; `None` if no approval was needed.
     used_token: Option<Write>,
     /// The records that the decision depends on, such as those of the approvers. They must not change before the commit.
-    checks: Vec<(Key, Expect)>,
+    checks: Vec<(RecordKey, Expect)>,
 }
 
 impl Approved {
     /// Adds a record that the decision depends on.
-    pub(crate) fn given(mut self, key: Key, expect: Expect) -> Self {
+    pub(crate) fn given(mut self, key: RecordKey, expect: Expect) -> Self {
         self.checks.push((key, expect));
         self
     }
@@ -147,9 +147,10 @@ impl Caller<'_> {
         if let Some(handle) = token.key
             && let Some(record) = replica.object(handle)
         {
-            checks.push((Key::Object(handle), Expect::Version(record.version)));
+            checks.push((RecordKey::Object(handle), Expect::Version(record.version)));
         }
-        let used_token = Write { key: Key::Token(id), expect: Expect::Version(record.version), record: None };
+        let used_token =
+            Write { key: RecordKey::Token(id), expect: Expect::Version(record.version), record: None };
         Ok(Approved { used_token: Some(used_token), checks })
     }
 
@@ -174,13 +175,13 @@ pub(super) fn approver<'r>(
     service: Service,
     object: Option<&StoredObject>,
     user: &UserName,
-) -> Option<(Key, Revision, &'r Blob)> {
+) -> Option<(RecordKey, Revision, &'r Blob)> {
     if service.is_for_a_key() && !object.is_some_and(|object| object.is_of(user)) {
         return None;
     }
     let role = service.approvers();
     let record = replica.user(role, user)?;
-    Some((Key::User(role, user.clone()), record.version, record.value.public_key.as_ref()?))
+    Some((RecordKey::User(role, user.clone()), record.version, record.value.public_key.as_ref()?))
 }
 
 #[cfg(test)]

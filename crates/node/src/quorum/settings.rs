@@ -9,7 +9,7 @@ use strongroom_wire::{QuorumSettings, Response};
 
 use super::{Approved, messages, token};
 use crate::access::Caller;
-use crate::state::{Change, Expect, Key, Policy, Replica, User, Versioned};
+use crate::state::{Change, Expect, Policy, RecordKey, Replica, User, Versioned};
 
 /// The lifetimes that can be set, in seconds.
 const TIMEOUTS: RangeInclusive<u32> = 1..=86_400;
@@ -47,7 +47,7 @@ impl Caller<'_> {
             let mut approved = self.officers_approval(replica, Service::Quorum)?;
             // The approvers must not change before the commit.
             for (name, record) in approvers(replica, None).into_values().take(usize::from(value)) {
-                let key = Key::User(Role::Admin, name.clone());
+                let key = RecordKey::User(Role::Admin, name.clone());
                 approved = approved.given(key, Expect::Version(record.version));
             }
             match service {
@@ -108,7 +108,7 @@ impl Caller<'_> {
     /// delete each other, and an officer could act after its deletion or after a higher quorum value was set.
     fn with_officer(&self, replica: &Replica, approved: Approved) -> Result<Approved> {
         let policy = replica.policy_version().map_or(Expect::Absent, Expect::Version);
-        let approved = approved.given(Key::Policy, policy);
+        let approved = approved.given(RecordKey::Policy, policy);
         let Some(principal) = self.principal.filter(|principal| principal.role == Role::Admin) else {
             return Ok(approved);
         };
@@ -116,7 +116,7 @@ impl Caller<'_> {
             .user(principal.role, &principal.user)
             .filter(|record| record.value.epoch == principal.epoch())
             .ok_or(ReturnCode::USER_NOT_LOGGED_IN)?;
-        let key = Key::User(principal.role, principal.user.clone());
+        let key = RecordKey::User(principal.role, principal.user.clone());
         Ok(approved.given(key, Expect::Version(record.version)))
     }
 
@@ -127,12 +127,14 @@ impl Caller<'_> {
         replica: &Replica,
         role: Role,
         name: &UserName,
-    ) -> Result<Vec<(Key, Expect)>> {
+    ) -> Result<Vec<(RecordKey, Expect)>> {
         let mut checks = self.check_approvers_without(replica, role, name)?;
         let other = replica.users().find(|(other_role, other, _)| {
             role == Role::Admin && *other_role == Role::Admin && *other != name
         });
-        checks.extend(other.map(|(_, other, _)| (Key::User(Role::Admin, other.clone()), Expect::Present)));
+        checks.extend(
+            other.map(|(_, other, _)| (RecordKey::User(Role::Admin, other.clone()), Expect::Present)),
+        );
         Ok(checks)
     }
 
@@ -143,7 +145,7 @@ impl Caller<'_> {
         replica: &Replica,
         role: Role,
         name: &UserName,
-    ) -> Result<Vec<(Key, Expect)>> {
+    ) -> Result<Vec<(RecordKey, Expect)>> {
         let registered = replica.user(role, name).is_some_and(|user| user.value.public_key.is_some());
         let settings = token::settings(replica);
         let needed = settings.user.max(settings.quorum).max(settings.cluster);
@@ -154,7 +156,9 @@ impl Caller<'_> {
         let left = others.len();
         let counted_on = others.into_values().take(usize::from(needed));
         let checks = counted_on
-            .map(|(name, record)| (Key::User(Role::Admin, name.clone()), Expect::Version(record.version)))
+            .map(|(name, record)| {
+                (RecordKey::User(Role::Admin, name.clone()), Expect::Version(record.version))
+            })
             .collect();
         if left < usize::from(needed) {
             return Err(Error::new(

@@ -4,7 +4,7 @@ use strongroom_model::{Hash, Service};
 use strongroom_wire::QuorumSettings;
 
 use crate::object::StoredObject;
-use crate::state::{Change, Expect, Key, QuorumToken, Replica};
+use crate::state::{Change, Expect, QuorumToken, RecordKey, Replica};
 
 /// Returns the id of a token, which is also the hash that its approvers sign.
 pub(super) fn id(data: &[u8]) -> [u8; 32] {
@@ -43,7 +43,7 @@ impl Change {
     /// Deletes all tokens that a condition selects.
     pub(crate) fn without_tokens(self, replica: &Replica, selected: impl Fn(&QuorumToken) -> bool) -> Self {
         replica.tokens().filter(|(_, record)| selected(&record.value)).fold(self, |change, (id, record)| {
-            change.and(Key::Token(*id), Expect::Version(record.version), None)
+            change.and(RecordKey::Token(*id), Expect::Version(record.version), None)
         })
     }
 }

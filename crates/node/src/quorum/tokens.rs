@@ -10,7 +10,7 @@ use super::data::TokenPart;
 use super::{messages, token};
 use crate::access::Caller;
 use crate::node::Node;
-use crate::state::{Change, CommitError, Expect, Key, QuorumToken, Record, Versioned};
+use crate::state::{Change, CommitError, Expect, QuorumToken, Record, RecordKey, Versioned};
 
 impl Caller<'_> {
     /// Creates a token for the caller in this process. Also deletes expired tokens.
@@ -61,7 +61,7 @@ impl Caller<'_> {
             }
             let change = Change::default()
                 .without_tokens(replica, |token| token.expires(&settings) <= created)
-                .and(Key::Token(token::id(&data)), Expect::Absent, Some(Record::Token(Arc::clone(&record))));
+                .and(RecordKey::Token(token::id(&data)), Expect::Absent, Some(Record::Token(Arc::clone(&record))));
             Ok((change, ()))
         })?;
         Ok(Response::Bytes(Blob::from(data)))
@@ -127,7 +127,7 @@ impl Caller<'_> {
             let mut change = Change::default();
             for approval in self.approvals.iter() {
                 let Some(id) = approval.token else { continue };
-                let written = change.writes.iter().any(|write| write.key == Key::Token(id));
+                let written = change.writes.iter().any(|write| write.key == RecordKey::Token(id));
                 let unapproved = |record: &&Versioned<Arc<QuorumToken>>| record.value.approved.is_none();
                 let Some(record) = replica.token(&id).filter(unapproved).filter(|_| !written) else {
                     continue;
@@ -141,7 +141,7 @@ impl Caller<'_> {
                     let token =
                         QuorumToken { approved: Some(self.node.clock.now()), ..(*record.value).clone() };
                     let record = (Expect::Version(record.version), Record::Token(Arc::new(token)));
-                    change = change.and(Key::Token(id), record.0, Some(record.1));
+                    change = change.and(RecordKey::Token(id), record.0, Some(record.1));
                 }
             }
             Ok((change, ()))

@@ -2,7 +2,7 @@
 
 use strongroom_model::{Error, Handle, Role, UserName};
 
-use super::{CommitConstraint, Key, Record};
+use super::{CommitConstraint, Record, RecordKey};
 
 /// The number of a committed change. A record's version is the revision that last wrote it.
 pub type Revision = u64;
@@ -36,7 +36,7 @@ impl Expect {
 #[derive(Clone, Debug)]
 pub struct Write {
     /// The record's key.
-    pub key: Key,
+    pub key: RecordKey,
     /// The expected version of the record at the commit.
     pub expect: Expect,
     /// Its new content.
@@ -49,27 +49,27 @@ pub struct Change {
     /// The writes; at most one per key.
     pub writes: Vec<Write>,
     /// Records that the change depends on without writing them, with their expected versions.
-    pub checks: Vec<(Key, Expect)>,
+    pub checks: Vec<(RecordKey, Expect)>,
     /// Conditions that the whole state must meet after the change.
     pub constraints: Vec<CommitConstraint>,
 }
 
 impl Change {
     /// Creates a change of one record.
-    pub fn of(key: Key, expect: Expect, record: Option<Record>) -> Self {
+    pub fn of(key: RecordKey, expect: Expect, record: Option<Record>) -> Self {
         Self::default().and(key, expect, record)
     }
 
     /// Adds a write.
     #[must_use]
-    pub fn and(mut self, key: Key, expect: Expect, record: Option<Record>) -> Self {
+    pub fn and(mut self, key: RecordKey, expect: Expect, record: Option<Record>) -> Self {
         self.writes.push(Write { key, expect, record });
         self
     }
 
     /// Adds a check of a record that it doesn't write.
     #[must_use]
-    pub fn given(mut self, key: Key, expect: Expect) -> Self {
+    pub fn given(mut self, key: RecordKey, expect: Expect) -> Self {
         self.checks.push((key, expect));
         self
     }
@@ -88,7 +88,7 @@ pub struct Committed {
     /// The number of the change: that of the previous one plus 1.
     pub revision: Revision,
     /// The written records; `None` for deleted ones.
-    pub writes: Vec<(Key, Option<Record>)>,
+    pub writes: Vec<(RecordKey, Option<Record>)>,
 }
 
 /// The reasons why a change isn't committed. No part of it is then.
@@ -145,7 +145,7 @@ pub trait ClusterHandle: Send + Sync {
     /// # Errors
     ///
     /// `CKR_FUNCTION_FAILED` if it missed a change of one while it was disconnected.
-    fn must_be_up_to_date(&self, _keys: &[Key]) -> Result<(), Error> {
+    fn must_be_up_to_date(&self, _keys: &[RecordKey]) -> Result<(), Error> {
         Ok(())
     }
 

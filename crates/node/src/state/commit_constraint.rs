@@ -6,7 +6,7 @@ use std::collections::HashMap;
 
 use strongroom_model::{Attributes, Handle, ObjectClass, UserName};
 
-use super::{Key, Record, Replica};
+use super::{Record, RecordKey, Replica};
 
 /// A condition that must hold after a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,7 +14,7 @@ pub enum CommitConstraint {
     /// No object is owned by this crypto user or shared with it. A later user with the same name mustn't get them.
     NothingOf(UserName),
     /// No user and no object exists except this record.
-    NothingBut(Key),
+    NothingBut(RecordKey),
     /// No object except this one has all of these attributes.
     Unlike(Handle, Attributes),
     /// The cluster has at most so many of a kind.
@@ -38,12 +38,12 @@ pub enum Counted {
 
 /// Users and objects that changes wrote which aren't applied yet; `None` for deleted ones.
 #[derive(Clone, Debug, Default)]
-pub struct Pending(HashMap<Key, Option<Record>>);
+pub struct Pending(HashMap<RecordKey, Option<Record>>);
 
 impl Pending {
     /// Adds a write.
-    pub fn note(&mut self, key: &Key, record: Option<&Record>) {
-        if matches!(key, Key::User(..) | Key::Object(_)) {
+    pub fn note(&mut self, key: &RecordKey, record: Option<&Record>) {
+        if matches!(key, RecordKey::User(..) | RecordKey::Object(_)) {
             self.0.insert(key.clone(), record.cloned());
         }
     }
@@ -53,26 +53,28 @@ impl CommitConstraint {
     /// Returns whether it holds after the changes `before` and the change `own`, which has the constraint.
     pub fn holds(&self, state: &Replica, before: &Pending, own: &Pending) -> bool {
         let written = || own.0.iter().chain(before.0.iter().filter(|(key, _)| !own.0.contains_key(key)));
-        let untouched = |key: &Key| !own.0.contains_key(key) && !before.0.contains_key(key);
+        let untouched = |key: &RecordKey| !own.0.contains_key(key) && !before.0.contains_key(key);
         match self {
             Self::NothingOf(user) => {
                 let is_of = |record: &Option<Record>| matches!(record, Some(Record::Object(object)) if object.is_of(user));
                 !written().any(|(_, record)| is_of(record))
-                    && !state
-                        .objects()
-                        .any(|(handle, object)| object.value.is_of(user) && untouched(&Key::Object(handle)))
+                    && !state.objects().any(|(handle, object)| {
+                        object.value.is_of(user) && untouched(&RecordKey::Object(handle))
+                    })
             }
             Self::NothingBut(kept) => {
-                let counts = |key: &Key| matches!(key, Key::User(..) | Key::Object(_)) && key != kept;
+                let counts = |key: &RecordKey| {
+                    matches!(key, RecordKey::User(..) | RecordKey::Object(_)) && key != kept
+                };
                 !written().any(|(key, record)| record.is_some() && counts(key))
                     && !state.keys().any(|key| counts(&key) && untouched(&key))
             }
             Self::Unlike(handle, like) => {
                 let is_like = |record: &Option<Record>| matches!(record, Some(Record::Object(object)) if object.matches(like));
                 let others = state.candidates(like, None).filter(|other| other != handle);
-                !written().any(|(key, record)| *key != Key::Object(*handle) && is_like(record))
+                !written().any(|(key, record)| *key != RecordKey::Object(*handle) && is_like(record))
                     && !others
-                        .filter(|other| untouched(&Key::Object(*other)))
+                        .filter(|other| untouched(&RecordKey::Object(*other)))
                         .any(|other| state.object(other).is_some_and(|found| found.value.matches(like)))
             }
             Self::AtMost(counted, most) => {

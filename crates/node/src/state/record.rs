@@ -9,9 +9,9 @@ use strongroom_wire::{InstanceId, QuorumSettings};
 use super::{ClientTrust, Identity};
 use crate::object::StoredObject;
 
-/// What a record is found by.
+/// The key of a record in the cluster's state. It isn't a cryptographic key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Key {
+pub enum RecordKey {
     /// The policy; there is one.
     Policy,
     /// A user.
@@ -26,44 +26,44 @@ pub enum Key {
     Failures(NodeId, Role, UserName),
     /// The cluster's key and certificates; there is one, or none.
     Identity,
-    /// Which clients are accepted by their certificates; none while all are.
+    /// The rules for client certificates. There's no such record while all clients are accepted.
     ClientTrust,
 }
 
 /// A record's content. Cheap to clone: replicas in one daemon share it.
 #[derive(Clone, Debug)]
 pub enum Record {
-    /// For [`Key::Policy`].
+    /// For [`RecordKey::Policy`].
     Policy(Arc<Policy>),
-    /// For [`Key::User`].
+    /// For [`RecordKey::User`].
     User(Arc<User>),
-    /// For [`Key::Object`].
+    /// For [`RecordKey::Object`].
     Object(Arc<StoredObject>),
-    /// For [`Key::Revocation`].
+    /// For [`RecordKey::Revocation`].
     Revocation(Revocation),
-    /// For [`Key::Token`].
+    /// For [`RecordKey::Token`].
     Token(Arc<QuorumToken>),
-    /// For [`Key::Failures`].
+    /// For [`RecordKey::Failures`].
     Failures(u32),
-    /// For [`Key::Identity`].
+    /// For [`RecordKey::Identity`].
     Identity(Arc<Identity>),
-    /// For [`Key::ClientTrust`].
+    /// For [`RecordKey::ClientTrust`].
     ClientTrust(Arc<ClientTrust>),
 }
 
 impl Record {
     /// Whether it's of its key's kind.
-    pub fn fits(&self, key: &Key) -> bool {
+    pub fn fits(&self, key: &RecordKey) -> bool {
         matches!(
             (key, self),
-            (Key::Policy, Self::Policy(_))
-                | (Key::User(..), Self::User(_))
-                | (Key::Object(_), Self::Object(_))
-                | (Key::Revocation(_), Self::Revocation(_))
-                | (Key::Token(_), Self::Token(_))
-                | (Key::Failures(..), Self::Failures(_))
-                | (Key::Identity, Self::Identity(_))
-                | (Key::ClientTrust, Self::ClientTrust(_))
+            (RecordKey::Policy, Self::Policy(_))
+                | (RecordKey::User(..), Self::User(_))
+                | (RecordKey::Object(_), Self::Object(_))
+                | (RecordKey::Revocation(_), Self::Revocation(_))
+                | (RecordKey::Token(_), Self::Token(_))
+                | (RecordKey::Failures(..), Self::Failures(_))
+                | (RecordKey::Identity, Self::Identity(_))
+                | (RecordKey::ClientTrust, Self::ClientTrust(_))
         )
     }
 }

@@ -10,7 +10,8 @@ use strongroom_wire::InstanceId;
 
 use super::index::Index;
 use super::{
-    Change, ClientTrust, Identity, Key, Pending, Policy, QuorumToken, Record, Revision, Revocation, User,
+    Change, ClientTrust, Identity, Pending, Policy, QuorumToken, Record, RecordKey, Revision, Revocation,
+    User,
 };
 use crate::object::StoredObject;
 
@@ -53,7 +54,10 @@ pub(crate) struct Unowned {
 
 impl Replica {
     /// Creates a replica of records and their versions.
-    pub fn load(revision: Revision, records: impl IntoIterator<Item = (Key, Revision, Record)>) -> Self {
+    pub fn load(
+        revision: Revision,
+        records: impl IntoIterator<Item = (RecordKey, Revision, Record)>,
+    ) -> Self {
         let mut replica = Self { revision, ..Self::default() };
         for (key, version, record) in records {
             replica.put(key, version, record);
@@ -77,45 +81,51 @@ impl Replica {
     }
 
     /// Returns the revision that last wrote a record.
-    pub fn version(&self, key: &Key) -> Option<Revision> {
+    pub fn version(&self, key: &RecordKey) -> Option<Revision> {
         match key {
-            Key::Policy => self.policy.as_ref().map(|record| record.version),
-            Key::User(role, name) => self.users.get(&(*role, name.clone())).map(|record| record.version),
-            Key::Object(handle) => self.objects.get(handle).map(|record| record.version),
-            Key::Revocation(instance) => self.revocations.get(instance).map(|record| record.version),
-            Key::Token(id) => self.tokens.get(id).map(|record| record.version),
-            Key::Failures(node, role, name) => {
+            RecordKey::Policy => self.policy.as_ref().map(|record| record.version),
+            RecordKey::User(role, name) => {
+                self.users.get(&(*role, name.clone())).map(|record| record.version)
+            }
+            RecordKey::Object(handle) => self.objects.get(handle).map(|record| record.version),
+            RecordKey::Revocation(instance) => self.revocations.get(instance).map(|record| record.version),
+            RecordKey::Token(id) => self.tokens.get(id).map(|record| record.version),
+            RecordKey::Failures(node, role, name) => {
                 self.failures.get(&(*node, *role, name.clone())).map(|record| record.version)
             }
-            Key::Identity => self.identity.as_ref().map(|record| record.version),
-            Key::ClientTrust => self.client_trust.as_ref().map(|record| record.version),
+            RecordKey::Identity => self.identity.as_ref().map(|record| record.version),
+            RecordKey::ClientTrust => self.client_trust.as_ref().map(|record| record.version),
         }
     }
 
     /// Returns a record and the revision that last wrote it.
-    pub fn get(&self, key: &Key) -> Option<(Revision, Record)> {
+    pub fn get(&self, key: &RecordKey) -> Option<(Revision, Record)> {
         match key {
-            Key::Policy => self.policy.as_ref().map(|found| found.as_record(Record::Policy)),
-            Key::User(role, name) => self.user(*role, name).map(|found| found.as_record(Record::User)),
-            Key::Object(handle) => self.objects.get(handle).map(|found| found.as_record(Record::Object)),
-            Key::Revocation(instance) => {
+            RecordKey::Policy => self.policy.as_ref().map(|found| found.as_record(Record::Policy)),
+            RecordKey::User(role, name) => self.user(*role, name).map(|found| found.as_record(Record::User)),
+            RecordKey::Object(handle) => {
+                self.objects.get(handle).map(|found| found.as_record(Record::Object))
+            }
+            RecordKey::Revocation(instance) => {
                 self.revocations.get(instance).map(|found| found.as_record(Record::Revocation))
             }
-            Key::Token(id) => self.tokens.get(id).map(|found| found.as_record(Record::Token)),
-            Key::Failures(node, role, name) => {
+            RecordKey::Token(id) => self.tokens.get(id).map(|found| found.as_record(Record::Token)),
+            RecordKey::Failures(node, role, name) => {
                 self.failures_on(*node, *role, name).map(|found| found.as_record(Record::Failures))
             }
-            Key::Identity => self.identity.as_ref().map(|found| found.as_record(Record::Identity)),
-            Key::ClientTrust => self.client_trust.as_ref().map(|found| found.as_record(Record::ClientTrust)),
+            RecordKey::Identity => self.identity.as_ref().map(|found| found.as_record(Record::Identity)),
+            RecordKey::ClientTrust => {
+                self.client_trust.as_ref().map(|found| found.as_record(Record::ClientTrust))
+            }
         }
     }
 
     /// Returns all records with their versions, in no order.
-    pub fn records(&self) -> impl Iterator<Item = (Key, Revision, Record)> {
+    pub fn records(&self) -> impl Iterator<Item = (RecordKey, Revision, Record)> {
         // There can be a million objects, so they aren't looked up by key.
         let objects = self.objects.iter().map(|(handle, found)| {
             let (version, record) = found.as_record(Record::Object);
-            (Key::Object(*handle), version, record)
+            (RecordKey::Object(*handle), version, record)
         });
         let others = self.keys_but_objects().filter_map(|key| {
             let (version, record) = self.get(&key)?;
@@ -125,19 +135,19 @@ impl Replica {
     }
 
     /// Returns the keys of all records, in no order.
-    pub fn keys(&self) -> impl Iterator<Item = Key> {
-        self.keys_but_objects().chain(self.objects.keys().map(|handle| Key::Object(*handle)))
+    pub fn keys(&self) -> impl Iterator<Item = RecordKey> {
+        self.keys_but_objects().chain(self.objects.keys().map(|handle| RecordKey::Object(*handle)))
     }
 
-    fn keys_but_objects(&self) -> impl Iterator<Item = Key> {
-        let policy = self.policy.iter().map(|_| Key::Policy);
-        let users = self.users.keys().map(|(role, name)| Key::User(*role, name.clone()));
-        let revocations = self.revocations.keys().map(|instance| Key::Revocation(*instance));
-        let tokens = self.tokens.keys().map(|id| Key::Token(*id));
+    fn keys_but_objects(&self) -> impl Iterator<Item = RecordKey> {
+        let policy = self.policy.iter().map(|_| RecordKey::Policy);
+        let users = self.users.keys().map(|(role, name)| RecordKey::User(*role, name.clone()));
+        let revocations = self.revocations.keys().map(|instance| RecordKey::Revocation(*instance));
+        let tokens = self.tokens.keys().map(|id| RecordKey::Token(*id));
         let failures =
-            self.failures.keys().map(|(node, role, name)| Key::Failures(*node, *role, name.clone()));
-        let identity = self.identity.iter().map(|_| Key::Identity);
-        let trust = self.client_trust.iter().map(|_| Key::ClientTrust);
+            self.failures.keys().map(|(node, role, name)| RecordKey::Failures(*node, *role, name.clone()));
+        let identity = self.identity.iter().map(|_| RecordKey::Identity);
+        let trust = self.client_trust.iter().map(|_| RecordKey::ClientTrust);
         policy.chain(users).chain(revocations).chain(tokens).chain(failures).chain(identity).chain(trust)
     }
 
@@ -258,13 +268,13 @@ impl Replica {
         self.index.candidates(template, after)
     }
 
-    pub(super) fn put(&mut self, key: Key, version: Revision, record: Record) {
+    pub(super) fn put(&mut self, key: RecordKey, version: Revision, record: Record) {
         match (key, record) {
-            (Key::Policy, Record::Policy(value)) => self.policy = Some(Versioned { version, value }),
-            (Key::User(role, name), Record::User(value)) => {
+            (RecordKey::Policy, Record::Policy(value)) => self.policy = Some(Versioned { version, value }),
+            (RecordKey::User(role, name), Record::User(value)) => {
                 self.users.insert((role, name), Versioned { version, value });
             }
-            (Key::Object(handle), Record::Object(value)) => {
+            (RecordKey::Object(handle), Record::Object(value)) => {
                 if let Some(old) =
                     self.objects.insert(handle, Versioned { version, value: Arc::clone(&value) })
                 {
@@ -274,17 +284,19 @@ impl Replica {
                 self.index.insert(handle, &value.attributes);
                 self.unowned.gain(&value);
             }
-            (Key::Revocation(instance), Record::Revocation(value)) => {
+            (RecordKey::Revocation(instance), Record::Revocation(value)) => {
                 self.revocations.insert(instance, Versioned { version, value });
             }
-            (Key::Token(id), Record::Token(value)) => {
+            (RecordKey::Token(id), Record::Token(value)) => {
                 self.tokens.insert(id, Versioned { version, value });
             }
-            (Key::Failures(node, role, name), Record::Failures(value)) => {
+            (RecordKey::Failures(node, role, name), Record::Failures(value)) => {
                 self.failures.insert((node, role, name), Versioned { version, value });
             }
-            (Key::Identity, Record::Identity(value)) => self.identity = Some(Versioned { version, value }),
-            (Key::ClientTrust, Record::ClientTrust(value)) => {
+            (RecordKey::Identity, Record::Identity(value)) => {
+                self.identity = Some(Versioned { version, value })
+            }
+            (RecordKey::ClientTrust, Record::ClientTrust(value)) => {
                 self.client_trust = Some(Versioned { version, value });
             }
             // Records from the store and from other nodes are checked before.
@@ -292,29 +304,29 @@ impl Replica {
         }
     }
 
-    pub(super) fn delete(&mut self, key: &Key) {
+    pub(super) fn delete(&mut self, key: &RecordKey) {
         match key {
-            Key::Policy => self.policy = None,
-            Key::User(role, name) => {
+            RecordKey::Policy => self.policy = None,
+            RecordKey::User(role, name) => {
                 self.users.remove(&(*role, name.clone()));
             }
-            Key::Object(handle) => {
+            RecordKey::Object(handle) => {
                 if let Some(old) = self.objects.remove(handle) {
                     self.index.remove(*handle, &old.value.attributes);
                     self.unowned.lose(&old.value);
                 }
             }
-            Key::Revocation(instance) => {
+            RecordKey::Revocation(instance) => {
                 self.revocations.remove(instance);
             }
-            Key::Token(id) => {
+            RecordKey::Token(id) => {
                 self.tokens.remove(id);
             }
-            Key::Failures(node, role, name) => {
+            RecordKey::Failures(node, role, name) => {
                 self.failures.remove(&(*node, *role, name.clone()));
             }
-            Key::Identity => self.identity = None,
-            Key::ClientTrust => self.client_trust = None,
+            RecordKey::Identity => self.identity = None,
+            RecordKey::ClientTrust => self.client_trust = None,
         }
     }
 }

@@ -1,12 +1,12 @@
 //! Messages that bring a replica from one revision to a later one.
 
-use super::{Committed, Key, Record, Replica, Revision};
+use super::{Committed, Record, RecordKey, Replica, Revision};
 
 /// A record at a revision.
 #[derive(Clone, Debug)]
 pub struct Written {
     /// The record's key.
-    pub key: Key,
+    pub key: RecordKey,
     /// The revision that wrote or deleted it.
     pub version: Revision,
     /// Its content; `None` if it was deleted.
@@ -39,7 +39,7 @@ impl Update {
 
 impl From<&Committed> for Update {
     fn from(change: &Committed) -> Self {
-        let written = |(key, record): &(Key, Option<Record>)| Written {
+        let written = |(key, record): &(RecordKey, Option<Record>)| Written {
             key: key.clone(),
             version: change.revision,
             record: record.clone(),

@@ -10,7 +10,7 @@ use super::login_throttle::LoginAttempt;
 use crate::access::Caller;
 use crate::key_access::KeyRole;
 use crate::node::PasswordLimits;
-use crate::state::{Change, Expect, Key, Record, Replica, Revocation, User};
+use crate::state::{Change, Expect, Record, RecordKey, Replica, Revocation, User};
 use crate::ticket::Principal;
 
 impl Caller<'_> {
@@ -46,7 +46,7 @@ impl Caller<'_> {
         let expires = self.node.clock.now() + limits::TICKET_SECONDS;
         self.commit(|replica| {
             let record = Record::Revocation(Revocation { expires });
-            let change = Change::of(Key::Revocation(instance), Expect::Anything, Some(record));
+            let change = Change::of(RecordKey::Revocation(instance), Expect::Anything, Some(record));
             Ok((change.without_tokens(replica, |token| token.instance == instance), ()))
         })
     }
@@ -267,7 +267,7 @@ impl Caller<'_> {
         let old = replica.failures_on(node, role, name);
         let expect = old.map_or(Expect::Absent, |old| Expect::Version(old.version));
         let record = (count > 0).then_some(Record::Failures(count));
-        Some(Change::of(Key::Failures(node, role, name.clone()), expect, record))
+        Some(Change::of(RecordKey::Failures(node, role, name.clone()), expect, record))
     }
 
     fn principal_of(&self, role: Role, name: &UserName, epoch: u64) -> Result<Principal> {

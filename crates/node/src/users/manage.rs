@@ -8,7 +8,7 @@ use strongroom_wire::{Login, Response};
 use crate::access::Caller;
 use crate::cluster_limits::ClusterLimit;
 use crate::quorum::Approved;
-use crate::state::{Change, CommitConstraint, Expect, Key, Policy, Record, Replica, User};
+use crate::state::{Change, CommitConstraint, Expect, Policy, Record, RecordKey, Replica, User};
 
 /// The most keys that are unshared when a user is deleted, so that the change stays small.
 const MAX_UNSHARED: usize = 4096;
@@ -51,7 +51,7 @@ impl Caller<'_> {
         let other = if role == Role::Admin { Role::CryptoUser } else { Role::Admin };
         let change = Change::default()
             .and_user(role, name, None, Some(Arc::clone(user)))
-            .given(Key::User(other, name.clone()), Expect::Absent)
+            .given(RecordKey::User(other, name.clone()), Expect::Absent)
             .demanding(limit.constraint());
         Ok(match role {
             Role::CryptoUser => change.and_default_user(replica, name),
@@ -196,7 +196,7 @@ fn without_shares(replica: &Replica, mut change: Change, name: &UserName) -> Res
         }
         let object = object.with_attributes(object.attributes.clone()).with_terms(terms);
         let (expect, object) = (Expect::Version(record.version), Record::Object(Arc::new(object)));
-        change = change.and(Key::Object(handle), expect, Some(object));
+        change = change.and(RecordKey::Object(handle), expect, Some(object));
     }
     Ok(change)
 }

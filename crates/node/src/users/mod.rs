@@ -18,7 +18,7 @@ use strongroom_model::{Error, Profile, Result, ReturnCode, Role, UserName};
 use crate::access::Caller;
 use crate::node::PasswordLimits;
 use crate::quorum::Challenges;
-use crate::state::{Change, Expect, Key, Policy, Record, Replica, User, Versioned};
+use crate::state::{Change, Expect, Policy, Record, RecordKey, Replica, User, Versioned};
 
 pub(crate) use login_throttle::LoginThrottle;
 pub(crate) use present::{ConnectionId, Present};
@@ -42,8 +42,8 @@ impl Caller<'_> {
     /// whole cluster by rules that no longer hold: ask for fewer approvals, or serve a deleted officer (docs/attacks.md, A34).
     pub(crate) fn must_have_current_policy(&self) -> Result<()> {
         let principal = self.principal.ok_or(ReturnCode::USER_NOT_LOGGED_IN)?;
-        let own = Key::User(principal.role, principal.user.clone());
-        self.node.cluster_handle.must_be_up_to_date(&[Key::Policy, own])
+        let own = RecordKey::User(principal.role, principal.user.clone());
+        self.node.cluster_handle.must_be_up_to_date(&[RecordKey::Policy, own])
     }
 
     fn check_new_password(&self, password: &[u8]) -> Result<()> {
@@ -126,12 +126,12 @@ impl Change {
         new: Option<Arc<User>>,
     ) -> Self {
         let expect = old.map_or(Expect::Absent, |old| Expect::Version(old.version));
-        self.and(Key::User(role, name.clone()), expect, new.map(Record::User))
+        self.and(RecordKey::User(role, name.clone()), expect, new.map(Record::User))
     }
 
     pub(crate) fn and_policy(self, replica: &Replica, policy: Policy) -> Self {
         let expect = replica.policy_version().map_or(Expect::Absent, Expect::Version);
-        self.and(Key::Policy, expect, Some(Record::Policy(Arc::new(policy))))
+        self.and(RecordKey::Policy, expect, Some(Record::Policy(Arc::new(policy))))
     }
 
     /// Makes the first crypto user the default user, who logs in with a PIN without a user name.
@@ -148,7 +148,7 @@ impl Change {
     /// Deletes the failed logins that nodes have counted for a user.
     fn without_failures(self, replica: &Replica, role: Role, name: &UserName) -> Self {
         replica.failures_of(role, name).fold(self, |change, (node, version)| {
-            change.and(Key::Failures(node, role, name.clone()), Expect::Version(version), None)
+            change.and(RecordKey::Failures(node, role, name.clone()), Expect::Version(version), None)
         })
     }
 }

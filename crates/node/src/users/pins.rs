@@ -6,7 +6,7 @@ use strongroom_model::{Error, Profile, Result, ReturnCode, Role, Service, UserNa
 use strongroom_wire::{Login, Response};
 
 use crate::access::Caller;
-use crate::state::{Change, CommitConstraint, Expect, Key, Policy, User};
+use crate::state::{Change, CommitConstraint, Expect, Policy, RecordKey, User};
 
 /// The crypto user that `C_InitPIN` creates if there is none.
 const FIRST_USER: &str = "app";
@@ -46,10 +46,15 @@ impl Caller<'_> {
                 default_user: None,
                 quorum: Default::default(),
             };
-            let kept = Key::User(Role::Admin, officer.clone());
+            let kept = RecordKey::User(Role::Admin, officer.clone());
             let deleted = replica.keys().filter(|key| {
-                matches!(key, Key::User(..) | Key::Object(_) | Key::Token(_) | Key::Failures(..))
-                    && *key != kept
+                matches!(
+                    key,
+                    RecordKey::User(..)
+                        | RecordKey::Object(_)
+                        | RecordKey::Token(_)
+                        | RecordKey::Failures(..)
+                ) && *key != kept
             });
             let change =
                 deleted.fold(Change::default(), |change, key| change.and(key, Expect::Anything, None));

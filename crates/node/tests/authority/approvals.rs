@@ -1,7 +1,7 @@
 //! Operations of officers that need approvals, and the approvals that count.
 
 use strongroom_model::{Profile, ReturnCode, Role, Service};
-use strongroom_node::state::Key;
+use strongroom_node::state::RecordKey;
 use strongroom_wire::{OwnKey, Request, Response};
 
 use crate::common::{APP, Client, OFFICER};
@@ -263,7 +263,7 @@ fn a_node_with_old_state_decides_nothing_for_the_cluster() {
     let (cluster, mut officer) = governed(1, 1);
     let mine = || OwnKey { public_key: signer("spare").spki.clone(), proof: Vec::new() };
     let mfa = |user: &str, key| Request::ChangeMfa { role: Role::Admin, user: name(user), key };
-    for missed in [Key::Policy, Key::User(Role::Admin, name("admin"))] {
+    for missed in [RecordKey::Policy, RecordKey::User(Role::Admin, name("admin"))] {
         cluster.fake_cluster.missed.lock().push(missed);
         for request in [
             create("new"),

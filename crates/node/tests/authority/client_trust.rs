@@ -1,12 +1,12 @@
 //! Mutual TLS: who can set it, the approvals that it needs, and the certificates that can be trust anchors.
 
 use strongroom_crypto::x509::{Certificate, CertificateOrder, Issuer, Usage};
-use strongroom_crypto::{Key as CryptoKey, generate_pair};
+use strongroom_crypto::{Key, generate_pair};
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, CloudHsmOptions, HsmType, Mechanism, MechanismType,
     MtlsEnforcement, Profile, ReturnCode, Service,
 };
-use strongroom_node::state::{Change, Expect, Key, Policy, Record};
+use strongroom_node::state::{Change, Expect, Policy, Record, RecordKey};
 use strongroom_wire::{Request, Response, TrustAnchorInfo};
 
 use crate::common::{Client, OFFICER};
@@ -18,17 +18,17 @@ const NOW: u64 = 1_700_000_000;
 const P256: [u8; 10] = [0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07];
 const SECP256K1: [u8; 7] = [0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x0a];
 
-fn ec(curve: &[u8]) -> CryptoKey {
+fn ec(curve: &[u8]) -> Key {
     let template = Attributes::new().with(A::EC_PARAMS, curve);
     generate_pair(&Mechanism::plain(MechanismType::EC_KEY_PAIR_GEN), &template).unwrap().key
 }
 
-fn rsa(bits: u64) -> CryptoKey {
+fn rsa(bits: u64) -> Key {
     let template = Attributes::new().with(A::MODULUS_BITS, bits);
     generate_pair(&Mechanism::plain(MechanismType::RSA_PKCS_KEY_PAIR_GEN), &template).unwrap().key
 }
 
-fn certificate(key: &CryptoKey, usage: Usage, not_before: u64, not_after: u64) -> Certificate {
+fn certificate(key: &Key, usage: Usage, not_before: u64, not_after: u64) -> Certificate {
     let public_key_info = key.public_key_info().unwrap();
     let order = CertificateOrder {
         subject: "CN=clients of the test",
@@ -40,7 +40,7 @@ fn certificate(key: &CryptoKey, usage: Usage, not_before: u64, not_after: u64) -
     Issuer { key, certificate: None }.issue(&order).unwrap()
 }
 
-fn anchor(key: &CryptoKey) -> Certificate {
+fn anchor(key: &Key) -> Certificate {
     certificate(key, Usage::Authority(None), NOW - 10, NOW + 1_000_000)
 }
 
@@ -217,13 +217,18 @@ fn hsm1_has_no_anchors_of_ones_own() {
 
 /// Changes the type of HSM that the cluster simulates.
 fn play(cluster: &Cluster, hsm: HsmType) {
-    let Some((version, Record::Policy(policy))) = cluster.fake_cluster.read(|state| state.get(&Key::Policy))
+    let Some((version, Record::Policy(policy))) =
+        cluster.fake_cluster.read(|state| state.get(&RecordKey::Policy))
     else {
         panic!()
     };
     let policy =
         Policy { cloudhsm_options: CloudHsmOptions { hsm, ..policy.cloudhsm_options }, ..(*policy).clone() };
-    cluster.commit(Change::of(Key::Policy, Expect::Version(version), Some(Record::Policy(policy.into()))));
+    cluster.commit(Change::of(
+        RecordKey::Policy,
+        Expect::Version(version),
+        Some(Record::Policy(policy.into())),
+    ));
 }
 
 /// A node that missed a change refuses to change the trust anchors.
@@ -231,7 +236,7 @@ fn play(cluster: &Cluster, hsm: HsmType) {
 fn a_node_that_lags_behind_leaves_it_to_others() {
     let cluster = cluster(Profile::CloudHsm, 1);
     let mut admin = cluster.officer("admin", 1);
-    cluster.fake_cluster.missed.lock().push(Key::ClientTrust);
+    cluster.fake_cluster.missed.lock().push(RecordKey::ClientTrust);
     assert_eq!(admin.code(register(&anchor(&ec(&P256)))), ReturnCode::FUNCTION_FAILED);
     cluster.fake_cluster.missed.lock().clear();
     admin.ask(register(&anchor(&ec(&P256)))).unwrap();
@@ -248,7 +253,7 @@ fn a_cluster_is_initialized_before_it_is_activated() {
     let activate = || Request::Activate { password: Blob::from(OFFICER.as_bytes()) };
     let write = |identity: &strongroom_node::state::Identity| {
         let record = Record::Identity(std::sync::Arc::new(identity.clone()));
-        cluster.commit(Change::of(Key::Identity, Expect::Anything, Some(record)));
+        cluster.commit(Change::of(RecordKey::Identity, Expect::Anything, Some(record)));
     };
     write(&identity);
     let error = client.ask(activate()).unwrap_err();

@@ -1,12 +1,12 @@
 //! What the cluster checks when it orders a change, with the changes that wait before it.
 
 use strongroom_model::{AttributeType as A, Attributes, Handle, Profile, Role};
-use strongroom_node::state::{CommitConstraint, Counted, Key, Pending, Record};
+use strongroom_node::state::{CommitConstraint, Counted, Pending, Record, RecordKey};
 
 use crate::people::name;
 use crate::world::{OFFICERS, cluster};
 
-type Writes<'a> = &'a [(&'a Key, Option<&'a Record>)];
+type Writes<'a> = &'a [(&'a RecordKey, Option<&'a Record>)];
 
 #[test]
 fn a_constraint_counts_each_record_as_its_last_write_leaves_it() {
@@ -14,9 +14,11 @@ fn a_constraint_counts_each_record_as_its_last_write_leaves_it() {
     let label = Attributes::new().with(A::LABEL, &b"one"[..]);
     let handle = cluster.app(1).aes(label.clone().with(A::TOKEN, true));
     cluster.fake_cluster.read(|state| {
-        let (old, new) = (&Key::Object(handle), &Key::Object(Handle(99)));
-        let (app, ann) =
-            (&Key::User(Role::CryptoUser, name("app")), &Key::User(Role::CryptoUser, name("ann")));
+        let (old, new) = (&RecordKey::Object(handle), &RecordKey::Object(Handle(99)));
+        let (app, ann) = (
+            &RecordKey::User(Role::CryptoUser, name("app")),
+            &RecordKey::User(Role::CryptoUser, name("ann")),
+        );
         let [key, user] = [old, app].map(|key| state.get(key).unwrap().1);
         let (key, user) = (Some(&key), Some(&user));
         let users = OFFICERS.len() + 2;

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use sha2::{Digest, Sha256};
 use strongroom_model::{Handle, Profile, ReturnCode, Role, Service, limits};
-use strongroom_node::state::{Change, Expect, Key, QuorumToken, Record};
+use strongroom_node::state::{Change, Expect, QuorumToken, Record, RecordKey};
 use strongroom_wire::Request;
 
 use crate::common::OFFICER;
@@ -157,7 +157,7 @@ fn a_full_store_gives_up_the_expired_and_no_others() {
             created,
             approved: None,
         };
-        (Key::Token(Sha256::digest(number.to_be_bytes()).into()), Record::Token(token.into()))
+        (RecordKey::Token(Sha256::digest(number.to_be_bytes()).into()), Record::Token(token.into()))
     };
     let now = cluster.time.0.load(Ordering::Relaxed);
     let change = (0..limits::MAX_QUORUM_TOKENS).fold(Change::default(), |change, number| {
@@ -170,8 +170,9 @@ fn a_full_store_gives_up_the_expired_and_no_others() {
     cluster.pass(600);
     assert_eq!(officer.code(ask), ReturnCode::OK);
     assert_eq!(officer.tokens().len(), limits::MAX_QUORUM_TOKENS / 2 + 1);
-    let stored =
-        cluster.fake_cluster.read(|state| state.keys().filter(|key| matches!(key, Key::Token(_))).count());
+    let stored = cluster
+        .fake_cluster
+        .read(|state| state.keys().filter(|key| matches!(key, RecordKey::Token(_))).count());
     assert_eq!(stored, limits::MAX_QUORUM_TOKENS / 2 + 1, "the expired are gone");
 }
 

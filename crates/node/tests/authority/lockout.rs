@@ -6,7 +6,7 @@ use strongroom_model::{
     AttributeType as A, Attributes, Mechanism, MechanismType, Profile, ReturnCode, Role, limits,
 };
 use strongroom_node::PasswordLimits;
-use strongroom_node::state::{Change, Expect, Key};
+use strongroom_node::state::{Change, Expect, RecordKey};
 use strongroom_wire::{Attach, Envelope, Readiness, Reply, Request, Ticket};
 
 use crate::common::{APP, Client, OFFICER};
@@ -80,7 +80,7 @@ fn a_node_that_is_cut_off_counts_in_memory_and_brings_it_along() {
     cluster.heal(1);
     guess_wrong(&mut client, 1);
     let committed = |cluster: &crate::world::Cluster| {
-        let key = Key::Failures(strongroom_model::NodeId(1), Role::CryptoUser, name("app"));
+        let key = RecordKey::Failures(strongroom_model::NodeId(1), Role::CryptoUser, name("app"));
         match cluster.fake_cluster.read(|state| state.get(&key)) {
             Some((_, strongroom_node::state::Record::Failures(count))) => count,
             other => panic!("{other:?}"),
@@ -268,8 +268,8 @@ fn a_login_unknown_to_a_node_is_left_to_other_nodes() {
         assert!(ask(None, make()).result.is_ok(), "the connection still speaks for the user");
 
         // Connected again, but without a change of the user, which can happen under `cloudhsm`.
-        cluster.commit(Change::of(Key::User(Role::CryptoUser, name("app")), Expect::Anything, None));
-        cluster.fake_cluster.missed.lock().push(Key::User(Role::CryptoUser, name("app")));
+        cluster.commit(Change::of(RecordKey::User(Role::CryptoUser, name("app")), Expect::Anything, None));
+        cluster.fake_cluster.missed.lock().push(RecordKey::User(Role::CryptoUser, name("app")));
         in_doubt(ask(None, make()));
         cluster.fake_cluster.missed.lock().clear();
         assert!(ask(None, make()).detached, "a node that has everything knows");

@@ -2,7 +2,7 @@
 
 use sha2::{Digest, Sha256};
 use strongroom_model::{AttributeType as A, Attributes, Blob, Handle, Profile, ReturnCode, Role, Service};
-use strongroom_node::state::Key;
+use strongroom_node::state::RecordKey;
 use strongroom_wire::{QuorumSettings, Request, Response};
 
 use crate::common::APP;
@@ -29,7 +29,7 @@ fn approval_data_has_eighty_bytes_for_each_node() {
         let distinct: std::collections::BTreeSet<_> =
             data.chunks(80).map(|part| [&part[4..8], &part[16..32]].concat()).collect();
         assert_eq!(distinct.len(), nodes, "token id and nonce differ from node to node");
-        let key = Key::Token(Sha256::digest(data.as_slice()).into());
+        let key = RecordKey::Token(Sha256::digest(data.as_slice()).into());
         assert!(cluster.fake_cluster.read(|state| state.get(&key)).is_some(), "found by its SHA-256");
     }
 }

@@ -29,7 +29,7 @@ pub(crate) struct FakeCluster {
     handles: AtomicU64,
     cut: Vec<AtomicBool>,
     /// The changes that each node has missed.
-    pub(crate) missed: Mutex<Vec<Key>>,
+    pub(crate) missed: Mutex<Vec<RecordKey>>,
     /// Whether the store refuses all changes.
     pub(crate) broken: AtomicBool,
     pub(crate) commits: AtomicUsize,
@@ -71,7 +71,7 @@ impl ClusterHandle for FakeHandle {
         if !state.permits(&change) {
             return Err(CommitError::Conflict);
         }
-        let mut writes: Vec<(Key, Option<Record>)> = Vec::new();
+        let mut writes: Vec<(RecordKey, Option<Record>)> = Vec::new();
         for write in change.writes {
             assert!(writes.iter().all(|(key, _)| *key != write.key), "two writes of {:?}", write.key);
             writes.push((write.key, write.record));
@@ -112,7 +112,7 @@ impl ClusterHandle for FakeHandle {
         self.0.awaited.store(revision, Ordering::Relaxed);
     }
 
-    fn must_be_up_to_date(&self, keys: &[Key]) -> Result<()> {
+    fn must_be_up_to_date(&self, keys: &[RecordKey]) -> Result<()> {
         let missed = self.0.missed.lock();
         if keys.iter().any(|key| missed.contains(key)) {
             return Err(Error::new(ReturnCode::FUNCTION_FAILED, "the node lags behind"));
@@ -139,11 +139,11 @@ pub(crate) fn cluster(profile: Profile, nodes: usize) -> Cluster {
         default_user: Some(name("app")),
         quorum: Default::default(),
     };
-    let officers = OFFICERS.map(|officer| (Key::User(Role::Admin, name(officer)), 1, user(OFFICER)));
+    let officers = OFFICERS.map(|officer| (RecordKey::User(Role::Admin, name(officer)), 1, user(OFFICER)));
     let mut records = vec![
-        (Key::Policy, 1, Record::Policy(Arc::new(policy))),
-        (Key::User(Role::CryptoUser, name("app")), 1, user(APP)),
-        (Key::User(Role::CryptoUser, name("other")), 1, user(OTHER)),
+        (RecordKey::Policy, 1, Record::Policy(Arc::new(policy))),
+        (RecordKey::User(Role::CryptoUser, name("app")), 1, user(APP)),
+        (RecordKey::User(Role::CryptoUser, name("other")), 1, user(OTHER)),
     ];
     records.extend(officers);
     start(records, nodes)
@@ -158,10 +158,10 @@ pub(crate) fn fresh_cluster(profile: Profile) -> Cluster {
         default_user: None,
         quorum: Default::default(),
     };
-    start(vec![(Key::Policy, 1, Record::Policy(Arc::new(policy)))], 1)
+    start(vec![(RecordKey::Policy, 1, Record::Policy(Arc::new(policy)))], 1)
 }
 
-fn start(records: Vec<(Key, Revision, Record)>, nodes: usize) -> Cluster {
+fn start(records: Vec<(RecordKey, Revision, Record)>, nodes: usize) -> Cluster {
     let fake_cluster = Arc::new(FakeCluster {
         state: Mutex::new(Replica::load(1, records.clone())),
         nodes: OnceLock::new(),
@@ -254,7 +254,7 @@ impl Cluster {
     pub(crate) fn crowd(&self, size: usize) {
         let user = Arc::new(user("nobody knows it"));
         let change = (0..size).fold(Change::default(), |change, number| {
-            let key = Key::User(Role::CryptoUser, name(&format!("crowd_{number}")));
+            let key = RecordKey::User(Role::CryptoUser, name(&format!("crowd_{number}")));
             change.and(key, Expect::Absent, Some(Record::User(Arc::clone(&user))))
         });
         self.commit(change);

@@ -110,17 +110,17 @@ pub(crate) fn world_under(profile_settings: ProfileSettings) -> World {
 /// As [`world_under`], with further records.
 pub(crate) fn world_under_with(
     profile_settings: ProfileSettings,
-    more: Vec<(Key, Revision, Record)>,
+    more: Vec<(RecordKey, Revision, Record)>,
 ) -> World {
     made(profile_settings, more)
 }
 
 /// As [`world`], with further records.
-pub(crate) fn world_of(profile: Profile, more: Vec<(Key, Revision, Record)>) -> World {
+pub(crate) fn world_of(profile: Profile, more: Vec<(RecordKey, Revision, Record)>) -> World {
     made(ProfileSettings::of(profile), more)
 }
 
-fn made(profile_settings: ProfileSettings, more: Vec<(Key, Revision, Record)>) -> World {
+fn made(profile_settings: ProfileSettings, more: Vec<(RecordKey, Revision, Record)>) -> World {
     let user = |password| Record::User(Arc::new(user(password)));
     let policy = Policy {
         label: "test".into(),
@@ -130,10 +130,10 @@ fn made(profile_settings: ProfileSettings, more: Vec<(Key, Revision, Record)>) -
         quorum: Default::default(),
     };
     let mut records = vec![
-        (Key::Policy, 1, Record::Policy(Arc::new(policy))),
-        (Key::User(Role::Admin, "admin".parse().unwrap()), 1, user(OFFICER)),
-        (Key::User(Role::CryptoUser, "app".parse().unwrap()), 1, user(APP)),
-        (Key::User(Role::CryptoUser, "other".parse().unwrap()), 1, user(OTHER)),
+        (RecordKey::Policy, 1, Record::Policy(Arc::new(policy))),
+        (RecordKey::User(Role::Admin, "admin".parse().unwrap()), 1, user(OFFICER)),
+        (RecordKey::User(Role::CryptoUser, "app".parse().unwrap()), 1, user(APP)),
+        (RecordKey::User(Role::CryptoUser, "other".parse().unwrap()), 1, user(OTHER)),
     ];
     records.extend(more);
     start(records)
@@ -144,14 +144,14 @@ pub(crate) fn empty_world() -> World {
     start(Vec::new())
 }
 
-fn start(records: Vec<(Key, Revision, Record)>) -> World {
+fn start(records: Vec<(RecordKey, Revision, Record)>) -> World {
     start_under(Arc::new(SealingKey::generate()), SERIAL, records)
 }
 
 /// The serial number of clusters that aren't clones.
 pub(crate) const SERIAL: &str = "0123456789abcdef";
 
-fn start_under(masking: Arc<SealingKey>, serial: &str, records: Vec<(Key, Revision, Record)>) -> World {
+fn start_under(masking: Arc<SealingKey>, serial: &str, records: Vec<(RecordKey, Revision, Record)>) -> World {
     let fake_cluster = Arc::new(FakeCluster {
         state: Mutex::new(Replica::load(1, records.clone())),
         node: OnceLock::new(),

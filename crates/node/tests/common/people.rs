@@ -2,11 +2,11 @@
 
 use std::sync::{Arc, OnceLock};
 
-use strongroom_crypto::{Input, Key as CryptoKey};
+use strongroom_crypto::{Input, Key};
 use strongroom_model::{
     AttributeType, Attributes, Blob, Handle, Hash, KeyTerms, Mechanism, MechanismType, Profile, Role, Service,
 };
-use strongroom_node::state::{Key, Record, Revision};
+use strongroom_node::state::{Record, RecordKey, Revision};
 use strongroom_wire::{Approval, Extras, Request, Response, Signature};
 
 use super::{Client, World, user, world_of};
@@ -15,7 +15,7 @@ pub(crate) const NAMES: [&str; 4] = ["ann", "ben", "cyd", "dan"];
 pub(crate) const PASSWORD: &str = "people-password";
 
 struct Pair {
-    key: CryptoKey,
+    key: Key,
     spki: Blob,
 }
 
@@ -38,10 +38,10 @@ fn number(name: &str) -> usize {
 
 /// The usual world with these users.
 pub(crate) fn world_of_people(profile: Profile) -> World {
-    let people = NAMES.iter().zip(pairs()).map(|(name, pair)| -> (Key, Revision, Record) {
+    let people = NAMES.iter().zip(pairs()).map(|(name, pair)| -> (RecordKey, Revision, Record) {
         let mut user = user(PASSWORD);
         user.public_key = Some(pair.spki.clone());
-        (Key::User(Role::CryptoUser, name.parse().unwrap()), 1, Record::User(Arc::new(user)))
+        (RecordKey::User(Role::CryptoUser, name.parse().unwrap()), 1, Record::User(Arc::new(user)))
     });
     world_of(profile, people.collect())
 }

@@ -153,7 +153,7 @@ fn answer(
             Request::Sign { operation, .. } => Response::Bytes(operation.data),
             _ => Response::Done,
         });
-        let reply = Reply { revision: 1, epoch: 1, detached: false, readiness: Readiness::Current, result };
+        let reply = Reply { revision: 1, epoch: 1, detached: false, readiness: Readiness::Ready, result };
         encode(&Numbered { number, message: reply }, &mut out).ok()?;
         if !frames.has_next() {
             stream.write_all(&out).ok()?;

@@ -109,7 +109,7 @@ impl Channel {
     }
 
     /// Reports whether the socket was closed, by the node or by the application.
-    pub(crate) fn is_cut(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         !self.stream.is_ours() || self.stream.is_over()
     }
 

@@ -138,8 +138,8 @@ impl Conn {
     }
 
     /// Reports whether the socket was closed.
-    pub(crate) fn is_cut(&self) -> bool {
-        self.channel.is_cut()
+    pub(crate) fn is_closed(&self) -> bool {
+        self.channel.is_closed()
     }
 
     #[cfg(test)]

@@ -14,11 +14,11 @@ use crate::config::Endpoint;
 use crate::conn::{Conn, HELLO_TIMEOUT};
 use crate::dial::Address;
 
-/// How long other nodes are preferred to a node after its first failure, in milliseconds. Each further failure doubles it.
+/// How long the client avoids a node after its first failure, in milliseconds. Each further failure doubles it.
 const BACKOFF_MS: u64 = 100;
 /// The longest such time.
 const MAX_BACKOFF_MS: u64 = 10_000;
-/// So many failures lead to the longest backoff.
+/// The number of failures that gives the longest backoff.
 const SILENT: u32 = 7;
 /// The most idle connections. A burst of requests must not occupy the process's descriptors for good.
 const MAX_IDLE: usize = 64;

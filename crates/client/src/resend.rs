@@ -23,7 +23,7 @@ use crate::conn::{Generation, NOBODY};
 /// | [`Self::Fatal`] | No | `CKR_DATA_LEN_RANGE`, `CKR_DEVICE_ERROR` |
 /// | The node rejects a login that it accepted before ([`needs_login_again`]) | Once, with the ticket | The node's |
 /// | Any of these, in another caller's batch ([`must_leave_batch`]) | By itself, under the same rules | The same |
-/// | The node with the authentication for one use of a key has stopped | Once, to any node with the key | The node's |
+/// | The user logged in for one use of the key, and the node with that login has stopped | Once, to any node with the key | The node's |
 ///
 /// (1) `CKR_TOKEN_NOT_PRESENT` if this process has never reached the cluster. If only one node had the key or the object and
 /// it has stopped, the error is in the table of [`strongroom_wire::Request::properties`].

@@ -153,7 +153,7 @@ fn connections_that_the_node_closed_are_replaced() {
     for round in 1..4 {
         client.call(Route::Any, 0, &generate()).unwrap();
         assert_eq!(node.connections(), round);
-        node.cut();
+        node.close_connections();
         until(|| node.open() == 0);
     }
 }
@@ -315,7 +315,7 @@ fn an_answer_to_another_request_is_an_error() {
     let signature = client.call(Route::Any, 0, &sign(b"mine")).unwrap();
     assert!(matches!(&signature, Response::Bytes(bytes) if bytes[..] == b"mine"[..]), "{signature:?}");
     assert_eq!(node.connections(), 2, "it's asked again on another connection");
-    node.cut();
+    node.close_connections();
     until(|| node.open() == 0);
     let error = client.call(Route::Any, 0, &generate()).unwrap_err();
     assert_eq!(error.code, ReturnCode::DEVICE_ERROR);

@@ -33,7 +33,7 @@ fn a_ticket_is_presented_once_on_each_connection() {
         client.call(Route::Any, 0, &random()).unwrap();
     }
     assert_eq!(attached(&node), [None, None, some("first"), None]);
-    node.cut();
+    node.close_connections();
     client.call(Route::Any, 0, &random()).unwrap();
     assert_eq!(attached(&node)[4], some("first"));
     assert_eq!(node.seen()[1].envelope.session, 5);
@@ -107,7 +107,7 @@ fn a_refused_ticket_ends_the_login_and_the_answer_is_passed_on() {
 }
 
 fn reply(detached: bool, result: strongroom_model::Result<Response>) -> Act {
-    Act::Reply(Reply { revision: 1, epoch: 0, detached, readiness: Readiness::Current, result })
+    Act::Reply(Reply { revision: 1, epoch: 0, detached, readiness: Readiness::Ready, result })
 }
 
 #[test]

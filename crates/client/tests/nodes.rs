@@ -203,7 +203,7 @@ fn a_cluster_that_replaces_another_has_higher_revisions() {
         let next = std::sync::atomic::AtomicU64::new(first);
         move |_: &common::Seen| {
             let revision = next.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
-            let (readiness, result) = (Readiness::Current, Ok(Response::Done));
+            let (readiness, result) = (Readiness::Ready, Ok(Response::Done));
             Act::Reply(Reply { revision, epoch: 0, detached: false, readiness, result })
         }
     };

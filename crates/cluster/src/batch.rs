@@ -21,9 +21,9 @@ pub(crate) struct BatchBase<'a> {
     /// The versions of the records that only the cluster uses.
     pub(crate) notes: &'a HashMap<Vec<u8>, Revision>,
     pub(crate) stale_records: &'a StaleRecords,
-    /// The nodes that can't be reached, under `cloudhsm`. They don't get changes of users and policy later by
+    /// The disconnected nodes, under `cloudhsm`. They don't get changes of users and policy later by
     /// themselves.
-    pub(crate) away: &'a [NodeId],
+    pub(crate) disconnected: &'a [NodeId],
 }
 
 /// Changes that are committed together.
@@ -37,7 +37,7 @@ pub(crate) struct Batch<'a> {
     fingerprint: Fingerprint,
     changes: Vec<Vec<Write>>,
     writes: Vec<Written>,
-    stale_records: Vec<(NodeId, RecordKey, Option<StaleRecord>)>,
+    stale_changes: Vec<(NodeId, RecordKey, Option<StaleRecord>)>,
     replicated: Vec<RecordKey>,
     registers: Vec<(Vec<u8>, Blob)>,
 }
@@ -54,8 +54,8 @@ pub(crate) struct Sealed {
     pub(crate) writes: Vec<Written>,
     pub(crate) fingerprint: Fingerprint,
     pub(crate) notes: Vec<Note>,
-    /// The records that nodes miss from now on; `None` for those that they no longer miss.
-    pub(crate) stale_records: Vec<(NodeId, RecordKey, Option<StaleRecord>)>,
+    /// The records that become stale on a node; `None` for those that are no longer stale.
+    pub(crate) stale_changes: Vec<(NodeId, RecordKey, Option<StaleRecord>)>,
     /// The records that nodes get although the batch doesn't write them.
     pub(crate) replicated: Vec<RecordKey>,
 }
@@ -70,7 +70,7 @@ impl<'a> Batch<'a> {
             fingerprint,
             changes: Vec::new(),
             writes: Vec::new(),
-            stale_records: Vec::new(),
+            stale_changes: Vec::new(),
             replicated: Vec::new(),
             registers: Vec::new(),
         }
@@ -91,12 +91,12 @@ impl<'a> Batch<'a> {
                 continue;
             };
             self.pending.note(node_key, record.as_ref());
-            self.note_who_misses(revision, node_key);
+            self.note_stale_records(revision, node_key);
             self.write(revision, key.clone(), plain.as_ref(), Some(node_key));
             self.writes.push(Written { key: node_key.clone(), version: revision, record: record.clone() });
         }
         for (node, key) in &draft.ended {
-            if self.end_lag(revision, *node, key) {
+            if self.end_staleness(revision, *node, key) {
                 self.replicated.push(key.clone());
             }
         }
@@ -166,7 +166,7 @@ impl<'a> Batch<'a> {
             writes: self.writes,
             fingerprint: self.fingerprint,
             notes,
-            stale_records: self.stale_records,
+            stale_changes: self.stale_changes,
             replicated: self.replicated,
         })
     }
@@ -175,37 +175,38 @@ impl<'a> Batch<'a> {
         self.base + self.changes.len() as u64
     }
 
-    /// Records which nodes miss a change of this record, with the version that they have. Nodes that get the change no
-    /// longer miss an earlier one.
-    fn note_who_misses(&mut self, revision: Revision, key: &RecordKey) {
+    /// Notes that this record becomes stale on disconnected nodes, with the version that they have. On nodes that get the
+    /// change, it's no longer stale.
+    fn note_stale_records(&mut self, revision: Revision, key: &RecordKey) {
         if !may_be_stale(key) {
             return;
         }
-        let BatchBase { master, stale_records, away, .. } = self.batch_base;
-        for node in away {
-            if !self.stale_records(*node, key) {
+        let BatchBase { master, stale_records, disconnected, .. } = self.batch_base;
+        for node in disconnected {
+            if !self.is_stale(*node, key) {
                 let stale_record = master.get(key);
                 let plain = stale_record.encode();
                 self.write(revision, keys::encode_stale(*node, key), Some(&plain), None);
-                self.stale_records.push((*node, key.clone(), Some(stale_record)));
+                self.stale_changes.push((*node, key.clone(), Some(stale_record)));
             }
         }
-        for node in stale_records.nodes().filter(|node| !away.contains(node)) {
-            self.end_lag(revision, node, key);
+        for node in stale_records.nodes().filter(|node| !disconnected.contains(node)) {
+            self.end_staleness(revision, node, key);
         }
     }
 
-    fn end_lag(&mut self, revision: Revision, node: NodeId, key: &RecordKey) -> bool {
-        let stale_records = self.stale_records(node, key);
-        if stale_records {
+    /// Gives a node the committed version of a record. Returns whether its version was stale.
+    fn end_staleness(&mut self, revision: Revision, node: NodeId, key: &RecordKey) -> bool {
+        let is_stale = self.is_stale(node, key);
+        if is_stale {
             self.write(revision, keys::encode_stale(node, key), None, None);
-            self.stale_records.push((node, key.clone(), None));
+            self.stale_changes.push((node, key.clone(), None));
         }
-        stale_records
+        is_stale
     }
 
-    /// Returns whether a node has an older version of a record, after the changes so far.
-    fn stale_records(&self, node: NodeId, key: &RecordKey) -> bool {
+    /// Returns whether a node's version of a record is stale, after the changes so far.
+    fn is_stale(&self, node: NodeId, key: &RecordKey) -> bool {
         self.version(&keys::encode_stale(node, key), None).is_some()
     }
 

@@ -22,14 +22,14 @@ impl NodeClusterHandle {
         Arc::new(Self { coordinator, link })
     }
 
-    /// Returns the error for a node that is disconnected from its cluster. First tries to reach it once more, and
+    /// Returns the error for a node that is disconnected from its cluster. First tries to connect it once more, and
     /// returns `None` if that succeeds.
-    fn out_of_touch(&self) -> Option<Error> {
-        if self.coordinator.reach(&self.link) {
+    fn disconnected_error(&self) -> Option<Error> {
+        if self.coordinator.reconnect(&self.link) {
             return None;
         }
         let name = format!("node {} of cluster {}", self.link.id().0, self.coordinator.cluster());
-        let message = if self.link.is_closed() {
+        let message = if self.link.is_stopped() {
             format!("{name} was stopped: nothing was changed; ask another node")
         } else if self.link.is_connected() {
             format!("{name} can't reach etcd: nothing was changed; ask a node on another machine")
@@ -39,15 +39,14 @@ impl NodeClusterHandle {
         Some(Error::new(ReturnCode::DEVICE_ERROR, message))
     }
 
-    fn must_be_in_touch(&self) -> Result<(), Error> {
-        if self.is_connected() { Ok(()) } else { self.out_of_touch().map_or(Ok(()), Err) }
+    fn must_be_connected(&self) -> Result<(), Error> {
+        if self.is_connected() { Ok(()) } else { self.disconnected_error().map_or(Ok(()), Err) }
     }
 
-    /// Returns the error for a conflict that repeating can't resolve: the node has an older version of one of these
-    /// records than the cluster.
-    fn outdated(&self, keys: &[RecordKey]) -> Option<Error> {
-        let outdated = self.coordinator.lagging(self.link.id(), keys)?;
-        let what = match &outdated {
+    /// Returns the error for a conflict that repeating can't resolve: one of these records is stale on the node.
+    fn stale_error(&self, keys: &[RecordKey]) -> Option<Error> {
+        let stale = self.coordinator.first_stale_record(self.link.id(), keys)?;
+        let what = match &stale {
             RecordKey::User(role, name) => format!("the record of {role} {name}"),
             _ => "the policy".to_owned(),
         };
@@ -63,8 +62,8 @@ impl NodeClusterHandle {
 impl ClusterHandle for NodeClusterHandle {
     fn commit(&self, change: Change) -> Result<Revision, CommitError> {
         if !self.is_connected() {
-            // What was decided on is out of date, if the node has caught up just now.
-            return Err(self.out_of_touch().map_or(CommitError::Conflict, CommitError::Failed));
+            // If the node has caught up just now, it decided by stale records, and must decide again.
+            return Err(self.disconnected_error().map_or(CommitError::Conflict, CommitError::Failed));
         }
         let written = change.writes.iter().map(|write| (&write.key, write.expect));
         let checked = change.checks.iter().map(|(key, expect)| (key, *expect));
@@ -75,19 +74,19 @@ impl ClusterHandle for NodeClusterHandle {
             .collect();
         match self.coordinator.commit(change) {
             Err(CommitError::Conflict) => {
-                // Of a record that only had to be there, an older version does.
+                // If a record only had to exist, a stale version is enough.
                 self.coordinator.read(|state| {
                     keys.retain(|(key, expect)| *expect != Expect::Present || state.version(key).is_none());
                 });
                 let keys: Vec<_> = keys.into_iter().map(|(key, _)| key).collect();
-                Err(self.outdated(&keys).map_or(CommitError::Conflict, CommitError::Failed))
+                Err(self.stale_error(&keys).map_or(CommitError::Conflict, CommitError::Failed))
             }
             outcome => outcome,
         }
     }
 
     fn fresh_handle(&self) -> Result<Handle, Error> {
-        self.must_be_in_touch()?;
+        self.must_be_connected()?;
         self.coordinator.fresh_handle()
     }
 
@@ -99,12 +98,12 @@ impl ClusterHandle for NodeClusterHandle {
         self.coordinator.epoch()
     }
 
-    fn reachable(&self) -> usize {
-        self.coordinator.reachable()
+    fn connected_count(&self) -> usize {
+        self.coordinator.connected_count()
     }
 
     fn is_connected(&self) -> bool {
-        self.link.is_connected() && self.coordinator.is_current()
+        self.link.is_connected() && !self.coordinator.is_stale()
     }
 
     fn settled(&self) -> Revision {
@@ -115,8 +114,8 @@ impl ClusterHandle for NodeClusterHandle {
         self.coordinator.settle(revision);
     }
 
-    fn must_be_up_to_date(&self, keys: &[RecordKey]) -> Result<(), Error> {
-        self.outdated(keys).map_or(Ok(()), Err)
+    fn must_not_be_stale(&self, keys: &[RecordKey]) -> Result<(), Error> {
+        self.stale_error(keys).map_or(Ok(()), Err)
     }
 
     fn is_logged_in(&self, role: Role, user: &UserName) -> bool {
@@ -126,7 +125,7 @@ impl ClusterHandle for NodeClusterHandle {
     }
 
     fn replicate_user(&self, role: Role, user: &UserName) -> Result<(), Error> {
-        self.must_be_in_touch()?;
+        self.must_be_connected()?;
         self.coordinator.replicate_user(role, user)
     }
 }

@@ -47,7 +47,7 @@ pub(crate) struct CommitCoordinator {
     pub(crate) transport: Arc<dyn Transport>,
     /// The committed state. Only the holder of `leader_state` writes it, and never while the store is busy.
     pub(crate) master: RwLock<Replica>,
-    /// The records that nodes missed. Written like `master`.
+    /// The stale records of all nodes. Written like `master`.
     pub(crate) stale_records: RwLock<StaleRecords>,
     /// Written like `master`, and locked after it.
     pub(crate) registers: RwLock<Registers>,
@@ -58,9 +58,9 @@ pub(crate) struct CommitCoordinator {
     pub(crate) roster: RwLock<Roster>,
     /// Returns the addresses of a node of this daemon.
     addresses: RwLock<Box<Addresses>>,
-    /// The number of nodes that have all committed changes.
-    pub(crate) reachable: AtomicUsize,
-    /// The last revision that all nodes have which may answer, on all machines.
+    /// The number of connected nodes of this daemon.
+    pub(crate) connected: AtomicUsize,
+    /// The last revision that every node has, on all machines. Nodes that may not answer don't count.
     pub(crate) settled: AtomicU64,
     /// The epoch of the list of nodes.
     epoch: AtomicU64,
@@ -119,7 +119,7 @@ impl CommitCoordinator {
             queue: Queue::default(),
             roster: RwLock::default(),
             addresses: RwLock::new(Box::new(|node| Member { node, socket: String::new(), address: None })),
-            reachable: AtomicUsize::new(0),
+            connected: AtomicUsize::new(0),
             settled: AtomicU64::new(revision),
             epoch: AtomicU64::new(0),
             handle_allocator: Mutex::default(),
@@ -177,7 +177,7 @@ impl CommitCoordinator {
         Err(busy().into())
     }
 
-    /// Commits a node's change, and applies it to all reachable nodes.
+    /// Commits a node's change, and applies it to all connected nodes.
     pub(crate) fn commit(&self, change: Change) -> CommitResult {
         if change.writes.is_empty() {
             return Ok(self.read(Replica::revision));
@@ -288,13 +288,14 @@ impl CommitCoordinator {
     fn seal(&self, leader_state: &mut LeaderState, drafts: &[Draft]) -> (Vec<CommitResult>, Option<Sealed>) {
         let (master, stale_records) = (self.master.read(), self.stale_records.read());
         let registers = self.registers.read();
-        let away = if master.profile() == Profile::CloudHsm { self.away() } else { Vec::new() };
+        let disconnected =
+            if master.profile() == Profile::CloudHsm { self.disconnected_nodes() } else { Vec::new() };
         let batch_base = BatchBase {
             sealer: &self.sealer,
             master: &master,
             notes: &registers.versions,
             stale_records: &stale_records,
-            away: &away,
+            disconnected: &disconnected,
         };
         let mut batch = Batch::new(batch_base, leader_state.fingerprint.clone());
         let outcomes = drafts.iter().map(|draft| batch.add(draft).ok_or(CommitError::Conflict)).collect();
@@ -318,13 +319,13 @@ impl CommitCoordinator {
                 registers.set_own(key, *version, plain.as_ref().map(|(format, plain)| (*format, plain)));
             }
             sealed
-                .stale_records
+                .stale_changes
                 .into_iter()
                 .for_each(|(node, key, stale_record)| stale_records.set(node, key, stale_record));
         }
         let written = update.writes.iter().map(|write| &write.key);
         leader_state.history.push(update.to, written.chain(&sealed.replicated).cloned().collect());
-        // What was replicated is news to some nodes only.
+        // If the batch also replicates old records, each node needs its own update.
         let news = sealed.replicated.is_empty().then(|| Arc::new(update));
         self.spread(leader_state, sealed.to, news.as_ref());
         match self.store().shared() {

@@ -200,7 +200,7 @@ pub(crate) fn create(
         master: &master,
         notes: &notes,
         stale_records: &stale_records,
-        away: &[],
+        disconnected: &[],
     };
     let mut batch = Batch::new(batch_base, fingerprint);
     batch.add(&draft);

@@ -22,7 +22,7 @@ pub(crate) struct Draft {
     pub(crate) constraints: Vec<CommitConstraint>,
     /// The expected versions of records that only the cluster uses; `None` for those that mustn't exist.
     pub(crate) expected: Vec<(Vec<u8>, Option<Revision>)>,
-    /// The stale records that nodes get with this change in their current version.
+    /// The stale records that this change replaces by their committed versions.
     pub(crate) ended: Vec<(NodeId, RecordKey)>,
     size: usize,
 }
@@ -87,7 +87,7 @@ impl Draft {
         self
     }
 
-    /// Makes nodes get the current versions of these stale records.
+    /// Makes nodes get the committed versions of these stale records.
     pub(crate) fn and_end(mut self, stale_records: impl IntoIterator<Item = (NodeId, RecordKey)>) -> Self {
         self.ended.extend(stale_records);
         self

@@ -72,7 +72,7 @@ fn run(coordinator: &Weak<CommitCoordinator>, ends: &AtomicBool) {
             shared.wait(ROUND);
         }
         if !coordinator.follow(false) {
-            // Not at once again, because etcd may be away for long.
+            // Not at once again, because etcd may not answer for a long time.
             std::thread::sleep(ROUND);
         }
     }
@@ -100,9 +100,9 @@ impl CommitCoordinator {
         has_all
     }
 
-    /// Returns whether the committed state here is certainly that of the store. Called for each request.
-    pub(crate) fn is_current(&self) -> bool {
-        !self.is_shared() || self.store().shared().is_none_or(SharedStore::is_current)
+    /// Returns whether the committed state here may lack commits of other daemons. Called for each request.
+    pub(crate) fn is_stale(&self) -> bool {
+        self.is_shared() && self.store().shared().is_some_and(|shared| !shared.is_current())
     }
 
     /// Applies the commits of other daemons up to a revision that etcd has.
@@ -150,7 +150,7 @@ impl CommitCoordinator {
             }
             let sealed = self.read_commit(&leader_state.fingerprint, &master, &registers.versions, commit);
             sealed.map(|mut sealed| {
-                // The other daemon couldn't reach nodes that are connected here. They keep their older versions.
+                // For the other daemon, nodes were disconnected that are connected here. They keep their stale records.
                 let written = sealed.writes.iter().map(|write| &write.key);
                 let stale: Vec<_> = written
                     .filter(|key| stale_records.iter().any(|(_, stale)| stale == *key))
@@ -165,7 +165,7 @@ impl CommitCoordinator {
                 let is_published = sealed.notes.iter().any(|(key, ..)| key.starts_with(b"m/m"));
                 self.apply(leader_state, sealed);
                 if is_published {
-                    self.close_removed();
+                    self.disconnect_removed();
                     self.publish();
                 }
                 true
@@ -195,7 +195,7 @@ impl CommitCoordinator {
             writes: Vec::new(),
             fingerprint: fingerprint.clone(),
             notes: Vec::new(),
-            stale_records: Vec::new(),
+            stale_changes: Vec::new(),
             replicated: Vec::new(),
         };
         let mut state = None;
@@ -227,7 +227,7 @@ impl CommitCoordinator {
                 let mut stale_records = StaleRecords::default();
                 version =
                     value.map(|value| reader.stale_record(&key, &value, &mut stale_records)).transpose()?;
-                sealed.stale_records.push((node, stale.clone(), stale_records.get(node, &stale).cloned()));
+                sealed.stale_changes.push((node, stale.clone(), stale_records.get(node, &stale).cloned()));
                 // Each node gets its own version.
                 sealed.replicated.push(stale);
                 sealed.notes.push((key.clone(), version, None));
@@ -265,7 +265,7 @@ impl CommitCoordinator {
             *self.master.write() = Replica::load(revision, records);
             *self.stale_records.write() = stale_records;
             *self.registers.write() = registers;
-            self.close_removed();
+            self.disconnect_removed();
             self.publish();
             self.spread(leader_state, revision, None);
         }
@@ -274,9 +274,9 @@ impl CommitCoordinator {
     }
 
     /// Disconnects the nodes here that another daemon has removed from the cluster.
-    fn close_removed(&self) {
+    fn disconnect_removed(&self) {
         let members = self.registers.read().members.nodes.clone();
         let links = self.roster.read().links.clone();
-        links.iter().filter(|link| !members.contains(&link.id())).for_each(|link| link.close());
+        links.iter().filter(|link| !members.contains(&link.id())).for_each(|link| link.set_stopped());
     }
 }

@@ -29,7 +29,7 @@ pub struct NodeStatus {
     pub connected: bool,
     /// The last revision that it has; 0 while it's stopped.
     pub revision: Revision,
-    /// The number of users and other records of which it has an older version than the cluster. Under `cloudhsm`, it
+    /// The number of its stale records: users and others, of which the cluster has a newer version. Under `cloudhsm`, it
     /// doesn't get their changes later by itself.
     pub stale_records: usize,
 }
@@ -61,6 +61,7 @@ pub(crate) struct Nodes {
 #[derive(Default)]
 struct NodeEntry {
     node: Option<Arc<Node>>,
+    /// True while `strongroom fault node cut` disconnects it, also after a restart of the node.
     cut: bool,
 }
 
@@ -187,7 +188,7 @@ impl Cluster {
             running: node.is_some(),
             connected: self.coordinator.link(id).is_some_and(|link| link.is_connected()),
             revision: node.map_or(0, |node| node.revision()),
-            stale_records: self.coordinator.lag_count(id),
+            stale_records: self.coordinator.stale_record_count(id),
         })
     }
 

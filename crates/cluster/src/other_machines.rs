@@ -18,9 +18,9 @@ const PLACE: &[u8] = b"nodes of a machine";
 /// The state of the nodes on other machines.
 #[derive(Default)]
 pub(crate) struct OtherMachines {
-    /// The number of machines with nodes, and of those whose nodes have all changes.
+    /// The number of machines with nodes, and of those with a connected node.
     known: AtomicUsize,
-    reachable: AtomicUsize,
+    connected: AtomicUsize,
     state: RwLock<State>,
 }
 
@@ -44,10 +44,10 @@ impl OtherMachines {
 }
 
 impl CommitCoordinator {
-    /// Returns the number of other machines with nodes that have all changes; `None` if no other machine has nodes.
-    pub(crate) fn reachable_machines(&self) -> Option<usize> {
+    /// Returns the number of other machines with a connected node; `None` if no other machine has nodes.
+    pub(crate) fn connected_machines(&self) -> Option<usize> {
         let is_alone = self.other_machines.known.load(Ordering::Acquire) == 0;
-        (!is_alone).then(|| self.other_machines.reachable.load(Ordering::Acquire))
+        (!is_alone).then(|| self.other_machines.connected.load(Ordering::Acquire))
     }
 
     /// Returns whether another machine serves a node.
@@ -80,7 +80,7 @@ impl CommitCoordinator {
             return;
         }
         let (others, machines) = &source;
-        let (mut known, mut reachable) = (0, 0);
+        let (mut known, mut connected) = (0, 0);
         let (mut disconnected, mut logged_in) = (BTreeSet::new(), BTreeSet::new());
         for (id, machine) in machines.iter().filter(|(id, _)| **id != shared.daemon()) {
             known += usize::from(!machine.nodes.is_empty());
@@ -93,14 +93,14 @@ impl CommitCoordinator {
                 disconnected.extend(machine.nodes.keys());
                 continue;
             };
-            let away: BTreeSet<_> = states.disconnected.into_iter().map(NodeId).collect();
-            reachable += usize::from(machine.nodes.keys().any(|node| !away.contains(node)));
-            disconnected.extend(away);
+            let its_disconnected: BTreeSet<_> = states.disconnected.into_iter().map(NodeId).collect();
+            connected += usize::from(machine.nodes.keys().any(|node| !its_disconnected.contains(node)));
+            disconnected.extend(its_disconnected);
             let users = states.logged_in.into_iter();
             logged_in.extend(users.filter_map(|user| Some((user.role.into(), user.user.parse().ok()?))));
         }
         self.other_machines.known.store(known, Ordering::Release);
-        self.other_machines.reachable.store(reachable, Ordering::Release);
+        self.other_machines.connected.store(connected, Ordering::Release);
         let mut state = self.other_machines.state.write();
         (state.disconnected, state.logged_in, state.source) = (disconnected, logged_in, Some(source));
     }

@@ -18,7 +18,7 @@ use crate::stored::Persistent;
 /// The present values.
 #[derive(Clone, Debug)]
 pub(crate) struct Registers {
-    /// The versions of these records, and of the records that nodes missed.
+    /// The versions of these records, and of the stale records.
     pub(crate) versions: HashMap<Vec<u8>, Revision>,
     /// The number of starts so far, of the cluster and of single nodes.
     pub(crate) boots: u64,

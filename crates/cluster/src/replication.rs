@@ -16,15 +16,15 @@ use crate::replication_link::ReplicationLink;
 use crate::stale_records::StaleRecords;
 
 impl CommitCoordinator {
-    /// Returns how many nodes have all committed changes. If the cluster has several machines, it counts those instead, because
+    /// Returns how many nodes are connected. If the cluster has several machines, it counts those instead, because
     /// all nodes of a machine can fail at once.
-    pub(crate) fn reachable(&self) -> usize {
-        let own = self.reachable.load(Ordering::Acquire);
+    pub(crate) fn connected_count(&self) -> usize {
+        let own = self.connected.load(Ordering::Acquire);
         if !self.is_shared() {
             return own;
         }
-        match self.reachable_machines() {
-            Some(others) => others + usize::from(own > 0 && self.is_current()),
+        match self.connected_machines() {
+            Some(others) => others + usize::from(own > 0 && !self.is_stale()),
             None => own,
         }
     }
@@ -36,7 +36,7 @@ impl CommitCoordinator {
         cut: bool,
         start: impl FnOnce(&Arc<ReplicationLink>, Replica) -> T,
     ) -> T {
-        // Others go on while it's made; what they committed meanwhile comes after.
+        // Commits continue while the node is created. `catch_up` sends it those changes.
         let replica = self.replica(node);
         let link = ReplicationLink::new(node, replica.revision(), cut);
         let started = start(&link, replica);
@@ -48,19 +48,19 @@ impl CommitCoordinator {
 
     /// Disconnects a node that is stopped or removed.
     pub(crate) fn detach(&self, node: NodeId) {
-        let _book = self.leader_state.lock();
+        let _leader_state = self.leader_state.lock();
         self.roster.write().links.retain(|link| {
             if link.id() == node {
-                link.close();
+                link.set_stopped();
             }
             link.id() != node
         });
         self.count();
     }
 
-    /// Disconnects a running node on purpose, so that it gets no changes.
+    /// Disconnects a running node for `strongroom fault node cut`, so that it gets no changes.
     pub(crate) fn cut(&self, node: NodeId) {
-        let _book = self.leader_state.lock();
+        let _leader_state = self.leader_state.lock();
         if let Some(link) = self.link(node) {
             link.set_cut(true);
         }
@@ -75,16 +75,16 @@ impl CommitCoordinator {
         self.catch_up(&leader_state, &link)
     }
 
-    /// Tries again to reach a node that didn't answer. Returns whether it's connected.
-    pub(crate) fn reach(&self, link: &Arc<ReplicationLink>) -> bool {
-        if !link.is_open() {
+    /// Tries to connect a node again that didn't answer. Returns whether it's connected.
+    pub(crate) fn reconnect(&self, link: &Arc<ReplicationLink>) -> bool {
+        if !link.gets_messages() {
             return false;
         }
-        if !self.is_current() {
+        if self.is_stale() {
             self.follow(true);
         }
         let leader_state = self.leader_state.lock();
-        self.catch_up(&leader_state, link) && self.is_current()
+        self.catch_up(&leader_state, link) && !self.is_stale()
     }
 
     /// Returns the link to a node, if it runs.
@@ -92,58 +92,60 @@ impl CommitCoordinator {
         self.roster.read().links.iter().find(|link| link.id() == node).cloned()
     }
 
-    /// Returns the nodes that can't be reached.
-    pub(crate) fn away(&self) -> Vec<NodeId> {
+    /// Returns the nodes that get no changes, on all machines. Stopped nodes are among them.
+    pub(crate) fn disconnected_nodes(&self) -> Vec<NodeId> {
         let roster = self.roster.read();
-        let is_here = |node| roster.links.iter().any(|link| link.id() == node && link.is_connected());
-        let is_away = |node: &NodeId| {
-            !is_here(*node) && (!self.is_elsewhere(*node) || self.is_disconnected_elsewhere(*node))
+        let is_connected_here =
+            |node| roster.links.iter().any(|link| link.id() == node && link.is_connected());
+        let is_disconnected = |node: &NodeId| {
+            !is_connected_here(*node) && (!self.is_elsewhere(*node) || self.is_disconnected_elsewhere(*node))
         };
-        roster.members.iter().map(|member| member.node).filter(is_away).collect()
+        roster.members.iter().map(|member| member.node).filter(is_disconnected).collect()
     }
 
     /// Sends committed changes to all nodes, and waits for their answers. `news` has the changes for nodes that had
     /// everything before; `None` if these nodes need different ones.
     pub(crate) fn spread(&self, leader_state: &LeaderState, to: Revision, news: Option<&Arc<Update>>) {
-        let links: Vec<_> = self.roster.read().links.iter().filter(|link| link.is_open()).cloned().collect();
+        let links: Vec<_> =
+            self.roster.read().links.iter().filter(|link| link.gets_messages()).cloned().collect();
         for link in &links {
             match news.filter(|_| link.is_connected()) {
                 Some(update) => self.transport.send(link, update),
-                None => self.transport.send(link, &Arc::new(self.missing(leader_state, link))),
+                None => self.transport.send(link, &Arc::new(self.update_for(leader_state, link))),
             }
         }
-        let behind = |link: &&Arc<ReplicationLink>| link.is_connected() && link.acked() < to;
-        while links.iter().any(|link| behind(&link)) && self.transport.wait() {
-            for link in links.iter().filter(behind) {
-                self.transport.send(link, &Arc::new(self.missing(leader_state, link)));
+        let is_awaited = |link: &&Arc<ReplicationLink>| link.is_connected() && link.acked() < to;
+        while links.iter().any(|link| is_awaited(&link)) && self.transport.wait() {
+            for link in links.iter().filter(is_awaited) {
+                self.transport.send(link, &Arc::new(self.update_for(leader_state, link)));
             }
         }
-        links.iter().for_each(|link| link.set_lost(link.acked() < to));
+        links.iter().for_each(|link| link.set_silent(link.acked() < to));
         self.count();
     }
 
     /// Sends a node the changes that it missed. Returns whether it has all of them.
     fn catch_up(&self, leader_state: &LeaderState, link: &Arc<ReplicationLink>) -> bool {
         let to = self.read(Replica::revision);
-        while link.is_open() && link.acked() < to {
-            self.transport.send(link, &Arc::new(self.missing(leader_state, link)));
+        while link.gets_messages() && link.acked() < to {
+            self.transport.send(link, &Arc::new(self.update_for(leader_state, link)));
             if link.acked() < to && !self.transport.wait() {
                 break;
             }
         }
-        link.set_lost(link.acked() < to);
+        link.set_silent(link.acked() < to);
         self.count();
         link.is_connected()
     }
 
     /// Returns the changes since the last revision that a node acknowledged.
-    fn missing(&self, leader_state: &LeaderState, link: &ReplicationLink) -> Update {
+    fn update_for(&self, leader_state: &LeaderState, link: &ReplicationLink) -> Update {
         let (master, stale_records) = (self.master.read(), self.stale_records.read());
         let (node, from, to) = (link.id(), link.acked(), master.revision());
         match leader_state.history.since(from) {
             Some(keys) => {
                 let present = |key: &RecordKey| match stale_records.get(node, key) {
-                    Some(stale_record) => older(key.clone(), stale_record.clone(), to),
+                    Some(stale_record) => written_as(key.clone(), stale_record.clone(), to),
                     None => written(key.clone(), &master),
                 };
                 Update { base: Some(from), to, writes: keys.into_iter().map(present).collect() }
@@ -166,20 +168,20 @@ impl CommitCoordinator {
         Replica::load(revision, records)
     }
 
-    /// Returns the first of these records of which a node has an older version than the cluster.
-    pub(crate) fn lagging(&self, node: NodeId, keys: &[RecordKey]) -> Option<RecordKey> {
+    /// Returns the first of these records that is stale on a node.
+    pub(crate) fn first_stale_record(&self, node: NodeId, keys: &[RecordKey]) -> Option<RecordKey> {
         let stale_records = self.stale_records.read();
         keys.iter().find(|key| stale_records.get(node, key).is_some()).cloned()
     }
 
-    /// Returns the number of records of which a node has an older version than the cluster.
-    pub(crate) fn lag_count(&self, node: NodeId) -> usize {
+    /// Returns how many records are stale on a node.
+    pub(crate) fn stale_record_count(&self, node: NodeId) -> usize {
         self.stale_records.read().of(node).count()
     }
 
-    /// Sends a user's record, the policy and the accepted clients to the nodes that missed changes of them.
+    /// Sends a user's record, the policy and the accepted clients to the nodes on which they are stale.
     pub(crate) fn replicate_user(&self, role: Role, user: &UserName) -> Result<(), Error> {
-        if let Some(node) = self.away().first() {
+        if let Some(node) = self.disconnected_nodes().first() {
             let message = format!(
                 "node {} of cluster {} can't be reached: nothing was changed; bring it back, or remove it, and try again",
                 node.0,
@@ -190,12 +192,12 @@ impl CommitCoordinator {
         let key = RecordKey::User(role, user.clone());
         let stale_records: Vec<_> = {
             let stale_records = self.stale_records.read();
-            let wanted = |(_, lagging): &(NodeId, &RecordKey)| {
-                **lagging == key || matches!(lagging, RecordKey::Policy | RecordKey::ClientTrust)
+            let wanted = |(_, stale): &(NodeId, &RecordKey)| {
+                **stale == key || matches!(stale, RecordKey::Policy | RecordKey::ClientTrust)
             };
             stale_records.iter().filter(wanted).map(|(node, key)| (node, key.clone())).collect()
         };
-        let known = stale_records.iter().any(|(_, lagging)| *lagging == key);
+        let known = stale_records.iter().any(|(_, stale)| *stale == key);
         if !known && self.read(|state| state.version(&key)).is_none() {
             return Err(Error::new(ReturnCode::ARGUMENTS_BAD, format!("there is no {role} {user}")));
         }
@@ -208,7 +210,7 @@ impl CommitCoordinator {
     /// Updates the number of connected nodes.
     fn count(&self) {
         let connected = self.roster.read().links.iter().filter(|link| link.is_connected()).count();
-        self.reachable.store(connected, Ordering::Release);
+        self.connected.store(connected, Ordering::Release);
     }
 }
 
@@ -218,20 +220,21 @@ fn present(
     stale_records: &StaleRecords,
     node: NodeId,
 ) -> impl Iterator<Item = (RecordKey, Revision, Record)> {
-    let older = stale_records.of(node).filter_map(|(key, stale_record)| {
+    let stale = stale_records.of(node).filter_map(|(key, stale_record)| {
         let (version, record) = stale_record.clone()?;
         Some((key.clone(), version, record))
     });
-    master.records().filter(move |(key, ..)| stale_records.get(node, key).is_none()).chain(older)
+    master.records().filter(move |(key, ..)| stale_records.get(node, key).is_none()).chain(stale)
 }
 
 /// Returns the write that gives a node the committed version of a record.
 fn written(key: RecordKey, state: &Replica) -> Written {
     let found = state.get(&key);
-    older(key, found, state.revision())
+    written_as(key, found, state.revision())
 }
 
-fn older(key: RecordKey, found: Option<(Revision, Record)>, now: Revision) -> Written {
+/// Returns the write that gives a node this version of a record; `None` deletes it.
+fn written_as(key: RecordKey, found: Option<(Revision, Record)>, now: Revision) -> Written {
     match found {
         Some((version, record)) => Written { key, version, record: Some(record) },
         None => Written { key, version: now, record: None },

@@ -9,18 +9,20 @@ use strongroom_node::Node;
 use strongroom_node::state::{Replica, Revision, Update};
 
 /// A link to a running node. Each start of the node creates a new link.
+///
+/// The node is connected unless one of three reasons holds: `cut`, `silent` or `stopped`.
 #[derive(Debug)]
 pub(crate) struct ReplicationLink {
     id: NodeId,
     node: OnceLock<Weak<Node>>,
     /// The last revision that the node acknowledged.
     acked: AtomicU64,
-    /// True if the node was disconnected on purpose.
+    /// True while `strongroom fault node cut` disconnects the node.
     cut: AtomicBool,
     /// True if the node didn't answer the last message.
-    lost: AtomicBool,
+    silent: AtomicBool,
     /// True if the node was stopped or removed.
-    closed: AtomicBool,
+    stopped: AtomicBool,
 }
 
 impl ReplicationLink {
@@ -31,8 +33,8 @@ impl ReplicationLink {
             node: OnceLock::new(),
             acked: AtomicU64::new(revision),
             cut: AtomicBool::new(cut),
-            lost: AtomicBool::new(false),
-            closed: AtomicBool::new(false),
+            silent: AtomicBool::new(false),
+            stopped: AtomicBool::new(false),
         })
     }
 
@@ -46,13 +48,13 @@ impl ReplicationLink {
     }
 
     /// Returns whether messages reach the node.
-    pub(crate) fn is_open(&self) -> bool {
-        !self.cut.load(Ordering::Acquire) && !self.closed.load(Ordering::Acquire)
+    pub(crate) fn gets_messages(&self) -> bool {
+        !self.cut.load(Ordering::Acquire) && !self.stopped.load(Ordering::Acquire)
     }
 
     /// Returns whether the node has all committed changes, or gets them before the present commit returns.
     pub(crate) fn is_connected(&self) -> bool {
-        self.is_open() && !self.lost.load(Ordering::Acquire)
+        self.gets_messages() && !self.silent.load(Ordering::Acquire)
     }
 
     #[cfg(any(test, feature = "simulator"))]
@@ -60,20 +62,20 @@ impl ReplicationLink {
         self.cut.load(Ordering::Acquire)
     }
 
-    pub(crate) fn is_closed(&self) -> bool {
-        self.closed.load(Ordering::Acquire)
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.stopped.load(Ordering::Acquire)
     }
 
     pub(crate) fn set_cut(&self, cut: bool) {
         self.cut.store(cut, Ordering::Release);
     }
 
-    pub(crate) fn set_lost(&self, lost: bool) {
-        self.lost.store(lost, Ordering::Release);
+    pub(crate) fn set_silent(&self, silent: bool) {
+        self.silent.store(silent, Ordering::Release);
     }
 
-    pub(crate) fn close(&self) {
-        self.closed.store(true, Ordering::Release);
+    pub(crate) fn set_stopped(&self) {
+        self.stopped.store(true, Ordering::Release);
     }
 
     pub(crate) fn acked(&self) -> Revision {
@@ -83,7 +85,7 @@ impl ReplicationLink {
     /// Passes a message to the node. Returns the revision that the node has then, or `None` if the message doesn't
     /// reach it.
     pub(crate) fn deliver(&self, update: &Update) -> Option<Revision> {
-        if !self.is_open() {
+        if !self.gets_messages() {
             return None;
         }
         Some(self.node.get()?.upgrade()?.receive(update))
@@ -91,7 +93,7 @@ impl ReplicationLink {
 
     /// Returns whether a user is logged in on the node; false if the node can't be asked.
     pub(crate) fn is_logged_in(&self, role: Role, user: &UserName) -> bool {
-        let node = self.node.get().filter(|_| self.is_open()).and_then(Weak::upgrade);
+        let node = self.node.get().filter(|_| self.gets_messages()).and_then(Weak::upgrade);
         node.is_some_and(|node| node.is_logged_in(role, user))
     }
 
@@ -104,7 +106,7 @@ impl ReplicationLink {
 
     /// Records the revision in the node's answer.
     pub(crate) fn answered(&self, revision: Revision) {
-        if self.is_open() {
+        if self.gets_messages() {
             self.acked.fetch_max(revision, Ordering::AcqRel);
         }
     }

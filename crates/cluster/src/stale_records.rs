@@ -1,6 +1,6 @@
 //! The changes of users and policy that nodes missed, under the profile `cloudhsm`.
 //!
-//! There, a node that couldn't be reached doesn't get such a change later by itself. So the commit of the change also
+//! There, a node that was disconnected doesn't get such a change later by itself. So the commit of the change also
 //! stores the version that the node still has: a *stale record*. The state of a node is the committed state with its
 //! stale records, also after restarts. A stale record ends when a later change of the record reaches the node, or with
 //! `strongroom user replicate`.
@@ -56,7 +56,7 @@ impl StaleRecords {
     }
 }
 
-/// Returns whether nodes can miss changes of a record: only those of users, policy and accepted clients.
+/// Returns whether a record can become stale: only those of users, policy and accepted clients.
 pub(crate) const fn may_be_stale(key: &RecordKey) -> bool {
     matches!(key, RecordKey::Policy | RecordKey::ClientTrust | RecordKey::User(..))
 }

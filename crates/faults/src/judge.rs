@@ -14,7 +14,7 @@ use crate::queue::{Queue, Turn};
 
 /// The most sessions that are numbered. Later ones have no number.
 const MAX_SESSIONS: usize = 100_000;
-/// For how long a rate counts calls that weren't made.
+/// How long the unused part of a rate can be used later.
 const RATE_WINDOW: Duration = Duration::from_secs(1);
 /// How long after an event was impossible it's due again.
 const NEXT_TRY: Duration = Duration::from_secs(1);

@@ -14,7 +14,7 @@ use crate::object::StoredObject;
 use crate::process_group::{ProcessGroup, SessionId};
 use crate::quorum::VerifiedApprovals;
 use crate::rules::Subject;
-use crate::staleness::RequestFreshness;
+use crate::staleness::RequestStaleness;
 use crate::state::{Change, CommitError, Replica, Revision};
 use crate::ticket::Principal;
 
@@ -35,7 +35,7 @@ pub(crate) struct Caller<'a> {
     /// The cluster's profile and its options.
     pub(crate) profile_settings: ProfileSettings,
     /// Whether the node can use the cluster's state.
-    pub(crate) freshness: &'a RequestFreshness,
+    pub(crate) staleness: &'a RequestStaleness,
 }
 
 /// An object that the caller can see.
@@ -67,11 +67,11 @@ impl Caller<'_> {
                 found.map(|(_, object)| Located { object: Arc::new(object), version: None })
             }
             ObjectLocation::Cluster => {
-                self.must_be_current_for_one()?;
-                // Recursive, because `commit` decides with a lock: a waiting writer would block a second one.
+                self.must_serve_single_records()?;
+                // `commit` calls this with a read lock. A second, ordinary one would wait for a waiting writer, and never end.
                 let replica = self.node.replica.read_recursive();
                 let found = replica.object(handle).filter(|record| self.sees(&record.value));
-                self.freshness.observe(found.map_or(Revision::MAX, |record| record.version));
+                self.staleness.observe(found.map_or(Revision::MAX, |record| record.version));
                 found.map(|record| Located {
                     object: Arc::clone(&record.value),
                     version: Some(record.version),
@@ -155,7 +155,7 @@ impl Caller<'_> {
         })
     }
 
-    /// As [`Self::commit`], for a change that the request doesn't depend on: the client doesn't ask another node.
+    /// As [`Self::commit`], for an optional change. If it fails, the client isn't sent to another node.
     pub(crate) fn commit_if_possible<T>(
         &self,
         decide: impl FnMut(&Replica) -> Result<(Change, T)>,

@@ -41,10 +41,10 @@ impl Connection {
         if !depends_on_profile(&request) {
             return Ok(Response::Done);
         }
-        let actual = self.freshness.profile_settings;
-        self.freshness.profile_settings = ProfileSettings::of(Profile::CloudHsm);
+        let actual = self.staleness.profile_settings;
+        self.staleness.profile_settings = ProfileSettings::of(Profile::CloudHsm);
         let result = self.dispatch(properties, session, extras, request);
-        self.freshness.profile_settings = actual;
+        self.staleness.profile_settings = actual;
         match result {
             // From `Caller::end_rehearsal`.
             Err(error) if error.code == ReturnCode::OK => Ok(Response::Done),

@@ -114,8 +114,8 @@ impl Caller<'_> {
     }
 
     fn change_trust<T>(&self, change: impl Fn(&mut ClientTrust) -> Result<T>) -> Result<T> {
-        self.must_have_current_policy()?;
-        self.node.cluster_handle.must_be_up_to_date(&[RecordKey::ClientTrust])?;
+        self.policy_must_not_be_stale()?;
+        self.node.cluster_handle.must_not_be_stale(&[RecordKey::ClientTrust])?;
         self.commit(|replica| {
             let approved = self.officers_approval(replica, Service::Cluster)?;
             let mut trust = trust(replica);

@@ -12,7 +12,7 @@ use crate::process_group::{ProcessGroup, SessionId};
 use crate::quorum::VerifiedApprovals;
 use crate::request_table::{RequestProperties, RequiredState};
 use crate::rules::{Allowed, all_allowed};
-use crate::staleness::RequestFreshness;
+use crate::staleness::RequestStaleness;
 use crate::state::Revision;
 use crate::ticket::Principal;
 use crate::users::ConnectionId;
@@ -25,7 +25,7 @@ pub struct Connection {
     principal: Option<Principal>,
     connection_id: ConnectionId,
     /// Of the present request.
-    pub(crate) freshness: RequestFreshness,
+    pub(crate) staleness: RequestStaleness,
     /// Of the present request.
     approvals: VerifiedApprovals,
 }
@@ -39,7 +39,7 @@ impl Connection {
             hello,
             principal: None,
             connection_id,
-            freshness: RequestFreshness::default(),
+            staleness: RequestStaleness::default(),
             approvals: VerifiedApprovals::default(),
         }
     }
@@ -69,9 +69,9 @@ impl Connection {
         let connected = self.node.is_connected();
         let (revision, valid) = {
             let replica = self.node.replica.read();
-            self.freshness = RequestFreshness::new(connected, replica.profile_settings());
+            self.staleness = RequestStaleness::new(connected, replica.profile_settings());
             let login = self.principal.as_ref().map(|principal| principal.version(&replica));
-            self.freshness.observe(login.map_or(0, |version| version.unwrap_or(Revision::MAX)));
+            self.staleness.observe(login.map_or(0, |version| version.unwrap_or(Revision::MAX)));
             (replica.revision(), login != Some(None))
         };
         if !valid {
@@ -122,14 +122,14 @@ impl Connection {
             self.approvals = VerifiedApprovals::default();
         }
         if properties.state != RequiredState::Nothing {
-            self.node.settle(self.freshness.observed());
+            self.node.settle(self.staleness.observed());
         }
         let revision = if only_reads { revision } else { self.node.revision() };
         Reply {
             revision,
             epoch: self.node.cluster_handle.epoch(),
             detached,
-            readiness: self.freshness.readiness(),
+            readiness: self.staleness.readiness(),
             result,
         }
     }
@@ -176,7 +176,7 @@ impl Connection {
         if let (Ok(Response::Ticket(_)), Some(principal)) = (&result, &self.principal) {
             self.node.journal.logged_in(instance, principal);
         }
-        let copies = self.node.cluster_handle.reachable() > 1;
+        let copies = self.node.cluster_handle.connected_count() > 1;
         let is_unauthenticated = before.is_none() && after.is_none();
         let events = requested.events(&result, after.or(before), copies);
         let written = if is_unauthenticated && result.is_err() {
@@ -196,9 +196,9 @@ impl Connection {
             principal: self.principal.as_ref(),
             extras,
             approvals: &self.approvals,
-            profile: self.freshness.profile_settings.profile,
-            profile_settings: self.freshness.profile_settings,
-            freshness: &self.freshness,
+            profile: self.staleness.profile_settings.profile,
+            profile_settings: self.staleness.profile_settings,
+            staleness: &self.staleness,
         }
     }
 
@@ -212,7 +212,7 @@ impl Connection {
     ) -> Result<Response> {
         let caller = self.caller(session, extras);
         if properties.state == RequiredState::WholeCluster {
-            caller.must_be_current()?;
+            caller.must_serve_cluster_state()?;
         }
         if matches!(request, Request::Logout) {
             // Also if the login has ended already, since the next login may be that of a new user with the same name.

@@ -137,7 +137,7 @@ impl Caller<'_> {
 
     fn has_enough_nodes(&self) -> bool {
         !self.hello.availability.needs_two_nodes(self.profile)
-            || self.node.cluster_handle.reachable() >= ENOUGH_NODES
+            || self.node.cluster_handle.connected_count() >= ENOUGH_NODES
     }
 
     /// Checks the approvals for these keys, and deletes their quorum tokens before the keys are used: all or none.

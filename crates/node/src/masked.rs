@@ -86,8 +86,8 @@ impl Caller<'_> {
     }
 
     pub(crate) fn extract_masked_user(&self, role: Role, name: &UserName, to: String) -> Result<Response> {
-        self.must_have_current_policy()?;
-        self.node.cluster_handle.must_be_up_to_date(&[RecordKey::User(role, name.clone())])?;
+        self.policy_must_not_be_stale()?;
+        self.node.cluster_handle.must_not_be_stale(&[RecordKey::User(role, name.clone())])?;
         let content = {
             let replica = self.node.replica.read();
             let user = replica
@@ -109,7 +109,7 @@ impl Caller<'_> {
         let Ok(Record::User(user)) = Record::decode(NEWEST, &content.user) else {
             return Err(not_from_a_clone());
         };
-        self.must_have_current_policy()?;
+        self.policy_must_not_be_stale()?;
         // Clones share the key for tickets, so a new epoch invalidates those of the other cluster.
         let epoch = u64::from_le_bytes(random::bytes());
         let user = Arc::new(User { epoch, ..(*user).clone() });

@@ -23,7 +23,7 @@ impl Caller<'_> {
     pub(crate) fn check_creation(&self, class: ObjectClass, template: &Attributes) -> Result<KeyTerms> {
         let on_token = template.bool(A::TOKEN) == Some(true);
         if on_token {
-            self.must_be_current()?;
+            self.must_serve_cluster_state()?;
         }
         if self.profile == Profile::CloudHsm && self.crypto_user().is_none() {
             return Err(Error::new(

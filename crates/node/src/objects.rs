@@ -186,7 +186,7 @@ impl Caller<'_> {
         let only_session =
             after.is_some_and(|after| after.0 >= Handle::MAX_TOKEN) || template.bool(A::TOKEN) == Some(false);
         if !only_session {
-            self.must_be_current()?;
+            self.must_serve_cluster_state()?;
             let replica = self.node.replica.read();
             for handle in replica.candidates(template, after) {
                 let Some(record) = replica.object(handle) else { continue };

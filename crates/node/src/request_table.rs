@@ -14,7 +14,7 @@ use crate::users::permissions::Permission;
 pub(crate) struct RequestProperties {
     /// What the caller must be permitted to do.
     pub(crate) permission: Permission,
-    /// Which of the cluster's state the node must have in its current version.
+    /// Which part of the cluster's state must not be stale on the node.
     pub(crate) state: RequiredState,
     /// How the audit log records the request; `None` if it doesn't.
     pub(crate) audit: Option<Entry>,

@@ -51,12 +51,12 @@ impl Caller<'_> {
     }
 
     /// Returns the check that a crypto user still exists at the commit of a change that names it. Otherwise a later user with
-    /// the same name could get the object. If the node has an old version of the user, any version will do.
+    /// the same name could get the object. If the user's record is stale on the node, any version will do.
     pub(crate) fn presence(&self, replica: &Replica, user: &UserName) -> Option<(RecordKey, Expect)> {
         let key = RecordKey::User(Role::CryptoUser, user.clone());
         let version = replica.version(&key)?;
-        let current = self.node.cluster_handle.must_be_up_to_date(std::slice::from_ref(&key)).is_ok();
-        Some((key, if current { Expect::Version(version) } else { Expect::Present }))
+        let is_stale = self.node.cluster_handle.must_not_be_stale(std::slice::from_ref(&key)).is_err();
+        Some((key, if is_stale { Expect::Present } else { Expect::Version(version) }))
     }
 
     /// Returns the owner and the terms of an object that the caller can see.

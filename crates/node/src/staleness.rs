@@ -16,7 +16,7 @@ use crate::ticket::Principal;
 
 /// Whether a node can use the cluster's state for one request.
 #[derive(Debug, Default)]
-pub(crate) struct RequestFreshness {
+pub(crate) struct RequestStaleness {
     /// The cluster's profile and options.
     pub(crate) profile_settings: ProfileSettings,
     connected: bool,
@@ -27,7 +27,7 @@ pub(crate) struct RequestFreshness {
     observed: Cell<Revision>,
 }
 
-impl RequestFreshness {
+impl RequestStaleness {
     pub(crate) fn new(connected: bool, profile_settings: ProfileSettings) -> Self {
         let serves = connected || profile_settings.profile == Profile::CloudHsm;
         Self { profile_settings, connected, serves, refused: Cell::new(false), observed: Cell::new(0) }
@@ -47,9 +47,9 @@ impl RequestFreshness {
     pub(crate) fn readiness(&self) -> Readiness {
         match self {
             Self { refused, .. } if refused.get() => Readiness::Disconnected,
-            Self { connected: true, .. } => Readiness::Current,
+            Self { connected: true, .. } => Readiness::Ready,
             // The answer didn't depend on the cluster's state, or else the request would have been refused.
-            Self { serves: false, .. } => Readiness::Current,
+            Self { serves: false, .. } => Readiness::Ready,
             Self { .. } => Readiness::Stale,
         }
     }
@@ -61,24 +61,24 @@ impl Caller<'_> {
     /// # Errors
     ///
     /// `CKR_DEVICE_ERROR` on a disconnected node. The reply then reports [`Readiness::Disconnected`].
-    pub(crate) fn must_be_current(&self) -> Result<()> {
-        self.freshness.observe(Revision::MAX);
-        self.must_be_current_for_one()
+    pub(crate) fn must_serve_cluster_state(&self) -> Result<()> {
+        self.staleness.observe(Revision::MAX);
+        self.must_serve_single_records()
     }
 
-    /// As [`Self::must_be_current`], for a request that depends on single records. The caller notes their versions.
-    pub(crate) fn must_be_current_for_one(&self) -> Result<()> {
-        if self.freshness.serves {
+    /// As [`Self::must_serve_cluster_state`], for a request that depends on single records. The caller notes their versions.
+    pub(crate) fn must_serve_single_records(&self) -> Result<()> {
+        if self.staleness.serves {
             return Ok(());
         }
-        self.freshness.refused.set(true);
+        self.staleness.refused.set(true);
         Err(self.node.disconnected("serves only session objects"))
     }
 
     /// Marks a failed commit for another node, if this one is disconnected. Nothing was changed, so another can do it.
     pub(crate) fn for_another_node(&self, error: Error) -> Error {
         if !self.node.cluster_handle.is_connected() {
-            self.freshness.refused.set(true);
+            self.staleness.refused.set(true);
         }
         error
     }
@@ -90,7 +90,7 @@ impl Node {
     pub(crate) fn uncertain_login(&self, principal: &Principal, connected: bool) -> Option<Error> {
         if connected {
             let (role, user) = principal.who();
-            return self.cluster_handle.must_be_up_to_date(&[RecordKey::User(role, user)]).err();
+            return self.cluster_handle.must_not_be_stale(&[RecordKey::User(role, user)]).err();
         }
         Some(self.disconnected("can't check the login"))
     }

@@ -73,7 +73,7 @@ fn a_token_key_is_on_two_nodes_or_of_no_use_where_that_is_asked() {
                     [Request::Persist { handle: session }],
                 )
         };
-        world.fake_cluster.reachable.store(1, Ordering::Relaxed);
+        world.fake_cluster.connected_count.store(1, Ordering::Relaxed);
         for request in uses(session) {
             let answer = client.ask(request.clone());
             if !checked {
@@ -93,11 +93,11 @@ fn a_token_key_is_on_two_nodes_or_of_no_use_where_that_is_asked() {
         assert_eq!(client.code(generate(false)), ReturnCode::OK);
         if checked {
             assert_eq!(client.code(encrypt(session)), ReturnCode::OK);
-            world.fake_cluster.reachable.store(2, Ordering::Relaxed);
+            world.fake_cluster.connected_count.store(2, Ordering::Relaxed);
             for request in uses(session) {
                 assert_eq!(client.code(request), ReturnCode::OK);
             }
-            world.fake_cluster.reachable.store(1, Ordering::Relaxed);
+            world.fake_cluster.connected_count.store(1, Ordering::Relaxed);
         }
         assert_eq!(client.code(Request::Object { handle: key }), ReturnCode::OK);
         assert_eq!(client.code(Request::Destroy { handle: key }), ReturnCode::OK);
@@ -119,7 +119,7 @@ fn a_node_that_is_cut_off_answers_for_session_objects_alone() {
             user: Some("app".parse().unwrap()),
             password: Blob::from(password.as_bytes()),
         };
-        world.fake_cluster.cut_off.store(true, Ordering::Relaxed);
+        world.fake_cluster.disconnected.store(true, Ordering::Relaxed);
         let revision = world.node.revision();
         let refused = |client: &mut Client, request: Request| {
             let reply = client.reply(request.clone());
@@ -156,7 +156,7 @@ fn a_node_that_is_cut_off_answers_for_session_objects_alone() {
         refused(&mut app, encrypt(Handle(123_456)));
         let served = |client: &mut Client, request: Request| {
             let reply = client.reply(request);
-            assert_eq!(reply.readiness, Readiness::Current);
+            assert_eq!(reply.readiness, Readiness::Ready);
             reply.result.unwrap()
         };
         served(&mut app, encrypt(session));
@@ -169,7 +169,7 @@ fn a_node_that_is_cut_off_answers_for_session_objects_alone() {
         assert_eq!(world.node.revision(), revision);
 
         // Once the node is connected again, the operation goes on.
-        world.fake_cluster.cut_off.store(false, Ordering::Relaxed);
+        world.fake_cluster.disconnected.store(false, Ordering::Relaxed);
         served(&mut app, encrypt(token));
         served(&mut app, update);
         served(&mut app, Request::Logout);
@@ -182,7 +182,7 @@ fn under_cloudhsm_a_node_that_is_cut_off_says_so_with_its_answers() {
     let world = world(Profile::CloudHsm);
     let mut app = client_with(&world, Availability::OneNode);
     let token = app.aes(aes(true));
-    world.fake_cluster.cut_off.store(true, Ordering::Relaxed);
+    world.fake_cluster.disconnected.store(true, Ordering::Relaxed);
     for request in [encrypt(token), Request::ListUsers, Request::Object { handle: token }] {
         let reply = app.reply(request);
         assert!(reply.result.is_ok());
@@ -194,19 +194,19 @@ fn under_cloudhsm_a_node_that_is_cut_off_says_so_with_its_answers() {
         assert_eq!(reply.result.err().map(|error| error.code), Some(ReturnCode::DEVICE_ERROR));
         assert_eq!(reply.readiness, Readiness::Disconnected);
     }
-    world.fake_cluster.cut_off.store(false, Ordering::Relaxed);
-    assert_eq!(app.reply(encrypt(token)).readiness, Readiness::Current);
+    world.fake_cluster.disconnected.store(false, Ordering::Relaxed);
+    assert_eq!(app.reply(encrypt(token)).readiness, Readiness::Ready);
 }
 
 /// A disconnected node accepts tickets for session objects, and the login stays valid after that.
 #[test]
-fn a_ticket_is_taken_for_session_objects_on_a_cut_off_node() {
+fn a_ticket_is_taken_for_session_objects_on_a_disconnected_node() {
     for profile in PROFILES {
         let world = world(profile);
         let mut first = world.client(1);
         let ticket = first.login(Role::CryptoUser, Some("app"), APP).unwrap();
         let key = first.aes(aes(false));
-        world.fake_cluster.cut_off.store(true, Ordering::Relaxed);
+        world.fake_cluster.disconnected.store(true, Ordering::Relaxed);
         let mut second = world.client(1);
         let reply = second.connection.handle(Envelope {
             attach: Some(strongroom_wire::Attach::Ticket(ticket)),

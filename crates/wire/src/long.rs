@@ -71,7 +71,7 @@ mod tests {
                 check(Numbered::new(1, envelope), |sent| sent.message.request.last_data().unwrap());
             }
             for response in [Response::Bytes(data()), Response::Streaming { stream: 5, output: data() }] {
-                let (readiness, result) = (Readiness::Current, Ok(response));
+                let (readiness, result) = (Readiness::Ready, Ok(response));
                 let reply = Reply { revision: 1, epoch: 2, detached: false, readiness, result };
                 check(Numbered::new(1, reply), |sent| {
                     sent.message.result.as_mut().unwrap().last_data().unwrap()

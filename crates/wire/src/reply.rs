@@ -18,25 +18,25 @@ pub struct Reply {
     pub epoch: u64,
     /// True if the node rejected the login in `attach`. It then treated the request as one without a login.
     pub detached: bool,
-    /// Tells whether the node is up to date and has time.
+    /// Tells whether the node is connected and has time.
     pub readiness: Readiness,
     /// The outcome.
     pub result: Result<Response, Error>,
 }
 
-/// A node's connection to its cluster, and its load. A client can't notice otherwise that an answer is out of date
+/// A node's connection to its cluster, and its load. A client can't notice otherwise that an answer is stale
 /// (docs/attacks.md, A34).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Readiness {
-    /// The node has all changes of its cluster.
+    /// The answer isn't stale: the node is connected, or the answer doesn't depend on the cluster's state.
     #[default]
-    Current,
-    /// As `Current`. The daemon also wants to know about calls of PKCS#11 functions, and the client, which uses TCP, can't see that
+    Ready,
+    /// As `Ready`. The daemon also wants to know about calls of PKCS#11 functions, and the client, which uses TCP, can't see that
     /// in the [`WatchPage`](crate::WatchPage).
     Watched,
-    /// The node is disconnected from its cluster, so its data may be out of date. It answered nevertheless.
+    /// The node is disconnected from its cluster, so its data may be stale. It answered nevertheless.
     Stale,
-    /// The node is disconnected from its cluster and rejected the request, which needs current data. Another node may
+    /// The node is disconnected from its cluster and rejected the request, which needs the cluster's state. Another node may
     /// carry it out.
     Disconnected,
     /// The node is overloaded and rejected the request. The client may send it again.

@@ -23,7 +23,7 @@ enum Seen {
 }
 
 fn reply(revision: u64) -> Reply {
-    let readiness = Readiness::Current;
+    let readiness = Readiness::Ready;
     Reply { revision, epoch: 0, detached: false, readiness, result: Ok(Response::Done) }
 }
 

@@ -56,7 +56,7 @@ impl Client {
             if node_pool.note_success() {
                 self.log.say(Level::Info, format_args!("{} is back", Named(node_pool)));
             }
-            if reply.readiness != Readiness::Current {
+            if reply.readiness != Readiness::Ready {
                 self.note_readiness(reply.readiness, node_pool);
             }
             if detached {
@@ -79,8 +79,9 @@ impl Client {
         if request.leaves_session_state() && reply.result.as_ref().is_ok_and(left_on_node) {
             self.state.write(|state| state.note(*session, conn.node));
         }
-        let current = reply.epoch <= self.epoch.load(Ordering::Acquire) || matches!(request, Request::Info);
-        if current || self.refresh(&mut conn, reply.epoch, in_flight) {
+        let knows_nodes =
+            reply.epoch <= self.epoch.load(Ordering::Acquire) || matches!(request, Request::Info);
+        if knows_nodes || self.refresh(&mut conn, reply.epoch, in_flight) {
             node_pool.give(conn);
         }
         Ok(reply)

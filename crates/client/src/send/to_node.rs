@@ -44,7 +44,7 @@ impl Client {
         while let Some(conn) = node_pool.take() {
             // With shared memory it takes a moment to notice that a node has stopped. Wait for that once, not for
             // each connection.
-            if found_closed && conn.is_cut() {
+            if found_closed && conn.is_closed() {
                 continue;
             }
             if !conn.is_ours() || pending.only.is_some_and(|only| only != conn.node) {

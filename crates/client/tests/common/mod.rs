@@ -142,7 +142,7 @@ impl FakeNode {
     }
 
     /// Closes all connections.
-    pub fn cut(&self) {
+    pub fn close_connections(&self) {
         for socket in self.shared.sockets.lock().unwrap().iter().flatten() {
             socket.shutdown(std::net::Shutdown::Both).unwrap();
         }
@@ -153,7 +153,7 @@ impl Drop for FakeNode {
     /// Ends like a killed daemon.
     fn drop(&mut self) {
         *self.shared.ended.lock().unwrap() = true;
-        self.cut();
+        self.close_connections();
         let _ = UnixStream::connect(&self.path);
         self.listening.take().unwrap().join().unwrap();
         let _ = std::fs::remove_file(&self.path);
@@ -182,7 +182,7 @@ impl Shared {
 
     fn reply(&self, result: Result<Response>) -> Reply {
         let epoch = self.info.lock().unwrap().epoch;
-        Reply { revision: 1, epoch, detached: false, readiness: Readiness::Current, result }
+        Reply { revision: 1, epoch, detached: false, readiness: Readiness::Ready, result }
     }
 
     fn serve(&self, conn: usize, mut stream: Stream) -> Option<()> {

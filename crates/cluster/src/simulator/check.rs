@@ -28,22 +28,22 @@ pub(super) struct Moment {
 enum Reach {
     Connected,
     /// The node hasn't answered the last message, but can answer any time.
-    Lost,
+    Silent,
     /// The node is disconnected or stopped.
-    Away,
+    Disconnected,
 }
 
 impl World {
     /// Returns whether the node hasn't answered the last message, but can answer any time.
-    pub(super) fn is_lost(&self, node: NodeId) -> bool {
-        self.reach(node) == Reach::Lost || self.is_behind()
+    pub(super) fn is_silent(&self, node: NodeId) -> bool {
+        self.reach(node) == Reach::Silent || self.is_stale()
     }
 
     fn reach(&self, node: NodeId) -> Reach {
         match self.cluster_of(node).and_then(|cluster| cluster.coordinator.link(node)) {
             Some(link) if link.is_connected() => Reach::Connected,
-            Some(link) if link.is_open() => Reach::Lost,
-            _ => Reach::Away,
+            Some(link) if link.gets_messages() => Reach::Silent,
+            _ => Reach::Disconnected,
         }
     }
 
@@ -51,7 +51,7 @@ impl World {
     pub(super) fn moment(&mut self) -> Result<Moment, String> {
         let content = self.library.content(&self.disk.state().1)?;
         let is_calm = self.is_calm();
-        let reach = |node| if is_calm { self.reach(node) } else { Reach::Lost };
+        let reach = |node| if is_calm { self.reach(node) } else { Reach::Silent };
         let newest = self.newest();
         let members = newest.map(Cluster::members).unwrap_or_default();
         let members = members.into_iter().map(|node| (node, reach(node))).collect();
@@ -100,16 +100,16 @@ impl World {
             if head != stored && !store.is_broken() && store.is_calm() {
                 return Err(format!("the cluster is at revision {head}, the store at {stored}"));
             }
-            if head < self.acknowledged && cluster.coordinator.is_current() {
+            if head < self.acknowledged && !cluster.coordinator.is_stale() {
                 let acknowledged = self.acknowledged;
                 return Err(format!(
                     "a daemon answers from revision {head}, but {acknowledged} was acknowledged"
                 ));
             }
-            let reachable = nodes.iter().filter(|node| is_connected(node.id())).count();
-            let count = cluster.coordinator.reachable.load(Ordering::Relaxed);
-            if count != reachable {
-                return Err(format!("{reachable} nodes are connected, {count} count"));
+            let connected = nodes.iter().filter(|node| is_connected(node.id())).count();
+            let count = cluster.coordinator.connected.load(Ordering::Relaxed);
+            if count != connected {
+                return Err(format!("{connected} nodes are connected, {count} count"));
             }
             for node in nodes {
                 let revision: Revision = node.revision();
@@ -132,7 +132,7 @@ impl World {
         Ok(())
     }
 
-    /// Checks that only records which were written while a node couldn't be reached are stale on it.
+    /// Checks that only records which were written while a node was disconnected are stale on it.
     fn check_lags(&self, action: &Action, after: &Moment) -> Result<(), String> {
         let (old, new) = (&self.before.content, &after.content);
         let version =
@@ -147,7 +147,7 @@ impl World {
         for at in old.stale_records.keys().chain(new.stale_records.keys()) {
             let (node, key) = at;
             let (was, is) = (stale_record(old, at), stale_record(new, at));
-            let place = format!("node {} lags in {}", node.0, Named(key));
+            let place = format!("node {} has a stale record of {}", node.0, Named(key));
             if self.profile != Profile::CloudHsm || !may_be_stale(key) {
                 return Err(format!("{place}, which can't be"));
             }
@@ -169,11 +169,11 @@ impl World {
                 let stale_records = new.stale_records.contains_key(&(*node, key.clone()));
                 let place = format!("node {} and {}", node.0, Named(key));
                 if *is == Reach::Connected && stale_records {
-                    return Err(format!("{place}: it lags behind although it was reached"));
+                    return Err(format!("{place}: it's stale although the node is connected"));
                 }
-                let misses = *is == Reach::Away && self.profile == Profile::CloudHsm;
+                let misses = *is == Reach::Disconnected && self.profile == Profile::CloudHsm;
                 if misses && !stale_records && action.outcome == Outcome::Done {
-                    return Err(format!("{place}: it missed a change that it won't lag behind in"));
+                    return Err(format!("{place}: the node can't have missed this change"));
                 }
             }
         }

@@ -63,7 +63,7 @@ pub(super) struct Answer {
     /// Whether the node was reliable before and after the request.
     pub(super) healthy: bool,
     /// The number of nodes with all changes, before and after the request.
-    pub(super) reachable: usize,
+    pub(super) connected_count: usize,
 }
 
 impl Answer {
@@ -115,9 +115,10 @@ impl World {
         extras: Option<Extras>,
         request: Request,
     ) -> Result<Answer, String> {
-        let (healthy, reachable, now) = (self.is_healthy(node.id()), self.reachable(), self.now());
+        let (healthy, connected_count, now) =
+            (self.is_healthy(node.id()), self.connected_count(), self.now());
         let view = View::of(node);
-        let late = self.is_lost(node.id()).then(|| View::late(&self.before.content, node));
+        let late = self.is_silent(node.id()).then(|| View::late(&self.before.content, node));
         let connected = self.is_connected(node.id());
         let attaches = self.rng.chance(900);
         let session = self.session;
@@ -148,7 +149,8 @@ impl World {
             let key = RecordKey::User(login.role, login.user.clone());
             let coordinator = self.cluster.as_ref().map(|cluster| &cluster.coordinator);
             !connected
-                || coordinator.is_some_and(|coordinator| coordinator.lagging(node.id(), &[key]).is_some())
+                || coordinator
+                    .is_some_and(|coordinator| coordinator.first_stale_record(node.id(), &[key]).is_some())
         };
         let who = conn.speaks_for.clone().filter(|login| login.holds(instance, &view));
         let in_doubt = who.is_none() && conn.speaks_for.as_ref().is_some_and(missed);
@@ -164,11 +166,11 @@ impl World {
             client.login = None;
         }
         let healthy = healthy && self.is_healthy(node.id());
-        if healthy && reply.readiness != Readiness::Current {
+        if healthy && reply.readiness != Readiness::Ready {
             return Err(format!("a node that has everything calls itself {:?}", reply.readiness));
         }
-        let reachable = reachable.min(self.reachable());
-        Ok(Answer { node: Arc::clone(node), view, late, who, reply, healthy, reachable })
+        let connected_count = connected_count.min(self.connected_count());
+        Ok(Answer { node: Arc::clone(node), view, late, who, reply, healthy, connected_count })
     }
 
     /// Closes all connections to a node.

@@ -36,7 +36,7 @@ impl World {
             effects.push(effect);
         }
         self.cluster = Some(cluster);
-        let was_behind = self.is_behind();
+        let was_stale = self.is_stale();
         let Some(cluster) = &self.cluster else { return Ok(action) };
         let outcomes = cluster.coordinator.carry_out(drafts);
         let mut failed = false;
@@ -44,7 +44,7 @@ impl World {
             let again = effects[..at].contains(effect);
             match outcome {
                 Ok(_) if again => return Err(format!("two changes built on the same record: {effect:?}")),
-                Err(CommitError::Conflict) if !again && !was_behind => {
+                Err(CommitError::Conflict) if !again && !was_stale => {
                     return Err(format!("{effect:?} conflicts with nothing"));
                 }
                 Err(CommitError::Failed(_)) => failed = true,
@@ -65,7 +65,7 @@ impl World {
     ) -> Result<Action, String> {
         let cluster = self.cluster.as_ref().ok_or("there is no cluster")?;
         let link = cluster.coordinator.link(node.id()).ok_or("a node that runs has no link")?;
-        let (reachable, healthy) = (link.is_open(), self.is_healthy(node.id()));
+        let (gets_messages, healthy) = (link.gets_messages(), self.is_healthy(node.id()));
         let cluster_handle = NodeClusterHandle::new(Arc::clone(&cluster.coordinator), link);
         let outcome: Result<Revision, CommitError> = cluster_handle.commit(change);
         let word = match &outcome {
@@ -73,8 +73,8 @@ impl World {
             Err(CommitError::Conflict) => "conflict".to_owned(),
             Err(CommitError::Failed(error)) => error.code.to_string(),
         };
-        if outcome.is_ok() && !reachable {
-            return Err("a node that is cut off had a change committed".to_owned());
+        if outcome.is_ok() && !gets_messages {
+            return Err("a disconnected node had a change committed".to_owned());
         }
         if let (Err(CommitError::Failed(error)), true) = (&outcome, healthy)
             && error.code != ReturnCode::FUNCTION_FAILED

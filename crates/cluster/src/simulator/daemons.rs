@@ -127,10 +127,9 @@ impl World {
     }
 
     /// Returns whether this step's daemon may lack changes of others.
-    pub(super) fn is_behind(&self) -> bool {
+    pub(super) fn is_stale(&self) -> bool {
         let (Some(cluster), Some(_)) = (&self.cluster, &self.several) else { return false };
-        !cluster.coordinator.is_current()
-            || cluster.coordinator.read(Replica::revision) != self.disk.state().0
+        cluster.coordinator.is_stale() || cluster.coordinator.read(Replica::revision) != self.disk.state().0
     }
 
     /// Returns whether all daemons run, and learn at once what the others do.
@@ -194,7 +193,7 @@ impl World {
                 let serves = self
                     .cluster
                     .as_ref()
-                    .is_some_and(|cluster| cluster.coordinator.is_current() || cluster.add_node().is_ok());
+                    .is_some_and(|cluster| !cluster.coordinator.is_stale() || cluster.add_node().is_ok());
                 // No request may be under way when the present state returns.
                 self.disk.run_threads();
                 if serves || self.disk.is_calm() && self.store().is_ok() {

@@ -271,7 +271,7 @@ impl World {
     /// Returns whether enough nodes have the token keys for the client's availability check.
     pub(super) fn is_available(&self, client: usize, answer: &Answer) -> bool {
         let two = self.clients[client].hello.availability.needs_two_nodes(answer.view.profile());
-        !two || answer.reachable >= 2
+        !two || answer.connected_count >= 2
     }
 }
 

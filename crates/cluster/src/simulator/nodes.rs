@@ -60,7 +60,7 @@ impl World {
     }
 
     pub(super) fn start(&mut self) -> Result<Action, String> {
-        let healthy = self.disk.takes_commits() && !self.is_behind();
+        let healthy = self.disk.takes_commits() && !self.is_stale();
         let cluster = self.cluster.as_ref().ok_or("there is no cluster")?;
         let stopped: Vec<_> = cluster
             .members()
@@ -77,7 +77,7 @@ impl World {
     }
 
     pub(super) fn add(&mut self) -> Result<Action, String> {
-        let healthy = self.disk.takes_commits() && !self.is_behind();
+        let healthy = self.disk.takes_commits() && !self.is_stale();
         let cluster = self.cluster.as_ref().ok_or("there is no cluster")?;
         if cluster.members().len() >= MOST {
             return Ok(Action::new("nobody", "enough nodes"));
@@ -99,7 +99,7 @@ impl World {
     }
 
     pub(super) fn remove(&mut self) -> Result<Action, String> {
-        let healthy = self.disk.takes_commits() && !self.is_behind();
+        let healthy = self.disk.takes_commits() && !self.is_stale();
         let members = self.members();
         let Some(node) = self.rng.pick(&members).copied() else { return Ok(Action::new("nobody", "remove")) };
         self.hang_up(node);
@@ -140,9 +140,9 @@ impl World {
             let still = self
                 .members()
                 .into_iter()
-                .find(|node| cluster.coordinator.lagging(*node, &action.replicates).is_some());
+                .find(|node| cluster.coordinator.first_stale_record(*node, &action.replicates).is_some());
             if let Some(node) = still {
-                return Err(format!("node {} still lags behind", node.0));
+                return Err(format!("node {} still has a stale record", node.0));
             }
         }
         if action.outcome == Outcome::Refused {

@@ -40,7 +40,7 @@ impl Content {
     }
 
     fn count(&self, node: NodeId) -> usize {
-        let stale_records = self.stale_records.iter().filter(|((lagging, _), _)| *lagging == node);
+        let stale_records = self.stale_records.iter().filter(|((at, _), _)| *at == node);
         stale_records.fold(self.records.len(), |count, ((_, key), stale_record)| {
             count + usize::from(stale_record.is_some()) - usize::from(self.records.contains_key(key))
         })

@@ -36,8 +36,8 @@ impl View {
     /// Returns the view of a node that has all changes.
     pub(super) fn late(content: &Content, node: &Node) -> Self {
         let mut view = Self { revision: node.revision(), ..Self::default() };
-        let lagging = content.stale_records.keys().filter(|(at, _)| *at == node.id()).map(|(_, key)| key);
-        for key in content.records.keys().chain(lagging) {
+        let stale = content.stale_records.keys().filter(|(at, _)| *at == node.id()).map(|(_, key)| key);
+        for key in content.records.keys().chain(stale) {
             if let Some(opened) = content.of(node.id(), key) {
                 view.add(key.clone(), opened.version, opened.record.clone());
             }

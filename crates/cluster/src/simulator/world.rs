@@ -198,19 +198,20 @@ impl World {
 
     pub(super) fn is_connected(&self, node: NodeId) -> bool {
         self.cluster_of(node).is_some_and(|cluster| {
-            cluster.coordinator.is_current() && cluster.node_status(node).is_ok_and(|status| status.connected)
+            !cluster.coordinator.is_stale() && cluster.node_status(node).is_ok_and(|status| status.connected)
         })
     }
 
     /// Returns the number of nodes that have all changes.
-    pub(super) fn reachable(&self) -> usize {
-        self.cluster.as_ref().map_or(0, |cluster| cluster.coordinator.reachable())
+    pub(super) fn connected_count(&self) -> usize {
+        self.cluster.as_ref().map_or(0, |cluster| cluster.coordinator.connected_count())
     }
 
     /// Returns whether a node can carry out all operations. A node with stale users or a stale policy refuses some.
     pub(super) fn is_healthy(&self, node: NodeId) -> bool {
-        let stale_records = self.cluster.as_ref().map_or(0, |cluster| cluster.coordinator.lag_count(node));
-        stale_records == 0 && self.is_connected(node) && self.disk.takes_commits() && !self.is_behind()
+        let stale_records =
+            self.cluster.as_ref().map_or(0, |cluster| cluster.coordinator.stale_record_count(node));
+        stale_records == 0 && self.is_connected(node) && self.disk.takes_commits() && !self.is_stale()
     }
 
     /// Returns the expected result of a request in this step.
@@ -311,7 +312,7 @@ fn describe(cluster: &Cluster) -> String {
             (true, true) => "",
         };
         let stale_records =
-            if status.stale_records > 0 { format!(" lags {}", status.stale_records) } else { String::new() };
+            if status.stale_records > 0 { format!(" stale {}", status.stale_records) } else { String::new() };
         Some(format!("{}{state}:{}{stale_records}", id.0, status.revision))
     };
     let nodes: Vec<_> = cluster.own_nodes().into_iter().filter_map(node).collect();

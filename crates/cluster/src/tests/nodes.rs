@@ -49,7 +49,7 @@ fn a_node_that_stops_is_a_member_that_comes_back_with_everything() {
 }
 
 #[test]
-fn a_node_that_starts_while_it_is_cut_off_hears_of_nothing() {
+fn a_node_that_starts_while_it_is_disconnected_hears_of_nothing() {
     let fixture = Fixture::new();
     let cluster = fixture.create(&empty()).unwrap();
     cluster.cut(ONE).unwrap();
@@ -58,13 +58,13 @@ fn a_node_that_starts_while_it_is_cut_off_hears_of_nothing() {
     cluster.start_node(ONE).unwrap();
     assert_eq!(epoch(&cluster, ONE, "a"), Some(1));
     write(&cluster, "a", 2);
-    assert_eq!((epoch(&cluster, ONE, "a"), cluster.coordinator.reachable()), (Some(1), 1));
+    assert_eq!((epoch(&cluster, ONE, "a"), cluster.coordinator.connected_count()), (Some(1), 1));
     cluster.heal(ONE).unwrap();
     assert!(all_equal(&cluster));
     // Faults end with the daemon.
     cluster.cut(ONE).unwrap();
     drop(cluster);
-    assert_eq!(fixture.open().unwrap().coordinator.reachable(), 2);
+    assert_eq!(fixture.open().unwrap().coordinator.connected_count(), 2);
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn nodes_are_added_and_removed_for_good() {
 
     let added = cluster.add_node().unwrap();
     assert_eq!((added.id(), added.revision()), (NodeId(2), cluster.info().revision));
-    assert_eq!((epochs(&cluster), cluster.coordinator.reachable()), (vec![2; 3], 3));
+    assert_eq!((epochs(&cluster), cluster.coordinator.connected_count()), (vec![2; 3], 3));
     let sockets: Vec<_> = cluster.nodes()[0].info().members.into_iter().map(|member| member.socket).collect();
     assert_eq!(sockets, ["/s/0", "/s/1", "/s/2"]);
     write(&cluster, "a", 2);
@@ -190,5 +190,5 @@ fn nodes_come_and_go_while_others_work() {
         done.store(true, Ordering::Relaxed);
     });
     assert!(all_equal(&cluster));
-    assert_eq!((cluster.coordinator.reachable(), cluster.members().len()), (3, 3));
+    assert_eq!((cluster.coordinator.connected_count(), cluster.members().len()), (3, 3));
 }

@@ -1,4 +1,4 @@
-//! Nodes that are cut off, and catch up.
+//! Nodes that are disconnected, and catch up.
 
 use strongroom_model::{NodeId, Profile, ReturnCode, Role};
 use strongroom_node::state::{
@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{Cluster, CreateOptions};
 
-/// Users stay behind here.
+/// Users stay stale here.
 fn cloudhsm() -> CreateOptions {
     CreateOptions { profile: Profile::CloudHsm, ..empty() }
 }
@@ -21,7 +21,7 @@ fn write_policy(cluster: &Cluster) {
 }
 
 #[test]
-fn a_node_that_was_cut_off_catches_up_in_everything() {
+fn a_node_that_was_disconnected_catches_up_in_everything() {
     let fixture = Fixture::new();
     let cluster = fixture.create(&empty()).unwrap();
     write(&cluster, "kept", 1);
@@ -31,7 +31,7 @@ fn a_node_that_was_cut_off_catches_up_in_everything() {
         let before = cluster.nodes()[1].revision();
         cluster.cut(ONE).unwrap();
         assert_eq!(
-            (cluster.coordinator.reachable(), cluster_handle(&cluster, ONE).is_connected()),
+            (cluster.coordinator.connected_count(), cluster_handle(&cluster, ONE).is_connected()),
             (1, false)
         );
         write(&cluster, "kept", 2);
@@ -41,7 +41,7 @@ fn a_node_that_was_cut_off_catches_up_in_everything() {
         assert_eq!(epoch(&cluster, ONE, "kept"), Some(1));
 
         cluster.heal(ONE).unwrap();
-        assert!(all_equal(&cluster) && cluster.coordinator.reachable() == 2);
+        assert!(all_equal(&cluster) && cluster.coordinator.connected_count() == 2);
         assert_eq!((epoch(&cluster, ONE, "kept"), epoch(&cluster, ONE, "gone")), (Some(2), None));
         write(&cluster, "kept", 1);
         write(&cluster, "gone", 1);
@@ -50,7 +50,7 @@ fn a_node_that_was_cut_off_catches_up_in_everything() {
 }
 
 #[test]
-fn a_node_that_is_cut_off_gets_nothing_committed() {
+fn a_disconnected_node_gets_nothing_committed() {
     let fixture = Fixture::new();
     let cluster = fixture.create(&empty()).unwrap();
     let (cut, well) = (cluster_handle(&cluster, ONE), cluster_handle(&cluster, ZERO));
@@ -71,7 +71,7 @@ fn a_node_that_is_cut_off_gets_nothing_committed() {
 }
 
 #[test]
-fn under_cloudhsm_users_and_the_policy_stay_behind_until_they_are_replicated() {
+fn under_cloudhsm_users_and_the_policy_stay_stale_until_they_are_replicated() {
     let fixture = Fixture::new();
     let mut cluster = fixture.create(&cloudhsm()).unwrap();
     for name in ["changed", "deleted", "other"] {
@@ -90,25 +90,25 @@ fn under_cloudhsm_users_and_the_policy_stay_behind_until_they_are_replicated() {
         .commit(Change::of(counted.clone(), Expect::Absent, Some(Record::Failures(1))))
         .unwrap();
 
-    let stays_behind = |cluster: &Cluster| {
+    let stays_stale = |cluster: &Cluster| {
         let names = ["changed", "deleted", "other", "made"];
         assert_eq!(names.map(|name| epoch(cluster, ONE, name)), [Some(1), Some(1), Some(1), None]);
         assert_eq!(names.map(|name| epoch(cluster, ZERO, name)), [Some(3), None, Some(2), Some(1)]);
         assert_eq!(
-            (cluster.coordinator.reachable(), cluster.node_status(ONE).unwrap().stale_records),
+            (cluster.coordinator.connected_count(), cluster.node_status(ONE).unwrap().stale_records),
             (2, 5)
         );
         // What nodes count, keys and all else catch up by themselves.
         assert!(cluster.nodes()[1].read(|state| state.version(&counted)).is_some());
     };
     cluster.heal(ONE).unwrap();
-    stays_behind(&cluster);
+    stays_stale(&cluster);
     cluster.stop_node(ONE).unwrap();
     cluster.start_node(ONE).unwrap();
-    stays_behind(&cluster);
+    stays_stale(&cluster);
     drop(cluster);
     cluster = fixture.open().unwrap();
-    stays_behind(&cluster);
+    stays_stale(&cluster);
 
     // Another node that joins has everything.
     let third = cluster.add_node().unwrap();
@@ -160,7 +160,7 @@ fn replicating_for_one_node_brings_nothing_to_another() {
 }
 
 #[test]
-fn a_change_that_builds_on_an_outdated_record_says_so() {
+fn a_change_that_builds_on_a_stale_record_says_so() {
     let fixture = Fixture::new();
     let cluster = fixture.create(&cloudhsm()).unwrap();
     write(&cluster, "a", 1);

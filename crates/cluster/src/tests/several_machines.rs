@@ -167,17 +167,17 @@ fn clients_learn_the_nodes_of_all_machines() {
 fn machines_count_for_the_availability_of_keys() {
     let machines = Machines::default();
     let one = machines.create(&empty());
-    assert_eq!(one.coordinator.reachable(), 2, "two nodes, as long as no other machine has any");
+    assert_eq!(one.coordinator.connected_count(), 2, "two nodes, as long as no other machine has any");
     let two = machines.open(2);
     two.add_node().unwrap();
-    let reachable = |cluster: &Cluster, count| cluster.coordinator.reachable() == count;
-    wait_until("both count two machines", || reachable(&one, 2) && reachable(&two, 2));
+    let counts = |cluster: &Cluster, count| cluster.coordinator.connected_count() == count;
+    wait_until("both count two machines", || counts(&one, 2) && counts(&two, 2));
     two.cut(NodeId(2)).unwrap();
-    wait_until("a machine without a connected node doesn't count", || reachable(&one, 1));
+    wait_until("a machine without a connected node doesn't count", || counts(&one, 1));
     two.heal(NodeId(2)).unwrap();
-    wait_until("it counts again", || reachable(&one, 2));
+    wait_until("it counts again", || counts(&one, 2));
     drop(two);
-    wait_until("a machine that has left doesn't count", || reachable(&one, 1));
+    wait_until("a machine that has left doesn't count", || counts(&one, 1));
 }
 
 #[test]
@@ -188,12 +188,12 @@ fn under_cloudhsm_users_differ_between_machines_that_were_apart() {
     let two = machines.open(2);
     two.add_node().unwrap();
     two.cut(NodeId(2)).unwrap();
-    wait_until("the other machine knows", || one.coordinator.away() == [NodeId(2)]);
+    wait_until("the other machine knows", || one.coordinator.disconnected_nodes() == [NodeId(2)]);
     write(&one, "bob", 2);
     two.heal(NodeId(2)).unwrap();
     wait_until("it has the change itself", || two.info().revision == one.info().revision);
     assert_eq!((epoch(&one, ONE, "bob"), epoch(&two, NodeId(2), "bob")), (Some(2), Some(1)));
-    wait_until("it counts as connected", || one.coordinator.away().is_empty());
+    wait_until("it counts as connected", || one.coordinator.disconnected_nodes().is_empty());
     one.coordinator.replicate_user(Role::CryptoUser, &"bob".parse().unwrap()).unwrap();
     assert_eq!(epoch(&two, NodeId(2), "bob"), Some(2));
 }

@@ -83,7 +83,7 @@ impl Caller<'_> {
         &self,
         change: impl Fn(&Replica, &mut QuorumSettings) -> Result<Approved>,
     ) -> Result<Response> {
-        self.must_have_current_policy()?;
+        self.policy_must_not_be_stale()?;
         self.commit(|replica| {
             let policy = replica.policy().ok_or(ReturnCode::FUNCTION_FAILED)?;
             let mut quorum = policy.quorum;

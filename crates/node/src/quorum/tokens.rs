@@ -16,7 +16,7 @@ impl Caller<'_> {
     /// Creates a token for the caller in this process. Also deletes expired tokens.
     pub(crate) fn quorum_token(&self, service: Service, key: Option<Handle>) -> Result<Response> {
         let principal = self.principal.ok_or(ReturnCode::USER_NOT_LOGGED_IN)?;
-        self.must_have_current_policy()?;
+        self.policy_must_not_be_stale()?;
         self.check_key(service, key)?;
         let created = self.node.clock.now();
         let parts = self.node.cluster_handle.members().0.len().max(1);

@@ -102,7 +102,7 @@ pub enum CommitError {
 
 /// A node's connection to its cluster.
 pub trait ClusterHandle: Send + Sync {
-    /// Makes a change durable and applies it to all reachable nodes, this one included, before it returns. Must not be called
+    /// Makes a change durable and applies it to all connected nodes, this one included, before it returns. Must not be called
     /// with a lock on the node's replica.
     ///
     /// # Errors
@@ -124,14 +124,14 @@ pub trait ClusterHandle: Send + Sync {
     /// request.
     fn epoch(&self) -> u64;
 
-    /// Returns how many nodes have all committed changes. Called for requests that use token keys, if the client requires that
+    /// Returns how many nodes are connected. Called for requests that use token keys, if the client requires that
     /// two nodes have them.
-    fn reachable(&self) -> usize;
+    fn connected_count(&self) -> usize;
 
-    /// Returns whether this node receives changes. If not, its state may be out of date.
+    /// Returns whether this node receives changes. If not, its state may be stale.
     fn is_connected(&self) -> bool;
 
-    /// Returns the last revision that all nodes have which may answer. Called for each request.
+    /// Returns the last revision that every node has. Nodes that may not answer don't count. Called for each request.
     fn settled(&self) -> Revision {
         Revision::MAX
     }
@@ -140,24 +140,24 @@ pub trait ClusterHandle: Send + Sync {
     /// could see a change on one node, and then its absence on another.
     fn settle(&self, _revision: Revision) {}
 
-    /// Checks that this node has the current versions of these records of users and policy.
+    /// Checks that none of these records of users and policy is stale on this node.
     ///
     /// # Errors
     ///
     /// `CKR_FUNCTION_FAILED` if it missed a change of one while it was disconnected.
-    fn must_be_up_to_date(&self, _keys: &[RecordKey]) -> Result<(), Error> {
+    fn must_not_be_stale(&self, _keys: &[RecordKey]) -> Result<(), Error> {
         Ok(())
     }
 
-    /// Returns whether a user is logged in on another reachable node.
+    /// Returns whether a user is logged in on another connected node.
     fn is_logged_in(&self, _role: Role, _user: &UserName) -> bool {
         false
     }
 
-    /// Copies a user's record and the policy to the nodes that missed changes of them.
+    /// Copies a user's record and the policy to the nodes on which they are stale.
     ///
     /// # Errors
     ///
-    /// `CKR_ARGUMENTS_BAD` if there's no such user, `CKR_DEVICE_ERROR` if a node can't be reached.
+    /// `CKR_ARGUMENTS_BAD` if there's no such user, `CKR_DEVICE_ERROR` if a node is disconnected.
     fn replicate_user(&self, role: Role, user: &UserName) -> Result<(), Error>;
 }

@@ -26,7 +26,7 @@ impl Caller<'_> {
                 "the role of a new user must be admin or crypto-user",
             ));
         }
-        self.must_have_current_policy()?;
+        self.policy_must_not_be_stale()?;
         self.check_new_password(&login.password)?;
         let user = Arc::new(User::with_password(&login.password)?);
         self.commit(|replica| {
@@ -62,7 +62,7 @@ impl Caller<'_> {
     /// Deletes a user with its quorum tokens and failed logins, and unshares the keys that are shared with it: a later user with
     /// the same name mustn't get them.
     pub(crate) fn delete_user(&self, role: Role, name: &UserName) -> Result<Response> {
-        self.must_have_current_policy()?;
+        self.policy_must_not_be_stale()?;
         self.check_logged_out(role, name)?;
         self.commit(|replica| {
             let approval = self.officers_approval(replica, Service::User)?;
@@ -107,7 +107,7 @@ impl Caller<'_> {
         let own = (principal.role, &principal.user) == (role, name);
         self.check_new_password(&login.password)?;
         if !own || deregister {
-            self.must_have_current_policy()?;
+            self.policy_must_not_be_stale()?;
         }
         if !own {
             self.check_logged_out(role, name)?;
@@ -160,7 +160,7 @@ impl Caller<'_> {
         })
     }
 
-    /// Checks that a user isn't logged in. On CloudHSM nobody can delete or change a user who is. Logins on unreachable nodes
+    /// Checks that a user isn't logged in. On CloudHSM nobody can delete or change a user who is. Logins on disconnected nodes
     /// don't count; there the user's tickets become invalid instead.
     fn check_logged_out(&self, role: Role, name: &UserName) -> Result<()> {
         if self.node.profile() == Profile::CloudHsm

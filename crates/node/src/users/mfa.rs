@@ -19,7 +19,7 @@ impl Caller<'_> {
         if self.node.replica.read().user(role, name).is_some_and(|user| user.value.mfa) {
             return Err(has_second_factor());
         }
-        self.must_have_current_policy()?;
+        self.policy_must_not_be_stale()?;
         let key = self.proven(own)?;
         self.commit(|replica| {
             let user = self.own_user(replica)?;
@@ -38,7 +38,7 @@ impl Caller<'_> {
     pub(crate) fn change_mfa(&self, role: Role, name: &UserName, key: Option<&OwnKey>) -> Result<Response> {
         let principal = self.principal.ok_or(ReturnCode::USER_NOT_LOGGED_IN)?;
         let own = (principal.role, &principal.user) == (role, name);
-        self.must_have_current_policy()?;
+        self.policy_must_not_be_stale()?;
         let key = key.map(|key| self.proven(key)).transpose()?;
         self.commit(|replica| {
             let approval =

@@ -38,12 +38,12 @@ pub(crate) struct NodeAuthState {
 }
 
 impl Caller<'_> {
-    /// Checks that the node has the current policy and the caller's current record. With older ones it would decide for the
+    /// Checks that neither the policy nor the caller's record is stale on the node. Otherwise it would decide for the
     /// whole cluster by rules that no longer hold: ask for fewer approvals, or serve a deleted officer (docs/attacks.md, A34).
-    pub(crate) fn must_have_current_policy(&self) -> Result<()> {
+    pub(crate) fn policy_must_not_be_stale(&self) -> Result<()> {
         let principal = self.principal.ok_or(ReturnCode::USER_NOT_LOGGED_IN)?;
         let own = RecordKey::User(principal.role, principal.user.clone());
-        self.node.cluster_handle.must_be_up_to_date(&[RecordKey::Policy, own])
+        self.node.cluster_handle.must_not_be_stale(&[RecordKey::Policy, own])
     }
 
     fn check_new_password(&self, password: &[u8]) -> Result<()> {

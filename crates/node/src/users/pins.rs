@@ -73,7 +73,7 @@ impl Caller<'_> {
 
     pub(crate) fn init_pin(&self, user: Option<UserName>, password: &[u8]) -> Result<Response> {
         self.must_be_standard("C_InitPIN")?;
-        self.must_have_current_policy()?;
+        self.policy_must_not_be_stale()?;
         self.check_new_password(password)?;
         let name = match user.or_else(|| self.node.info().default_user) {
             Some(name) => name,

@@ -264,7 +264,7 @@ fn a_node_with_old_state_decides_nothing_for_the_cluster() {
     let mine = || OwnKey { public_key: signer("spare").spki.clone(), proof: Vec::new() };
     let mfa = |user: &str, key| Request::ChangeMfa { role: Role::Admin, user: name(user), key };
     for missed in [RecordKey::Policy, RecordKey::User(Role::Admin, name("admin"))] {
-        cluster.fake_cluster.missed.lock().push(missed);
+        cluster.fake_cluster.stale.lock().push(missed);
         for request in [
             create("new"),
             change_password(Role::CryptoUser, "app", APP),
@@ -279,7 +279,7 @@ fn a_node_with_old_state_decides_nothing_for_the_cluster() {
             let asked = format!("{request:?}");
             assert_eq!(officer.code(request), ReturnCode::FUNCTION_FAILED, "{asked}");
         }
-        cluster.fake_cluster.missed.lock().clear();
+        cluster.fake_cluster.stale.lock().clear();
     }
     officer.ask(create("new")).unwrap();
 }

@@ -233,12 +233,12 @@ fn play(cluster: &Cluster, hsm: HsmType) {
 
 /// A node that missed a change refuses to change the trust anchors.
 #[test]
-fn a_node_that_lags_behind_leaves_it_to_others() {
+fn a_node_with_stale_records_leaves_it_to_others() {
     let cluster = cluster(Profile::CloudHsm, 1);
     let mut admin = cluster.officer("admin", 1);
-    cluster.fake_cluster.missed.lock().push(RecordKey::ClientTrust);
+    cluster.fake_cluster.stale.lock().push(RecordKey::ClientTrust);
     assert_eq!(admin.code(register(&anchor(&ec(&P256)))), ReturnCode::FUNCTION_FAILED);
-    cluster.fake_cluster.missed.lock().clear();
+    cluster.fake_cluster.stale.lock().clear();
     admin.ask(register(&anchor(&ec(&P256)))).unwrap();
 }
 

@@ -70,14 +70,14 @@ fn under_the_other_profiles_all_nodes_count_together() {
 
 /// A disconnected node counts failed logins, enforces the limit, and commits the count when it's connected again.
 #[test]
-fn a_node_that_is_cut_off_counts_in_memory_and_brings_it_along() {
+fn a_disconnected_node_counts_in_memory_and_brings_it_along() {
     let cluster = cluster(Profile::CloudHsm, 2);
     let mut client = cluster.client(1, 1);
     guess_wrong(&mut client, 2);
-    cluster.cut(1);
+    cluster.disconnect(1);
     guess_wrong(&mut client, 2);
     assert!(!client.user("app").locked);
-    cluster.heal(1);
+    cluster.reconnect(1);
     guess_wrong(&mut client, 1);
     let committed = |cluster: &crate::world::Cluster| {
         let key = RecordKey::Failures(strongroom_model::NodeId(1), Role::CryptoUser, name("app"));
@@ -87,11 +87,11 @@ fn a_node_that_is_cut_off_counts_in_memory_and_brings_it_along() {
         }
     };
     assert_eq!(committed(&cluster), 5);
-    cluster.cut(1);
+    cluster.disconnect(1);
     guess_wrong(&mut client, 1);
     assert_eq!(attempt(&mut client, APP), ReturnCode::PIN_LOCKED);
     assert!(client.user("app").locked);
-    cluster.heal(1);
+    cluster.reconnect(1);
     assert_eq!(attempt(&mut client, APP), ReturnCode::PIN_LOCKED, "still");
     let mut officer = cluster.officer("admin", 4);
     officer.ask(change_password(Role::CryptoUser, "app", APP)).unwrap();
@@ -236,7 +236,7 @@ fn a_ticket_of_the_old_password_is_void_on_every_node() {
 fn a_login_unknown_to_a_node_is_left_to_other_nodes() {
     for profile in [Profile::Standard, Profile::CloudHsm] {
         let cluster = cluster(profile, 2);
-        cluster.cut(1);
+        cluster.disconnect(1);
         let change = change_password(Role::CryptoUser, "app", "next-password");
         cluster.officer("admin", 2).ask(change).unwrap();
         let ticket = cluster.client(0, 1).login(Role::CryptoUser, Some("app"), "next-password").unwrap();
@@ -264,14 +264,14 @@ fn a_login_unknown_to_a_node_is_left_to_other_nodes() {
             assert!(!reply.detached && reply.result.is_ok(), "{profile}: {reply:?}");
         }
 
-        cluster.heal(1);
+        cluster.reconnect(1);
         assert!(ask(None, make()).result.is_ok(), "the connection still speaks for the user");
 
         // Connected again, but without a change of the user, which can happen under `cloudhsm`.
         cluster.commit(Change::of(RecordKey::User(Role::CryptoUser, name("app")), Expect::Anything, None));
-        cluster.fake_cluster.missed.lock().push(RecordKey::User(Role::CryptoUser, name("app")));
+        cluster.fake_cluster.stale.lock().push(RecordKey::User(Role::CryptoUser, name("app")));
         in_doubt(ask(None, make()));
-        cluster.fake_cluster.missed.lock().clear();
+        cluster.fake_cluster.stale.lock().clear();
         assert!(ask(None, make()).detached, "a node that has everything knows");
     }
 }

@@ -27,9 +27,9 @@ pub(crate) struct FakeCluster {
     state: Mutex<Replica>,
     nodes: OnceLock<Vec<Arc<Node>>>,
     handles: AtomicU64,
-    cut: Vec<AtomicBool>,
-    /// The changes that each node has missed.
-    pub(crate) missed: Mutex<Vec<RecordKey>>,
+    disconnected: Vec<AtomicBool>,
+    /// The records that are stale on every node.
+    pub(crate) stale: Mutex<Vec<RecordKey>>,
     /// Whether the store refuses all changes.
     pub(crate) broken: AtomicBool,
     pub(crate) commits: AtomicUsize,
@@ -44,9 +44,12 @@ type Meanwhile = Box<dyn FnOnce() + Send>;
 struct FakeHandle(Arc<FakeCluster>, usize);
 
 impl FakeCluster {
-    fn reached(&self) -> impl Iterator<Item = &Arc<Node>> {
+    fn connected(&self) -> impl Iterator<Item = &Arc<Node>> {
         let nodes = self.nodes.get().into_iter().flatten();
-        nodes.zip(&self.cut).filter(|(_, cut)| !cut.load(Ordering::Relaxed)).map(|(node, _)| node)
+        nodes
+            .zip(&self.disconnected)
+            .filter(|(_, disconnected)| !disconnected.load(Ordering::Relaxed))
+            .map(|(node, _)| node)
     }
 
     pub(crate) fn read<T>(&self, look: impl FnOnce(&Replica) -> T) -> T {
@@ -79,7 +82,7 @@ impl ClusterHandle for FakeHandle {
         let committed = Committed { revision: state.revision() + 1, writes };
         state.apply(&committed);
         fake_cluster.commits.fetch_add(1, Ordering::Relaxed);
-        fake_cluster.reached().for_each(|node| node.apply(&committed));
+        fake_cluster.connected().for_each(|node| node.apply(&committed));
         Ok(committed.revision)
     }
 
@@ -89,19 +92,19 @@ impl ClusterHandle for FakeHandle {
 
     fn members(&self) -> (Vec<Member>, u64) {
         let member = |number| Member { node: NodeId(number as u16), socket: String::new(), address: None };
-        ((0..self.0.cut.len()).map(member).collect(), 1)
+        ((0..self.0.disconnected.len()).map(member).collect(), 1)
     }
 
     fn epoch(&self) -> u64 {
         1
     }
 
-    fn reachable(&self) -> usize {
-        self.0.reached().count()
+    fn connected_count(&self) -> usize {
+        self.0.connected().count()
     }
 
     fn is_connected(&self) -> bool {
-        !self.0.cut[self.1].load(Ordering::Relaxed)
+        !self.0.disconnected[self.1].load(Ordering::Relaxed)
     }
 
     fn settled(&self) -> Revision {
@@ -112,16 +115,16 @@ impl ClusterHandle for FakeHandle {
         self.0.awaited.store(revision, Ordering::Relaxed);
     }
 
-    fn must_be_up_to_date(&self, keys: &[RecordKey]) -> Result<()> {
-        let missed = self.0.missed.lock();
-        if keys.iter().any(|key| missed.contains(key)) {
-            return Err(Error::new(ReturnCode::FUNCTION_FAILED, "the node lags behind"));
+    fn must_not_be_stale(&self, keys: &[RecordKey]) -> Result<()> {
+        let stale = self.0.stale.lock();
+        if keys.iter().any(|key| stale.contains(key)) {
+            return Err(Error::new(ReturnCode::FUNCTION_FAILED, "the record is stale"));
         }
         Ok(())
     }
 
     fn is_logged_in(&self, role: Role, user: &UserName) -> bool {
-        self.0.reached().any(|node| node.is_logged_in(role, user))
+        self.0.connected().any(|node| node.is_logged_in(role, user))
     }
 
     fn replicate_user(&self, _: Role, _: &UserName) -> Result<()> {
@@ -166,8 +169,8 @@ fn start(records: Vec<(RecordKey, Revision, Record)>, nodes: usize) -> Cluster {
         state: Mutex::new(Replica::load(1, records.clone())),
         nodes: OnceLock::new(),
         handles: AtomicU64::new(1),
-        cut: (0..nodes).map(|_| AtomicBool::new(false)).collect(),
-        missed: Mutex::default(),
+        disconnected: (0..nodes).map(|_| AtomicBool::new(false)).collect(),
+        stale: Mutex::default(),
         broken: AtomicBool::new(false),
         commits: AtomicUsize::new(0),
         awaited: AtomicU64::new(0),
@@ -197,8 +200,8 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         // In the end, all connected nodes must have the same revision.
         let state = self.fake_cluster.state.lock();
-        for (node, cut) in self.nodes.iter().zip(&self.fake_cluster.cut) {
-            if !cut.load(Ordering::Relaxed) && !std::thread::panicking() {
+        for (node, disconnected) in self.nodes.iter().zip(&self.fake_cluster.disconnected) {
+            if !disconnected.load(Ordering::Relaxed) && !std::thread::panicking() {
                 assert_eq!(node.revision(), state.revision());
             }
         }
@@ -235,19 +238,19 @@ impl Cluster {
         self.time.0.fetch_add(seconds, Ordering::Relaxed);
     }
 
-    pub(crate) fn cut(&self, node: usize) {
-        self.fake_cluster.cut[node].store(true, Ordering::Relaxed);
+    pub(crate) fn disconnect(&self, node: usize) {
+        self.fake_cluster.disconnected[node].store(true, Ordering::Relaxed);
     }
 
     /// Reconnects a node and applies the changes that it missed.
-    pub(crate) fn heal(&self, node: usize) {
+    pub(crate) fn reconnect(&self, node: usize) {
         let state = self.fake_cluster.state.lock();
         let writes = state
             .records()
             .map(|(key, version, record)| Written { key, version, record: Some(record) })
             .collect();
         self.nodes[node].receive(&Update { base: None, to: state.revision(), writes });
-        self.fake_cluster.cut[node].store(false, Ordering::Relaxed);
+        self.fake_cluster.disconnected[node].store(false, Ordering::Relaxed);
     }
 
     /// Adds crypto users without a usable password.

@@ -22,9 +22,9 @@ pub(crate) struct FakeCluster {
     node: OnceLock<Arc<Node>>,
     handles: AtomicU64,
     /// The number of nodes that have each change.
-    pub(crate) reachable: AtomicUsize,
+    pub(crate) connected_count: AtomicUsize,
     /// Whether the node is disconnected.
-    pub(crate) cut_off: AtomicBool,
+    pub(crate) disconnected: AtomicBool,
 }
 
 impl ClusterHandle for FakeCluster {
@@ -57,12 +57,12 @@ impl ClusterHandle for FakeCluster {
         1
     }
 
-    fn reachable(&self) -> usize {
-        self.reachable.load(Ordering::Relaxed)
+    fn connected_count(&self) -> usize {
+        self.connected_count.load(Ordering::Relaxed)
     }
 
     fn is_connected(&self) -> bool {
-        !self.cut_off.load(Ordering::Relaxed)
+        !self.disconnected.load(Ordering::Relaxed)
     }
 
     fn replicate_user(&self, _: Role, _: &strongroom_model::UserName) -> Result<()> {
@@ -156,8 +156,8 @@ fn start_under(masking: Arc<SealingKey>, serial: &str, records: Vec<(RecordKey, 
         state: Mutex::new(Replica::load(1, records.clone())),
         node: OnceLock::new(),
         handles: AtomicU64::new(1),
-        reachable: AtomicUsize::new(2),
-        cut_off: AtomicBool::new(false),
+        connected_count: AtomicUsize::new(2),
+        disconnected: AtomicBool::new(false),
     });
     let time = Arc::new(Time(AtomicU64::new(1_000_000)));
     let node = Node::new(NodeParts {

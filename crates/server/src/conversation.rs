@@ -245,7 +245,7 @@ impl Conversation<'_> {
             hide_sockets(info);
         }
         let wants_calls = || self.interceptor.cluster.plan.read().is_some() || self.recorder.is_on();
-        if reply.readiness == Readiness::Current && self.interceptor.faults.now().is_some() && wants_calls() {
+        if reply.readiness == Readiness::Ready && self.interceptor.faults.now().is_some() && wants_calls() {
             reply.readiness = Readiness::Watched;
         }
     }

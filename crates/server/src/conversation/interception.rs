@@ -238,7 +238,7 @@ impl Conversation<'_> {
             revision: self.node.revision(),
             epoch: 0,
             detached: false,
-            readiness: Readiness::Current,
+            readiness: Readiness::Ready,
             result,
         }
     }

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use strongroom_formats::NEWEST;
 use strongroom_model::{Blob, NodeId};
-use strongroom_node::state::{Expect, Pending, RecordKey, Replica, Revision, Written};
+use strongroom_node::state::{Expect, Pending, RecordKey, Replica, Revision, Write as NodeWrite, Written};
 use strongroom_store::Write;
 
 use crate::draft::{Draft, DraftWrite};
@@ -42,8 +42,14 @@ pub(crate) struct Batch<'a> {
     registers: Vec<(Vec<u8>, Blob)>,
 }
 
-/// The key of a record that only the cluster uses, its new version, and its content with its format; `None` for deleted ones.
-pub(crate) type Note = (Vec<u8>, Option<Revision>, Option<(u8, Blob)>);
+/// The write of a record that only the cluster uses.
+pub(crate) struct Note {
+    pub(crate) key: Vec<u8>,
+    /// The new version; `None` deletes the record.
+    pub(crate) version: Option<Revision>,
+    /// The new content with its format; `None` for a deleted record, and for a stale one.
+    pub(crate) content: Option<(u8, Blob)>,
+}
 
 /// A batch with encrypted records, and the state after its commit.
 pub(crate) struct Sealed {
@@ -85,7 +91,7 @@ impl<'a> Batch<'a> {
         let revision = self.base + self.changes.len() as u64 + 1;
         self.changes.push(Vec::with_capacity(draft.writes.len() + 1));
         for DraftWrite { key, plain, node } in &draft.writes {
-            let Some((node_key, _, record)) = node else {
+            let Some(NodeWrite { key: node_key, record, .. }) = node else {
                 self.write(revision, key.clone(), plain.as_ref(), None);
                 self.registers.extend(plain.clone().map(|plain| (key.clone(), plain)));
                 continue;
@@ -106,28 +112,39 @@ impl<'a> Batch<'a> {
     /// Returns whether the records that a change depends on are unchanged after the changes before it, and whether its
     /// constraints hold.
     fn permits(&self, draft: &Draft) -> bool {
-        let written = draft.writes.iter().filter_map(|write| {
-            let (key, expect, _) = write.node.as_ref()?;
-            Some((&write.key, key, *expect))
-        });
-        let checked = draft.checks.iter().map(|(bytes, key, expect)| (bytes, key, *expect));
-        if !draft.expected.iter().all(|(bytes, expected)| self.version(bytes, None) == *expected) {
-            return false;
+        for (bytes, expected) in &draft.expected {
+            if self.version(bytes, None) != *expected {
+                return false;
+            }
         }
-        let finds = written.chain(checked).all(|(bytes, key, expect)| {
-            expect == Expect::Anything || expect.is_met(self.version(bytes, Some(key)))
-        });
-        if !finds || draft.constraints.is_empty() {
-            return finds;
+        for write in &draft.writes {
+            if let Some(node) = &write.node
+                && !self.meets(node.expect, &write.key, &node.key)
+            {
+                return false;
+            }
         }
+        for (bytes, key, expect) in &draft.checks {
+            if !self.meets(*expect, bytes, key) {
+                return false;
+            }
+        }
+        draft.constraints.is_empty() || self.keeps_constraints(draft)
+    }
+
+    /// Returns whether a record has the expected version after the changes so far.
+    fn meets(&self, expect: Expect, bytes: &[u8], key: &RecordKey) -> bool {
+        expect == Expect::Anything || expect.is_met(self.version(bytes, Some(key)))
+    }
+
+    /// Returns whether the constraints of a change hold after it.
+    fn keeps_constraints(&self, draft: &Draft) -> bool {
         let mut own = Pending::default();
-        for (key, _, record) in draft.writes.iter().filter_map(|write| write.node.as_ref()) {
-            own.note(key, record.as_ref());
+        for write in draft.writes.iter().filter_map(|write| write.node.as_ref()) {
+            own.note(&write.key, write.record.as_ref());
         }
-        draft
-            .constraints
-            .iter()
-            .all(|constraint| constraint.holds(self.batch_base.master, &self.pending, &own))
+        let master = self.batch_base.master;
+        draft.constraints.iter().all(|constraint| constraint.holds(master, &self.pending, &own))
     }
 
     /// Adds the deletion of expired records to the last change. Skips records that the batch writes.
@@ -156,7 +173,7 @@ impl<'a> Batch<'a> {
         let notes = notes
             .map(|(key, version)| {
                 let plain = registers.remove(&key).filter(|_| version.is_some());
-                (key, version, plain.map(|plain| (NEWEST, plain)))
+                Note { key, version, content: plain.map(|plain| (NEWEST, plain)) }
             })
             .collect();
         Some(Sealed {

@@ -14,7 +14,7 @@ use strongroom_node::state::{Change, CommitError, RecordKey, Replica, Revision, 
 use strongroom_store::{Store, StoreError};
 use strongroom_wire::Member;
 
-use crate::batch::{Batch, BatchBase, Sealed};
+use crate::batch::{Batch, BatchBase, Note, Sealed};
 use crate::draft::Draft;
 use crate::handle_allocator::HandleAllocator;
 use crate::history::History;
@@ -315,8 +315,8 @@ impl CommitCoordinator {
             let (mut master, mut stale_records) = (self.master.write(), self.stale_records.write());
             let mut registers = self.registers.write();
             master.update(&update);
-            for (key, version, plain) in &sealed.notes {
-                registers.set_own(key, *version, plain.as_ref().map(|(format, plain)| (*format, plain)));
+            for Note { key, version, content } in &sealed.notes {
+                registers.set_own(key, *version, content.as_ref().map(|(format, plain)| (*format, plain)));
             }
             sealed
                 .stale_changes

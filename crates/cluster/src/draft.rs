@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use strongroom_model::{Blob, Error, NodeId, ReturnCode};
-use strongroom_node::state::{Change, CommitConstraint, Expect, Record, RecordKey, Revision};
+use strongroom_node::state::{Change, CommitConstraint, Expect, Record, RecordKey, Revision, Write};
 use strongroom_store::{MAX_COMMIT, MAX_VALUE, StoreError};
 
 use crate::keys;
@@ -33,7 +33,7 @@ pub(crate) struct DraftWrite {
     /// The new content; `None` deletes the record.
     pub(crate) plain: Option<Blob>,
     /// The write for the nodes' replicas; `None` for a record that only the cluster uses.
-    pub(crate) node: Option<(RecordKey, Expect, Option<Record>)>,
+    pub(crate) node: Option<Write>,
 }
 
 impl Draft {
@@ -57,7 +57,7 @@ impl Draft {
             }
             let plain = write.record.as_ref().map(Record::encode);
             let key = keys::encode(&write.key);
-            draft.push(DraftWrite { key, plain, node: Some((write.key, write.expect, write.record)) })?;
+            draft.push(DraftWrite { key, plain, node: Some(write) })?;
         }
         Ok(draft)
     }

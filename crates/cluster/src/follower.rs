@@ -13,7 +13,7 @@ use strongroom_node::state::{Replica, Revision, Written};
 use strongroom_store::{Commit, News, SharedStore};
 
 use crate::ClusterError;
-use crate::batch::Sealed;
+use crate::batch::{Note, Sealed};
 use crate::commit_coordinator::{CommitCoordinator, LeaderState};
 use crate::history::History;
 use crate::keys::{self, STATE};
@@ -162,7 +162,7 @@ impl CommitCoordinator {
         };
         match sealed {
             Ok(sealed) => {
-                let is_published = sealed.notes.iter().any(|(key, ..)| key.starts_with(b"m/m"));
+                let is_published = sealed.notes.iter().any(|note| note.key.starts_with(b"m/m"));
                 self.apply(leader_state, sealed);
                 if is_published {
                     self.disconnect_removed();
@@ -230,12 +230,12 @@ impl CommitCoordinator {
                 sealed.stale_changes.push((node, stale.clone(), stale_records.get(node, &stale).cloned()));
                 // Each node gets its own version.
                 sealed.replicated.push(stale);
-                sealed.notes.push((key.clone(), version, None));
+                sealed.notes.push(Note { key: key.clone(), version, content: None });
             } else {
                 let opened = value.map(|value| reader.unseal(&key, &value)).transpose()?;
                 version = opened.as_ref().map(|opened| opened.version);
-                let plain = opened.map(|opened| (opened.format, opened.plain));
-                sealed.notes.push((key.clone(), version, plain));
+                let content = opened.map(|opened| (opened.format, opened.plain));
+                sealed.notes.push(Note { key: key.clone(), version, content });
             }
             if let Some(version) = version {
                 sealed.fingerprint.add(self.sealer.mark(&key, version));

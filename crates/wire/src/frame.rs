@@ -168,14 +168,21 @@ impl Drop for Growing<'_> {
 }
 
 /// Reads frames from a stream. The buffer is wiped after use.
+///
+/// Four positions divide the buffer:
+///
+/// ```text
+/// 0         wiped                 start                   end              touched
+/// |  zeros  |  frames that were   |  received bytes that  |  used earlier  |  never    |
+/// |         |  returned, and are  |  weren't returned     |                |  written  |
+/// |         |  still to be wiped  |  yet                  |                |           |
+/// ```
 #[derive(Default)]
 pub struct Frames {
     buffer: Buffer,
-    /// The bytes before this position are wiped.
     wiped: usize,
     start: usize,
     end: usize,
-    /// The bytes from this position on were never written.
     touched: usize,
 }
 

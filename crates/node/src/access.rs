@@ -17,6 +17,7 @@ use crate::rules::Subject;
 use crate::staleness::RequestStaleness;
 use crate::state::{Change, CommitError, Replica, Revision};
 use crate::ticket::Principal;
+use crate::users::permissions::Permission;
 
 /// A request's caller and its context. Each kind of request has a method here, in the file of its subject.
 #[derive(Clone, Copy)]
@@ -49,13 +50,18 @@ pub(crate) struct Located {
 const ATTEMPTS: usize = 64;
 
 impl Caller<'_> {
-    pub(crate) fn role(&self) -> Option<Role> {
+    fn role(&self) -> Option<Role> {
         self.principal.map(|principal| principal.role)
     }
 
-    /// Returns the name of the caller, if it's a crypto user.
+    /// Returns whether the caller has a permission.
+    pub(crate) fn may(&self, permission: Permission) -> bool {
+        permission.is_granted(self.role(), self.profile)
+    }
+
+    /// Returns the name of the caller, if it can own objects, as a crypto user does.
     pub(crate) fn crypto_user(&self) -> Option<&UserName> {
-        self.principal.filter(|principal| principal.role == Role::CryptoUser).map(|principal| &principal.user)
+        self.principal.filter(|_| self.may(Permission::OwnObjects)).map(|principal| &principal.user)
     }
 
     /// Finds an object that the caller can see. The answer for a hidden object is the same as for a handle without an object,
@@ -98,16 +104,14 @@ impl Caller<'_> {
         if !cloudhsm && !object.is(A::PRIVATE) {
             return true;
         }
-        match self.principal {
-            Some(Principal { role: Role::CryptoUser, user, .. }) => {
-                object.is_of(user)
-                    // On CloudHSM each crypto user can use all public keys.
-                    || cloudhsm && (object.owner.is_none() || object.class() == ObjectClass::PublicKey)
-            }
-            // An officer must find a key to mark it as trusted.
-            Some(Principal { role: Role::Admin, .. }) => object.class() != ObjectClass::Data,
-            _ => false,
+        if self.may(Permission::SeeOthersObjects) && object.class() != ObjectClass::Data {
+            return true;
         }
+        self.crypto_user().is_some_and(|user| {
+            object.is_of(user)
+                // On CloudHSM each crypto user can use all public keys.
+                || cloudhsm && (object.owner.is_none() || object.class() == ObjectClass::PublicKey)
+        })
     }
 
     /// Returns whether a search by the caller finds an object. Under `cloudhsm` a crypto user finds only its own objects and

@@ -19,6 +19,7 @@ use strongroom_wire::{Response, encode_secret};
 
 use crate::access::{Caller, Located};
 use crate::state::{CommitConstraint, Expect, Record, RecordKey, Replica, User};
+use crate::users::permissions::Permission;
 
 /// The encrypted content.
 #[derive(Serialize, Deserialize)]
@@ -129,8 +130,10 @@ impl Caller<'_> {
 
     /// Checks that the caller can transfer a key: its owner or an officer.
     fn check_transfer(&self, owner: Option<&UserName>) -> Result<()> {
-        match (self.crypto_user(), owner) {
-            (Some(user), Some(owner)) if user != owner => Err(Error::new(
+        let may_transfer =
+            |owner| self.crypto_user() == Some(owner) || self.may(Permission::TransferOthersKeys);
+        match owner {
+            Some(owner) if !may_transfer(owner) => Err(Error::new(
                 ReturnCode::ACTION_PROHIBITED,
                 format!(
                     "{owner} owns the key: log in as its owner or as an officer to send it to another cluster"

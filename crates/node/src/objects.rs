@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use strongroom_crypto::Key;
 use strongroom_model::{
-    AttributeType as A, Attributes, Error, Handle, Hash, KeyType, ObjectClass, Result, ReturnCode, Role,
-    Service, limits,
+    AttributeType as A, Attributes, Error, Handle, Hash, KeyType, ObjectClass, Result, ReturnCode, Service,
+    limits,
 };
 use strongroom_wire::{Found, Response};
 
@@ -13,6 +13,7 @@ use crate::access::Caller;
 use crate::object::{StoredObject, class_of, key_type_of};
 use crate::rules::{self, Origin};
 use crate::state::{Change, Expect, Record, RecordKey};
+use crate::users::permissions::Permission;
 
 impl Caller<'_> {
     pub(crate) fn create(&self, template: Attributes) -> Result<Response> {
@@ -104,9 +105,9 @@ impl Caller<'_> {
 
     pub(crate) fn set_attributes(&self, handle: Handle, template: &Attributes) -> Result<Response> {
         // Marking a key as trusted isn't an operation of its owner, so it needs neither the owner nor its quorum.
-        let officer = self.role() == Some(Role::Admin);
+        let only_marks = self.may(Permission::MarkTrusted);
         let changed = |object: &StoredObject| -> Result<Arc<StoredObject>> {
-            if !officer {
+            if !only_marks {
                 self.must_manage(object)?;
             }
             let subject = self.subject(object.class(), object.key_type());
@@ -136,7 +137,7 @@ impl Caller<'_> {
             let new = changed(&located.object)?;
             self.must_be_available(handle, &located)?;
             self.check_unowned(replica, 0, new.size().saturating_sub(located.object.size()))?;
-            let needed = if officer { 0 } else { located.object.terms.manage_quorum };
+            let needed = if only_marks { 0 } else { located.object.terms.manage_quorum };
             let approved = self.approval(replica, Service::KeyManagement, Some(handle), needed)?;
             let info = new.info(handle);
             let expect = located.version.map_or(Expect::Absent, Expect::Version);

@@ -121,7 +121,7 @@ impl RequestProperties {
             }
             Request::ListQuorumTokens => (P::ManageOwnTokens, WholeCluster, None),
             Request::DeleteQuorumTokens { all } => {
-                let permission = if *all { P::DeleteAllTokens } else { P::ManageOwnTokens };
+                let permission = if *all { P::ManageAllTokens } else { P::ManageOwnTokens };
                 (permission, WholeCluster, log(opcode::DELETE_TOKEN, Target::None))
             }
 

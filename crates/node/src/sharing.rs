@@ -15,6 +15,7 @@ use crate::access::{Caller, Located};
 use crate::object::StoredObject;
 use crate::quorum::invalid_value;
 use crate::state::{Change, Expect, Record, RecordKey, Replica};
+use crate::users::permissions::Permission;
 
 /// Under `cloudhsm` a key must have both quorum values above 1, or none. AWS's guide doesn't say so; it was observed on
 /// CloudHSM.
@@ -23,12 +24,6 @@ const BOTH_VALUES_OR_NONE: bool = true;
 impl Caller<'_> {
     /// Shares a key with a crypto user, or unshares it. The user can't use an unshared key from the next call on.
     pub(crate) fn share(&self, handle: Handle, user: &UserName, shared: bool) -> Result<Response> {
-        if self.crypto_user().is_none() {
-            return Err(Error::new(
-                ReturnCode::USER_NOT_LOGGED_IN,
-                "only a crypto user can share its keys: log in as the key's owner",
-            ));
-        }
         self.commit(|replica| {
             let located = self.locate(handle)?;
             self.must_manage(&located.object)?;
@@ -75,7 +70,7 @@ impl Caller<'_> {
         if terms.is_empty() {
             return Ok(KeyTerms::default());
         }
-        let Some(owner) = self.crypto_user() else {
+        let Some(owner) = self.crypto_user().filter(|_| self.may(Permission::ShareKeys)) else {
             return Err(Error::new(
                 ReturnCode::USER_NOT_LOGGED_IN,
                 "only a crypto user can create shared or quorum-protected keys: log in as one",

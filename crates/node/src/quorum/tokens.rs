@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use strongroom_crypto::random;
-use strongroom_model::{Blob, Error, Handle, Result, ReturnCode, Role, Service, limits};
+use strongroom_model::{Blob, Error, Handle, Result, ReturnCode, Service, limits};
 use strongroom_wire::{InstanceId, QuorumTokenInfo, Response};
 
 use super::data::TokenPart;
@@ -11,6 +11,7 @@ use super::{messages, token};
 use crate::access::Caller;
 use crate::node::Node;
 use crate::state::{Change, CommitError, Expect, QuorumToken, Record, RecordKey, Versioned};
+use crate::users::permissions::Permission;
 
 impl Caller<'_> {
     /// Creates a token for the caller in this process. Also deletes expired tokens.
@@ -67,7 +68,7 @@ impl Caller<'_> {
         Ok(Response::Bytes(Blob::from(data)))
     }
 
-    /// Lists the tokens that haven't expired: the caller's own, or all for an officer.
+    /// Lists the tokens that haven't expired: the caller's own, or all if it may manage them.
     pub(crate) fn list_quorum_tokens(&self) -> Result<Response> {
         let principal = self.principal.ok_or(ReturnCode::USER_NOT_LOGGED_IN)?;
         let now = self.node.clock.now();
@@ -77,7 +78,7 @@ impl Caller<'_> {
             .tokens()
             .map(|(_, record)| &record.value)
             .filter(|token| {
-                principal.role == Role::Admin
+                self.may(Permission::ManageAllTokens)
                     || (token.role, &token.user) == (principal.role, &principal.user)
             })
             .filter_map(|token| {

@@ -8,6 +8,7 @@ use strongroom_model::{
 use super::cell::{Cell, cell, cells, difference, exists, is_default, motion};
 use super::table::{Fallback, Motion, Supply};
 use super::{certificates, strict};
+use crate::users::permissions::Permission;
 
 /// The functions that create an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,6 +35,13 @@ pub(crate) struct Subject {
     pub(crate) key: Option<KeyType>,
     pub(crate) profile_settings: ProfileSettings,
     pub(crate) role: Option<Role>,
+}
+
+impl Subject {
+    /// Returns whether the caller has a permission.
+    const fn may(self, permission: Permission) -> bool {
+        permission.is_granted(self.role, self.profile_settings.profile)
+    }
 }
 
 /// Checks the caller's template for a new object, and adds the defaults. Adds the key material and the computed attributes in
@@ -185,7 +193,7 @@ pub(crate) fn must_exist(subject: Subject) -> Result<()> {
 pub(crate) fn change(subject: Subject, old: &Attributes, template: &Attributes) -> Result<Attributes> {
     must_be_modifiable(old)?;
     let trusted = subject.class == ObjectClass::Certificate && old.bool(A::TRUSTED) == Some(true);
-    if trusted && subject.role != Some(Role::Admin) {
+    if trusted && !subject.may(Permission::MarkTrusted) {
         return Err(Error::new(
             ReturnCode::ACTION_PROHIBITED,
             "only an officer can modify a trusted certificate",
@@ -237,7 +245,7 @@ fn must_be_modifiable(old: &Attributes) -> Result<()> {
 
 /// Checks that only a crypto user has private objects.
 fn check_private(subject: Subject, attributes: &Attributes) -> Result<()> {
-    if attributes.bool(A::PRIVATE) == Some(true) && subject.role != Some(Role::CryptoUser) {
+    if attributes.bool(A::PRIVATE) == Some(true) && !subject.may(Permission::OwnObjects) {
         return Err(Error::new(
             ReturnCode::USER_NOT_LOGGED_IN,
             "only a crypto user can create private objects: log in as one",
@@ -270,9 +278,9 @@ fn apply_changes(
     motion: impl Fn(A) -> Option<Motion>,
 ) -> Result<Attributes> {
     let mut new = old.clone();
-    let officer = subject.role == Some(Role::Admin);
+    let only_marks = subject.may(Permission::MarkTrusted);
     let vendors = subject.profile_settings.has(Quirk::VendorTemplates);
-    if subject.profile_settings.is_strict() && !officer {
+    if subject.profile_settings.is_strict() && !only_marks {
         strict::check_added(old, template)?;
     }
     for (attribute, value) in template.iter() {
@@ -282,9 +290,9 @@ fn apply_changes(
             continue;
         }
         let refusal = match motion {
-            Motion::Officer if officer => None,
+            Motion::Officer if only_marks => None,
             Motion::Officer => Some("can only be changed by a crypto officer"),
-            _ if officer => Some("can't be changed by a crypto officer, who can only change CKA_TRUSTED"),
+            _ if only_marks => Some("can't be changed by a crypto officer, who can only change CKA_TRUSTED"),
             Motion::Fixed if is_no_check_value(attribute, value) && !vendors => None,
             // An empty one stands for what the key has already.
             Motion::Fixed if is_computed(subject, attribute) && is_empty(value) && !vendors => continue,
@@ -305,7 +313,7 @@ fn apply_changes(
         check_shape(attribute, value)?;
         new.set(attribute, value.clone());
     }
-    check_private(subject, &new).or_else(|refused| if officer { Ok(()) } else { Err(refused) })?;
+    check_private(subject, &new).or_else(|refused| if only_marks { Ok(()) } else { Err(refused) })?;
     if subject.class == ObjectClass::Trust {
         certificates::check_trust(&new).map_err(|error| match error.code {
             // An existing object isn't incomplete.
@@ -335,7 +343,7 @@ fn default_value(cell: Cell) -> Option<Value> {
 fn check_value(subject: Subject, attribute: A, value: &Value) -> Result<()> {
     check_shape(attribute, value)?;
     // An officer can create trusted certificates (PKCS#11 3.2 section 4.6.2).
-    let may_trust = subject.class == ObjectClass::Certificate && subject.role == Some(Role::Admin);
+    let may_trust = subject.class == ObjectClass::Certificate && subject.may(Permission::MarkTrusted);
     match (attribute, value) {
         (A::TRUSTED, Value::Bool(true)) if !may_trust => {
             Err(read_only(attribute, "can only be set by a crypto officer, after the object was created"))

@@ -9,6 +9,7 @@ use crate::access::Caller;
 use crate::cluster_limits::ClusterLimit;
 use crate::quorum::Approved;
 use crate::state::{Change, CommitConstraint, Expect, Policy, Record, RecordKey, Replica, User};
+use crate::users::permissions::Permission;
 
 /// The most keys that are unshared when a user is deleted, so that the change stays small.
 const MAX_UNSHARED: usize = 4096;
@@ -130,7 +131,7 @@ impl Caller<'_> {
     ) -> Result<()> {
         let fresh = User::with_password(new)?;
         let (epoch, own) = (own, own.is_some());
-        let by_officer = !own || role == Role::Admin;
+        let unlocks = !own || Permission::ManageUsers.is_granted(Some(role), self.profile);
         self.commit(|replica| {
             let approval =
                 if own { Approved::default() } else { self.officers_approval(replica, Service::User)? };
@@ -144,7 +145,7 @@ impl Caller<'_> {
             let reset = deregister || (!own && old.value.mfa);
             let checks = if reset { self.check_approvers_without(replica, role, name)? } else { Vec::new() };
             let user = User {
-                failures: if by_officer { 0 } else { old.value.failures },
+                failures: if unlocks { 0 } else { old.value.failures },
                 public_key: old.value.public_key.clone().filter(|_| !reset),
                 mfa: old.value.mfa && !reset,
                 ..fresh.clone()
@@ -153,7 +154,7 @@ impl Caller<'_> {
                 .and_user(role, name, Some(old), Some(Arc::new(user)))
                 .without_tokens(replica, |token| (token.role, &token.user) == (role, name));
             change.checks.extend(checks);
-            if by_officer {
+            if unlocks {
                 change = change.without_failures(replica, role, name);
             }
             Ok((change.approved(approval), ()))

@@ -2,8 +2,13 @@
 //! (AWS CloudHSM User Guide, "HSM user permissions table for AWS CloudHSM Management Utility":
 //! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/user-permissions-table-cmu.html>).
 //!
-//! `request_table.rs` says which permission a request needs. Which objects a user may use or change, and which of their
-//! attributes, is decided where the request is carried out.
+//! `request_table.rs` says which permission a request needs. Rules within a request ask `Caller::may`. No other code grants or
+//! refuses anything by the caller's role. These rules aren't about that role, and so they aren't here:
+//!
+//! - who owns an object, and whom it's shared with (`access.rs`);
+//! - whose approvals count for a service (`quorum/approval.rs`);
+//! - which roles can have users and logins (`users/manage.rs`, `users/login.rs`);
+//! - only the officer with the name `admin` sets the enforcement of mutual TLS (`client_trust.rs`).
 
 use strongroom_model::{Error, Profile, Result, ReturnCode, Role};
 
@@ -41,20 +46,29 @@ pub(crate) enum Permission {
     RequestKeyToken,
     /// List and delete one's own quorum tokens.
     ManageOwnTokens,
-    /// Delete the quorum tokens of all users.
-    DeleteAllTokens,
+    /// List and delete the quorum tokens of all users.
+    ManageAllTokens,
     /// Find objects and read their attributes.
     FindObjects,
-    /// Change attributes. An officer changes only `CKA_TRUSTED`, the owner all others: see `rules/table.rs`.
+    /// See the private objects of all users, except data objects. An officer must find a key to mark it as trusted.
+    SeeOthersObjects,
+    /// Own objects: create private ones, and see one's own and shared ones. Under `cloudhsm` every new object needs an owner.
+    OwnObjects,
+    /// Change the attributes that `rules/table.rs` lets change, of one's own objects and of those without an owner.
     ChangeObjects,
-    /// Create, copy and destroy objects. Without a login, and as an officer, only public ones.
+    /// Change `CKA_TRUSTED` of an object without its owner and its quorum, and create trusted certificates. A role with this
+    /// permission changes no other attribute.
+    MarkTrusted,
+    /// Create, copy and destroy objects. Without [`Self::OwnObjects`] only public ones.
     CreateObjects,
     /// Use keys. Without a login only public ones.
     UseKeys,
-    /// Share keys.
+    /// Share keys, and create shared or quorum-protected ones.
     ShareKeys,
-    /// Transfer masked keys to a clone of the cluster: a crypto user its own, an officer all.
+    /// Transfer one's own masked keys to a clone of the cluster.
     TransferObjects,
+    /// Also transfer the keys of other users.
+    TransferOthersKeys,
 }
 
 /// The profiles under which a role has a permission.
@@ -91,14 +105,30 @@ impl Permission {
             Self::RequestOfficerToken => [Never,          Always,       Never],
             Self::RequestKeyToken     => [Never,          Never,        Always],
             Self::ManageOwnTokens     => [Never,          Always,       Always],
-            Self::DeleteAllTokens     => [Never,          Always,       Never],
+            Self::ManageAllTokens     => [Never,          Always,       Never],
             Self::FindObjects         => [ExceptCloudHsm, Always,       Always],
+            Self::SeeOthersObjects    => [Never,          Always,       Never],
+            Self::OwnObjects          => [Never,          Never,        Always],
             Self::ChangeObjects       => [ExceptCloudHsm, Always,       Always],
+            Self::MarkTrusted         => [Never,          Always,       Never],
             Self::CreateObjects       => [ExceptCloudHsm, OnlyStandard, Always],
             Self::UseKeys             => [ExceptCloudHsm, Never,        Always],
             Self::ShareKeys           => [Never,          Never,        Always],
             Self::TransferObjects     => [Never,          Always,       Always],
+            Self::TransferOthersKeys  => [Never,          Always,       Never],
         }
+    }
+
+    /// Returns whether a role has the permission; `None` stands for a caller without a login.
+    pub(crate) const fn is_granted(self, role: Option<Role>, profile: Profile) -> bool {
+        let [no_login, officer, crypto_user] = self.row();
+        let granted = match role {
+            Some(Role::CryptoUser) => crypto_user,
+            Some(Role::Admin) => officer,
+            // Nobody logs in as these two.
+            None | Some(Role::UnactivatedAdmin | Role::Appliance) => no_login,
+        };
+        granted.under(profile)
     }
 
     /// Checks that a caller has the permission.
@@ -107,24 +137,17 @@ impl Permission {
     ///
     /// `CKR_USER_NOT_LOGGED_IN`, with the role to log in as.
     pub(crate) fn check(self, principal: Option<&Principal>, profile: Profile) -> Result<()> {
-        let [no_login, officer, crypto_user] = self.row();
-        let (granted, refusal) = match principal.map(|principal| principal.role) {
-            Some(Role::CryptoUser) => (crypto_user, "only a crypto officer can do this: log in as one"),
-            Some(Role::Admin) => {
-                (officer, "a crypto officer can't create or use keys: log in as a crypto user")
-            }
-            // Nobody logs in as these two.
-            None | Some(Role::UnactivatedAdmin | Role::Appliance) => {
-                (no_login, "not logged in: log in first")
-            }
-        };
-        if granted.under(profile) {
+        let role = principal.map(|principal| principal.role);
+        if self.is_granted(role, profile) {
             return Ok(());
         }
-        let refusal = if principal.is_some() && self == Self::RegisterOthersKey {
-            "users register their own keys: log in as that user"
-        } else {
-            refusal
+        let refusal = match role {
+            Some(_) if self == Self::RegisterOthersKey => {
+                "users register their own keys: log in as that user"
+            }
+            Some(Role::CryptoUser) => "only a crypto officer can do this: log in as one",
+            Some(Role::Admin) => "a crypto officer can't create or use keys: log in as a crypto user",
+            None | Some(Role::UnactivatedAdmin | Role::Appliance) => "not logged in: log in first",
         };
         Err(Error::new(ReturnCode::USER_NOT_LOGGED_IN, refusal))
     }

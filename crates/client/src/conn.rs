@@ -24,8 +24,6 @@ pub(crate) const UNKNOWN: Generation = u64::MAX;
 
 /// How long a node may take to answer a [`Hello`].
 pub(crate) const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
-/// A buffer with a larger capacity is freed after use.
-const MAX_KEPT: usize = 2 * 1024 * 1024;
 /// The capacity for a batched request, enough for nearly all.
 const FRAME_CAPACITY: usize = 1000;
 
@@ -254,7 +252,7 @@ impl Conn {
     fn wipe(&mut self) {
         wipe(&mut self.out);
         self.out.clear();
-        if self.out.capacity() > MAX_KEPT {
+        if self.out.capacity() > limits::MAX_KEPT_BUFFER {
             self.out = Vec::new();
         }
     }

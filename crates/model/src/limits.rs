@@ -24,7 +24,10 @@ pub const MAX_MECHANISMS: usize = MAX_ATTRIBUTE / 8;
 pub const MAX_ASKED: usize = 4096;
 /// The most approvals in a message. No operation needs more than 8.
 pub const MAX_APPROVALS_SENT: usize = 64;
-/// The most signatures of one approval in a message. A node verifies at most 64.
+/// The most signatures of one approval that a node verifies, and of one request that the audit log names. No operation needs
+/// more than 8, so the log names all that count.
+pub const MAX_SIGNATURES: usize = 64;
+/// The most signatures of one approval in a message. A node verifies at most [`MAX_SIGNATURES`].
 pub const MAX_SIGNATURES_SENT: usize = 128;
 /// The most signed challenges in a message: several for each node.
 pub const MAX_CHALLENGES_SENT: usize = 4 * MAX_NODES;
@@ -68,6 +71,8 @@ pub const MAX_HANDSHAKES: usize = 128;
 pub const MAX_BUFFERS: usize = 512 * 1024 * 1024;
 /// The size of buffers that each connection can always have, in bytes.
 pub const FREE_BUFFERS: usize = 64 * 1024;
+/// The largest buffer that a connection keeps for its next message, in bytes. It frees a larger one after use.
+pub const MAX_KEPT_BUFFER: usize = 2 * 1024 * 1024;
 /// The most handles in the answer to a search. The module asks for the rest.
 pub const MAX_FOUND: usize = 4096;
 /// The shortest password under `standard` and `strict`, in bytes.

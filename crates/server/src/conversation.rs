@@ -33,8 +33,6 @@ pub(crate) const MAX_HELLO: usize = 4 * 1024;
 pub(crate) const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The greatest length of replies that are collected before they are sent, in bytes.
 const MAX_DUE: usize = 64 * 1024;
-/// A reply buffer that is larger than this, in bytes, is freed after use.
-const KEPT: usize = 2 * 1024 * 1024;
 
 /// Why a connection ended before the client closed it.
 #[derive(Debug)]
@@ -293,7 +291,7 @@ fn send_all(channel: &Channel<'_>, out: &mut Vec<u8>, long_data: &[u8]) -> io::R
     let sent = if long_data.is_empty() { channel.write_all(out) } else { channel.write_both(out, long_data) };
     wipe(out);
     out.clear();
-    if out.capacity() > KEPT {
+    if out.capacity() > limits::MAX_KEPT_BUFFER {
         *out = Vec::new();
     }
     sent

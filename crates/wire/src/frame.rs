@@ -6,21 +6,19 @@ use std::io::{self, Read};
 
 use postcard::ser_flavors::Flavor;
 use serde::{Serialize, de::DeserializeOwned};
-use strongroom_model::{Blob, wipe};
+use strongroom_model::{Blob, limits, wipe};
 
 use buffer::Buffer;
 
 const HEADER: usize = 4;
 /// The first size of a buffer, enough for nearly every message.
 const INITIAL: usize = 16 * 1024;
-/// A larger buffer is freed after use.
-const KEPT: usize = 2 * 1024 * 1024;
 
 /// Appends the frame of a message to `out`.
 ///
 /// # Errors
 ///
-/// `InvalidInput` if the message is longer than [`strongroom_model::limits::MAX_FRAME`]; `out` is as it was.
+/// `InvalidInput` if the message is longer than [`limits::MAX_FRAME`]; `out` is as it was.
 pub fn encode<T: Serialize>(message: &T, out: &mut Vec<u8>) -> io::Result<()> {
     encode_frame(message, None, out)
 }
@@ -52,7 +50,7 @@ fn encode_frame<T: Serialize>(message: &T, data: Option<usize>, out: &mut Vec<u8
     let len = out.len().saturating_sub(start + HEADER).saturating_add(data.unwrap_or(0));
     let why = match encoded {
         Err(error) => error,
-        Ok(()) if len > strongroom_model::limits::MAX_FRAME => {
+        Ok(()) if len > limits::MAX_FRAME => {
             io::Error::new(io::ErrorKind::InvalidInput, "message longer than a frame may be")
         }
         Ok(()) => {
@@ -280,7 +278,7 @@ impl Frames {
             self.wiped = 0;
             self.start = 0;
             self.end = 0;
-            if self.buffer.len() > KEPT {
+            if self.buffer.len() > limits::MAX_KEPT_BUFFER {
                 self.exchange(Buffer::short(INITIAL));
             }
         }
@@ -438,7 +436,7 @@ mod tests {
             encode(&(vec![2u8; len], Fails), &mut out).unwrap_err();
             assert_eq!(out, before);
         }
-        encode(&vec![2u8; strongroom_model::limits::MAX_FRAME], &mut out).unwrap_err();
+        encode(&vec![2u8; limits::MAX_FRAME], &mut out).unwrap_err();
         assert_eq!(out, before);
         assert!(encode_secret(&Fails).is_err());
     }

@@ -1,16 +1,14 @@
 //! Turns a request and its result into events. `request_table.rs` has the opcode and the target of each kind of request.
 
-use strongroom_model::{Handle, ObjectClass, ObjectInfo, ObjectLocation, Profile, Result, Role, UserName};
+use strongroom_model::{
+    Handle, ObjectClass, ObjectInfo, ObjectLocation, Profile, Result, Role, UserName, limits,
+};
 use strongroom_wire::{Approval, Response};
 
 use super::event::Event;
 use super::hsm_return::HsmReturn;
 use super::opcode::{self, Opcode};
 use crate::state::Replica;
-
-/// The most approvers' signatures that the events of one request name. No operation needs more than 8 approvals, so the
-/// log names all that count.
-const MAX_SIGNATURES: usize = 64;
 
 /// How the log records a kind of request.
 #[derive(Clone, Debug)]
@@ -79,7 +77,7 @@ impl Requested {
             Some(_) => Role::Admin,
             None => Role::CryptoUser,
         };
-        let approvers = signatures.take(MAX_SIGNATURES).map(|signature| {
+        let approvers = signatures.take(limits::MAX_SIGNATURES).map(|signature| {
             let role = signature.role.unwrap_or_else(|| role_of(&signature.user));
             (role, signature.user.clone())
         });

@@ -5,16 +5,13 @@
 //! tokens: an unauthenticated client has none.
 
 use strongroom_crypto::ApproverKey;
-use strongroom_model::{Blob, Result, UserName};
+use strongroom_model::{Blob, Result, UserName, limits};
 use strongroom_wire::{Approval, Signature};
 
 use super::approval::{MAX_APPROVALS, approver, token_id};
 use super::messages;
 use crate::access::Caller;
 use crate::state::Replica;
-
-/// The most signatures under one token.
-const MAX_SIGNATURES: usize = 64;
 
 /// The approvals that came with a request.
 #[derive(Debug, Default)]
@@ -79,7 +76,7 @@ impl Caller<'_> {
         if signatures.is_empty() {
             return Err(messages::unsigned());
         }
-        if signatures.len() > MAX_SIGNATURES {
+        if signatures.len() > limits::MAX_SIGNATURES {
             return Err(messages::malformed());
         }
         let object = token.key.and_then(|key| self.object_of(replica, key));

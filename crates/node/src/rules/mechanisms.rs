@@ -67,15 +67,6 @@ const USES: u64 = CIPHER
     | cryptoki_sys::CKF_MESSAGE_SIGN
     | cryptoki_sys::CKF_MESSAGE_VERIFY;
 
-/// AWS's own numbers (<https://github.com/aws-samples/aws-cloudhsm-pkcs11-examples>, `cloudhsm_pkcs11_vendor_defs.h`).
-mod numbers {
-    pub(super) const SP800_108_COUNTER_KDF: u64 = 0x8000_0001;
-    pub(super) const AES_GCM: u64 = 0x8000_1087;
-    pub(super) const AES_KEY_WRAP_NO_PAD: u64 = 0x8000_2109;
-    pub(super) const AES_KEY_WRAP_PKCS5_PAD: u64 = 0x8000_210A;
-    pub(super) const AES_KEY_WRAP_ZERO_PAD: u64 = 0x8000_216F;
-}
-
 #[rustfmt::skip]
 static CLOUDHSM: &[CloudHsmMechanism] = {
     use cryptoki_sys::*;
@@ -127,14 +118,14 @@ static CLOUDHSM: &[CloudHsmMechanism] = {
         CloudHsmMechanism { fips: 0, ..limited(CKM_DES3_CBC, CIPHER, 16_280) },
         CloudHsmMechanism { fips: 0, ..both(CKM_DES3_CBC_PAD, CIPHER) },
         limited(CKM_AES_GCM, CIPHER | WRAP, 16_224),
-        limited(numbers::AES_GCM, CIPHER | WRAP, 16_224),
+        limited(MechanismType::CLOUDHSM_AES_GCM.0, CIPHER | WRAP, 16_224),
         both(CKM_RSA_AES_KEY_WRAP, WRAP),
-        both(numbers::AES_KEY_WRAP_NO_PAD, WRAP),
-        both(numbers::AES_KEY_WRAP_PKCS5_PAD, WRAP),
-        both(numbers::AES_KEY_WRAP_ZERO_PAD, WRAP),
+        both(MechanismType::CLOUDHSM_AES_KEY_WRAP_NO_PAD.0, WRAP),
+        both(MechanismType::CLOUDHSM_AES_KEY_WRAP_PKCS5_PAD.0, WRAP),
+        both(MechanismType::CLOUDHSM_AES_KEY_WRAP_ZERO_PAD.0, WRAP),
         CloudHsmMechanism { quirk: Some(Quirk::Sdk3Wraps), ..both(CKM_AES_KEY_WRAP, WRAP) },
         CloudHsmMechanism { quirk: Some(Quirk::Sdk3Wraps), ..both(CKM_AES_KEY_WRAP_PAD, WRAP) },
-        both(numbers::SP800_108_COUNTER_KDF, DERIVE),
+        both(MechanismType::CLOUDHSM_SP800_108_COUNTER_KDF.0, DERIVE),
         both(CKM_ECDH1_DERIVE, DERIVE),
     ]
 };
@@ -147,8 +138,9 @@ static STRICT_WRAPS: &[u64] = {
     &[
         CKM_AES_KEY_WRAP, CKM_AES_KEY_WRAP_PAD, CKM_AES_KEY_WRAP_KWP, CKM_AES_KEY_WRAP_PKCS7, CKM_AES_GCM, CKM_AES_CCM,
         CKM_CHACHA20_POLY1305, CKM_RSA_PKCS_OAEP, CKM_RSA_AES_KEY_WRAP, CKM_ECDH_AES_KEY_WRAP, CKM_ECDH_X_AES_KEY_WRAP,
-        CKM_ECDH_COF_AES_KEY_WRAP, numbers::AES_GCM, numbers::AES_KEY_WRAP_NO_PAD, numbers::AES_KEY_WRAP_PKCS5_PAD,
-        numbers::AES_KEY_WRAP_ZERO_PAD,
+        CKM_ECDH_COF_AES_KEY_WRAP, MechanismType::CLOUDHSM_AES_GCM.0,
+        MechanismType::CLOUDHSM_AES_KEY_WRAP_NO_PAD.0, MechanismType::CLOUDHSM_AES_KEY_WRAP_PKCS5_PAD.0,
+        MechanismType::CLOUDHSM_AES_KEY_WRAP_ZERO_PAD.0,
     ]
 };
 
@@ -185,7 +177,8 @@ pub(crate) fn check_mechanism(
     })?;
     let refusal = match &mechanism.params {
         Params::Kbkdf(params)
-            if mechanism.kind.0 == numbers::SP800_108_COUNTER_KDF && !is_cloudhsm_kdf(params) =>
+            if mechanism.kind == MechanismType::CLOUDHSM_SP800_108_COUNTER_KDF
+                && !is_cloudhsm_kdf(params) =>
         {
             "CloudHSM's KDF derives one key from a counter of 16 or 32 bits, bytes, and the key's length in 8 to 64 bits"
         }

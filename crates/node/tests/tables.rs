@@ -245,7 +245,11 @@ const UNSUPPORTED: &[(&str, &str)] = &[
         "`CKM_XEDDSA`, `CKM_X2RATCHET_*`, `CKM_X3DH_*`",
         "Only a messenger's protocol uses them, and AWS-LC doesn't have them",
     ),
-    ("`CKM_BLAKE2B_*`, `CKM_RIPEMD*`, `CKM_FASTHASH`", "Neither the tokens nor AWS-LC have them"),
+    (
+        "`CKM_BLAKE2B_*`, `CKM_RIPEMD*`",
+        "None of the tokens has them. AWS-LC has only the digests BLAKE2b-256 and RIPEMD-160, and no HMAC with them",
+    ),
+    ("`CKM_FASTHASH`", "Neither the tokens nor AWS-LC have it"),
     (
         "`CKM_SHA512_T*`",
         "The two lengths in use have their own mechanisms: `CKM_SHA512_224`, `CKM_SHA512_256`",

@@ -254,9 +254,8 @@ impl<'a> Batch<'a> {
     }
 
     fn finish_next(&mut self, outcome: Outcome) {
-        if let Some(request) = self.requests.pop_front() {
-            self.outcomes.push((request, outcome));
-        }
+        let request = self.requests.pop_front().expect("the caller has checked `is_empty`");
+        self.outcomes.push((request, outcome));
     }
 
     /// Takes waiting requests into the batch.

@@ -237,9 +237,8 @@ impl<'a> Batch<'a> {
             self.fingerprint.add(sealer.mark(&bytes, revision));
         }
         self.versions.insert(bytes.clone(), value.is_some().then_some(revision));
-        if let Some(change) = self.changes.last_mut() {
-            change.push(Write { key: bytes, value });
-        }
+        let change = self.changes.last_mut().expect("`add` has opened a change");
+        change.push(Write { key: bytes, value });
     }
 
     /// Returns the version of a record after the changes so far.

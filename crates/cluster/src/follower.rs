@@ -36,13 +36,10 @@ pub(crate) struct Follower {
 impl Follower {
     /// Starts the thread if other daemons can use the store. When this returns, the nodes answer.
     pub(crate) fn start(coordinator: &Arc<CommitCoordinator>) -> Result<Option<Self>, ClusterError> {
-        if coordinator.store().shared().is_none() {
-            return Ok(None);
-        }
+        let store = coordinator.store();
+        let Some(shared) = store.shared() else { return Ok(None) };
         coordinator.follow(true);
-        if let Some(shared) = coordinator.store().shared() {
-            shared.compare_clocks()?;
-        }
+        shared.compare_clocks()?;
         let (ends, of) = (Arc::new(AtomicBool::new(false)), Arc::downgrade(coordinator));
         let stop = Arc::clone(&ends);
         let thread =

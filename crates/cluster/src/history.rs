@@ -29,7 +29,7 @@ impl History {
         self.keys += keys.len();
         self.groups.push_back((to, keys));
         while self.keys > self.most {
-            let Some((to, keys)) = self.groups.pop_front() else { return };
+            let (to, keys) = self.groups.pop_front().expect("each counted key is in a group");
             self.keys -= keys.len();
             self.start = to;
         }

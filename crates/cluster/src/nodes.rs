@@ -202,9 +202,8 @@ impl Cluster {
         let _control = self.nodes.control.lock();
         self.must_have(id)?;
         self.coordinator.detach(id);
-        if let Some(node_entry) = self.nodes.node_entries.write().get_mut(&id) {
-            node_entry.node = None;
-        }
+        let mut node_entries = self.nodes.node_entries.write();
+        node_entries.get_mut(&id).expect("no node is removed while `control` is locked").node = None;
         Ok(())
     }
 

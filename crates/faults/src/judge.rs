@@ -178,7 +178,7 @@ impl Judge {
     /// the problem is the same as before.
     pub fn note_impossible(&self, due: &DueEvent, problem: String, now: Duration) -> bool {
         let mut state = self.state.lock();
-        let Some(state) = state.faults.get_mut(due.fault) else { return false };
+        let state = state.faults.get_mut(due.fault).expect("the event is of this judge's plan");
         state.happened = state.happened.saturating_sub(1);
         let is_new = state.impossible.as_ref().is_none_or(|(known, _)| *known != problem);
         state.impossible = Some((problem, now + NEXT_TRY));
@@ -233,7 +233,7 @@ impl State {
 
 impl FaultState {
     fn exceeds(&mut self, fault: &Fault, node: NodeId, now: Duration) -> bool {
-        let Some(Action::Rate(rate)) = fault.action else { return false };
+        let Some(Action::Rate(rate)) = fault.action else { unreachable!("only rates are asked") };
         self.matched += 1;
         let cost = Duration::from_secs_f64((1.0 / rate).min(MAX_DELAY.as_secs_f64()));
         let burst = RATE_WINDOW.saturating_sub(cost);

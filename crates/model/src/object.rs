@@ -269,10 +269,12 @@ impl Usage {
     }
 
     /// Allows the usage of an attribute.
+    ///
+    /// # Panics
+    ///
+    /// If the attribute isn't one of [`Self::ATTRIBUTES`].
     pub fn allow(&mut self, attribute: AttributeType) {
-        if let Some(bit) = Self::bit(attribute) {
-            self.0 |= bit;
-        }
+        self.0 |= Self::bit(attribute).expect("the attribute is a usage");
     }
 
     fn bit(attribute: AttributeType) -> Option<u16> {

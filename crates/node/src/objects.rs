@@ -190,7 +190,7 @@ impl Caller<'_> {
             self.must_serve_cluster_state()?;
             let replica = self.node.replica.read();
             for handle in replica.candidates(template, after) {
-                let Some(record) = replica.object(handle) else { continue };
+                let record = replica.object(handle).expect("the index has only existing objects");
                 if record.value.matches(template) && self.finds(&record.value) {
                     objects.push(record.value.info(handle));
                     if objects.len() > limit {

@@ -74,7 +74,7 @@ impl ProcessGroup {
     /// Removes a closed connection. Returns whether it was the last of the group.
     pub(crate) fn disconnect(&self, hello: &Hello) -> bool {
         let mut inner = self.inner.write();
-        let Some(count) = inner.connections.get_mut(&hello.instance) else { return false };
+        let count = inner.connections.get_mut(&hello.instance).expect("`connect` has counted the connection");
         *count -= 1;
         if *count == 0 {
             inner.connections.remove(&hello.instance);
@@ -190,7 +190,7 @@ impl ProcessGroup {
     ) {
         let inner = self.inner.read();
         for handle in inner.index.candidates(template, after) {
-            let Some(entry) = inner.objects.get(&handle) else { continue };
+            let entry = inner.objects.get(&handle).expect("the index has only existing objects");
             if !visit(handle, &entry.object) {
                 break;
             }

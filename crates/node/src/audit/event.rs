@@ -5,7 +5,7 @@ use strongroom_model::{FIRST_OFFICER, Handle, Result, Role, UserName};
 use super::hsm_return::HsmReturn;
 use super::opcode::{self, Opcode};
 use crate::state::Replica;
-use crate::users::APPLIANCE;
+use crate::users::appliance_user;
 
 /// The session handle of events that no client caused, such as copying an object from another node. Clients have higher ones.
 pub const NODE_SESSION: u32 = 0x0100_4001;
@@ -86,9 +86,7 @@ pub fn beginning(how: Beginning, state: &Replica) -> Vec<Event> {
         return vec![Event::by_node(opcode::RESTORE_BEGIN), Event::by_node(opcode::RESTORE_END)];
     }
     let mut events = vec![Event::by_node(opcode::INIT_TOKEN), Event::by_node(opcode::GEN_PSWD_ENC_KEY)];
-    if let Ok(name) = UserName::try_from(APPLIANCE.to_owned()) {
-        events.push(Event::by_node(opcode::CREATE_APPLIANCE_USER).about_user(Role::Appliance, &name));
-    }
+    events.push(Event::by_node(opcode::CREATE_APPLIANCE_USER).about_user(Role::Appliance, &appliance_user()));
     events.push(Event::by_node(opcode::INIT_DONE));
     // A cluster that is created with users needs no activation.
     for (role, name, _) in state.users() {

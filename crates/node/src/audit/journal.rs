@@ -122,14 +122,14 @@ impl Journal {
             return;
         }
         let mut clients = self.clients.lock();
+        // The client may have connected before the log began.
         let Some(client) = clients.by_instance.get_mut(&hello.instance) else { return };
         client.connections = client.connections.saturating_sub(1);
         if client.connections > 0 {
             return;
         }
-        let Some(Client { session, logins, .. }) = clients.by_instance.remove(&hello.instance) else {
-            return;
-        };
+        let Client { session, logins, .. } =
+            clients.by_instance.remove(&hello.instance).expect("it was found under this lock");
         drop(clients);
         let opcode =
             if hello.instance == hello.process_group { opcode::APP_FINALIZE } else { opcode::CLOSE_SESSION };
@@ -225,11 +225,10 @@ impl Drop for UnderWay<'_> {
         }
         let mut own = self.journal.own.lock();
         for key in &self.keys {
-            if let Some(count) = own.get_mut(key) {
-                *count -= 1;
-                if *count == 0 {
-                    own.remove(key);
-                }
+            let count = own.get_mut(key).expect("`committing` has counted the key");
+            *count -= 1;
+            if *count == 0 {
+                own.remove(key);
             }
         }
     }

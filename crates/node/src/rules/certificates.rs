@@ -52,7 +52,7 @@ pub(super) fn check(template: &Attributes) -> Result<()> {
 
 /// Removes the defaults of other types of certificates.
 pub(super) fn prune(attributes: &mut Attributes) {
-    let Ok(column) = column(attributes) else { return };
+    let column = column(attributes).expect("`check` has accepted the type of the certificate");
     for (attribute, _) in KINDS.iter().filter(|(_, letters)| letters[column] == b'N') {
         attributes.remove(*attribute);
     }

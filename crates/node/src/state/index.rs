@@ -31,11 +31,10 @@ impl Index {
         for attribute in INDEXED {
             let Some(value) = attributes.get(attribute) else { continue };
             let key = (attribute, value.clone());
-            if let Some(handles) = self.by_value.get_mut(&key) {
-                handles.remove(&handle);
-                if handles.is_empty() {
-                    self.by_value.remove(&key);
-                }
+            let handles = self.by_value.get_mut(&key).expect("the object was inserted with these attributes");
+            handles.remove(&handle);
+            if handles.is_empty() {
+                self.by_value.remove(&key);
             }
         }
     }

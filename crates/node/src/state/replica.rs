@@ -300,7 +300,7 @@ impl Replica {
                 self.client_trust = Some(Versioned { version, value });
             }
             // Records from the store and from other nodes are checked before.
-            (key, _) => debug_assert!(false, "a record of another kind under {key:?}"),
+            (key, _) => unreachable!("a record of another kind under {key:?}"),
         }
     }
 

@@ -2,10 +2,10 @@
 
 use std::collections::HashMap;
 
-use strongroom_model::{FIRST_OFFICER, Profile, Role, UserName};
+use strongroom_model::{Profile, Role, UserName};
 use strongroom_wire::{Response, UserInfo};
 
-use super::APPLIANCE;
+use super::appliance_user;
 use crate::access::Caller;
 use crate::node::{Node, PasswordLimits};
 use crate::state::Replica;
@@ -26,13 +26,10 @@ impl Caller<'_> {
             .collect();
         let replica = self.node.replica.read();
         let limit = PasswordLimits::of(replica.profile()).failures;
-        let synthetic = |name: &str, role| {
-            let name = UserName::try_from(name.to_owned()).ok()?;
-            Some(UserInfo { name, role, locked: false, mfa: false, quorum: false })
-        };
+        let synthetic = |name, role| UserInfo { name, role, locked: false, mfa: false, quorum: false };
         let mut users: Vec<UserInfo> = Vec::new();
         if !replica.is_initialized() {
-            users.extend(synthetic(FIRST_OFFICER, Role::UnactivatedAdmin));
+            users.push(synthetic(UserName::first_officer(), Role::UnactivatedAdmin));
         }
         users.extend(replica.users().map(|(role, name, user)| {
             let failures = self.node.recorded_failures(&replica, role, name)
@@ -45,7 +42,7 @@ impl Caller<'_> {
                 quorum: user.value.public_key.is_some(),
             }
         }));
-        users.extend(synthetic(APPLIANCE, Role::Appliance));
+        users.push(synthetic(appliance_user(), Role::Appliance));
         Response::Users(users)
     }
 }

@@ -96,20 +96,22 @@ impl LoginAttempt<'_> {
 
     /// Sets how many failed logins aren't committed.
     pub(super) fn set_uncommitted(&self, uncommitted: u32) {
-        if let Some(tally) = self.login_throttle.tallies.lock().get_mut(&self.whom)
-            && tally.epoch == self.epoch
-        {
+        let mut tallies = self.login_throttle.tallies.lock();
+        let tally = self.tally(&mut tallies);
+        if tally.epoch == self.epoch {
             tally.uncommitted = uncommitted;
         }
+    }
+
+    fn tally<'t>(&self, tallies: &'t mut HashMap<Whom, Tally>) -> &'t mut Tally {
+        tallies.get_mut(&self.whom).expect("a tally stays while a login is under way")
     }
 }
 
 impl Drop for LoginAttempt<'_> {
     fn drop(&mut self) {
         let mut tallies = self.login_throttle.tallies.lock();
-        if let Some(tally) = tallies.get_mut(&self.whom) {
-            tally.under_way = tally.under_way.saturating_sub(1);
-        }
+        self.tally(&mut tallies).under_way -= 1;
         forget_if_idle(&mut tallies, &self.whom);
         drop(tallies);
         self.login_throttle.done.notify_all();

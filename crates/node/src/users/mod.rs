@@ -24,7 +24,12 @@ pub(crate) use login_throttle::LoginThrottle;
 pub(crate) use present::{ConnectionId, Present};
 
 /// The appliance user. CloudHSM's nodes copy state as this user; here it's only in the list of users.
-pub(crate) const APPLIANCE: &str = "app_user";
+const APPLIANCE: &str = "app_user";
+
+/// Returns the name of the appliance user.
+pub(crate) fn appliance_user() -> UserName {
+    APPLIANCE.parse().expect("the constant is a valid name")
+}
 
 /// What a node knows about users that isn't part of the cluster's state. It's lost when the node stops.
 #[derive(Default)]

@@ -92,11 +92,6 @@ impl Token {
         self.officer_key.open(pin).is_some()
     }
 
-    /// Returns whether the user has a PIN. Without it there are no private objects.
-    pub const fn has_user_pin(&self) -> bool {
-        self.user_key.is_some()
-    }
-
     /// Returns all objects.
     ///
     /// # Errors

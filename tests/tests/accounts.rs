@@ -1,4 +1,4 @@
-//! Users' names, passwords and number, and officers who change them at once: by the command line and through the module.
+//! Users' names, passwords and number: by the command line and through the module.
 
 use std::thread;
 use std::time::Duration;
@@ -181,63 +181,6 @@ fn passwords_have_limits() {
         assert_eq!(outcome.is_ok(), may, "{len} bytes: {outcome:?}");
     }
     assert!(names(&cluster).contains(&"p32".to_string()) && !names(&cluster).contains(&"p33".to_string()));
-}
-
-/// Two officers set a user's password at the same time, again and again: each is told what came of it, and one of the
-/// two passwords is the user's then.
-#[test]
-fn two_officers_change_one_user_at_once() {
-    let cluster = cluster("standard");
-    let words = ["user", "create", "--username", "otto", "--role", "admin", "--password", "ottos-secret"];
-    by_officer(&cluster, &words).expect("an officer");
-    let logged_in =
-        |name: &str, password: &str| Conversation::of(&cluster, cluster.folder(), "admin", name, password);
-    let mut officers = [logged_in("admin", "officers-secret"), logged_in("otto", "ottos-secret")];
-    let user = "--username alice --role crypto-user";
-    let mut succeeded = 0;
-    for round in 0..15 {
-        let answers: Vec<Answer> = thread::scope(|scope| {
-            let asked: Vec<_> = officers
-                .iter_mut()
-                .enumerate()
-                .map(|(number, officer)| {
-                    let command = format!("user change-password {user} --password secret-{round}-{number}");
-                    scope.spawn(move || officer.say(&command))
-                })
-                .collect();
-            asked.into_iter().map(|one| one.join().expect("an officer")).collect()
-        });
-        for answer in &answers {
-            match answer {
-                Ok(data) => assert_eq!(data["username"], "alice"),
-                Err(refusal) => {
-                    assert!(refusal.contains("meanwhile") || refusal.contains("CKR_"), "{refusal}")
-                }
-            }
-        }
-        succeeded += answers.iter().filter(|answer| answer.is_ok()).count();
-        let works = |number: usize| {
-            let mut command = cluster.strongroom(&["key", "list"]);
-            let pin = format!("alice:secret-{round}-{number}");
-            command.env("STRONGROOM_ROLE", "crypto-user").env("STRONGROOM_PIN", pin);
-            run_any(&mut command).success()
-        };
-        let working: Vec<usize> = (0..2).filter(|number| works(*number)).collect();
-        assert_eq!(working.len(), 1, "round {round}: {answers:?}");
-        assert!(answers[working[0]].is_ok(), "round {round}: the password of who was refused holds");
-    }
-    assert!(succeeded >= 15);
-    // One deletes, the other changes: whatever comes first, the end is a whole state.
-    let [first, second] = &mut officers;
-    let (deleted, changed) = thread::scope(|scope| {
-        let deleting = scope.spawn(|| first.say(&format!("user delete {user}")));
-        let changing =
-            scope.spawn(|| second.say(&format!("user change-password {user} --password another-one")));
-        (deleting.join().expect("an officer"), changing.join().expect("an officer"))
-    });
-    let is_there = names(&cluster).contains(&"alice".to_string());
-    assert_eq!(deleted.is_err(), is_there, "{deleted:?}, {changed:?}");
-    assert!(deleted.is_ok() || changed.is_ok(), "{deleted:?}, {changed:?}");
 }
 
 /// Under `cloudhsm` nobody changes or deletes a user who is logged in through the module.

@@ -6,7 +6,7 @@ use serde_json::Value;
 use strongroom_model::ReturnCode;
 use strongroom_testkit::{Cluster, run_any};
 use strongroom_tests::alone;
-use strongroom_tests::raw::{Mechanism, Raw, Rv, Session, Template, Word, ZERO_PAD};
+use strongroom_tests::raw::{Mechanism, Raw, Rv, Session, Template, ZERO_PAD};
 
 const HIDDEN: Rv<()> = Err(ReturnCode::KEY_HANDLE_INVALID);
 const MINE: &str = "--filter attr.label=shared";
@@ -111,25 +111,6 @@ fn a_sharee_uses_a_key_until_it_is_unshared() {
             assert_eq!(encrypt(&bob, key).map(drop), HIDDEN);
             raw.finalize().expect("C_Finalize");
         }
-    });
-}
-
-/// What has the key's own bytes in it would be bob's when the key is no longer shared.
-#[test]
-fn a_sharee_makes_no_key_of_the_shared_ones_bytes() {
-    alone(|| {
-        let cluster = two("standard");
-        let make = "key generate-symmetric generic-secret --label shared --key-length-bytes 32 --attributes derive=true";
-        let key = reference(&alice(&cluster, make)["key"]);
-        alice(&cluster, &format!("key share {MINE} --username bob --role crypto-user"));
-        let raw = Raw::start(&cluster);
-        let bob = raw.open().expect("C_OpenSession");
-        bob.login(cluster.pin_of("bob")).expect("bob's login");
-        let wanted = Template::key(CKO_SECRET_KEY, CKK_GENERIC_SECRET).number(CKA_VALUE_LEN, 32);
-        let data = [Word::Pointer(&[0; 32]), Word::Number(32)];
-        let xored = bob.derive(&Mechanism::structured(CKM_XOR_BASE_AND_DATA, &data), key, &wanted);
-        assert_eq!(xored, Err(ReturnCode::ACTION_PROHIBITED));
-        bob.derive(&Mechanism::plain(CKM_SHA256_KEY_DERIVATION), key, &wanted).expect("a hash of it");
     });
 }
 

@@ -135,6 +135,29 @@ fn what_is_made_with_a_shared_key_belongs_to_its_maker() {
     }
 }
 
+/// The new key would be the sharee's own, who could then read or wrap it.
+#[test]
+fn a_sharee_makes_no_key_of_the_shared_ones_bytes() {
+    let world = world_of_people(Profile::Standard);
+    let (mut ann, mut ben) = (world.person("ann"), world.person("ben"));
+    let mechanism = Mechanism::plain(MechanismType::GENERIC_SECRET_KEY_GEN);
+    let template = on_token().with(A::VALUE_LEN, 32).with(A::DERIVE, true).with(A::EXTRACTABLE, true);
+    let base = ann.object(Request::GenerateKey { mechanism, template }).handle;
+    ann.ask(share(base, "ben", true)).unwrap();
+    let derive = |kind, params| Request::Derive {
+        mechanism: Mechanism { kind, params },
+        base,
+        template: Attributes::new()
+            .with(A::CLASS, cryptoki_sys::CKO_SECRET_KEY)
+            .with(A::KEY_TYPE, cryptoki_sys::CKK_GENERIC_SECRET)
+            .with(A::VALUE_LEN, 32),
+    };
+    let xor = || derive(MechanismType::XOR_BASE_AND_DATA, Params::Data(Blob::from([0; 32])));
+    assert_eq!(ben.code(xor()), ReturnCode::ACTION_PROHIBITED);
+    assert_eq!(ann.code(xor()), ReturnCode::OK);
+    assert_eq!(ben.code(derive(MechanismType::SHA256_KEY_DERIVATION, Params::None)), ReturnCode::OK);
+}
+
 /// docs/attacks.md, A30.
 #[test]
 fn unsharing_bites_at_the_next_use_and_in_the_middle_of_an_operation() {

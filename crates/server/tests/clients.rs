@@ -5,7 +5,7 @@ mod common;
 use std::io::Write;
 use std::time::{Duration, Instant};
 
-use common::{Client, LONG, TestHome, create, hello, wait_until};
+use common::{Client, TestHome, create, wait_until};
 use strongroom_model::{AttributeType as A, Attributes, ObjectClass, limits};
 use strongroom_wire::{PROTOCOL, Rejection, Request, Welcome, encode};
 
@@ -23,37 +23,6 @@ fn what_one_node_made_the_other_finds() {
     let status = &daemon.status().clusters[0];
     assert_eq!((status.objects, status.nodes[0].connections, status.nodes[1].connections), (1, 1, 1));
     assert_eq!(status.nodes[0].revision, status.nodes[1].revision);
-}
-
-#[test]
-fn garbage_costs_only_its_sender_the_connection() {
-    let home = TestHome::new();
-    let _daemon = home.start();
-    let mut good = Client::connect(&home.socket(0), 1);
-    let oversize = |len: usize| u32::try_from(len).unwrap().to_le_bytes().to_vec();
-    let before_hello = [
-        b"GET / HTTP/1.1\r\n\r\n".to_vec(),
-        vec![0xff; 8192],
-        oversize(4097),
-        [oversize(64), vec![0xff; 64]].concat(),
-        oversize(0),
-        // A first message of another version.
-        [oversize(34), vec![9; 34]].concat(),
-    ];
-    for bytes in &before_hello {
-        let mut bad = Client::dial(&home.socket(0));
-        // The daemon may close the connection before everything is sent.
-        let _ = bad.stream.write_all(bytes);
-        assert!(bad.is_dropped(), "{:?}", &bytes[..4]);
-        assert!(good.is_served());
-    }
-    let after_hello = [oversize(limits::MAX_FRAME + 1), [oversize(64), vec![0xff; 64]].concat(), oversize(0)];
-    for bytes in &after_hello {
-        let mut bad = Client::connect(&home.socket(0), 2);
-        bad.stream.write_all(bytes).unwrap();
-        assert!(bad.is_dropped(), "{:?}", &bytes[..4]);
-        assert!(good.is_served());
-    }
 }
 
 #[test]
@@ -76,70 +45,6 @@ fn a_client_that_is_turned_away_is_told_why() {
     let why = late.receive::<Answer>().unwrap().expect("an answer").unwrap_err();
     assert!(why.message.contains("4096 connections, the maximum"), "{why:?}");
     assert!(late.is_dropped());
-}
-
-#[test]
-fn a_client_that_says_nothing_is_dropped_and_a_slow_one_served() {
-    let home = TestHome::new();
-    let daemon = home.start();
-    let start = Instant::now();
-    let mut silent = Client::dial(&home.socket(0));
-    // Sending single bytes doesn't extend the time limit.
-    let mut trickling = Client::dial(&home.socket(0));
-    let mut slow = Client::dial(&home.socket(0));
-    for byte in hello(1) {
-        slow.stream.write_all(&[byte]).unwrap();
-        std::thread::sleep(Duration::from_millis(10));
-    }
-    assert!(slow.receive::<Answer>().unwrap().is_some_and(|answer| answer.is_ok()));
-    for byte in hello(2).into_iter().take(16) {
-        if trickling.stream.write_all(&[byte]).is_err() {
-            break;
-        }
-        std::thread::sleep(Duration::from_secs(1));
-    }
-    assert!(silent.is_dropped() && trickling.is_dropped());
-    let took = start.elapsed();
-    assert!((Duration::from_secs(9)..LONG).contains(&took), "{took:?}");
-    assert!(slow.is_served());
-    wait_until("only the slow one is left", || daemon.status().clusters[0].nodes[0].connections == 1);
-}
-
-#[test]
-fn clients_that_dont_read_hold_up_nobody_else() {
-    let home = TestHome::new();
-    let _daemon = home.start();
-    let mut deaf: Vec<_> = (0..8).map(|n| Client::connect(&home.socket(0), n)).collect();
-    for client in &mut deaf {
-        // This is far more than a socket buffers. The frames are small, so sending them doesn't block.
-        for _ in 0..32 {
-            client.send(Request::Random { len: 1024 * 1024 });
-        }
-    }
-    let mut good = Client::connect(&home.socket(0), 100);
-    let start = Instant::now();
-    for _ in 0..100 {
-        assert!(good.is_served());
-    }
-    assert!(start.elapsed() < Duration::from_secs(10), "{:?}", start.elapsed());
-}
-
-#[test]
-fn a_client_that_dies_in_mid_call_takes_its_session_objects_along() {
-    let home = TestHome::new();
-    let daemon = home.start();
-    let mut client = Client::login(&home.socket(0), 1);
-    client.create_data("session", false).unwrap();
-    assert_eq!(client.find("session"), 1);
-    client.send(Request::Random { len: 1024 * 1024 });
-    drop(client);
-    let mut frame = hello(1);
-    frame.truncate(9);
-    Client::dial(&home.socket(0)).stream.write_all(&frame).unwrap();
-
-    wait_until("the connections are gone", || daemon.status().clusters[0].nodes[0].connections == 0);
-    let mut again = Client::login(&home.socket(0), 1);
-    assert_eq!(again.find("session"), 0);
 }
 
 #[test]

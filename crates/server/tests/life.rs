@@ -115,48 +115,6 @@ fn a_daemon_whose_log_cannot_be_written_serves_on() {
 }
 
 #[test]
-fn what_was_acknowledged_survives_a_kill() {
-    let home = TestHome::new();
-    let mut daemon = home.spawn();
-    create(&home.home, "default");
-    let mut client = Client::login(&home.socket(0), 1);
-    for n in 0..20 {
-        client.create_data(&format!("object {n}"), true).unwrap();
-    }
-    daemon.signal(Signal::KILL);
-    assert_eq!(daemon.wait(), None);
-
-    // The dead daemon has left its sockets.
-    assert!(home.socket(0).exists());
-    let _daemon = home.spawn();
-    let mut client = Client::login(&home.socket(1), 1);
-    for n in 0..20 {
-        assert_eq!(client.find(&format!("object {n}")), 1, "object {n}");
-    }
-}
-
-#[test]
-fn a_home_has_one_daemon() {
-    let home = TestHome::new();
-    let first = home.spawn();
-    let second = home.command().stderr(std::process::Stdio::piped()).output().unwrap();
-    assert!(!second.status.success());
-    let sentence = String::from_utf8(second.stderr).unwrap();
-    assert!(sentence.contains(&format!("process {}", first.id())), "{sentence}");
-    assert!(sentence.contains("strongroom down"), "{sentence}");
-    assert!(call(home.path(), ControlRequest::Status).is_ok());
-}
-
-#[test]
-fn a_home_that_others_may_read_is_refused() {
-    let home = TestHome::new();
-    drop(Daemon::start(&home.home).unwrap());
-    fs::set_permissions(home.path(), fs::Permissions::from_mode(0o755)).unwrap();
-    let sentence = refusal(&home.home);
-    assert!(sentence.contains(&format!("chmod 711 {}", home.path().display())), "{sentence}");
-}
-
-#[test]
 fn a_path_that_no_socket_can_have_is_refused() {
     let home = TestHome::new();
     // The path is short enough for the control socket (13 bytes more), but not for a node's socket (17 bytes more).
@@ -365,14 +323,4 @@ fn started_again(home: &Home) -> Daemon {
         daemon.is_some()
     });
     daemon.unwrap()
-}
-
-fn refusal(home: &Home) -> String {
-    let mut sentence = String::new();
-    // A process that another test starts inherits this one's locks until it runs its program.
-    common::wait_until("nobody else has the home", || {
-        sentence = Daemon::start(home).err().expect("it was served").to_string();
-        !sentence.contains("in use by another process") && !sentence.contains("another daemon serves")
-    });
-    sentence
 }

@@ -2,7 +2,7 @@
 
 mod common;
 
-use std::fs::{self, Permissions};
+use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
@@ -210,26 +210,6 @@ fn a_home_that_was_deleted_costs_its_daemon_and_not_the_next_one() {
     wait_until("the end of the second daemon", LIMIT, || !is_there(&second["pid"]));
     data(&mut command("up"));
     data(&mut command("down"));
-}
-
-#[test]
-fn a_home_that_others_may_read_is_refused() {
-    let mut cluster = Cluster::start();
-    cluster.stop();
-    fs::set_permissions(cluster.home(), Permissions::from_mode(0o755)).unwrap();
-    let sentence = refusal(&mut cluster.strongroom(&["up"]));
-    let cure = format!("chmod 711 {}", cluster.home().display());
-    assert!(sentence.contains(&cure), "{sentence}");
-    fs::set_permissions(cluster.home(), Permissions::from_mode(0o711)).unwrap();
-    cluster.start_again();
-}
-
-#[test]
-fn a_second_daemon_is_refused() {
-    let cluster = Cluster::start();
-    let sentence = refusal(&mut cluster.strongroom(&["serve"]));
-    assert!(sentence.contains("another daemon serves"), "{sentence}");
-    assert!(sentence.contains(&cluster.daemon_pid().to_string()), "{sentence}");
 }
 
 #[test]

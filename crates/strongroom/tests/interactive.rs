@@ -23,57 +23,6 @@ fn parsed(finished: &Finished) -> Vec<Value> {
 }
 
 #[test]
-fn a_session_prints_what_single_commands_print() {
-    let cluster = Cluster::builder().crypto_user("alice", "alices-secret").start();
-    let commands = [
-        "key generate-symmetric aes --label first --key-length-bytes 32",
-        "key list --verbose",
-        "key list --human",
-        "key list --filter attr.label=nothing",
-        "key list --filter nonsense",
-        "key set-attribute --filter attr.label=first --name label --value second",
-        "key delete --filter attr.label=missing",
-        "user list",
-        "cluster hsm-info",
-        "quorum token-sign list-quorum-values",
-        "quorum token-sign list",
-        "user delete --username alice --role crypto-user",
-        "key share --filter attr.label=second --username nobody",
-    ];
-    // Each way has a key of its own, which is what differs.
-    let same = |text: &str, cluster: &Cluster| -> String {
-        let own = run(&mut cluster.strongroom(&["key", "list", "--verbose"])).stdout();
-        let own: Value = serde_json::from_str(&own).expect("JSON");
-        let key = &own["data"]["matched_keys"][0];
-        let text = text.replace(key["key-reference"].as_str().unwrap_or("none"), "KEY");
-        text.replace(key["attributes"]["check-value"].as_str().unwrap_or("none"), "KCV")
-    };
-    let mut single = String::new();
-    for command in commands {
-        let mut program = cluster.strongroom(&command.split(' ').collect::<Vec<_>>());
-        program.env("STRONGROOM_ROLE", "crypto-user").env("STRONGROOM_PIN", "alice:alices-secret");
-        single += &run_with(&mut program, b"", LIMIT).stdout();
-    }
-    let single = same(&single, &cluster);
-    run(&mut cluster.strongroom(&["key", "delete", "--filter", "attr.label=second"]));
-
-    let login = "login --username alice --role crypto-user --password -\nalices-secret\n";
-    let together = session(&cluster, &format!("{login}{}\nquit\n", commands.join("\n")));
-    let together = same(&together.stdout(), &cluster);
-    let (first, rest) = together.split_once('\n').expect("a line for the login");
-    assert!(first.contains("\"alice\""), "{first}");
-    // What to read about a wrong command line is where one is.
-    let told = |text: &str| -> Vec<String> {
-        let help = |line: &str| match line.split_once("see `strongroom ") {
-            Some((before, command)) => format!("{before}see `help {}", command.replace(" --help`", "`")),
-            None => line.to_string(),
-        };
-        text.lines().map(help).collect()
-    };
-    assert_eq!(told(rest), told(&single));
-}
-
-#[test]
 fn the_exit_code_tells_of_failures_and_comments_are_nothing() {
     let cluster = Cluster::start();
     let fine = session(&cluster, "# a comment\n\n   \nuser list\nquit\nnot reached\n").expect_success();

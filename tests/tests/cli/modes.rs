@@ -76,6 +76,7 @@ const OF_ALICE: &[&str] = &[
     "quorum token-sign list-timeouts",
     "quorum token-sign list",
     "user create --username eve --role crypto-user --password eves-secret",
+    "user delete --username alice --role crypto-user",
     "quorum token-sign set-quorum-value --service user --value 2",
     // What isn't a command.
     "nonsense",
@@ -154,7 +155,7 @@ impl Stage {
 
     /// What each command prints in one session.
     fn session(&self, (role, name, password): (&str, &str, &str), commands: &[&str]) -> Vec<String> {
-        let mut lines = format!("login --username {name} --role {role} --password {password}\n");
+        let mut lines = format!("login --username {name} --role {role} --password -\n{password}\n");
         // A line that can't be in any answer stands between them.
         let marked = commands.iter().flat_map(|command| [command, "\n", "'\n"]);
         lines.extend(marked);
@@ -165,6 +166,7 @@ impl Stage {
             "{\"error_code\":1,\"data\":\"the line has an opening ' without a closing one (SR-USAGE)\"}\n";
         let (login, rest) = said.split_once('\n').expect("a line for the login");
         assert!(login.contains("\"error_code\":0"), "{login}");
+        assert!(login.contains(&format!("\"{name}\"")), "{login}");
         let mut printed: Vec<_> = rest.split(mark).map(str::to_string).collect();
         assert_eq!(printed.pop().as_deref(), Some(""));
         assert_eq!(printed.len(), commands.len(), "{rest}");

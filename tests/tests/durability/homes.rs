@@ -10,12 +10,16 @@ use strongroom_tests::pkcs11_tool::generate_key_pair;
 
 /// What `strongroom serve` or `up` says when it refuses.
 fn refusal(cluster: &Cluster, subcommand: &str) -> String {
-    run_any(&mut cluster.strongroom(&[subcommand])).expect_failure().output()
+    let finished = run_any(&mut cluster.strongroom(&[subcommand])).expect_failure();
+    let printed: serde_json::Value = serde_json::from_str(&finished.stdout()).expect("JSON");
+    assert_eq!(printed["error_code"], 1, "{}", finished.report());
+    assert_eq!(finished.status().code(), Some(1), "{}", finished.report());
+    printed["data"].as_str().expect("a sentence").to_string()
 }
 
 /// What `up` says about the only cluster, which can't be served.
 fn unserved(cluster: &Cluster) -> String {
-    let said = refusal(cluster, "up");
+    let said = run_any(&mut cluster.strongroom(&["up"])).expect_failure().output();
     run(&mut cluster.strongroom(&["down"]));
     said
 }
@@ -25,6 +29,7 @@ fn a_second_daemon_refuses_and_the_first_goes_on() {
     let cluster = Cluster::start();
     let said = refusal(&cluster, "serve");
     assert!(said.contains(&format!("process {}", cluster.daemon_pid())), "{said}");
+    assert!(said.contains("another daemon serves") && said.contains("strongroom down"), "{said}");
     generate_key_pair(&cluster, "EC:prime256v1", "key", "01");
     // `up` finds it and changes nothing.
     let again = run(&mut cluster.strongroom(&["up"])).stdout();

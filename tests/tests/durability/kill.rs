@@ -36,6 +36,7 @@ fn two_hundred_kills_lose_nothing_that_was_acknowledged() {
             clients.iter_mut().for_each(|client| client.say("go"));
             thread::sleep(Duration::from_micros(rng.random_range(0..60_000)));
             cluster.kill();
+            assert!(cluster.sockets()[0].exists(), "the next daemon must find the dead one's sockets");
             if round % 5 == 0 {
                 kill_while_it_starts(&cluster, &mut rng);
             }

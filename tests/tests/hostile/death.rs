@@ -11,7 +11,7 @@ use strongroom_tests::alone;
 use strongroom_tests::process::{descriptors, threads};
 use strongroom_tests::programs::{build, prepare};
 use strongroom_tests::raw::Raw;
-use strongroom_wire::{Login, Request, Response};
+use strongroom_wire::{Envelope, Login, Numbered, Request, Response};
 
 use crate::hostile::wire::{BYSTANDERS, Stranger, beside_others, frame};
 
@@ -71,8 +71,11 @@ fn session_objects_go_with_their_client_and_not_with_one_of_its_connections() {
         drop(one);
         thread::sleep(Duration::from_millis(200));
         assert_eq!(count(&mut other), 1);
+        // The last one ends in the middle of a call.
+        let request = Request::Random { len: 1024 * 1024 };
+        other.send(&frame(&Numbered::new(1, Envelope { attach: None, session: 1, extras: None, request })));
         drop(other);
-        thread::sleep(Duration::from_millis(200));
+        wait_until("the connections are gone", Duration::from_secs(10), || cluster.node(0).connections == 0);
         let mut late = Stranger::welcomed(socket, instance).expect("a connection");
         assert_eq!(count(&mut late), 0);
     });

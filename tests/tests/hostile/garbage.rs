@@ -25,7 +25,7 @@ fn whoever_sends_garbage_is_hung_up_on() {
         let socket = cluster.sockets()[0];
         let instance = InstanceId(INSTANCE);
         let other_protocol = Hello { protocol: PROTOCOL + 1, ..Hello::new(instance) };
-        let introductions: [(&str, Vec<u8>); 8] = [
+        let introductions: [(&str, Vec<u8>); 11] = [
             ("another protocol", b"GET / HTTP/1.1\r\nHost: strongroom\r\n\r\n".to_vec()),
             ("a frame of four gigabytes", vec![0xff; 64]),
             ("an introduction longer than introductions are", framed(&vec![0; 100_000])),
@@ -34,8 +34,12 @@ fn whoever_sends_garbage_is_hung_up_on() {
             ("bytes behind the introduction", framed(&[&hello(INSTANCE)[4..], &[0]].concat())),
             ("a request before the introduction", frame(&ask(Request::Info))),
             ("zeros", vec![0; 5000]),
+            ("an introduction too long by a byte", 4097u32.to_le_bytes().to_vec()),
+            ("a frame without a message", framed(&[0xff; 64])),
+            ("an introduction of another version", framed(&[9; 34])),
         ];
-        let requests: [(&str, Vec<u8>); 8] = [
+        let requests: [(&str, Vec<u8>); 9] = [
+            ("a frame without a message", framed(&[0xff; 64])),
             ("an empty frame", framed(&[])),
             ("half a request's number", framed(&[1, 0])),
             ("a second introduction", hello(INSTANCE)),
@@ -155,8 +159,15 @@ fn whoever_is_slow_is_hung_up_on_in_time() {
                 (0..1000).map(|_| Stranger::connect(socket).expect("a connection")).collect();
             let mut begun = Stranger::connect(socket).expect("a connection");
             begun.send(&hello(INSTANCE)[..20]);
-            let mut trickling = Stranger::connect(socket).expect("a connection");
+            // One that is slow, but in time, is still served when the others are gone.
+            let mut slow = Stranger::connect(socket).expect("a connection");
+            for byte in hello(INSTANCE) {
+                slow.send(&[byte]);
+                thread::sleep(Duration::from_millis(10));
+            }
+            slow.await_welcome().expect("a welcome");
             let started = Instant::now();
+            let mut trickling = Stranger::connect(socket).expect("a connection");
             for byte in hello(INSTANCE) {
                 if rustix::io::retry_on_intr(|| rustix::io::write(&trickling.stream, &[byte])).is_err() {
                     break;
@@ -168,7 +179,9 @@ fn whoever_is_slow_is_hung_up_on_in_time() {
             let mut last = silent.into_iter().next_back().expect("a thousand");
             last.expect_hang_up("silence");
             let took = started.elapsed();
-            assert!(took > Duration::from_secs(5) && took < Duration::from_secs(18), "{took:?}");
+            assert!(took > Duration::from_secs(9) && took < Duration::from_secs(18), "{took:?}");
+            slow.ask(None, Request::Random { len: 8 }).expect("random bytes");
+            drop(slow);
             wait_until("their descriptors are closed", Duration::from_secs(10), || {
                 descriptors(daemon) <= before + BYSTANDERS
             });
@@ -200,6 +213,13 @@ fn whoever_does_not_read_keeps_the_daemons_memory_bounded() {
             thread::sleep(Duration::from_millis(500));
             let grown = memory(daemon).saturating_sub(before);
             assert!(grown < 128 << 20, "20 clients that don't read cost {grown} bytes");
+            // Their own node serves a new client without delay.
+            let mut newcomer = Stranger::welcomed(socket, [100; 16]).expect("a connection");
+            let started = Instant::now();
+            for _ in 0..100 {
+                newcomer.ask(None, Request::Random { len: 8 }).expect("random bytes");
+            }
+            assert!(started.elapsed() < Duration::from_secs(10), "{:?}", started.elapsed());
             drop(strangers);
         });
     });

@@ -38,12 +38,18 @@ impl Stranger {
     pub(crate) fn welcomed(socket: &Path, instance: [u8; 16]) -> io::Result<Self> {
         let mut stranger = Self::connect(socket)?;
         stranger.send(&hello(instance));
-        let body = stranger.frames.next(&mut stranger.stream, 1 << 20)?;
+        stranger.await_welcome()?;
+        Ok(stranger)
+    }
+
+    /// Reads the answer to its introduction.
+    pub(crate) fn await_welcome(&mut self) -> io::Result<()> {
+        let body = self.frames.next(&mut self.stream, 1 << 20)?;
         let answer: std::result::Result<Welcome, Rejection> =
             decode(body.ok_or(io::ErrorKind::UnexpectedEof)?)?;
         answer.map_err(|rejection| io::Error::other(Error::from(rejection)))?;
-        stranger.frames.wipe();
-        Ok(stranger)
+        self.frames.wipe();
+        Ok(())
     }
 
     /// Sends bytes; a node that has hung up already is fine.

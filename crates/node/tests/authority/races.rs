@@ -8,7 +8,7 @@ use strongroom_model::{
 use strongroom_wire::{Request, Response};
 
 use crate::common::{APP, Client, OFFICER, OTHER};
-use crate::people::{approved, change_password, create, delete, login, name, signer};
+use crate::people::{approved, change_password, create, delete, login, name, sentence, signer};
 use crate::world::{Cluster, cluster};
 
 fn token_key() -> Request {
@@ -184,6 +184,31 @@ fn a_key_isnt_shared_with_who_is_deleted_meanwhile() {
     let mut other = cluster.client(0, 4);
     other.login(Role::CryptoUser, Some("other"), OTHER).unwrap();
     assert_eq!(other.code(Request::Object { handle: key }), ReturnCode::OBJECT_HANDLE_INVALID);
+}
+
+#[test]
+fn of_two_officers_who_create_or_delete_one_user_only_the_first_succeeds() {
+    let cluster = cluster(Profile::Standard, 1);
+    let mut admin = cluster.officer("admin", 1);
+    let count = |admin: &mut Client| admin.users().iter().filter(|user| user.name == name("bob")).count();
+    asks(&cluster, cluster.officer("olga", 2), vec![create("bob")]);
+    assert_eq!(sentence(admin.ask(create("bob"))), "the user bob exists already: choose another name");
+    assert_eq!(count(&mut admin), 1);
+    asks(&cluster, cluster.officer("olga", 2), vec![delete(Role::CryptoUser, "bob")]);
+    assert_eq!(sentence(admin.ask(delete(Role::CryptoUser, "bob"))), "there is no crypto-user bob");
+    assert_eq!(count(&mut admin), 0);
+}
+
+#[test]
+fn a_user_who_is_deleted_and_changed_at_once_is_gone() {
+    let cluster = cluster(Profile::Standard, 1);
+    let mut admin = cluster.officer("admin", 1);
+    let change = |user| change_password(Role::CryptoUser, user, "next-password");
+    asks(&cluster, cluster.officer("olga", 2), vec![delete(Role::CryptoUser, "app")]);
+    assert_eq!(sentence(admin.ask(change("app"))), "there is no crypto-user app");
+    asks(&cluster, cluster.officer("olga", 2), vec![change("other")]);
+    admin.ask(delete(Role::CryptoUser, "other")).unwrap();
+    assert!(admin.users().iter().all(|user| user.role != Role::CryptoUser));
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use strongroom_formats::NEWEST;
 use strongroom_model::{Blob, NodeId};
-use strongroom_node::state::{Expect, Key, Pending, Replica, Revision, Written};
+use strongroom_node::state::{Expect, Pending, RecordKey, Replica, Revision, Write as NodeWrite, Written};
 use strongroom_store::Write;
 
 use crate::draft::{Draft, DraftWrite};
@@ -21,9 +21,9 @@ pub(crate) struct BatchBase<'a> {
     /// The versions of the records that only the cluster uses.
     pub(crate) notes: &'a HashMap<Vec<u8>, Revision>,
     pub(crate) stale_records: &'a StaleRecords,
-    /// The nodes that can't be reached, under `cloudhsm`. They don't get changes of users and policy later by
+    /// The disconnected nodes, under `cloudhsm`. They don't get changes of users and policy later by
     /// themselves.
-    pub(crate) away: &'a [NodeId],
+    pub(crate) disconnected: &'a [NodeId],
 }
 
 /// Changes that are committed together.
@@ -37,13 +37,19 @@ pub(crate) struct Batch<'a> {
     fingerprint: Fingerprint,
     changes: Vec<Vec<Write>>,
     writes: Vec<Written>,
-    stale_records: Vec<(NodeId, Key, Option<StaleRecord>)>,
-    replicated: Vec<Key>,
+    stale_changes: Vec<(NodeId, RecordKey, Option<StaleRecord>)>,
+    replicated: Vec<RecordKey>,
     registers: Vec<(Vec<u8>, Blob)>,
 }
 
-/// The key of a record that only the cluster uses, its new version, and its content with its format; `None` for deleted ones.
-pub(crate) type Note = (Vec<u8>, Option<Revision>, Option<(u8, Blob)>);
+/// The write of a record that only the cluster uses.
+pub(crate) struct Note {
+    pub(crate) key: Vec<u8>,
+    /// The new version; `None` deletes the record.
+    pub(crate) version: Option<Revision>,
+    /// The new content with its format; `None` for a deleted record, and for a stale one.
+    pub(crate) content: Option<(u8, Blob)>,
+}
 
 /// A batch with encrypted records, and the state after its commit.
 pub(crate) struct Sealed {
@@ -54,10 +60,10 @@ pub(crate) struct Sealed {
     pub(crate) writes: Vec<Written>,
     pub(crate) fingerprint: Fingerprint,
     pub(crate) notes: Vec<Note>,
-    /// The records that nodes miss from now on; `None` for those that they no longer miss.
-    pub(crate) stale_records: Vec<(NodeId, Key, Option<StaleRecord>)>,
+    /// The records that become stale on a node; `None` for those that are no longer stale.
+    pub(crate) stale_changes: Vec<(NodeId, RecordKey, Option<StaleRecord>)>,
     /// The records that nodes get although the batch doesn't write them.
-    pub(crate) replicated: Vec<Key>,
+    pub(crate) replicated: Vec<RecordKey>,
 }
 
 impl<'a> Batch<'a> {
@@ -70,7 +76,7 @@ impl<'a> Batch<'a> {
             fingerprint,
             changes: Vec::new(),
             writes: Vec::new(),
-            stale_records: Vec::new(),
+            stale_changes: Vec::new(),
             replicated: Vec::new(),
             registers: Vec::new(),
         }
@@ -85,18 +91,18 @@ impl<'a> Batch<'a> {
         let revision = self.base + self.changes.len() as u64 + 1;
         self.changes.push(Vec::with_capacity(draft.writes.len() + 1));
         for DraftWrite { key, plain, node } in &draft.writes {
-            let Some((node_key, _, record)) = node else {
+            let Some(NodeWrite { key: node_key, record, .. }) = node else {
                 self.write(revision, key.clone(), plain.as_ref(), None);
                 self.registers.extend(plain.clone().map(|plain| (key.clone(), plain)));
                 continue;
             };
             self.pending.note(node_key, record.as_ref());
-            self.note_who_misses(revision, node_key);
+            self.note_stale_records(revision, node_key);
             self.write(revision, key.clone(), plain.as_ref(), Some(node_key));
             self.writes.push(Written { key: node_key.clone(), version: revision, record: record.clone() });
         }
         for (node, key) in &draft.ended {
-            if self.end_lag(revision, *node, key) {
+            if self.end_staleness(revision, *node, key) {
                 self.replicated.push(key.clone());
             }
         }
@@ -106,32 +112,43 @@ impl<'a> Batch<'a> {
     /// Returns whether the records that a change depends on are unchanged after the changes before it, and whether its
     /// constraints hold.
     fn permits(&self, draft: &Draft) -> bool {
-        let written = draft.writes.iter().filter_map(|write| {
-            let (key, expect, _) = write.node.as_ref()?;
-            Some((&write.key, key, *expect))
-        });
-        let checked = draft.checks.iter().map(|(bytes, key, expect)| (bytes, key, *expect));
-        if !draft.expected.iter().all(|(bytes, expected)| self.version(bytes, None) == *expected) {
-            return false;
+        for (bytes, expected) in &draft.expected {
+            if self.version(bytes, None) != *expected {
+                return false;
+            }
         }
-        let finds = written.chain(checked).all(|(bytes, key, expect)| {
-            expect == Expect::Anything || expect.is_met(self.version(bytes, Some(key)))
-        });
-        if !finds || draft.constraints.is_empty() {
-            return finds;
+        for write in &draft.writes {
+            if let Some(node) = &write.node
+                && !self.meets(node.expect, &write.key, &node.key)
+            {
+                return false;
+            }
         }
+        for (bytes, key, expect) in &draft.checks {
+            if !self.meets(*expect, bytes, key) {
+                return false;
+            }
+        }
+        draft.constraints.is_empty() || self.keeps_constraints(draft)
+    }
+
+    /// Returns whether a record has the expected version after the changes so far.
+    fn meets(&self, expect: Expect, bytes: &[u8], key: &RecordKey) -> bool {
+        expect == Expect::Anything || expect.is_met(self.version(bytes, Some(key)))
+    }
+
+    /// Returns whether the constraints of a change hold after it.
+    fn keeps_constraints(&self, draft: &Draft) -> bool {
         let mut own = Pending::default();
-        for (key, _, record) in draft.writes.iter().filter_map(|write| write.node.as_ref()) {
-            own.note(key, record.as_ref());
+        for write in draft.writes.iter().filter_map(|write| write.node.as_ref()) {
+            own.note(&write.key, write.record.as_ref());
         }
-        draft
-            .constraints
-            .iter()
-            .all(|constraint| constraint.holds(self.batch_base.master, &self.pending, &own))
+        let master = self.batch_base.master;
+        draft.constraints.iter().all(|constraint| constraint.holds(master, &self.pending, &own))
     }
 
     /// Adds the deletion of expired records to the last change. Skips records that the batch writes.
-    pub(crate) fn sweep(&mut self, expired: impl Iterator<Item = Key>) {
+    pub(crate) fn sweep(&mut self, expired: impl Iterator<Item = RecordKey>) {
         let revision = self.revision();
         if self.changes.is_empty() {
             return;
@@ -156,7 +173,7 @@ impl<'a> Batch<'a> {
         let notes = notes
             .map(|(key, version)| {
                 let plain = registers.remove(&key).filter(|_| version.is_some());
-                (key, version, plain.map(|plain| (NEWEST, plain)))
+                Note { key, version, content: plain.map(|plain| (NEWEST, plain)) }
             })
             .collect();
         Some(Sealed {
@@ -166,7 +183,7 @@ impl<'a> Batch<'a> {
             writes: self.writes,
             fingerprint: self.fingerprint,
             notes,
-            stale_records: self.stale_records,
+            stale_changes: self.stale_changes,
             replicated: self.replicated,
         })
     }
@@ -175,41 +192,42 @@ impl<'a> Batch<'a> {
         self.base + self.changes.len() as u64
     }
 
-    /// Records which nodes miss a change of this record, with the version that they have. Nodes that get the change no
-    /// longer miss an earlier one.
-    fn note_who_misses(&mut self, revision: Revision, key: &Key) {
+    /// Notes that this record becomes stale on disconnected nodes, with the version that they have. On nodes that get the
+    /// change, it's no longer stale.
+    fn note_stale_records(&mut self, revision: Revision, key: &RecordKey) {
         if !may_be_stale(key) {
             return;
         }
-        let BatchBase { master, stale_records, away, .. } = self.batch_base;
-        for node in away {
-            if !self.stale_records(*node, key) {
+        let BatchBase { master, stale_records, disconnected, .. } = self.batch_base;
+        for node in disconnected {
+            if !self.is_stale(*node, key) {
                 let stale_record = master.get(key);
                 let plain = stale_record.encode();
                 self.write(revision, keys::encode_stale(*node, key), Some(&plain), None);
-                self.stale_records.push((*node, key.clone(), Some(stale_record)));
+                self.stale_changes.push((*node, key.clone(), Some(stale_record)));
             }
         }
-        for node in stale_records.nodes().filter(|node| !away.contains(node)) {
-            self.end_lag(revision, node, key);
+        for node in stale_records.nodes().filter(|node| !disconnected.contains(node)) {
+            self.end_staleness(revision, node, key);
         }
     }
 
-    fn end_lag(&mut self, revision: Revision, node: NodeId, key: &Key) -> bool {
-        let stale_records = self.stale_records(node, key);
-        if stale_records {
+    /// Gives a node the committed version of a record. Returns whether its version was stale.
+    fn end_staleness(&mut self, revision: Revision, node: NodeId, key: &RecordKey) -> bool {
+        let is_stale = self.is_stale(node, key);
+        if is_stale {
             self.write(revision, keys::encode_stale(node, key), None, None);
-            self.stale_records.push((node, key.clone(), None));
+            self.stale_changes.push((node, key.clone(), None));
         }
-        stale_records
+        is_stale
     }
 
-    /// Returns whether a node has an older version of a record, after the changes so far.
-    fn stale_records(&self, node: NodeId, key: &Key) -> bool {
+    /// Returns whether a node's version of a record is stale, after the changes so far.
+    fn is_stale(&self, node: NodeId, key: &RecordKey) -> bool {
         self.version(&keys::encode_stale(node, key), None).is_some()
     }
 
-    fn write(&mut self, revision: Revision, bytes: Vec<u8>, plain: Option<&Blob>, key: Option<&Key>) {
+    fn write(&mut self, revision: Revision, bytes: Vec<u8>, plain: Option<&Blob>, key: Option<&RecordKey>) {
         let sealer = self.batch_base.sealer;
         if let Some(old) = self.version(&bytes, key) {
             self.fingerprint.remove(sealer.mark(&bytes, old));
@@ -219,13 +237,12 @@ impl<'a> Batch<'a> {
             self.fingerprint.add(sealer.mark(&bytes, revision));
         }
         self.versions.insert(bytes.clone(), value.is_some().then_some(revision));
-        if let Some(change) = self.changes.last_mut() {
-            change.push(Write { key: bytes, value });
-        }
+        let change = self.changes.last_mut().expect("`add` has opened a change");
+        change.push(Write { key: bytes, value });
     }
 
     /// Returns the version of a record after the changes so far.
-    fn version(&self, bytes: &[u8], key: Option<&Key>) -> Option<Revision> {
+    fn version(&self, bytes: &[u8], key: Option<&RecordKey>) -> Option<Revision> {
         match (self.versions.get(bytes), key) {
             (Some(version), _) => *version,
             (None, Some(key)) => self.batch_base.master.version(key),

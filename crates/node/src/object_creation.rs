@@ -15,7 +15,7 @@ use crate::cluster_limits::ClusterLimit;
 use crate::object::StoredObject;
 use crate::rules;
 use crate::sharing::check_sharee;
-use crate::state::{Change, CommitConstraint, Expect, Key as RecordKey, Record, Replica};
+use crate::state::{Change, CommitConstraint, Expect, Record, RecordKey, Replica};
 
 impl Caller<'_> {
     /// Checks what can be checked before the key is made: whether the caller can create such an object, whether the terms in
@@ -23,7 +23,7 @@ impl Caller<'_> {
     pub(crate) fn check_creation(&self, class: ObjectClass, template: &Attributes) -> Result<KeyTerms> {
         let on_token = template.bool(A::TOKEN) == Some(true);
         if on_token {
-            self.must_be_current()?;
+            self.must_serve_cluster_state()?;
         }
         if self.profile == Profile::CloudHsm && self.crypto_user().is_none() {
             return Err(Error::new(

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{Blob, Handle, NodeId, Profile};
-use strongroom_node::state::{Key, Record, Replica, Revision};
+use strongroom_node::state::{Record, RecordKey, Replica, Revision};
 use strongroom_node::{Clock, Node};
 use strongroom_store::Store;
 use strongroom_wire::Availability;
@@ -65,12 +65,12 @@ pub(super) struct World {
     /// Whether the store was broken before this step.
     pub(super) was_broken: bool,
     /// The last deleted object.
-    pub(super) last_deleted: Option<(Key, Record)>,
+    pub(super) last_deleted: Option<(RecordKey, Record)>,
     /// All quorum tokens that clients received, and those that were used.
     pub(super) tokens: Vec<Token>,
     pub(super) used: HashSet<[u8; 32]>,
     /// The last quorum token that ended.
-    pub(super) last_token: Option<(Key, Record)>,
+    pub(super) last_token: Option<(RecordKey, Record)>,
     /// A description of the step, for error messages.
     pub(super) doing: String,
     pub(super) before: Moment,
@@ -198,19 +198,20 @@ impl World {
 
     pub(super) fn is_connected(&self, node: NodeId) -> bool {
         self.cluster_of(node).is_some_and(|cluster| {
-            cluster.coordinator.is_current() && cluster.node_status(node).is_ok_and(|status| status.connected)
+            !cluster.coordinator.is_stale() && cluster.node_status(node).is_ok_and(|status| status.connected)
         })
     }
 
     /// Returns the number of nodes that have all changes.
-    pub(super) fn reachable(&self) -> usize {
-        self.cluster.as_ref().map_or(0, |cluster| cluster.coordinator.reachable())
+    pub(super) fn connected_count(&self) -> usize {
+        self.cluster.as_ref().map_or(0, |cluster| cluster.coordinator.connected_count())
     }
 
     /// Returns whether a node can carry out all operations. A node with stale users or a stale policy refuses some.
     pub(super) fn is_healthy(&self, node: NodeId) -> bool {
-        let stale_records = self.cluster.as_ref().map_or(0, |cluster| cluster.coordinator.lag_count(node));
-        stale_records == 0 && self.is_connected(node) && self.disk.takes_commits() && !self.is_behind()
+        let stale_records =
+            self.cluster.as_ref().map_or(0, |cluster| cluster.coordinator.stale_record_count(node));
+        stale_records == 0 && self.is_connected(node) && self.disk.takes_commits() && !self.is_stale()
     }
 
     /// Returns the expected result of a request in this step.
@@ -244,8 +245,8 @@ impl World {
     }
 
     /// Returns the record of a token object.
-    pub(super) fn record(&self, handle: Handle) -> Option<(Key, Record)> {
-        let key = Key::Object(handle);
+    pub(super) fn record(&self, handle: Handle) -> Option<(RecordKey, Record)> {
+        let key = RecordKey::Object(handle);
         let record = self.cluster.as_ref()?.coordinator.read(|state| state.get(&key))?.1;
         Some((key, record))
     }
@@ -311,7 +312,7 @@ fn describe(cluster: &Cluster) -> String {
             (true, true) => "",
         };
         let stale_records =
-            if status.stale_records > 0 { format!(" lags {}", status.stale_records) } else { String::new() };
+            if status.stale_records > 0 { format!(" stale {}", status.stale_records) } else { String::new() };
         Some(format!("{}{state}:{}{stale_records}", id.0, status.revision))
     };
     let nodes: Vec<_> = cluster.own_nodes().into_iter().filter_map(node).collect();

@@ -2,7 +2,7 @@
 
 use strongroom_model::{Error, Handle, Role, UserName};
 
-use super::{CommitConstraint, Key, Record};
+use super::{CommitConstraint, Record, RecordKey};
 
 /// The number of a committed change. A record's version is the revision that last wrote it.
 pub type Revision = u64;
@@ -36,7 +36,7 @@ impl Expect {
 #[derive(Clone, Debug)]
 pub struct Write {
     /// The record's key.
-    pub key: Key,
+    pub key: RecordKey,
     /// The expected version of the record at the commit.
     pub expect: Expect,
     /// Its new content.
@@ -49,27 +49,27 @@ pub struct Change {
     /// The writes; at most one per key.
     pub writes: Vec<Write>,
     /// Records that the change depends on without writing them, with their expected versions.
-    pub checks: Vec<(Key, Expect)>,
+    pub checks: Vec<(RecordKey, Expect)>,
     /// Conditions that the whole state must meet after the change.
     pub constraints: Vec<CommitConstraint>,
 }
 
 impl Change {
     /// Creates a change of one record.
-    pub fn of(key: Key, expect: Expect, record: Option<Record>) -> Self {
+    pub fn of(key: RecordKey, expect: Expect, record: Option<Record>) -> Self {
         Self::default().and(key, expect, record)
     }
 
     /// Adds a write.
     #[must_use]
-    pub fn and(mut self, key: Key, expect: Expect, record: Option<Record>) -> Self {
+    pub fn and(mut self, key: RecordKey, expect: Expect, record: Option<Record>) -> Self {
         self.writes.push(Write { key, expect, record });
         self
     }
 
     /// Adds a check of a record that it doesn't write.
     #[must_use]
-    pub fn given(mut self, key: Key, expect: Expect) -> Self {
+    pub fn given(mut self, key: RecordKey, expect: Expect) -> Self {
         self.checks.push((key, expect));
         self
     }
@@ -88,7 +88,7 @@ pub struct Committed {
     /// The number of the change: that of the previous one plus 1.
     pub revision: Revision,
     /// The written records; `None` for deleted ones.
-    pub writes: Vec<(Key, Option<Record>)>,
+    pub writes: Vec<(RecordKey, Option<Record>)>,
 }
 
 /// The reasons why a change isn't committed. No part of it is then.
@@ -102,7 +102,7 @@ pub enum CommitError {
 
 /// A node's connection to its cluster.
 pub trait ClusterHandle: Send + Sync {
-    /// Makes a change durable and applies it to all reachable nodes, this one included, before it returns. Must not be called
+    /// Makes a change durable and applies it to all connected nodes, this one included, before it returns. Must not be called
     /// with a lock on the node's replica.
     ///
     /// # Errors
@@ -124,14 +124,14 @@ pub trait ClusterHandle: Send + Sync {
     /// request.
     fn epoch(&self) -> u64;
 
-    /// Returns how many nodes have all committed changes. Called for requests that use token keys, if the client requires that
+    /// Returns how many nodes are connected. Called for requests that use token keys, if the client requires that
     /// two nodes have them.
-    fn reachable(&self) -> usize;
+    fn connected_count(&self) -> usize;
 
-    /// Returns whether this node receives changes. If not, its state may be out of date.
+    /// Returns whether this node receives changes. If not, its state may be stale.
     fn is_connected(&self) -> bool;
 
-    /// Returns the last revision that all nodes have which may answer. Called for each request.
+    /// Returns the last revision that every node has. Nodes that may not answer don't count. Called for each request.
     fn settled(&self) -> Revision {
         Revision::MAX
     }
@@ -140,24 +140,24 @@ pub trait ClusterHandle: Send + Sync {
     /// could see a change on one node, and then its absence on another.
     fn settle(&self, _revision: Revision) {}
 
-    /// Checks that this node has the current versions of these records of users and policy.
+    /// Checks that none of these records of users and policy is stale on this node.
     ///
     /// # Errors
     ///
     /// `CKR_FUNCTION_FAILED` if it missed a change of one while it was disconnected.
-    fn must_be_up_to_date(&self, _keys: &[Key]) -> Result<(), Error> {
+    fn must_not_be_stale(&self, _keys: &[RecordKey]) -> Result<(), Error> {
         Ok(())
     }
 
-    /// Returns whether a user is logged in on another reachable node.
+    /// Returns whether a user is logged in on another connected node.
     fn is_logged_in(&self, _role: Role, _user: &UserName) -> bool {
         false
     }
 
-    /// Copies a user's record and the policy to the nodes that missed changes of them.
+    /// Copies a user's record and the policy to the nodes on which they are stale.
     ///
     /// # Errors
     ///
-    /// `CKR_ARGUMENTS_BAD` if there's no such user, `CKR_DEVICE_ERROR` if a node can't be reached.
+    /// `CKR_ARGUMENTS_BAD` if there's no such user, `CKR_DEVICE_ERROR` if a node is disconnected.
     fn replicate_user(&self, role: Role, user: &UserName) -> Result<(), Error>;
 }

@@ -8,7 +8,8 @@ use strongroom_wire::{Login, Response};
 use crate::access::Caller;
 use crate::cluster_limits::ClusterLimit;
 use crate::quorum::Approved;
-use crate::state::{Change, CommitConstraint, Expect, Key, Policy, Record, Replica, User};
+use crate::state::{Change, CommitConstraint, Expect, Policy, Record, RecordKey, Replica, User};
+use crate::users::permissions::Permission;
 
 /// The most keys that are unshared when a user is deleted, so that the change stays small.
 const MAX_UNSHARED: usize = 4096;
@@ -26,7 +27,7 @@ impl Caller<'_> {
                 "the role of a new user must be admin or crypto-user",
             ));
         }
-        self.must_have_current_policy()?;
+        self.policy_must_not_be_stale()?;
         self.check_new_password(&login.password)?;
         let user = Arc::new(User::with_password(&login.password)?);
         self.commit(|replica| {
@@ -51,7 +52,7 @@ impl Caller<'_> {
         let other = if role == Role::Admin { Role::CryptoUser } else { Role::Admin };
         let change = Change::default()
             .and_user(role, name, None, Some(Arc::clone(user)))
-            .given(Key::User(other, name.clone()), Expect::Absent)
+            .given(RecordKey::User(other, name.clone()), Expect::Absent)
             .demanding(limit.constraint());
         Ok(match role {
             Role::CryptoUser => change.and_default_user(replica, name),
@@ -62,7 +63,7 @@ impl Caller<'_> {
     /// Deletes a user with its quorum tokens and failed logins, and unshares the keys that are shared with it: a later user with
     /// the same name mustn't get them.
     pub(crate) fn delete_user(&self, role: Role, name: &UserName) -> Result<Response> {
-        self.must_have_current_policy()?;
+        self.policy_must_not_be_stale()?;
         self.check_logged_out(role, name)?;
         self.commit(|replica| {
             let approval = self.officers_approval(replica, Service::User)?;
@@ -107,7 +108,7 @@ impl Caller<'_> {
         let own = (principal.role, &principal.user) == (role, name);
         self.check_new_password(&login.password)?;
         if !own || deregister {
-            self.must_have_current_policy()?;
+            self.policy_must_not_be_stale()?;
         }
         if !own {
             self.check_logged_out(role, name)?;
@@ -130,7 +131,7 @@ impl Caller<'_> {
     ) -> Result<()> {
         let fresh = User::with_password(new)?;
         let (epoch, own) = (own, own.is_some());
-        let by_officer = !own || role == Role::Admin;
+        let unlocks = !own || Permission::ManageUsers.is_granted(Some(role), self.profile);
         self.commit(|replica| {
             let approval =
                 if own { Approved::default() } else { self.officers_approval(replica, Service::User)? };
@@ -144,7 +145,7 @@ impl Caller<'_> {
             let reset = deregister || (!own && old.value.mfa);
             let checks = if reset { self.check_approvers_without(replica, role, name)? } else { Vec::new() };
             let user = User {
-                failures: if by_officer { 0 } else { old.value.failures },
+                failures: if unlocks { 0 } else { old.value.failures },
                 public_key: old.value.public_key.clone().filter(|_| !reset),
                 mfa: old.value.mfa && !reset,
                 ..fresh.clone()
@@ -153,14 +154,14 @@ impl Caller<'_> {
                 .and_user(role, name, Some(old), Some(Arc::new(user)))
                 .without_tokens(replica, |token| (token.role, &token.user) == (role, name));
             change.checks.extend(checks);
-            if by_officer {
+            if unlocks {
                 change = change.without_failures(replica, role, name);
             }
             Ok((change.approved(approval), ()))
         })
     }
 
-    /// Checks that a user isn't logged in. On CloudHSM nobody can delete or change a user who is. Logins on unreachable nodes
+    /// Checks that a user isn't logged in. On CloudHSM nobody can delete or change a user who is. Logins on disconnected nodes
     /// don't count; there the user's tickets become invalid instead.
     fn check_logged_out(&self, role: Role, name: &UserName) -> Result<()> {
         if self.node.profile() == Profile::CloudHsm
@@ -196,7 +197,7 @@ fn without_shares(replica: &Replica, mut change: Change, name: &UserName) -> Res
         }
         let object = object.with_attributes(object.attributes.clone()).with_terms(terms);
         let (expect, object) = (Expect::Version(record.version), Record::Object(Arc::new(object)));
-        change = change.and(Key::Object(handle), expect, Some(object));
+        change = change.and(RecordKey::Object(handle), expect, Some(object));
     }
     Ok(change)
 }

@@ -18,7 +18,7 @@ fn main() {
     let workspace = manifest.ancestors().nth(2).expect("the workspace");
     let mut build = Command::new(env::var_os("CARGO").expect("cargo sets it"));
     build.current_dir(workspace).args(["build", "--release", "--locked", "--package", "strongroom-pkcs11"]);
-    build.args(["--config", "profile.release.debug=0", "--config", "profile.release.strip=true"]);
+    build.args(["--config", "profile.release.strip=true"]);
     build.arg("--target-dir").arg(&target);
     // These are about the package that is being built.
     for (name, _) in env::vars_os() {

@@ -1,4 +1,4 @@
-//! All limits. Exceeding one gives an error.
+//! The limits of PKCS#11 and the profiles that several files need. Exceeding one gives an error.
 
 use crate::{HsmType, Profile, ProfileSettings};
 

@@ -21,7 +21,7 @@ mod sled_store;
 
 pub use error::StoreError;
 pub use etcd::{Commit, News, SharedStore};
-pub use follower::{StoreFollower, Update, check_current, settle, update, wait_for_other};
+pub use follower::StoreFollower;
 pub use memory::{Fault, MemoryStore};
 pub use records::{Attempt, RecordSet, Records, RecordsError};
 pub use sled_store::SledStore;

@@ -89,7 +89,7 @@ impl SledStore {
         disk::settle(&data)?;
 
         let (database, state, index) = read(&dir).or_else(|error| match error {
-            // What is read without sled's snapshot is compared with the commit marker like anything else.
+            // The commit marker also checks what is read without sled's snapshot.
             StoreError::Damaged { .. } => {
                 tracing::warn!(%error, "trying again without sled's snapshot");
                 disk::remove_all_snapshots(&dir)?;
@@ -288,7 +288,7 @@ impl Inner {
     fn poison(&mut self, error: StoreError) -> StoreError {
         tracing::error!(%error, "the store accepts nothing any more");
         self.poisoned = true;
-        // Open, sled would go on moving pages about. Closing may take as long as a broken disk likes.
+        // An open database would still move pages. Closing it can hang on a broken disk, so another thread does it.
         if let Some(database) = self.database.take() {
             std::thread::spawn(move || drop(database));
         }

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
-use common::{Model, acknowledged, be_writer, changes, copy_dir, copy_store, spawn_writer, witness};
+use common::{Model, acknowledged, be_writer, changes, copy_dir, copy_store, spawn_writer, commit_marker};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use strongroom_store::{Revision, SledStore, Store, StoreError};
@@ -26,7 +26,7 @@ struct Image {
     seed: u64,
     /// The state at the end.
     dir: PathBuf,
-    /// The state at about half of it, with its witness.
+    /// The state at about half of it, with its commit marker.
     old: PathBuf,
     model: Model,
 }
@@ -79,12 +79,12 @@ const FAULTS: &[(&str, Fault)] = &[
         fs::remove_dir_all(dir).unwrap();
         copy_dir(&image.old, dir);
     }),
-    ("witness: flip a bit", |dir, _, rng| flip(&witness(dir), u64::MAX, rng)),
-    ("witness: cut", |dir, _, rng| cut(&witness(dir), rng.random_range(1..PAGE * 2))),
-    ("witness: zeroed", |dir, _, _| overwrite(&witness(dir), 0, &[0; PAGE as usize * 2])),
-    ("witness: gone", |dir, _, _| fs::remove_file(witness(dir)).unwrap()),
-    ("witness: an old copy", |dir, image, _| {
-        fs::copy(witness(&image.old), witness(dir)).unwrap();
+    ("commit marker: flip a bit", |dir, _, rng| flip(&commit_marker(dir), u64::MAX, rng)),
+    ("commit marker: cut", |dir, _, rng| cut(&commit_marker(dir), rng.random_range(1..PAGE * 2))),
+    ("commit marker: zeroed", |dir, _, _| overwrite(&commit_marker(dir), 0, &[0; PAGE as usize * 2])),
+    ("commit marker: gone", |dir, _, _| fs::remove_file(commit_marker(dir)).unwrap()),
+    ("commit marker: an old copy", |dir, image, _| {
+        fs::copy(commit_marker(&image.old), commit_marker(dir)).unwrap();
     }),
 ];
 
@@ -125,10 +125,10 @@ fn damage_is_refused_or_without_effect() {
         ("snapshot: cut", &["complete"]),
         ("snapshot: gone", &["complete"]),
         ("snapshot: unfinished", &["complete"]),
-        ("witness: flip a bit", &["complete"]),
-        ("witness: zeroed", &["damaged"]),
-        ("witness: gone", &["damaged"]),
-        ("witness: an old copy", &["damaged"]),
+        ("commit marker: flip a bit", &["complete"]),
+        ("commit marker: zeroed", &["damaged"]),
+        ("commit marker: gone", &["damaged"]),
+        ("commit marker: an old copy", &["damaged"]),
     ] {
         let verdicts = &tally[name];
         assert!(verdicts.keys().all(|verdict| expected.contains(verdict)), "{name}: {verdicts:?}");

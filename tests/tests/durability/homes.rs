@@ -90,7 +90,7 @@ fn a_damaged_store_is_refused_by_name_and_with_a_remedy() {
 }
 
 #[test]
-fn a_store_that_is_gone_or_older_than_its_witness_is_refused() {
+fn a_store_that_is_gone_or_older_than_its_commit_marker_is_refused() {
     let mut cluster = Cluster::start();
     cluster.stop();
     let (store, kept) = (cluster.home().join("clusters/default"), cluster.folder().join("kept"));
@@ -130,8 +130,8 @@ fn files(folder: &Path) -> Vec<PathBuf> {
             if path.is_dir() { folders.push(path) } else { files.push(path) }
         }
     }
-    let witness = folder.with_extension("witness");
-    files.extend(witness.is_file().then_some(witness));
+    let marker = folder.with_extension("witness");
+    files.extend(marker.is_file().then_some(marker));
     files
 }
 

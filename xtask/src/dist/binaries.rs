@@ -29,6 +29,8 @@ pub(super) fn build(python: &Path) -> Result<PathBuf, Failure> {
     path.push(env::var_os("PATH").unwrap_or_default());
     let mut build = cargo(&["zigbuild", "--release", "--locked", "--target", &format!("{triple}.{GLIBC}")]);
     build.args(["--package", "strongroom", "--package", "strongroom-pkcs11"]).args(FEATURES);
+    // For the archive of symbols.
+    build.env("CARGO_PROFILE_RELEASE_DEBUG", "1");
     build.arg("--target-dir").arg(&folder);
     step("build for old systems", build.env("PATH", path))?;
     Ok(folder.join(triple).join("release"))

@@ -7,7 +7,7 @@ use crate::{MAX_KEY, MAX_VALUE};
 #[derive(Debug, Default)]
 pub(super) struct Hooks {
     fail_flush: bool,
-    /// The witness's revision at each flush of the data.
+    /// The commit marker's revision at each flush of the data.
     flushes: Vec<Revision>,
 }
 
@@ -23,7 +23,7 @@ fn put(key: &str, value: &str) -> Vec<Write> {
 }
 
 #[test]
-fn data_is_flushed_once_per_commit_and_before_the_witness() {
+fn data_is_flushed_once_per_commit_and_before_the_commit_marker() {
     let home = tempfile::tempdir().unwrap();
     let store = SledStore::open(&home.path().join("store")).unwrap();
     store.commit(0, &[put("a", "1"), put("b", "1"), put("c", "1")]).unwrap();

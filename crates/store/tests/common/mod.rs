@@ -102,10 +102,10 @@ pub(crate) fn acknowledged(line: &str) -> Option<Revision> {
     line.rsplit_once("ack ").map(|(_, revision)| revision.parse().unwrap())
 }
 
-/// Copies a store, directory and witness.
+/// Copies a store, directory and commit marker.
 pub(crate) fn copy_store(from: &Path, to: &Path) {
     copy_dir(from, to);
-    std::fs::copy(witness(from), witness(to)).unwrap();
+    std::fs::copy(commit_marker(from), commit_marker(to)).unwrap();
 }
 
 pub(crate) fn copy_dir(from: &Path, to: &Path) {
@@ -121,7 +121,7 @@ pub(crate) fn copy_dir(from: &Path, to: &Path) {
     }
 }
 
-/// The witness of the store in `dir`.
-pub(crate) fn witness(dir: &Path) -> PathBuf {
+/// The commit marker of the store in `dir`.
+pub(crate) fn commit_marker(dir: &Path) -> PathBuf {
     dir.with_extension("witness")
 }

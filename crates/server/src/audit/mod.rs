@@ -7,6 +7,7 @@
 
 mod chain;
 mod files;
+mod flaw;
 mod logs;
 mod record;
 mod settler;

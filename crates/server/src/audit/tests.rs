@@ -10,6 +10,7 @@ use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{NodeId, Role};
 use strongroom_node::audit::{AuditSink, Event, HsmReturn, NODE_SESSION, opcode};
 
+use super::flaw::Flaw;
 use super::settler::Settler;
 use super::sink::{FileSink, Found};
 use super::*;
@@ -64,10 +65,9 @@ impl Bench {
     }
 
     #[track_caller]
-    fn assert_found(&self, what: &str) {
+    fn assert_found(&self, is_wanted: impl Fn(&Flaw) -> bool) {
         let report = self.check();
-        let found = report.problems.iter().any(|problem| problem.what.contains(what));
-        assert!(found, "{what:?} isn't among {:?}", report.problems);
+        assert!(report.problems.iter().any(|problem| is_wanted(&problem.what)), "{:?}", report.problems);
     }
 }
 
@@ -202,11 +202,11 @@ fn problems_say_which_record_it_is() {
     let mut changed = lines(&bench.log());
     changed.drain(1..3);
     fs::write(bench.log(), changed.concat()).unwrap();
-    bench.assert_found("records 0x1 to 0x2 are missing");
+    bench.assert_found(|flaw| flaw.to_string() == "records 0x1 to 0x2 are missing");
     let problem = &bench.check().problems[0];
     assert_eq!((problem.file.as_str(), problem.line), ("00000000.log", 2));
     fs::write(bench.log(), &lines(&bench.log())[0]).unwrap();
-    bench.assert_found("records 0x1 to 0x4 are missing");
+    bench.assert_found(|flaw| *flaw == Flaw::Missing { first: 1, last: 4 });
 }
 
 #[test]
@@ -220,9 +220,9 @@ fn another_stream_is_no_substitute() {
     fs::copy(other.log(), bench.log()).unwrap();
     assert!(!bench.check().is_clean());
     fs::copy(other.head(), bench.head()).unwrap();
-    bench.assert_found("another stream");
+    bench.assert_found(|flaw| matches!(flaw, Flaw::OtherStream { .. }));
     fs::write(bench.log(), log).unwrap();
-    bench.assert_found("another stream");
+    bench.assert_found(|flaw| matches!(flaw, Flaw::OtherHead { .. }));
     fs::write(bench.head(), head).unwrap();
     bench.assert_clean(5);
     // Nor is one under another root key.
@@ -277,7 +277,7 @@ fn an_old_head_is_found() {
     assert!(bench.check().is_clean());
     sink.write(&[event(99)]).unwrap();
     fs::write(bench.head(), &old).unwrap();
-    bench.assert_found("an old one");
+    bench.assert_found(|flaw| matches!(flaw, Flaw::OldHead { .. }));
 }
 
 #[test]
@@ -294,11 +294,11 @@ fn what_is_known_from_elsewhere_must_be_there() {
     fs::write(bench.log(), &log).unwrap();
     fs::write(bench.head(), &head).unwrap();
     assert!(bench.check().is_clean());
-    assert!(check().problems[0].what.contains("known to have been written"));
+    assert_eq!(check().problems[0].what, Flaw::KnownRecordMissing { sequence: 5 });
     // And goes on.
     drop(sink);
     bench.open(1).0.write(&[event(66)]).unwrap();
-    assert!(check().problems[0].what.contains("known to have been written"));
+    assert_eq!(check().problems[0].what, Flaw::KnownRecordDiffers { sequence: 5 });
 }
 
 #[test]
@@ -331,12 +331,13 @@ fn damage_that_a_start_finds_is_told_for_good() {
             drop(sink);
             let report = bench.check();
             assert!(
-                report.problems.iter().any(|problem| problem.what.contains("tells of damage")),
+                report.problems.iter().any(|problem| matches!(problem.what, Flaw::EarlierDamage { .. })),
                 "{name}, start {boot}: {:?}",
                 report.problems
             );
             // What is written afterwards is whole, and told of once.
-            let told = report.problems.iter().filter(|problem| problem.what.contains("tells of damage"));
+            let told =
+                report.problems.iter().filter(|problem| matches!(problem.what, Flaw::EarlierDamage { .. }));
             assert_eq!(told.count(), 1, "{name}: {:?}", report.problems);
             assert!(report.last.unwrap().sequence >= 5 + boot, "{name}");
         }
@@ -367,7 +368,7 @@ fn a_stream_goes_on_over_files() {
     let first = lines(&bench.dir.join("00000001.log"));
     let first = stored(str::from_utf8(first[0].trim_ascii()).unwrap()).unwrap().sequence;
     fs::remove_file(bench.log()).unwrap();
-    bench.assert_found(&format!("records 0x0 to {:#x} are missing", first - 1));
+    bench.assert_found(|flaw| *flaw == Flaw::Missing { first: 0, last: first - 1 });
     let report = verify(&bench.key, &bench.stream(), Some(HSM), first, &[]);
     assert!(report.is_clean(), "{:?}", report.problems);
     // A file in the middle is missed.
@@ -431,7 +432,10 @@ fn an_unwritable_log_refuses_and_loses_nothing() {
     (0..MAX_PENDING as u64 + 7).for_each(|at| assert!(sink.write(&[event(at)]).is_err()));
     sink.break_for_test(false);
     sink.write(&[event(1)]).unwrap();
-    bench.assert_found("8 events weren't kept");
+    // The note is stored in the log.
+    bench.assert_found(
+        |flaw| matches!(flaw, Flaw::EarlierDamage { note, .. } if note.contains("8 events weren't kept")),
+    );
 }
 
 #[test]

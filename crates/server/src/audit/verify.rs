@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::MAX_GROUP;
 use super::chain::{ChainKey, Hash, Head, START, hash, hex, unhex};
 use super::files::Stream;
+use super::flaw::Flaw;
 use super::record::Record;
 
 /// The greatest number of problems in a report. Further ones are only counted.
@@ -21,8 +22,8 @@ pub struct Problem {
     pub file: String,
     /// The number of the line, from 1; 0 for none.
     pub line: usize,
-    /// A description.
-    pub what: String,
+    /// What is wrong.
+    pub what: Flaw,
 }
 
 /// The result of a check.
@@ -81,7 +82,7 @@ pub fn verify_export(
     let mut strays = Report::default();
     for (at, line) in lines() {
         let Some(line) = line.strip_suffix(b"\n") else {
-            strays.complain(FILE, at + 1, "the line has no end");
+            strays.complain(FILE, at + 1, Flaw::NoLineEnd);
             continue;
         };
         if key.open_head(line).is_some() {
@@ -89,7 +90,7 @@ pub fn verify_export(
         }
         // Where a line belongs is believed when its MAC is right. That others are gone is found by their numbers.
         let Some(Record { hsm, .. }) = key.open(line) else {
-            strays.complain(FILE, at + 1, NOT_WRITTEN);
+            strays.complain(FILE, at + 1, Flaw::Changed);
             continue;
         };
         let new = || {
@@ -102,17 +103,12 @@ pub fn verify_export(
     for (hsm, head) in
         heads.iter().filter(|(hsm, head)| !checkers.contains_key(*hsm) && head.sequence.is_some())
     {
-        let what = format!(
-            "of the stream {hsm} only the end is there: {}",
-            missing(from, head.sequence.unwrap_or(from))
-        );
+        let what = Flaw::OnlyHead { hsm: hsm.clone(), first: from, last: head.sequence.unwrap_or(from) };
         strays.complain(FILE, 0, what);
     }
     let strays = (!strays.is_clean()).then_some(strays);
     checkers.into_values().map(Checker::finish).chain(strays).collect()
 }
-
-const NOT_WRITTEN: &str = "this isn't as it was written";
 
 impl Report {
     /// Returns whether there are no problems.
@@ -120,9 +116,9 @@ impl Report {
         self.problems.is_empty()
     }
 
-    fn complain(&mut self, file: &str, line: usize, what: impl Into<String>) {
+    fn complain(&mut self, file: &str, line: usize, what: Flaw) {
         if self.problems.len() < MAX_PROBLEMS {
-            self.problems.push(Problem { file: file.to_owned(), line, what: what.into() });
+            self.problems.push(Problem { file: file.to_owned(), line, what });
         } else {
             self.more += 1;
         }
@@ -195,29 +191,27 @@ impl<'a> Checker<'a> {
             match line.strip_suffix(b"\n") {
                 Some(line) => self.line(name, at + 1, line),
                 None if is_last => self.report.unfinished = true,
-                None => self.lost_track(name, at + 1, "the line has no end"),
+                None => self.lost_track(name, at + 1, Flaw::NoLineEnd),
             }
         }
     }
 
     fn line(&mut self, file: &str, at: usize, line: &[u8]) {
-        let Some(record) = self.key.open(line) else { return self.lost_track(file, at, NOT_WRITTEN) };
+        let Some(record) = self.key.open(line) else { return self.lost_track(file, at, Flaw::Changed) };
         let sequence = record.sequence;
         if !self.belongs(&record.hsm) {
-            let what = format!("record {sequence:#x} is of another stream, {}", record.hsm);
-            return self.lost_track(file, at, &what);
+            return self.lost_track(file, at, Flaw::OtherStream { sequence, hsm: record.hsm });
         }
         let complaint = match self.expected {
             Some(expected) if sequence < expected => {
-                let what = format!("record {sequence:#x} again, or out of its place");
-                return self.lost_track(file, at, &what);
+                return self.lost_track(file, at, Flaw::OutOfPlace { sequence });
             }
             Some(expected) if sequence > expected.saturating_add(self.slack) => {
-                Some(missing(expected, sequence - 1))
+                Some(Flaw::Missing { first: expected, last: sequence - 1 })
             }
-            None if sequence > self.from => Some(missing(self.from, sequence - 1)),
+            None if sequence > self.from => Some(Flaw::Missing { first: self.from, last: sequence - 1 }),
             _ => (self.previous.is_some_and(|previous| unhex(&record.previous) != Some(previous)))
-                .then(|| format!("record {sequence:#x} doesn't follow the one before it")),
+                .then_some(Flaw::BrokenChain { sequence }),
         };
         if let Some(what) = complaint {
             self.report.complain(file, at, what);
@@ -229,20 +223,18 @@ impl<'a> Checker<'a> {
     fn look_at(&mut self, file: &str, at: usize, record: &Record, hash: &Hash) {
         let sequence = record.sequence;
         if record.reboot_counter < self.reboot_counter {
-            let what = format!("record {sequence:#x} has a lower reboot counter than the one before it");
-            self.report.complain(file, at, what);
+            self.report.complain(file, at, Flaw::LowerRebootCounter { sequence });
         }
         if self.recalls_damage && record.opcode_name() == DAMAGED {
-            let note = record.note.as_deref().unwrap_or_default();
-            self.report.complain(file, at, format!("record {sequence:#x} tells of damage before it: {note}"));
+            let note = record.note.clone().unwrap_or_default();
+            self.report.complain(file, at, Flaw::EarlierDamage { sequence, note });
         }
         let of_head =
             self.head.iter().flatten().any(|head| head.sequence == Some(sequence) && head.hash != *hash);
         if of_head
             || self.anchors.iter().any(|anchor| anchor.sequence == sequence && anchor.hash != hex(hash))
         {
-            let what = format!("record {sequence:#x} isn't the one that is known to have been written");
-            self.report.complain(file, at, what);
+            self.report.complain(file, at, Flaw::KnownRecordDiffers { sequence });
         }
         self.report.records += 1;
         self.report.first.get_or_insert(sequence);
@@ -257,15 +249,17 @@ impl<'a> Checker<'a> {
     pub(super) fn finish(mut self) -> Report {
         let last = self.last.map(|(sequence, _)| sequence);
         let complaint = match &self.head {
-            None => Some("it's missing, so it isn't known where the stream ends".to_owned()),
-            Some(None) => Some(NOT_WRITTEN.to_owned()),
+            None => Some(Flaw::NoHead),
+            Some(None) => Some(Flaw::Changed),
             Some(Some(head)) => {
                 let (hsm, end) = (head.hsm.clone(), head.sequence);
                 if !self.belongs(&hsm) {
-                    Some(format!("this is the end of another stream, {hsm}"))
+                    Some(Flaw::OtherHead { hsm })
                 } else {
-                    end.filter(|end| last.is_none_or(|last| last < *end))
-                        .map(|end| missing(last.map_or(self.from.min(end), |last| last + 1), end))
+                    end.filter(|end| last.is_none_or(|last| last < *end)).map(|end| Flaw::Missing {
+                        first: last.map_or(self.from.min(end), |last| last + 1),
+                        last: end,
+                    })
                 }
             }
         };
@@ -277,15 +271,10 @@ impl<'a> Checker<'a> {
         if let (Some(written), Some(last)) = (written, last)
             && last >= written.saturating_add(MAX_GROUP as u64)
         {
-            let what = format!(
-                "it's an old one: {written:#x} records were written by it, and there are {:#x}",
-                last + 1
-            );
-            self.report.complain(HEAD, 1, what);
+            self.report.complain(HEAD, 1, Flaw::OldHead { written, found: last + 1 });
         }
         for anchor in self.anchors.iter().filter(|anchor| last.is_none_or(|last| anchor.sequence > last)) {
-            let what = format!("record {:#x} is known to have been written and isn't there", anchor.sequence);
-            self.report.complain(HEAD, 0, what);
+            self.report.complain(HEAD, 0, Flaw::KnownRecordMissing { sequence: anchor.sequence });
         }
         self.report.last = self.last.map(|(sequence, hash)| Anchor { sequence, hash: hex(&hash) });
         self.report
@@ -304,17 +293,9 @@ impl<'a> Checker<'a> {
     }
 
     /// Reports a problem after which the next record needn't follow the previous one.
-    fn lost_track(&mut self, file: &str, at: usize, what: &str) {
+    fn lost_track(&mut self, file: &str, at: usize, what: Flaw) {
         self.report.complain(file, at, what);
         self.previous = None;
         self.slack += 1;
-    }
-}
-
-fn missing(first: u64, last: u64) -> String {
-    if first == last {
-        format!("record {first:#x} is missing")
-    } else {
-        format!("records {first:#x} to {last:#x} are missing")
     }
 }

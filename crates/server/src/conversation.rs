@@ -201,7 +201,7 @@ impl Conversation<'_> {
         }
         let request = decode(body);
         self.frames.wipe();
-        // A client whose socket is closed relies on it that no further request is begun.
+        // After its socket is closed, a client assumes that the node begins no further request.
         if self.guard.is_severed() {
             return Err(Ended::Broken);
         }

@@ -55,7 +55,7 @@ struct ChangeLock {
 struct NodeEntry {
     /// `None` while the node is stopped.
     running: Option<Running>,
-    is_cut: bool,
+    is_disconnected: bool,
     interceptor: Arc<Interceptor>,
 }
 
@@ -197,12 +197,12 @@ impl ClusterService {
         nodes.extend(self.cluster.other_nodes().into_iter().map(|other| NodeStatus {
             node: other.node,
             socket: PathBuf::new(),
-            state: if other.connected { NodeState::Running } else { NodeState::Cut },
+            state: if other.connected { NodeState::Running } else { NodeState::Disconnected },
             faults: Vec::new(),
             revision: 0,
             connections: 0,
             requests: 0,
-            lags: 0,
+            stale_records: 0,
             address: other.address.and_then(|address| address.parse().ok()),
             machine: Some(other.machine),
         }));
@@ -258,8 +258,11 @@ impl ClusterService {
             tracing::error!("{} can't be reached over TCP: {error}; {}", self.name_of(id), free_the_port(id));
         }
         let mut node_entries = self.node_entries.lock();
-        let node_entry =
-            node_entries.entry(id).or_insert(NodeEntry { running: None, is_cut: false, interceptor });
+        let node_entry = node_entries.entry(id).or_insert(NodeEntry {
+            running: None,
+            is_disconnected: false,
+            interceptor,
+        });
         node_entry.running = Some(Running { node, listener });
         Ok(())
     }
@@ -268,7 +271,7 @@ impl ClusterService {
         let running = node_entry.running.as_ref();
         let state = match running {
             None => NodeState::Stopped,
-            Some(_) if node_entry.is_cut => NodeState::Cut,
+            Some(_) if node_entry.is_disconnected => NodeState::Disconnected,
             Some(_) => NodeState::Running,
         };
         let address = self.address(id);
@@ -282,7 +285,7 @@ impl ClusterService {
             revision: running.map_or(0, |running| running.node.revision()),
             connections: running.map_or(0, |running| running.listener.connection_count() as u64),
             requests: running.map_or(0, |running| running.listener.request_count()),
-            lags: self.cluster.node_status(id).map_or(0, |status| status.stale_records as u64),
+            stale_records: self.cluster.node_status(id).map_or(0, |status| status.stale_records as u64),
             address,
             machine: None,
         }

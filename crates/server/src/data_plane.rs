@@ -45,7 +45,7 @@ impl DataPlane for RealPlane {
         let placed = |node: &NodeStatus| PlacedNode {
             node: node.node,
             address: node.address.map_or(Ipv4Addr::UNSPECIFIED, |address| *address.ip()),
-            is_well: node.state == NodeState::Running && node.lags == 0,
+            is_well: node.state == NodeState::Running && node.stale_records == 0,
             is_here: node.machine.is_none(),
         };
         Some(status.nodes.iter().map(placed).collect())

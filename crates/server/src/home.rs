@@ -106,6 +106,16 @@ impl Home {
         self.clusters().join(name)
     }
 
+    /// The commit marker of a cluster's store.
+    pub(crate) fn commit_marker(&self, name: &str) -> PathBuf {
+        self.clusters().join(format!("{name}.witness"))
+    }
+
+    /// The commit marker of a cluster in etcd.
+    pub(crate) fn shared_commit_marker(&self, name: &str) -> PathBuf {
+        self.shared().join(format!("{name}.witness"))
+    }
+
     /// The clusters' backups.
     pub fn backups(&self) -> PathBuf {
         self.0.join("backups")

@@ -175,7 +175,7 @@ mod tests {
             revision: 0,
             connections: 0,
             requests: 0,
-            lags: 0,
+            stale_records: 0,
             address: None,
             machine: None,
         };

@@ -276,7 +276,8 @@ impl Session {
     fn has_lagging_node(&self) -> bool {
         let Ok(Some(status)) = daemon::status(self.home()) else { return false };
         let own = status.clusters.iter().filter(|cluster| cluster.name == self.cluster());
-        own.flat_map(|cluster| &cluster.nodes).any(|node| node.lags > 0 || node.state == NodeState::Cut)
+        own.flat_map(|cluster| &cluster.nodes)
+            .any(|node| node.stale_records > 0 || node.state == NodeState::Disconnected)
     }
 
     /// Returns the failure for a password that may still be right on other nodes.

@@ -24,8 +24,8 @@ impl ClusterService {
                 self.start_node(id)?;
                 self.listen_for_tls(id)?;
             }
-            Fault::Cut => self.cut(id, true)?,
-            Fault::Heal => self.cut(id, false)?,
+            Fault::Cut => self.set_disconnected(id, true)?,
+            Fault::Heal => self.set_disconnected(id, false)?,
             Fault::Delay { ms } if ms > MAX_DELAY_MS => {
                 return Err(format!("answers can be delayed by at most {MAX_DELAY_MS} ms, not {ms}"));
             }
@@ -42,7 +42,7 @@ impl ClusterService {
                         InjectedFaults { is_watched: injected.is_watched, ..InjectedFaults::default() };
                 });
                 self.start_node(id)?;
-                self.cut(id, false)?;
+                self.set_disconnected(id, false)?;
                 // Another program uses the port. `strongroom status` shows that.
                 if let Err(problem) = self.listen_for_tls(id) {
                     tracing::warn!("{name}: {problem}");
@@ -101,12 +101,17 @@ impl ClusterService {
         }
     }
 
-    fn cut(&self, id: NodeId, cut: bool) -> Result<(), String> {
-        match self.node_entries.lock().get_mut(&id).filter(|node_entry| node_entry.is_cut != cut) {
-            Some(node_entry) => node_entry.is_cut = cut,
+    fn set_disconnected(&self, id: NodeId, disconnected: bool) -> Result<(), String> {
+        match self
+            .node_entries
+            .lock()
+            .get_mut(&id)
+            .filter(|node_entry| node_entry.is_disconnected != disconnected)
+        {
+            Some(node_entry) => node_entry.is_disconnected = disconnected,
             None => return Ok(()),
         }
-        let done = if cut { self.cluster.cut(id) } else { self.cluster.heal(id) };
+        let done = if disconnected { self.cluster.cut(id) } else { self.cluster.heal(id) };
         done.map_err(|error| error.to_string())
     }
 
@@ -173,8 +178,8 @@ impl NodeEntry {
     /// Describes the node's faults. Each text continues a sentence that begins with "it".
     pub(super) fn faults_in_words(&self) -> Vec<String> {
         let stopped = self.running.is_none().then(|| "is stopped".to_owned());
-        let cut = self.is_cut.then(|| "is disconnected from its cluster".to_owned());
+        let disconnected = self.is_disconnected.then(|| "is disconnected from its cluster".to_owned());
         let injected = self.interceptor.faults.now().map(InjectedFaults::describe).unwrap_or_default();
-        stopped.into_iter().chain(cut).chain(injected).collect()
+        stopped.into_iter().chain(disconnected).chain(injected).collect()
     }
 }

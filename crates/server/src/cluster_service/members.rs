@@ -168,7 +168,7 @@ impl ClusterService {
         node_entries: &BTreeMap<NodeId, NodeEntry>,
         id: NodeId,
     ) -> Result<(), String> {
-        let worth = |node_entry: &NodeEntry| match (&node_entry.running, node_entry.is_cut) {
+        let worth = |node_entry: &NodeEntry| match (&node_entry.running, node_entry.is_disconnected) {
             (None, _) => 0,
             (Some(_), true) => 1,
             (Some(_), false) => 2,

@@ -284,7 +284,7 @@ pub struct NodeStatus {
     pub requests: u64,
     /// The number of users and policies that it has in an older version than the cluster. Under the profile `cloudhsm` they
     /// don't catch up by themselves.
-    pub lags: u64,
+    pub stale_records: u64,
     /// Its TCP address, if it has one.
     pub address: Option<SocketAddrV4>,
     /// The host name of its machine, if another one serves it. Its connections, requests and faults are known only there.
@@ -298,8 +298,8 @@ pub enum NodeState {
     Running,
     /// A fault has stopped it.
     Stopped,
-    /// A fault has disconnected it from its cluster.
-    Cut,
+    /// A fault has disconnected it from its cluster. Commands print this as `cut`.
+    Disconnected,
 }
 
 impl fmt::Display for NodeState {
@@ -307,7 +307,7 @@ impl fmt::Display for NodeState {
         f.write_str(match self {
             Self::Running => "running",
             Self::Stopped => "stopped",
-            Self::Cut => "cut",
+            Self::Disconnected => "cut",
         })
     }
 }

@@ -23,9 +23,8 @@ pub(super) fn unmark(home: &Home, name: &str) -> io::Result<()> {
 
 /// Deletes a cluster's files, and then its mark. The audit logs stay.
 pub(super) fn remove(home: &Home, name: &str) -> io::Result<()> {
-    let dir = home.cluster(name);
-    gone(fs::remove_file(dir.with_file_name(format!("{name}.witness"))))?;
-    gone(fs::remove_dir_all(&dir))?;
+    gone(fs::remove_file(home.commit_marker(name)))?;
+    gone(fs::remove_dir_all(home.cluster(name)))?;
     sync(&home.clusters())?;
     unmark(home, name)
 }
@@ -75,7 +74,7 @@ mod tests {
         for name in ["going", "half-gone", "staying"] {
             fs::create_dir(home.cluster(name)).unwrap();
             fs::write(home.cluster(name).join("db"), "content").unwrap();
-            fs::write(home.clusters().join(format!("{name}.witness")), "witness").unwrap();
+            fs::write(home.commit_marker(name), "marker").unwrap();
         }
         mark(&home, "going").unwrap();
         mark(&home, "half-gone").unwrap();

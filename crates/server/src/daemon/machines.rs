@@ -140,15 +140,15 @@ fn accepted(home: &Home, name: &str) -> PathBuf {
 /// [`ServeError`], also if this machine has acknowledged nothing of such a cluster.
 pub fn accept_older(home: &Home, cluster: &str) -> Result<(), ServeError> {
     let _lock = home.take()?;
-    let witness = home.shared().join(format!("{cluster}.witness"));
-    if !witness.exists() {
+    let commit_marker = home.shared_commit_marker(cluster);
+    if !commit_marker.exists() {
         let message = format!("this machine has no cluster {cluster} in etcd whose state it could miss");
         return Err(ServeError::Etcd(message));
     }
     let mark = accepted(home, cluster);
     fs::write(&mark, "").map_err(|error| ServeError::io("write", &mark, error))?;
     forget_acknowledged(home)?;
-    fs::remove_file(&witness).map_err(|error| ServeError::io("remove", &witness, error))
+    fs::remove_file(&commit_marker).map_err(|error| ServeError::io("remove", &commit_marker, error))
 }
 
 /// Shares the backups with other machines. Returns the thread that follows their list.

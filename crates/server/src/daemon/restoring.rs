@@ -71,7 +71,7 @@ impl SetAside {
     /// Moves the files of a cluster.
     fn take_cluster(&mut self, name: &str) -> io::Result<()> {
         self.take(self.home.cluster(name))?;
-        self.take(self.home.clusters().join(format!("{name}.witness")))?;
+        self.take(self.home.commit_marker(name))?;
         // The nodes of the new cluster begin logs of their own.
         self.take(self.home.audit_of(name))
     }

@@ -186,7 +186,7 @@ impl SharedStores {
     }
 
     fn memo(&self, name: &str) -> AcknowledgedFile {
-        AcknowledgedFile::new(&self.home.shared().join(format!("{name}.witness")))
+        AcknowledgedFile::new(&self.home.shared_commit_marker(name))
     }
 
     fn cluster_prefix(&self, name_key: &[u8]) -> Vec<u8> {

@@ -115,7 +115,7 @@ pub(super) fn json(node: &NodeStatus) -> Value {
         "revision": node.revision,
         "connections": node.connections,
         "requests": node.requests,
-        "lags": node.lags,
+        "lags": node.stale_records,
         "socket": node.socket,
         "address": node.address.map(|address| address.to_string()),
     })

@@ -64,9 +64,7 @@ impl Recorder {
 
     /// Tells modules that there is a new plan.
     pub(crate) fn count_plan(&self) {
-        if let Some(page) = self.page.get() {
-            page.flags().fetch_add(NEXT_PLAN, Ordering::Relaxed);
-        }
+        self.page().flags().fetch_add(NEXT_PLAN, Ordering::Relaxed);
     }
 
     /// Tells modules whether to announce calls.
@@ -75,12 +73,16 @@ impl Recorder {
     }
 
     fn set(&self, flag: u32, on: bool) {
-        let Some(page) = self.page.get() else { return };
+        let page = self.page();
         if on {
             page.flags().fetch_or(flag, Ordering::Relaxed);
         } else {
             page.flags().fetch_and(!flag, Ordering::Relaxed);
         }
+    }
+
+    fn page(&self) -> &WatchPage {
+        self.page.get().expect("the daemon publishes the page at its start")
     }
 
     /// Reports whether calls are recorded.

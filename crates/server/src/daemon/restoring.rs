@@ -50,9 +50,8 @@ impl SetAside {
             return Err(ErrorKind::InvalidInput.into());
         };
         let target = self.folder.path().join(&place);
-        if let Some(parent) = target.parent() {
-            DirBuilder::new().mode(0o700).recursive(true).create(parent)?;
-        }
+        let parent = target.parent().expect("the target is in the folder");
+        DirBuilder::new().mode(0o700).recursive(true).create(parent)?;
         match fs::rename(&path, &target) {
             Ok(()) => self.moved.push(place),
             Err(error) if error.kind() == ErrorKind::NotFound => {}

@@ -147,10 +147,9 @@ impl TemporaryCluster {
             }
         };
         // If this process is killed, the daemon ends the command.
-        if let Some(input) = &mut self.daemon.stdin {
-            // The daemon may have been killed, and the command goes on.
-            let _ = writeln!(input, "{}", child.id());
-        }
+        let input = self.daemon.stdin.as_mut().expect("a temporary daemon reads from a pipe");
+        // The daemon may have been killed, and the command goes on.
+        let _ = writeln!(input, "{}", child.id());
         let handle = pidfd_open(Pid::from_child(&child), PidfdFlags::empty());
         if let (Ok(signals), Ok(handle)) = (signals, handle) {
             thread::spawn(move || forward(signals, &handle));

@@ -192,9 +192,8 @@ impl Document {
                 clusters.push(Toml::Table(Table::from_iter([("name".to_owned(), Toml::from(name))])));
             }
             Self::CloudHsm(json) => {
-                if let Some(clusters) = json["clusters"].as_array_mut() {
-                    clusters.push(json!({ "type": "hsm1", "cluster": {} }));
-                }
+                let clusters = json["clusters"].as_array_mut().expect("`read` has checked that it's a list");
+                clusters.push(json!({ "type": "hsm1", "cluster": {} }));
             }
         }
         Ok(())

@@ -1,25 +1,34 @@
 //! What is known of a backup, as the home directory keeps it: `backups/ID.json`.
 
 use serde::{Deserialize, Serialize};
-use strongroom_formats::{HOME, v2};
-use strongroom_model::{CloudHsmOptions, Quirk, Quirks};
+use strongroom_formats::HOME;
+use strongroom_model::CloudHsmOptions;
 
 use crate::control::{BackupInfo, BackupOrigin, BackupReason, BackupState};
 
-/// The file's content. A member that is added later is an `Option`, or has a `#[serde(default)]`.
+/// The file's content.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Entry {
     /// The format of the home directory that it was written in; Strongroom 0.1 wrote none.
     #[serde(default = "first")]
     format: u32,
+    #[serde(flatten, with = "Stored")]
+    info: BackupInfo,
+}
+
+/// Tells serde how the file differs from the control socket's form of [`BackupInfo`]. The compiler checks that no member is
+/// missing. A member that is added later is an `Option`, or has a `#[serde(default)]`.
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "BackupInfo")]
+struct Stored {
     id: String,
-    state: State,
+    state: BackupState,
     cluster: String,
     serial: String,
     created: u64,
     #[serde(default)]
     millis: u16,
-    reason: Reason,
+    reason: BackupReason,
     never_expires: bool,
     delete_at: Option<u64>,
     source: Option<String>,
@@ -28,65 +37,9 @@ pub(super) struct Entry {
     objects: u64,
     #[serde(default)]
     number: u64,
-    variant: Option<Variant>,
-    origin: Option<Origin>,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
-enum State {
-    Ready,
-    PendingDeletion,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-enum Reason {
-    Requested,
-    Activated,
-    NodeAdded,
-    NodeRemoved,
-    Scheduled,
-    Copied,
-}
-
-/// The HSM that the cluster emulated.
-#[derive(Serialize, Deserialize)]
-struct Variant {
-    hsm: HsmType,
-    mode: Mode,
-    quirks: StoredQuirks,
-}
-
-#[derive(Serialize, Deserialize)]
-enum HsmType {
-    Hsm1,
-    Hsm2m,
-}
-
-#[derive(Serialize, Deserialize)]
-enum Mode {
-    Fips,
-    NonFips,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(untagged)]
-enum StoredQuirks {
-    /// Those that are on, by their words on the command line.
-    On(Vec<String>),
-    /// The differences from the defaults of Strongroom 0.1.
-    Differences(u32),
-}
-
-#[derive(Serialize, Deserialize)]
-struct Origin {
-    account: String,
-    region: String,
-    source_region: String,
-    source_cluster: String,
-    copied: u64,
-    seed_of: Option<String>,
+    #[serde(default, rename = "variant", with = "variant")]
+    cloudhsm_options: Option<CloudHsmOptions>,
+    origin: Option<BackupOrigin>,
 }
 
 const fn first() -> u32 {
@@ -107,144 +60,60 @@ impl Entry {
                 entry.format
             ));
         }
-        Ok(entry.into())
+        Ok(entry.info)
     }
 }
 
 impl From<&BackupInfo> for Entry {
     fn from(info: &BackupInfo) -> Self {
-        let BackupInfo {
-            id,
-            state,
-            cluster,
-            serial,
-            created,
-            millis,
-            reason,
-            never_expires,
-            delete_at,
-            source,
-            bytes,
-            users,
-            objects,
-            number,
-            cloudhsm_options,
-            origin,
-        } = info.clone();
-        Self {
-            format: HOME,
-            id,
-            state: match state {
-                BackupState::Ready => State::Ready,
-                BackupState::PendingDeletion => State::PendingDeletion,
-            },
-            cluster,
-            serial,
-            created,
-            millis,
-            reason: match reason {
-                BackupReason::Requested => Reason::Requested,
-                BackupReason::Activated => Reason::Activated,
-                BackupReason::NodeAdded => Reason::NodeAdded,
-                BackupReason::NodeRemoved => Reason::NodeRemoved,
-                BackupReason::Scheduled => Reason::Scheduled,
-                BackupReason::Copied => Reason::Copied,
-            },
-            never_expires,
-            delete_at,
-            source,
-            bytes,
-            users,
-            objects,
-            number,
-            variant: cloudhsm_options.map(Variant::from),
-            origin: origin.map(Origin::from),
-        }
+        Self { format: HOME, info: info.clone() }
     }
 }
 
-impl From<Entry> for BackupInfo {
-    fn from(entry: Entry) -> Self {
-        Self {
-            id: entry.id,
-            state: match entry.state {
-                State::Ready => BackupState::Ready,
-                State::PendingDeletion => BackupState::PendingDeletion,
-            },
-            cluster: entry.cluster,
-            serial: entry.serial,
-            created: entry.created,
-            millis: entry.millis,
-            reason: match entry.reason {
-                Reason::Requested => BackupReason::Requested,
-                Reason::Activated => BackupReason::Activated,
-                Reason::NodeAdded => BackupReason::NodeAdded,
-                Reason::NodeRemoved => BackupReason::NodeRemoved,
-                Reason::Scheduled => BackupReason::Scheduled,
-                Reason::Copied => BackupReason::Copied,
-            },
-            never_expires: entry.never_expires,
-            delete_at: entry.delete_at,
-            source: entry.source,
-            bytes: entry.bytes,
-            users: entry.users,
-            objects: entry.objects,
-            number: entry.number,
-            cloudhsm_options: entry.variant.map(CloudHsmOptions::from),
-            origin: entry.origin.map(BackupOrigin::from),
-        }
-    }
-}
+/// The HSM that the cluster emulated. The file names its quirks, because their defaults can change.
+mod variant {
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+    use strongroom_formats::v2;
+    use strongroom_model::{CloudHsmOptions, HsmType, Mode, Quirk, Quirks};
 
-impl From<CloudHsmOptions> for Variant {
-    fn from(CloudHsmOptions { hsm, mode, quirks }: CloudHsmOptions) -> Self {
-        let on = Quirk::ALL.iter().filter(|quirk| quirks.has(**quirk));
-        Self {
-            hsm: match hsm {
-                strongroom_model::HsmType::Hsm1 => HsmType::Hsm1,
-                strongroom_model::HsmType::Hsm2m => HsmType::Hsm2m,
-            },
-            mode: match mode {
-                strongroom_model::Mode::Fips => Mode::Fips,
-                strongroom_model::Mode::NonFips => Mode::NonFips,
-            },
-            quirks: StoredQuirks::On(on.map(|quirk| quirk.word().to_owned()).collect()),
-        }
+    #[derive(Serialize, Deserialize)]
+    struct Variant {
+        hsm: HsmType,
+        mode: Mode,
+        quirks: StoredQuirks,
     }
-}
 
-impl From<Variant> for CloudHsmOptions {
-    fn from(Variant { hsm, mode, quirks }: Variant) -> Self {
-        Self {
-            hsm: match hsm {
-                HsmType::Hsm1 => strongroom_model::HsmType::Hsm1,
-                HsmType::Hsm2m => strongroom_model::HsmType::Hsm2m,
-            },
-            mode: match mode {
-                Mode::Fips => strongroom_model::Mode::Fips,
-                Mode::NonFips => strongroom_model::Mode::NonFips,
-            },
-            quirks: match quirks {
-                StoredQuirks::On(words) => Quirk::ALL.iter().fold(Quirks::default(), |all, quirk| {
-                    all.with(*quirk, words.iter().any(|word| word == quirk.word()))
-                }),
-                StoredQuirks::Differences(bits) => (&v2::Quirks::from_differences(bits)).into(),
-            },
-        }
+    #[derive(Serialize, Deserialize)]
+    #[serde(untagged)]
+    enum StoredQuirks {
+        /// Those that are on, by their words on the command line.
+        On(Vec<String>),
+        /// The differences from the defaults of Strongroom 0.1.
+        Differences(u32),
     }
-}
 
-impl From<BackupOrigin> for Origin {
-    fn from(origin: BackupOrigin) -> Self {
-        let BackupOrigin { account, region, source_region, source_cluster, copied, seed_of } = origin;
-        Self { account, region, source_region, source_cluster, copied, seed_of }
+    pub(super) fn serialize<S: Serializer>(
+        options: &Option<CloudHsmOptions>,
+        to: S,
+    ) -> Result<S::Ok, S::Error> {
+        let variant = options.map(|CloudHsmOptions { hsm, mode, quirks }| {
+            let on = Quirk::ALL.iter().filter(|quirk| quirks.has(**quirk));
+            Variant { hsm, mode, quirks: StoredQuirks::On(on.map(|quirk| quirk.word().to_owned()).collect()) }
+        });
+        variant.serialize(to)
     }
-}
 
-impl From<Origin> for BackupOrigin {
-    fn from(origin: Origin) -> Self {
-        let Origin { account, region, source_region, source_cluster, copied, seed_of } = origin;
-        Self { account, region, source_region, source_cluster, copied, seed_of }
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(
+        from: D,
+    ) -> Result<Option<CloudHsmOptions>, D::Error> {
+        let Some(Variant { hsm, mode, quirks }) = Option::deserialize(from)? else { return Ok(None) };
+        let quirks = match quirks {
+            StoredQuirks::On(words) => Quirk::ALL.iter().fold(Quirks::default(), |all, quirk| {
+                all.with(*quirk, words.iter().any(|word| word == quirk.word()))
+            }),
+            StoredQuirks::Differences(bits) => (&v2::Quirks::from_differences(bits)).into(),
+        };
+        Ok(Some(CloudHsmOptions { hsm, mode, quirks }))
     }
 }
 
@@ -269,5 +138,28 @@ mod tests {
         assert_eq!(serde_json::to_string(&Entry::from(&first)).unwrap(), SECOND);
         let later = SECOND.replace("\"format\":2", "\"format\":4000");
         assert!(Entry::read(later.as_bytes()).unwrap_err().contains("format 4000"));
+    }
+
+    /// The words are those of types that other code uses, too. Renaming a variant there would change the files.
+    #[test]
+    fn all_stored_words_are_read_and_written() {
+        let reasons = ["requested", "activated", "node-added", "scheduled", "copied"]
+            .map(|word| ("node-removed", word));
+        for (from, to) in
+            [("PENDING_DELETION", "READY"), ("Hsm1", "Hsm2m"), ("NonFips", "Fips")].iter().chain(&reasons)
+        {
+            let text = SECOND.replace(from, to);
+            let info = Entry::read(text.as_bytes()).unwrap();
+            assert_eq!(serde_json::to_string(&Entry::from(&info)).unwrap(), text);
+        }
+    }
+
+    #[test]
+    fn members_that_were_added_later_can_be_missing() {
+        let oldest = br#"{"id": "backup-a", "state": "READY", "cluster": "c", "serial": "s", "created": 1, "reason": "requested",
+            "never_expires": false, "bytes": 1, "users": 1, "objects": 1}"#;
+        let info = Entry::read(oldest).unwrap();
+        assert_eq!((info.millis, info.number, info.cloudhsm_options, &info.origin), (0, 0, None, &None));
+        assert_eq!(Entry::read(&serde_json::to_vec(&Entry::from(&info)).unwrap()).unwrap(), info);
     }
 }

@@ -53,7 +53,7 @@ impl BackupPolicy {
         if own().next().is_none() {
             return Some(BackupReason::Activated);
         }
-        // One that is from the future was made before the clock was set right, and says nothing of today.
+        // A backup from the future was made with a wrong clock, so it doesn't count as recent.
         let is_recent = |info: &BackupInfo| now.abs_diff(info.created) < u64::from(self.every_hours) * 3600;
         if own().any(is_recent) { None } else { Some(BackupReason::Scheduled) }
     }

@@ -28,6 +28,19 @@ struct LoadedAuthorities {
     hardware: Option<Arc<HardwareRoots>>,
 }
 
+/// Why an authority can't be used. The message follows the name of its key's file.
+#[derive(Debug, thiserror::Error)]
+pub enum AuthorityError {
+    #[error("{}", .0.message)]
+    NotCreated(strongroom_model::Error),
+    /// The file is damaged, or another root key has encrypted it.
+    #[error(
+        "{}; if you have replaced root.key, move this file away, and the same command makes a new authority",
+        .0.message
+    )]
+    NotOpened(strongroom_model::Error),
+}
+
 impl Authorities {
     pub(crate) fn new(home: &Home, root: &SealingKey) -> Self {
         Self { home: home.clone(), loaded: Mutex::new(LoadedAuthorities::new(root)) }
@@ -66,10 +79,8 @@ impl Authorities {
     /// Reads an authority, or creates it.
     fn load(&self, kind: AuthorityKind, sealing: &SealingKey) -> Result<Authority, ServeError> {
         let path = self.home.authorities().join(format!("{}.key", name(kind)));
-        let problem = |error: strongroom_model::Error| ServeError::Authority {
-            path: path.clone(),
-            problem: error.message,
-        };
+        let problem =
+            |error| ServeError::Authority { path: path.clone(), problem: AuthorityError::NotCreated(error) };
         let authority = match fs::read(&path) {
             Ok(sealed) => {
                 check_private(&path, 0o077, 0o600)?;
@@ -77,10 +88,7 @@ impl Authorities {
                 let opened = opened.and_then(|bytes| Authority::from_bytes(&bytes));
                 opened.map_err(|error| ServeError::Authority {
                     path: path.clone(),
-                    problem: format!(
-                        "{}; if you have replaced root.key, move this file away, and the same command makes a new authority",
-                        error.message
-                    ),
+                    problem: AuthorityError::NotOpened(error),
                 })?
             }
             Err(error) if error.kind() == ErrorKind::NotFound => {
@@ -169,13 +177,14 @@ mod tests {
         Authorities::new(&home, &root).customer().unwrap();
         let key = home.authorities().join("customerCA.key");
         fs::set_permissions(&key, fs::Permissions::from_mode(0o640)).unwrap();
-        let refusal = |root: &SealingKey| Authorities::new(&home, root).customer().unwrap_err().to_string();
-        assert!(refusal(&root).contains("chmod 600"));
+        let refusal = |root: &SealingKey| Authorities::new(&home, root).customer().unwrap_err();
+        let is_not_opened = |error| matches!(error, ServeError::Authority { path, problem: AuthorityError::NotOpened(_) } if path == key);
+        assert!(matches!(refusal(&root), ServeError::Exposed { wanted: 0o600, .. }));
         fs::set_permissions(&key, fs::Permissions::from_mode(0o600)).unwrap();
-        assert!(refusal(&SealingKey::generate()).contains("customerCA.key"));
+        assert!(is_not_opened(refusal(&SealingKey::generate())));
         let mut sealed = fs::read(&key).unwrap();
         sealed[40] ^= 1;
         fs::write(&key, sealed).unwrap();
-        assert!(refusal(&root).contains("customerCA.key"));
+        assert!(is_not_opened(refusal(&root)));
     }
 }

@@ -58,7 +58,7 @@ fn xks_timeout() -> u64 {
 }
 
 impl XksProxy {
-    fn read(&self) -> Result<ProxyAddress, String> {
+    fn read(&self) -> Result<ProxyAddress, https::CaFileError> {
         let tls = https::tls(self.ca_file.as_deref(), "aws.xks_proxies.ca_file")?;
         let time_limit = Duration::from_millis(self.timeout_ms);
         Ok(ProxyAddress { host: self.host.clone(), address: self.address, tls, time_limit })
@@ -219,7 +219,8 @@ fn open_kms(
     let path = home.kms();
     let problem = |problem: String| ServeError::Aws { path: path.clone(), problem };
     let store = open_records(daemon, KMS, &path)?;
-    let proxies = config.xks_proxies.iter().map(XksProxy::read).collect::<Result<_, _>>().map_err(problem)?;
+    let proxies = config.xks_proxies.iter().map(XksProxy::read).collect::<Result<_, _>>();
+    let proxies = proxies.map_err(|error| problem(error.to_string()))?;
     let kms_config = KmsConfig {
         regions: config.resources.regions.clone(),
         transition_delay_seconds: config.resources.transition_delay_seconds,

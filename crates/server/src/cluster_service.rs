@@ -1,6 +1,7 @@
 //! A cluster that the daemon serves: its nodes, their sockets, and the faults injected into them.
 
 mod ending;
+mod error;
 mod fault_injection;
 mod members;
 
@@ -27,10 +28,12 @@ use crate::network::Addresses;
 use crate::tls::TlsPolicy;
 use crate::tls_policy;
 
+pub(crate) use error::ServiceError;
+
 /// How long a removed node may take to finish the calls that it has.
 const REMOVAL_GRACE: Duration = Duration::from_secs(30);
 
-/// A cluster with the sockets of its nodes. Its methods return errors as messages for users.
+/// A cluster with the sockets of its nodes.
 pub(crate) struct ClusterService {
     home: Home,
     common: Arc<Common>,
@@ -77,10 +80,10 @@ impl ClusterService {
         // Clients of other machines must reach the nodes here, too.
         if (addresses.network().enabled || cluster.is_shared()) && cluster.certificates().is_some() {
             for node in cluster.own_nodes() {
-                addresses.allot(cluster.name(), node, None).map_err(|problem| ServeError::Cluster {
+                addresses.allot(cluster.name(), node, None).map_err(|error| ServeError::Cluster {
                     name: cluster.name().to_owned(),
                     path: home.cluster(cluster.name()),
-                    problem,
+                    problem: Box::new(error.into()),
                 })?;
             }
         }
@@ -134,18 +137,26 @@ impl ClusterService {
     }
 
     /// Installs the certificate that the customer signed.
-    pub(crate) fn initialize(&self, signed_cert: &str, trust_anchor: &str) -> Result<(), String> {
-        self.cluster.initialize(signed_cert, trust_anchor).map_err(|error| error.to_string())
+    pub(crate) fn initialize(&self, signed_cert: &str, trust_anchor: &str) -> Result<(), ServiceError> {
+        Ok(self.cluster.initialize(signed_cert, trust_anchor)?)
     }
 
     /// Makes a backup.
-    pub(crate) fn back_up(&self, backups: &Backups, reason: BackupReason) -> Result<BackupInfo, String> {
+    pub(crate) fn back_up(
+        &self,
+        backups: &Backups,
+        reason: BackupReason,
+    ) -> Result<BackupInfo, ServiceError> {
         let _turn = self.change_lock()?;
         self.make_backup(backups, reason)
     }
 
     /// Makes a backup unless there is one for the same reason, which it returns then.
-    pub(crate) fn back_up_once(&self, backups: &Backups, reason: BackupReason) -> Result<BackupInfo, String> {
+    pub(crate) fn back_up_once(
+        &self,
+        backups: &Backups,
+        reason: BackupReason,
+    ) -> Result<BackupInfo, ServiceError> {
         let _turn = self.change_lock()?;
         let serial = self.cluster.info().serial;
         let same = |info: &BackupInfo| info.reason == reason && info.serial == serial;
@@ -156,22 +167,17 @@ impl ClusterService {
     }
 
     /// Makes a backup if one is due. Does nothing while the cluster is being changed.
-    pub(crate) fn back_up_if_due(&self, backups: &Backups, now: u64) -> Result<(), String> {
+    pub(crate) fn back_up_if_due(&self, backups: &Backups, now: u64) -> Result<(), ServiceError> {
         let Some(_turn) = self.change_lock.try_lock().filter(|change_lock| !change_lock.has_ended) else {
             return Ok(());
         };
-        match backups.due(&self.cluster, now) {
-            // One machine makes the backup for all.
-            Some(reason)
-                if self
-                    .cluster
-                    .claim_backup(now, backups.interval())
-                    .map_err(|error| error.to_string())? =>
-            {
-                backups.make(&self.cluster, reason).map(drop)
-            }
-            _ => Ok(()),
+        // One machine makes the backup for all.
+        if let Some(reason) = backups.due(&self.cluster, now)
+            && self.cluster.claim_backup(now, backups.interval())?
+        {
+            self.make_backup(backups, reason)?;
         }
+        Ok(())
     }
 
     /// Returns the cluster's status.
@@ -229,16 +235,16 @@ impl ClusterService {
     }
 
     /// Waits until no other thread changes the cluster, and locks it.
-    fn change_lock(&self) -> Result<MutexGuard<'_, ChangeLock>, String> {
+    fn change_lock(&self) -> Result<MutexGuard<'_, ChangeLock>, ServiceError> {
         let change_lock = self.change_lock.lock();
         if change_lock.has_ended {
-            return Err(format!("cluster {} was removed meanwhile", self.cluster.name()));
+            return Err(ServiceError::Removed { cluster: self.name() });
         }
         Ok(change_lock)
     }
 
-    fn make_backup(&self, backups: &Backups, reason: BackupReason) -> Result<BackupInfo, String> {
-        backups.make(&self.cluster, reason)
+    fn make_backup(&self, backups: &Backups, reason: BackupReason) -> Result<BackupInfo, ServiceError> {
+        Ok(backups.make(&self.cluster, reason)?)
     }
 
     /// Starts listening on a node.
@@ -304,13 +310,16 @@ impl ClusterService {
         self.node_entries.lock().contains_key(&id)
     }
 
+    fn name(&self) -> String {
+        self.cluster.name().to_owned()
+    }
+
     fn name_of(&self, id: NodeId) -> String {
         format!("node {} of cluster {}", id.0, self.cluster.name())
     }
 
-    fn no_such(&self, id: NodeId) -> String {
-        let nodes: Vec<_> = self.node_entries.lock().keys().map(|id| id.0.to_string()).collect();
-        format!("cluster {} has no node {}; its nodes are {}", self.cluster.name(), id.0, nodes.join(", "))
+    fn no_such(&self, id: NodeId) -> ServiceError {
+        ServiceError::NoNode { cluster: self.name(), node: id, nodes: self.node_ids() }
     }
 }
 

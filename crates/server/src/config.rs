@@ -1,14 +1,17 @@
 //! The daemon's configuration file.
 
-use std::net::SocketAddr;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
+use strongroom_text::NotText;
 
 use crate::ServeError;
 use crate::aws::AwsConfig;
 use crate::backups::BackupPolicy;
+use crate::monitoring::MonitorError;
 use crate::network::Network;
 use crate::xks::XksConfig;
 
@@ -49,6 +52,37 @@ pub(crate) struct MetricsConfig {
     pub(crate) listen: SocketAddr,
 }
 
+/// Why the configuration can't be used, or a file with settings that the daemon has written. The message follows the file's name.
+#[derive(Debug, thiserror::Error)]
+pub enum ConfigError {
+    #[error("can't be read: {0}")]
+    Unreadable(io::Error),
+    #[error("it {0}")]
+    NotText(NotText),
+    /// The parser's message. Its error isn't kept, because that holds the whole file, which can have secrets.
+    #[error("{0}")]
+    Toml(String),
+    #[error("backups.retention_days is 7 to 379, not {0}")]
+    RetentionDays(u32),
+    #[error("network.addresses: {0} can't be the address of an interface")]
+    NoInterface(Ipv4Addr),
+    /// The text is that of [`strongroom_aws::ApiConfig::problem`].
+    #[error("{0}")]
+    Api(String),
+    #[error(transparent)]
+    Metrics(MonitorError),
+    #[error(
+        "it isn't a valid list of nodes' addresses ({0}): repair it, or remove it to give the nodes new addresses"
+    )]
+    DamagedAddresses(serde_json::Error),
+    #[error("it doesn't say which format the home directory has ({0}): restore a copy of it")]
+    DamagedFormat(serde_json::Error),
+    #[error("it doesn't say where etcd is ({0}): restore a copy of it")]
+    DamagedStoreSettings(serde_json::Error),
+    #[error("{0:?} isn't the id of a daemon: restore a copy of the file")]
+    DamagedDaemonId(String),
+}
+
 /// The address of the metrics unless the configuration has another.
 fn metrics_address() -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], METRICS_PORT))
@@ -56,15 +90,16 @@ fn metrics_address() -> SocketAddr {
 
 impl Config {
     pub(crate) fn read(file: &Path) -> Result<Self, ServeError> {
-        let problem = |problem: String| ServeError::Config { file: file.to_owned(), problem };
-        let text = std::fs::read(file).map_err(|error| problem(format!("can't be read: {error}")))?;
-        let text = strongroom_text::decode(&text).map_err(|why| problem(format!("it {why}")))?;
-        let config: Self = toml::from_str(&text).map_err(|error| problem(error.to_string()))?;
+        let problem = |problem| ServeError::Config { file: file.to_owned(), problem };
+        let text = std::fs::read(file).map_err(|error| problem(ConfigError::Unreadable(error)))?;
+        let text = strongroom_text::decode(&text).map_err(|why| problem(ConfigError::NotText(why)))?;
+        let config: Self =
+            toml::from_str(&text).map_err(|error| problem(ConfigError::Toml(error.to_string())))?;
         if config.has_secrets() {
             check_is_private(file)?;
         }
         let wrong = config.backups.problem().or_else(|| config.network.problem());
-        let wrong = wrong.or_else(|| config.aws.as_ref()?.api.problem());
+        let wrong = wrong.or_else(|| config.aws.as_ref()?.api.problem().map(ConfigError::Api));
         wrong.map_or(Ok(config), |wrong| Err(problem(wrong)))
     }
 
@@ -96,6 +131,13 @@ mod tests {
         Config::read(file.path())
     }
 
+    fn problem(text: impl AsRef<[u8]>) -> ConfigError {
+        match read(text) {
+            Err(ServeError::Config { problem, .. }) => problem,
+            other => panic!("{other:?}"),
+        }
+    }
+
     #[test]
     fn known_keys_are_read_and_others_refused() {
         let config = read("home = \"/srv/keys\"\nlog = \"debug\"\n").unwrap();
@@ -103,17 +145,28 @@ mod tests {
         assert_eq!(config.log.as_deref(), Some("debug"));
         assert_eq!(read("").unwrap(), Config::default());
         assert_eq!(read("\u{feff}log = \"debug\"\r\n").unwrap().log.as_deref(), Some("debug"));
-        assert!(read(b"log = \"\xe4\"").unwrap_err().to_string().contains("save it as UTF-8"));
+        assert!(matches!(problem(b"log = \"\xe4\""), ConfigError::NotText(_)));
         assert_eq!(read("[backups]\nevery_hours = 0\n").unwrap().backups.retention_days, 90);
-        assert!(read("[backups]\nretention_days = 6\n").unwrap_err().to_string().contains("7 to 379"));
+        assert!(matches!(problem("[backups]\nretention_days = 6\n"), ConfigError::RetentionDays(6)));
         let network = read("[network]\nenabled = true\naddresses = [\"10.0.0.5\"]\n").unwrap().network;
         assert_eq!((network.enabled, network.port, network.addresses.len()), (true, 2223, 1));
-        let error = read("[network]\naddresses = [\"224.0.0.1\"]\n").unwrap_err().to_string();
-        assert!(error.contains("network.addresses"), "{error}");
+        assert!(matches!(problem("[network]\naddresses = [\"224.0.0.1\"]\n"), ConfigError::NoInterface(_)));
         let bucket = "[backups.bucket]\nendpoint = \"http://localhost:9\"\nname = \"b\"\nregion = \"r\"\n";
         assert_eq!(read(bucket).unwrap().backups.bucket.unwrap().name, "b");
-        let error = read("hom = \"/srv\"").unwrap_err().to_string();
-        assert!(error.contains("unknown field `hom`"), "{error}");
+        assert!(matches!(problem("hom = \"/srv\""), ConfigError::Toml(_)));
+    }
+
+    #[test]
+    fn the_message_names_what_to_correct() {
+        for (text, words) in [
+            (&b"log = \"\xe4\""[..], "save it as UTF-8"),
+            (b"[backups]\nretention_days = 6\n", "7 to 379"),
+            (b"[network]\naddresses = [\"224.0.0.1\"]\n", "network.addresses"),
+            (b"hom = \"/srv\"", "unknown field `hom`"),
+        ] {
+            let message = read(text).unwrap_err().to_string();
+            assert!(message.contains(words), "{message}");
+        }
     }
 
     #[test]

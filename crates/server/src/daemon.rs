@@ -5,6 +5,7 @@ mod certificates;
 mod clusters;
 mod damaged_in_etcd;
 mod ending;
+mod error;
 mod machines;
 mod managed;
 mod members;
@@ -28,8 +29,8 @@ use strongroom_store::{Store, StoreFollower};
 use crate::audit::{AuditHead, Logs};
 use crate::authorities::Authorities;
 use crate::backups::{BackupPolicy, Backups};
-use crate::cluster_service::ClusterService;
-use crate::control::{ClusterStatus, CreateCluster, Fault, Refusal, Status};
+use crate::cluster_service::{ClusterService, ServiceError};
+use crate::control::{ClusterStatus, CreateCluster, Fault, Status};
 use crate::disk_space::{DiskSpace, open_store};
 use crate::home::check_socket_path;
 use crate::hsm_clock::HsmClock;
@@ -40,9 +41,10 @@ use crate::root_key::RootKeys;
 use crate::{Home, ServeError};
 use clusters::{Clusters, NameReservation};
 use machines::{finish_moves, open_shared, share_backups};
-use opening::{Opened, cluster_names, missing, open, unserved};
+use opening::{OpenError, Opened, cluster_names, open, unserved};
 use root_keys::KeyFiles;
 
+pub use error::DaemonError;
 pub(crate) use machines::Followed;
 pub use machines::{accept_older, use_etcd};
 
@@ -105,7 +107,7 @@ impl Daemon {
         let stores = SharedStores::open(home, root)?.map(Arc::new);
         let mut backup_follower = None;
         if let Some(stores) = &stores {
-            backup_follower = share_backups(&backups, stores).map_err(ServeError::Etcd)?;
+            backup_follower = share_backups(&backups, stores)?;
             for name in finish_moves(home, stores, &disk_space)? {
                 let cluster = open_shared(home, stores, &name, root, &hsm_clock)?;
                 opened.push((name, cluster));
@@ -117,7 +119,7 @@ impl Daemon {
             opened.push((name, cluster));
         }
         opened.extend(names.missing.into_iter().map(|name| {
-            let problem = missing(home, &name);
+            let problem = OpenError::Missing { path: home.cluster(&name), name: name.clone() };
             (name, Opened::Unserved(problem))
         }));
         home.remove_sockets();
@@ -128,7 +130,7 @@ impl Daemon {
         let common: Arc<Common> = Arc::default();
         common.recorder.publish(home)?;
         let logs = Arc::new(Logs::new(home, root, &disk_space)?);
-        let (mut served, mut not_served) = (BTreeMap::new(), Vec::new());
+        let (mut served, mut not_served) = (BTreeMap::new(), BTreeMap::new());
         for (name, cluster) in opened {
             let problem = match cluster {
                 Opened::Cluster(cluster) => {
@@ -139,14 +141,14 @@ impl Daemon {
                         }
                         Err(error) => {
                             logs.forget(&name, false);
-                            error.to_string()
+                            OpenError::Start(error)
                         }
                     }
                 }
                 Opened::Incomplete => continue,
                 Opened::Unserved(problem) => problem,
             };
-            not_served.push(unserved(&name, &problem, &backups));
+            not_served.insert(name.clone(), unserved(name, problem, &backups));
         }
         Ok(Self {
             home: home.clone(),
@@ -172,9 +174,8 @@ impl Daemon {
     ///
     /// # Errors
     ///
-    /// [`Refusal`]. Then there is no new cluster.
-    pub fn create_cluster(&self, wanted: CreateCluster) -> Result<ClusterStatus, Refusal> {
-        let failed = |error: &dyn std::fmt::Display| Refusal::Failed(error.to_string());
+    /// [`DaemonError`]. Then there is no new cluster.
+    pub fn create_cluster(&self, wanted: CreateCluster) -> Result<ClusterStatus, DaemonError> {
         let CreateCluster {
             name,
             nodes,
@@ -186,18 +187,14 @@ impl Daemon {
             own_ca,
         } = wanted;
         if own_ca && !uninitialized {
-            return Err(Refusal::Failed(
-                "a cluster that needs its customer's certificate can't have users yet: leave their passwords out"
-                    .to_owned(),
-            ));
+            return Err(DaemonError::UsersBeforeCertificate);
         }
-        self.follow_key_files(true).map_err(Refusal::Failed)?;
+        self.follow_key_files(true)?;
         let certificates = if own_ca {
-            self.authorities.hardware().map(Issue::Awaiting)
+            Issue::Awaiting(self.authorities.hardware()?)
         } else {
-            self.authorities.customer().map(Issue::SelfIssued)
+            Issue::SelfIssued(self.authorities.customer()?)
         };
-        let certificates = certificates.map_err(|error| failed(&error))?;
         let options = CreateOptions {
             name,
             nodes,
@@ -213,8 +210,8 @@ impl Daemon {
     }
 
     /// Creates a new cluster and serves it.
-    fn create(&self, options: CreateOptions) -> Result<ClusterStatus, Refusal> {
-        options.check().map_err(|error| Refusal::Failed(error.to_string()))?;
+    fn create(&self, options: CreateOptions) -> Result<ClusterStatus, DaemonError> {
+        options.check()?;
         let reservation = self.clusters.reserve(&options.name)?;
         self.make(reservation, options.first_node + options.nodes - 1, false, |store| {
             Cluster::create(store, &options, &self.keys().root, Arc::<HsmClock>::clone(&self.hsm_clock))
@@ -228,31 +225,28 @@ impl Daemon {
         last_node: u16,
         is_restored: bool,
         make: impl FnOnce(Arc<dyn Store>) -> Result<Cluster, ClusterError>,
-    ) -> Result<ClusterStatus, Refusal> {
-        let failed = |error: &dyn std::fmt::Display| Refusal::Failed(error.to_string());
+    ) -> Result<ClusterStatus, DaemonError> {
         let name = reservation.name();
         let stores = self.stores();
-        check_socket_path(&self.home.socket(name, NodeId(last_node))).map_err(|error| failed(&error))?;
-        ending::make_way(&self.home, name).map_err(|error| {
-            let path = self.home.cluster(name);
-            Refusal::Failed(format!(
-                "the files of a removed cluster {name} can't be deleted from {}: {error}; repair the disk, and try again",
-                path.display()
-            ))
+        check_socket_path(&self.home.socket(name, NodeId(last_node)))?;
+        ending::make_way(&self.home, name).map_err(|error| DaemonError::LeftOver {
+            name: name.to_owned(),
+            path: self.home.cluster(name),
+            error,
         })?;
         let (was_there, had_logs) = (self.home.cluster(name).exists(), self.home.audit_of(name).exists());
         let store = match &stores {
             Some(stores) => stores.store(name, true),
             None => open_store(&self.home.cluster(name), &self.disk_space),
         };
-        let cluster = make(store.map_err(|error| failed(&error))?).map_err(|error| match error {
-            ClusterError::Exists => Refusal::Exists,
+        let cluster = make(store?).map_err(|error| match error {
+            ClusterError::Exists => DaemonError::Exists,
             error => {
                 // The error may have come after the cluster was written. In etcd, another machine may have written it.
                 if !was_there && stores.is_none() {
                     self.unmake(name, last_node, had_logs);
                 }
-                failed(&error)
+                error.into()
             }
         })?;
         let service = ClusterService::start(
@@ -263,10 +257,7 @@ impl Daemon {
             &self.logs,
             &self.addresses,
         );
-        let service = service.map_err(|error| {
-            self.unmake(name, last_node, had_logs);
-            failed(&error)
-        })?;
+        let service = service.inspect_err(|_| self.unmake(name, last_node, had_logs))?;
         let status = service.status();
         tracing::info!("created cluster {name}: {} nodes, profile {}", status.nodes.len(), status.profile);
         reservation.fill(service);
@@ -277,8 +268,8 @@ impl Daemon {
     ///
     /// # Errors
     ///
-    /// [`Refusal`]. Then nothing has changed.
-    pub fn fault(&self, cluster: &str, node: NodeId, fault: Fault) -> Result<ClusterStatus, Refusal> {
+    /// [`DaemonError`]. Then nothing has changed.
+    pub fn fault(&self, cluster: &str, node: NodeId, fault: Fault) -> Result<ClusterStatus, DaemonError> {
         self.with(cluster, |service| {
             service.fault(node, fault)?;
             Ok(service.status())
@@ -294,9 +285,9 @@ impl Daemon {
     fn with<T>(
         &self,
         cluster: &str,
-        act: impl FnOnce(&ClusterService) -> Result<T, String>,
-    ) -> Result<T, Refusal> {
-        act(&*self.clusters.get(cluster)?).map_err(Refusal::Failed)
+        act: impl FnOnce(&ClusterService) -> Result<T, ServiceError>,
+    ) -> Result<T, DaemonError> {
+        Ok(act(&*self.clusters.get(cluster)?)?)
     }
 
     /// Returns whether the home directory is still there, and still this daemon's.

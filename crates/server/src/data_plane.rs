@@ -11,7 +11,7 @@ use strongroom_model::{CloudHsmOptions, HsmType, Mode, NodeId};
 
 use crate::Daemon;
 use crate::backups::Backups;
-use crate::control::{BackupInfo, BackupOrigin, BackupReason, ClusterStatus, NodeState, NodeStatus, Refusal};
+use crate::control::{BackupInfo, BackupOrigin, BackupReason, ClusterStatus, NodeState, NodeStatus};
 
 /// Returns whether a cluster has its name from the AWS API, which also decides on its nodes.
 pub fn is_managed(cluster: &str) -> bool {
@@ -57,7 +57,7 @@ impl DataPlane for RealPlane {
         requested: Option<Ipv4Addr>,
         promised: &[Ipv4Addr],
     ) -> Result<Ipv4Addr, DataPlaneError> {
-        let wrap = if requested.is_some() { DataPlaneError::Refused } else { DataPlaneError::Failed };
+        let wrap = if requested.is_some() { refused } else { failed };
         self.0.find_address(cluster, requested, promised).map_err(wrap)
     }
 
@@ -138,26 +138,26 @@ impl DataPlane for RealPlane {
     }
 
     fn certificate_in(&self, image: &str) -> Result<Option<String>, DataPlaneError> {
-        self.backups().certificate_in(image).map_err(DataPlaneError::Failed)
+        self.backups().certificate_in(image).map_err(failed)
     }
 
     fn copy_image(&self, id: &str, origin: &Origin) -> Result<Image, DataPlaneError> {
         let Origin { account, region, source_region, source_image: _, source_cluster, copied, seed_of } =
             origin.clone();
         let origin = BackupOrigin { account, region, source_region, source_cluster, copied, seed_of };
-        self.backups().copy_for(id, origin).map(image).map_err(DataPlaneError::Failed)
+        self.backups().copy_for(id, origin).map(image).map_err(failed)
     }
 
     fn delete_image(&self, id: &str, at: u64) -> Result<Image, DataPlaneError> {
-        self.backups().delete_at(id, at).map(image).map_err(DataPlaneError::Failed)
+        self.backups().delete_at(id, at).map(image).map_err(failed)
     }
 
     fn undelete_image(&self, id: &str) -> Result<Image, DataPlaneError> {
-        self.backups().undelete(id).map(image).map_err(DataPlaneError::Failed)
+        self.backups().undelete(id).map(image).map_err(failed)
     }
 
     fn keep_image(&self, id: &str, forever: bool) -> Result<Image, DataPlaneError> {
-        self.backups().keep(id, forever).map(image).map_err(DataPlaneError::Failed)
+        self.backups().keep(id, forever).map(image).map_err(failed)
     }
 
     fn govern(&self, clusters: &[String]) {
@@ -221,17 +221,10 @@ fn cloudhsm_options(kind: Kind) -> CloudHsmOptions {
     }
 }
 
-fn refused(refusal: Refusal) -> DataPlaneError {
-    DataPlaneError::Refused(message(refusal))
+fn refused(error: impl std::error::Error) -> DataPlaneError {
+    DataPlaneError::Refused(error.to_string())
 }
 
-fn failed(refusal: Refusal) -> DataPlaneError {
-    DataPlaneError::Failed(message(refusal))
-}
-
-fn message(refusal: Refusal) -> String {
-    match refusal {
-        Refusal::Exists => "a cluster with this name exists already".to_owned(),
-        Refusal::Failed(message) => message,
-    }
+fn failed(error: impl std::error::Error) -> DataPlaneError {
+    DataPlaneError::Failed(error.to_string())
 }

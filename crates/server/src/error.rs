@@ -4,6 +4,14 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use crate::authorities::AuthorityError;
+use crate::backups::BucketError;
+use crate::cluster_service::ServiceError;
+use crate::config::ConfigError;
+use crate::machines::MachinesError;
+use crate::root_key::KeyFileError;
+use crate::xks::XksError;
+
 /// Why the daemon doesn't start, or had to stop. Each message says what failed, why, and what to do.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -14,7 +22,7 @@ pub enum ServeError {
         /// The file.
         file: PathBuf,
         /// The error, and its place in the file.
-        problem: String,
+        problem: ConfigError,
     },
     /// Other users can read or write a private file.
     #[error("other users can read or write {}, which protects keys (its mode is {mode:o}): run `chmod {wanted:o} {}`", path.display(), path.display())]
@@ -76,7 +84,7 @@ pub enum ServeError {
         /// The key's file.
         path: PathBuf,
         /// The error, and what to do.
-        problem: String,
+        problem: KeyFileError,
     },
     /// A certificate authority in the home directory can't be used.
     #[error("{}: {problem}", path.display())]
@@ -84,7 +92,7 @@ pub enum ServeError {
         /// The file of its certificate or its key.
         path: PathBuf,
         /// The error, and what to do.
-        problem: String,
+        problem: AuthorityError,
     },
     /// A cluster can't be served.
     #[error("cluster {name} in {}: {problem}", path.display())]
@@ -94,14 +102,14 @@ pub enum ServeError {
         /// Its directory.
         path: PathBuf,
         /// The error, and what to do.
-        problem: String,
+        problem: Box<ServiceError>,
     },
     /// The clusters are in etcd, which can't be used.
-    #[error("{0}")]
-    Etcd(String),
+    #[error(transparent)]
+    Etcd(#[from] MachinesError),
     /// The configuration of backups can't be used.
-    #[error("{0}")]
-    Backups(String),
+    #[error(transparent)]
+    Backups(#[from] BucketError),
     /// The AWS API can't be served.
     #[error("the AWS API with records in {}: {problem}", path.display())]
     Aws {
@@ -116,7 +124,7 @@ pub enum ServeError {
         /// The address from the configuration.
         address: SocketAddr,
         /// The error, and what to do.
-        problem: String,
+        problem: XksError,
     },
     /// The operating system returned an error.
     #[error("cannot {action} {}: {error}{}", path.display(), remedy(error))]

@@ -3,10 +3,24 @@
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The mode of private files.
 pub(crate) const PRIVATE: u32 = 0o600;
+
+/// Why a file can't be used.
+#[derive(Debug, thiserror::Error)]
+pub enum FileError {
+    #[error("{} can't be read: {error}", path.display())]
+    Read { path: PathBuf, error: io::Error },
+    #[error("{} can't be written: {error}", path.display())]
+    Create { path: PathBuf, error: io::Error },
+    #[error("{} can't be written: {error}; free some space or repair the disk, and try again", path.display())]
+    Replace { path: PathBuf, error: io::Error },
+    /// The file can't be changed in place, or removed.
+    #[error("{}: {error}", path.display())]
+    Change { path: PathBuf, error: io::Error },
+}
 
 /// Creates or replaces a file.
 pub(crate) fn replace(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
@@ -27,7 +41,7 @@ fn write_draft(draft: &Path, content: &[u8], mode: u32) -> io::Result<()> {
 }
 
 /// Creates a file. Fails if it exists.
-pub(crate) fn write_new(path: &Path, content: &[u8]) -> Result<(), String> {
+pub(crate) fn write_new(path: &Path, content: &[u8]) -> Result<(), FileError> {
     let write = || {
         let mut file = OpenOptions::new().write(true).create_new(true).mode(PRIVATE).open(path)?;
         let written = file.write_all(content).and_then(|()| file.sync_all());
@@ -36,7 +50,7 @@ pub(crate) fn write_new(path: &Path, content: &[u8]) -> Result<(), String> {
         }
         written.and_then(|()| sync_folder(path))
     };
-    write().map_err(|error: io::Error| format!("{} can't be written: {error}", path.display()))
+    write().map_err(|error| FileError::Create { path: path.to_owned(), error })
 }
 
 /// Removes a file so that it stays gone.
@@ -45,11 +59,6 @@ pub(crate) fn remove(path: &Path) -> io::Result<()> {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => sync_folder(path),
     }
-}
-
-/// Returns the message for a file that can't be written.
-pub(crate) fn unwritten(path: &Path, error: &io::Error) -> String {
-    format!("{} can't be written: {error}; free some space or repair the disk, and try again", path.display())
 }
 
 fn sync_folder(path: &Path) -> io::Result<()> {

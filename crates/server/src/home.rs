@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn a_home_that_others_can_read_is_refused() {
+    fn a_home_that_others_can_read_is_refused_with_the_command_that_helps() {
         for mode in [0o755, 0o733, 0o744, 0o750] {
             let dir = tempfile::tempdir().unwrap();
             fs::set_permissions(dir.path(), fs::Permissions::from_mode(mode)).unwrap();
@@ -302,8 +302,7 @@ mod tests {
         let file = dir.path().join("file");
         fs::write(&file, "something").unwrap();
         for path in [dir.path(), &file] {
-            let error = Home::new(path).prepare().unwrap_err().to_string();
-            assert!(error.contains("choose a new directory") && !error.contains("chmod"), "{error}");
+            assert!(matches!(Home::new(path).prepare(), Err(ServeError::NoHome { .. })));
         }
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
     }
@@ -311,7 +310,7 @@ mod tests {
     #[test]
     fn a_long_path_is_refused_before_the_system_cuts_it() {
         assert!(check_socket_path(Path::new(&"a".repeat(107))).is_ok());
-        let error = check_socket_path(Path::new(&"a".repeat(108))).unwrap_err().to_string();
-        assert!(error.contains("shorter directory"), "{error}");
+        let refused = check_socket_path(Path::new(&"a".repeat(108)));
+        assert!(matches!(refused, Err(ServeError::PathTooLong { len: 108, .. })));
     }
 }

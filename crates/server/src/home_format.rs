@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 use strongroom_formats::{HOME, READABLE_SINCE};
 
+use crate::config::ConfigError;
 use crate::{Home, ServeError, files};
 
 /// The content of `format.json`. Later versions may add members, but keep these.
@@ -56,11 +57,8 @@ impl Home {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(1),
             Err(error) => return Err(ServeError::io("read", &path, error)),
         };
-        let found: FormatFile = serde_json::from_slice(&text).map_err(|error| {
-            let problem =
-                format!("it doesn't say which format the home directory has ({error}): restore a copy of it");
-            ServeError::Config { file: path, problem }
-        })?;
+        let found: FormatFile = serde_json::from_slice(&text)
+            .map_err(|error| ServeError::Config { file: path, problem: ConfigError::DamagedFormat(error) })?;
         if found.format > HOME {
             let FormatFile { format, readable_since } = found;
             return Err(ServeError::LaterFormat { home: self.path().to_owned(), format, readable_since });
@@ -86,10 +84,16 @@ mod tests {
         let later = format!(r#"{{"format": {}, "readable_since": "9.8.7", "more": [1]}}"#, HOME + 1);
         fs::write(home.format_file(), later).unwrap();
         for refused in [home.check_format(), home.raise_format(), home.prepare()] {
-            let said = refused.unwrap_err().to_string();
+            let refused = refused.unwrap_err();
+            assert!(matches!(refused, ServeError::LaterFormat { .. }), "{refused}");
+            // The message names both versions.
+            let said = refused.to_string();
             assert!(said.contains("9.8.7") && said.contains(env!("CARGO_PKG_VERSION")), "{said}");
         }
         fs::write(home.format_file(), "{").unwrap();
-        assert!(home.check_format().unwrap_err().to_string().contains("format.json"));
+        assert!(matches!(
+            home.check_format(),
+            Err(ServeError::Config { file, problem: ConfigError::DamagedFormat(_) }) if file.ends_with("format.json")
+        ));
     }
 }

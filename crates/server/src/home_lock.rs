@@ -88,8 +88,7 @@ mod tests {
         let home = Home::new(dir.path());
         assert_eq!(home.holder(), None);
         let held = home.take().unwrap();
-        let error = home.take().unwrap_err().to_string();
-        assert!(error.contains(&format!("process {}", std::process::id())), "{error}");
+        assert!(matches!(home.take(), Err(ServeError::Busy { pid, .. }) if pid == Some(std::process::id())));
         assert_eq!(home.holder(), Some(std::process::id()));
         drop(held);
         assert_eq!(home.holder(), None);

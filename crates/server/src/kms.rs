@@ -11,10 +11,12 @@ use strongroom_control_plane::resources::ResourceManager;
 use strongroom_control_plane::shapes::{ClusterState, DescribeClustersInput, HsmState};
 use strongroom_kms::{Clusters, CustomerCluster, KMS_CLUSTER, KMS_USER};
 use strongroom_model::{Blob, CloudHsmOptions, Profile, Role, UserName};
+use strongroom_tls::TlsError;
 
 use crate::cluster_service::ClusterService;
-use crate::control::{ClusterStatus, CreateCluster, NodeStatus, Refusal};
-use crate::{Daemon, files};
+use crate::control::{ClusterStatus, CreateCluster, NodeStatus};
+use crate::files::FileError;
+use crate::{Daemon, DaemonError, files};
 
 /// The number of nodes of KMS's own cluster: one can fail.
 const NODES: u16 = 2;
@@ -26,6 +28,19 @@ const PAUSE: Duration = Duration::from_millis(50);
 pub(crate) struct KmsClusters {
     daemon: Arc<Daemon>,
     resources: Arc<ResourceManager>,
+}
+
+/// Why KMS can't reach a cluster.
+#[derive(Debug, thiserror::Error)]
+enum ReachError {
+    #[error("it was removed")]
+    Removed,
+    #[error(transparent)]
+    AnchorFile(#[from] FileError),
+    #[error(transparent)]
+    Anchor(#[from] TlsError),
+    #[error(transparent)]
+    Daemon(#[from] DaemonError),
 }
 
 impl KmsClusters {
@@ -55,58 +70,59 @@ impl KmsClusters {
     }
 
     /// Returns the settings for nodes that a customer's certificate certifies. The client reads it from a file.
-    fn tls(&self, name: &str, anchor: &str) -> Result<Tls, String> {
+    fn tls(&self, name: &str, anchor: &str) -> Result<Tls, ReachError> {
         let path = self.daemon.home().shared().join(name).with_extension("crt");
         if fs::read(&path).ok().as_deref() != Some(anchor.as_bytes()) {
             files::replace(&path, anchor.as_bytes(), files::PRIVATE)
-                .map_err(|error| files::unwritten(&path, &error))?;
+                .map_err(|error| FileError::Replace { path: path.clone(), error })?;
         }
-        Tls::load(TlsFiles { ca: path, own: None, tls12: false }).map_err(|error| error.to_string())
+        Ok(Tls::load(TlsFiles { ca: path, own: None, tls12: false })?)
     }
 
     /// Waits until the cluster is served here, which another machine has just created.
-    fn wait_for(&self, name: &str) -> Result<ClusterStatus, String> {
+    fn wait_for(&self, name: &str) -> Result<ClusterStatus, ReachError> {
         let deadline = Instant::now() + PATIENCE;
         loop {
             match self.daemon.status_of(name) {
                 Some(status) => return Ok(status),
                 None if Instant::now() < deadline => std::thread::sleep(PAUSE),
-                None => return Err("it was removed".to_owned()),
+                None => return Err(ReachError::Removed),
             }
         }
     }
-}
 
-impl Clusters for KmsClusters {
-    fn own(&self, password: &str) -> Result<ClusterConfig, String> {
+    /// Returns how to reach KMS's own cluster. Creates the cluster, and a node on this machine, if they don't exist.
+    fn open_own(&self, password: &str) -> Result<ClusterConfig, ReachError> {
         if self.daemon.served(KMS_CLUSTER).is_none() {
             let password = Blob::from(password.as_bytes());
-            let user: UserName = KMS_USER.parse().map_err(|error| format!("{error}"))?;
             let wanted = CreateCluster {
                 name: KMS_CLUSTER.to_owned(),
                 nodes: NODES,
                 profile: Profile::Standard,
                 cloudhsm_options: CloudHsmOptions::default(),
                 officer_password: Some(password.clone()),
-                crypto_users: vec![(user, password)],
+                crypto_users: vec![(user_name(), password)],
                 uninitialized: false,
                 own_ca: false,
             };
             match self.daemon.create_cluster(wanted) {
-                Ok(_) | Err(Refusal::Exists) => {}
-                Err(Refusal::Failed(problem)) => return Err(problem),
+                Ok(_) | Err(DaemonError::Exists) => {}
+                Err(error) => return Err(error.into()),
             }
         }
         let mut status = self.wait_for(KMS_CLUSTER)?;
         if !status.nodes.iter().any(|node| node.machine.is_none()) {
             // Each machine has a node, so that its calls don't need the network.
-            match self.daemon.add_managed(KMS_CLUSTER, None) {
-                Ok(_) => status = self.wait_for(KMS_CLUSTER)?,
-                Err(Refusal::Failed(problem)) => return Err(problem),
-                Err(Refusal::Exists) => {}
-            }
+            self.daemon.add_managed(KMS_CLUSTER, None)?;
+            status = self.wait_for(KMS_CLUSTER)?;
         }
         Ok(self.config(KMS_CLUSTER, &status.nodes, None))
+    }
+}
+
+impl Clusters for KmsClusters {
+    fn own(&self, password: &str) -> Result<ClusterConfig, String> {
+        self.open_own(password).map_err(|error| error.to_string())
     }
 
     fn find(&self, account: &AccountId, region: &Region, id: &str) -> Option<CustomerCluster> {
@@ -139,8 +155,11 @@ impl Clusters for KmsClusters {
 
 /// Returns whether a cluster has KMS's user, and whether somebody is logged in as that.
 fn user(service: &ClusterService) -> (bool, bool) {
-    let Ok(name) = KMS_USER.parse::<UserName>() else { return (false, false) };
-    service.cluster().user_state(Role::CryptoUser, &name)
+    service.cluster().user_state(Role::CryptoUser, &user_name())
+}
+
+fn user_name() -> UserName {
+    KMS_USER.parse().expect("the constant is a valid name")
 }
 
 /// The clock of KMS. Fault plans move it with that of the HSMs, so that tests needn't wait for deletions and rotations.

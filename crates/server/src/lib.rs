@@ -52,7 +52,7 @@ mod xks;
 
 pub use backups::{BackupPolicy, BucketConfig};
 pub use config::METRICS_PORT;
-pub use daemon::{Daemon, accept_older, use_etcd};
+pub use daemon::{Daemon, DaemonError, accept_older, use_etcd};
 pub use data_plane::is_managed;
 pub use error::ServeError;
 pub use home::{Home, default_home};

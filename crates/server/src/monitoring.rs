@@ -1,5 +1,6 @@
 //! Starts the console and the server for metrics, and tells them what the daemon does.
 
+use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -14,11 +15,22 @@ use strongroom_monitor::{
 
 use crate::Daemon;
 use crate::cluster_service::ClusterService;
-use crate::control::{Fault, MonitorStatus, NodeState, Refusal};
+use crate::control::{Fault, MonitorStatus, NodeState};
 use crate::statistics::BUCKETS;
 
 /// The most token objects on a page.
 const MAX_OBJECTS: usize = 100;
+/// The console's message after the daemon has gone.
+const STOPPING: &str = "the daemon is stopping";
+
+/// The console or the server for metrics can't listen.
+#[derive(Debug, thiserror::Error)]
+#[error("{server} can't listen at {address}: {error}")]
+pub struct MonitorError {
+    server: &'static str,
+    address: SocketAddr,
+    error: io::Error,
+}
 
 /// The console and the server for metrics of a daemon, if they run.
 #[derive(Debug, Default)]
@@ -34,11 +46,9 @@ impl Monitors {
         daemon: &Arc<Daemon>,
         console: Option<SocketAddr>,
         metrics: Option<SocketAddr>,
-    ) -> Result<MonitorStatus, Refusal> {
+    ) -> Result<MonitorStatus, MonitorError> {
         let source = || Arc::new(Overview(Arc::downgrade(daemon)));
-        let failed = |what: &str, listen: SocketAddr, error: std::io::Error| {
-            Refusal::Failed(format!("{what} can't listen at {listen}: {error}"))
-        };
+        let failed = |server, address, error| MonitorError { server, address, error };
         let mut running_console = self.console.lock();
         if let (Some(listen), None) = (console, &*running_console) {
             let token = hex(&random::bytes::<16>());
@@ -71,29 +81,15 @@ impl Monitors {
 /// Looks into a daemon, as long as it runs.
 struct Overview(Weak<Daemon>);
 
-impl Overview {
-    fn daemon(&self) -> Result<Arc<Daemon>, String> {
-        self.0.upgrade().ok_or_else(|| "the daemon is stopping".to_owned())
-    }
-}
-
-/// Returns the message of a refusal.
-pub(crate) fn message(refusal: Refusal) -> String {
-    match refusal {
-        Refusal::Failed(message) => message,
-        Refusal::Exists => "there is one already".to_owned(),
-    }
-}
-
 impl Source for Overview {
     fn overview(&self) -> Value {
-        let services = self.daemon().map(|daemon| daemon.services()).unwrap_or_default();
+        let services = self.0.upgrade().map(|daemon| daemon.services()).unwrap_or_default();
         json!({ "clusters": services.iter().map(|service| cluster(service)).collect::<Vec<_>>() })
     }
 
     fn part(&self, cluster: &str, part: &Part) -> Result<Value, String> {
-        let daemon = self.daemon()?;
-        let service = daemon.cluster_of(cluster).map_err(message)?;
+        let daemon = self.0.upgrade().ok_or(STOPPING)?;
+        let service = daemon.cluster_of(cluster).map_err(|error| error.to_string())?;
         let nodes = service.cluster().nodes();
         let node = nodes.first().ok_or("all nodes of the cluster are stopped");
         Ok(match part {
@@ -118,14 +114,14 @@ impl Source for Overview {
                 json!({ "objects": objects.collect::<Vec<_>>(), "last": last, "more": is_full })
             }
             Part::Calls { from } => {
-                let calls = daemon.recorded_calls(cluster, *from).map_err(message)?;
+                let calls = daemon.recorded_calls(cluster, *from).map_err(|error| error.to_string())?;
                 json!({ "lines": calls.lines, "next": calls.next, "lost": calls.lost })
             }
         })
     }
 
     fn act(&self, cluster: &str, action: Action) -> Result<Value, String> {
-        let daemon = self.daemon()?;
+        let daemon = self.0.upgrade().ok_or(STOPPING)?;
         let fault = |node, fault| daemon.fault(cluster, NodeId(node), fault).map(drop);
         let done = match action {
             Action::Stop { node } => fault(node, Fault::Stop),
@@ -137,11 +133,11 @@ impl Source for Overview {
             }
             Action::ClearPlan {} => daemon.clear_plan(cluster).map(drop),
         };
-        done.map(|()| Value::Null).map_err(message)
+        done.map(|()| Value::Null).map_err(|error| error.to_string())
     }
 
     fn figures(&self) -> Vec<ClusterFigures> {
-        let Ok(daemon) = self.daemon() else { return Vec::new() };
+        let Some(daemon) = self.0.upgrade() else { return Vec::new() };
         let services = daemon.services();
         services.iter().map(|service| figures(&daemon, service)).collect()
     }

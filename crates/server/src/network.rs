@@ -1,7 +1,7 @@
 //! The TCP addresses of nodes. A node keeps its address across restarts.
 
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, SocketAddrV4, TcpListener};
 use std::path::PathBuf;
 use std::sync::OnceLock;
@@ -11,6 +11,7 @@ use serde::Deserialize;
 use strongroom_crypto::random;
 use strongroom_model::{DEFAULT_PORT, NodeId, limits};
 
+use crate::config::ConfigError;
 use crate::{Home, ServeError, files};
 
 /// The port of CloudHSM's HSMs.
@@ -44,10 +45,10 @@ impl Default for Network {
 }
 
 impl Network {
-    /// Returns a message if the section has an error.
-    pub(crate) fn problem(&self) -> Option<String> {
+    /// Returns the section's first error.
+    pub(crate) fn problem(&self) -> Option<ConfigError> {
         let wrong = self.addresses.iter().find(|address| address.is_multicast() || address.is_broadcast())?;
-        Some(format!("network.addresses: {wrong} can't be the address of an interface"))
+        Some(ConfigError::NoInterface(*wrong))
     }
 }
 
@@ -64,6 +65,28 @@ pub(crate) struct Addresses {
 
 type Given = BTreeMap<String, BTreeMap<u16, SocketAddrV4>>;
 
+/// Why a node gets no address.
+#[derive(Debug, thiserror::Error)]
+pub enum AddressError {
+    #[error("node {node} of cluster {cluster} has the address {address}: choose another")]
+    Taken { address: Ipv4Addr, cluster: String, node: u16 },
+    #[error(
+        "no node can listen at {address} ({error}): choose an address of this machine whose port {} is free, such as one in \
+         127.0.0.0/8",
+        address.port()
+    )]
+    NotFree { address: SocketAddrV4, error: io::Error },
+    #[error("no address in 127.0.0.0/8 has port {port} free: set another network.port in the configuration")]
+    NoLoopback { port: u16 },
+    #[error(
+        "none of the configured network.addresses has a free port from {first} on{}: add an address, or change network.port",
+        last_error.as_ref().map(|(address, error)| format!(" ({address}: {error})")).unwrap_or_default()
+    )]
+    NoPort { first: u16, last_error: Option<(Ipv4Addr, io::Error)> },
+    #[error("{} can't be written, so the node got no address: {error}", file.display())]
+    NotStored { file: PathBuf, error: io::Error },
+}
+
 impl Addresses {
     /// Reads the addresses in a home directory.
     ///
@@ -75,10 +98,7 @@ impl Addresses {
         let given = match std::fs::read(&file) {
             Ok(text) => serde_json::from_slice(&text).map_err(|error| ServeError::Config {
                 file: file.clone(),
-                problem: format!(
-                    "it isn't a valid list of nodes' addresses ({error}): repair it, or remove it to give the nodes new \
-                     addresses"
-                ),
+                problem: ConfigError::DamagedAddresses(error),
             })?,
             Err(error) if error.kind() == ErrorKind::NotFound => Given::new(),
             Err(error) => return Err(ServeError::io("read", &file, error)),
@@ -102,16 +122,12 @@ impl Addresses {
     }
 
     /// Gives a node the requested address, or any. A node that has an address keeps it, unless another is requested.
-    ///
-    /// # Errors
-    ///
-    /// A message, if another node has the address, it isn't free on this machine, there is no free one, or it can't be stored.
     pub(crate) fn allot(
         &self,
         cluster: &str,
         node: NodeId,
         requested: Option<Ipv4Addr>,
-    ) -> Result<SocketAddrV4, String> {
+    ) -> Result<SocketAddrV4, AddressError> {
         let mut given = self.given.lock();
         let has = given.get(cluster).and_then(|nodes| nodes.get(&node.0)).copied();
         if let Some(has) = has.filter(|has| requested.is_none_or(|requested| requested == *has.ip())) {
@@ -127,16 +143,12 @@ impl Addresses {
 
     /// Returns an address for a further node of a cluster, without giving it out. `promised` are the addresses that this
     /// returned for nodes that are still to be made.
-    ///
-    /// # Errors
-    ///
-    /// As [`Self::allot`].
     pub(crate) fn find(
         &self,
         cluster: &str,
         requested: Option<Ipv4Addr>,
         promised: &[Ipv4Addr],
-    ) -> Result<Ipv4Addr, String> {
+    ) -> Result<Ipv4Addr, AddressError> {
         let mut given = self.given.lock().clone();
         if !promised.is_empty() {
             // No node has the highest numbers.
@@ -152,7 +164,7 @@ impl Addresses {
         given: &Given,
         cluster: &str,
         requested: Option<Ipv4Addr>,
-    ) -> Result<SocketAddrV4, String> {
+    ) -> Result<SocketAddrV4, AddressError> {
         match requested {
             // Nodes share the configured addresses, and that of the machine.
             Some(requested)
@@ -180,33 +192,23 @@ impl Addresses {
         }
     }
 
-    fn store(&self, given: &Given) -> Result<(), String> {
-        let failed = |error: &dyn std::fmt::Display| {
-            format!("{} can't be written, so the node got no address: {error}", self.file.display())
-        };
-        let text = serde_json::to_vec_pretty(given).map_err(|error| failed(&error))?;
-        files::replace(&self.file, &text, files::PRIVATE).map_err(|error| failed(&error))
+    fn store(&self, given: &Given) -> Result<(), AddressError> {
+        let failed = |error| AddressError::NotStored { file: self.file.clone(), error };
+        let text = serde_json::to_vec_pretty(given).map_err(|error| failed(error.into()))?;
+        files::replace(&self.file, &text, files::PRIVATE).map_err(failed)
     }
 
-    fn at(&self, given: &Given, requested: Ipv4Addr) -> Result<SocketAddrV4, String> {
+    fn at(&self, given: &Given, requested: Ipv4Addr) -> Result<SocketAddrV4, AddressError> {
         let address = SocketAddrV4::new(requested, self.network.port);
         if let Some((cluster, node)) = holder(given, address) {
-            return Err(format!(
-                "node {node} of cluster {cluster} has the address {requested}: choose another"
-            ));
+            return Err(AddressError::Taken { address: requested, cluster: cluster.to_owned(), node });
         }
-        free_port(address).map_err(|error| {
-            format!(
-                "no node can listen at {address} ({error}): choose an address of this machine whose port {} is free, such as one in \
-                 127.0.0.0/8",
-                self.network.port
-            )
-        })
+        free_port(address).map_err(|error| AddressError::NotFree { address, error })
     }
 
     /// Chooses an address in the loopback network of the cluster's other nodes, or in a random one. Random networks keep the
     /// daemons of a machine apart.
-    fn on_loopback(&self, given: &Given, cluster: &str) -> Result<SocketAddrV4, String> {
+    fn on_loopback(&self, given: &Given, cluster: &str) -> Result<SocketAddrV4, AddressError> {
         let own =
             given.get(cluster).and_then(|nodes| nodes.values().next()).map(|address| address.ip().octets());
         let own = own.filter(|[first, ..]| *first == 127).map(|[_, a, b, _]| [a, b]);
@@ -224,13 +226,10 @@ impl Addresses {
                 }
             }
         }
-        Err(format!(
-            "no address in 127.0.0.0/8 has port {} free: set another network.port in the configuration",
-            self.network.port
-        ))
+        Err(AddressError::NoLoopback { port: self.network.port })
     }
 
-    fn on_interfaces(&self, given: &Given, addresses: &[Ipv4Addr]) -> Result<SocketAddrV4, String> {
+    fn on_interfaces(&self, given: &Given, addresses: &[Ipv4Addr]) -> Result<SocketAddrV4, AddressError> {
         let mut last = None;
         for more in 0..SHARED_PORTS {
             let port = match self.network.port {
@@ -245,15 +244,11 @@ impl Addresses {
                 match free_port(address) {
                     Ok(address) => return Ok(address),
                     Err(error) if error.kind() == ErrorKind::AddrInUse => {}
-                    Err(error) => last = Some(format!(" ({ip}: {error})")),
+                    Err(error) => last = Some((*ip, error)),
                 }
             }
         }
-        Err(format!(
-            "none of the configured network.addresses has a free port from {} on{}: add an address, or change network.port",
-            self.network.port,
-            last.unwrap_or_default()
-        ))
+        Err(AddressError::NoPort { first: self.network.port, last_error: last })
     }
 }
 
@@ -265,7 +260,7 @@ fn holder(given: &Given, address: SocketAddrV4) -> Option<(&str, u16)> {
 }
 
 /// Checks that no program listens at an address. Replaces port 0 by a free one.
-fn free_port(address: SocketAddrV4) -> std::io::Result<SocketAddrV4> {
+fn free_port(address: SocketAddrV4) -> io::Result<SocketAddrV4> {
     let port = TcpListener::bind(address)?.local_addr()?.port();
     Ok(SocketAddrV4::new(*address.ip(), port))
 }
@@ -321,10 +316,10 @@ mod tests {
             SocketAddrV4::new(requested, port)
         );
         let taken = addresses.allot("b", NodeId(4), Some(requested)).unwrap_err();
-        assert!(taken.contains("node 0 of cluster a"), "{taken}");
+        assert!(matches!(&taken, AddressError::Taken { cluster, node: 0, .. } if cluster == "a"), "{taken}");
         for away in [Ipv4Addr::new(192, 0, 2, 1), Ipv4Addr::LOCALHOST] {
             let error = addresses.allot("b", NodeId(4), Some(away)).unwrap_err();
-            assert!(error.contains("choose an address of this machine"), "{error}");
+            assert!(matches!(error, AddressError::NotFree { .. }), "{error}");
         }
     }
 
@@ -351,7 +346,7 @@ mod tests {
         let obstacle = home.addresses().with_extension("new");
         std::fs::create_dir(&obstacle).unwrap();
         let error = addresses.allot("a", NodeId(0), None).unwrap_err();
-        assert!(error.contains("the node got no address"), "{error}");
+        assert!(matches!(error, AddressError::NotStored { .. }), "{error}");
         assert_eq!(addresses.of("a", NodeId(0)), None);
         std::fs::remove_dir(&obstacle).unwrap();
         let address = addresses.allot("a", NodeId(0), None).unwrap();
@@ -362,7 +357,9 @@ mod tests {
     fn a_damaged_file_is_refused() {
         let (_dir, home) = home();
         std::fs::write(home.addresses(), "{\"a\": 3").unwrap();
-        let error = Addresses::open(&home, Network::default()).unwrap_err().to_string();
-        assert!(error.contains("addresses.json") && error.contains("remove it"), "{error}");
+        assert!(matches!(
+            Addresses::open(&home, Network::default()),
+            Err(ServeError::Config { file, problem: ConfigError::DamagedAddresses(_) }) if file == home.addresses()
+        ));
     }
 }

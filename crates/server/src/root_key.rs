@@ -18,6 +18,45 @@ pub(crate) struct RootKeys {
     maker: SealingKey,
 }
 
+/// Why the file of a key can't be used. The message follows the file's name.
+#[derive(Debug, thiserror::Error)]
+pub enum KeyFileError {
+    #[error(
+        "the file is missing, and what is in {} can't be read without it: restore it from your copy",
+        protected.display()
+    )]
+    Missing { protected: PathBuf },
+    #[error("it belongs to the user with id {owner}, and the daemon runs as {own}: run `{command}`")]
+    OtherOwner { owner: u32, own: u32, command: String },
+    #[error("other users can read or write it (its mode is {mode:o}): run `{command}`")]
+    Exposed { mode: u32, command: String },
+    #[error("{}: restore the file from your copy", .0.message)]
+    Damaged(strongroom_model::Error),
+    /// A command that checks audit logs can't read the file.
+    #[error(transparent)]
+    Unreadable(io::Error),
+    /// A command that checks audit logs finds no key in the file.
+    #[error("{}", .0.message)]
+    NoKey(strongroom_model::Error),
+}
+
+/// Why a running daemon can't use other root keys.
+#[derive(Debug, thiserror::Error)]
+pub enum OtherKeysError {
+    #[error("the given {file} is damaged, it has {len} bytes: use another copy")]
+    Damaged { file: &'static str, len: usize },
+    #[error("the root keys can't be replaced: {0}")]
+    NotReplaced(io::Error),
+    #[error("the files of the root keys can't be put back: {0}")]
+    NotPutBack(io::Error),
+    #[error(
+        "root.key or maker.key has changed since the daemon started: restart the daemon, which then uses the new keys. The former \
+         ones are in {}",
+        former.display()
+    )]
+    NeedsRestart { former: PathBuf },
+}
+
 impl RootKeys {
     /// Reads the keys of a home directory, or creates those that protect nothing yet.
     pub(crate) fn load_or_make(home: &Home) -> Result<Self, ServeError> {
@@ -36,11 +75,10 @@ impl RootKeys {
     }
 
     /// Returns the keys that a user has given.
-    pub(crate) fn given(copies: &KeyCopies) -> Result<Self, String> {
-        let key = |bytes: &Blob, file: &str| {
-            SealingKey::from_bytes(bytes.clone()).map_err(|_| {
-                format!("the given {file} is damaged, it has {} bytes: use another copy", bytes.len())
-            })
+    pub(crate) fn given(copies: &KeyCopies) -> Result<Self, OtherKeysError> {
+        let key = |bytes: &Blob, file| {
+            SealingKey::from_bytes(bytes.clone())
+                .map_err(|_| OtherKeysError::Damaged { file, len: bytes.len() })
         };
         Ok(Self { root: key(&copies.root, "root.key")?, maker: key(&copies.maker, "maker.key")? })
     }
@@ -71,9 +109,7 @@ fn load_or_make(home: &Home, path: PathBuf, protected: &[PathBuf]) -> Result<Sea
     for folder in protected {
         let mut entries = fs::read_dir(folder).map_err(|error| ServeError::io("read", folder, error))?;
         if entries.next().is_some() {
-            let what =
-                format!("the file is missing, and what is in {} can't be read without it", folder.display());
-            return Err(problem(&path, format!("{what}: restore it from your copy")));
+            return Err(problem(&path, KeyFileError::Missing { protected: folder.clone() }));
         }
     }
     let key = SealingKey::generate();
@@ -88,21 +124,19 @@ fn load(home: &Home, path: &Path) -> Result<Option<SealingKey>, ServeError> {
     let own = rustix::process::geteuid().as_raw();
     match fs::metadata(path) {
         Ok(found) if found.uid() != own => {
-            let what =
-                format!("it belongs to the user with id {}, and the daemon runs as {own}", found.uid());
-            return Err(problem(path, format!("{what}: run `{}`", make_private(home, Some(own)))));
+            let command = make_private(home, Some(own));
+            return Err(problem(path, KeyFileError::OtherOwner { owner: found.uid(), own, command }));
         }
         Ok(found) if found.mode() & 0o077 != 0 => {
-            let what = format!("other users can read or write it (its mode is {:o})", found.mode() & 0o7777);
-            return Err(problem(path, format!("{what}: run `{}`", make_private(home, None))));
+            let command = make_private(home, None);
+            return Err(problem(path, KeyFileError::Exposed { mode: found.mode() & 0o7777, command }));
         }
         _ => {}
     }
     match fs::read(path) {
         Ok(bytes) => {
             let key = SealingKey::from_bytes(Blob::from(bytes));
-            key.map(Some)
-                .map_err(|error| problem(path, format!("{}: restore the file from your copy", error.message)))
+            key.map(Some).map_err(|error| problem(path, KeyFileError::Damaged(error)))
         }
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         Err(error) => Err(ServeError::io("read", path, error)),
@@ -117,7 +151,7 @@ fn make_private(home: &Home, owner: Option<u32>) -> String {
     format!("{chown}chmod 600{files}")
 }
 
-fn problem(path: &Path, problem: String) -> ServeError {
+fn problem(path: &Path, problem: KeyFileError) -> ServeError {
     ServeError::RootKey { path: path.to_owned(), problem }
 }
 
@@ -152,18 +186,21 @@ mod tests {
         ] {
             let (_dir, home) = home();
             RootKeys::load_or_make(&home).unwrap();
-            let refusal = || RootKeys::load_or_make(&home).err().expect("the key was used").to_string();
+            let refusal = || match RootKeys::load_or_make(&home).err() {
+                Some(ServeError::RootKey { problem, .. }) => problem,
+                other => panic!("{other:?}"),
+            };
             fs::set_permissions(path(&home), fs::Permissions::from_mode(0o640)).unwrap();
             let both = format!("chmod 600 {} {}", home.root_key().display(), home.maker_key().display());
-            assert!(refusal().contains(&both), "{}", refusal());
+            assert!(matches!(refusal(), KeyFileError::Exposed { mode: 0o640, command } if command == both));
 
             fs::set_permissions(path(&home), fs::Permissions::from_mode(0o600)).unwrap();
             fs::write(path(&home), b"short").unwrap();
-            assert!(refusal().contains("copy"), "{}", refusal());
+            assert!(matches!(refusal(), KeyFileError::Damaged(_)), "{}", refusal());
 
             fs::remove_file(path(&home)).unwrap();
             fs::create_dir(home.path().join(protected)).unwrap();
-            assert!(refusal().contains("missing"), "{}", refusal());
+            assert!(matches!(refusal(), KeyFileError::Missing { .. }), "{}", refusal());
             assert!(!path(&home).exists());
         }
     }

@@ -11,12 +11,12 @@ use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
 use crate::aws::Aws;
-use crate::config::Config;
-use crate::control::{Control, ControlRequest, ControlResponse, FaultPlanCommand, Handler, Refusal, Status};
-use crate::daemon::{Daemon, Followed};
+use crate::config::{Config, ConfigError};
+use crate::control::{Control, ControlRequest, ControlResponse, FaultPlanCommand, Handler, Status};
+use crate::daemon::{Daemon, DaemonError, Followed};
 use crate::logging::LogFile;
 use crate::monitoring::Monitors;
-use crate::{Home, ServeError, default_home, logging, monitoring, process, temporary};
+use crate::{Home, ServeError, default_home, logging, process, temporary};
 
 /// How often the daemon looks whether a backup is due, and whether it still has its home directory.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -72,9 +72,9 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     let xks = config.xks.map(|xks| xks.start(&daemon)).transpose()?;
     let monitors = Arc::<Monitors>::default();
     let metrics = config.metrics.map(|metrics| metrics.listen);
-    monitors.start(&daemon, None, metrics).map_err(|refusal| ServeError::Config {
+    monitors.start(&daemon, None, metrics).map_err(|error| ServeError::Config {
         file: options.config.clone().unwrap_or_else(|| home.config()),
-        problem: monitoring::message(refusal),
+        problem: ConfigError::Metrics(error),
     })?;
     let commands = Commands {
         daemon: Arc::clone(&daemon),
@@ -129,7 +129,7 @@ struct Commands {
 }
 
 impl Handler for Commands {
-    fn handle(&self, request: ControlRequest) -> Result<ControlResponse, Refusal> {
+    fn handle(&self, request: ControlRequest) -> Result<ControlResponse, DaemonError> {
         match request {
             ControlRequest::Status => {
                 Ok(ControlResponse::Status(Status { aws: self.aws, ..self.daemon.status() }))
@@ -170,7 +170,7 @@ impl Handler for Commands {
                 self.daemon.recorded_calls(&cluster, from).map(ControlResponse::Calls)
             }
             ControlRequest::Monitor { console, metrics } => {
-                self.monitors.start(&self.daemon, console, metrics).map(ControlResponse::Monitor)
+                Ok(ControlResponse::Monitor(self.monitors.start(&self.daemon, console, metrics)?))
             }
             ControlRequest::UseEtcd(settings) => {
                 self.daemon.use_etcd(&settings)?;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use rustix::net::{RecvFlags, Shutdown, recv};
 use strongroom_model::limits;
-use strongroom_tls::{ServerTls, Session};
+use strongroom_tls::{HandshakeError, ServerTls, Session, TlsError};
 use strongroom_wire::Stream;
 
 use crate::channel::Channel;
@@ -24,7 +24,22 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 const LINGER: Duration = Duration::from_millis(500);
 
 /// Returns the cluster's certificate and its rules for clients' certificates, or why there is no certificate.
-pub(crate) type TlsPolicy = dyn Fn() -> Result<ServerTls, String> + Send + Sync;
+pub(crate) type TlsPolicy = dyn Fn() -> Result<ServerTls, AcceptError> + Send + Sync;
+
+/// Why a node doesn't accept a client.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum AcceptError {
+    #[error("cluster {cluster} has no certificate yet: run `strongroom cluster initialize`")]
+    NoCertificate { cluster: String },
+    #[error("cluster {cluster} can't accept clients over TLS: {error}")]
+    UnusableCertificate { cluster: String, error: TlsError },
+    #[error(transparent)]
+    Socket(#[from] io::Error),
+    #[error(transparent)]
+    Session(#[from] TlsError),
+    #[error(transparent)]
+    Handshake(#[from] HandshakeError),
+}
 
 /// A listener for TLS. Dropping this stops it.
 pub(crate) struct TlsListener {
@@ -112,7 +127,7 @@ fn serve(context: &ListenerContext, guard: Arc<ConnectionGuard>, tls_policy: Arc
             let channel = Channel::secured(guard.stream(), session);
             context.serve(&guard, &channel);
         }
-        Err(why) => context.refuse(&why),
+        Err(error) => context.refuse(&error.to_string()),
     }
 }
 
@@ -120,17 +135,18 @@ fn shake_hands(
     context: &ListenerContext,
     guard: &Arc<ConnectionGuard>,
     tls_policy: &TlsPolicy,
-) -> Result<Session, String> {
+) -> Result<Session, AcceptError> {
     let stream = guard.stream();
     let under_way = context.handshakes.begin(guard);
-    stream.set_write_timeout(Some(WRITE_TIMEOUT)).map_err(|error| error.to_string())?;
-    let mut session = tls_policy()?.session().map_err(|error| error.to_string())?;
+    stream.set_write_timeout(Some(WRITE_TIMEOUT))?;
+    let mut session = tls_policy()?.session()?;
     let done = session.handshake(stream, HANDSHAKE_TIMEOUT);
     if done.is_err() {
         linger(stream);
     }
     drop(under_way);
-    done.map(|()| session).map_err(|error| error.to_string())
+    done?;
+    Ok(session)
 }
 
 /// Reads what a rejected client still sends. If a socket is closed with unread bytes, the system resets the connection, and the

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use strongroom_cluster::{Cluster, TrustedClients};
 use strongroom_tls::{ClientTrust, Pair, ServerTls};
 
-use crate::tls::TlsPolicy;
+use crate::tls::{AcceptError, TlsPolicy};
 
 /// Returns the policy of a cluster. Each handshake calls it, because the trusted certificates can change.
 pub(crate) fn of(cluster: &Arc<Cluster>, tls12: bool) -> Arc<TlsPolicy> {
@@ -25,13 +25,10 @@ pub(crate) fn of(cluster: &Arc<Cluster>, tls12: bool) -> Arc<TlsPolicy> {
     })
 }
 
-fn make(cluster: &Cluster, trust: &TrustedClients, tls12: bool) -> Result<ServerTls, String> {
-    let identity = cluster.tls_identity().ok_or_else(|| {
-        format!("cluster {} has no certificate yet: run `strongroom cluster initialize`", cluster.name())
-    })?;
-    let failed = |error: strongroom_tls::TlsError| {
-        format!("cluster {} can't accept clients over TLS: {error}", cluster.name())
-    };
+fn make(cluster: &Cluster, trust: &TrustedClients, tls12: bool) -> Result<ServerTls, AcceptError> {
+    let name = || cluster.name().to_owned();
+    let identity = cluster.tls_identity().ok_or_else(|| AcceptError::NoCertificate { cluster: name() })?;
+    let failed = |error| AcceptError::UnusableCertificate { cluster: name(), error };
     let pair = Pair::new(identity.chain, identity.key.as_ref()).map_err(failed)?;
     let trust = ClientTrust { anchors: trust.anchors.clone(), enforced: trust.enforced };
     ServerTls::new(pair, &trust, tls12).map_err(failed)

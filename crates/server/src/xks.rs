@@ -1,5 +1,6 @@
 //! `[xks]` in the daemon's configuration: a proxy with which AWS KMS uses the keys of a cluster.
 
+use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use strongroom_client::{ClusterConfig, Endpoint};
 use strongroom_http::{Limits, Server};
 use strongroom_kms::{XksCluster, XksServer};
 use strongroom_model::{Blob, Role, UserName};
-use strongroom_tls::{ClientTrust, Pair, ServerTls};
+use strongroom_tls::{ClientTrust, Pair, ServerTls, TlsError};
 
 use crate::{Daemon, ServeError};
 
@@ -37,24 +38,37 @@ pub(crate) struct XksConfig {
     credentials: Vec<Credential>,
 }
 
+/// Why the proxy can't start.
+#[derive(Debug, thiserror::Error)]
+pub enum XksError {
+    #[error("it needs credentials: add [[xks.credentials]] with access_key and secret_key")]
+    NoCredentials,
+    /// The text is that of [`ApiConfig::problem`].
+    #[error("{0}")]
+    Api(String),
+    #[error(transparent)]
+    Tls(TlsError),
+    #[error(transparent)]
+    Listen(io::Error),
+}
+
 impl XksConfig {
     /// Starts the proxy.
     pub(crate) fn start(self, daemon: &Arc<Daemon>) -> Result<Server, ServeError> {
         let listen = self.listen;
-        let failed = |problem: String| ServeError::Xks { address: listen, problem };
+        let failed = |problem| ServeError::Xks { address: listen, problem };
         if self.credentials.is_empty() {
-            return Err(failed(
-                "it needs credentials: add [[xks.credentials]] with access_key and secret_key".to_owned(),
-            ));
+            return Err(failed(XksError::NoCredentials));
         }
         let api = ApiConfig { listen, credentials: self.credentials, ..ApiConfig::default() };
         if let Some(problem) = api.problem() {
-            return Err(failed(problem));
+            return Err(failed(XksError::Api(problem)));
         }
         let pair =
-            Pair::read(&self.certificate, &self.private_key).map_err(|error| failed(error.to_string()))?;
+            Pair::read(&self.certificate, &self.private_key).map_err(|error| failed(XksError::Tls(error)))?;
         let anybody = ClientTrust { anchors: Vec::new(), enforced: false };
-        let tls = ServerTls::new(pair, &anybody, true).map_err(|error| failed(error.to_string()))?.config();
+        let tls =
+            ServerTls::new(pair, &anybody, true).map_err(|error| failed(XksError::Tls(error)))?.config();
         let (finder, name) = (Arc::clone(daemon), self.cluster.clone());
         let find = move || {
             let status = finder.status_of(&name)?;
@@ -68,7 +82,7 @@ impl XksConfig {
         let server = XksServer::new(api, &self.path_prefix, cluster);
         let started =
             Server::start_with_tls("the XKS proxy", listen, Limits::default(), Some(tls), Arc::new(server))
-                .map_err(|error| failed(error.to_string()))?;
+                .map_err(|error| failed(XksError::Listen(error)))?;
         tracing::info!("serving the XKS proxy API at https://{}", started.local_addr());
         Ok(started)
     }

@@ -26,6 +26,7 @@ pub(crate) use logs::Logs;
 pub use record::{Record, stored};
 pub use verify::{Anchor, Problem, Report, verify, verify_export};
 
+use crate::root_key::KeyFileError;
 use crate::{Home, ServeError};
 
 /// The size at which a new file begins, in bytes. The last group of records can exceed it.
@@ -45,9 +46,9 @@ pub const MAX_PENDING: usize = limits::MAX_CONNECTIONS;
 /// [`ServeError::RootKey`] if the file can't be read or isn't a key.
 pub fn key(home: &Home) -> Result<ChainKey, ServeError> {
     let path = home.root_key();
-    let problem = |problem: String| ServeError::RootKey { path: path.clone(), problem };
-    let bytes = fs::read(&path).map(Blob::from).map_err(|error| problem(error.to_string()))?;
-    let root = SealingKey::from_bytes(bytes).map_err(|error| problem(error.message))?;
+    let problem = |problem| ServeError::RootKey { path: path.clone(), problem };
+    let bytes = fs::read(&path).map(Blob::from).map_err(|error| problem(KeyFileError::Unreadable(error)))?;
+    let root = SealingKey::from_bytes(bytes).map_err(|error| problem(KeyFileError::NoKey(error)))?;
     Ok(ChainKey::of(&root))
 }
 

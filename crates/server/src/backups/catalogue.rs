@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 use strongroom_crypto::random;
 use strongroom_store::{Attempt, Records, Store};
 
+use super::BackupError;
 use super::bucket::Bucket;
 use super::images::Images;
 use super::local_list::LocalList;
@@ -43,7 +44,7 @@ impl Catalogue {
     }
 
     /// Shares the list with other machines from now on.
-    pub(super) fn share(&self, store: Arc<dyn Store>) -> Result<(), String> {
+    pub(super) fn share(&self, store: Arc<dyn Store>) -> Result<(), BackupError> {
         let changing = self.changing.lock();
         self.shared.get_or_init(|| Records::new(store, SharedList::new(&self.local)));
         drop(changing);
@@ -51,16 +52,18 @@ impl Catalogue {
     }
 
     /// Applies what other machines have changed, and adds the backups to their list that it lacks.
-    pub(super) fn catch_up(&self) -> Result<(), String> {
+    pub(super) fn catch_up(&self) -> Result<(), BackupError> {
         let Some(shared) = self.shared.get() else { return Ok(()) };
-        let added = shared.change_unsettled(|list| {
+        shared.change_unsettled(|list| {
             list.lacking().into_iter().try_for_each(|info| commit(list, Change::Put(Box::new(info))))
-        });
-        added.map_err(|error| error.0)?
+        })?
     }
 
     /// Makes the change that `plan` decides on, here and for other machines, and returns its result.
-    fn change<T>(&self, plan: impl Fn() -> Result<(Option<Change>, T), String>) -> Result<T, String> {
+    fn change<T>(
+        &self,
+        plan: impl Fn() -> Result<(Option<Change>, T), BackupError>,
+    ) -> Result<T, BackupError> {
         let changing = self.changing.lock();
         let Some(shared) = self.shared.get() else {
             let (change, result) = plan()?;
@@ -72,19 +75,18 @@ impl Catalogue {
             return Ok(result);
         };
         drop(changing);
-        let changed = shared.change(|list| {
+        shared.change(|list| {
             let (change, result) = plan()?;
             change.map_or(Ok(()), |change| commit(list, change)).map(|()| result)
-        });
-        changed.map_err(|error| error.0)?
+        })?
     }
 
     /// Changes the properties of a backup.
     fn modify(
         &self,
         id: &str,
-        modify: impl Fn(BackupInfo) -> Result<BackupInfo, String>,
-    ) -> Result<BackupInfo, String> {
+        modify: impl Fn(BackupInfo) -> Result<BackupInfo, BackupError>,
+    ) -> Result<BackupInfo, BackupError> {
         self.change(|| {
             let info = modify(self.find(id)?)?;
             Ok((Some(Change::Put(Box::new(info.clone()))), info))
@@ -112,7 +114,7 @@ impl Catalogue {
     }
 
     /// Adds a backup. It exists when both the image and the entry are written.
-    pub(super) fn add(&self, info: &BackupInfo, image: &[u8]) -> Result<(), String> {
+    pub(super) fn add(&self, info: &BackupInfo, image: &[u8]) -> Result<(), BackupError> {
         self.images().add(&info.id, image)?;
         self.local.put(info.clone()).inspect_err(|_| {
             let _ = self.images().remove(&info.id);
@@ -126,13 +128,13 @@ impl Catalogue {
     }
 
     /// Adds an image that another machine has sent.
-    pub(super) fn add_copy(&self, id: &str, image: &[u8]) -> Result<(), String> {
+    pub(super) fn add_copy(&self, id: &str, image: &[u8]) -> Result<(), BackupError> {
         self.images().add(id, image)?;
         // The backup may have been deleted meanwhile. Otherwise its later deletion removes the image.
         if self.find(id).is_err() { self.images().remove_here(id) } else { Ok(()) }
     }
 
-    pub(super) fn image(&self, id: &str) -> Result<Vec<u8>, String> {
+    pub(super) fn image(&self, id: &str) -> Result<Vec<u8>, BackupError> {
         self.find(id)?;
         self.images().read(id)
     }
@@ -145,33 +147,33 @@ impl Catalogue {
     }
 
     /// Returns a backup whose deletion isn't scheduled.
-    pub(super) fn ready(&self, id: &str) -> Result<BackupInfo, String> {
+    pub(super) fn ready(&self, id: &str) -> Result<BackupInfo, BackupError> {
         check_ready(self.find(id)?)
     }
 
-    pub(super) fn delete(&self, id: &str, at: u64) -> Result<BackupInfo, String> {
+    pub(super) fn delete(&self, id: &str, at: u64) -> Result<BackupInfo, BackupError> {
         self.modify(id, |info| {
             let info = check_ready(info)?;
             Ok(BackupInfo { state: BackupState::PendingDeletion, delete_at: Some(at), ..info })
         })
     }
 
-    pub(super) fn undelete(&self, id: &str) -> Result<BackupInfo, String> {
+    pub(super) fn undelete(&self, id: &str) -> Result<BackupInfo, BackupError> {
         self.modify(id, |info| {
             if info.state == BackupState::Ready {
-                return Err(format!("{id} isn't being deleted: there is nothing to take back"));
+                return Err(BackupError::NotBeingDeleted { id: info.id });
             }
             Ok(BackupInfo { state: BackupState::Ready, delete_at: None, ..info })
         })
     }
 
-    pub(super) fn keep(&self, id: &str, never_expires: bool) -> Result<BackupInfo, String> {
+    pub(super) fn keep(&self, id: &str, never_expires: bool) -> Result<BackupInfo, BackupError> {
         self.modify(id, |info| Ok(BackupInfo { never_expires, ..check_ready(info)? }))
     }
 
     /// Deletes the image, then the entry. Returns false if the backup has changed meanwhile: its deletion may have been
     /// cancelled.
-    pub(super) fn purge(&self, info: &BackupInfo) -> Result<bool, String> {
+    pub(super) fn purge(&self, info: &BackupInfo) -> Result<bool, BackupError> {
         // Nobody can have it back from here on, however long the service of a bucket takes.
         let is_deleted = self.change(|| {
             let is_same = self.local.has(info);
@@ -183,22 +185,18 @@ impl Catalogue {
         Ok(is_deleted)
     }
 
-    fn find(&self, id: &str) -> Result<BackupInfo, String> {
-        self.local
-            .get(id)
-            .ok_or_else(|| format!("there is no backup {id}; `strongroom backup list` shows those there are"))
+    fn find(&self, id: &str) -> Result<BackupInfo, BackupError> {
+        self.local.get(id).ok_or_else(|| BackupError::Unknown { id: id.to_owned() })
     }
 }
 
-fn commit(list: &mut Attempt<'_, SharedList>, change: Change) -> Result<(), String> {
-    list.commit(vec![change]).map_err(|error| format!("the list of backups can't be changed: {}", error.0))
+fn commit(list: &mut Attempt<'_, SharedList>, change: Change) -> Result<(), BackupError> {
+    list.commit(vec![change]).map_err(|error| BackupError::ListUnchanged(Box::new(error)))
 }
 
-fn check_ready(info: BackupInfo) -> Result<BackupInfo, String> {
+fn check_ready(info: BackupInfo) -> Result<BackupInfo, BackupError> {
     match info.state {
         BackupState::Ready => Ok(info),
-        BackupState::PendingDeletion => {
-            Err(format!("{0} is being deleted: `strongroom backup undelete --id {0}` first", info.id))
-        }
+        BackupState::PendingDeletion => Err(BackupError::BeingDeleted { id: info.id }),
     }
 }

@@ -1,5 +1,7 @@
 //! What is known of a backup, as the home directory keeps it: `backups/ID.json`.
 
+use std::io;
+
 use serde::{Deserialize, Serialize};
 use strongroom_formats::HOME;
 use strongroom_model::CloudHsmOptions;
@@ -42,23 +44,29 @@ struct Stored {
     origin: Option<BackupOrigin>,
 }
 
+/// Why the properties of a backup can't be read.
+#[derive(Debug, thiserror::Error)]
+pub enum EntryError {
+    #[error("it has format {0}, and this version reads no later one than {HOME}")]
+    LaterFormat(u32),
+    #[error("it tells of another backup than its name says")]
+    OtherId,
+    #[error(transparent)]
+    Damaged(#[from] serde_json::Error),
+    #[error(transparent)]
+    Unreadable(#[from] io::Error),
+}
+
 const fn first() -> u32 {
     1
 }
 
 impl Entry {
     /// Reads a file's content.
-    ///
-    /// # Errors
-    ///
-    /// A sentence.
-    pub(super) fn read(text: &[u8]) -> Result<BackupInfo, String> {
-        let entry: Self = serde_json::from_slice(text).map_err(|error| error.to_string())?;
+    pub(super) fn read(text: &[u8]) -> Result<BackupInfo, EntryError> {
+        let entry: Self = serde_json::from_slice(text)?;
         if entry.format > HOME {
-            return Err(format!(
-                "it has format {}, and this version reads no later one than {HOME}",
-                entry.format
-            ));
+            return Err(EntryError::LaterFormat(entry.format));
         }
         Ok(entry.info)
     }
@@ -137,7 +145,7 @@ mod tests {
         assert_eq!(Entry::read(SECOND.as_bytes()).unwrap(), first);
         assert_eq!(serde_json::to_string(&Entry::from(&first)).unwrap(), SECOND);
         let later = SECOND.replace("\"format\":2", "\"format\":4000");
-        assert!(Entry::read(later.as_bytes()).unwrap_err().contains("format 4000"));
+        assert!(matches!(Entry::read(later.as_bytes()), Err(EntryError::LaterFormat(4000))));
     }
 
     /// The words are those of types that other code uses, too. Renaming a variant there would change the files.

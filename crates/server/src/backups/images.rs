@@ -11,14 +11,15 @@ use std::sync::{Arc, OnceLock};
 use rustix::fs::statvfs;
 use strongroom_cluster::MAX_IMAGE;
 
+use super::BackupError;
 use super::bucket::Bucket;
-use crate::files;
+use crate::files::{self, FileError};
 
 /// Disk space that an image leaves, in bytes: twice what a store wants to be free before it commits. One that runs out of space in
 /// the middle of a commit takes no more until the daemon is started again.
 const LEFT: u64 = 16 * 1024 * 1024;
 
-/// The images of a home. What it says when it fails is a sentence.
+/// The images of a home directory.
 pub(super) struct Images {
     folder: PathBuf,
     bucket: Option<Bucket>,
@@ -31,8 +32,8 @@ pub(crate) trait OtherImages: Send + Sync {
     ///
     /// # Errors
     ///
-    /// A sentence, if no machine that has it answers.
-    fn fetch(&self, id: &str) -> Result<Vec<u8>, String>;
+    /// [`BackupError::MachineSilent`] if no machine that has it answers.
+    fn fetch(&self, id: &str) -> Result<Vec<u8>, BackupError>;
 }
 
 impl Images {
@@ -40,23 +41,20 @@ impl Images {
         Self { folder: folder.to_owned(), bucket, others: OnceLock::new() }
     }
 
-    pub(super) fn add(&self, id: &str, image: &[u8]) -> Result<(), String> {
+    pub(super) fn add(&self, id: &str, image: &[u8]) -> Result<(), BackupError> {
         let path = self.path(id);
         check_space(&self.folder, image.len())
             .and_then(|()| files::replace(&path, image, files::PRIVATE))
-            .map_err(|error| files::unwritten(&path, &error))
+            .map_err(|error| FileError::Replace { path, error }.into())
     }
 
-    pub(super) fn read(&self, id: &str) -> Result<Vec<u8>, String> {
+    pub(super) fn read(&self, id: &str) -> Result<Vec<u8>, BackupError> {
         let path = self.path(id);
         match (&self.bucket, self.others.get()) {
-            (Some(bucket), _) if !path.exists() => bucket.get(id),
+            (Some(bucket), _) if !path.exists() => Ok(bucket.get(id)?),
             (None, Some(others)) if !path.exists() => others.fetch(id),
-            (None, None) if !path.exists() => Err(format!(
-                "{} isn't there; if it was moved to a bucket, name that in [backups.bucket] of the configuration",
-                path.display()
-            )),
-            _ => read_image(&path),
+            (None, None) if !path.exists() => Err(BackupError::NoImage { path }),
+            _ => Ok(read_image(&path)?),
         }
     }
 
@@ -79,13 +77,13 @@ impl Images {
     }
 
     /// Removes an image from the folder, after another machine has deleted the backup.
-    pub(super) fn remove_here(&self, id: &str) -> Result<(), String> {
+    pub(super) fn remove_here(&self, id: &str) -> Result<(), BackupError> {
         let path = self.path(id);
-        files::remove(&path).map_err(|error| format!("{}: {error}", path.display()))
+        files::remove(&path).map_err(|error| FileError::Change { path, error }.into())
     }
 
     /// Removes an image from wherever it is.
-    pub(super) fn remove(&self, id: &str) -> Result<(), String> {
+    pub(super) fn remove(&self, id: &str) -> Result<(), BackupError> {
         // Also while it's in the folder: it may have been copied just before the daemon was killed.
         if let Some(bucket) = &self.bucket {
             bucket.remove(id)?;
@@ -94,11 +92,11 @@ impl Images {
     }
 
     /// Moves an image to the bucket if it's still in the folder; whether it was.
-    pub(super) fn move_out(&self, id: &str) -> Result<bool, String> {
+    pub(super) fn move_out(&self, id: &str) -> Result<bool, BackupError> {
         let path = self.path(id);
         let Some(bucket) = self.bucket.as_ref().filter(|_| path.exists()) else { return Ok(false) };
         bucket.put(id, &read_image(&path)?)?;
-        fs::remove_file(&path).map_err(|error| format!("{}: {error}", path.display()))?;
+        fs::remove_file(&path).map_err(|error| FileError::Change { path, error })?;
         Ok(true)
     }
 
@@ -115,7 +113,7 @@ fn check_space(folder: &Path, size: usize) -> io::Result<()> {
 }
 
 /// An image, of no more than the largest there can be.
-pub(super) fn read_image(path: &Path) -> Result<Vec<u8>, String> {
+pub(super) fn read_image(path: &Path) -> Result<Vec<u8>, FileError> {
     let read = || {
         let file = File::open(path)?;
         if !file.metadata()?.is_file() {
@@ -125,7 +123,7 @@ pub(super) fn read_image(path: &Path) -> Result<Vec<u8>, String> {
         file.take(MAX_IMAGE as u64 + 1).read_to_end(&mut image)?;
         Ok(image)
     };
-    read().map_err(|error| format!("{} can't be read: {error}", path.display()))
+    read().map_err(|error| FileError::Read { path: path.to_owned(), error })
 }
 
 #[cfg(test)]

@@ -8,10 +8,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 
+use super::BackupError;
 use super::bucket::Bucket;
-use super::entry::Entry;
+use super::entry::{Entry, EntryError};
 use super::images::Images;
 use crate::control::BackupInfo;
+use crate::files::FileError;
 use crate::{ServeError, files};
 
 /// The backups that this machine knows.
@@ -85,12 +87,12 @@ impl LocalList {
     }
 
     /// Writes the properties of a backup.
-    pub(super) fn put(&self, info: BackupInfo) -> Result<(), String> {
+    pub(super) fn put(&self, info: BackupInfo) -> Result<(), BackupError> {
         self.last_number.fetch_max(info.number, Ordering::Relaxed);
         let path = self.entry_path(&info.id);
-        let text = serde_json::to_vec_pretty(&Entry::from(&info))
-            .map_err(|error| format!("{}: {error}", info.id))?;
-        files::replace(&path, &text, files::PRIVATE).map_err(|error| files::unwritten(&path, &error))?;
+        let text =
+            serde_json::to_vec_pretty(&Entry::from(&info)).expect("the keys of all maps in it are text");
+        files::replace(&path, &text, files::PRIVATE).map_err(|error| FileError::Replace { path, error })?;
         self.entries.lock().insert(info.id.clone(), info);
         Ok(())
     }
@@ -105,22 +107,22 @@ impl LocalList {
     }
 
     /// Removes this machine's files of a forgotten backup.
-    pub(super) fn remove_here(&self, id: &str) -> Result<(), String> {
+    pub(super) fn remove_here(&self, id: &str) -> Result<(), BackupError> {
         self.images.remove_here(id)?;
         self.remove_entry(id)
     }
 
     /// Removes the image of a forgotten backup, also from a bucket, and then its entry. After a failure, the list has the backup
     /// again, so that the deletion is repeated.
-    pub(super) fn remove_everywhere(&self, info: &BackupInfo) -> Result<(), String> {
+    pub(super) fn remove_everywhere(&self, info: &BackupInfo) -> Result<(), BackupError> {
         self.images.remove(&info.id).and_then(|()| self.remove_entry(&info.id)).inspect_err(|_| {
             self.entries.lock().insert(info.id.clone(), info.clone());
         })
     }
 
-    fn remove_entry(&self, id: &str) -> Result<(), String> {
+    fn remove_entry(&self, id: &str) -> Result<(), BackupError> {
         let path = self.entry_path(id);
-        files::remove(&path).map_err(|error| format!("{}: {error}", path.display()))
+        files::remove(&path).map_err(|error| FileError::Change { path, error }.into())
     }
 
     fn entry_path(&self, id: &str) -> PathBuf {
@@ -128,12 +130,12 @@ impl LocalList {
     }
 }
 
-fn read_entry(path: &Path) -> Result<BackupInfo, String> {
-    let text = fs::read(path).map_err(|error| error.to_string())?;
+fn read_entry(path: &Path) -> Result<BackupInfo, EntryError> {
+    let text = fs::read(path)?;
     let info = Entry::read(&text)?;
     if path.file_stem().and_then(OsStr::to_str) == Some(&info.id) {
         Ok(info)
     } else {
-        Err("it tells of another backup than its name says".to_owned())
+        Err(EntryError::OtherId)
     }
 }

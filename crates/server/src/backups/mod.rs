@@ -7,6 +7,7 @@
 mod bucket;
 mod catalogue;
 mod entry;
+mod error;
 mod images;
 mod local_list;
 mod policy;
@@ -32,13 +33,15 @@ use bucket::Bucket;
 use catalogue::Catalogue;
 
 pub use bucket::BucketConfig;
+pub(crate) use bucket::BucketError;
+pub(crate) use error::BackupError;
 pub(crate) use images::OtherImages;
 pub use policy::BackupPolicy;
 
 /// How long an image that no other machine could send isn't requested again.
 const REQUEST_AGAIN: Duration = Duration::from_secs(60);
 
-/// The backups of a home directory. Errors are messages for users.
+/// The backups of a home directory.
 pub(crate) struct Backups {
     roots: RwLock<BackupRoots>,
     catalogue: Catalogue,
@@ -52,7 +55,7 @@ pub(crate) struct Backups {
 impl Backups {
     /// Opens the catalogue.
     pub(crate) fn open(home: &Home, keys: &RootKeys, policy: BackupPolicy) -> Result<Self, ServeError> {
-        let bucket = policy.bucket.as_ref().map(Bucket::new).transpose().map_err(ServeError::Backups)?;
+        let bucket = policy.bucket.as_ref().map(Bucket::new).transpose()?;
         let catalogue = Catalogue::open(&home.backups(), bucket)?;
         let roots = RwLock::new(keys.of_backups());
         Ok(Self { roots, catalogue, policy, left: Mutex::default(), next_request: Mutex::default() })
@@ -65,13 +68,17 @@ impl Backups {
     }
 
     /// Shares the backups with other machines from now on. `store` has the list.
-    pub(crate) fn share(&self, store: Arc<dyn Store>, others: Arc<dyn OtherImages>) -> Result<(), String> {
+    pub(crate) fn share(
+        &self,
+        store: Arc<dyn Store>,
+        others: Arc<dyn OtherImages>,
+    ) -> Result<(), BackupError> {
         self.catalogue.images().share(others);
         self.catalogue.share(store)
     }
 
     /// Applies what other machines have changed.
-    pub(crate) fn catch_up(&self) -> Result<(), String> {
+    pub(crate) fn catch_up(&self) -> Result<(), BackupError> {
         self.catalogue.catch_up()
     }
 
@@ -87,7 +94,7 @@ impl Backups {
             |info: &BackupInfo| self.next_request.lock().get(&info.id).is_none_or(|next| now >= *next);
         let Some(info) = self.catalogue.without_image().into_iter().find(is_due) else { return };
         let copied = self.catalogue.image(&info.id).and_then(|image| {
-            Backup::read(&self.roots.read(), &image).map_err(|error| error.to_string())?;
+            Backup::read(&self.roots.read(), &image)?;
             self.catalogue.add_copy(&info.id, &image)
         });
         match copied {
@@ -103,13 +110,12 @@ impl Backups {
     }
 
     /// Makes a backup of a cluster.
-    pub(crate) fn make(&self, cluster: &Cluster, reason: BackupReason) -> Result<BackupInfo, String> {
+    pub(crate) fn make(&self, cluster: &Cluster, reason: BackupReason) -> Result<BackupInfo, BackupError> {
         let id = catalogue::new_id();
         let now = SystemClock::instant();
-        let image =
-            cluster.back_up(&self.roots.read(), &id, now.as_secs()).map_err(|error| error.to_string())?;
+        let image = cluster.back_up(&self.roots.read(), &id, now.as_secs())?;
         // An image that can't be read again is none.
-        let made = Backup::read(&self.roots.read(), &image).map_err(|error| error.to_string())?;
+        let made = Backup::read(&self.roots.read(), &image)?;
         let summary = made.summary();
         let info = BackupInfo {
             id,
@@ -154,7 +160,7 @@ impl Backups {
         &self,
         source: &BackupSource,
         others: Option<&RootKeys>,
-    ) -> Result<(Backup, bool), String> {
+    ) -> Result<(Backup, bool), BackupError> {
         let image = self.image(source)?;
         let read = match (Backup::read(&self.roots.read(), &image), others) {
             (Err(ClusterError::OtherBackupKeys), Some(others)) => {
@@ -162,18 +168,18 @@ impl Backups {
             }
             (read, _) => read.map(|backup| (backup, false)),
         };
-        read.map_err(|error| error.to_string())
+        Ok(read?)
     }
 
-    fn image(&self, source: &BackupSource) -> Result<Vec<u8>, String> {
+    fn image(&self, source: &BackupSource) -> Result<Vec<u8>, BackupError> {
         match source {
             BackupSource::Id(id) => self.catalogue.image(id),
-            BackupSource::File(path) => images::read_image(path),
+            BackupSource::File(path) => Ok(images::read_image(path)?),
         }
     }
 
     /// Reads and verifies an image.
-    fn read(&self, source: &BackupSource) -> Result<Backup, String> {
+    fn read(&self, source: &BackupSource) -> Result<Backup, BackupError> {
         self.read_with(source, None).map(|(backup, _)| backup)
     }
 
@@ -182,7 +188,7 @@ impl Backups {
         &self,
         source: &BackupSource,
         others: Option<&RootKeys>,
-    ) -> Result<VerifiedBackup, String> {
+    ) -> Result<VerifiedBackup, BackupError> {
         let (backup, _) = self.read_with(source, others)?;
         let (header, summary) = (backup.header(), backup.summary());
         Ok(VerifiedBackup {
@@ -195,10 +201,10 @@ impl Backups {
     }
 
     /// Creates a copy that doesn't expire, or writes the image to a file.
-    pub(crate) fn copy(&self, id: &str, to: Option<&Path>) -> Result<BackupInfo, String> {
+    pub(crate) fn copy(&self, id: &str, to: Option<&Path>) -> Result<BackupInfo, BackupError> {
         let info = self.catalogue.ready(id)?;
         let image = self.catalogue.image(id)?;
-        Backup::read(&self.roots.read(), &image).map_err(|error| error.to_string())?;
+        Backup::read(&self.roots.read(), &image)?;
         if let Some(path) = to {
             files::write_new(path, &image)?;
             return Ok(info);
@@ -220,10 +226,10 @@ impl Backups {
     }
 
     /// Creates a copy for an account and a region, or for a new cluster. It has the time of its source.
-    pub(crate) fn copy_for(&self, id: &str, origin: BackupOrigin) -> Result<BackupInfo, String> {
+    pub(crate) fn copy_for(&self, id: &str, origin: BackupOrigin) -> Result<BackupInfo, BackupError> {
         let info = self.catalogue.ready(id)?;
         let image = self.catalogue.image(id)?;
-        Backup::read(&self.roots.read(), &image).map_err(|error| error.to_string())?;
+        Backup::read(&self.roots.read(), &image)?;
         let copy = BackupInfo {
             id: catalogue::new_id(),
             reason: BackupReason::Copied,
@@ -238,7 +244,7 @@ impl Backups {
     }
 
     /// Returns the certificate of the cluster in a backup, as PEM.
-    pub(crate) fn certificate_in(&self, id: &str) -> Result<Option<String>, String> {
+    pub(crate) fn certificate_in(&self, id: &str) -> Result<Option<String>, BackupError> {
         Ok(self.read(&BackupSource::Id(id.to_owned()))?.certificate())
     }
 
@@ -248,22 +254,22 @@ impl Backups {
     }
 
     /// Schedules the deletion of a backup.
-    pub(crate) fn delete_at(&self, id: &str, at: u64) -> Result<BackupInfo, String> {
+    pub(crate) fn delete_at(&self, id: &str, at: u64) -> Result<BackupInfo, BackupError> {
         self.catalogue.delete(id, at)
     }
 
     /// Schedules the deletion of a backup in seven days.
-    pub(crate) fn delete(&self, id: &str, now: u64) -> Result<BackupInfo, String> {
+    pub(crate) fn delete(&self, id: &str, now: u64) -> Result<BackupInfo, BackupError> {
         self.catalogue.delete(id, now + policy::DELETION_WINDOW)
     }
 
     /// Cancels the deletion of a backup.
-    pub(crate) fn undelete(&self, id: &str) -> Result<BackupInfo, String> {
+    pub(crate) fn undelete(&self, id: &str) -> Result<BackupInfo, BackupError> {
         self.catalogue.undelete(id)
     }
 
     /// Sets whether the retention policy ignores a backup.
-    pub(crate) fn keep(&self, id: &str, forever: bool) -> Result<BackupInfo, String> {
+    pub(crate) fn keep(&self, id: &str, forever: bool) -> Result<BackupInfo, BackupError> {
         self.catalogue.keep(id, forever)
     }
 
@@ -290,7 +296,7 @@ impl Backups {
 
     /// Moves images to the bucket, the oldest first. Stops at the first error and returns it; the images that are left
     /// stay in the home directory.
-    pub(crate) fn move_out(&self) -> Result<(), String> {
+    pub(crate) fn move_out(&self) -> Result<(), BackupError> {
         for info in self.catalogue.list() {
             if self.catalogue.images().move_out(&info.id)? {
                 tracing::info!("{} is in the bucket", info.id);
@@ -300,14 +306,16 @@ impl Backups {
     }
 
     /// Deletes expired backups. The next call repeats failed deletions.
-    pub(crate) fn sweep(&self, now: u64) -> Result<(), String> {
+    pub(crate) fn sweep(&self, now: u64) -> Result<(), BackupError> {
         let mut all = self.catalogue.list();
         let left = self.left.lock().clone();
         all.retain(|info| info.state == BackupState::PendingDeletion || !left.contains(&info.cluster));
         let expired = self.policy.expired(&all, now);
         for info in all.iter().filter(|info| expired.contains(&info.id)) {
             let purged = self.catalogue.purge(info);
-            if purged.map_err(|error| format!("{} should go, but can't: {error}", info.id))? {
+            if purged
+                .map_err(|error| BackupError::NotPurged { id: info.id.clone(), error: Box::new(error) })?
+            {
                 tracing::info!("{} is gone for good", info.id);
             }
         }

@@ -6,6 +6,7 @@ use serde::Deserialize;
 
 use super::BucketConfig;
 
+use crate::config::ConfigError;
 use crate::control::{BackupInfo, BackupReason, BackupState};
 
 const DAY: u64 = 24 * 3600;
@@ -32,10 +33,10 @@ impl Default for BackupPolicy {
 }
 
 impl BackupPolicy {
-    /// Returns a message if a value is invalid.
-    pub(crate) fn problem(&self) -> Option<String> {
+    /// Returns the section's first error.
+    pub(crate) fn problem(&self) -> Option<ConfigError> {
         let days = self.retention_days;
-        (!(7..=379).contains(&days)).then(|| format!("backups.retention_days is 7 to 379, not {days}"))
+        (!(7..=379).contains(&days)).then_some(ConfigError::RetentionDays(days))
     }
 
     /// Returns the reason for a backup of a cluster, if one is due.

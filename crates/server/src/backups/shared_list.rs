@@ -6,8 +6,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use strongroom_store::{RecordSet, RecordsError, Write};
+use strongroom_store::{RecordSet, Write};
 
+use super::BackupError;
 use super::entry::Entry;
 use super::local_list::LocalList;
 use crate::control::BackupInfo;
@@ -25,15 +26,6 @@ pub(super) enum Change {
     Deleted(String),
 }
 
-/// Why the list can't be read or changed.
-pub(super) struct ListError(pub(super) String);
-
-impl From<RecordsError> for ListError {
-    fn from(error: RecordsError) -> Self {
-        Self(error.to_string())
-    }
-}
-
 impl SharedList {
     pub(super) fn new(local: &Arc<LocalList>) -> Self {
         Self { local: Arc::clone(local), known: BTreeSet::new() }
@@ -49,7 +41,7 @@ impl SharedList {
 
 impl RecordSet for SharedList {
     type Entry = Change;
-    type Error = ListError;
+    type Error = BackupError;
 
     fn emptied(&self) -> Self {
         Self::new(&self.local)
@@ -66,12 +58,12 @@ impl RecordSet for SharedList {
         Write { key: id.as_bytes().to_vec(), value: Some(value) }
     }
 
-    fn apply(&mut self, change: Change) -> Result<(), ListError> {
+    fn apply(&mut self, change: Change) -> Result<(), BackupError> {
         match change {
             Change::Put(info) => {
                 self.known.insert(info.id.clone());
                 if !self.local.has(&info) {
-                    self.local.put(*info).map_err(ListError)?;
+                    self.local.put(*info)?;
                 }
             }
             // The machine that deletes a backup removes its files later, without a lock.
@@ -83,14 +75,13 @@ impl RecordSet for SharedList {
         Ok(())
     }
 
-    fn receive(&mut self, write: Write) -> Result<(), ListError> {
+    fn receive(&mut self, write: Write) -> Result<(), BackupError> {
         let id = String::from_utf8_lossy(&write.key).into_owned();
         let Some(value) = write.value.filter(|value| !value.is_empty()) else {
             self.apply(Change::Deleted(id.clone()))?;
-            return self.local.remove_here(&id).map_err(ListError);
+            return self.local.remove_here(&id);
         };
-        let info = Entry::read(&value)
-            .map_err(|error| ListError(format!("the properties of {id} can't be read: {error}")))?;
+        let info = Entry::read(&value).map_err(|error| BackupError::UnreadableEntry { id, error })?;
         self.apply(Change::Put(Box::new(info)))
     }
 }

@@ -6,9 +6,9 @@ use strongroom_cluster::{Cluster, CreateOptions};
 use strongroom_model::{Blob, Profile};
 use strongroom_store::MemoryStore;
 
-use super::Backups;
 use super::catalogue::{Catalogue, new_id};
 use super::policy::{BackupPolicy, DELETION_WINDOW};
+use super::{BackupError, Backups};
 use crate::Home;
 use crate::control::{BackupInfo, BackupReason, BackupState};
 use crate::daemon::SystemClock;
@@ -136,17 +136,13 @@ fn a_catalogue_is_what_it_was_after_a_restart() {
     assert!(!folder.path().join("backup-x.new").exists());
     assert!(folder.path().join("backup-y.json").exists());
 
-    let refused = |result: Result<BackupInfo, String>, word: &str| {
-        let error = result.unwrap_err();
-        assert!(error.contains(word), "{error}");
-    };
-    refused(again.delete(&first.id, 1), "being deleted");
-    refused(again.keep(&first.id, true), "being deleted");
-    refused(again.undelete(&second.id), "isn't being deleted");
-    refused(again.delete("backup-none", 1), "there is no backup");
+    assert!(matches!(again.delete(&first.id, 1), Err(BackupError::BeingDeleted { .. })));
+    assert!(matches!(again.keep(&first.id, true), Err(BackupError::BeingDeleted { .. })));
+    assert!(matches!(again.undelete(&second.id), Err(BackupError::NotBeingDeleted { .. })));
+    assert!(matches!(again.delete("backup-none", 1), Err(BackupError::Unknown { .. })));
     again.undelete(&first.id).unwrap();
     assert_eq!(again.ready(&first.id).unwrap(), first);
-    assert_eq!(again.purge(&first), Ok(true));
+    assert!(again.purge(&first).unwrap());
     assert!(again.image(&first.id).is_err());
     assert_eq!(Catalogue::open(folder.path(), None).unwrap().list().len(), 1);
 }
@@ -160,7 +156,7 @@ fn a_backup_that_was_had_back_stays() {
     catalogue.add(&made, b"image").unwrap();
     let deleted = catalogue.delete(&made.id, 2).unwrap();
     catalogue.undelete(&made.id).unwrap();
-    assert_eq!(catalogue.purge(&deleted), Ok(false));
+    assert!(!catalogue.purge(&deleted).unwrap());
     assert_eq!(catalogue.image(&made.id).unwrap(), b"image");
 }
 

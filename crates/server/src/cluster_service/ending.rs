@@ -2,24 +2,28 @@
 
 use std::time::{Duration, Instant};
 
-use super::{ClusterService, REMOVAL_GRACE, Running};
+use super::{ClusterService, REMOVAL_GRACE, Running, ServiceError};
 use crate::backups::Backups;
-use crate::control::{BackupReason, Refusal};
+use crate::control::BackupReason;
 
 impl ClusterService {
     /// Stops accepting calls, waits for those that were accepted, calls `last`, and removes the nodes with their addresses. If
     /// `last` fails, the cluster serves as before.
-    pub(crate) fn end(&self, last: impl FnOnce() -> Result<(), Refusal>) -> Result<(), Refusal> {
+    pub(crate) fn end<E: From<ServiceError>>(&self, last: impl FnOnce() -> Result<(), E>) -> Result<(), E> {
         self.end_within(REMOVAL_GRACE, last)
     }
 
     /// Ends the cluster here, because another machine has removed it.
-    pub(crate) fn end_at_once(&self) -> Result<(), Refusal> {
+    pub(crate) fn end_at_once(&self) -> Result<(), ServiceError> {
         self.end_within(Duration::ZERO, || Ok(()))
     }
 
-    fn end_within(&self, grace: Duration, last: impl FnOnce() -> Result<(), Refusal>) -> Result<(), Refusal> {
-        let mut change_lock = self.change_lock().map_err(Refusal::Failed)?;
+    fn end_within<E: From<ServiceError>>(
+        &self,
+        grace: Duration,
+        last: impl FnOnce() -> Result<(), E>,
+    ) -> Result<(), E> {
+        let mut change_lock = self.change_lock()?;
         self.stop();
         let left = self.wait(Instant::now() + grace);
         if left > 0 {
@@ -31,9 +35,9 @@ impl ClusterService {
                 grace.as_secs()
             );
         }
-        if let Err(refusal) = last() {
+        if let Err(error) = last() {
             self.open_again();
-            return Err(refusal);
+            return Err(error);
         }
         change_lock.has_ended = true;
         let node_entries = std::mem::take(&mut *self.node_entries.lock());
@@ -47,7 +51,7 @@ impl ClusterService {
     }
 
     /// Makes the last backup, for the `last` of [`Self::end`].
-    pub(crate) fn back_up_last(&self, backups: &Backups) -> Result<(), String> {
+    pub(crate) fn back_up_last(&self, backups: &Backups) -> Result<(), ServiceError> {
         self.make_backup(backups, BackupReason::NodeRemoved).map(drop)
     }
 
@@ -157,6 +161,6 @@ mod tests {
             assert!(answer.is_none(), "what the last backup may lack was acknowledged: {answer:?}");
             Ok(())
         };
-        service.end_within(Duration::ZERO, last).unwrap();
+        service.end_within::<ServiceError>(Duration::ZERO, last).unwrap();
     }
 }

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use strongroom_model::{HsmType, NodeId};
 use strongroom_monitor::OperationFigures;
 
-use super::{ClusterService, NodeEntry, free_the_port};
+use super::{ClusterService, NodeEntry, ServiceError};
 use crate::control::{Fault, FaultPlanStatus};
 use crate::faults::{InjectedFaults, MAX_DELAY_MS};
 use crate::interceptor::{ClusterInterceptor, Interceptor};
 
 impl ClusterService {
     /// Injects a fault into a node, or ends one.
-    pub(crate) fn fault(&self, id: NodeId, fault: Fault) -> Result<(), String> {
+    pub(crate) fn fault(&self, id: NodeId, fault: Fault) -> Result<(), ServiceError> {
         let _turn = self.change_lock()?;
         let name = self.name_of(id);
         if !self.has(id) {
@@ -27,10 +27,10 @@ impl ClusterService {
             Fault::Cut => self.set_disconnected(id, true)?,
             Fault::Heal => self.set_disconnected(id, false)?,
             Fault::Delay { ms } if ms > MAX_DELAY_MS => {
-                return Err(format!("answers can be delayed by at most {MAX_DELAY_MS} ms, not {ms}"));
+                return Err(ServiceError::DelayTooLong { ms });
             }
             Fault::Drop { percent } | Fault::Throttle { percent } if percent > 100 => {
-                return Err(format!("{percent} % is more than all calls: give 0 to 100"));
+                return Err(ServiceError::PercentTooHigh { percent });
             }
             Fault::Delay { ms } => self.change(id, |injected| injected.delay_ms = ms),
             Fault::Drop { percent } => self.change(id, |injected| injected.drop_percent = percent),
@@ -58,38 +58,38 @@ impl ClusterService {
         Ok(())
     }
 
-    fn stop_node(&self, id: NodeId) -> Result<(), String> {
+    fn stop_node(&self, id: NodeId) -> Result<(), ServiceError> {
         let running = self.node_entries.lock().get_mut(&id).and_then(|node_entry| node_entry.running.take());
         if let Some(running) = running {
             running.node.crash();
             running.listener.crash();
-            self.cluster.stop_node(id).map_err(|error| error.to_string())?;
+            self.cluster.stop_node(id)?;
         }
         Ok(())
     }
 
-    fn start_node(&self, id: NodeId) -> Result<(), String> {
+    fn start_node(&self, id: NodeId) -> Result<(), ServiceError> {
         if self.node_entries.lock().get(&id).is_some_and(|node_entry| node_entry.running.is_some()) {
             return Ok(());
         }
-        let node = self.cluster.start_node(id).map_err(|error| error.to_string())?;
+        let node = self.cluster.start_node(id)?;
         let started =
             self.logs.attach(self.cluster.name(), &node, false).and_then(|()| self.start_listening(node));
         started.map_err(|error| {
             self.give_up(id);
-            error.to_string()
+            error.into()
         })
     }
 
     /// Starts listening at a node's TCP address, if it has one and doesn't listen there yet.
-    fn listen_for_tls(&self, id: NodeId) -> Result<(), String> {
+    fn listen_for_tls(&self, id: NodeId) -> Result<(), ServiceError> {
         let Some(address) = self.address(id) else { return Ok(()) };
         let mut node_entries = self.node_entries.lock();
         match node_entries.get_mut(&id).and_then(|node_entry| node_entry.running.as_mut()) {
             Some(running) => running
                 .listener
                 .start_tls(address, &self.tls_policy)
-                .map_err(|error| format!("{error}: {}", free_the_port(id))),
+                .map_err(|error| ServiceError::PortTaken { node: id, error: Box::new(error) }),
             None => Ok(()),
         }
     }
@@ -101,7 +101,7 @@ impl ClusterService {
         }
     }
 
-    fn set_disconnected(&self, id: NodeId, disconnected: bool) -> Result<(), String> {
+    fn set_disconnected(&self, id: NodeId, disconnected: bool) -> Result<(), ServiceError> {
         match self
             .node_entries
             .lock()
@@ -112,7 +112,7 @@ impl ClusterService {
             None => return Ok(()),
         }
         let done = if disconnected { self.cluster.cut(id) } else { self.cluster.heal(id) };
-        done.map_err(|error| error.to_string())
+        Ok(done?)
     }
 
     /// Returns what the nodes share about intercepted requests.

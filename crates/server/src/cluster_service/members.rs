@@ -7,7 +7,8 @@ use std::time::Instant;
 
 use strongroom_model::NodeId;
 
-use super::{ClusterService, NodeEntry, REMOVAL_GRACE, Running};
+use super::error::FaultyNode;
+use super::{ClusterService, NodeEntry, REMOVAL_GRACE, Running, ServiceError};
 use crate::ServeError;
 use crate::backups::Backups;
 use crate::connections::Connections;
@@ -15,13 +16,9 @@ use crate::control::BackupReason;
 
 impl ClusterService {
     /// Starts listening for TLS on all nodes. Nodes without an address get one.
-    pub(crate) fn listen(&self) -> Result<(), String> {
+    pub(crate) fn listen(&self) -> Result<(), ServiceError> {
         if self.cluster.certificates().is_none() {
-            return Err(format!(
-                "cluster {} was created by an earlier version and has no key for TLS: create a new cluster for clients \
-                 that connect over TCP",
-                self.cluster.name()
-            ));
+            return Err(ServiceError::NoTlsKey { cluster: self.name() });
         }
         let _turn = self.change_lock()?;
         let nodes: Vec<_> = self.node_entries.lock().keys().copied().collect();
@@ -30,11 +27,11 @@ impl ClusterService {
     }
 
     /// Starts listening for TLS on the nodes that have an address.
-    pub(crate) fn listen_at_addresses(&self) -> Result<(), String> {
+    pub(crate) fn listen_at_addresses(&self) -> Result<(), ServiceError> {
         for (id, node_entry) in &mut *self.node_entries.lock() {
             let address = self.addresses.of(self.cluster.name(), *id);
             if let (Some(address), Some(running)) = (address, &mut node_entry.running) {
-                running.listener.start_tls(address, &self.tls_policy).map_err(|error| error.to_string())?;
+                running.listener.start_tls(address, &self.tls_policy)?;
             }
         }
         self.publish();
@@ -47,7 +44,7 @@ impl ClusterService {
         &self,
         address: Option<Ipv4Addr>,
         backups: Option<&Backups>,
-    ) -> Result<NodeId, String> {
+    ) -> Result<NodeId, ServiceError> {
         let _turn = self.change_lock()?;
         if let Some(backups) = backups {
             self.make_backup(backups, BackupReason::NodeAdded)?;
@@ -57,10 +54,7 @@ impl ClusterService {
         if address.is_some() || self.has_addresses() {
             self.addresses.allot(self.cluster.name(), next, address)?;
         }
-        let node = self.cluster.add_node().map_err(|error| {
-            self.addresses.free(self.cluster.name(), next);
-            error.to_string()
-        })?;
+        let node = self.cluster.add_node().inspect_err(|_| self.addresses.free(self.cluster.name(), next))?;
         let id = node.id();
         if id != next {
             // Another machine has added a node meanwhile.
@@ -78,7 +72,7 @@ impl ClusterService {
             if let Err(problem) = undone {
                 tracing::error!("{} can't listen and can't be removed: {problem}", self.name_of(id));
             }
-            return Err(error.to_string());
+            return Err(error.into());
         }
         tracing::info!("{} was added", self.name_of(id));
         Ok(id)
@@ -86,7 +80,7 @@ impl ClusterService {
 
     /// Removes a node after it has finished the calls that it has. Its session objects are lost. With `backups`, makes a backup
     /// first.
-    pub(crate) fn remove_node(&self, id: NodeId, backups: Option<&Backups>) -> Result<(), String> {
+    pub(crate) fn remove_node(&self, id: NodeId, backups: Option<&Backups>) -> Result<(), ServiceError> {
         let _turn = self.change_lock()?;
         let is_elsewhere = self.cluster.other_nodes().iter().any(|other| other.node == id);
         if !is_elsewhere {
@@ -97,7 +91,7 @@ impl ClusterService {
         }
         if is_elsewhere {
             // Its machine ends it, if that still works.
-            return self.cluster.remove_node(id).map_err(|error| error.to_string());
+            return Ok(self.cluster.remove_node(id)?);
         }
         let name = self.name_of(id);
         // Clients switch to other nodes at once. The node still answers what they had sent.
@@ -112,10 +106,12 @@ impl ClusterService {
             }
         }
         if let Err(error) = self.cluster.remove_node(id) {
-            let still = format!("{name} wasn't removed: {error}");
-            return Err(match self.listen_again(id) {
-                Ok(()) => still,
-                Err(problem) => format!("{still}; it can't listen any more either: {problem}"),
+            let listening = self.listen_again(id).err().map(Box::new);
+            return Err(ServiceError::NodeNotRemoved {
+                cluster: self.name(),
+                node: id,
+                error: Box::new(error),
+                listening,
             });
         }
         let node_entry = self.node_entries.lock().remove(&id);
@@ -144,7 +140,7 @@ impl ClusterService {
     }
 
     /// Checks that a node can be removed.
-    fn check_removal(&self, id: NodeId) -> Result<(), String> {
+    fn check_removal(&self, id: NodeId) -> Result<(), ServiceError> {
         if !self.has(id) {
             return Err(self.no_such(id));
         }
@@ -153,11 +149,7 @@ impl ClusterService {
         }
         let node_entries = self.node_entries.lock();
         if self.cluster.members().len() == 1 {
-            return Err(format!(
-                "node {} is the last of cluster {}, so it can't be removed: run `strongroom node add` first",
-                id.0,
-                self.cluster.name()
-            ));
+            return Err(ServiceError::LastNode { cluster: self.name(), node: id });
         }
         self.check_another_serves(&node_entries, id)
     }
@@ -167,7 +159,7 @@ impl ClusterService {
         &self,
         node_entries: &BTreeMap<NodeId, NodeEntry>,
         id: NodeId,
-    ) -> Result<(), String> {
+    ) -> Result<(), ServiceError> {
         let worth = |node_entry: &NodeEntry| match (&node_entry.running, node_entry.is_disconnected) {
             (None, _) => 0,
             (Some(_), true) => 1,
@@ -178,23 +170,9 @@ impl ClusterService {
         if own == 0 || others().any(|(_, node_entry)| worth(node_entry) >= own) {
             return Ok(());
         }
-        let injected: Vec<_> = others()
-            .map(|(other, node_entry)| {
-                format!(
-                    "node {} is {}",
-                    other.0,
-                    if worth(node_entry) == 0 { "stopped" } else { "disconnected" }
-                )
-            })
-            .collect();
-        let first = others().next().map_or(0, |(other, _)| other.0);
-        Err(format!(
-            "node {} is the only working node of cluster {} ({}), so it can't be removed: run \
-             `strongroom fault node clear {first}` first",
-            id.0,
-            self.cluster.name(),
-            injected.join(", ")
-        ))
+        let others = others()
+            .map(|(other, node_entry)| FaultyNode { node: *other, is_stopped: node_entry.running.is_none() });
+        Err(ServiceError::OnlyWorkingNode { cluster: self.name(), node: id, others: others.collect() })
     }
 
     /// Starts listening again on a node that stopped listening.

@@ -12,8 +12,8 @@ use strongroom_wire::{Frames, Stream, decode, encode};
 use zeroize::Zeroize;
 
 use super::message::{Call, ControlRequest, ControlResponse, Refusal, VERSION};
-use crate::Home;
 use crate::home::check_socket_path;
+use crate::{Home, ServeError};
 
 /// How long a daemon may take to answer. Creating a cluster takes long, because password hashes are slow on purpose.
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -45,8 +45,8 @@ pub enum ControlError {
         pid: Option<String>,
     },
     /// The home directory's path is too long for a socket in it.
-    #[error("{0}")]
-    PathTooLong(String),
+    #[error(transparent)]
+    PathTooLong(ServeError),
     /// The daemon doesn't answer.
     #[error("the daemon of {} ({}) hasn't answered within {} seconds: end it with `kill -9`, which loses no acknowledged change, and start it again",
         home.display(), who.as_deref().unwrap_or("process id unknown"), patience.as_secs())]
@@ -77,7 +77,7 @@ pub enum ControlError {
 pub fn call(home: &Path, request: ControlRequest) -> Result<ControlResponse, ControlError> {
     let home = Home::new(home);
     let socket = home.control();
-    check_socket_path(&socket).map_err(|error| ControlError::PathTooLong(error.to_string()))?;
+    check_socket_path(&socket).map_err(ControlError::PathTooLong)?;
     let patience = match request {
         ControlRequest::Status | ControlRequest::Shutdown => AT_ONCE,
         _ => PATIENCE,

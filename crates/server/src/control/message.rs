@@ -10,7 +10,7 @@ use strongroom_model::{Blob, CloudHsmOptions, HsmType, NodeId, Profile, UserName
 use super::backup::{BackupCommand, BackupInfo, Restored, UnservedCluster, VerifiedBackup};
 use super::fault_plan::{FaultPlanCommand, FaultPlanStatus, MonitorStatus, RecordedCalls};
 use crate::audit::AuditHead;
-use crate::{Invited, StoreSettings};
+use crate::{DaemonError, Invited, StoreSettings};
 
 pub use strongroom_cluster::Certificates as ClusterCertificates;
 
@@ -312,13 +312,22 @@ impl fmt::Display for NodeState {
     }
 }
 
-/// Why the daemon didn't carry out a request.
+/// A [`DaemonError`] as the control socket sends it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Refusal {
     /// A cluster with this name exists. It wasn't changed.
     Exists,
     /// The message for the user: what failed, why, and what to do.
     Failed(String),
+}
+
+impl From<DaemonError> for Refusal {
+    fn from(error: DaemonError) -> Self {
+        match error {
+            DaemonError::Exists => Self::Exists,
+            error => Self::Failed(error.to_string()),
+        }
+    }
 }
 
 /// A message after the version of the protocol, which is first in all versions.

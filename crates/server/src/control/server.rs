@@ -16,7 +16,7 @@ use super::client::{send, version};
 use super::message::{Call, ControlRequest, ControlResponse, MAX_REQUEST, Refusal, VERSION};
 use crate::home::{check_private, check_socket_path};
 use crate::socket_file::SocketFile;
-use crate::{Home, ServeError};
+use crate::{DaemonError, Home, ServeError};
 
 /// How long a client may take to send its request or to read the answer. Also how long requests may take when the daemon
 /// stops.
@@ -26,7 +26,7 @@ const MAX_COMMANDS: usize = 32;
 
 /// Carries out requests.
 pub(crate) trait Handler: Send + Sync {
-    fn handle(&self, request: ControlRequest) -> Result<ControlResponse, Refusal>;
+    fn handle(&self, request: ControlRequest) -> Result<ControlResponse, DaemonError>;
 }
 
 /// The control socket of a daemon. Dropping this closes it. Each request has its own thread, because removing a node can take
@@ -141,7 +141,7 @@ fn answer(socket: UnixStream, at: &Path, handler: &dyn Handler) -> io::Result<()
         Err(Refusal::Failed(exposed.to_string()))
     } else if version(body) == Some(VERSION) {
         let call: Call<ControlRequest> = decode(body)?;
-        let handled = catch_unwind(AssertUnwindSafe(|| handler.handle(call.body)));
+        let handled = catch_unwind(AssertUnwindSafe(|| handler.handle(call.body).map_err(Refusal::from)));
         handled.unwrap_or_else(|_| {
             Err(Refusal::Failed(
                 "the daemon has a bug: report it with the panic in the daemon's log".to_owned(),
@@ -173,7 +173,7 @@ mod tests {
     const HEADS: usize = 20_000;
 
     impl Handler for Talkative {
-        fn handle(&self, _: ControlRequest) -> Result<ControlResponse, Refusal> {
+        fn handle(&self, _: ControlRequest) -> Result<ControlResponse, DaemonError> {
             let last = Some((1, "0".repeat(64)));
             let head =
                 AuditHead { cluster: "default".to_owned(), node: NodeId(0), hsm: "hsm".to_owned(), last };
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_socket_that_others_may_use_serves_nobody() {
+    fn a_socket_that_others_may_use_answers_only_with_the_command_that_helps() {
         let dir = tempfile::tempdir().unwrap();
         let home = Home::new(dir.path().join("home"));
         home.prepare().unwrap();

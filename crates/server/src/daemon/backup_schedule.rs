@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 use strongroom_cluster::RestoreOptions;
 use strongroom_node::Clock;
 
-use super::{Daemon, SystemClock};
-use crate::cluster_service::ClusterService;
-use crate::control::{BackupCommand, BackupReason, ControlResponse, Refusal};
+use super::{Daemon, DaemonError, SystemClock};
+use crate::cluster_service::{ClusterService, ServiceError};
+use crate::control::{BackupCommand, BackupReason, ControlResponse};
 use crate::root_key::RootKeys;
 
 /// The delay before scheduled backups are tried again after an error.
@@ -18,8 +18,8 @@ impl Daemon {
     ///
     /// # Errors
     ///
-    /// [`Refusal`]. Then nothing has changed.
-    pub fn backup(&self, command: BackupCommand) -> Result<ControlResponse, Refusal> {
+    /// [`DaemonError`]. Then nothing has changed.
+    pub fn backup(&self, command: BackupCommand) -> Result<ControlResponse, DaemonError> {
         let (backups, now) = (&self.backups, SystemClock.now());
         let info = match command {
             BackupCommand::Create { cluster } => {
@@ -30,9 +30,8 @@ impl Daemon {
                 return Ok(ControlResponse::Backups(backups.list(cluster.as_deref())));
             }
             BackupCommand::Verify { source, keys } => {
-                let keys = keys.as_ref().map(RootKeys::given).transpose().map_err(Refusal::Failed)?;
-                let verified = backups.verify(&source, keys.as_ref());
-                return verified.map(ControlResponse::Verified).map_err(Refusal::Failed);
+                let keys = keys.as_ref().map(RootKeys::given).transpose()?;
+                return Ok(ControlResponse::Verified(backups.verify(&source, keys.as_ref())?));
             }
             BackupCommand::Restore { source, name, nodes, keys, replace } => {
                 let options = RestoreOptions { name, nodes, first_node: 0, cloudhsm_options: None };
@@ -45,7 +44,7 @@ impl Daemon {
             BackupCommand::Undelete { id } => backups.undelete(&id),
             BackupCommand::Keep { id, forever } => backups.keep(&id, forever),
         };
-        info.map(ControlResponse::Backup).map_err(Refusal::Failed)
+        Ok(ControlResponse::Backup(info?))
     }
 
     /// Makes the backups that are due, moves images to the bucket if one is configured, and deletes expired backups. Tries
@@ -63,13 +62,14 @@ impl Daemon {
     }
 
     /// Does everything that it can, and returns the first error.
-    fn try_to_keep_backups(&self, now: u64) -> Result<(), String> {
+    fn try_to_keep_backups(&self, now: u64) -> Result<(), ServiceError> {
         let mut outcome = Ok(());
         for service in self.clusters.all() {
             outcome = outcome.and(service.back_up_if_due(&self.backups, now));
         }
         self.backups.copy_from_others();
         // A bucket's service can be slow, so this is done without locking a cluster.
-        outcome.and(self.backups.move_out()).and(self.backups.sweep(now))
+        let stored = self.backups.move_out().and(self.backups.sweep(now));
+        outcome.and(stored.map_err(ServiceError::Backup))
     }
 }

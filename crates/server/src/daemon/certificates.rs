@@ -1,7 +1,7 @@
 //! Reading and installing the certificates of clusters.
 
-use super::Daemon;
-use crate::control::{ClusterCertificates, Refusal};
+use super::{Daemon, DaemonError};
+use crate::control::ClusterCertificates;
 
 impl Daemon {
     /// Returns a cluster's certificates. Until the customer initializes it, these include the roots of the hardware's
@@ -9,19 +9,11 @@ impl Daemon {
     ///
     /// # Errors
     ///
-    /// [`Refusal`] if there is no such cluster, or it has no key.
-    pub fn certificates(&self, cluster: &str) -> Result<ClusterCertificates, Refusal> {
-        let none = || {
-            format!(
-                "cluster {cluster} was created by an earlier version and has no key for TLS: create a new cluster"
-            )
-        };
-        let known = self.with(cluster, |service| service.certificates().ok_or_else(none))?;
-        let roots = if known.csr.is_some() {
-            Some(self.authorities.hardware().map_err(|error| Refusal::Failed(error.to_string()))?)
-        } else {
-            None
-        };
+    /// [`DaemonError`] if there is no such cluster, or it has no key.
+    pub fn certificates(&self, cluster: &str) -> Result<ClusterCertificates, DaemonError> {
+        let known = self.clusters.get(cluster)?.certificates();
+        let known = known.ok_or_else(|| DaemonError::NoCertificates(cluster.to_owned()))?;
+        let roots = if known.csr.is_some() { Some(self.authorities.hardware()?) } else { None };
         Ok(ClusterCertificates {
             aws_root: roots.as_ref().map(|roots| roots.aws.certificate().to_pem()),
             manufacturer_root: roots.as_ref().map(|roots| roots.manufacturer.certificate().to_pem()),
@@ -33,13 +25,13 @@ impl Daemon {
     ///
     /// # Errors
     ///
-    /// [`Refusal`] says what to correct. Then nothing has changed.
+    /// [`DaemonError`] says what to correct. Then nothing has changed.
     pub fn initialize_cluster(
         &self,
         cluster: &str,
         signed_cert: &str,
         trust_anchor: &str,
-    ) -> Result<ClusterCertificates, Refusal> {
+    ) -> Result<ClusterCertificates, DaemonError> {
         self.with(cluster, |service| service.initialize(signed_cert, trust_anchor))?;
         tracing::info!("cluster {cluster} was initialized with its customer's certificate");
         self.certificates(cluster)

@@ -6,8 +6,10 @@ use std::sync::Arc;
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
+use super::DaemonError;
+use super::opening::Unserved;
 use crate::cluster_service::ClusterService;
-use crate::control::{Refusal, UnservedCluster};
+use crate::control::UnservedCluster;
 
 /// The clusters of a daemon.
 pub(super) struct Clusters {
@@ -26,7 +28,7 @@ enum Entry {
     Creating,
     Served(Arc<ClusterService>),
     /// It can't be served, for this reason. Its name stays taken.
-    Unserved(String),
+    Unserved(Arc<Unserved>),
     Removing,
 }
 
@@ -35,13 +37,16 @@ pub(super) struct NameReservation<'a> {
     clusters: &'a Clusters,
     name: &'a str,
     /// Why the cluster that had the name can't be served.
-    unserved: Option<String>,
+    unserved: Option<Arc<Unserved>>,
 }
 
 impl Clusters {
-    pub(super) fn new(served: BTreeMap<String, ClusterService>, unserved: Vec<UnservedCluster>) -> Self {
+    pub(super) fn new(
+        served: BTreeMap<String, ClusterService>,
+        unserved: BTreeMap<String, Unserved>,
+    ) -> Self {
         let served = served.into_iter().map(|(name, service)| (name, Entry::Served(Arc::new(service))));
-        let unserved = unserved.into_iter().map(|cluster| (cluster.name, Entry::Unserved(cluster.problem)));
+        let unserved = unserved.into_iter().map(|(name, problem)| (name, Entry::Unserved(Arc::new(problem))));
         let entries = served.chain(unserved).collect();
         Self { list: Mutex::new(List { entries, is_closed: false }), changed: Condvar::new() }
     }
@@ -56,7 +61,7 @@ impl Clusters {
         let list = self.list.lock();
         let unserved = list.entries.iter().filter_map(|(name, entry)| match entry {
             Entry::Unserved(problem) => {
-                Some(UnservedCluster { name: name.clone(), problem: problem.clone() })
+                Some(UnservedCluster { name: name.clone(), problem: problem.to_string() })
             }
             _ => None,
         });
@@ -84,38 +89,35 @@ impl Clusters {
     }
 
     /// Returns a cluster as [`Self::find`] does, or an error that says why it can't be served, or lists the clusters.
-    pub(super) fn get(&self, name: &str) -> Result<Arc<ClusterService>, Refusal> {
+    pub(super) fn get(&self, name: &str) -> Result<Arc<ClusterService>, DaemonError> {
         let list = self.wait_for(name);
         match list.entries.get(name) {
             Some(Entry::Served(service)) => Ok(Arc::clone(service)),
-            Some(Entry::Unserved(problem)) => Err(Refusal::Failed(problem.clone())),
+            Some(Entry::Unserved(problem)) => Err(DaemonError::Unserved(Arc::clone(problem))),
             _ => {
-                let names: Vec<_> = list.service().map(|(name, _)| name.clone()).collect();
-                let names = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
-                Err(Refusal::Failed(format!("there is no cluster {name}; the clusters are: {names}")))
+                let served = list.service().map(|(name, _)| name.clone()).collect();
+                Err(DaemonError::NoCluster { name: name.to_owned(), served })
             }
         }
     }
 
     /// Reserves the name of a new cluster.
-    pub(super) fn reserve<'a>(&'a self, name: &'a str) -> Result<NameReservation<'a>, Refusal> {
+    pub(super) fn reserve<'a>(&'a self, name: &'a str) -> Result<NameReservation<'a>, DaemonError> {
         let reservation = self.reserve_again(name)?;
         match &reservation.unserved {
-            Some(problem) => Err(Refusal::Failed(problem.clone())),
+            Some(problem) => Err(DaemonError::Unserved(Arc::clone(problem))),
             None => Ok(reservation),
         }
     }
 
     /// Reserves the name of a new cluster, also if it belongs to one that can't be served.
-    pub(super) fn reserve_again<'a>(&'a self, name: &'a str) -> Result<NameReservation<'a>, Refusal> {
+    pub(super) fn reserve_again<'a>(&'a self, name: &'a str) -> Result<NameReservation<'a>, DaemonError> {
         let mut list = self.wait_for(name);
         if list.is_closed {
-            return Err(Refusal::Failed(
-                "the daemon is stopping: start it again with `strongroom up`".to_owned(),
-            ));
+            return Err(DaemonError::Stopping);
         }
         if let Some(Entry::Served(_)) = list.entries.get(name) {
-            return Err(Refusal::Exists);
+            return Err(DaemonError::Exists);
         }
         let unserved = match list.entries.insert(name.to_owned(), Entry::Creating) {
             Some(Entry::Unserved(problem)) => Some(problem),
@@ -129,8 +131,7 @@ impl Clusters {
         // Closing its store takes time, so it's done without the lock.
         let ended = self.list.lock().entries.insert(name.to_owned(), Entry::Creating);
         drop(ended);
-        let unserved =
-            Some(format!("cluster {name} was to be replaced by a backup, which failed: restart the daemon"));
+        let unserved = Some(Arc::new(Unserved::NotReplaced { name: name.to_owned() }));
         NameReservation { clusters: self, name, unserved }
     }
 

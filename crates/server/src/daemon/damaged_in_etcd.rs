@@ -7,26 +7,35 @@ use strongroom_store::etcd::EtcdRecord;
 use super::Daemon;
 use super::machines::open_shared;
 use super::opening::Opened;
-use super::restoring::SetAside;
+use super::restoring::{RestoreError, SetAside};
+use crate::machines::{MachinesError, SharedStores};
 
 impl Daemon {
     /// Moves the records of a cluster from etcd into a file, if the cluster is there and can't be served.
-    pub(super) fn take_from_etcd(&self, name: &str, files: &mut SetAside) -> Result<(), String> {
+    pub(super) fn take_from_etcd(&self, name: &str, files: &mut SetAside) -> Result<(), RestoreError> {
         let Some(stores) = self.stores() else { return Ok(()) };
         if !stores.look()?.clusters.iter().any(|other| other == name) {
             return Ok(());
         }
-        let failed =
-            |error: &dyn std::fmt::Display| format!("cluster {name} in etcd wasn't replaced: {error}");
-        let store = stores.store_of(name).map_err(|error| failed(&error))?;
-        let records = store.read_abandoned().map_err(|error| failed(&error))?;
+        self.discard_if_damaged(&stores, name, files)
+            .map_err(|error| RestoreError::NotDiscarded { name: name.to_owned(), error: Box::new(error) })
+    }
+
+    fn discard_if_damaged(
+        &self,
+        stores: &SharedStores,
+        name: &str,
+        files: &mut SetAside,
+    ) -> Result<(), MachinesError> {
+        let store = stores.store_of(name)?;
+        let records = store.read_abandoned()?;
         // Another machine may have repaired it. A repair after this look makes the deletion fail.
-        let opened = open_shared(&self.home, &stores, name, &self.keys().root, &self.hsm_clock);
-        if !matches!(opened.map_err(|error| failed(&error))?, Opened::Unserved(_)) {
+        let opened = open_shared(&self.home, stores, name, &self.keys().root, &self.hsm_clock);
+        if !matches!(opened?, Opened::Unserved(_)) {
             return Ok(());
         }
-        files.keep(&format!("{name}.etcd.jsonl"), &lines(&records)).map_err(|error| failed(&error))?;
-        store.discard(&records).map_err(|error| failed(&error))
+        files.keep(&format!("{name}.etcd.jsonl"), &lines(&records))?;
+        Ok(store.discard(&records)?)
     }
 }
 

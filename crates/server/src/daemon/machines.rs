@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -10,15 +11,17 @@ use strongroom_cluster::{Cluster, ClusterError};
 use strongroom_crypto::seal::SealingKey;
 use strongroom_store::{StoreError, StoreFollower};
 
-use super::opening::{Opened, cluster_names};
-use super::{Daemon, ending};
+use super::opening::{OpenError, Opened, cluster_names};
+use super::{Daemon, DaemonError, ending};
 use crate::backups::Backups;
-use crate::cluster_service::ClusterService;
-use crate::control::{ClusterStatus, Refusal};
+use crate::cluster_service::{ClusterService, ServiceError};
+use crate::control::ClusterStatus;
 use crate::data_plane::is_managed;
 use crate::disk_space::{DiskSpace, open_store};
 use crate::hsm_clock::HsmClock;
-use crate::machines::{Messages, SharedStores, forget_acknowledged, leave_at_next_start, own_address};
+use crate::machines::{
+    MachinesError, Messages, SharedStores, forget_acknowledged, leave_at_next_start, own_address,
+};
 use crate::root_key::RootKeys;
 use crate::{Home, Invited, KMS_CLUSTER, ServeError, StoreSettings};
 
@@ -37,6 +40,26 @@ pub(crate) struct Followed {
     stopped: Vec<String>,
 }
 
+/// Why a cluster can't move to another store.
+#[derive(Debug, thiserror::Error)]
+pub enum MoveError {
+    #[error("another machine has a cluster with this name in etcd")]
+    NameTaken,
+    #[error("the AWS APIs of other machines use it: run `strongroom down` there first")]
+    UsedByOthers,
+    /// The files of a removed cluster with this name can't be deleted.
+    #[error(transparent)]
+    LeftOver(io::Error),
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error(transparent)]
+    Cluster(#[from] ClusterError),
+    #[error(transparent)]
+    Service(#[from] ServiceError),
+    #[error(transparent)]
+    Machines(#[from] MachinesError),
+}
+
 /// Opens a cluster in etcd.
 pub(super) fn open_shared(
     home: &Home,
@@ -45,10 +68,12 @@ pub(super) fn open_shared(
     root: &SealingKey,
     hsm_clock: &Arc<HsmClock>,
 ) -> Result<Opened, ServeError> {
-    let problem = |error: &dyn std::fmt::Display| {
-        ServeError::Etcd(format!("cluster {name} at {}: {error}", stores.settings().etcd))
+    let problem = |error| MachinesError::Cluster {
+        name: name.to_owned(),
+        etcd: stores.settings().etcd.clone(),
+        error: Box::new(error),
     };
-    let store = stores.store(name, false).map_err(|error| problem(&error))?;
+    let store = stores.store(name, false).map_err(|error| problem(ClusterError::Store(error)))?;
     let cluster = match Cluster::open(store, root, Arc::<HsmClock>::clone(hsm_clock)) {
         Err(ClusterError::Empty) => return Ok(Opened::Incomplete),
         // Other clusters there can be intact.
@@ -58,14 +83,14 @@ pub(super) fn open_shared(
             | ClusterError::OtherRoot
             | ClusterError::WornOut { .. }),
         ) => {
-            return Ok(Opened::Unserved(problem(&error).to_string()));
+            return Ok(Opened::Unserved(OpenError::InEtcd(problem(error))));
         }
-        cluster => cluster.map_err(|error| problem(&error))?,
+        cluster => cluster.map_err(problem)?,
     };
     let accepted = accepted(home, name);
     if accepted.exists() {
         // Objects and nodes that were lost with the newer state had these numbers.
-        cluster.skip_numbers().map_err(|error| problem(&error))?;
+        cluster.skip_numbers().map_err(problem)?;
         fs::remove_file(&accepted).map_err(|error| ServeError::io("remove", &accepted, error))?;
     }
     let info = cluster.info();
@@ -86,14 +111,14 @@ pub(super) fn finish_moves(
     stores: &SharedStores,
     disk_space: &Arc<DiskSpace>,
 ) -> Result<Vec<String>, ServeError> {
-    let mut shared = stores.look().map_err(ServeError::Etcd)?.clusters;
+    let mut shared = stores.look()?.clusters;
     for name in &cluster_names(home)?.present {
         if !shared.contains(name) {
             continue;
         }
-        let failed = |error: std::io::Error| ServeError::io("remove", &home.cluster(name), error);
-        let store = stores.store(name, false).map_err(|error| ServeError::Etcd(error.to_string()))?;
-        let snapshot = store.load().map_err(|error| ServeError::Etcd(error.to_string()))?;
+        let failed = |error: io::Error| ServeError::io("remove", &home.cluster(name), error);
+        let store = stores.store(name, false).map_err(MachinesError::Store)?;
+        let snapshot = store.load().map_err(MachinesError::Store)?;
         let local = open_store(&home.cluster(name), disk_space).and_then(|local| local.load());
         let Ok(local) = local else {
             // Opening it again tells what is wrong.
@@ -114,7 +139,7 @@ pub(super) fn finish_moves(
                 home.path().display()
             );
             drop(store);
-            stores.remove(name).map_err(ServeError::Etcd)?;
+            stores.remove(name)?;
             shared.retain(|other| other != name);
         }
         let _ = fs::remove_file(moved(home, name));
@@ -142,8 +167,7 @@ pub fn accept_older(home: &Home, cluster: &str) -> Result<(), ServeError> {
     let _lock = home.take()?;
     let commit_marker = home.shared_commit_marker(cluster);
     if !commit_marker.exists() {
-        let message = format!("this machine has no cluster {cluster} in etcd whose state it could miss");
-        return Err(ServeError::Etcd(message));
+        return Err(MachinesError::NothingAcknowledged { cluster: cluster.to_owned() }.into());
     }
     let mark = accepted(home, cluster);
     fs::write(&mark, "").map_err(|error| ServeError::io("write", &mark, error))?;
@@ -155,11 +179,14 @@ pub fn accept_older(home: &Home, cluster: &str) -> Result<(), ServeError> {
 pub(super) fn share_backups(
     backups: &Arc<Backups>,
     stores: &Arc<SharedStores>,
-) -> Result<Option<StoreFollower>, String> {
-    let store = stores.records("backups").map_err(|error| error.to_string())?;
-    backups.share(Arc::clone(&store), Arc::<SharedStores>::clone(stores))?;
+) -> Result<Option<StoreFollower>, MachinesError> {
+    let store = stores.records("backups")?;
+    backups
+        .share(Arc::clone(&store), Arc::<SharedStores>::clone(stores))
+        .map_err(|error| MachinesError::Backups(Box::new(error)))?;
     let followed = Arc::clone(backups);
-    StoreFollower::start(&store, move || followed.catch_up()).map_err(|error| error.to_string())
+    StoreFollower::start(&store, move || followed.catch_up().map_err(|error| error.to_string()))
+        .map_err(MachinesError::Follower)
 }
 
 /// Puts new clusters of a home directory into etcd. The daemon must not run: [`Daemon::use_etcd`] is for one that does.
@@ -178,18 +205,18 @@ impl Daemon {
     ///
     /// # Errors
     ///
-    /// [`Refusal`] if etcd can't be used, or the home directory uses another one. Then nothing has changed.
-    pub fn use_etcd(&self, settings: &StoreSettings) -> Result<(), Refusal> {
+    /// [`DaemonError`] if etcd can't be used, or the home directory uses another one. Then nothing has changed.
+    pub fn use_etcd(&self, settings: &StoreSettings) -> Result<(), DaemonError> {
         let mut stores = self.stores.write();
         if stores.as_ref().is_some_and(|stores| stores.settings() == settings) {
             return Ok(());
         }
-        let begun = SharedStores::begin(&self.home, &self.keys().root, settings).map_err(Refusal::Failed)?;
+        let begun = SharedStores::begin(&self.home, &self.keys().root, settings)?;
         if let Some(address) = own_address(settings) {
             self.addresses.set_machine(address);
         }
         let begun = Arc::new(begun);
-        *self.backup_follower.lock() = share_backups(&self.backups, &begun).map_err(Refusal::Failed)?;
+        *self.backup_follower.lock() = share_backups(&self.backups, &begun)?;
         *stores = Some(begun);
         Ok(())
     }
@@ -199,94 +226,85 @@ impl Daemon {
         self.stores.read().clone()
     }
 
-    fn need_stores(&self) -> Result<Arc<SharedStores>, Refusal> {
-        self.stores().ok_or_else(|| {
-            Refusal::Failed(
-                "the clusters here aren't in etcd, so no other machine can serve them: start with `strongroom up --store \
-                 etcd://HOST:PORT`"
-                    .to_owned(),
-            )
-        })
+    fn need_stores(&self) -> Result<Arc<SharedStores>, DaemonError> {
+        self.stores().ok_or(DaemonError::NoEtcd)
     }
 
     /// Creates an invitation for another machine.
     ///
     /// # Errors
     ///
-    /// [`Refusal`] if the clusters aren't in etcd, or it doesn't answer.
-    pub fn invite(&self) -> Result<Invited, Refusal> {
+    /// [`DaemonError`] if the clusters aren't in etcd, or it doesn't answer.
+    pub fn invite(&self) -> Result<Invited, DaemonError> {
         if self.home.aws().exists() || self.home.kms().exists() {
-            return Err(Refusal::Failed(format!(
-                "the records of the AWS APIs are still in {}: run `strongroom down` and `strongroom up`, which moves them to etcd, and \
-                 then `strongroom invite`",
-                self.home.path().display()
-            )));
+            return Err(DaemonError::RecordsNotShared(self.home.path().to_owned()));
         }
         // The new machine gets its certificates, too.
-        self.authorities.customer().map_err(|error| Refusal::Failed(error.to_string()))?;
-        self.authorities.hardware().map_err(|error| Refusal::Failed(error.to_string()))?;
-        self.need_stores()?.invite().map_err(Refusal::Failed)
+        self.authorities.customer()?;
+        self.authorities.hardware()?;
+        Ok(self.need_stores()?.invite()?)
     }
 
     /// Moves a cluster to etcd, or back into the home directory, while its nodes answer. Returns its new status.
     ///
     /// # Errors
     ///
-    /// [`Refusal`]. Then the cluster stays where it is.
-    pub fn move_store(&self, name: &str, to_etcd: bool) -> Result<ClusterStatus, Refusal> {
+    /// [`DaemonError`]. Then the cluster stays where it is.
+    pub fn move_store(&self, name: &str, to_etcd: bool) -> Result<ClusterStatus, DaemonError> {
         let service = self.clusters.get(name)?;
         if service.cluster().is_shared() == to_etcd {
             return Ok(service.status());
         }
         let stores = self.need_stores()?;
-        let failed =
-            |error: &dyn std::fmt::Display| Refusal::Failed(format!("cluster {name} wasn't moved: {error}"));
-        let mark = moved(&self.home, name);
-        if to_etcd {
-            let store = stores.store(name, true).map_err(|error| failed(&error))?;
-            let before_last = || fs::write(&mark, "").map_err(|error| error.to_string());
-            if let Err(error) = service.cluster().move_to(store, before_last) {
-                // What was copied is incomplete. The next move replaces it, or the next start deletes it.
-                let _ = fs::remove_file(&mark);
-                return Err(match error {
-                    ClusterError::Exists => failed(&"another machine has a cluster with this name in etcd"),
-                    error => failed(&error),
-                });
-            }
-            let removed = ending::mark(&self.home, name).and_then(|()| ending::remove(&self.home, name));
-            if let Err(error) = removed.and_then(|()| fs::remove_file(&mark)) {
-                tracing::warn!("the next start deletes what is left of cluster {name} here: {error}");
-            }
-            service.listen().map_err(|problem| failed(&problem))?;
-        } else {
-            if (is_managed(name) || name == KMS_CLUSTER) && service.cluster().has_other_machines() {
-                return Err(failed(
-                    &"the AWS APIs of other machines use it: run `strongroom down` there first",
-                ));
-            }
-            ending::make_way(&self.home, name).map_err(|error| failed(&error))?;
-            let store =
-                open_store(&self.home.cluster(name), &self.disk_space).map_err(|error| failed(&error))?;
-            service.cluster().move_to(store, || Ok(())).map_err(|error| failed(&error))?;
-            stores.remove(name).map_err(|error| failed(&error))?;
-            let is_last = stores.look().is_ok_and(|found| found.clusters.is_empty());
-            if is_last && let Err(problem) = leave_at_next_start(&self.home) {
-                tracing::warn!("this daemon still needs etcd: {problem}");
-            }
-        }
+        let moved =
+            if to_etcd { self.move_to_etcd(&service, &stores) } else { self.move_home(&service, &stores) };
+        moved.map_err(|error| DaemonError::NotMoved(name.to_owned(), Box::new(error)))?;
         tracing::info!("moved cluster {name} to {}", if to_etcd { "etcd" } else { "the home directory" });
         Ok(service.status())
     }
 
+    fn move_to_etcd(&self, service: &ClusterService, stores: &SharedStores) -> Result<(), MoveError> {
+        let name = service.cluster().name();
+        let mark = moved(&self.home, name);
+        let store = stores.store(name, true)?;
+        let before_last = || fs::write(&mark, "").map_err(|error| error.to_string());
+        if let Err(error) = service.cluster().move_to(store, before_last) {
+            // What was copied is incomplete. The next move replaces it, or the next start deletes it.
+            let _ = fs::remove_file(&mark);
+            return Err(match error {
+                ClusterError::Exists => MoveError::NameTaken,
+                error => error.into(),
+            });
+        }
+        let removed = ending::mark(&self.home, name).and_then(|()| ending::remove(&self.home, name));
+        if let Err(error) = removed.and_then(|()| fs::remove_file(&mark)) {
+            tracing::warn!("the next start deletes what is left of cluster {name} here: {error}");
+        }
+        Ok(service.listen()?)
+    }
+
+    fn move_home(&self, service: &ClusterService, stores: &SharedStores) -> Result<(), MoveError> {
+        let name = service.cluster().name();
+        if (is_managed(name) || name == KMS_CLUSTER) && service.cluster().has_other_machines() {
+            return Err(MoveError::UsedByOthers);
+        }
+        ending::make_way(&self.home, name).map_err(MoveError::LeftOver)?;
+        let store = open_store(&self.home.cluster(name), &self.disk_space)?;
+        service.cluster().move_to(store, || Ok(()))?;
+        stores.remove(name)?;
+        let is_last = stores.look().is_ok_and(|found| found.clusters.is_empty());
+        if is_last && let Err(problem) = leave_at_next_start(&self.home) {
+            tracing::warn!("this daemon still needs etcd: {problem}");
+        }
+        Ok(())
+    }
+
     /// Moves the clusters of the AWS APIs to etcd, where other machines use them as well.
-    pub(crate) fn share_managed(&self) -> Result<(), String> {
+    pub(crate) fn share_managed(&self) -> Result<(), MachinesError> {
         for service in self.clusters.all() {
             let name = service.cluster().name();
             if !service.cluster().is_shared() && (is_managed(name) || name == KMS_CLUSTER) {
-                self.move_store(name, true).map_err(|refusal| match refusal {
-                    Refusal::Failed(problem) => problem,
-                    Refusal::Exists => format!("etcd has another cluster {name}"),
-                })?;
+                self.move_store(name, true).map_err(|error| MachinesError::Managed(Box::new(error)))?;
             }
         }
         Ok(())
@@ -357,7 +375,7 @@ impl Daemon {
         }
     }
 
-    fn serve_shared(&self, stores: &SharedStores, name: &str) -> Result<(), ServeError> {
+    fn serve_shared(&self, stores: &SharedStores, name: &str) -> Result<(), OpenError> {
         // One that couldn't be served may have been repaired.
         let Ok(reservation) = self.clusters.reserve_again(name) else { return Ok(()) };
         if reservation.is_of_unserved() && self.home.cluster(name).exists() {
@@ -367,7 +385,7 @@ impl Daemon {
         let cluster = match opened {
             Opened::Cluster(cluster) => *cluster,
             Opened::Incomplete => return Ok(()),
-            Opened::Unserved(problem) => return Err(ServeError::Etcd(problem)),
+            Opened::Unserved(problem) => return Err(problem),
         };
         let service =
             ClusterService::start(&self.home, cluster, false, &self.common, &self.logs, &self.addresses)?;

@@ -7,10 +7,11 @@ use std::sync::Arc;
 use strongroom_cluster::{CreateOptions, Issue, RestoreOptions};
 use strongroom_model::{CloudHsmOptions, NodeId, Profile};
 
-use super::{Daemon, ending};
+use super::{Daemon, DaemonError, ending};
 use crate::backups::Backups;
 use crate::cluster_service::ClusterService;
-use crate::control::{BackupInfo, BackupReason, BackupSource, ClusterStatus, Refusal};
+use crate::control::{BackupInfo, BackupReason, BackupSource, ClusterStatus};
+use crate::network::AddressError;
 
 impl Daemon {
     /// Returns a cluster, without waiting for one that is being created or removed.
@@ -29,7 +30,7 @@ impl Daemon {
         cluster: &str,
         requested: Option<Ipv4Addr>,
         promised: &[Ipv4Addr],
-    ) -> Result<Ipv4Addr, String> {
+    ) -> Result<Ipv4Addr, AddressError> {
         self.addresses.find(cluster, requested, promised)
     }
 
@@ -39,9 +40,9 @@ impl Daemon {
         name: &str,
         cloudhsm_options: CloudHsmOptions,
         address: Option<Ipv4Addr>,
-    ) -> Result<NodeId, Refusal> {
-        self.follow_key_files(true).map_err(Refusal::Failed)?;
-        let hardware = self.authorities.hardware().map_err(|error| Refusal::Failed(error.to_string()))?;
+    ) -> Result<NodeId, DaemonError> {
+        self.follow_key_files(true)?;
+        let hardware = self.authorities.hardware()?;
         let first_node = self.fresh_number(name);
         let options = CreateOptions {
             name: name.to_owned(),
@@ -64,7 +65,7 @@ impl Daemon {
         cloudhsm_options: CloudHsmOptions,
         image: &str,
         address: Option<Ipv4Addr>,
-    ) -> Result<NodeId, Refusal> {
+    ) -> Result<NodeId, DaemonError> {
         let first_node = self.fresh_number(name);
         let options = RestoreOptions {
             name: name.to_owned(),
@@ -79,17 +80,21 @@ impl Daemon {
     }
 
     /// Adds a node without making a backup.
-    pub(crate) fn add_managed(&self, cluster: &str, address: Option<Ipv4Addr>) -> Result<NodeId, Refusal> {
+    pub(crate) fn add_managed(
+        &self,
+        cluster: &str,
+        address: Option<Ipv4Addr>,
+    ) -> Result<NodeId, DaemonError> {
         self.with(cluster, |service| service.add_node(address, None))
     }
 
     /// Removes a node without making a backup.
-    pub(crate) fn remove_managed(&self, cluster: &str, node: NodeId) -> Result<(), Refusal> {
+    pub(crate) fn remove_managed(&self, cluster: &str, node: NodeId) -> Result<(), DaemonError> {
         self.with(cluster, |service| service.remove_node(node, None))
     }
 
     /// Makes a backup of a cluster; for [`BackupReason::Activated`] only if there is none yet.
-    pub(crate) fn back_up(&self, cluster: &str, reason: BackupReason) -> Result<BackupInfo, Refusal> {
+    pub(crate) fn back_up(&self, cluster: &str, reason: BackupReason) -> Result<BackupInfo, DaemonError> {
         self.with(cluster, |service| match reason {
             BackupReason::Activated => service.back_up_once(&self.backups, reason),
             _ => service.back_up(&self.backups, reason),
@@ -97,24 +102,24 @@ impl Daemon {
     }
 
     /// Removes a cluster. With `keep`, makes a backup after its nodes have stopped taking calls.
-    pub(crate) fn end_cluster(&self, name: &str, keep: bool) -> Result<(), Refusal> {
-        let failed = |what: &str, error: &dyn std::fmt::Display| {
-            Refusal::Failed(format!("cluster {name} wasn't removed: {what}: {error}"))
-        };
+    pub(crate) fn end_cluster(&self, name: &str, keep: bool) -> Result<(), DaemonError> {
         let service = self.clusters.get(name)?;
         let last = || {
             if keep {
                 service
                     .back_up_last(&self.backups)
-                    .map_err(|error| failed("can't make its last backup", &error))?;
+                    .map_err(|error| DaemonError::NoLastBackup(name.to_owned(), Box::new(error)))?;
             }
             if service.cluster().is_shared() {
-                return self.remove_shared(name);
+                return Ok(self
+                    .stores()
+                    .expect("a cluster in etcd was opened from these stores")
+                    .remove(name)?);
             }
             // Without a complete mark, the next start must not remove the cluster.
             ending::mark(&self.home, name).map_err(|error| {
                 let _ = ending::unmark(&self.home, name);
-                failed("can't mark its directory as removed", &error)
+                DaemonError::NotMarked(name.to_owned(), error)
             })
         };
         service.end(last)?;
@@ -127,8 +132,8 @@ impl Daemon {
     pub(super) fn unmake(&self, name: &str, last_node: u16, had_logs: bool) {
         (0..=last_node).for_each(|node| self.free_address(name, NodeId(node)));
         self.logs.forget(name, !had_logs);
-        if self.stores().is_some() {
-            if let Err(Refusal::Failed(problem)) = self.remove_shared(name) {
+        if let Some(stores) = self.stores() {
+            if let Err(problem) = stores.remove(name) {
                 tracing::error!("cluster {name} can't be served and can't be removed: {problem}");
             }
             return;
@@ -139,14 +144,6 @@ impl Daemon {
                 "cluster {name} can't be served, and {} can't be removed: {error}",
                 self.home.cluster(name).display()
             ),
-        }
-    }
-
-    /// Removes a cluster from etcd.
-    fn remove_shared(&self, name: &str) -> Result<(), Refusal> {
-        match self.stores() {
-            Some(stores) => stores.remove(name).map_err(Refusal::Failed),
-            None => Ok(()),
         }
     }
 
@@ -169,10 +166,8 @@ impl Daemon {
         &self,
         cluster: &str,
         cloudhsm_options: CloudHsmOptions,
-    ) -> Result<(), Refusal> {
-        self.with(cluster, |service| {
-            service.cluster().set_cloudhsm_options(cloudhsm_options).map_err(|error| error.to_string())
-        })
+    ) -> Result<(), DaemonError> {
+        Ok(self.clusters.get(cluster)?.cluster().set_cloudhsm_options(cloudhsm_options)?)
     }
 
     /// Returns the backups in the home directory.
@@ -186,8 +181,8 @@ impl Daemon {
         cluster: &str,
         node: u16,
         address: Option<Ipv4Addr>,
-        make: impl FnOnce() -> Result<ClusterStatus, Refusal>,
-    ) -> Result<NodeId, Refusal> {
+        make: impl FnOnce() -> Result<ClusterStatus, DaemonError>,
+    ) -> Result<NodeId, DaemonError> {
         let node = NodeId(node);
         self.reserve_address(cluster, node, address)?;
         make().map(|_| node).inspect_err(|_| self.free_address(cluster, node))

@@ -4,16 +4,16 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 
 use strongroom_model::NodeId;
 
-use super::Daemon;
-use crate::control::{ClusterStatus, Refusal};
+use super::{Daemon, DaemonError};
+use crate::control::ClusterStatus;
 
 impl Daemon {
     /// Adds a node to a cluster, after a backup. Returns its number and the cluster's new status.
     ///
     /// # Errors
     ///
-    /// [`Refusal`]. Then nothing has changed.
-    pub fn add_node(&self, cluster: &str) -> Result<(NodeId, ClusterStatus), Refusal> {
+    /// [`DaemonError`]. Then nothing has changed.
+    pub fn add_node(&self, cluster: &str) -> Result<(NodeId, ClusterStatus), DaemonError> {
         self.add_node_at(cluster, None)
     }
 
@@ -21,12 +21,12 @@ impl Daemon {
     ///
     /// # Errors
     ///
-    /// [`Refusal`], also if the address isn't free on this machine. Then nothing has changed.
+    /// [`DaemonError`], also if the address isn't free on this machine. Then nothing has changed.
     pub fn add_node_at(
         &self,
         cluster: &str,
         address: Option<Ipv4Addr>,
-    ) -> Result<(NodeId, ClusterStatus), Refusal> {
+    ) -> Result<(NodeId, ClusterStatus), DaemonError> {
         self.with(cluster, |service| {
             let node = service.add_node(address, Some(&self.backups))?;
             Ok((node, service.status()))
@@ -43,26 +43,26 @@ impl Daemon {
     ///
     /// # Errors
     ///
-    /// [`Refusal`] if another node has the address, or it isn't free on this machine. Then nothing has changed.
+    /// [`DaemonError`] if another node has the address, or it isn't free on this machine. Then nothing has changed.
     pub fn reserve_address(
         &self,
         cluster: &str,
         node: NodeId,
         wanted: Option<Ipv4Addr>,
-    ) -> Result<SocketAddrV4, Refusal> {
-        let address = self.addresses.allot(cluster, node, wanted).map_err(Refusal::Failed)?;
-        match self.clusters.find(cluster) {
-            Some(service) => service.listen_at_addresses().map_err(Refusal::Failed).map(|()| address),
-            None => Ok(address),
+    ) -> Result<SocketAddrV4, DaemonError> {
+        let address = self.addresses.allot(cluster, node, wanted)?;
+        if let Some(service) = self.clusters.find(cluster) {
+            service.listen_at_addresses()?;
         }
+        Ok(address)
     }
 
     /// Starts listening for TLS on all nodes of a cluster. Returns the cluster's new status.
     ///
     /// # Errors
     ///
-    /// [`Refusal`].
-    pub fn listen(&self, cluster: &str) -> Result<ClusterStatus, Refusal> {
+    /// [`DaemonError`].
+    pub fn listen(&self, cluster: &str) -> Result<ClusterStatus, DaemonError> {
         self.with(cluster, |service| {
             service.listen()?;
             Ok(service.status())
@@ -78,8 +78,8 @@ impl Daemon {
     ///
     /// # Errors
     ///
-    /// [`Refusal`], also if it's the last node. Then nothing has changed.
-    pub fn remove_node(&self, cluster: &str, node: NodeId) -> Result<ClusterStatus, Refusal> {
+    /// [`DaemonError`], also if it's the last node. Then nothing has changed.
+    pub fn remove_node(&self, cluster: &str, node: NodeId) -> Result<ClusterStatus, DaemonError> {
         self.with(cluster, |service| {
             service.remove_node(node, Some(&self.backups))?;
             Ok(service.status())

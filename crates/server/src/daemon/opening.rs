@@ -1,6 +1,8 @@
 //! Opening the clusters in the home directory at the daemon's start. One that is damaged doesn't keep the others from being served.
 
 use std::fs;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -9,9 +11,10 @@ use strongroom_crypto::seal::SealingKey;
 use strongroom_store::StoreError;
 
 use crate::backups::Backups;
-use crate::control::{BackupState, UnservedCluster};
+use crate::control::BackupState;
 use crate::disk_space::{DiskSpace, open_store};
 use crate::hsm_clock::HsmClock;
+use crate::machines::MachinesError;
 use crate::{Home, ServeError};
 
 /// The result of opening a cluster.
@@ -20,8 +23,41 @@ pub(super) enum Opened {
     Cluster(Box<Cluster>),
     /// Its creation was interrupted, or another machine is creating it.
     Incomplete,
-    /// It can't be served. The text is the error, and what to do.
-    Unserved(String),
+    /// It can't be served.
+    Unserved(OpenError),
+}
+
+/// Why a cluster can't be served, while others can.
+#[derive(Debug, thiserror::Error)]
+pub enum OpenError {
+    #[error(
+        "its name was {former} when it was created: rename {} and its .witness file back, and restart the daemon",
+        path.display()
+    )]
+    Renamed { former: String, path: PathBuf },
+    #[error(
+        "the directory {} is missing, but its commit marker {name}.witness exists: restore the directory, or delete the marker to give \
+         up the cluster, and restart the daemon",
+        path.display()
+    )]
+    Missing { name: String, path: PathBuf },
+    #[error("{}{error}", place(path, error))]
+    Unreadable { path: PathBuf, error: ClusterError },
+    #[error(transparent)]
+    InEtcd(MachinesError),
+    /// Its nodes can't start, or a file in the home directory can't be changed.
+    #[error(transparent)]
+    Start(#[from] ServeError),
+}
+
+/// A cluster that keeps its name without being served. Whoever asks for it gets this error.
+#[derive(Debug, thiserror::Error)]
+pub enum Unserved {
+    /// `backup` is the id of its newest backup.
+    #[error("cluster {name} can't be served: {error}. {}, and keeps the present files", replacement(name, backup.as_deref()))]
+    NotOpened { name: String, error: OpenError, backup: Option<String> },
+    #[error("cluster {name} was to be replaced by a backup, which failed: restart the daemon")]
+    NotReplaced { name: String },
 }
 
 /// The names of the clusters in the home directory.
@@ -57,24 +93,17 @@ pub(super) fn open(
             );
             Ok(Opened::Cluster(Box::new(cluster)))
         }
-        Ok(cluster) => Ok(Opened::Unserved(format!(
-            "its name was {} when it was created: rename {} and its .witness file back, and restart the daemon",
-            cluster.name(),
-            path.display()
-        ))),
+        Ok(cluster) => Ok(Opened::Unserved(OpenError::Renamed { former: cluster.name().to_owned(), path })),
         Err(ClusterError::Empty) => {
             tracing::warn!(
                 "the creation of cluster {name} was interrupted, so it isn't served: create it again with `strongroom up`"
             );
             Ok(Opened::Incomplete)
         }
-        Err(ClusterError::Store(error @ (StoreError::Full { .. } | StoreError::Locked { .. }))) => {
-            Err(ServeError::Cluster { name: name.to_owned(), path, problem: error.to_string() })
+        Err(error @ ClusterError::Store(StoreError::Full { .. } | StoreError::Locked { .. })) => {
+            Err(ServeError::Cluster { name: name.to_owned(), path, problem: Box::new(error.into()) })
         }
-        Err(error) => {
-            let (problem, path) = (error.to_string(), path.display().to_string());
-            Ok(Opened::Unserved(if problem.contains(&path) { problem } else { format!("{path}: {problem}") }))
-        }
+        Err(error) => Ok(Opened::Unserved(OpenError::Unreadable { path, error })),
     }
 }
 
@@ -99,26 +128,30 @@ pub(super) fn cluster_names(home: &Home) -> Result<Names, ServeError> {
     Ok(Names { present, missing })
 }
 
-/// Returns the problem of a cluster whose directory is missing.
-pub(super) fn missing(home: &Home, name: &str) -> String {
-    format!(
-        "the directory {} is missing, but its commit marker {name}.witness exists: restore the directory, or delete the marker to give \
-         up the cluster, and restart the daemon",
-        home.cluster(name).display()
-    )
+/// Describes a cluster that can't be served, and logs that.
+pub(super) fn unserved(name: String, error: OpenError, backups: &Backups) -> Unserved {
+    let newest = backups.list(Some(&name)).into_iter().rfind(|backup| backup.state == BackupState::Ready);
+    let unserved = Unserved::NotOpened { name, error, backup: newest.map(|backup| backup.id) };
+    tracing::error!("{unserved}");
+    unserved
 }
 
-/// Describes a cluster that can't be served, and logs that.
-pub(super) fn unserved(name: &str, problem: &str, backups: &Backups) -> UnservedCluster {
-    let newest = backups.list(Some(name)).into_iter().rfind(|backup| backup.state == BackupState::Ready);
-    let (source, what) = match newest {
-        Some(backup) => (format!("--id {}", backup.id), "its newest backup"),
+/// Returns a cluster's directory as the beginning of a message, unless the error names one of the cluster's files.
+fn place(path: &Path, error: &ClusterError) -> String {
+    match error {
+        // The commit marker is beside the directory, so this compares bytes and not components.
+        ClusterError::Store(
+            StoreError::Io { file, .. } | StoreError::Damaged { file, .. } | StoreError::Behind { file, .. },
+        ) if file.as_os_str().as_bytes().starts_with(path.as_os_str().as_bytes()) => String::new(),
+        _ => format!("{}: ", path.display()),
+    }
+}
+
+/// Returns the advice to replace a cluster by a backup.
+fn replacement(name: &str, backup: Option<&str>) -> String {
+    let (source, what) = match backup {
+        Some(id) => (format!("--id {id}"), "its newest backup"),
         None => ("--file FILE --keys FOLDER".to_owned(), "a backup"),
     };
-    let problem = format!(
-        "cluster {name} can't be served: {problem}. `strongroom backup restore {source} --name {name}` replaces it by {what}, and \
-         keeps the present files"
-    );
-    tracing::error!("{problem}");
-    UnservedCluster { name: name.to_owned(), problem }
+    format!("`strongroom backup restore {source} --name {name}` replaces it by {what}")
 }

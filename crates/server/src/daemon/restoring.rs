@@ -10,11 +10,33 @@ use strongroom_cluster::{Cluster, RestoreOptions};
 use strongroom_node::Clock;
 
 use super::clusters::NameReservation;
-use super::{Daemon, SystemClock, ending};
-use crate::control::{BackupSource, KeyCopies, Refusal, Restored};
+use super::{Daemon, DaemonError, SystemClock, ending};
+use crate::control::{BackupSource, KeyCopies, Restored};
+use crate::files::FileError;
 use crate::hsm_clock::HsmClock;
-use crate::root_key::RootKeys;
+use crate::machines::MachinesError;
+use crate::root_key::{OtherKeysError, RootKeys};
 use crate::{Home, files};
+
+/// Why a backup can't take the place of a cluster.
+#[derive(Debug, thiserror::Error)]
+pub enum RestoreError {
+    #[error(
+        "cluster {name} is in etcd, where other machines use it: restore the backup under another --name"
+    )]
+    InEtcd { name: String },
+    #[error(
+        "cluster {name} has objects ({objects}), and --replace replaces only a cluster without any: choose another --name"
+    )]
+    HasObjects { name: String, objects: usize },
+    #[error("the files of the former cluster {name} can't be moved away: {error}")]
+    NotSetAside { name: String, error: io::Error },
+    #[error("cluster {name} in etcd wasn't replaced: {error}")]
+    NotDiscarded { name: String, error: Box<MachinesError> },
+    /// The daemon can't find out whether etcd has such a cluster.
+    #[error(transparent)]
+    Machines(#[from] MachinesError),
+}
 
 /// Files that were moved out of the way. Their folder has the layout of a home directory, with the root keys that they need.
 pub(super) struct SetAside {
@@ -61,7 +83,7 @@ impl SetAside {
     }
 
     /// Writes a file that stays, also if the others are moved back.
-    pub(super) fn keep(&mut self, name: &str, content: &str) -> Result<(), String> {
+    pub(super) fn keep(&mut self, name: &str, content: &str) -> Result<(), FileError> {
         files::write_new(&self.folder.path().join(name), content.as_bytes())?;
         self.is_kept = true;
         Ok(())
@@ -103,26 +125,25 @@ impl Daemon {
         options: &RestoreOptions,
         keys: Option<&KeyCopies>,
         replace: bool,
-    ) -> Result<Restored, Refusal> {
-        options.check().map_err(|error| Refusal::Failed(error.to_string()))?;
-        let given = keys.map(RootKeys::given).transpose().map_err(Refusal::Failed)?.map(Arc::new);
-        let copied = self.follow_key_files(true).map_err(Refusal::Failed)?;
+    ) -> Result<Restored, DaemonError> {
+        options.check()?;
+        let given = keys.map(RootKeys::given).transpose()?.map(Arc::new);
+        let copied = self.follow_key_files(true)?;
         let keys = given.or(copied);
         // The whole image is checked before anything is created or moved.
-        let read = self.backups.read_with(source, keys.as_deref());
-        let (backup, needs_keys) = read.map_err(Refusal::Failed)?;
+        let (backup, needs_keys) = self.backups.read_with(source, keys.as_deref())?;
 
         let name = &options.name;
         let (mut reservation, is_replaced) = self.make_room(name, replace)?;
-        let mut aside = if is_replaced { Some(self.set_aside(name).map_err(Refusal::Failed)?) } else { None };
+        let mut aside = if is_replaced { Some(self.set_aside(name)?) } else { None };
         let adopted = keys.filter(|_| needs_keys && self.needs_no_keys(name));
         let has_other_keys = needs_keys && adopted.is_none();
         if let Some(keys) = &adopted {
             let begun = aside.take().map_or_else(|| SetAside::begin(&self.home, &self.keys()), Ok);
-            let mut files = begun.map_err(|error| Refusal::Failed(unreplaced(&error)))?;
+            let mut files = begun.map_err(OtherKeysError::NotReplaced)?;
             if let Err(error) = self.adopt(keys, &mut files) {
                 self.put_back(name, files);
-                return Err(Refusal::Failed(unreplaced(&error)));
+                return Err(OtherKeysError::NotReplaced(error).into());
             }
             aside = Some(files);
             reservation.forget_unserved();
@@ -135,42 +156,42 @@ impl Daemon {
         let set_aside = aside.as_ref().map(|files| files.path().to_owned());
         match made {
             Ok(cluster) => Ok(Restored { cluster, set_aside, has_other_keys }),
-            Err(refusal) => {
+            Err(error) => {
                 if let Some(files) = aside.filter(|_| adopted.is_none()) {
                     self.put_back(name, files);
                 }
-                Err(refusal)
+                Err(error)
             }
         }
     }
 
     /// Reserves the name of a cluster. If `replace` is set, ends the one that has it, unless it has objects. Returns whether there are
     /// files of a former cluster.
-    fn make_room<'a>(&'a self, name: &'a str, replace: bool) -> Result<(NameReservation<'a>, bool), Refusal> {
+    fn make_room<'a>(
+        &'a self,
+        name: &'a str,
+        replace: bool,
+    ) -> Result<(NameReservation<'a>, bool), DaemonError> {
         let Some(service) = self.clusters.find(name).filter(|_| replace) else {
             let reservation = self.clusters.reserve_again(name)?;
             let is_replaced = reservation.is_of_unserved();
             return Ok((reservation, is_replaced));
         };
         if service.cluster().is_shared() {
-            return Err(Refusal::Failed(format!(
-                "cluster {name} is in etcd, where other machines use it: restore the backup under another --name"
-            )));
+            return Err(RestoreError::InEtcd { name: name.to_owned() }.into());
         }
         // An application may create a key until the last call has ended.
         service.end(|| match service.cluster().info().objects {
             0 => Ok(()),
-            objects => Err(Refusal::Failed(format!(
-                "cluster {name} has objects ({objects}), and --replace replaces only a cluster without any: choose another --name"
-            ))),
+            objects => Err(DaemonError::Restore(RestoreError::HasObjects { name: name.to_owned(), objects })),
         })?;
         drop(service);
         Ok((self.clusters.replace(name), true))
     }
 
     /// Moves the files of a former cluster away, and its records in etcd.
-    fn set_aside(&self, name: &str) -> Result<SetAside, String> {
-        let unmoved = |error| format!("the files of the former cluster {name} can't be moved away: {error}");
+    fn set_aside(&self, name: &str) -> Result<SetAside, RestoreError> {
+        let unmoved = |error| RestoreError::NotSetAside { name: name.to_owned(), error };
         // A cluster here and one in etcd can have the same name. Then the one here is meant.
         let is_here = self.home.cluster(name).exists();
         let mut files = SetAside::begin(&self.home, &self.keys()).map_err(unmoved)?;
@@ -232,9 +253,4 @@ impl Daemon {
         );
         Ok(())
     }
-}
-
-/// Returns the message for root keys that a backup's can't replace.
-pub(super) fn unreplaced(error: &io::Error) -> String {
-    format!("the root keys can't be replaced: {error}")
 }

@@ -4,9 +4,9 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::Daemon;
-use super::restoring::{SetAside, unreplaced};
-use crate::root_key::RootKeys;
+use super::restoring::SetAside;
+use super::{Daemon, DaemonError};
+use crate::root_key::{OtherKeysError, RootKeys};
 
 /// What the daemon knows of the files.
 #[derive(Default)]
@@ -27,7 +27,7 @@ impl Daemon {
     /// - If there are only clusters that can't be served, the new keys may be the right ones: the next start uses them.
     ///
     /// Unless `at_once` is set, it waits for the next call before it changes anything.
-    pub(super) fn follow_key_files(&self, at_once: bool) -> Result<Option<Arc<RootKeys>>, String> {
+    pub(super) fn follow_key_files(&self, at_once: bool) -> Result<Option<Arc<RootKeys>>, DaemonError> {
         let mut key_files = self.key_files.lock();
         let (own, found) = (self.keys(), RootKeys::load(&self.home));
         if found.as_ref().is_ok_and(|found| found.is_same(&own)) {
@@ -38,9 +38,8 @@ impl Daemon {
         if !(at_once || were_changed) || !self.has_home() {
             return Ok(None);
         }
-        let failed = |error: io::Error| format!("the files of the root keys can't be put back: {error}");
         if self.clusters.has_any_served() || self.is_shared_or_aws() {
-            let folder = self.put_keys_back(&own).map_err(failed)?;
+            let folder = self.put_keys_back(&own).map_err(OtherKeysError::NotPutBack)?;
             tracing::warn!(
                 "somebody replaced root.key or maker.key, but the clusters need the former ones. The daemon has put them back. The \
                  others are in {}: restore a backup with  --keys {0}",
@@ -49,23 +48,18 @@ impl Daemon {
             key_files.copied = found.ok().map(Arc::new);
             return Ok(key_files.copied.clone());
         }
-        let found = found.map_err(|error| error.to_string())?;
+        let found = found?;
         if self.needs_no_keys("") {
             let adopted = SetAside::begin(&self.home, &own)
                 .and_then(|mut files| self.adopt(&Arc::new(found), &mut files).inspect_err(|_| files.undo()));
-            return adopted.map(|()| None).map_err(|error| unreplaced(&error));
+            return adopted.map(|()| None).map_err(|error| OtherKeysError::NotReplaced(error).into());
         }
         let saved = match &key_files.saved {
             Some(saved) => saved.clone(),
-            None => SetAside::begin(&self.home, &own).map_err(failed)?.path().to_owned(),
+            None => SetAside::begin(&self.home, &own).map_err(OtherKeysError::NotPutBack)?.path().to_owned(),
         };
-        let message = format!(
-            "root.key or maker.key has changed since the daemon started: restart the daemon, which then uses the new keys. The former \
-             ones are in {}",
-            saved.display()
-        );
-        key_files.saved = Some(saved);
-        Err(message)
+        key_files.saved = Some(saved.clone());
+        Err(OtherKeysError::NeedsRestart { former: saved }.into())
     }
 
     /// Moves the files away, and writes those of the daemon's own keys.

@@ -6,11 +6,12 @@ use std::sync::atomic::Ordering;
 
 use strongroom_crypto::seal::SealingKey;
 
-use super::Daemon;
+use super::{Daemon, DaemonError};
 use crate::Home;
 use crate::cluster_service::ClusterService;
-use crate::control::{BackupInfo, RecordedCalls, Refusal};
+use crate::control::{BackupInfo, RecordedCalls};
 use crate::disk_space::DiskSpace;
+use crate::fault_plans::PlanError;
 use crate::hsm_clock::HsmClock;
 use crate::listener::Common;
 
@@ -28,8 +29,8 @@ impl Daemon {
     ///
     /// # Errors
     ///
-    /// [`Refusal`] if there is no such cluster.
-    pub fn recorded_calls(&self, cluster: &str, from: Option<u64>) -> Result<RecordedCalls, Refusal> {
+    /// [`DaemonError`] if there is no such cluster.
+    pub fn recorded_calls(&self, cluster: &str, from: Option<u64>) -> Result<RecordedCalls, DaemonError> {
         self.clusters.get(cluster)?;
         let was_on = self.common.recorder.is_on();
         let recorded = self.common.recorder.follow(cluster, from, MAX_CALLS);
@@ -47,16 +48,11 @@ impl Daemon {
         }
     }
 
-    pub(crate) fn check_allows_plans(&self) -> Result<(), Refusal> {
-        if self.allows_plans.load(Ordering::Relaxed) {
-            return Ok(());
-        }
-        let message = "the daemon was started by `strongroom serve`, where faults can't be planned: write `fault_plans = true` to its \
-                       configuration and restart it, or test with `strongroom up` or `strongroom run`";
-        Err(Refusal::Failed(message.to_owned()))
+    pub(crate) fn check_allows_plans(&self) -> Result<(), PlanError> {
+        if self.allows_plans.load(Ordering::Relaxed) { Ok(()) } else { Err(PlanError::NotAllowed) }
     }
 
-    pub(crate) fn cluster_of(&self, name: &str) -> Result<Arc<ClusterService>, Refusal> {
+    pub(crate) fn cluster_of(&self, name: &str) -> Result<Arc<ClusterService>, DaemonError> {
         self.clusters.get(name)
     }
 
@@ -90,9 +86,8 @@ impl Daemon {
     }
 
     /// Returns the file of a cluster's newest backup.
-    pub(crate) fn newest_image(&self, cluster: &str) -> Result<PathBuf, String> {
-        let newest = self.backups.list(Some(cluster)).pop();
-        let newest = newest.ok_or_else(|| format!("cluster {cluster} has no backup"))?;
-        Ok(self.home.backups().join(newest.id).with_extension("image"))
+    pub(crate) fn newest_image(&self, cluster: &str) -> Option<PathBuf> {
+        let newest = self.backups.list(Some(cluster)).pop()?;
+        Some(self.home.backups().join(newest.id).with_extension("image"))
     }
 }

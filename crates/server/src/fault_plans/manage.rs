@@ -5,37 +5,37 @@ use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use strongroom_faults::{Capacity, Event, Inventory, Plan, Problem};
+use strongroom_faults::{Capacity, Event, Inventory, Plan};
 use strongroom_model::HsmType;
 
-use super::RunningPlan;
-use crate::Daemon;
+use super::{EventError, PlanError, RunningPlan};
 use crate::cluster_service::ClusterService;
-use crate::control::{ClusterStatus, Fault, FaultPlanStatus, Refusal};
+use crate::control::{ClusterStatus, Fault, FaultPlanStatus};
+use crate::files::FileError;
+use crate::{Daemon, DaemonError};
 
 impl Daemon {
     /// Loads a fault plan for a cluster, in place of the one that it has.
     ///
     /// # Errors
     ///
-    /// [`Refusal`] with the place of the first mistake. Then the earlier plan stays.
+    /// [`DaemonError`] with the place of the first mistake. Then the earlier plan stays.
     pub fn load_plan(
         self: &Arc<Self>,
         cluster: &str,
         source: String,
         text: &[u8],
-    ) -> Result<FaultPlanStatus, Refusal> {
+    ) -> Result<FaultPlanStatus, DaemonError> {
         self.check_allows_plans()?;
-        let wrong = |problem: Problem| Refusal::Failed(format!("the fault plan: {problem}"));
-        let plan = Plan::parse(text).map_err(wrong)?;
+        let plan = Plan::parse(text).map_err(PlanError::Invalid)?;
         let service = self.cluster_of(cluster)?;
         let inventory = Inventory {
             cluster: cluster.to_owned(),
             nodes: service.node_ids(),
-            has_backup: self.newest_image(cluster).is_ok(),
+            has_backup: self.newest_image(cluster).is_some(),
             uses_disk: !service.cluster().is_shared(),
         };
-        plan.check(&inventory).map_err(wrong)?;
+        plan.check(&inventory).map_err(PlanError::Invalid)?;
         self.clear_plan(cluster)?;
         let (daemon, of) = (Arc::downgrade(self), Arc::downgrade(&service));
         let act = move |event, begins| match (daemon.upgrade(), of.upgrade()) {
@@ -43,8 +43,7 @@ impl Daemon {
             // Both are stopping.
             _ => Ok(()),
         };
-        let running = RunningPlan::start(plan, source, Box::new(act))
-            .map_err(|error| Refusal::Failed(format!("can't start a thread for the plan: {error}")))?;
+        let running = RunningPlan::start(plan, source, Box::new(act)).map_err(PlanError::NoThread)?;
         let other = service.interceptor().plan.write().replace(running);
         // Somebody may have loaded another plan since.
         if let Some(other) = other {
@@ -60,8 +59,8 @@ impl Daemon {
     ///
     /// # Errors
     ///
-    /// [`Refusal`] if there is no such cluster.
-    pub fn plan_status(&self, cluster: &str) -> Result<FaultPlanStatus, Refusal> {
+    /// [`DaemonError`] if there is no such cluster.
+    pub fn plan_status(&self, cluster: &str) -> Result<FaultPlanStatus, DaemonError> {
         Ok(self.cluster_of(cluster)?.plan_status())
     }
 
@@ -69,8 +68,8 @@ impl Daemon {
     ///
     /// # Errors
     ///
-    /// [`Refusal`] if there is no such cluster.
-    pub fn clear_plan(&self, cluster: &str) -> Result<FaultPlanStatus, Refusal> {
+    /// [`DaemonError`] if there is no such cluster.
+    pub fn clear_plan(&self, cluster: &str) -> Result<FaultPlanStatus, DaemonError> {
         let service = self.cluster_of(cluster)?;
         let ended = service.interceptor().plan.write().take();
         if let Some(ended) = ended {
@@ -85,8 +84,12 @@ impl Daemon {
     ///
     /// # Errors
     ///
-    /// [`Refusal`] if there is no such cluster.
-    pub fn limit_capacity(&self, cluster: &str, hsm_type: Option<HsmType>) -> Result<ClusterStatus, Refusal> {
+    /// [`DaemonError`] if there is no such cluster.
+    pub fn limit_capacity(
+        &self,
+        cluster: &str,
+        hsm_type: Option<HsmType>,
+    ) -> Result<ClusterStatus, DaemonError> {
         self.check_allows_plans()?;
         let service = self.cluster_of(cluster)?;
         *service.interceptor().capacity.write() = hsm_type.map(Capacity);
@@ -103,13 +106,13 @@ impl Daemon {
     }
 
     /// Begins or ends an event.
-    fn act(&self, service: &ClusterService, event: Event, begins: bool) -> Result<(), String> {
+    fn act(&self, service: &ClusterService, event: Event, begins: bool) -> Result<(), EventError> {
         match event {
             Event::Stop(node) => service.fault(node, if begins { Fault::Stop } else { Fault::Start })?,
             Event::Disconnect(node) => service.fault(node, if begins { Fault::Cut } else { Fault::Heal })?,
             // The cluster may have moved to etcd since the plan was loaded.
             Event::FullDisk if begins && service.cluster().is_shared() => {
-                return Err(format!("cluster {} has its changes in etcd", service.cluster().name()));
+                return Err(EventError::NoDisk { cluster: service.cluster().name().to_owned() });
             }
             Event::FullDisk => self.disk_space().is_full_for_changes.store(begins, Ordering::Relaxed),
             Event::FullAuditLog => self.disk_space().is_full_for_audit.store(begins, Ordering::Relaxed),
@@ -125,8 +128,9 @@ impl Daemon {
     }
 
     /// Changes a byte in the middle of a cluster's newest backup.
-    fn damage_backup(&self, cluster: &str) -> Result<(), String> {
-        let newest = self.newest_image(cluster)?;
+    fn damage_backup(&self, cluster: &str) -> Result<(), EventError> {
+        let newest =
+            self.newest_image(cluster).ok_or_else(|| EventError::NoBackup { cluster: cluster.to_owned() })?;
         let damage = || {
             let file = fs::OpenOptions::new().read(true).write(true).open(&newest)?;
             let middle = file.metadata()?.len() / 2;
@@ -134,6 +138,6 @@ impl Daemon {
             file.read_exact_at(&mut byte, middle)?;
             file.write_all_at(&[!byte[0]], middle)
         };
-        damage().map_err(|error| format!("{}: {error}", newest.display()))
+        damage().map_err(|error| FileError::Change { path: newest, error }.into())
     }
 }

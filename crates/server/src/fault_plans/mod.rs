@@ -3,17 +3,48 @@
 mod manage;
 
 use std::fmt;
+use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
-use strongroom_faults::{DueEvent, Event, Judge, Plan};
+use strongroom_faults::{DueEvent, Event, Judge, Plan, Problem};
+
+use crate::cluster_service::ServiceError;
+use crate::files::FileError;
 
 /// How often a thread that a plan delays checks whether its connection was closed.
 const LOOK: Duration = Duration::from_millis(20);
 
 /// Begins or ends an event. Ending one that has ended does nothing.
-type Act = Box<dyn Fn(Event, bool) -> Result<(), String> + Send + Sync>;
+type Act = Box<dyn Fn(Event, bool) -> Result<(), EventError> + Send + Sync>;
+
+/// Why a plan can't be loaded.
+#[derive(Debug, thiserror::Error)]
+pub enum PlanError {
+    #[error(
+        "the daemon was started by `strongroom serve`, where faults can't be planned: write `fault_plans = true` to its \
+         configuration and restart it, or test with `strongroom up` or `strongroom run`"
+    )]
+    NotAllowed,
+    #[error("the fault plan: {0}")]
+    Invalid(Problem),
+    #[error("can't start a thread for the plan: {0}")]
+    NoThread(io::Error),
+}
+
+/// Why an event of a plan can't begin or end.
+#[derive(Debug, thiserror::Error)]
+enum EventError {
+    #[error("cluster {cluster} has its changes in etcd")]
+    NoDisk { cluster: String },
+    #[error("cluster {cluster} has no backup")]
+    NoBackup { cluster: String },
+    #[error(transparent)]
+    Image(#[from] FileError),
+    #[error(transparent)]
+    Node(#[from] ServiceError),
+}
 
 /// A plan that is loaded.
 pub(crate) struct RunningPlan {
@@ -40,7 +71,7 @@ impl fmt::Debug for RunningPlan {
 
 impl RunningPlan {
     /// Starts a plan, and the thread for its events.
-    fn start(plan: Plan, source: String, act: Act) -> std::io::Result<Arc<Self>> {
+    fn start(plan: Plan, source: String, act: Act) -> io::Result<Arc<Self>> {
         let running = Arc::new(Self {
             judge: Judge::new(plan),
             source,
@@ -95,7 +126,7 @@ impl RunningPlan {
         if let Err(problem) = (self.act)(event, true) {
             // It may have happened in part.
             let _ = (self.act)(event, false);
-            if self.judge.note_impossible(due, problem.clone(), self.now()) {
+            if self.judge.note_impossible(due, problem.to_string(), self.now()) {
                 tracing::error!("fault plan {}: {event:?} is impossible: {problem}", self.source);
             }
             return;

@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use strongroom_formats::v2::{ImagePart, ImageRequest};
 use strongroom_store::etcd::{EtcdRecord, Operation, Transaction};
 
-use super::SharedStores;
 use super::invitation::{decode, encode};
-use crate::backups::{Backups, OtherImages};
+use super::{MachinesError, SharedStores};
+use crate::backups::{BackupError, Backups, OtherImages};
 
 /// The length of a part, in bytes. It fits into a transaction of etcd.
 const PART: usize = 1024 * 1024;
@@ -19,7 +19,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 impl SharedStores {
     /// Sends the part of an image that another machine requests, if this one has the image. Returns whether it did.
-    pub(crate) fn send_part(&self, backups: &Backups, request: &EtcdRecord) -> Result<bool, String> {
+    pub(crate) fn send_part(&self, backups: &Backups, request: &EtcdRecord) -> Result<bool, MachinesError> {
         let daemon = &request.key[self.key("w/", &[]).len()..];
         let wanted: ImageRequest = decode(&request.value)?;
         if daemon == self.daemon.0 {
@@ -40,8 +40,8 @@ impl SharedStores {
         self.transact(transaction).map(|answer| answer.succeeded)
     }
 
-    /// Requests a part of an image, and waits for it.
-    fn request(&self, request: &ImageRequest) -> Result<ImagePart, String> {
+    /// Requests a part of an image, and waits for it. Returns `None` if no machine sends it.
+    fn request(&self, request: &ImageRequest) -> Result<Option<ImagePart>, MachinesError> {
         let (wish, part) = (self.key("w/", &self.daemon.0), self.key("p/", &self.daemon.0));
         let then = vec![Operation::Delete(part.clone()), Operation::Put(wish.clone(), encode(request))];
         self.transact(Transaction { then, ..Transaction::default() })?;
@@ -55,12 +55,7 @@ impl SharedStores {
             if found.is_some() || is_over {
                 let then = vec![Operation::Delete(wish), Operation::Delete(part)];
                 self.transact(Transaction { then, ..Transaction::default() })?;
-                return found.filter(|part| part.request == *request).ok_or_else(|| {
-                    format!(
-                        "{} is on another machine, which doesn't answer: start the daemon there",
-                        request.id
-                    )
-                });
+                return Ok(found.filter(|part| part.request == *request));
             }
             std::thread::sleep(PAUSE);
         }
@@ -68,19 +63,20 @@ impl SharedStores {
 }
 
 impl OtherImages for SharedStores {
-    fn fetch(&self, id: &str) -> Result<Vec<u8>, String> {
+    fn fetch(&self, id: &str) -> Result<Vec<u8>, BackupError> {
         // A machine has one request at a time.
         let _requesting = self.requesting.lock();
         let mut image = Vec::new();
         loop {
             let part = self.request(&ImageRequest { id: id.to_owned(), from: image.len() as u64 })?;
+            let part = part.ok_or_else(|| BackupError::MachineSilent { id: id.to_owned() })?;
             let is_empty = part.content.is_empty();
             image.extend(part.content);
             if image.len() as u64 >= part.len {
                 return Ok(image);
             }
             if is_empty {
-                return Err(format!("{id} changed while it was copied: try again"));
+                return Err(BackupError::ChangedWhileCopied { id: id.to_owned() });
             }
         }
     }

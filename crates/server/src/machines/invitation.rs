@@ -12,8 +12,9 @@ use strongroom_formats::{NEWEST, Stored, read, v2, write};
 use strongroom_model::{Blob, Hash};
 use strongroom_store::etcd::{EtcdRecord, Operation, Transaction};
 
-use super::{SharedStores, StoreSettings};
+use super::{MachinesError, SharedStores, StoreSettings};
 use crate::Home;
+use crate::files::FileError;
 
 /// How long an invitation is valid, in seconds.
 const VALID: u64 = 3600;
@@ -47,15 +48,39 @@ pub(super) enum State {
     Expired = 3,
 }
 
+/// Why a machine can't use an invitation.
+#[derive(Debug, thiserror::Error)]
+pub enum InvitationError {
+    #[error(
+        "this isn't a complete invitation: copy all that `strongroom invite` has printed, from {MARK} on"
+    )]
+    Incomplete,
+    #[error("the invitation was used, and each is valid once: create another with `strongroom invite`")]
+    Used,
+    #[error("the invitation has expired after an hour: create another with `strongroom invite`")]
+    Expired,
+    #[error(
+        "etcd has no such invitation: it may have expired, or this is another etcd; create another with `strongroom invite`"
+    )]
+    Unknown,
+    #[error(
+        "another machine uses the invitation at this moment, and each is valid once: create another with `strongroom invite`"
+    )]
+    InUse,
+    #[error("the other machine refused the invitation: create another with `strongroom invite`")]
+    Refused,
+}
+
+/// A message of another machine that this version can't read.
+#[derive(Debug, thiserror::Error)]
+#[error("a message has another version: use one version on all machines")]
+pub struct OtherVersion;
+
 impl InvitationText {
     /// Reads an invitation as people copy it.
-    pub(super) fn read(text: &str) -> Result<Self, String> {
+    pub(super) fn read(text: &str) -> Result<Self, InvitationError> {
         let text: String = text.chars().filter(|character| !character.is_whitespace()).collect();
-        let wrong = || {
-            format!(
-                "this isn't a complete invitation: copy all that `strongroom invite` has printed, from {MARK} on"
-            )
-        };
+        let wrong = || InvitationError::Incomplete;
         // It can still be in the output of the command.
         let (_, coded) = text.split_once(MARK).ok_or_else(wrong)?;
         let is_coded = |character: char| character.is_ascii_alphanumeric() || "-_".contains(character);
@@ -67,10 +92,10 @@ impl InvitationText {
         Ok(Self { store, id: *id, secret: Blob::from(*secret) })
     }
 
-    fn write(&self) -> Result<Blob, String> {
-        let settings = serde_json::to_vec(&self.store).map_err(|error| error.to_string())?;
+    fn write(&self) -> Blob {
+        let settings = serde_json::to_vec(&self.store).expect("`store.json` has the same settings as JSON");
         let plain = Blob::from([&self.id[..], &self.secret, &settings].concat());
-        Ok(Blob::from(format!("{MARK}{}", Base64UrlUnpadded::encode_string(&plain)).into_bytes()))
+        Blob::from(format!("{MARK}{}", Base64UrlUnpadded::encode_string(&plain)).into_bytes())
     }
 }
 
@@ -83,15 +108,14 @@ pub(super) fn encode(content: &impl Stored) -> Vec<u8> {
     [&[NEWEST][..], &write(content)].concat()
 }
 
-pub(super) fn decode<T: Stored>(value: &[u8]) -> Result<T, String> {
+pub(super) fn decode<T: Stored>(value: &[u8]) -> Result<T, OtherVersion> {
     let (format, content) = value.split_first().unwrap_or((&0, &[]));
-    read(*format, content)
-        .map_err(|_| "a message has another version: use one version on all machines".to_owned())
+    read(*format, content).map_err(|_| OtherVersion)
 }
 
 impl SharedStores {
     /// Creates an invitation.
-    pub(crate) fn invite(&self) -> Result<Invited, String> {
+    pub(crate) fn invite(&self) -> Result<Invited, MachinesError> {
         let (id, secret, expires) = (random::bytes(), random::blob(32), self.clock() + VALID);
         let invitation = v2::Invitation { secret: secret.clone(), expires };
         let sealed = self.invitations.seal(&id, &encode(&invitation));
@@ -99,11 +123,11 @@ impl SharedStores {
         let then = vec![Operation::Put(self.key("i/", &id), value)];
         self.transact(Transaction { then, ..Transaction::default() })?;
         let text = InvitationText { store: self.settings().clone(), id, secret };
-        Ok(Invited { invitation: text.write()?, expires })
+        Ok(Invited { invitation: text.write(), expires })
     }
 
     /// Answers the message of a machine that wants to join.
-    pub(crate) fn answer(&self, home: &Home, message: &EtcdRecord) -> Result<(), String> {
+    pub(crate) fn answer(&self, home: &Home, message: &EtcdRecord) -> Result<(), MachinesError> {
         let id = message.key[self.key("j/", &[]).len()..].to_vec();
         let invitation_key = self.key("i/", &id);
         let then = vec![Operation::Get(invitation_key.clone())];
@@ -117,7 +141,7 @@ impl SharedStores {
         };
         let when = [when, vec![(invitation_key.clone(), invitation.changed)]].concat();
         let (state, sealed) = invitation.value.split_first().unwrap_or((&0, &[]));
-        let known = self.invitations.open(&id, sealed).map_err(|error| error.to_string())?;
+        let known = self.invitations.open(&id, sealed).map_err(MachinesError::Sealing)?;
         let known: v2::Invitation = decode(&known)?;
         let wish: v2::Acceptance = decode(&message.value)?;
         let mark =
@@ -130,7 +154,7 @@ impl SharedStores {
         } else {
             let files = encode(&v2::JoiningFiles { files: files(home)? });
             let sealed = sealed_box::seal_for(&wish.public_key, &Blob::from(files));
-            let sealed = sealed.map_err(|error| error.to_string())?;
+            let sealed = sealed.map_err(MachinesError::Sealing)?;
             tracing::info!("a machine joins with an invitation");
             vec![delete, mark(State::Used), Operation::Put(self.key("k/", &id), sealed)]
         };
@@ -138,7 +162,7 @@ impl SharedStores {
     }
 
     /// Deletes old invitations.
-    pub(crate) fn delete_old_invitations(&self) -> Result<(), String> {
+    pub(crate) fn delete_old_invitations(&self) -> Result<(), MachinesError> {
         let prefix = self.key("i/", &[]);
         let then = vec![Operation::GetAll(prefix.clone())];
         let found = self.transact(Transaction { then, ..Transaction::default() })?.records;
@@ -158,11 +182,10 @@ impl SharedStores {
 }
 
 /// Returns the files that all machines of an installation have.
-fn files(home: &Home) -> Result<Vec<v2::JoiningFile>, String> {
+fn files(home: &Home) -> Result<Vec<v2::JoiningFile>, FileError> {
     let mut paths = vec![home.root_key(), home.maker_key()];
     let folder = home.authorities();
-    let failed =
-        |path: &std::path::Path, error: std::io::Error| format!("{} can't be read: {error}", path.display());
+    let failed = |path: &std::path::Path, error| FileError::Read { path: path.to_owned(), error };
     for entry in fs::read_dir(&folder).map_err(|error| failed(&folder, error))? {
         paths.push(entry.map_err(|error| failed(&folder, error))?.path());
     }
@@ -184,7 +207,7 @@ mod tests {
     fn an_invitation_survives_mail_and_what_is_incomplete_is_named() {
         let store = StoreSettings { etcd: "etcd://a".to_owned(), ..StoreSettings::default() };
         let text = InvitationText { store: store.clone(), id: [7; 16], secret: random::blob(32) };
-        let written = String::from_utf8(text.write().unwrap().to_vec()).unwrap();
+        let written = String::from_utf8(text.write().to_vec()).unwrap();
         let broken = format!("  \"{}\n {}\"\r\n", &written[..50], &written[50..]);
         let output = format!(
             "{{\"error_code\":0,\"data\":{{\"invitation\":\"{written}\",\"valid_seconds\":3600}}}}\n"
@@ -194,7 +217,7 @@ mod tests {
             assert_eq!((read.store, read.id, read.secret), (store.clone(), text.id, text.secret.clone()));
         }
         for copy in ["", &written[11..], &written[..written.len() - 9], "strongroom-invitation-"] {
-            assert!(InvitationText::read(copy).err().unwrap().contains("complete invitation"));
+            assert!(matches!(InvitationText::read(copy), Err(InvitationError::Incomplete)));
         }
     }
 }

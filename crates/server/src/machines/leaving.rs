@@ -7,8 +7,9 @@ use strongroom_crypto::seal::SealingKey;
 use strongroom_store::SledStore;
 use strongroom_store::etcd::{Operation, Transaction};
 
-use super::SharedStores;
 use super::records::{KMS, MANAGED, copy_missing};
+use super::{MachinesError, SharedStores};
+use crate::files::FileError;
 use crate::{Home, ServeError};
 
 /// Exists while the next start is to leave etcd.
@@ -17,8 +18,8 @@ fn mark(home: &Home) -> PathBuf {
 }
 
 /// Makes the next start leave etcd.
-pub(crate) fn leave_at_next_start(home: &Home) -> Result<(), String> {
-    fs::write(mark(home), "").map_err(|error| format!("{}: {error}", mark(home).display()))
+pub(crate) fn leave_at_next_start(home: &Home) -> Result<(), FileError> {
+    fs::write(mark(home), "").map_err(|error| FileError::Change { path: mark(home), error })
 }
 
 /// Leaves etcd if [`leave_at_next_start`] was called and no cluster is there.
@@ -28,15 +29,14 @@ pub(crate) fn leave(home: &Home, root: &SealingKey) -> Result<(), ServeError> {
         return Ok(());
     }
     if let Some(stores) = SharedStores::open(home, root)?
-        && stores.look().map_err(ServeError::Etcd)?.clusters.is_empty()
+        && stores.look()?.clusters.is_empty()
     {
         for (name, path) in [(MANAGED, home.aws()), (KMS, home.kms())] {
-            let failed =
-                |error: &dyn std::fmt::Display| ServeError::Etcd(format!("the records of {name}: {error}"));
-            let store = stores.records(name).map_err(|error| failed(&error))?;
-            if !store.load().map_err(|error| failed(&error))?.records.is_empty() {
-                let local = SledStore::open(&path).map_err(|error| failed(&error))?;
-                copy_missing(&*store, &local).map_err(|error| failed(&error))?;
+            let failed = |error| MachinesError::Records { name, error };
+            let store = stores.records(name).map_err(failed)?;
+            if !store.load().map_err(failed)?.records.is_empty() {
+                let local = SledStore::open(&path).map_err(failed)?;
+                copy_missing(&*store, &local).map_err(failed)?;
             }
         }
         let settings = home.store_settings();

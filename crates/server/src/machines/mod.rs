@@ -3,6 +3,7 @@
 //! All machines have the same root keys, so each of them can read all clusters and backups. A new machine gets them with an
 //! invitation ([`invitation`]).
 
+mod error;
 mod images;
 mod invitation;
 mod joining;
@@ -11,6 +12,7 @@ mod records;
 mod settings;
 mod stores;
 
+pub(crate) use error::MachinesError;
 pub use invitation::Invited;
 pub use joining::{JoinError, join};
 pub(crate) use leaving::{leave, leave_at_next_start};

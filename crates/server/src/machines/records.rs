@@ -10,7 +10,7 @@ use strongroom_cluster::SealedStore;
 use strongroom_store::etcd::AcknowledgedFile;
 use strongroom_store::{SledStore, Store, StoreError, Write};
 
-use super::SharedStores;
+use super::{MachinesError, SharedStores};
 use crate::{Home, ServeError};
 
 /// The records of the API that manages clusters.
@@ -34,7 +34,7 @@ impl SharedStores {
         name: &'static str,
         local: &Path,
     ) -> Result<Arc<dyn Store>, ServeError> {
-        let store = self.records(name).map_err(|error| ServeError::Etcd(error.to_string()))?;
+        let store = self.records(name).map_err(MachinesError::Store)?;
         if local.exists() {
             let moved = SledStore::open(local).and_then(|local| copy_missing(&local, &*store));
             let count = moved

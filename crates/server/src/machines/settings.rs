@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use strongroom_crypto::random;
 use strongroom_store::etcd::{DaemonId, EtcdClient};
 
+use crate::config::ConfigError;
 use crate::{Home, ServeError, files};
 
 /// The address of etcd, and the certificates for it.
@@ -26,6 +27,25 @@ pub struct StoreSettings {
     /// The private key of that certificate.
     #[serde(default)]
     pub key_file: Option<PathBuf>,
+}
+
+/// Why the daemon can't connect to etcd.
+#[derive(Debug, thiserror::Error)]
+pub enum ConnectError {
+    #[cfg(not(feature = "etcd"))]
+    #[error(
+        "this build of strongroom can't use etcd: install a package, or compile it with `--features etcd`"
+    )]
+    NotCompiled,
+    #[cfg(feature = "etcd")]
+    #[error("a certificate for etcd and its private key belong together: name both")]
+    HalfCertificate,
+    #[cfg(feature = "etcd")]
+    #[error(transparent)]
+    Address(#[from] strongroom_etcd::AddressError),
+    #[cfg(feature = "etcd")]
+    #[error(transparent)]
+    Connection(#[from] strongroom_etcd::ConnectError),
 }
 
 /// The file's content.
@@ -46,13 +66,10 @@ impl StoreSettings {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(ServeError::io("read", &path, error)),
         };
-        let problem = |problem: String| ServeError::Config { file: path.clone(), problem };
-        let file: StoreFile = serde_json::from_slice(&text).map_err(|error| {
-            problem(format!("it doesn't say where etcd is ({error}): restore a copy of it"))
-        })?;
-        let id = id_from(&file.daemon).ok_or_else(|| {
-            problem(format!("{:?} isn't the id of a daemon: restore a copy of the file", file.daemon))
-        })?;
+        let problem = |problem| ServeError::Config { file: path.clone(), problem };
+        let file: StoreFile = serde_json::from_slice(&text)
+            .map_err(|error| problem(ConfigError::DamagedStoreSettings(error)))?;
+        let id = id_from(&file.daemon).ok_or_else(|| problem(ConfigError::DamagedDaemonId(file.daemon)))?;
         Ok(Some((file.settings, id)))
     }
 
@@ -70,26 +87,21 @@ impl StoreSettings {
 
     /// Connects to etcd.
     #[cfg(feature = "etcd")]
-    pub(super) fn connect(&self) -> Result<Arc<dyn EtcdClient>, String> {
+    pub(super) fn connect(&self) -> Result<Arc<dyn EtcdClient>, ConnectError> {
         let own = match (&self.cert_file, &self.key_file) {
             (Some(certificate), Some(key)) => Some((certificate.clone(), key.clone())),
             (None, None) => None,
-            _ => {
-                return Err(
-                    "a certificate for etcd and its private key belong together: name both".to_owned()
-                );
-            }
+            _ => return Err(ConnectError::HalfCertificate),
         };
         let address = self.address()?;
         let files = strongroom_etcd::TlsFiles { ca: self.ca_file.clone(), own };
-        let connection =
-            strongroom_etcd::Connection::open(&address, &files).map_err(|error| error.to_string())?;
+        let connection = strongroom_etcd::Connection::open(&address, &files)?;
         Ok(Arc::new(connection))
     }
 
     /// Returns the beginning of all keys in etcd.
     #[cfg(feature = "etcd")]
-    pub(super) fn prefix(&self) -> Result<String, String> {
+    pub(super) fn prefix(&self) -> Result<String, ConnectError> {
         Ok(self.address()?.prefix)
     }
 
@@ -100,18 +112,18 @@ impl StoreSettings {
     }
 
     #[cfg(feature = "etcd")]
-    fn address(&self) -> Result<strongroom_etcd::EtcdAddress, String> {
-        self.etcd.parse().map_err(|error: strongroom_etcd::AddressError| error.to_string())
+    fn address(&self) -> Result<strongroom_etcd::EtcdAddress, ConnectError> {
+        Ok(self.etcd.parse()?)
     }
 
     #[cfg(not(feature = "etcd"))]
-    pub(super) fn connect(&self) -> Result<Arc<dyn EtcdClient>, String> {
-        Err(WITHOUT.to_owned())
+    pub(super) fn connect(&self) -> Result<Arc<dyn EtcdClient>, ConnectError> {
+        Err(ConnectError::NotCompiled)
     }
 
     #[cfg(not(feature = "etcd"))]
-    pub(super) fn prefix(&self) -> Result<String, String> {
-        Err(WITHOUT.to_owned())
+    pub(super) fn prefix(&self) -> Result<String, ConnectError> {
+        Err(ConnectError::NotCompiled)
     }
 
     #[cfg(not(feature = "etcd"))]
@@ -119,10 +131,6 @@ impl StoreSettings {
         None
     }
 }
-
-#[cfg(not(feature = "etcd"))]
-const WITHOUT: &str =
-    "this build of strongroom can't use etcd: install a package, or compile it with `--features etcd`";
 
 fn id_from(text: &str) -> Option<DaemonId> {
     let mut id = [0; 16];
@@ -150,10 +158,14 @@ mod tests {
         assert_eq!(settings("etcd://b").store(&home).unwrap(), id);
         assert_eq!(StoreSettings::load(&home).unwrap(), Some((settings("etcd://b"), id)));
         let text = fs::read_to_string(home.store_settings()).unwrap();
-        for (from, to) in [(id.to_string(), "12".to_owned()), ("etcd".to_owned(), "ectd".to_owned())] {
-            fs::write(home.store_settings(), text.replacen(&from, &to, 1)).unwrap();
-            let refused = StoreSettings::load(&home).unwrap_err().to_string();
-            assert!(refused.contains("store.json") && refused.contains("restore a copy"), "{refused}");
-        }
+        let damaged = |from: &str, to: &str| {
+            fs::write(home.store_settings(), text.replacen(from, to, 1)).unwrap();
+            match StoreSettings::load(&home) {
+                Err(ServeError::Config { file, problem }) if file == home.store_settings() => problem,
+                other => panic!("{other:?}"),
+            }
+        };
+        assert!(matches!(damaged(&id.to_string(), "12"), ConfigError::DamagedDaemonId(_)));
+        assert!(matches!(damaged("etcd", "ectd"), ConfigError::DamagedStoreSettings(_)));
     }
 }

@@ -27,7 +27,7 @@ use strongroom_store::etcd::{
 };
 use strongroom_store::{Store, StoreError};
 
-use super::StoreSettings;
+use super::{MachinesError, StoreSettings};
 use crate::{Home, ServeError, home};
 
 /// The length of a tag.
@@ -65,18 +65,18 @@ impl SharedStores {
     }
 
     /// Connects to etcd, and notes that in the home directory.
-    pub(crate) fn begin(home: &Home, root: &SealingKey, settings: &StoreSettings) -> Result<Self, String> {
+    pub(crate) fn begin(
+        home: &Home,
+        root: &SealingKey,
+        settings: &StoreSettings,
+    ) -> Result<Self, MachinesError> {
         // The file is written only if etcd can be used.
-        let known = StoreSettings::load(home).map_err(|error| error.to_string())?;
+        let known = StoreSettings::load(home)?;
         if let Some((known, _)) = known.filter(|(known, _)| known != settings) {
-            return Err(format!(
-                "the clusters of {} are at {}: choose another --home, or leave --store away",
-                home.path().display(),
-                known.etcd
-            ));
+            return Err(MachinesError::OtherEtcd { home: home.path().to_owned(), etcd: known.etcd });
         }
         let mut stores = Self::connect(home, root, settings.clone(), DaemonId([0; 16]))?;
-        stores.daemon = settings.store(home).map_err(|error| error.to_string())?;
+        stores.daemon = settings.store(home)?;
         Ok(stores)
     }
 
@@ -85,7 +85,7 @@ impl SharedStores {
         root: &SealingKey,
         settings: StoreSettings,
         daemon: DaemonId,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, MachinesError> {
         let client = settings.connect()?;
         let prefix = format!("/{}", settings.prefix()?);
         let stores = Self {
@@ -107,13 +107,9 @@ impl SharedStores {
             otherwise: vec![Operation::Get(key)],
         })?;
         if !answer.succeeded && answer.records.first().is_none_or(|found| found.value != own) {
-            return Err(format!(
-                "{} has the clusters of another installation: add this machine to it with `strongroom join`, or choose another \
-                 beginning of the keys, such as {}/mine",
-                stores.settings.etcd, stores.settings.etcd
-            ));
+            return Err(MachinesError::OtherInstallation { etcd: stores.settings.etcd });
         }
-        home::make_directory(&home.shared(), 0o700).map_err(|error| error.to_string())?;
+        home::make_directory(&home.shared(), 0o700)?;
         Ok(stores)
     }
 
@@ -123,7 +119,7 @@ impl SharedStores {
     }
 
     /// Returns what is new on other machines.
-    pub(crate) fn look(&self) -> Result<Messages, String> {
+    pub(crate) fn look(&self) -> Result<Messages, MachinesError> {
         let [names, joining, images] = ["n/", "j/", "w/"].map(|kind| self.key(kind, &[]));
         let then = [&names, &joining, &images].map(|prefix| Operation::GetAll(prefix.clone())).to_vec();
         let answer = self.transact(Transaction { then, ..Transaction::default() })?;
@@ -168,14 +164,14 @@ impl SharedStores {
     }
 
     /// Deletes a cluster with all of its records.
-    pub(crate) fn remove(&self, name: &str) -> Result<(), String> {
+    pub(crate) fn remove(&self, name: &str) -> Result<(), MachinesError> {
         let name_key = self.cipher.encrypt(name.as_bytes());
         let then = vec![
             Operation::DeleteAll(self.cluster_prefix(&name_key)),
             Operation::Delete(self.key("n/", &name_key)),
         ];
         self.transact(Transaction { then, ..Transaction::default() })?;
-        self.memo(name).write(None).map_err(|error| error.to_string())
+        Ok(self.memo(name).write(None)?)
     }
 
     /// Forgets what this daemon has acknowledged of a cluster that was removed.
@@ -198,8 +194,8 @@ impl SharedStores {
         [self.prefix.as_bytes(), b"/", kind.as_bytes(), rest].concat()
     }
 
-    pub(super) fn transact(&self, transaction: Transaction) -> Result<Answer, String> {
-        self.client.transact(&transaction).map_err(|error| StoreError::from(&error).to_string())
+    pub(super) fn transact(&self, transaction: Transaction) -> Result<Answer, MachinesError> {
+        self.client.transact(&transaction).map_err(|error| StoreError::from(&error).into())
     }
 
     /// Returns the time in seconds since 1970.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ureq::Agent;
 
-use crate::https;
+use crate::https::{self, CaFileError};
 
 /// How long connecting may take.
 const CONNECT: Duration = Duration::from_secs(10);
@@ -13,7 +13,7 @@ const CONNECT: Duration = Duration::from_secs(10);
 const TRANSFER: Duration = Duration::from_secs(300);
 
 /// Creates a client that trusts the authorities in a file, or else those that the system trusts.
-pub(super) fn new(ca_file: Option<&Path>) -> Result<Agent, String> {
+pub(super) fn new(ca_file: Option<&Path>) -> Result<Agent, CaFileError> {
     let config = Agent::config_builder()
         .tls_config(https::tls(ca_file, "backups.bucket.ca_file")?)
         .http_status_as_error(false)
@@ -29,6 +29,7 @@ pub(super) fn new(ca_file: Option<&Path>) -> Result<Agent, String> {
 #[cfg(test)]
 mod tests {
     use strongroom_crypto::x509::{PemKind, to_pem};
+    use strongroom_tls::TlsError;
 
     use super::*;
 
@@ -40,7 +41,8 @@ mod tests {
         std::fs::write(&file, format!("\u{feff}our authority\r\n{}", pem.replace('\n', "\r\n"))).unwrap();
         assert!(new(Some(&file)).is_ok());
         std::fs::write(&file, "no certificate").unwrap();
-        let refusal = new(Some(&file)).unwrap_err();
-        assert!(refusal.contains("backups.bucket.ca_file") && refusal.contains("ca.pem"), "{refusal}");
+        let CaFileError { member, error } = new(Some(&file)).unwrap_err();
+        assert_eq!(member, "backups.bucket.ca_file");
+        assert!(matches!(&error, TlsError::Invalid { file: named, .. } if *named == file), "{error}");
     }
 }

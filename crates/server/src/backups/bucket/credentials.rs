@@ -1,6 +1,7 @@
 //! The credentials for a bucket: those in the configuration, or else those that Amazon's tools would use.
 
 use std::error::Error as _;
+use std::io;
 use std::mem::take;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -19,7 +20,7 @@ use rusty_s3::Credentials;
 use ureq::Agent;
 use ureq::http::{Request, Response};
 
-use super::{BucketConfig, agent};
+use super::{BucketConfig, BucketError, agent};
 
 /// The longest answer of Amazon's token service, in bytes.
 const MAX_ANSWER: u64 = 64 * 1024;
@@ -42,9 +43,23 @@ pub(super) struct UsualSources {
     temporary: Mutex<Option<Credential>>,
 }
 
+/// Why there are no credentials.
+#[derive(Debug, thiserror::Error)]
+pub enum CredentialsError {
+    #[error("backups.bucket has no credentials: {CURE}")]
+    Missing,
+    #[error("backups.bucket has only half of its credentials: {CURE}")]
+    Half,
+    #[error("the credentials for the bucket can't be read: {}", with_causes(.0))]
+    Unreadable(Box<Error>),
+    /// The runtime in which the sources are asked can't start.
+    #[error(transparent)]
+    Runtime(#[from] io::Error),
+}
+
 impl CredentialSource {
     /// Reads the configuration. Credentials that aren't in it are looked for at their first use.
-    pub(super) fn new(config: &BucketConfig) -> Result<Self, String> {
+    pub(super) fn new(config: &BucketConfig) -> Result<Self, BucketError> {
         if config.access_key_id.is_none() && config.secret_access_key.is_none() {
             let context = Context::new()
                 .with_env(OsEnv)
@@ -53,7 +68,7 @@ impl CredentialSource {
                 .with_http_send(TokenService(agent::new(None)?));
             return match has_source(&context) {
                 true => Ok(Self::Usual(UsualSources::new(context))),
-                false => Err(missing()),
+                false => Err(CredentialsError::Missing.into()),
             };
         }
         let environment = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
@@ -66,11 +81,11 @@ impl CredentialSource {
                 }
                 _ => Credentials::new(key, secret),
             })),
-            _ => Err(format!("backups.bucket has only half of its credentials: {CURE}")),
+            _ => Err(CredentialsError::Half.into()),
         }
     }
 
-    pub(super) fn get(&self) -> Result<Credentials, String> {
+    pub(super) fn get(&self) -> Result<Credentials, CredentialsError> {
         match self {
             Self::Configured(credentials) => Ok(credentials.clone()),
             Self::Usual(sources) => sources.get(),
@@ -90,7 +105,7 @@ impl UsualSources {
         Self { context, temporary: Mutex::default() }
     }
 
-    fn get(&self) -> Result<Credentials, String> {
+    fn get(&self) -> Result<Credentials, CredentialsError> {
         let mut temporary = self.temporary.lock();
         let credential = match temporary.as_ref().filter(|known| known.is_valid()) {
             Some(known) => known.clone(),
@@ -105,14 +120,10 @@ impl UsualSources {
         *self.temporary.lock() = None;
     }
 
-    fn find(&self) -> Result<Credential, String> {
-        let runtime = tokio::runtime::Builder::new_current_thread().build();
-        let found = runtime.map_err(|error| error.to_string())?.block_on(find(&self.context));
-        found
-            .map_err(|error| {
-                format!("the credentials for the bucket can't be read: {}", with_causes(&error))
-            })?
-            .ok_or_else(missing)
+    fn find(&self) -> Result<Credential, CredentialsError> {
+        let runtime = tokio::runtime::Builder::new_current_thread().build()?;
+        let found = runtime.block_on(find(&self.context));
+        found.map_err(|error| CredentialsError::Unreadable(Box::new(error)))?.ok_or(CredentialsError::Missing)
     }
 }
 
@@ -162,10 +173,6 @@ fn with_causes(error: &Error) -> String {
         cause = next.source();
     }
     text
-}
-
-fn missing() -> String {
-    format!("backups.bucket has no credentials: {CURE}")
 }
 
 /// Reads files for the sources.
@@ -243,7 +250,7 @@ mod tests {
         };
         let sources = sources(dir.path(), &[("AWS_PROFILE", "mine"), ("AWS_ACCESS_KEY_ID", "")]);
         assert!(!has_source(&sources.context));
-        assert!(sources.get().unwrap_err().contains("has no credentials"));
+        assert!(matches!(sources.get(), Err(CredentialsError::Missing)));
         write("first");
         assert!(has_source(&sources.context));
         assert_eq!((key(&sources), sources.get().unwrap().token()), ("first".to_owned(), Some("t")));
@@ -265,7 +272,10 @@ mod tests {
             fs::write(&answer, text).unwrap();
         };
         let sources = sources(dir.path(), &[]);
-        assert!(sources.get().unwrap_err().contains("No such file"));
+        let failed = sources.get().unwrap_err();
+        assert!(matches!(failed, CredentialsError::Unreadable(_)), "{failed}");
+        // The message has what the program printed.
+        assert!(failed.to_string().contains("No such file"), "{failed}");
         write("old", "2020-01-01T00:00:00Z");
         assert_eq!(key(&sources), "old");
         write("new", "2999-01-01T00:00:00Z");

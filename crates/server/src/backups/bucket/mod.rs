@@ -2,10 +2,10 @@
 
 mod agent;
 mod credentials;
+mod error;
 #[cfg(test)]
 mod tests;
 
-use std::fmt;
 use std::io::Read;
 use std::time::Duration;
 
@@ -20,6 +20,9 @@ use ureq::http::{Response, StatusCode};
 use ureq::{Agent, Body};
 
 use credentials::CredentialSource;
+use error::RequestError;
+
+pub(crate) use error::BucketError;
 
 /// How long a signed request may be used.
 const SIGNED_FOR: Duration = Duration::from_secs(300);
@@ -57,7 +60,7 @@ pub struct BucketConfig {
     pub ca_file: Option<std::path::PathBuf>,
 }
 
-/// A bucket, ready to be asked. What it says when it fails is a sentence.
+/// A bucket, ready to be asked.
 pub(super) struct Bucket {
     place: Place,
     credentials: CredentialSource,
@@ -77,16 +80,15 @@ enum Latest {
 
 impl Bucket {
     /// Checks the configuration; the service isn't asked yet.
-    pub(super) fn new(config: &BucketConfig) -> Result<Self, String> {
+    pub(super) fn new(config: &BucketConfig) -> Result<Self, BucketError> {
         if config.prefix.len() > MAX_PREFIX {
-            return Err(format!("backups.bucket.prefix has {MAX_PREFIX} bytes at most"));
+            return Err(BucketError::LongPrefix);
         }
-        let wrong =
-            |error: &dyn fmt::Display| format!("backups.bucket.endpoint {}: {error}", config.endpoint);
-        let endpoint = config.endpoint.parse().map_err(|error| wrong(&error))?;
+        let wrong = |error| BucketError::Endpoint { endpoint: config.endpoint.clone(), error };
+        let endpoint = config.endpoint.parse().map_err(|error| wrong(Box::new(error)))?;
         let style = if config.virtual_host { UrlStyle::VirtualHost } else { UrlStyle::Path };
         let place = Place::new(endpoint, style, config.name.clone(), config.region.clone())
-            .map_err(|error| wrong(&error))?;
+            .map_err(|error| wrong(Box::new(error)))?;
         Ok(Self {
             place,
             credentials: CredentialSource::new(config)?,
@@ -96,7 +98,7 @@ impl Bucket {
         })
     }
 
-    pub(super) fn put(&self, id: &str, image: &[u8]) -> Result<(), String> {
+    pub(super) fn put(&self, id: &str, image: &[u8]) -> Result<(), BucketError> {
         let (key, credentials) = (self.key(id), self.credentials.get()?);
         // A bucket with Object Lock refuses an upload without a checksum (Amazon S3 API, "PutObject"). All services know this one.
         let checksum = Base64::encode_string(&digest(Hash::Md5, &[image]));
@@ -109,19 +111,19 @@ impl Bucket {
         self.answered("take", &key, sent, StatusCode::is_success).map(drop)
     }
 
-    pub(super) fn get(&self, id: &str) -> Result<Vec<u8>, String> {
+    pub(super) fn get(&self, id: &str) -> Result<Vec<u8>, BucketError> {
         let (key, credentials) = (self.key(id), self.credentials.get()?);
         let url = self.place.get_object(Some(&credentials), &key).sign(SIGNED_FOR);
         let mut response =
             self.answered("give", &key, self.agent.get(url.as_str()).call(), StatusCode::is_success)?;
         let body = response.body_mut().with_config().limit(MAX_IMAGE as u64 + 1).read_to_vec();
-        body.map_err(|error| self.trouble("give", &key, &error))
+        body.map_err(|error| self.trouble("give", &key, error.into()))
     }
 
     /// Removes an image that may be there. In a versioned bucket it removes all versions, since a deletion without a version only
     /// hides them (Amazon S3 User Guide, "Working with delete markers":
     /// <https://docs.aws.amazon.com/AmazonS3/latest/userguide/DeleteMarker.html>). It logs if the bucket keeps one.
-    pub(super) fn remove(&self, id: &str) -> Result<(), String> {
+    pub(super) fn remove(&self, id: &str) -> Result<(), BucketError> {
         let key = self.key(id);
         for removed in 0..MAX_VERSIONS {
             let version = match self.latest(&key)? {
@@ -141,11 +143,11 @@ impl Bucket {
                 return Ok(());
             }
         }
-        Err(self.trouble("delete", &key, &"it has too many versions, and the rest will be deleted later"))
+        Err(self.trouble("delete", &key, RequestError::TooManyVersions))
     }
 
     /// Asks for the latest version of an image.
-    fn latest(&self, key: &str) -> Result<Latest, String> {
+    fn latest(&self, key: &str) -> Result<Latest, BucketError> {
         let credentials = self.credentials.get()?;
         let url = self.place.head_object(Some(&credentials), key).sign(SIGNED_FOR);
         let known = |status: &StatusCode| {
@@ -160,7 +162,7 @@ impl Bucket {
         })
     }
 
-    fn delete(&self, key: &str, version: Option<&str>) -> Result<(), String> {
+    fn delete(&self, key: &str, version: Option<&str>) -> Result<(), BucketError> {
         let credentials = self.credentials.get()?;
         let mut delete = self.place.delete_object(Some(&credentials), key);
         if let Some(version) = version {
@@ -177,12 +179,12 @@ impl Bucket {
 
     fn answered(
         &self,
-        deed: &str,
+        action: &'static str,
         key: &str,
         answer: Result<Response<Body>, ureq::Error>,
         good: impl Fn(&StatusCode) -> bool,
-    ) -> Result<Response<Body>, String> {
-        let mut response = answer.map_err(|error| self.trouble(deed, key, &error))?;
+    ) -> Result<Response<Body>, BucketError> {
+        let mut response = answer.map_err(|error| self.trouble(action, key, error.into()))?;
         let status = response.status();
         if good(&status) {
             return Ok(response);
@@ -192,14 +194,17 @@ impl Bucket {
         let mut text = Vec::new();
         // What came before an error is enough.
         let _ = response.body_mut().as_reader().take(MAX_TROUBLE).read_to_end(&mut text);
-        Err(self.trouble(deed, key, &format_args!("{status}{}", reason_in(&String::from_utf8_lossy(&text)))))
+        let reason = reason_in(&String::from_utf8_lossy(&text));
+        Err(self.trouble(action, key, RequestError::Refused { status, reason }))
     }
 
-    fn trouble(&self, deed: &str, key: &str, why: &dyn fmt::Display) -> String {
-        format!(
-            "the bucket {} doesn't {deed} {key}: {why}; see [backups.bucket] of the configuration",
-            self.name
-        )
+    fn trouble(&self, action: &'static str, key: &str, error: RequestError) -> BucketError {
+        BucketError::Request {
+            bucket: self.name.clone(),
+            action,
+            key: key.to_owned(),
+            error: Box::new(error),
+        }
     }
 }
 

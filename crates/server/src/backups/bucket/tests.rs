@@ -104,12 +104,12 @@ fn an_upload_has_a_signed_checksum() {
 fn the_code_of_an_error_is_shown_however_early_and_long_the_answer_is() {
     let long = error("InvalidRequest", &format!("<HostId>{}</HostId>", "x".repeat(100_000)));
     let (bucket, serving) = serve(vec![("400 Bad Request", "", long)]);
-    let refused = bucket.put("backup-a", &vec![7; 20_000_000]).unwrap_err();
+    let refused = bucket.put("backup-a", &vec![7; 20_000_000]).unwrap_err().to_string();
     assert!(refused.contains("400 Bad Request InvalidRequest: Because."), "{refused}");
     assert!(serving.join().unwrap()[0].body.is_empty());
 
     let (bucket, serving) = serve(vec![("503 Slow Down", "", "<html>busy</html>".to_owned())]);
-    let refused = bucket.get("backup-a").unwrap_err();
+    let refused = bucket.get("backup-a").unwrap_err().to_string();
     assert!(refused.contains(": 503 Service Unavailable; see"), "{refused}");
     serving.join().unwrap();
 }

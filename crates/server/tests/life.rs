@@ -163,7 +163,7 @@ fn a_path_that_no_socket_can_have_is_refused() {
     let long = Home::new(home.path().join("x".repeat(91 - home.path().as_os_str().len())));
     let daemon = Daemon::start(&long).unwrap();
     let refused = daemon.create_cluster(cluster("default")).unwrap_err();
-    let sentence = format!("{refused:?}");
+    let sentence = refused.to_string();
     assert!(sentence.contains("shorter directory"), "{sentence}");
     assert!(!long.cluster("default").exists());
 }
@@ -176,7 +176,7 @@ fn a_cluster_that_cannot_be_served_is_not_there() {
     let addresses = vec![Ipv4Addr::new(192, 0, 2, 1)];
     let network = Network { enabled: true, addresses, ..Network::default() };
     let daemon = Daemon::start_with(&home.home, BackupPolicy::default(), network).unwrap();
-    let refused = format!("{:?}", daemon.create_cluster(cluster("default")).unwrap_err());
+    let refused = daemon.create_cluster(cluster("default")).unwrap_err().to_string();
     assert!(refused.contains("192.0.2.1"), "{refused}");
     assert_eq!(fs::read_dir(home.home.clusters()).unwrap().count(), 0);
     assert!(daemon.status().clusters.is_empty());
@@ -203,7 +203,7 @@ fn a_node_that_could_not_listen_can_be_started_later() {
     let fault = |fault| daemon.fault("default", NodeId(1), fault);
     fault(Fault::Stop).unwrap();
     fs::create_dir(home.socket(1)).unwrap();
-    let refused = format!("{:?}", fault(Fault::Start).unwrap_err());
+    let refused = fault(Fault::Start).unwrap_err().to_string();
     assert!(refused.contains("default-1.sock"), "{refused}");
     fs::remove_dir(home.socket(1)).unwrap();
     fault(Fault::Start).unwrap();
@@ -215,7 +215,7 @@ fn a_node_that_was_added_and_cannot_listen_leaves_no_log_open() {
     let home = TestHome::new();
     let daemon = home.start();
     fs::create_dir(home.socket(2)).unwrap();
-    let refused = format!("{:?}", daemon.add_node("default").unwrap_err());
+    let refused = daemon.add_node("default").unwrap_err().to_string();
     assert!(refused.contains("default-2.sock"), "{refused}");
     assert_eq!(daemon.status().clusters[0].nodes.len(), 2);
     assert!(daemon.audit_heads().iter().all(|head| head.node != NodeId(2)));
@@ -244,7 +244,7 @@ fn a_port_that_somebody_took_costs_one_node_its_tcp_address_alone() {
     assert!(faults(0).is_empty());
     assert!(faults(1)[0].contains("strongroom fault node start 1"), "{:?}", faults(1));
     assert!(Client::login(&home.socket(1), 1).is_served());
-    let refused = format!("{:?}", daemon.fault("default", NodeId(1), Fault::Start).unwrap_err());
+    let refused = daemon.fault("default", NodeId(1), Fault::Start).unwrap_err().to_string();
     assert!(refused.contains("end the program that uses the port"), "{refused}");
 
     drop(other);
@@ -274,8 +274,8 @@ fn a_damaged_cluster_does_not_stop_the_others_and_is_replaced_by_its_backup() {
     assert!(problem.contains(&remedy), "{problem}");
     assert!(!home.socket(0).exists() && home.home.socket("second", NodeId(0)).exists());
     // The name stays taken, and whoever asks for the cluster gets the reason.
-    assert_eq!(daemon.create_cluster(cluster("default")).unwrap_err(), Refusal::Failed(problem.clone()));
-    assert_eq!(daemon.add_node("default").unwrap_err(), Refusal::Failed(problem));
+    assert_eq!(daemon.create_cluster(cluster("default")).unwrap_err().to_string(), problem);
+    assert_eq!(daemon.add_node("default").unwrap_err().to_string(), problem);
 
     let restore = |name: &str| {
         let source = BackupSource::Id(backup.id.clone());
@@ -295,7 +295,7 @@ fn a_damaged_cluster_does_not_stop_the_others_and_is_replaced_by_its_backup() {
     assert_eq!(fs::read(former.clusters().join("default.witness")).unwrap(), marker);
     assert_eq!(fs::read(former.root_key()).unwrap(), fs::read(home.home.root_key()).unwrap());
     // One that works stays.
-    assert_eq!(restore("second").unwrap_err(), Refusal::Exists);
+    assert_eq!(Refusal::from(restore("second").unwrap_err()), Refusal::Exists);
 }
 
 #[test]
@@ -308,7 +308,7 @@ fn a_cluster_of_another_root_key_is_not_served_until_the_right_one_is_back() {
     assert!(only_problem(&daemon, "default").contains("put back the root.key"));
     // The daemon notices it, and leaves the file to the next start.
     fs::write(home.home.root_key(), &right).unwrap();
-    let refused = format!("{:?}", daemon.create_cluster(cluster("second")).unwrap_err());
+    let refused = daemon.create_cluster(cluster("second")).unwrap_err().to_string();
     assert!(refused.contains("restart the daemon"), "{refused}");
     drop(daemon);
     assert_eq!(fs::read(home.home.root_key()).unwrap(), right);

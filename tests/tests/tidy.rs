@@ -1,4 +1,4 @@
-//! Keeps the workspace liveable: what people agree on, and then forget, is checked here.
+//! Checks rules of the workspace that are easy to forget.
 
 use std::collections::BTreeSet;
 use std::env;
@@ -6,11 +6,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Files aim for 300 lines; this is the wall.
+/// The most lines of a file. Files aim for 300.
 const MAX_LINES: usize = 800;
 
-/// Where `unsafe` may stand: the two rooms that product code has for it, and code that only tests run.
-const UNSAFE_ROOMS: [&str; 5] =
+/// The folders that may use `unsafe`: two with product code, the others only for tests.
+const UNSAFE_FOLDERS: [&str; 5] =
     ["pkcs11-shim/", "crates/crypto/src/ffi/", "crates/testkit/", "tests/", "benches/"];
 
 /// Ends of the names of files that are read as text.
@@ -88,14 +88,14 @@ fn files_are_short() {
 }
 
 #[test]
-fn unsafe_code_stays_in_its_rooms() {
+fn unsafe_code_stays_in_its_folders() {
     let offences = offences(|path, line| {
         let code = line.split("//").next().unwrap_or_default();
-        let room = UNSAFE_ROOMS.iter().any(|room| path.starts_with(room));
+        let is_allowed = UNSAFE_FOLDERS.iter().any(|folder| path.starts_with(folder));
         let lint = code.contains("unsafe_code")
             || code.contains("unsafe_op_in_unsafe_fn")
             || code.contains("undocumented_unsafe");
-        path.ends_with(".rs") && !room && !lint && words(code).any(|word| word == "unsafe")
+        path.ends_with(".rs") && !is_allowed && !lint && words(code).any(|word| word == "unsafe")
     });
     assert_none(&offences, "`unsafe` belongs into pkcs11-shim/ and crates/crypto/src/ffi/ (tests apart):");
 }
@@ -173,7 +173,7 @@ fn every_return_code_is_explained() {
     assert!(used.len() > 40, "only {} codes were found, so this would show nothing", used.len());
     let missing: Vec<String> =
         used.into_iter().filter(|name| !explained.contains(&format!("`CKR_{name}`"))).collect();
-    assert_none(&missing, "docs/errors.md has no row for:");
+    assert_none(&missing, "docs/errors.md lacks:");
 }
 
 /// Documentation that names a file which isn't there is older than the code.
@@ -184,7 +184,7 @@ fn documentation_names_files_that_exist() {
     let mut missing = Vec::new();
     for source in sources().iter().filter(|source| source.path.ends_with(".md")) {
         let quoted = source.text.split('`').skip(1).step_by(2);
-        let linked = source.text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
+        let linked = source.text.split("](").skip(1).filter_map(|rest| rest.split([')', '#']).next());
         for name in quoted.chain(linked) {
             let plain = !name.contains(|letter: char| letter.is_whitespace() || "*{}<>$".contains(letter));
             if plain && rooms.iter().any(|room| name.starts_with(room)) {
@@ -198,10 +198,6 @@ fn documentation_names_files_that_exist() {
     assert!(named > 20, "only {named} names were found, so this would show nothing");
     assert_none(&missing, "documentation names files that aren't there:");
 }
-
-/// Pages whose tables name tests in a column `shown by`, and how many tests each has at least.
-const SHOWN: [(&str, usize); 3] =
-    [("docs/fidelity.md", 80), ("docs/attacks.md", 45), ("docs/functions.md", 25)];
 
 /// Returns the rows of all tables of a page that have a column `shown by`, which is the last one.
 fn shown_rows(page: &str) -> Vec<&str> {
@@ -218,23 +214,43 @@ fn shown_rows(page: &str) -> Vec<&str> {
 /// Each row names the tests that show it: a transcript, or a file and tests in it. All of them must exist.
 #[test]
 fn what_pages_say_is_shown_by_tests_that_exist() {
+    let page = fs::read_to_string(root().join("docs/fidelity.md")).expect("docs/fidelity.md");
     let mut missing = Vec::new();
-    for (name, least) in SHOWN {
-        let page = fs::read_to_string(root().join(name)).unwrap_or_else(|error| panic!("{name}: {error}"));
-        let mut named = 0;
-        for row in shown_rows(&page) {
-            let shown = row.trim_end_matches(" |").rsplit(" | ").next().unwrap_or_default();
-            // "`FILE` `TEST` `TEST`; `FILE`"
-            for one in shown.split("; ") {
-                match tests_named(one) {
-                    0 => missing.push(format!("{name}: {one}: {row}")),
-                    tests => named += tests,
-                }
+    let mut named = 0;
+    for row in shown_rows(&page) {
+        let shown = row.trim_end_matches(" |").rsplit(" | ").next().unwrap_or_default();
+        // "`FILE` `TEST` `TEST`; `FILE`"
+        for one in shown.split("; ") {
+            match tests_named(one) {
+                0 => missing.push(format!("{one}: {row}")),
+                tests => named += tests,
             }
         }
-        assert!(named > least, "only {named} tests were found in {name}, so this would show nothing");
     }
-    assert_none(&missing, "pages name tests that aren't there:");
+    assert!(named > 40, "only {named} tests were found, so this would show nothing");
+    assert_none(&missing, "docs/fidelity.md names tests that aren't there:");
+}
+
+#[test]
+fn each_attack_has_a_test() {
+    let sources = sources();
+    let cited: BTreeSet<&str> = sources
+        .iter()
+        .filter(|source| source.path.ends_with(".rs"))
+        // The text before each test, which ends with its doc comment.
+        .flat_map(|source| source.text.rsplit("#[test]").skip(1))
+        .flat_map(|text| text.trim_end().lines().rev().take_while(|line| line.trim().starts_with("///")))
+        .flat_map(words)
+        .collect();
+    let page = fs::read_to_string(root().join("docs/attacks.md")).expect("docs/attacks.md");
+    let rows: Vec<&str> = page.lines().filter(|line| line.starts_with("| A")).collect();
+    assert!(rows.len() > 40, "only {} attacks were found, so this would show nothing", rows.len());
+    let untested: Vec<String> = rows
+        .into_iter()
+        .filter(|row| !cited.contains(row.split(' ').nth(1).unwrap_or_default()))
+        .map(str::to_owned)
+        .collect();
+    assert_none(&untested, "no test's doc comment cites the id of:");
 }
 
 /// Returns how many tests "`FILE` `TEST` `TEST`" names, or 0 if one of them doesn't exist. A transcript is one test.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{Handle, NodeId};
-use strongroom_node::state::{Change, Expect, Key, Replica, Revision};
+use strongroom_node::state::{Change, Expect, RecordKey, Replica, Revision};
 use strongroom_node::{Clock, Node, NodeParts};
 use strongroom_wire::Member;
 
@@ -29,7 +29,7 @@ pub struct NodeStatus {
     pub connected: bool,
     /// The last revision that it has; 0 while it's stopped.
     pub revision: Revision,
-    /// The number of users and other records of which it has an older version than the cluster. Under `cloudhsm`, it
+    /// The number of its stale records: users and others, of which the cluster has a newer version. Under `cloudhsm`, it
     /// doesn't get their changes later by itself.
     pub stale_records: usize,
 }
@@ -61,6 +61,7 @@ pub(crate) struct Nodes {
 #[derive(Default)]
 struct NodeEntry {
     node: Option<Arc<Node>>,
+    /// True while `strongroom fault node cut` disconnects it, also after a restart of the node.
     cut: bool,
 }
 
@@ -187,7 +188,7 @@ impl Cluster {
             running: node.is_some(),
             connected: self.coordinator.link(id).is_some_and(|link| link.is_connected()),
             revision: node.map_or(0, |node| node.revision()),
-            stale_records: self.coordinator.lag_count(id),
+            stale_records: self.coordinator.stale_record_count(id),
         })
     }
 
@@ -201,9 +202,8 @@ impl Cluster {
         let _control = self.nodes.control.lock();
         self.must_have(id)?;
         self.coordinator.detach(id);
-        if let Some(node_entry) = self.nodes.node_entries.write().get_mut(&id) {
-            node_entry.node = None;
-        }
+        let mut node_entries = self.nodes.node_entries.write();
+        node_entries.get_mut(&id).expect("no node is removed while `control` is locked").node = None;
         Ok(())
     }
 
@@ -385,7 +385,7 @@ impl CommitCoordinator {
     /// Returns a change that deletes the records of nodes that aren't in `members`, and all quorum tokens, because
     /// their requesters lost their connections when the daemon ended.
     pub(crate) fn remains(&self, members: &[NodeId]) -> Result<Draft, ClusterError> {
-        self.ended(members, |key| matches!(key, Key::Token(_)))
+        self.ended(members, |key| matches!(key, RecordKey::Token(_)))
     }
 
     /// Returns a change that deletes the records of nodes that aren't in `members`.
@@ -393,10 +393,11 @@ impl CommitCoordinator {
         self.ended(members, |_| false)
     }
 
-    fn ended(&self, members: &[NodeId], also: impl Fn(&Key) -> bool) -> Result<Draft, ClusterError> {
+    fn ended(&self, members: &[NodeId], also: impl Fn(&RecordKey) -> bool) -> Result<Draft, ClusterError> {
         let gone = |node: &NodeId| !members.contains(node);
         let counts = |state: &Replica| {
-            let has_ended = |key: &Key| matches!(key, Key::Failures(node, ..) if gone(node)) || also(key);
+            let has_ended =
+                |key: &RecordKey| matches!(key, RecordKey::Failures(node, ..) if gone(node)) || also(key);
             state
                 .keys()
                 .filter(has_ended)

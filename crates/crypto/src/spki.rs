@@ -4,6 +4,7 @@ use ::rsa::pkcs1;
 use p256::pkcs8::der::asn1::{AnyRef, BitStringRef, ObjectIdentifier, UintRef};
 use p256::pkcs8::der::{self, Decode, Encode, Reader, SliceReader, Tag, Tagged};
 use p256::pkcs8::spki::{AlgorithmIdentifierRef, SubjectPublicKeyInfoRef};
+use strongroom_model::algorithm_sizes::MIN_RSA_BITS;
 use strongroom_model::{AttributeType, Attributes, Error, KeyType, ObjectClass, Result, ReturnCode};
 
 use crate::Key;
@@ -12,8 +13,9 @@ use crate::ec::{Curve, octet_string};
 use crate::ffi::kem::Kem;
 use crate::ffi::pqdsa::Dsa;
 use crate::hashbased;
+use crate::key::number_of;
 use crate::octets::ByteCurve;
-use crate::rsa::{MIN_BITS, RsaPublic};
+use crate::rsa::RsaPublic;
 use crate::sets::{self, ParameterSet};
 
 /// Decodes a public key. Returns its type and the attributes of its material, which AWS-LC has checked.
@@ -65,7 +67,7 @@ pub fn from_public_key_info(der: &[u8]) -> Result<(KeyType, Attributes)> {
     };
     let key = Key::from_attributes(ObjectClass::PublicKey, key_type, &attributes)?;
     // Shorter keys only come in as attributes. Nobody can be trusted who signs with them.
-    if key_type == KeyType::Rsa && key.size() < MIN_BITS {
+    if key_type == KeyType::Rsa && key.size() < MIN_RSA_BITS {
         return Err(malformed(format!("an RSA key of {} bits is too short", key.size())));
     }
     Ok((key_type, attributes))
@@ -128,7 +130,7 @@ const DH_OIDS: [(ObjectIdentifier, KeyType); 2] = [
 pub(crate) fn dh(key: &DhPublic) -> Result<Vec<u8>> {
     let attributes = key.attributes();
     let encode = || -> der::Result<Vec<u8>> {
-        let value = UintRef::new(attributes.bytes(AttributeType::VALUE).unwrap_or_default())?.to_der()?;
+        let value = UintRef::new(number_of(&attributes, AttributeType::VALUE))?.to_der()?;
         with_dh_group(key.key_type(), &attributes, |algorithm| info(algorithm, &value))
     };
     encode().map_err(too_large)
@@ -141,10 +143,12 @@ pub(crate) fn with_dh_group<T>(
     then: impl FnOnce(AlgorithmIdentifierRef<'_>) -> der::Result<T>,
 ) -> der::Result<T> {
     let mut numbers = Vec::new();
-    for attribute in [AttributeType::PRIME, AttributeType::BASE, AttributeType::SUBPRIME] {
-        if let Some(number) = group.bytes(attribute) {
-            numbers.extend(UintRef::new(number)?.to_der()?);
-        }
+    for attribute in [AttributeType::PRIME, AttributeType::BASE] {
+        numbers.extend(UintRef::new(number_of(group, attribute))?.to_der()?);
+    }
+    // Only the groups of X9.42 have a subprime.
+    if let Some(subprime) = group.bytes(AttributeType::SUBPRIME) {
+        numbers.extend(UintRef::new(subprime)?.to_der()?);
     }
     let oid = DH_OIDS.iter().find(|(_, known)| *known == key_type).map_or(DH_OIDS[0].0, |(oid, _)| *oid);
     then(AlgorithmIdentifierRef { oid, parameters: Some(AnyRef::new(Tag::Sequence, &numbers)?) })
@@ -187,7 +191,7 @@ pub(crate) fn with_dsa_group<T>(
 ) -> der::Result<T> {
     let mut numbers = Vec::new();
     for attribute in DSA_GROUP {
-        numbers.extend(UintRef::new(group.bytes(attribute).unwrap_or_default())?.to_der()?);
+        numbers.extend(UintRef::new(number_of(group, attribute))?.to_der()?);
     }
     then(AlgorithmIdentifierRef { oid: DSA_OID, parameters: Some(AnyRef::new(Tag::Sequence, &numbers)?) })
 }

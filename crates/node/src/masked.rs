@@ -18,7 +18,8 @@ use strongroom_model::{
 use strongroom_wire::{Response, encode_secret};
 
 use crate::access::{Caller, Located};
-use crate::state::{CommitConstraint, Expect, Key, Record, Replica, User};
+use crate::state::{CommitConstraint, Expect, Record, RecordKey, Replica, User};
+use crate::users::permissions::Permission;
 
 /// The encrypted content.
 #[derive(Serialize, Deserialize)]
@@ -86,8 +87,8 @@ impl Caller<'_> {
     }
 
     pub(crate) fn extract_masked_user(&self, role: Role, name: &UserName, to: String) -> Result<Response> {
-        self.must_have_current_policy()?;
-        self.node.cluster_handle.must_be_up_to_date(&[Key::User(role, name.clone())])?;
+        self.policy_must_not_be_stale()?;
+        self.node.cluster_handle.must_not_be_stale(&[RecordKey::User(role, name.clone())])?;
         let content = {
             let replica = self.node.replica.read();
             let user = replica
@@ -109,7 +110,7 @@ impl Caller<'_> {
         let Ok(Record::User(user)) = Record::decode(NEWEST, &content.user) else {
             return Err(not_from_a_clone());
         };
-        self.must_have_current_policy()?;
+        self.policy_must_not_be_stale()?;
         // Clones share the key for tickets, so a new epoch invalidates those of the other cluster.
         let epoch = u64::from_le_bytes(random::bytes());
         let user = Arc::new(User { epoch, ..(*user).clone() });
@@ -119,7 +120,7 @@ impl Caller<'_> {
             let approval = self.officers_approval(replica, Service::User)?;
             let mut change = self.new_user(replica, role, name, &user)?;
             for member in &members {
-                let key = Key::Failures(member.node, role, name.clone());
+                let key = RecordKey::Failures(member.node, role, name.clone());
                 change = change.and(key, Expect::Absent, Some(Record::Failures(content.failures)));
             }
             Ok((change.approved(approval), ()))
@@ -129,8 +130,10 @@ impl Caller<'_> {
 
     /// Checks that the caller can transfer a key: its owner or an officer.
     fn check_transfer(&self, owner: Option<&UserName>) -> Result<()> {
-        match (self.crypto_user(), owner) {
-            (Some(user), Some(owner)) if user != owner => Err(Error::new(
+        let may_transfer =
+            |owner| self.crypto_user() == Some(owner) || self.may(Permission::TransferOthersKeys);
+        match owner {
+            Some(owner) if !may_transfer(owner) => Err(Error::new(
                 ReturnCode::ACTION_PROHIBITED,
                 format!(
                     "{owner} owns the key: log in as its owner or as an officer to send it to another cluster"

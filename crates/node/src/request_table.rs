@@ -14,7 +14,7 @@ use crate::users::permissions::Permission;
 pub(crate) struct RequestProperties {
     /// What the caller must be permitted to do.
     pub(crate) permission: Permission,
-    /// Which of the cluster's state the node must have in its current version.
+    /// Which part of the cluster's state must not be stale on the node.
     pub(crate) state: RequiredState,
     /// How the audit log records the request; `None` if it doesn't.
     pub(crate) audit: Option<Entry>,
@@ -121,7 +121,7 @@ impl RequestProperties {
             }
             Request::ListQuorumTokens => (P::ManageOwnTokens, WholeCluster, None),
             Request::DeleteQuorumTokens { all } => {
-                let permission = if *all { P::DeleteAllTokens } else { P::ManageOwnTokens };
+                let permission = if *all { P::ManageAllTokens } else { P::ManageOwnTokens };
                 (permission, WholeCluster, log(opcode::DELETE_TOKEN, Target::None))
             }
 

@@ -14,7 +14,8 @@ use strongroom_wire::{Ownership, QuorumSettings, Request, Response};
 use crate::access::{Caller, Located};
 use crate::object::StoredObject;
 use crate::quorum::invalid_value;
-use crate::state::{Change, Expect, Key as RecordKey, Record, Replica};
+use crate::state::{Change, Expect, Record, RecordKey, Replica};
+use crate::users::permissions::Permission;
 
 /// Under `cloudhsm` a key must have both quorum values above 1, or none. AWS's guide doesn't say so; it was observed on
 /// CloudHSM.
@@ -23,12 +24,6 @@ const BOTH_VALUES_OR_NONE: bool = true;
 impl Caller<'_> {
     /// Shares a key with a crypto user, or unshares it. The user can't use an unshared key from the next call on.
     pub(crate) fn share(&self, handle: Handle, user: &UserName, shared: bool) -> Result<Response> {
-        if self.crypto_user().is_none() {
-            return Err(Error::new(
-                ReturnCode::USER_NOT_LOGGED_IN,
-                "only a crypto user can share its keys: log in as the key's owner",
-            ));
-        }
         self.commit(|replica| {
             let located = self.locate(handle)?;
             self.must_manage(&located.object)?;
@@ -51,12 +46,12 @@ impl Caller<'_> {
     }
 
     /// Returns the check that a crypto user still exists at the commit of a change that names it. Otherwise a later user with
-    /// the same name could get the object. If the node has an old version of the user, any version will do.
+    /// the same name could get the object. If the user's record is stale on the node, any version will do.
     pub(crate) fn presence(&self, replica: &Replica, user: &UserName) -> Option<(RecordKey, Expect)> {
         let key = RecordKey::User(Role::CryptoUser, user.clone());
         let version = replica.version(&key)?;
-        let current = self.node.cluster_handle.must_be_up_to_date(std::slice::from_ref(&key)).is_ok();
-        Some((key, if current { Expect::Version(version) } else { Expect::Present }))
+        let is_stale = self.node.cluster_handle.must_not_be_stale(std::slice::from_ref(&key)).is_err();
+        Some((key, if is_stale { Expect::Present } else { Expect::Version(version) }))
     }
 
     /// Returns the owner and the terms of an object that the caller can see.
@@ -75,7 +70,7 @@ impl Caller<'_> {
         if terms.is_empty() {
             return Ok(KeyTerms::default());
         }
-        let Some(owner) = self.crypto_user() else {
+        let Some(owner) = self.crypto_user().filter(|_| self.may(Permission::ShareKeys)) else {
             return Err(Error::new(
                 ReturnCode::USER_NOT_LOGGED_IN,
                 "only a crypto user can create shared or quorum-protected keys: log in as one",

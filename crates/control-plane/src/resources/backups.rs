@@ -1,21 +1,23 @@
 //! DescribeBackups, ModifyBackupAttributes, DeleteBackup and RestoreBackup.
 
-use super::data_plane::Image;
+use strongroom_aws::{Caller, Exception};
+use strongroom_model::BackupInfo;
+
 use super::policy::SharedAction;
 use super::reconcile::DELETION_WINDOW;
-use super::records::{Owner, tag_list};
-use super::resource_store::ResourceStore;
+use super::records::{Kind, Owner, tag_list};
+use super::stored::Resources;
 use super::work::{instant, seconds};
-use super::{Controller, State, pages};
+use super::{ResourceManager, pages};
+use crate::errors;
 use crate::shapes::*;
-use crate::{ApiError, Caller};
 
 /// The greatest number of backups in a page, as in the API's model.
 const PAGE: u32 = 50;
 
-impl ResourceStore {
+impl Resources {
     /// Returns the owner of a backup, or `None` if the API didn't create its cluster.
-    pub(super) fn owner_of(&self, image: &Image) -> Option<Owner> {
+    pub(super) fn owner_of(&self, image: &BackupInfo) -> Option<Owner> {
         match &image.origin {
             Some(origin) if origin.seed_of.is_some() => None,
             Some(origin) => {
@@ -26,117 +28,117 @@ impl ResourceStore {
     }
 }
 
-impl Controller {
-    pub(super) fn describe_backups(
+impl ResourceManager {
+    /// Lists the caller's backups, or those that are shared with them.
+    pub(crate) fn describe_backups(
         &self,
-        state: &mut State,
-        now: Timestamp,
         caller: &Caller,
         input: DescribeBackupsInput,
-    ) -> Result<DescribeBackupsOutput, ApiError> {
-        let me = Owner::of(caller);
-        let is_for_me = |owner: &Owner, image: &Image| {
-            if input.shared == Some(true) {
-                self.is_shared(&state.resource_store, caller, owner, image, now, &SharedAction::Describe)
-            } else {
-                *owner == me
-            }
-        };
-        let all = self.plane.images().into_iter().filter_map(|image| {
-            let owner = state.resource_store.owner_of(&image)?;
-            if !is_for_me(&owner, &image) {
-                return None;
-            }
-            // Scripts rely on the order of creation when they use the first or the last backup.
-            let position =
-                Position { created: image.created, id: format!("{:016x} {}", image.number, image.id) };
-            Some((position, self.backup_view(&state.resource_store, &owner, &image, now)?))
-        });
-        let backups = all.filter(|(_, backup)| fits(&input.filters, backup)).collect();
-        let size = pages::size(input.max_results, PAGE);
-        // The API's model doesn't say which order is the default. This is newest first.
-        let is_ascending = input.sort_ascending == Some(true);
-        let (backups, next_token) =
-            pages::page(backups, is_ascending, input.next_token.as_ref(), size, |(position, _)| {
-                position.clone()
+    ) -> Result<Page<Backup>, Exception> {
+        self.with(caller, |resources, now| {
+            let me = Owner::of(caller);
+            let is_for_me = |owner: &Owner, image: &BackupInfo| {
+                if input.shared == Some(true) {
+                    self.is_shared(resources, caller, owner, image, now, &SharedAction::Describe)
+                } else {
+                    *owner == me
+                }
+            };
+            let all = self.plane.images().into_iter().filter_map(|image| {
+                let owner = resources.owner_of(&image)?;
+                if !is_for_me(&owner, &image) {
+                    return None;
+                }
+                // Scripts rely on the order of creation when they use the first or the last backup.
+                let position =
+                    Position { created: created(&image), id: format!("{:016x} {}", image.number, image.id) };
+                Some((position, self.backup_view(resources, &owner, &image, now)?))
             });
-        let backups = backups.into_iter().map(|(_, backup)| backup).collect();
-        Ok(DescribeBackupsOutput { backups, next_token })
+            let backups = all.filter(|(_, backup)| fits(&input.filters, backup)).collect();
+            let size = pages::size(input.max_results, PAGE);
+            // The API's model doesn't say which order is the default. This is newest first.
+            let is_ascending = input.sort_ascending == Some(true);
+            let Page { items, next_token } =
+                pages::page(backups, is_ascending, input.next_token.as_ref(), size, |(position, _)| {
+                    position.clone()
+                });
+            Ok(Page { items: items.into_iter().map(|(_, backup)| backup).collect(), next_token })
+        })
     }
 
-    pub(super) fn modify_backup_attributes(
+    /// Sets whether a backup expires.
+    pub(crate) fn modify_backup_attributes(
         &self,
-        state: &mut State,
-        now: Timestamp,
         caller: &Caller,
         input: ModifyBackupAttributesInput,
-    ) -> Result<ModifyBackupAttributesOutput, ApiError> {
-        let image = self.own_ready(state, now, caller, &input.backup_id, "be modified")?;
-        let image = self.plane.keep_image(&image.id, input.never_expires)?;
-        Ok(ModifyBackupAttributesOutput { backup: self.shown(state, caller, &image, now)? })
+    ) -> Result<Backup, Exception> {
+        self.with(caller, |resources, now| {
+            let image = self.own_ready(resources, now, caller, &input.backup_id, "be modified")?;
+            let image = self.plane.keep_image(&image.id, input.never_expires)?;
+            self.shown(resources, caller, &image, now)
+        })
     }
 
-    pub(super) fn delete_backup(
+    /// Schedules the deletion of a backup in seven days.
+    pub(crate) fn delete_backup(
         &self,
-        state: &mut State,
-        now: Timestamp,
         caller: &Caller,
         input: DeleteBackupInput,
-    ) -> Result<DeleteBackupOutput, ApiError> {
-        let image = self.own_ready(state, now, caller, &input.backup_id, "be deleted")?;
-        let at = seconds(now.plus_seconds(DELETION_WINDOW));
-        let image = self.plane.delete_image(&image.id, at)?;
-        Ok(DeleteBackupOutput { backup: self.shown(state, caller, &image, now)? })
+    ) -> Result<Backup, Exception> {
+        self.with(caller, |resources, now| {
+            let image = self.own_ready(resources, now, caller, &input.backup_id, "be deleted")?;
+            let at = seconds(now.plus_seconds(DELETION_WINDOW));
+            let image = self.plane.delete_image(&image.id, at)?;
+            self.shown(resources, caller, &image, now)
+        })
     }
 
-    pub(super) fn restore_backup(
+    /// Cancels the deletion of a backup.
+    pub(crate) fn restore_backup(
         &self,
-        state: &mut State,
-        now: Timestamp,
         caller: &Caller,
         input: RestoreBackupInput,
-    ) -> Result<RestoreBackupOutput, ApiError> {
-        let image = self.own_backup(state, now, caller, &input.backup_id)?;
-        let is = self.backup_state(&image, now);
-        if is != BackupState::PendingDeletion {
-            return Err(wrong_state(&image, is, "be restored", BackupState::PendingDeletion));
-        }
-        let image = self.plane.undelete_image(&image.id)?;
-        Ok(RestoreBackupOutput { backup: self.shown(state, caller, &image, now)? })
+    ) -> Result<Backup, Exception> {
+        self.with(caller, |resources, now| {
+            let image = self.own_backup(resources, now, caller, &input.backup_id)?;
+            let is = self.backup_state(&image, now);
+            if is != BackupState::PendingDeletion {
+                return Err(wrong_state(&image, is, "be restored", BackupState::PendingDeletion));
+            }
+            let image = self.plane.undelete_image(&image.id)?;
+            self.shown(resources, caller, &image, now)
+        })
     }
 
     /// Returns a backup of the caller.
     pub(super) fn own_backup(
         &self,
-        state: &State,
+        resources: &Resources,
         now: Timestamp,
         caller: &Caller,
         id: &BackupId,
-    ) -> Result<Image, ApiError> {
+    ) -> Result<BackupInfo, Exception> {
         let me = Owner::of(caller);
         let own = self.plane.images().into_iter().find(|image| {
             image.id == id.as_str()
-                && state.resource_store.owner_of(image).as_ref() == Some(&me)
+                && resources.owner_of(image).as_ref() == Some(&me)
                 && self.backup_state(image, now) != BackupState::Deleted
         });
         own.ok_or_else(|| {
-            ApiError::not_found(format!(
-                "there is no backup {id} in region {} of your account",
-                caller.region
-            ))
+            errors::not_found(format!("there is no backup {id} in region {} of your account", caller.region))
         })
     }
 
     /// Returns a backup of the caller that is `READY`.
     pub(super) fn own_ready(
         &self,
-        state: &State,
+        resources: &Resources,
         now: Timestamp,
         caller: &Caller,
         id: &BackupId,
         what: &str,
-    ) -> Result<Image, ApiError> {
-        let image = self.own_backup(state, now, caller, id)?;
+    ) -> Result<BackupInfo, Exception> {
+        let image = self.own_backup(resources, now, caller, id)?;
         match self.backup_state(&image, now) {
             BackupState::Ready => Ok(image),
             is => Err(wrong_state(&image, is, what, BackupState::Ready)),
@@ -152,13 +154,13 @@ impl Controller {
 
     fn shown(
         &self,
-        state: &State,
+        resources: &Resources,
         caller: &Caller,
-        image: &Image,
+        image: &BackupInfo,
         now: Timestamp,
-    ) -> Result<Backup, ApiError> {
-        self.backup_view(&state.resource_store, &Owner::of(caller), image, now).ok_or_else(|| {
-            ApiError::internal(format!(
+    ) -> Result<Backup, Exception> {
+        self.backup_view(resources, &Owner::of(caller), image, now).ok_or_else(|| {
+            errors::internal(format!(
                 "the entry of backup {} in the catalogue is invalid: see the daemon's log",
                 image.id
             ))
@@ -168,9 +170,9 @@ impl Controller {
     /// Returns a backup as the API shows it, or `None` if it's deleted.
     fn backup_view(
         &self,
-        resource_store: &ResourceStore,
+        resources: &Resources,
         owner: &Owner,
-        image: &Image,
+        image: &BackupInfo,
         now: Timestamp,
     ) -> Option<Backup> {
         let state = self.backup_state(image, now);
@@ -178,25 +180,35 @@ impl Controller {
             return None;
         }
         let origin = image.origin.as_ref();
-        let tags =
-            resource_store.backups.get(&image.id).map(|notes| tag_list(&notes.tags)).unwrap_or_default();
+        let kind = image.cloudhsm_options.map(Kind::of);
+        let tags = resources.backups.get(&image.id).map(|notes| tag_list(&notes.tags)).unwrap_or_default();
         Some(Backup {
             backup_id: image.id.parse().ok()?,
             backup_arn: Some(owner.arn_of_backup(&image.id)),
             backup_state: state,
             cluster_id: Some(image.cluster.parse().ok()?),
-            create_timestamp: Some(image.created),
+            create_timestamp: Some(created(image)),
             copy_timestamp: origin.map(|origin| instant(origin.copied)),
-            never_expires: Some(image.never_expires),
+            never_expires: Some(never_expires(image)),
             source_region: origin.and_then(|origin| origin.source_region.parse().ok()),
-            source_backup: origin.and_then(|origin| origin.source_image.parse().ok()),
+            source_backup: origin.and(image.source.as_ref()).and_then(|source| source.parse().ok()),
             source_cluster: origin.and_then(|origin| origin.source_cluster.parse().ok()),
             delete_timestamp: image.delete_at.map(instant),
             tag_list: tags,
-            hsm_type: image.kind.map(|kind| kind.hsm),
-            mode: image.kind.map(|kind| kind.mode),
+            hsm_type: kind.map(|kind| kind.hsm),
+            mode: kind.map(|kind| kind.mode),
         })
     }
+}
+
+/// Returns when a backup was made. A copy in another region has its source's time.
+pub(super) fn created(image: &BackupInfo) -> Timestamp {
+    Timestamp::from_millis(instant(image.created).millis().saturating_add(image.millis.into()))
+}
+
+/// Returns whether the retention policy ignores a backup. It also ignores a copy that `strongroom backup copy` made.
+pub(super) fn never_expires(image: &BackupInfo) -> bool {
+    image.never_expires || (image.source.is_some() && image.origin.is_none())
 }
 
 fn fits(filters: &BackupFilters, backup: &Backup) -> bool {
@@ -213,6 +225,6 @@ fn fits(filters: &BackupFilters, backup: &Backup) -> bool {
             .is_none_or(|wanted| wanted.contains(&(backup.never_expires == Some(true))))
 }
 
-fn wrong_state(image: &Image, is: BackupState, what: &str, wanted: BackupState) -> ApiError {
-    ApiError::invalid(format!("the backup {} is {is}: it can {what} only in state {wanted}", image.id))
+fn wrong_state(image: &BackupInfo, is: BackupState, what: &str, wanted: BackupState) -> Exception {
+    errors::invalid(format!("the backup {} is {is}: it can {what} only in state {wanted}", image.id))
 }

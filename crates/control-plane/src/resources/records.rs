@@ -1,29 +1,39 @@
-//! What the estate keeps of clusters and HSMs, and beside the catalogue of backups.
+//! The records of clusters and HSMs, and the notes beside the catalogue of backups.
+//!
+//! The stored JSON is derived from these types, so a member's name must not change. A member that is added later is an `Option`,
+//! or has a `#[serde(default)]`.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
-use strongroom_model::NodeId;
+use serde::{Deserialize, Serialize};
+use strongroom_aws::{AccountId, Caller};
+use strongroom_model::{self as model, CloudHsmOptions, NodeId};
 
-use super::data_plane::Kind;
 use crate::shapes::{
-    AvailabilityZone, BackupId, ClusterId, ClusterState, EniId, HsmId, HsmState, HsmType, NetworkType,
-    Region, ResourcePolicy, RetentionDays, SubnetId, Tag, TagKey, TagValue, Timestamp,
+    AvailabilityZone, BackupId, ClusterId, ClusterMode, ClusterState, EniId, HsmId, HsmState, HsmType,
+    NetworkType, Region, ResourcePolicy, RetentionDays, SubnetId, Tag, TagKey, TagValue, Timestamp,
 };
-use crate::{AccountId, Caller};
 
 /// Tags, by key.
 pub(super) type Tags = BTreeMap<TagKey, TagValue>;
 
 /// Whose something is, and where.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Owner {
     pub(super) account: AccountId,
     pub(super) region: Region,
 }
 
+/// The HSM type and mode of a cluster, in the words of the API.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Kind {
+    pub(super) hsm: HsmType,
+    pub(super) mode: ClusterMode,
+}
+
 /// A cluster. One that is deleted is kept while there are backups of it.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct ClusterRecord {
     pub(super) owner: Owner,
     pub(super) id: ClusterId,
@@ -49,7 +59,7 @@ pub(super) struct ClusterRecord {
 }
 
 /// An HSM of a cluster.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct HsmRecord {
     pub(super) id: HsmId,
     pub(super) zone: AvailabilityZone,
@@ -59,16 +69,17 @@ pub(super) struct HsmRecord {
     pub(super) address: Option<Ipv4Addr>,
     /// Which node it is. None in `CREATE_IN_PROGRESS`: it's still to be made; in `DELETE_IN_PROGRESS`: it's gone.
     pub(super) node: Option<NodeId>,
-    /// The machine that makes and removes the node, if there are several.
-    pub(super) machine: Option<String>,
     pub(super) state: HsmState,
     /// When the state ends, if it's one that passes by itself.
     pub(super) until: Option<Timestamp>,
     pub(super) message: Option<String>,
+    /// The machine that makes and removes the node, if there are several.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) machine: Option<String>,
 }
 
 /// What is kept of a backup beside its entry in the catalogue.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct BackupNotes {
     pub(super) tags: Tags,
     pub(super) policy: Option<ResourcePolicy>,
@@ -83,6 +94,36 @@ impl Owner {
     pub(super) fn arn_of_backup(&self, id: &str) -> String {
         let partition = if self.region.as_str().contains("-gov-") { "aws-us-gov" } else { "aws" };
         format!("arn:{partition}:cloudhsm:{}:{}:backup/{id}", self.region, self.account)
+    }
+}
+
+impl Kind {
+    pub(super) fn of(options: CloudHsmOptions) -> Self {
+        Self {
+            hsm: match options.hsm {
+                model::HsmType::Hsm1 => HsmType::Hsm1Medium,
+                model::HsmType::Hsm2m => HsmType::Hsm2mMedium,
+            },
+            mode: match options.mode {
+                model::Mode::Fips => ClusterMode::Fips,
+                model::Mode::NonFips => ClusterMode::NonFips,
+            },
+        }
+    }
+
+    /// Returns the options of a cluster of this kind, with the usual quirks.
+    pub(super) fn options(self) -> CloudHsmOptions {
+        CloudHsmOptions {
+            hsm: match self.hsm {
+                HsmType::Hsm1Medium => model::HsmType::Hsm1,
+                HsmType::Hsm2mMedium => model::HsmType::Hsm2m,
+            },
+            mode: match self.mode {
+                ClusterMode::Fips => model::Mode::Fips,
+                ClusterMode::NonFips => model::Mode::NonFips,
+            },
+            ..CloudHsmOptions::default()
+        }
     }
 }
 

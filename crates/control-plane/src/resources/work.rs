@@ -6,9 +6,12 @@
 
 use std::collections::BTreeMap;
 
-use super::data_plane::{BackupTrigger, DataPlaneError, Image, PlacedNode};
+use strongroom_model::{BackupInfo, BackupReason};
+
+use super::data_plane::{DataPlaneError, PlacedNode};
 use super::records::{ClusterRecord, HsmRecord};
-use super::{Controller, State};
+use super::stored::{Attempt, Resources, save_cluster};
+use super::{Progress, ResourceManager};
 use crate::shapes::{ClusterState, HsmState, Timestamp};
 
 /// The delay before failed work is repeated, in seconds.
@@ -56,24 +59,23 @@ impl Work {
     }
 }
 
-impl Controller {
+impl ResourceManager {
     /// Returns the next piece of work that the records ask for.
-    pub(super) fn next_work(&self, state: &State, now: Timestamp) -> Option<Work> {
-        state.resource_store.clusters.values().find_map(|cluster| {
-            let task = self.task_of(state, cluster, |id| state.retries.may_try(id, now))?;
+    pub(super) fn next_work(
+        &self,
+        resources: &Resources,
+        progress: &Progress,
+        now: Timestamp,
+    ) -> Option<Work> {
+        resources.clusters.values().find_map(|cluster| {
+            let task = self.task_of(cluster, |id| progress.retries.may_try(id, now))?;
             Some(Work { cluster: cluster.clone(), task })
         })
     }
 
-    fn task_of(
-        &self,
-        state: &State,
-        cluster: &ClusterRecord,
-        may_try: impl Fn(&str) -> bool,
-    ) -> Option<Task> {
-        let records = &state.resource_store;
+    fn task_of(&self, cluster: &ClusterRecord, may_try: impl Fn(&str) -> bool) -> Option<Task> {
         for hsm in &cluster.hsms {
-            if !may_try(hsm.id.as_str()) || !records.is_responsible(hsm) {
+            if !may_try(hsm.id.as_str()) || !self.is_responsible(hsm) {
                 continue;
             }
             match (hsm.state, hsm.node) {
@@ -84,7 +86,8 @@ impl Controller {
             }
         }
         let id = cluster.id.as_str();
-        (records.leads() && may_try(id) && self.was_just_activated(cluster)).then_some(Task::BackUpActivated)
+        (self.records.leads() && may_try(id) && self.was_just_activated(cluster))
+            .then_some(Task::BackUpActivated)
     }
 
     /// Returns whether another machine has created the cluster, and this one is about to open it.
@@ -108,7 +111,7 @@ impl Controller {
             Task::RemoveNode(hsm) => self.remove_node(cluster, hsm).map(|()| None),
             Task::BackUpActivated => {
                 // The cluster can be used without this backup, and the next change makes another.
-                if let Err(error) = self.plane.back_up(cluster.id.as_str(), BackupTrigger::Activated) {
+                if let Err(error) = self.plane.back_up(cluster.id.as_str(), BackupReason::Activated) {
                     tracing::warn!("cluster {} was activated, but can't be backed up: {error}", cluster.id);
                 }
                 Ok(None)
@@ -119,14 +122,14 @@ impl Controller {
     /// Records the result of a piece of work.
     pub(super) fn finish(
         &self,
-        state: &mut State,
+        resources: &mut Attempt<'_>,
         work: &Work,
         result: Result<Option<PlacedNode>, DataPlaneError>,
         now: Timestamp,
     ) {
-        let Some(before) = state.resource_store.clusters.get(work.cluster.id.as_str()) else { return };
+        let Some(before) = resources.clusters.get(work.cluster.id.as_str()) else { return };
         let mut record = before.clone();
-        let own_machine = state.resource_store.own_machine();
+        let own_machine = self.own_machine();
         let mut has_failed = result.is_err();
         match &work.task {
             Task::MakeNode(hsm) | Task::RemoveNode(hsm) => {
@@ -151,12 +154,13 @@ impl Controller {
         }
         if record != *before {
             // If this can't be written, the work is repeated, and finds that it's done.
-            has_failed |= state.resource_store.save_cluster(record).is_err();
+            has_failed |= save_cluster(resources, record).is_err();
         }
+        let retries = &mut self.progress.lock().retries;
         if has_failed {
-            state.retries.put_off(work.id(), now);
+            retries.put_off(work.id(), now);
         } else {
-            state.retries.0.remove(work.id());
+            retries.0.remove(work.id());
         }
     }
 
@@ -164,16 +168,16 @@ impl Controller {
         let id = cluster.id.as_str();
         if self.plane.nodes(id).is_none() {
             if cluster.state == ClusterState::Uninitialized {
-                return self.plane.create(id, cluster.kind, hsm.address);
+                return self.plane.create(id, cluster.kind.options(), hsm.address);
             }
             let image = self.newest_image(cluster)?;
-            return self.plane.restore(id, cluster.kind, &image.id, hsm.address);
+            return self.plane.restore(id, cluster.kind.options(), &image.id, hsm.address);
         }
         if let Some(node) = self.unclaimed_node(cluster) {
             return Ok(node);
         }
         if cluster.state == ClusterState::Active {
-            self.plane.back_up(id, BackupTrigger::Adding)?;
+            self.plane.back_up(id, BackupReason::NodeAdded)?;
         }
         self.plane.add_node(id, hsm.address)
     }
@@ -198,16 +202,16 @@ impl Controller {
             return self.plane.close(id, is_active || cluster.state == ClusterState::Initialized);
         }
         if is_active {
-            self.plane.back_up(id, BackupTrigger::Removing)?;
+            self.plane.back_up(id, BackupReason::NodeRemoved)?;
         }
         self.plane.remove_node(id, node)
     }
 
     /// Returns the image from which a cluster without HSMs is restored.
-    pub(super) fn newest_image(&self, cluster: &ClusterRecord) -> Result<Image, DataPlaneError> {
+    pub(super) fn newest_image(&self, cluster: &ClusterRecord) -> Result<BackupInfo, DataPlaneError> {
         let id = cluster.id.as_str();
-        let seed_of = |image: &Image| image.origin.as_ref()?.seed_of.clone();
-        let is_own = |image: &Image| image.origin.is_none() && image.cluster == id;
+        let seed_of = |image: &BackupInfo| image.origin.as_ref()?.seed_of.clone();
+        let is_own = |image: &BackupInfo| image.origin.is_none() && image.cluster == id;
         // The data plane lists the oldest first. A seed was copied when the cluster was created.
         let (deleted, good): (Vec<_>, Vec<_>) = self
             .plane

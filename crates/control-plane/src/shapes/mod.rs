@@ -1,6 +1,7 @@
 //! The inputs and outputs of the operations, with the names of the API's published model.
 //!
-//! These types define the wire format, where members without a value are absent. Stored records have their own types.
+//! These types define the wire format, where members without a value are absent. Stored records contain the ids and the
+//! enumerations, too.
 
 mod backups;
 mod clusters;
@@ -16,7 +17,7 @@ pub use clusters::*;
 pub use enums::*;
 pub use hsms::*;
 pub use ids::*;
-pub use paging::Position;
+pub use paging::{Page, Position};
 pub use policies::*;
 pub use strongroom_aws::{Region, Timestamp};
 pub use tags::*;

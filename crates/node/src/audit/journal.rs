@@ -9,7 +9,7 @@ use strongroom_wire::{Hello, InstanceId};
 
 use super::event::{AuditSink, Event, NODE_SESSION};
 use super::{opcode, replicated};
-use crate::state::{Change, Key, Record, Replica};
+use crate::state::{Change, Record, RecordKey, Replica};
 use crate::ticket::Principal;
 
 /// The most logins that the journal remembers for one process. If there are more, it may log an old one again.
@@ -25,7 +25,7 @@ pub(crate) struct Journal {
     sink: OnceLock<Arc<dyn AuditSink>>,
     clients: Mutex<Clients>,
     /// The records that this node's uncommitted changes write, with the number of these changes.
-    own: Mutex<HashMap<Key, usize>>,
+    own: Mutex<HashMap<RecordKey, usize>>,
     failures: Mutex<Failures>,
 }
 
@@ -55,7 +55,7 @@ struct Client {
 /// A change that this node commits, until this is dropped.
 pub(crate) struct UnderWay<'a> {
     journal: &'a Journal,
-    keys: Vec<Key>,
+    keys: Vec<RecordKey>,
 }
 
 impl Journal {
@@ -122,14 +122,14 @@ impl Journal {
             return;
         }
         let mut clients = self.clients.lock();
+        // The client may have connected before the log began.
         let Some(client) = clients.by_instance.get_mut(&hello.instance) else { return };
         client.connections = client.connections.saturating_sub(1);
         if client.connections > 0 {
             return;
         }
-        let Some(Client { session, logins, .. }) = clients.by_instance.remove(&hello.instance) else {
-            return;
-        };
+        let Client { session, logins, .. } =
+            clients.by_instance.remove(&hello.instance).expect("it was found under this lock");
         drop(clients);
         let opcode =
             if hello.instance == hello.process_group { opcode::APP_FINALIZE } else { opcode::CLOSE_SESSION };
@@ -184,8 +184,12 @@ impl Journal {
     pub(crate) fn committing(&self, change: &Change) -> UnderWay<'_> {
         let mut keys = Vec::new();
         if self.is_on() {
-            let is_logged =
-                |key: &&Key| matches!(key, Key::Object(_) | Key::User(..) | Key::Policy | Key::ClientTrust);
+            let is_logged = |key: &&RecordKey| {
+                matches!(
+                    key,
+                    RecordKey::Object(_) | RecordKey::User(..) | RecordKey::Policy | RecordKey::ClientTrust
+                )
+            };
             keys.extend(change.writes.iter().map(|write| &write.key).filter(is_logged).cloned());
             let mut own = self.own.lock();
             keys.iter().for_each(|key| *own.entry(key.clone()).or_default() += 1);
@@ -197,7 +201,7 @@ impl Journal {
     pub(crate) fn replicated<'a>(
         &self,
         state: &Replica,
-        writes: impl Iterator<Item = (&'a Key, Option<&'a Record>)> + Clone,
+        writes: impl Iterator<Item = (&'a RecordKey, Option<&'a Record>)> + Clone,
     ) -> Vec<Event> {
         if !self.is_on() {
             return Vec::new();
@@ -221,11 +225,10 @@ impl Drop for UnderWay<'_> {
         }
         let mut own = self.journal.own.lock();
         for key in &self.keys {
-            if let Some(count) = own.get_mut(key) {
-                *count -= 1;
-                if *count == 0 {
-                    own.remove(key);
-                }
+            let count = own.get_mut(key).expect("`committing` has counted the key");
+            *count -= 1;
+            if *count == 0 {
+                own.remove(key);
             }
         }
     }

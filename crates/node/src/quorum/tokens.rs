@@ -3,20 +3,21 @@
 use std::sync::Arc;
 
 use strongroom_crypto::random;
-use strongroom_model::{Blob, Error, Handle, Result, ReturnCode, Role, Service, limits};
+use strongroom_model::{Blob, Error, Handle, Result, ReturnCode, Service, limits};
 use strongroom_wire::{InstanceId, QuorumTokenInfo, Response};
 
 use super::data::TokenPart;
 use super::{messages, token};
 use crate::access::Caller;
 use crate::node::Node;
-use crate::state::{Change, CommitError, Expect, Key, QuorumToken, Record, Versioned};
+use crate::state::{Change, CommitError, Expect, QuorumToken, Record, RecordKey, Versioned};
+use crate::users::permissions::Permission;
 
 impl Caller<'_> {
     /// Creates a token for the caller in this process. Also deletes expired tokens.
     pub(crate) fn quorum_token(&self, service: Service, key: Option<Handle>) -> Result<Response> {
         let principal = self.principal.ok_or(ReturnCode::USER_NOT_LOGGED_IN)?;
-        self.must_have_current_policy()?;
+        self.policy_must_not_be_stale()?;
         self.check_key(service, key)?;
         let created = self.node.clock.now();
         let parts = self.node.cluster_handle.members().0.len().max(1);
@@ -61,13 +62,13 @@ impl Caller<'_> {
             }
             let change = Change::default()
                 .without_tokens(replica, |token| token.expires(&settings) <= created)
-                .and(Key::Token(token::id(&data)), Expect::Absent, Some(Record::Token(Arc::clone(&record))));
+                .and(RecordKey::Token(token::id(&data)), Expect::Absent, Some(Record::Token(Arc::clone(&record))));
             Ok((change, ()))
         })?;
         Ok(Response::Bytes(Blob::from(data)))
     }
 
-    /// Lists the tokens that haven't expired: the caller's own, or all for an officer.
+    /// Lists the tokens that haven't expired: the caller's own, or all if it may manage them.
     pub(crate) fn list_quorum_tokens(&self) -> Result<Response> {
         let principal = self.principal.ok_or(ReturnCode::USER_NOT_LOGGED_IN)?;
         let now = self.node.clock.now();
@@ -77,7 +78,7 @@ impl Caller<'_> {
             .tokens()
             .map(|(_, record)| &record.value)
             .filter(|token| {
-                principal.role == Role::Admin
+                self.may(Permission::ManageAllTokens)
                     || (token.role, &token.user) == (principal.role, &principal.user)
             })
             .filter_map(|token| {
@@ -127,7 +128,7 @@ impl Caller<'_> {
             let mut change = Change::default();
             for approval in self.approvals.iter() {
                 let Some(id) = approval.token else { continue };
-                let written = change.writes.iter().any(|write| write.key == Key::Token(id));
+                let written = change.writes.iter().any(|write| write.key == RecordKey::Token(id));
                 let unapproved = |record: &&Versioned<Arc<QuorumToken>>| record.value.approved.is_none();
                 let Some(record) = replica.token(&id).filter(unapproved).filter(|_| !written) else {
                     continue;
@@ -141,7 +142,7 @@ impl Caller<'_> {
                     let token =
                         QuorumToken { approved: Some(self.node.clock.now()), ..(*record.value).clone() };
                     let record = (Expect::Version(record.version), Record::Token(Arc::new(token)));
-                    change = change.and(Key::Token(id), record.0, Some(record.1));
+                    change = change.and(RecordKey::Token(id), record.0, Some(record.1));
                 }
             }
             Ok((change, ()))

@@ -1,17 +1,18 @@
-use strongroom_model::{Handle, KeyType, MECHANISMS, ObjectClass, Usage};
+use strongroom_model::algorithm_sizes::DES_BLOCK;
+use strongroom_model::{Handle, KeyType, MECHANISMS, ObjectClass, Tls, Usage};
 
 use super::*;
 
 const ENCRYPT: Direction = Direction::Encrypt;
 const DECRYPT: Direction = Direction::Decrypt;
 const STREAMED: [Cipher; 9] = [
-    Cipher::Blocks(BLOCK),
-    Cipher::Padded(BLOCK),
+    Cipher::Blocks(AES_BLOCK),
+    Cipher::Padded(AES_BLOCK),
     Cipher::Blocks(DES_BLOCK),
     Cipher::Padded(DES_BLOCK),
     Cipher::Bytes,
-    Cipher::Stealing { held: BLOCK },
-    Cipher::Stealing { held: BLOCK + 1 },
+    Cipher::Stealing { held: AES_BLOCK },
+    Cipher::Stealing { held: AES_BLOCK + 1 },
     Cipher::Tagged { tag: 16 },
     Cipher::Sealed { tag: 12, stated: None },
 ];
@@ -39,17 +40,17 @@ fn exact(size: Result<Size>) -> usize {
 
 #[test]
 fn signatures_are_as_long_as_the_key_says() {
-    let rsa = |bits| signature(Algorithm::RsaPss, None, &key(KeyType::Rsa, bits)).unwrap();
+    let rsa = |bits| signature(Algorithm::RsaPss, &key(KeyType::Rsa, bits)).unwrap();
     assert_eq!([rsa(1024), rsa(2048), rsa(2049)], [128, 256, 257]);
-    let ec = |bits| signature(Algorithm::Ecdsa, None, &key(KeyType::Ec, bits)).unwrap();
+    let ec = |bits| signature(Algorithm::Ecdsa, &key(KeyType::Ec, bits)).unwrap();
     assert_eq!([ec(224), ec(256), ec(384), ec(521)], [56, 64, 96, 132]);
-    let eddsa = |bits| signature(Algorithm::Eddsa, None, &key(KeyType::EcEdwards, bits)).unwrap();
+    let eddsa = |bits| signature(Algorithm::Eddsa, &key(KeyType::EcEdwards, bits)).unwrap();
     assert_eq!([eddsa(255), eddsa(448)], [64, 114]);
-    let mac = |kind: MechanismType, params| mac_len(kind.spec().unwrap(), &params).unwrap();
+    let mac = |kind: MechanismType, params| kind.spec().unwrap().mac_len(&params).unwrap();
     assert_eq!(mac(MechanismType::AES_CMAC, Params::None), 16);
     assert_eq!(mac(MechanismType::SHA384_HMAC, Params::None), 48);
     assert_eq!(mac(MechanismType::SHA384_HMAC_GENERAL, Params::MacLen(7)), 7);
-    assert!(signature(Algorithm::AesCbc, None, &key(KeyType::Aes, 32)).is_err());
+    assert!(signature(Algorithm::AesCbc, &key(KeyType::Aes, 32)).is_err());
 }
 
 #[test]
@@ -80,9 +81,8 @@ fn every_mechanism_that_encrypts_has_a_cipher_and_every_one_that_signs_a_length(
             assert!(Cipher::of(&mechanism, row.algorithm, &key).is_ok(), "{}", row.name);
         }
         if row.purposes.contains(cryptoki_sys::CKF_SIGN) {
-            let hash = row.hash.map(strongroom_model::Hash::len);
-            let mac = mac_len(row, &mechanism.params);
-            assert!(mac.is_some() || signature(row.algorithm, hash, &key).is_ok(), "{}", row.name);
+            let mac = row.mac_len(&mechanism.params);
+            assert!(mac.is_some() || signature(row.algorithm, &key).is_ok(), "{}", row.name);
         }
     }
 }
@@ -103,11 +103,11 @@ fn rsa_leaves_room_for_its_padding() {
 
 #[test]
 fn lengths_of_secret_key_ciphers() {
-    assert_eq!(exact(Cipher::Padded(BLOCK).whole(ENCRYPT, 0)), 16);
-    assert_eq!(exact(Cipher::Padded(BLOCK).whole(ENCRYPT, 16)), 32);
-    assert_eq!(Cipher::Padded(BLOCK).whole(DECRYPT, 32).unwrap(), Size::at_most(32));
-    assert!(Cipher::Padded(BLOCK).whole(DECRYPT, 0).is_err());
-    assert!(Cipher::Blocks(BLOCK).whole(ENCRYPT, 17).is_err());
+    assert_eq!(exact(Cipher::Padded(AES_BLOCK).whole(ENCRYPT, 0)), 16);
+    assert_eq!(exact(Cipher::Padded(AES_BLOCK).whole(ENCRYPT, 16)), 32);
+    assert_eq!(Cipher::Padded(AES_BLOCK).whole(DECRYPT, 32).unwrap(), Size::at_most(32));
+    assert!(Cipher::Padded(AES_BLOCK).whole(DECRYPT, 0).is_err());
+    assert!(Cipher::Blocks(AES_BLOCK).whole(ENCRYPT, 17).is_err());
     assert_eq!(exact(Cipher::Tagged { tag: 12 }.whole(DECRYPT, 12)), 0);
     assert!(Cipher::Tagged { tag: 16 }.whole(DECRYPT, 15).is_err());
     assert_eq!(exact(Cipher::KeyWrap.whole(ENCRYPT, 16)), 24);
@@ -119,7 +119,7 @@ fn lengths_of_secret_key_ciphers() {
 
 #[test]
 fn absurd_lengths_are_refused() {
-    for cipher in [Cipher::Padded(BLOCK), Cipher::Bytes, Cipher::KeyWrapPad, Cipher::Tagged { tag: 16 }] {
+    for cipher in [Cipher::Padded(AES_BLOCK), Cipher::Bytes, Cipher::KeyWrapPad, Cipher::Tagged { tag: 16 }] {
         assert!(cipher.whole(ENCRYPT, usize::MAX).is_err());
     }
     assert!(Cipher::Bytes.last(ENCRYPT, u64::MAX).is_err());
@@ -144,11 +144,11 @@ fn parts_and_the_last_one_add_up_to_the_whole() {
 
 #[test]
 fn decryption_with_padding_holds_back_a_block() {
-    assert_eq!(Cipher::Padded(BLOCK).part(DECRYPT, 0, 16), 0);
-    assert_eq!(Cipher::Padded(BLOCK).part(DECRYPT, 16, 15), 0);
-    assert_eq!(Cipher::Padded(BLOCK).part(DECRYPT, 16, 16), 16);
-    assert_eq!(Cipher::Padded(BLOCK).part(DECRYPT, 0, 32), 16);
-    assert_eq!(Cipher::Padded(BLOCK).last(DECRYPT, 32).unwrap(), Size::at_most(16));
+    assert_eq!(Cipher::Padded(AES_BLOCK).part(DECRYPT, 0, 16), 0);
+    assert_eq!(Cipher::Padded(AES_BLOCK).part(DECRYPT, 16, 15), 0);
+    assert_eq!(Cipher::Padded(AES_BLOCK).part(DECRYPT, 16, 16), 16);
+    assert_eq!(Cipher::Padded(AES_BLOCK).part(DECRYPT, 0, 32), 16);
+    assert_eq!(Cipher::Padded(AES_BLOCK).last(DECRYPT, 32).unwrap(), Size::at_most(16));
     assert_eq!(Cipher::Tagged { tag: 16 }.part(DECRYPT, 0, 100), 0);
     assert_eq!(exact(Cipher::Tagged { tag: 16 }.last(DECRYPT, 100)), 84);
 }

@@ -9,7 +9,7 @@ use strongroom_model::{CloudHsmOptions, NodeId};
 
 use crate::Daemon;
 use crate::backups::Backups;
-use crate::control::{BackupInfo, BackupOrigin, BackupReason, ClusterStatus, NodeState, NodeStatus, Refusal};
+use crate::control::{BackupInfo, BackupOrigin, BackupReason, ClusterStatus, NodeState, NodeStatus};
 
 /// Returns whether a cluster has its name from the AWS API, which also decides on its nodes.
 pub fn is_managed(cluster: &str) -> bool {
@@ -43,7 +43,7 @@ impl DataPlane for RealPlane {
         let placed = |node: &NodeStatus| PlacedNode {
             node: node.node,
             address: node.address.map_or(Ipv4Addr::UNSPECIFIED, |address| *address.ip()),
-            is_well: node.state == NodeState::Running && node.lags == 0,
+            is_well: node.state == NodeState::Running && node.stale_records == 0,
             is_here: node.machine.is_none(),
         };
         Some(status.nodes.iter().map(placed).collect())
@@ -55,7 +55,7 @@ impl DataPlane for RealPlane {
         requested: Option<Ipv4Addr>,
         promised: &[Ipv4Addr],
     ) -> Result<Ipv4Addr, DataPlaneError> {
-        let wrap = if requested.is_some() { DataPlaneError::Refused } else { DataPlaneError::Failed };
+        let wrap = if requested.is_some() { refused } else { failed };
         self.0.find_address(cluster, requested, promised).map_err(wrap)
     }
 
@@ -130,23 +130,23 @@ impl DataPlane for RealPlane {
     }
 
     fn certificate_in(&self, image: &str) -> Result<Option<String>, DataPlaneError> {
-        self.backups().certificate_in(image).map_err(DataPlaneError::Failed)
+        self.backups().certificate_in(image).map_err(failed)
     }
 
     fn copy_image(&self, id: &str, origin: BackupOrigin) -> Result<BackupInfo, DataPlaneError> {
-        self.backups().copy_for(id, origin).map_err(DataPlaneError::Failed)
+        self.backups().copy_for(id, origin).map_err(failed)
     }
 
     fn delete_image(&self, id: &str, at: u64) -> Result<BackupInfo, DataPlaneError> {
-        self.backups().delete_at(id, at).map_err(DataPlaneError::Failed)
+        self.backups().delete_at(id, at).map_err(failed)
     }
 
     fn undelete_image(&self, id: &str) -> Result<BackupInfo, DataPlaneError> {
-        self.backups().undelete(id).map_err(DataPlaneError::Failed)
+        self.backups().undelete(id).map_err(failed)
     }
 
     fn keep_image(&self, id: &str, forever: bool) -> Result<BackupInfo, DataPlaneError> {
-        self.backups().keep(id, forever).map_err(DataPlaneError::Failed)
+        self.backups().keep(id, forever).map_err(failed)
     }
 
     fn govern(&self, clusters: &[String]) {
@@ -154,17 +154,10 @@ impl DataPlane for RealPlane {
     }
 }
 
-fn refused(refusal: Refusal) -> DataPlaneError {
-    DataPlaneError::Refused(message(refusal))
+fn refused(error: impl std::error::Error) -> DataPlaneError {
+    DataPlaneError::Refused(error.to_string())
 }
 
-fn failed(refusal: Refusal) -> DataPlaneError {
-    DataPlaneError::Failed(message(refusal))
-}
-
-fn message(refusal: Refusal) -> String {
-    match refusal {
-        Refusal::Exists => "a cluster with this name exists already".to_owned(),
-        Refusal::Failed(message) => message,
-    }
+fn failed(error: impl std::error::Error) -> DataPlaneError {
+    DataPlaneError::Failed(error.to_string())
 }

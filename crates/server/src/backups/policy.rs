@@ -6,6 +6,7 @@ use serde::Deserialize;
 
 use super::BucketConfig;
 
+use crate::config::ConfigError;
 use crate::control::{BackupInfo, BackupReason, BackupState};
 
 const DAY: u64 = 24 * 3600;
@@ -32,10 +33,10 @@ impl Default for BackupPolicy {
 }
 
 impl BackupPolicy {
-    /// Returns a message if a value is invalid.
-    pub(crate) fn problem(&self) -> Option<String> {
+    /// Returns the section's first error.
+    pub(crate) fn problem(&self) -> Option<ConfigError> {
         let days = self.retention_days;
-        (!(7..=379).contains(&days)).then(|| format!("backups.retention_days is 7 to 379, not {days}"))
+        (!(7..=379).contains(&days)).then_some(ConfigError::RetentionDays(days))
     }
 
     /// Returns the reason for a backup of a cluster, if one is due.
@@ -53,7 +54,7 @@ impl BackupPolicy {
         if own().next().is_none() {
             return Some(BackupReason::Activated);
         }
-        // One that is from the future was made before the clock was set right, and says nothing of today.
+        // A backup from the future was made with a wrong clock, so it doesn't count as recent.
         let is_recent = |info: &BackupInfo| now.abs_diff(info.created) < u64::from(self.every_hours) * 3600;
         if own().any(is_recent) { None } else { Some(BackupReason::Scheduled) }
     }

@@ -10,7 +10,7 @@ use strongroom_model::{Blob, CloudHsmOptions, HsmType, NodeId, Profile, UserName
 use super::backup::{BackupCommand, BackupInfo, Restored, UnservedCluster, VerifiedBackup};
 use super::fault_plan::{FaultPlanCommand, FaultPlanStatus, MonitorStatus, RecordedCalls};
 use crate::audit::AuditHead;
-use crate::{Invited, StoreSettings};
+use crate::{DaemonError, Invited, StoreSettings};
 
 pub use strongroom_cluster::Certificates as ClusterCertificates;
 
@@ -284,7 +284,7 @@ pub struct NodeStatus {
     pub requests: u64,
     /// The number of users and policies that it has in an older version than the cluster. Under the profile `cloudhsm` they
     /// don't catch up by themselves.
-    pub lags: u64,
+    pub stale_records: u64,
     /// Its TCP address, if it has one.
     pub address: Option<SocketAddrV4>,
     /// The host name of its machine, if another one serves it. Its connections, requests and faults are known only there.
@@ -298,8 +298,8 @@ pub enum NodeState {
     Running,
     /// A fault has stopped it.
     Stopped,
-    /// A fault has disconnected it from its cluster.
-    Cut,
+    /// A fault has disconnected it from its cluster. Commands print this as `cut`.
+    Disconnected,
 }
 
 impl fmt::Display for NodeState {
@@ -307,18 +307,27 @@ impl fmt::Display for NodeState {
         f.write_str(match self {
             Self::Running => "running",
             Self::Stopped => "stopped",
-            Self::Cut => "cut",
+            Self::Disconnected => "cut",
         })
     }
 }
 
-/// Why the daemon didn't carry out a request.
+/// A [`DaemonError`] as the control socket sends it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Refusal {
     /// A cluster with this name exists. It wasn't changed.
     Exists,
     /// The message for the user: what failed, why, and what to do.
     Failed(String),
+}
+
+impl From<DaemonError> for Refusal {
+    fn from(error: DaemonError) -> Self {
+        match error {
+            DaemonError::Exists => Self::Exists,
+            error => Self::Failed(error.to_string()),
+        }
+    }
 }
 
 /// A message after the version of the protocol, which is first in all versions.

@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use serde_json::Value;
 
+use crate::root;
 use crate::step::{Failure, announce, cargo, took};
 
 /// A compiled program that holds tests.
@@ -68,10 +69,14 @@ pub(crate) fn test_programs(build: &mut Command) -> Result<Vec<TestProgram>, Fai
 
 /// Has cargo lint the crates of the workspace while it compiles them.
 pub(crate) fn with_lints(command: &mut Command) -> &mut Command {
-    // Clippy compiles as rustc does. `cargo clippy` would only check, which takes a second pass through every dependency.
-    command.env("RUSTC_WORKSPACE_WRAPPER", "clippy-driver");
-    // Nobody edits between a build and its tests, so data for the next build would be written in vain.
-    command.env("CARGO_INCREMENTAL", "0")
+    command.env("RUSTC_WORKSPACE_WRAPPER", root().join("xtask/rustc.sh"));
+    // Nobody edits between a build and its tests, so data for the next build would be written in vain. Panics name their line
+    // without debug information.
+    command.envs([
+        ("CARGO_INCREMENTAL", "0"),
+        ("CARGO_PROFILE_DEV_CODEGEN_UNITS", "1"),
+        ("CARGO_PROFILE_DEV_DEBUG", "0"),
+    ])
 }
 
 /// The program that an artefact is, if it holds tests. Benchmarks don't.

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
-use common::{Model, acknowledged, be_writer, changes, copy_dir, copy_store, spawn_writer, commit_marker};
+use common::{Model, acknowledged, be_writer, changes, commit_marker, copy_dir, copy_store, spawn_writer};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use strongroom_store::{Revision, SledStore, Store, StoreError};

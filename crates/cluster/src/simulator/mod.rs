@@ -20,7 +20,7 @@
 //! Keys, salts and ids are random and don't depend on the seed. They influence no decision, so a seed always leads to the same
 //! steps.
 //!
-//! A seed has 1 to 6 nodes, three programs, and one of the profiles. `cargo test --release -p strongroom-cluster simulator` runs
+//! A seed has 1 to 6 nodes, three programs, and one of the profiles. `cargo test --release -p strongroom-cluster --test simulator` runs
 //! 10,000 seeds, and checks that the simulator finds each fault of `planted.rs` within 500. A failure prints the seed, the step and
 //! the broken rule. `examples/simulate.rs` runs more seeds, shows the steps of one, or plants one fault.
 //!
@@ -49,8 +49,6 @@ mod seeded_rng;
 mod sessions;
 mod sim_etcd;
 mod sim_store;
-#[cfg(test)]
-mod tests;
 mod users;
 mod view;
 mod world;

@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::*;
+use strongroom_cluster::simulator::{Failure, Planted, Settings, Tally, run};
 
 const SEEDS: u64 = 10_000;
 /// The number of seeds within which the simulator must find a planted fault.

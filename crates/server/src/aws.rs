@@ -1,5 +1,6 @@
 //! The AWS API in the daemon: its configuration, its records, its server, and the thread that makes and removes nodes.
 
+use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -8,10 +9,10 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use serde::de::{Deserializer, Error as _};
-use strongroom_aws::{ApiConfig, ApiServer, Service};
+use strongroom_aws::{ApiConfig, ApiServer, Service, StartError};
 use strongroom_control_plane::resources::{ResourceConfig, ResourceManager, SystemClock};
 use strongroom_kms::{Kms, KmsConfig, ProxyAddress};
-use strongroom_store::{SledStore, Store, StoreError, StoreFollower};
+use strongroom_store::{RecordsError, SledStore, Store, StoreError, StoreFollower};
 use toml::{Table, Value};
 
 use crate::data_plane::RealPlane;
@@ -27,6 +28,21 @@ const OF_KMS: &str = "xks_proxies";
 /// The members of `[aws]` that configure [`ResourceConfig`]. The others configure [`ApiConfig`].
 const OF_RESOURCES: [&str; 5] =
     ["transition_delay_seconds", "hsms_per_account", "clusters_per_account", "limit_error", "regions"];
+
+/// Why the AWS APIs can't be served.
+#[derive(Debug, thiserror::Error)]
+pub enum AwsError {
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error(transparent)]
+    Records(#[from] RecordsError),
+    #[error(transparent)]
+    Server(#[from] StartError),
+    #[error(transparent)]
+    ProxyAuthorities(#[from] https::CaFileError),
+    #[error(transparent)]
+    Thread(#[from] io::Error),
+}
 
 /// `[aws]` in the daemon's configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -101,10 +117,6 @@ impl Aws {
         if config.is_none() && !path.exists() && stores.is_none() {
             return Ok(None);
         }
-        let problem = |error: &dyn std::fmt::Display| ServeError::Aws {
-            path: path.clone(),
-            problem: error.to_string(),
-        };
         if let Some(stores) = &stores {
             // Other machines use the records and the clusters together.
             daemon.share_managed().map_err(ServeError::Etcd)?;
@@ -116,11 +128,12 @@ impl Aws {
         let rules = config.as_ref().map(|config| config.resources.clone()).unwrap_or_default();
         let plane = Arc::new(RealPlane::new(daemon));
         let resources = ResourceManager::open(Arc::clone(&store), plane, Arc::new(SystemClock), rules)
-            .map_err(|error| problem(&error))?;
+            .map_err(|error| ServeError::aws(&path, error))?;
         let resources = Arc::new(resources);
         let followed = Arc::clone(&resources);
-        let catch_up = move || followed.catch_up().map_err(|error| error.to_string());
-        let mut followers = vec![StoreFollower::start(&store, catch_up).map_err(|error| problem(&error))?];
+        let catch_up = move || followed.catch_up();
+        let mut followers =
+            vec![StoreFollower::start(&store, catch_up).map_err(|error| ServeError::aws(&path, error))?];
         let (running, worker) = channel();
         let (mut kms, mut server) = (None, None);
         if let Some(config) = config {
@@ -128,14 +141,18 @@ impl Aws {
             followers.push(follower);
             let cloudhsm = Arc::<ResourceManager>::clone(&resources);
             let services: Vec<Arc<dyn Service>> = vec![cloudhsm, Arc::<Kms>::clone(&opened)];
-            let started = ApiServer::start(config.api, services).map_err(|error| problem(&error))?;
+            let started =
+                ApiServer::start(config.api, services).map_err(|error| ServeError::aws(&path, error))?;
             tracing::info!("serving the AWS APIs of CloudHSM and KMS at http://{}", started.local_addr());
             let (of_kms, running) = (Arc::clone(&opened), running.clone());
             let run = move || {
                 let _running = running;
                 of_kms.run();
             };
-            std::thread::Builder::new().name("kms".to_owned()).spawn(run).map_err(|error| problem(&error))?;
+            std::thread::Builder::new()
+                .name("kms".to_owned())
+                .spawn(run)
+                .map_err(|error| ServeError::aws(&path, error))?;
             (kms, server) = (Some(opened), Some(started));
         }
         let manager = Arc::clone(&resources);
@@ -146,7 +163,7 @@ impl Aws {
         std::thread::Builder::new()
             .name("aws-hsms".to_owned())
             .spawn(run)
-            .map_err(|error| problem(&error))?;
+            .map_err(|error| ServeError::aws(&path, error))?;
         Ok(Some(Self {
             followers: followers.into_iter().flatten().collect(),
             resources,
@@ -184,10 +201,7 @@ fn open_records(daemon: &Daemon, name: &'static str, path: &Path) -> Result<Arc<
         Some(stores) => stores.records_from(name, path),
         None => {
             let store = SledStore::open(path);
-            let store = store.map_err(|error| ServeError::Aws {
-                path: path.to_owned(),
-                problem: with_remedy(error, path).to_string(),
-            })?;
+            let store = store.map_err(|error| ServeError::aws(path, with_remedy(error, path)))?;
             Ok(Arc::new(store))
         }
     }
@@ -216,10 +230,9 @@ fn open_kms(
     config: &AwsConfig,
 ) -> Result<(Arc<Kms>, Option<StoreFollower>), ServeError> {
     let path = home.kms();
-    let problem = |problem: String| ServeError::Aws { path: path.clone(), problem };
     let store = open_records(daemon, KMS, &path)?;
     let proxies = config.xks_proxies.iter().map(XksProxy::read).collect::<Result<_, _>>();
-    let proxies = proxies.map_err(|error| problem(error.to_string()))?;
+    let proxies = proxies.map_err(|error| ServeError::aws(&path, error))?;
     let kms_config = KmsConfig {
         regions: config.resources.regions.clone(),
         transition_delay_seconds: config.resources.transition_delay_seconds,
@@ -229,10 +242,10 @@ fn open_kms(
     let clusters = Arc::new(KmsClusters::new(daemon, resources));
     let clock = Arc::new(KmsClock(Arc::clone(daemon)));
     let kms = Kms::open(Arc::clone(&store), clusters, clock, daemon.kms_key(), kms_config);
-    let kms = Arc::new(kms.map_err(|error| problem(error.to_string()))?);
+    let kms = Arc::new(kms.map_err(|error| ServeError::aws(&path, error))?);
     let followed = Arc::clone(&kms);
-    let catch_up = move || followed.catch_up().map_err(|error| error.to_string());
-    let follower = StoreFollower::start(&store, catch_up).map_err(|error| problem(error.to_string()))?;
+    let catch_up = move || followed.catch_up();
+    let follower = StoreFollower::start(&store, catch_up).map_err(|error| ServeError::aws(&path, error))?;
     Ok((kms, follower))
 }
 

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use crate::authorities::AuthorityError;
+use crate::aws::AwsError;
 use crate::backups::BucketError;
 use crate::cluster_service::ServiceError;
 use crate::config::ConfigError;
@@ -116,7 +117,7 @@ pub enum ServeError {
         /// The directory of its records.
         path: PathBuf,
         /// The error, and what to do.
-        problem: String,
+        problem: Box<AwsError>,
     },
     /// The XKS proxy can't be served.
     #[error("the XKS proxy at {address}: {problem}")]
@@ -150,6 +151,10 @@ fn remedy(error: &io::Error) -> &'static str {
 }
 
 impl ServeError {
+    pub(crate) fn aws(path: &Path, problem: impl Into<AwsError>) -> Self {
+        Self::Aws { path: path.to_owned(), problem: Box::new(problem.into()) }
+    }
+
     pub(crate) fn io(action: &'static str, path: &Path, error: impl Into<io::Error>) -> Self {
         Self::Io { action, path: path.to_owned(), error: error.into() }
     }

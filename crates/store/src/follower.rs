@@ -1,5 +1,6 @@
 //! The thread that applies other daemons' commits to [`Records`](crate::Records) while no call does.
 
+use std::fmt::Display;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -25,9 +26,9 @@ impl StoreFollower {
     /// # Errors
     ///
     /// Those of the system.
-    pub fn start(
+    pub fn start<T, E: Display>(
         store: &Arc<dyn Store>,
-        catch_up: impl Fn() -> Result<(), String> + Send + 'static,
+        catch_up: impl Fn() -> Result<T, E> + Send + 'static,
     ) -> io::Result<Option<Self>> {
         let Some(shared) = store.shared() else { return Ok(None) };
         let attempt = move || {

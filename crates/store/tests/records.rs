@@ -47,7 +47,7 @@ fn machines() -> [(Arc<Records<Counters>>, Option<StoreFollower>); 2] {
         let store = etcd.store(number);
         let records = Arc::new(Records::open(Arc::clone(&store), Counters::default()).unwrap());
         let followed = Arc::clone(&records);
-        let catch_up = move || followed.catch_up().map(drop).map_err(|error| error.to_string());
+        let catch_up = move || followed.catch_up();
         (records, StoreFollower::start(&store, catch_up).unwrap())
     })
 }

@@ -111,7 +111,7 @@ fn faults_are_made_shown_and_ended() {
     assert!(nodes(&listed).contains(&well), "faults end with the daemon: {listed}");
 }
 
-/// Under `cloudhsm` a node that was away goes on with the password that it knew.
+/// Under `cloudhsm` a node that was disconnected goes on with the password that it knew.
 #[test]
 fn a_new_password_stays_written_down_though_a_node_has_missed_it() {
     let cluster = Cluster::builder().profile("cloudhsm").crypto_user("app", "first-secret").start();

@@ -121,7 +121,7 @@ fn records_and_deletions_reach_other_machines() {
         let store = etcd.store(number);
         let records = Arc::new(Records::open(Arc::clone(&store), State::default()).unwrap());
         let followed = Arc::clone(&records);
-        let catch_up = move || followed.catch_up().map(drop).map_err(|error| error.to_string());
+        let catch_up = move || followed.catch_up();
         (records, StoreFollower::start(&store, catch_up).unwrap())
     };
     let [(one, _one), (two, _two)] = [1, 2].map(open);

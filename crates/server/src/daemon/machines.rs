@@ -185,8 +185,7 @@ pub(super) fn share_backups(
         .share(Arc::clone(&store), Arc::<SharedStores>::clone(stores))
         .map_err(|error| MachinesError::Backups(Box::new(error)))?;
     let followed = Arc::clone(backups);
-    StoreFollower::start(&store, move || followed.catch_up().map_err(|error| error.to_string()))
-        .map_err(MachinesError::Follower)
+    StoreFollower::start(&store, move || followed.catch_up()).map_err(MachinesError::Follower)
 }
 
 /// Puts new clusters of a home directory into etcd. The daemon must not run: [`Daemon::use_etcd`] is for one that does.

@@ -37,8 +37,7 @@ impl SharedStores {
         let store = self.records(name).map_err(MachinesError::Store)?;
         if local.exists() {
             let moved = SledStore::open(local).and_then(|local| copy_missing(&local, &*store));
-            let count = moved
-                .map_err(|error| ServeError::Aws { path: local.to_owned(), problem: error.to_string() })?;
+            let count = moved.map_err(|error| ServeError::aws(local, error))?;
             tracing::info!("moved {count} records from {} to etcd", local.display());
         }
         remove(local).map_err(|error| ServeError::io("remove", local, error))?;

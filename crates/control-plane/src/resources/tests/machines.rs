@@ -37,7 +37,7 @@ impl Machines {
         };
         let manager = Arc::new(ResourceManager::open(Arc::clone(&store), plane, clock, config).unwrap());
         let followed = Arc::clone(&manager);
-        let catch_up = move || followed.catch_up().map_err(|error| error.to_string());
+        let catch_up = move || followed.catch_up();
         let follower = StoreFollower::start(&store, catch_up).unwrap().expect("a store that is shared");
         Machine { _follower: follower, manager }
     }

@@ -276,7 +276,7 @@ impl Inner {
         self.marker.record(state)
     }
 
-    /// Makes sled's data durable, which sled's own flush doesn't do (sled issue 1351).
+    /// Makes the data durable: after the database has emptied its buffers, its files still need an `fsync`.
     fn flush_data(&mut self) -> io::Result<()> {
         #[cfg(test)]
         self.hooks.before_flush(&self.marker)?;

@@ -5,6 +5,8 @@ use std::io::{self, IsTerminal, Write};
 use rustix::termios::tcgetwinsize;
 use serde_json::Value;
 use strongroom_model::DateTime;
+use strongroom_text::is_hidden;
+pub(crate) use strongroom_text::visible;
 
 use crate::failure::{ErrorCode, Failure};
 
@@ -183,34 +185,6 @@ fn shown(cell: &str) -> String {
         text.push_str("...");
     }
     text
-}
-
-/// Escapes the characters that a terminal obeys instead of showing them. Other users choose names and labels, and could change what
-/// a line seems to say.
-pub(crate) fn visible(text: &str) -> String {
-    let plain = |character: char| match is_hidden(character) {
-        true => character.escape_default().to_string(),
-        false => character.to_string(),
-    };
-    text.chars().map(plain).collect()
-}
-
-/// Returns whether a character has no shape of its own: controls, and the format characters of Unicode, which are invisible or change
-/// the direction of the text after them.
-fn is_hidden(character: char) -> bool {
-    character.is_control()
-        || matches!(
-            character,
-            '\u{ad}'
-                | '\u{61c}'
-                | '\u{180e}'
-                | '\u{200b}'..='\u{200f}'
-                | '\u{2028}'..='\u{202e}'
-                | '\u{2060}'..='\u{206f}'
-                | '\u{feff}'
-                | '\u{fff9}'..='\u{fffb}'
-                | '\u{e0000}'..='\u{e007f}'
-        )
 }
 
 /// Formats a time for people, in UTC.

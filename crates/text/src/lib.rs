@@ -4,7 +4,9 @@
 #![forbid(unsafe_code)]
 
 mod encoding;
+mod hidden;
 mod pem;
 
 pub use encoding::{Encoding, NotText, decode};
+pub use hidden::{is_hidden, visible};
 pub use pem::{Block, blocks, is_der, objects};

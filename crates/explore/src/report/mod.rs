@@ -1,0 +1,197 @@
+//! The report of an exploration. Its members are those of the JSON report, which scripts read.
+//!
+//! Every text in it can come from the command or its keys, so each form of the report escapes them.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{FailureKind, Plan, RunResult};
+
+/// What an exploration has found.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Report {
+    /// Whether all plans have run.
+    pub complete: bool,
+    /// The command, quoted for a shell.
+    pub command: String,
+    /// The folder with the results.
+    pub out: String,
+    /// The command line that shows a finding again, without the finding's name: `strongroom explore --replay`.
+    pub replay: String,
+    /// The file with known findings, which needn't exist.
+    pub known_file: String,
+    /// How long the exploration took.
+    pub seconds: f64,
+    /// The command without faults.
+    pub baseline: BaselineReport,
+    /// The numbers of plans, runs and findings.
+    pub counts: Counts,
+    /// The findings, the worst first. Known and unconfirmed ones come last.
+    pub findings: Vec<Finding>,
+    /// Sentences about what is suspicious, but no finding.
+    pub hints: Vec<String>,
+    /// Sentences about what couldn't be compared or tried, and what to change.
+    pub notes: Vec<String>,
+    /// What `strongroom trace summary` advises for the baseline.
+    pub advice: Vec<String>,
+    /// What the command used.
+    pub coverage: Coverage,
+    /// The runs, in the order of their plans.
+    pub runs: Vec<Run>,
+    /// The plans that haven't run.
+    pub left: Vec<Plan>,
+}
+
+/// The command without faults.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct BaselineReport {
+    /// How long it takes.
+    pub seconds: f64,
+    /// How many calls it makes.
+    pub calls: usize,
+    /// Whether it makes the same calls each time.
+    pub same_calls: bool,
+    /// What it prints. The key is the test, with `--test`, and otherwise empty.
+    #[serde(skip)]
+    pub printed: BTreeMap<String, Printed>,
+}
+
+/// The numbers of an exploration.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Counts {
+    /// All plans.
+    pub plans: usize,
+    /// The plans that have run.
+    pub runs: usize,
+    /// The plans that haven't.
+    pub left: usize,
+    /// The findings that are confirmed and not known. They decide the exit code.
+    pub findings: usize,
+    /// The known findings.
+    pub known: usize,
+    /// The number of runs with each result that occurred.
+    pub results: BTreeMap<RunResult, usize>,
+}
+
+/// Something that goes wrong, with all runs that show it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Finding {
+    /// A hash of the function, the failure and the result of its first run. It stays the same between commits.
+    pub id: String,
+    /// Its name in this report: `F1`, `F2` and so on.
+    pub name: String,
+    /// The kind of finding.
+    pub result: RunResult,
+    /// What goes wrong, as a clause: `exit code 0, but C_GenerateRandom never succeeded`.
+    pub reason: String,
+    /// Whether it happened again with no other run beside it. False only if the time ended before that.
+    pub confirmed: bool,
+    /// The reason in the file of known findings, if it's there.
+    pub known: Option<String>,
+    /// The calls of its runs, each once: `C_Sign #2`.
+    pub calls: Vec<String>,
+    /// The failures of its runs, each once.
+    pub failures: Vec<FailureKind>,
+    /// The fault plan of its first run, as TOML with comments.
+    pub plan: String,
+    /// The paths of its plan, output, recording and differences.
+    pub files: Vec<String>,
+    /// The places of its runs in [`Report::runs`]. There is at least one, and the first is the example.
+    pub runs: Vec<usize>,
+}
+
+/// A run of the command with a fault.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Run {
+    /// A hash of the function, the failure and the result.
+    pub id: String,
+    /// The plan.
+    #[serde(flatten)]
+    pub plan: Plan,
+    /// What the run showed.
+    pub result: RunResult,
+    /// Why, as a clause. It's empty if there is nothing to say.
+    pub reason: String,
+    /// The name of the finding that the run belongs to.
+    pub finding: Option<String>,
+    /// How long the command ran.
+    pub seconds: f64,
+    /// Its exit code; `None` if a signal or the time limit ended it.
+    pub exit_code: Option<i32>,
+    /// How many calls it made.
+    pub calls: usize,
+    /// How many tests failed, with `--results`.
+    pub failed_tests: Option<usize>,
+    /// What only the page shows.
+    #[serde(skip)]
+    pub detail: Detail,
+}
+
+/// What a person needs to understand a run.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Detail {
+    /// What the command printed.
+    pub printed: Printed,
+    /// Clauses that say how the run differs from the baseline: `contract.sig is empty`.
+    pub differences: Vec<String>,
+    /// What `--check` printed, if it failed.
+    pub check: Option<Printed>,
+    /// What the next run without a fault printed, if it failed.
+    pub second_run: Option<Printed>,
+    /// Some calls before and after the fault, in their order.
+    pub calls: Vec<ShownCall>,
+}
+
+/// What a program printed, shortened to some kilobytes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Printed {
+    /// Its standard output.
+    pub stdout: String,
+    /// Its standard error.
+    pub stderr: String,
+}
+
+/// A call of a run.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ShownCall {
+    /// Its place in the run's recording, from 1. Calls between two that are shown can be left out.
+    pub line: usize,
+    /// Its function.
+    pub function: String,
+    /// Its mechanism and the label of its key, as far as it has them.
+    pub subject: String,
+    /// Its return code.
+    pub result: String,
+    /// Whether the fault happened to it.
+    pub is_fault: bool,
+}
+
+/// The functions and mechanisms that the command uses without a fault.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Coverage {
+    /// The functions, in the standard's order.
+    pub functions: Vec<Used>,
+    /// The mechanisms, by name.
+    pub mechanisms: Vec<Used>,
+    /// The functions of PKCS#11 that the command never calls.
+    pub unused_functions: Vec<String>,
+}
+
+/// A function or mechanism.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Used {
+    /// Its name.
+    pub name: String,
+    /// Its calls in the baseline.
+    pub calls: usize,
+    /// The runs in which a fault happened to one of them. With 0 it was never tried.
+    pub runs: usize,
+}
+
+impl Finding {
+    /// Reports whether the finding makes the exploration fail.
+    pub const fn is_new(&self) -> bool {
+        self.confirmed && self.known.is_none()
+    }
+}

@@ -1,0 +1,81 @@
+//! What a run can show.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// The result of a run with a fault. Reports list findings in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[expect(missing_docs, reason = "`meaning` describes each")]
+pub enum RunResult {
+    Silent,
+    Crash,
+    Hang,
+    Lasting,
+    Stuck,
+    Storm,
+    Leftover,
+    Output,
+    Error,
+    Leak,
+    Survived,
+    NotReached,
+}
+
+impl RunResult {
+    /// All results.
+    pub const ALL: [Self; 12] = [
+        Self::Silent,
+        Self::Crash,
+        Self::Hang,
+        Self::Lasting,
+        Self::Stuck,
+        Self::Storm,
+        Self::Leftover,
+        Self::Output,
+        Self::Error,
+        Self::Leak,
+        Self::Survived,
+        Self::NotReached,
+    ];
+
+    /// Returns the name in reports.
+    pub const fn name(self) -> &'static str {
+        self.row().0
+    }
+
+    /// Returns what the result means, as a clause.
+    pub const fn meaning(self) -> &'static str {
+        self.row().1
+    }
+
+    const fn row(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Silent => ("silent", "the command reports success, but its result is wrong or missing"),
+            Self::Crash => ("crash", "the command crashes"),
+            Self::Hang => ("hang", "the command doesn't end"),
+            Self::Lasting => ("lasting", "the HSM works again, but the command's calls go on failing"),
+            Self::Stuck => ("stuck", "the next run fails, although the HSM works again"),
+            Self::Storm => ("storm", "the command floods the HSM with calls"),
+            Self::Leftover => {
+                ("leftover", "the command fails and leaves something that the next run doesn't put right")
+            }
+            Self::Output => {
+                ("output", "the command reports success, but a part of its output is missing or wrong")
+            }
+            Self::Error => ("error", "the command fails, says so, and leaves nothing wrong"),
+            Self::Leak => ("leak", "the command succeeds, but leaves sessions open"),
+            Self::Survived => ("survived", "the command succeeds, and nothing is wrong"),
+            Self::NotReached => {
+                ("not-reached", "the command didn't make the call, so the fault didn't happen")
+            }
+        }
+    }
+}
+
+impl fmt::Display for RunResult {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.name())
+    }
+}

@@ -1,0 +1,43 @@
+"""`explore` finds nothing in the twelve programs when their mistakes are corrected, or in one whose calls vary."""
+
+from sandbox import Case, main
+from twelve import EC_KEY, TWELVE, build, expect_no_finding
+
+ROUND_1 = "error,outage,lost-reply,logout"
+# Failures of later rounds, each for a program that reacts to it. full.py tries all on all.
+MORE = {
+    "api_token": "code",
+    "data_key": "no-session-keys",
+    "ensure_key": "broken",
+    "invoices": "no-key",
+    "patient": "removed",
+    "server": "removed",
+    "sign_stream": "no-session-keys",
+}
+
+
+class Corrected(Case):
+    def survive(self, program):
+        failures = ",".join(filter(None, [ROUND_1, MORE.get(program.name)]))
+        report = self.explore("--failures", failures, *program.arguments("correct"))
+        expect_no_finding(report)
+        tried = {(run["function"], run["failure"]) for run in report["runs"] if run["result"] != "not-reached"}
+        self.assertIn((program.function, program.failure), tried, "the plan that shows the mistake must have run")
+
+    def test_a_program_whose_calls_vary_gets_a_note_and_no_finding(self):
+        expect_a_note_on_varying_calls(self.box, "--calls", "C_Sign*,C_GenerateRandom", "--failures", "error,logout")
+
+
+def expect_a_note_on_varying_calls(box, *options):
+    report = box.explore(*options, "--setup", EC_KEY, "--", *build("varying.c"), "correct")
+    expect_no_finding(report)
+    assert not report["baseline"]["same_calls"], report["baseline"]
+    assert any("calls" in note and "differ" in note for note in report["notes"]), report["notes"]
+    return report
+
+
+for one in TWELVE:
+    setattr(Corrected, f"test_{one.name}_has_no_finding", lambda self, program=one: self.survive(program))
+
+if __name__ == "__main__":
+    main()

@@ -1,8 +1,18 @@
 //! The failures that `explore` tries.
 
 use std::fmt;
+use std::str::FromStr;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+
+use crate::functions;
+use crate::recording::Call;
+
+/// How long [`FailureKind::Removed`] lasts.
+pub(crate) const REMOVAL: Duration = Duration::from_millis(500);
+/// How long a call takes with [`FailureKind::Slow`].
+const DELAY: Duration = Duration::from_secs(3);
 
 /// A way in which real HSMs fail. The order is that of the rounds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -55,6 +65,57 @@ impl FailureKind {
         self.row().2
     }
 
+    /// Returns how much longer a run must be allowed to take.
+    pub const fn delay(self) -> Duration {
+        if matches!(self, Self::Slow) { DELAY } else { Duration::ZERO }
+    }
+
+    /// Reports whether the failure lasts to the end of the run, so that no program can repair anything.
+    pub(crate) const fn is_permanent(self) -> bool {
+        matches!(self, Self::Outage | Self::Node | Self::Hang)
+    }
+
+    /// Reports whether only the first call of a function gets the failure.
+    pub(crate) const fn is_once_for_function(self) -> bool {
+        matches!(self, Self::Slow | Self::Node | Self::Broken | Self::Hang)
+    }
+
+    /// Returns the action of each plan that makes a call fail in this way, with its return code if it has several.
+    pub(crate) fn actions(self, call: &Call, nodes: usize) -> Vec<(Option<&'static str>, String)> {
+        let needs_login = call.uses_key() || functions::creates(&call.function);
+        let (is_possible, action) = match self {
+            Self::Error => (true, "return = \"CKR_DEVICE_ERROR\"".to_owned()),
+            Self::Outage => (true, "return = \"CKR_DEVICE_ERROR\"\nonwards = true".to_owned()),
+            Self::LostReply => {
+                (functions::changes(&call.function) && call.is_ok(), "drop = \"after\"\ntimes = 1".to_owned())
+            }
+            Self::Logout => (needs_login, "forget = \"login\"".to_owned()),
+            Self::Removed => {
+                (needs_login, format!("remove_token = true\nfor = \"{}ms\"", REMOVAL.as_millis()))
+            }
+            Self::NoSessionKeys => (call.uses_key(), "forget = \"session-keys\"".to_owned()),
+            Self::NoKey => (call.uses_key(), "forget = \"key\"".to_owned()),
+            Self::Slow => (true, format!("delay = \"{}s\"", DELAY.as_secs())),
+            Self::Code => {
+                let codes = [
+                    (true, "CKR_FUNCTION_FAILED"),
+                    (call.arguments.session.is_some(), "CKR_SESSION_HANDLE_INVALID"),
+                    (call.uses_key(), "CKR_KEY_HANDLE_INVALID"),
+                    (needs_login, "CKR_USER_NOT_LOGGED_IN"),
+                ];
+                let possible = codes.into_iter().filter(|(is_possible, _)| *is_possible);
+                return possible.map(|(_, code)| (Some(code), format!("return = \"{code}\""))).collect();
+            }
+            // The module answers a call without a node by itself.
+            Self::Node => {
+                (nodes > 1 && call.node.is_some(), format!("stop = {}", call.node.unwrap_or_default()))
+            }
+            Self::Broken => (call.node.is_some(), "drop = \"before\"\ntimes = 1".to_owned()),
+            Self::Hang => (true, "hang = \"120s\"".to_owned()),
+        };
+        Vec::from_iter(is_possible.then_some((None, action)))
+    }
+
     const fn row(self) -> (&'static str, u8, &'static str) {
         match self {
             Self::Error => ("error", 1, "this one call returns CKR_DEVICE_ERROR"),
@@ -80,5 +141,15 @@ impl FailureKind {
 impl fmt::Display for FailureKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(self.name())
+    }
+}
+
+impl FromStr for FailureKind {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let name = text.trim().replace('_', "-");
+        let found = Self::ALL.into_iter().find(|kind| kind.name().eq_ignore_ascii_case(&name));
+        found.ok_or_else(|| format!("the failures are {}", Self::ALL.map(Self::name).join(", ")))
     }
 }

@@ -1,14 +1,39 @@
 //! What `strongroom explore` decides: which calls fail, what a run shows, and what the reports say.
 //!
-//! This crate starts no process and reads no file. The command does that, in `crates/strongroom/src/commands/explore/`.
+//! A [`Planner`] makes plans from a [`Recording`]. A [`Baseline`] learns from runs without faults, and [`judge`] compares a run with
+//! it. [`findings`] groups the runs. This crate starts no process and reads no file. The command does that, in
+//! `crates/strongroom/src/commands/explore/`.
 
 #![forbid(unsafe_code)]
 
+mod baseline;
 mod catalogue;
+mod coverage;
+mod detail;
+mod findings;
+mod functions;
+mod judge;
+mod known;
+mod observation;
 mod plan;
+mod planner;
+mod recording;
 pub mod report;
 mod result;
+mod selection;
+mod test_results;
 
+pub use baseline::Baseline;
 pub use catalogue::FailureKind;
+pub use coverage::coverage;
+pub use detail::printed;
+pub use findings::{Judged, digest, findings, hints};
+pub use judge::{Expect, Verdict, judge};
+pub use known::{Known, KnownError};
+pub use observation::{Ended, Exit, FileState, Limit, Object, Observation, SecondRun, State};
 pub use plan::Plan;
+pub use planner::{MAX_CALLS, Planner, Plans};
+pub use recording::{Recording, plan_source};
 pub use result::RunResult;
+pub use selection::{Selection, function_pattern, matches};
+pub use test_results::failed_tests;

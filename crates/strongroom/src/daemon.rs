@@ -113,7 +113,8 @@ pub(crate) fn start_temporary(home: &Home, aws: Option<SocketAddr>) -> Result<(C
     launch(home, aws.map(Some), true)
 }
 
-fn launch(home: &Home, aws: AwsAddress, is_temporary: bool) -> Result<(Child, Status), Failure> {
+/// Starts the daemon as a child of this process, and waits until it serves.
+pub(crate) fn launch(home: &Home, aws: AwsAddress, is_temporary: bool) -> Result<(Child, Status), Failure> {
     home.prepare().map_err(Failure::from)?;
     let path = home.log();
     let failed =
@@ -155,7 +156,8 @@ fn launch(home: &Home, aws: AwsAddress, is_temporary: bool) -> Result<(Child, St
             ));
         }
         thread::sleep(pause);
-        pause = (pause * 2).min(Duration::from_millis(50));
+        // `explore` starts a daemon for each run, so the pause stays a small part of the time so far.
+        pause = (started.elapsed() / 10).clamp(pause, Duration::from_millis(50));
     }
 }
 

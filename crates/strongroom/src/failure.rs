@@ -72,6 +72,8 @@ error_codes! {
     Node = "SR-NODE",
     /// A fault plan has a mistake, or the daemon allows none.
     FaultPlan = "SR-FAULT-PLAN",
+    /// The command can't be explored, or there is no exploration to repeat.
+    Explore = "SR-EXPLORE",
     /// The daemon couldn't create, read or change a backup.
     Backup = "SR-BACKUP",
     /// An audit log is missing, damaged or changed.

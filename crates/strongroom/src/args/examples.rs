@@ -28,6 +28,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("fault clear", "strongroom fault clear"),
     ("trace record", "strongroom trace record > calls.jsonl"),
     ("trace summary", "strongroom trace summary calls.jsonl --human"),
+    ("trace plans", "strongroom trace plans calls.jsonl --failures error,logout"),
     ("console", "strongroom console"),
     ("store move", "strongroom store move --to home"),
     ("store accept", "strongroom store accept --cluster payments"),

@@ -8,6 +8,7 @@ mod configure;
 mod crypto;
 mod daemon;
 mod examples;
+mod explore;
 mod fault;
 mod import;
 mod key;
@@ -24,6 +25,7 @@ mod trace;
 mod up;
 mod user;
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::str::FromStr;
 
@@ -41,6 +43,7 @@ pub(crate) use crypto::{
     VerifyCommand, VerifyWhole, WholeMessage,
 };
 pub(crate) use daemon::{Serve, Status};
+pub(crate) use explore::{Choice, Expect, Explore};
 pub(crate) use fault::{FaultCommand, NodeFault};
 pub(crate) use import::{ImportCommand, ImportSoftHsm};
 pub(crate) use key::{Encoding, KeyCommand, OneKey, Share};
@@ -64,6 +67,7 @@ Examples:
   strongroom up                                   create a cluster of two nodes
   strongroom up --nodes 3 --crypto-user web       create one of three nodes with the user web
   strongroom run pytest                           run tests with a cluster that exists until they end
+  strongroom explore -- ./run-tests               find the failures of an HSM that they don't survive
   strongroom status --human                       show the clusters and their nodes
   strongroom user create --username bob --role crypto-user --password -
   strongroom key list --verbose --filter attr.label=tls
@@ -102,6 +106,14 @@ pub(crate) fn given() -> Result<Command, clap::Error> {
     Ok(Arguments::from_arg_matches(&matches)?.command)
 }
 
+/// Parses the saved command line of an exploration.
+pub(crate) fn explore(words: &[OsString]) -> Option<Explore> {
+    match Arguments::try_parse_from(words).ok()?.command {
+        Command::Explore(arguments) => Some(*arguments),
+        _ => None,
+    }
+}
+
 /// Returns the names of the commands among the words: `user create` for `user create --rloe x`.
 pub(crate) fn names_in<'w>(mut command: &clap::Command, words: impl Iterator<Item = &'w str>) -> String {
     let mut names = Vec::new();
@@ -125,6 +137,12 @@ pub(crate) enum Command {
     /// Run a command, such as a test suite, with a temporary cluster
     #[command(after_help = run::HELP)]
     Run(Run),
+    /// Find out how a command fails when its HSM fails
+    ///
+    /// Records the command's PKCS#11 calls. Then it runs the command again and again, each time with one call failing, and
+    /// reports what the command doesn't survive. On a terminal it prints text, else JSON.
+    #[command(after_help = explore::HELP)]
+    Explore(Box<Explore>),
     /// Stop the daemon; its home directory keeps clusters and keys
     Down(HomeOption),
     /// Show the daemon and its clusters

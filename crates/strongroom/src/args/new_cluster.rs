@@ -1,4 +1,4 @@
-//! The options of a new cluster, for `up` and `run`.
+//! The options of a new cluster, for `up`, `run` and `explore`.
 
 use std::path::PathBuf;
 use std::str::FromStr;

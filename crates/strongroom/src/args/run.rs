@@ -51,26 +51,30 @@ pub(crate) struct Run {
     /// Set an option of the module in client.toml, such as retry=off
     #[arg(long, value_name = "NAME=VALUE", value_parser = setting, help_heading = TESTS)]
     pub(crate) client: Vec<(String, Value)>,
+    /// Supervise the runs of a job; `strongroom explore` uses this
+    #[arg(long, hide = true)]
+    pub(crate) supervise: bool,
     /// Command to run, with its arguments
     #[arg(value_name = "COMMAND", trailing_var_arg = true)]
     pub(crate) command: Vec<OsString>,
 }
 
 /// Reads an option of client.toml. A value that isn't TOML is a text.
-fn setting(text: &str) -> Result<(String, Value), String> {
+pub(super) fn setting(text: &str) -> Result<(String, Value), String> {
     let (name, value) = text.split_once('=').ok_or("write NAME=VALUE, such as retry=off")?;
     let parsed = format!("value = {value}").parse::<Table>().ok().and_then(|mut table| table.remove("value"));
     Ok((name.trim().to_owned(), parsed.unwrap_or_else(|| value.into())))
 }
 
-/// Refuses `--home`, which all commands have. The variable is ignored, since `run` sets it for the command, which can use `run`
+/// Refuses `--home`, which all commands have, for `run` and `explore`. The variable is ignored, since `run` sets it for the command, which can use `run`
 /// itself.
 pub(super) fn check(matches: &ArgMatches) -> Result<(), clap::Error> {
     let is_named =
         |run: &ArgMatches| run.value_source("home").is_some_and(|source| source == ValueSource::CommandLine);
-    if !matches.subcommand_matches("run").is_some_and(is_named) {
+    let Some((name @ ("run" | "explore"), _)) = matches.subcommand().filter(|(_, inner)| is_named(inner))
+    else {
         return Ok(());
-    }
-    let message = "`run` makes a temporary home directory; use `up --home` for one that stays";
+    };
+    let message = format!("`{name}` makes a temporary home directory; use `up --home` for one that stays");
     Err(super::command().error(ErrorKind::ArgumentConflict, message))
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use super::HomeOption;
+use super::{Choice, HomeOption};
 
 pub(super) const HELP: &str = "\
 Examples:
@@ -35,6 +35,22 @@ pub(crate) enum TraceCommand {
         /// Print text instead of JSON
         #[arg(long)]
         human: bool,
+    },
+    /// Print a fault plan for each failure of the recorded calls
+    ///
+    /// These are the plans that `strongroom explore` tries, by default those of round 1. Without a file, it prints a line when it
+    /// has begun to record, and the plans when standard input ends. The test kits use this.
+    Plans {
+        /// Recording; - reads standard input
+        #[arg(value_name = "FILE")]
+        file: Option<PathBuf>,
+        #[command(flatten)]
+        home: HomeOption,
+        /// Name of the cluster [default: the first in client.toml]
+        #[arg(long, value_name = "NAME", conflicts_with = "file")]
+        cluster: Option<String>,
+        #[command(flatten)]
+        choice: Choice,
     },
 }
 

@@ -67,6 +67,11 @@ impl FaultPlanFile {
         self.plan.check(&inventory).map_err(|problem| wrong(&self.source, &problem))
     }
 
+    /// Returns the plan's text.
+    pub(super) fn text(&self) -> String {
+        strongroom_text::decode(&self.text).expect("the plan was parsed").to_string()
+    }
+
     /// Loads the plan for a cluster.
     pub(super) fn load(self, home: &Home, cluster: &str) -> Result<FaultPlanStatus, Failure> {
         send(home, cluster, FaultPlanCommand::Load { source: self.source, text: self.text })
@@ -79,7 +84,12 @@ fn wrong(source: &str, problem: &Problem) -> Failure {
     Failure::new(ErrorCode::FaultPlan, format!("the fault plan{named}: {problem}"))
 }
 
-fn send(home: &Home, cluster: &str, command: FaultPlanCommand) -> Result<FaultPlanStatus, Failure> {
+/// Sends a command about the fault plan of a cluster.
+pub(super) fn send(
+    home: &Home,
+    cluster: &str,
+    command: FaultPlanCommand,
+) -> Result<FaultPlanStatus, Failure> {
     let request = ControlRequest::FaultPlan { cluster: cluster.to_owned(), command };
     match call(home.path(), request).map_err(refused(ErrorCode::FaultPlan))? {
         ControlResponse::FaultPlan(status) => Ok(status),

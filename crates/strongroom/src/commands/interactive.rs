@@ -69,6 +69,7 @@ fn carry_out(sessions: &SessionManager, command: Command) -> Result<Output, Fail
     let name = match &command {
         Command::Up(_) => "up",
         Command::Run(_) => "run",
+        Command::Explore(_) => "explore",
         Command::Down(_) => "down",
         Command::Serve(_) => "serve",
         Command::Import(_) => "import",

@@ -9,6 +9,7 @@ mod configure;
 mod console;
 mod crypto;
 mod down;
+mod explore;
 mod fault;
 mod import;
 mod interactive;
@@ -38,6 +39,11 @@ use crate::session::SessionManager;
 pub(crate) fn run(sessions: &SessionManager, command: Command) -> Result<Output, Failure> {
     match command {
         Command::Up(arguments) => up::run(&arguments),
+        Command::Run(arguments) if arguments.supervise => {
+            explore::supervisor::serve();
+            Ok(Output::Nothing)
+        }
+        Command::Explore(arguments) => Ok(explore::run(*arguments)),
         Command::Run(arguments) => Ok(run::run(&arguments)),
         Command::Down(option) => down::run(&option),
         Command::Status(arguments) => status::run(&arguments),

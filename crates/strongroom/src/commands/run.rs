@@ -37,7 +37,7 @@ const NO_CLUSTER: u8 = 125;
 const NOT_EXECUTABLE: u8 = 126;
 const NOT_FOUND: u8 = 127;
 /// A shell adds this to the number of the signal that ended a command.
-const BY_SIGNAL: u8 = 128;
+pub(super) const BY_SIGNAL: u8 = 128;
 
 /// The signals that the command gets, too.
 const FORWARDED: [i32; 6] = [SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2];
@@ -95,21 +95,10 @@ impl TemporaryCluster {
             Self { daemon, _home: directory, described: Value::Null, environment: BTreeMap::new() };
         cluster.described = up::bring_up(&home, &module, &arguments.new, status)
             .map_err(|failure| daemon::explained(&home, failure))?;
-        cluster.configure(&home, &arguments.client)?;
+        configure(&home, &arguments.new.cluster, &arguments.client)?;
         cluster.watch(&home, arguments)?;
         cluster.environment = environment(&home, &cluster.described)?;
         Ok(cluster)
-    }
-
-    /// Sets options of the module.
-    fn configure(&self, home: &Home, options: &[(String, toml::Value)]) -> Result<(), Failure> {
-        let name = self.described["cluster"].as_str().unwrap_or_default();
-        for (option, value) in options {
-            client_config::set(home, name, option, value.clone())?;
-            let checked = Config::from_file(&home.client_config());
-            checked.map_err(|error| Failure::from(error).after(&format!("--client set {option}")))?;
-        }
-        Ok(())
     }
 
     /// Starts the console and the server for metrics, as far as they are wanted.
@@ -198,6 +187,20 @@ impl Drop for TemporaryCluster {
     }
 }
 
+/// Sets options of the module.
+pub(super) fn configure(
+    home: &Home,
+    cluster: &str,
+    options: &[(String, toml::Value)],
+) -> Result<(), Failure> {
+    for (option, value) in options {
+        client_config::set(home, cluster, option, value.clone())?;
+        let checked = Config::from_file(&home.client_config());
+        checked.map_err(|error| Failure::from(error).after(&format!("--client set {option}")))?;
+    }
+    Ok(())
+}
+
 /// The folder for home directories: that for temporary files, unless sockets below it would have too long paths.
 fn folder() -> PathBuf {
     let usual = env::temp_dir();
@@ -205,7 +208,7 @@ fn folder() -> PathBuf {
 }
 
 /// Returns the variables by which `strongroom` and common clients find the cluster.
-fn environment(home: &Home, described: &Value) -> Result<BTreeMap<&'static str, String>, Failure> {
+pub(super) fn environment(home: &Home, described: &Value) -> Result<BTreeMap<&'static str, String>, Failure> {
     let text = |name: &str| described[name].as_str().unwrap_or_default().to_owned();
     let module = text("module");
     let mut variables = BTreeMap::from([

@@ -1,6 +1,7 @@
 //! `strongroom trace ...`.
 
 mod advice;
+mod plans;
 mod summary;
 
 use std::fs::File;
@@ -10,7 +11,7 @@ use std::thread;
 use std::time::Duration;
 
 use strongroom_server::Home;
-use strongroom_server::control::{ControlRequest, ControlResponse, call};
+use strongroom_server::control::{ControlRequest, ControlResponse, RecordedCalls, call};
 
 use super::node::select;
 use crate::args::TraceCommand;
@@ -31,6 +32,11 @@ pub(crate) fn run(command: &TraceCommand) -> Result<Output, Failure> {
             let (home, cluster) = select(home, cluster.as_deref())?;
             record(&home, &cluster)
         }
+        TraceCommand::Plans { file: Some(file), choice, .. } => plans::of_file(file, choice),
+        TraceCommand::Plans { file: None, home, cluster, choice } => {
+            let (home, cluster) = select(home, cluster.as_deref())?;
+            plans::of_cluster(&home, &cluster, choice)
+        }
         TraceCommand::Summary { file, human } => {
             let summary = read(file)?;
             Ok(if *human { Output::Text(summary.text()) } else { Output::Data(summary.json()) })
@@ -42,12 +48,7 @@ pub(crate) fn run(command: &TraceCommand) -> Result<Output, Failure> {
 fn record(home: &Home, cluster: &str) -> Result<Output, Failure> {
     let mut from = None;
     loop {
-        let request = ControlRequest::Calls { cluster: cluster.to_owned(), from };
-        let ControlResponse::Calls(calls) =
-            call(home.path(), request).map_err(refused(ErrorCode::NoCluster))?
-        else {
-            return Err(daemon::unexpected());
-        };
+        let calls = fetch(home, cluster, from)?;
         if calls.lost > 0 {
             let message = format!(
                 "{} calls were lost, because they came faster than this could print them",
@@ -70,6 +71,28 @@ fn record(home: &Home, cluster: &str) -> Result<Output, Failure> {
         from = Some(calls.next);
         thread::sleep(PAUSE);
     }
+}
+
+/// Begins to record, or goes on, and returns calls from a number on.
+fn fetch(home: &Home, cluster: &str, from: Option<u64>) -> Result<RecordedCalls, Failure> {
+    let request = ControlRequest::Calls { cluster: cluster.to_owned(), from };
+    match call(home.path(), request).map_err(refused(ErrorCode::NoCluster))? {
+        ControlResponse::Calls(calls) => Ok(calls),
+        _ => Err(daemon::unexpected()),
+    }
+}
+
+/// Returns what `trace summary` advises for the lines of a recording.
+pub(super) fn advice_for(recording: &[u8]) -> Vec<String> {
+    let mut summary = Summary::default();
+    for (line, number) in recording.split(|byte| *byte == b'\n').zip(1..) {
+        // A killed process leaves half a line.
+        let _ = summary.add(number, line);
+    }
+    advice::advice(&summary)
+        .into_iter()
+        .map(|advice| format!("{} {}", advice.finding, advice.instead))
+        .collect()
 }
 
 fn read(path: &Path) -> Result<Summary, Failure> {

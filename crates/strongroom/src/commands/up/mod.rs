@@ -22,6 +22,7 @@ use strongroom_server::control::{
 };
 use strongroom_server::{Home, use_etcd};
 
+use super::explore::own_clusters;
 use super::fault::FaultPlanFile;
 use crate::args::{self, CryptoUser, NewCluster};
 use crate::daemon::{self, refused};
@@ -131,11 +132,22 @@ pub(super) fn bring_up(
             plan.check_for_new(&new.cluster, new.nodes.unwrap_or(DEFAULT_NODES))?;
         }
         create(new, home, &mut secrets)?;
+        own_clusters::adopt(home, &new.cluster)?;
         status = daemon::status(home)?.ok_or_else(daemon::unexpected)?;
     }
     if let Some(plan) = plan {
         plan.load(home, &new.cluster)?;
     }
+    put_to_use(home, module, new, status)
+}
+
+/// Applies the options that end with the daemon to a cluster that exists, and describes how to use it.
+pub(super) fn put_to_use(
+    home: &Home,
+    module: &Path,
+    new: &NewCluster,
+    mut status: Status,
+) -> Result<Value, Failure> {
     if new.capacity.is_some() {
         let request = ControlRequest::LimitCapacity { cluster: new.cluster.clone(), hsm_type: new.capacity };
         call(home.path(), request).map_err(refused(ErrorCode::FaultPlan))?;
@@ -147,6 +159,7 @@ pub(super) fn bring_up(
     }
     let slot = client_config::update(home, &status.clusters, &new.cluster)?;
     let cluster = find(&status, &new.cluster).ok_or_else(daemon::unexpected)?;
+    let secrets = Secrets::load(home)?;
     let secrets = secrets.of(&cluster.name);
     let mut described = describe(home, module, slot, cluster, secrets, status.pid);
     described["aws_endpoint"] = super::status::aws_endpoint(&status);

@@ -1,0 +1,135 @@
+//! Compares the token and the files after a run.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use super::{Difference, keep_common, tally};
+use crate::{FileState, Object, State};
+
+/// The objects and files that all baselines leave.
+#[derive(Clone, Debug)]
+pub(crate) struct ExpectedState {
+    /// The objects whose labels are always the same.
+    objects: BTreeMap<Object, usize>,
+    /// How many objects of each class there are. Some programs give their keys random labels.
+    classes: BTreeMap<&'static str, RangeInclusive<usize>>,
+    /// The files with the smallest size that they had, and with their hash if it's always the same.
+    files: BTreeMap<String, FileState>,
+}
+
+impl ExpectedState {
+    pub(super) fn new(state: &State) -> Self {
+        let results = state.files.iter().filter(|(path, _)| !is_log(path));
+        Self {
+            objects: tally(state.objects.iter().cloned()),
+            classes: classes(state).into_iter().map(|(class, count)| (class, count..=count)).collect(),
+            files: results.map(|(path, file)| (path.clone(), *file)).collect(),
+        }
+    }
+
+    pub(super) fn add(&mut self, state: &State) {
+        keep_common(&mut self.objects, &tally(state.objects.iter().cloned()));
+        let counts = classes(state);
+        for class in counts.keys() {
+            self.classes.entry(class).or_insert(0..=0);
+        }
+        for (class, range) in &mut self.classes {
+            let count = counts.get(class).copied().unwrap_or_default();
+            *range = count.min(*range.start())..=count.max(*range.end());
+        }
+        self.files.retain(|path, file| {
+            let Some(other) = state.files.get(path) else { return false };
+            *file = FileState {
+                size: file.size.min(other.size),
+                hash: file.hash.filter(|_| file.hash == other.hash),
+            };
+            true
+        });
+    }
+
+    /// Returns the objects that a state has beyond the baseline's, as a phrase such as `a private key and 2 certificates`.
+    pub(crate) fn extra_objects(&self, state: &State) -> Option<Difference> {
+        let extra = classes(state).into_iter().filter_map(|(class, count)| {
+            let most = self.classes.get(class).map_or(0, |range| *range.end());
+            (count > most).then(|| (class, count - most))
+        });
+        let (classes, phrases): (Vec<_>, Vec<_>) = extra
+            .map(|(class, count)| {
+                (class, if count == 1 { format!("a {class}") } else { format!("{count} {class}s") })
+            })
+            .unzip();
+        let cause = format!("too many: {}", classes.join(", "));
+        (!classes.is_empty())
+            .then(|| Difference::new(phrases.join(" and "), cause).uncertain_if(self.varies()))
+    }
+
+    /// Returns the objects that a state lacks, and its files that are missing, empty or short.
+    pub(crate) fn missing(&self, state: &State) -> Vec<Difference> {
+        let mut missing = self.missing_objects(state);
+        for (path, expected) in &self.files {
+            let (text, cause) = match state.files.get(path) {
+                None => (format!("it didn't write {path}"), "a file is missing"),
+                Some(file) if file.size == 0 && expected.size > 0 => {
+                    (format!("{path} is empty"), "a file is short")
+                }
+                // Signatures and certificates vary by some bytes.
+                Some(file) if file.size < expected.size / 2 => (
+                    format!("{path} has {} bytes instead of {}", file.size, expected.size),
+                    "a file is short",
+                ),
+                Some(_) => continue,
+            };
+            missing.push(Difference::new(text, cause).uncertain_if(expected.hash.is_none()));
+        }
+        missing
+    }
+
+    /// Returns the files whose content is always the same, but not in this state.
+    pub(crate) fn changed_files(&self, state: &State) -> Vec<Difference> {
+        let changed = self.files.iter().filter(|(path, expected)| {
+            // A longer file may be a log with a line about the error. `missing` has the short ones.
+            let sizes = (expected.size / 2).max(1)..=expected.size;
+            let file = state.files.get(*path).filter(|file| sizes.contains(&file.size));
+            expected.hash.is_some() && file.is_some_and(|file| file != *expected)
+        });
+        let differs =
+            |path| Difference::new(format!("{path} has other content"), "a file differs").uncertain_if(true);
+        changed.map(|(path, _)| differs(path)).collect()
+    }
+
+    fn missing_objects(&self, state: &State) -> Vec<Difference> {
+        let present = tally(state.objects.iter());
+        let named =
+            self.objects.iter().filter(|(object, count)| present.get(object).is_none_or(|has| has < *count));
+        let named: Vec<_> =
+            named.map(|(Object { class, label }, _)| format!("the {class} \"{label}\" is missing")).collect();
+        let counts = classes(state);
+        let few =
+            self.classes.iter().filter(|(class, range)| counts.get(*class).unwrap_or(&0) < range.start());
+        let texts = if named.is_empty() {
+            few.map(|(class, _)| format!("a {class} is missing")).collect()
+        } else {
+            named
+        };
+        texts
+            .into_iter()
+            .map(|text| Difference::new(text, "an object is missing").uncertain_if(self.varies()))
+            .collect()
+    }
+
+    /// Reports whether the baselines leave different objects.
+    fn varies(&self) -> bool {
+        self.objects.values().sum::<usize>() < self.classes.values().map(RangeInclusive::end).sum()
+    }
+}
+
+fn classes(state: &State) -> BTreeMap<&'static str, usize> {
+    tally(state.objects.iter().map(|object| object.class))
+}
+
+/// Reports whether a file tells about a run instead of being its result. Such files differ after every error.
+fn is_log(path: &str) -> bool {
+    path.to_ascii_lowercase()
+        .split(['/', '.', '_', '-'])
+        .any(|word| ["log", "logs", "pid", "lock", "coverage"].contains(&word))
+}

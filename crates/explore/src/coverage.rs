@@ -1,0 +1,40 @@
+//! Which functions and mechanisms the command uses, and which of them met a fault.
+
+use std::collections::BTreeMap;
+
+use crate::report::{Coverage, Run, Used};
+use crate::{Plan, Recording, RunResult, functions};
+
+/// Compares the calls of a baseline with the runs.
+pub fn coverage(baseline: &Recording, runs: &[Run]) -> Coverage {
+    let tried = |is_about: &dyn Fn(&Plan) -> bool| {
+        runs.iter().filter(|run| run.result != RunResult::NotReached && is_about(&run.plan)).count()
+    };
+    let mut coverage = Coverage::default();
+    for name in functions::ALL {
+        match baseline.calls.iter().filter(|call| call.function == *name).count() {
+            // A recording begins after the application has fetched the functions.
+            0 if name.starts_with("C_GetInterface") || *name == "C_GetFunctionList" => {}
+            0 => coverage.unused_functions.push((*name).to_owned()),
+            calls => coverage.functions.push(Used {
+                name: (*name).to_owned(),
+                calls,
+                runs: tried(&|plan| plan.function == *name),
+            }),
+        }
+    }
+    let mut mechanisms = BTreeMap::<&String, usize>::new();
+    // A program that asks about a mechanism doesn't use it.
+    for call in baseline.calls.iter().filter(|call| call.function != "C_GetMechanismInfo") {
+        if let Some(mechanism) = &call.mechanism {
+            *mechanisms.entry(mechanism).or_default() += 1;
+        }
+    }
+    let used = |(name, calls): (&String, usize)| Used {
+        name: name.clone(),
+        calls,
+        runs: tried(&|plan| plan.mechanism.as_ref() == Some(name)),
+    };
+    coverage.mechanisms = mechanisms.into_iter().map(used).collect();
+    coverage
+}

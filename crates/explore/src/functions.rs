@@ -1,0 +1,104 @@
+//! What the functions of PKCS#11 are good for.
+
+macro_rules! names {
+    ($([$($name:ident)*])*) => { &[$($(stringify!($name),)*)*] };
+}
+
+/// All functions, in the standard's order.
+pub(crate) const ALL: &[&str] = strongroom_model::functions!(names);
+
+/// The functions that create an object.
+const CREATING: [&str; 9] = [
+    "C_CreateObject",
+    "C_CopyObject",
+    "C_GenerateKey",
+    "C_GenerateKeyPair",
+    "C_UnwrapKey",
+    "C_UnwrapKeyAuthenticated",
+    "C_DeriveKey",
+    "C_EncapsulateKey",
+    "C_DecapsulateKey",
+];
+/// The other functions that change the token.
+const CHANGING: [&str; 5] =
+    ["C_DestroyObject", "C_SetAttributeValue", "C_InitToken", "C_InitPIN", "C_SetPIN"];
+/// The functions that name an object without using it as a key.
+const ABOUT_OBJECT: [&str; 5] =
+    ["C_CopyObject", "C_DestroyObject", "C_GetObjectSize", "C_GetAttributeValue", "C_SetAttributeValue"];
+/// The functions that end something. A program can ignore their errors.
+const CLOSING: [&str; 7] = [
+    "C_CloseSession",
+    "C_CloseAllSessions",
+    "C_Logout",
+    "C_Finalize",
+    "C_FindObjectsFinal",
+    "C_SessionCancel",
+    "C_DestroyObject",
+];
+
+/// Reports whether a function creates an object.
+pub(crate) fn creates(function: &str) -> bool {
+    CREATING.contains(&function)
+}
+
+/// Reports whether a function creates, changes or destroys something.
+pub(crate) fn changes(function: &str) -> bool {
+    creates(function) || CHANGING.contains(&function)
+}
+
+/// Reports whether a function that names an object uses it as a key.
+pub(crate) fn uses_as_key(function: &str) -> bool {
+    !ABOUT_OBJECT.contains(&function)
+}
+
+/// Reports whether a function ends something.
+pub(crate) fn closes(function: &str) -> bool {
+    CLOSING.contains(&function)
+}
+
+/// Returns the result that a function gives, by the name of its one-part function. Some programs change between one part and
+/// several after an error.
+pub(crate) fn result_of(function: &str) -> Option<&'static str> {
+    Some(match function {
+        "C_Sign" | "C_SignFinal" | "C_SignRecover" | "C_SignMessage" | "C_SignMessageNext" => "C_Sign",
+        "C_Verify" | "C_VerifyFinal" | "C_VerifyRecover" | "C_VerifyMessage" | "C_VerifyMessageNext" => {
+            "C_Verify"
+        }
+        "C_VerifySignature" | "C_VerifySignatureFinal" => "C_Verify",
+        "C_Encrypt" | "C_EncryptFinal" | "C_EncryptMessage" | "C_EncryptMessageNext" => "C_Encrypt",
+        "C_Decrypt" | "C_DecryptFinal" | "C_DecryptMessage" | "C_DecryptMessageNext" => "C_Decrypt",
+        "C_Digest" | "C_DigestFinal" => "C_Digest",
+        "C_WrapKey" | "C_WrapKeyAuthenticated" => "C_WrapKey",
+        "C_GenerateRandom" => "C_GenerateRandom",
+        "C_SetAttributeValue" => "C_SetAttributeValue",
+        _ => return CREATING.into_iter().find(|name| *name == function),
+    })
+}
+
+/// Reports whether only the HSM can give a result, because it needs a secret in it. A program can compute the others itself.
+pub(crate) fn needs_hsm(result: &str) -> bool {
+    ["C_Sign", "C_Decrypt", "C_WrapKey", "C_UnwrapKey", "C_DecapsulateKey"].contains(&result)
+}
+
+/// Returns how soon a function's calls are tried: first those that produce something, then those that look for something.
+pub(crate) fn priority(function: &str) -> u8 {
+    if result_of(function).is_some() {
+        0
+    } else if function.starts_with("C_Find") || function.starts_with("C_Get") {
+        1
+    } else {
+        2
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lists_name_functions_of_the_standard() {
+        for name in [&CREATING[..], &CHANGING, &ABOUT_OBJECT, &CLOSING].concat() {
+            assert!(ALL.contains(&name), "{name}");
+        }
+    }
+}

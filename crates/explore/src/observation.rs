@@ -1,0 +1,153 @@
+//! What can be seen of a run from outside.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::Recording;
+
+/// The signals by which a program dies of its own mistake (signal(7)). Others come from outside, or from its own time limit.
+const FATAL_SIGNALS: [(i32, &str); 7] = [
+    (4, "SIGILL"),
+    (5, "SIGTRAP"),
+    (6, "SIGABRT"),
+    (7, "SIGBUS"),
+    (8, "SIGFPE"),
+    (11, "SIGSEGV"),
+    (31, "SIGSYS"),
+];
+/// A shell adds this to the number of the signal that ended a command.
+const BY_SIGNAL: i32 = 128;
+
+/// A run of the command, and what followed it.
+#[derive(Clone, Debug)]
+pub struct Observation {
+    /// How the command ended.
+    pub ended: Ended,
+    /// Its calls.
+    pub recording: Recording,
+    /// The line of our fault in the plan that was loaded.
+    pub fault_line: usize,
+    /// Whether the daemon says that the fault happened. The recording lacks a call that never returned.
+    pub has_happened: bool,
+    /// What the command left.
+    pub state: State,
+    /// How many tests failed, with `--results`.
+    pub failed_tests: Option<usize>,
+    /// How `--check` ended. It only runs after a command that succeeded.
+    pub check: Option<Ended>,
+    /// The next run, without a fault.
+    pub second: Option<SecondRun>,
+}
+
+/// The run after a run, with its token and its files.
+#[derive(Clone, Debug)]
+pub struct SecondRun {
+    /// How the command ended.
+    pub ended: Ended,
+    /// What both runs left.
+    pub state: State,
+    /// How `--check` ended.
+    pub check: Option<Ended>,
+}
+
+/// The end of a program.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Ended {
+    /// How it ended.
+    pub exit: Exit,
+    /// How long it ran.
+    pub seconds: f64,
+    /// Its standard output.
+    pub stdout: String,
+    /// Its standard error.
+    pub stderr: String,
+    /// Whether the middle of its standard output is missing, because it's too long.
+    pub is_cut: bool,
+    /// The names of the processes that it left running.
+    pub survivors: Vec<String>,
+}
+
+/// How a program ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Exit {
+    /// It returned this exit code.
+    Code(i32),
+    /// This signal ended it.
+    Signal(i32),
+    /// It was killed at a limit.
+    Stopped(Limit),
+}
+
+/// A limit of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Limit {
+    /// Its time.
+    Time,
+    /// The size of its recording.
+    Calls,
+    /// The size of its output.
+    Output,
+    /// The size of its files.
+    Files,
+}
+
+/// The token and the working directory after a run.
+#[derive(Clone, Debug, Default)]
+pub struct State {
+    /// The token objects of all users.
+    pub objects: Vec<Object>,
+    /// The files that the run has written, by their paths in the working directory.
+    pub files: BTreeMap<String, FileState>,
+}
+
+/// A token object.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Object {
+    /// Its class, as a noun: `private key`.
+    pub class: &'static str,
+    /// Its label.
+    pub label: String,
+}
+
+/// A file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FileState {
+    /// Its length in bytes.
+    pub size: u64,
+    /// A hash of its content; `None` if it's too long to read after each run.
+    pub hash: Option<u64>,
+}
+
+impl Ended {
+    /// Reports whether the exit code is 0.
+    pub fn is_success(&self) -> bool {
+        self.exit == Exit::Code(0)
+    }
+}
+
+impl Exit {
+    /// Returns the signal, if the program or the last command of its shell has crashed.
+    pub(crate) fn crash(self) -> Option<Self> {
+        let signal = match self {
+            Self::Code(code) => code - BY_SIGNAL,
+            Self::Signal(signal) => signal,
+            Self::Stopped(_) => return None,
+        };
+        FATAL_SIGNALS.iter().any(|(fatal, _)| *fatal == signal).then_some(Self::Signal(signal))
+    }
+}
+
+impl fmt::Display for Exit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Code(code) => write!(f, "exit code {code}"),
+            Self::Signal(signal) => match FATAL_SIGNALS.iter().find(|(fatal, _)| fatal == signal) {
+                Some((_, name)) => write!(f, "signal {signal} ({name})"),
+                None => write!(f, "signal {signal}"),
+            },
+            Self::Stopped(_) => f.write_str("no end"),
+        }
+    }
+}

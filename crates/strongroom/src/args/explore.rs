@@ -1,0 +1,169 @@
+//! `strongroom explore`.
+
+use std::ffi::OsString;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, ValueEnum};
+use strongroom_explore::{FailureKind, Selection, function_pattern};
+use strongroom_faults::MAX_DELAY;
+
+use super::NewCluster;
+use super::new_cluster::TESTS;
+use super::run::setting;
+
+const CHOICE: &str = "Choice of calls and failures";
+const RUNS: &str = "Runs";
+const RESULTS: &str = "Results";
+
+pub(super) const HELP: &str = "\
+Examples:
+  strongroom explore -- ./run-tests
+  strongroom explore --setup ./create-keys --check ./verify-signature -- ./sign contract.pdf
+  strongroom explore --list -- ./run-tests      the plans and the expected time
+  strongroom explore --replay F2                one finding again, with the output of the command
+  strongroom explore --test 'pytest {}' --budget 2m -- pytest
+
+The command runs hundreds of times, so it must not send mail or change shared systems. Each run has a cluster, a copy of
+the working directory, a TMPDIR, and a free port in STRONGROOM_PORT. It gets the variables of `strongroom run`.
+
+Failures, by round:
+  1  error, outage, lost-reply, logout
+  2  removed, no-session-keys, no-key, slow
+  3  code, node, broken; hang only if --failures names it
+
+The exit code is 0 without new findings, 2 with some, 1 if the command can't be explored, and 130 after Ctrl-C.";
+
+#[derive(Debug, Args)]
+pub(crate) struct Explore {
+    /// Shell command that runs once; all runs have its keys and files
+    #[arg(long, value_name = "CMD")]
+    pub(crate) setup: Option<String>,
+    /// Shell command that must succeed whenever the command did
+    #[arg(long, value_name = "CMD")]
+    pub(crate) check: Option<String>,
+    /// What the command must do when a call fails
+    #[arg(long, value_name = "RULE", default_value = "clean")]
+    pub(crate) expect: Expect,
+    /// Print the plans and the expected time; run only the baseline
+    #[arg(long, conflicts_with = "replay")]
+    pub(crate) list: bool,
+    /// Run one finding of the last exploration again, such as F2
+    #[arg(long, value_name = "FINDING", conflicts_with = "failed")]
+    pub(crate) replay: Option<String>,
+    /// Repeat only the plans that had findings in the last exploration
+    #[arg(long)]
+    pub(crate) failed: bool,
+    #[command(flatten)]
+    pub(crate) choice: Choice,
+    /// Run only a part of the plans, such as 1/4
+    #[arg(long, value_name = "K/N", value_parser = shard, help_heading = CHOICE)]
+    pub(crate) shard: Option<(usize, usize)>,
+    /// Time for everything, such as 90s or 2h [default: 10m]
+    #[arg(long, value_name = "TIME", value_parser = time, help_heading = RUNS)]
+    pub(crate) budget: Option<Duration>,
+    /// Runs at the same time [default: one for each core]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256), help_heading = RUNS)]
+    pub(crate) jobs: Option<u16>,
+    /// Time after which a run hangs [default: 3 baselines and 15s]
+    #[arg(long, value_name = "TIME", value_parser = time, help_heading = RUNS)]
+    pub(crate) timeout: Option<Duration>,
+    /// Run in the working directory itself, one run at a time
+    #[arg(long, help_heading = RUNS)]
+    pub(crate) in_place: bool,
+    /// Shell command for only the test that made the call: 'pytest {}'
+    #[arg(long, value_name = "CMD", value_parser = test, help_heading = RUNS)]
+    pub(crate) test: Option<String>,
+    /// JUnit XML that the command writes; * stands for any text
+    #[arg(long, value_name = "FILES", help_heading = RESULTS)]
+    pub(crate) results: Option<String>,
+    /// Findings that don't count [default: explore-known.toml]
+    #[arg(long, value_name = "FILE", help_heading = RESULTS)]
+    pub(crate) known: Option<PathBuf>,
+    /// Folder for the results
+    #[arg(long, value_name = "DIR", default_value = "explore.out", help_heading = RESULTS)]
+    pub(crate) out: PathBuf,
+    /// Report for people [default: report.html in the folder]
+    #[arg(long, value_name = "FILE", help_heading = RESULTS)]
+    pub(crate) html: Option<PathBuf>,
+    /// Report for CI [default: junit.xml in the folder]
+    #[arg(long, value_name = "FILE", help_heading = RESULTS)]
+    pub(crate) junit: Option<PathBuf>,
+    /// Print JSON, even on a terminal
+    #[arg(long, conflicts_with = "human", help_heading = RESULTS)]
+    pub(crate) json: bool,
+    /// Print text, even without a terminal
+    #[arg(long, help_heading = RESULTS)]
+    pub(crate) human: bool,
+    #[command(flatten, next_help_heading = "Options of the cluster")]
+    pub(crate) new: NewCluster,
+    /// Also serve the AWS APIs of CloudHSM and KMS, at a free port
+    #[arg(long, help_heading = TESTS)]
+    pub(crate) aws: bool,
+    /// Set an option of the module in client.toml, such as retry=off
+    #[arg(long, value_name = "NAME=VALUE", value_parser = setting, help_heading = TESTS)]
+    pub(crate) client: Vec<(String, toml::Value)>,
+    /// Command to run, with its arguments
+    #[arg(value_name = "COMMAND", trailing_var_arg = true, required_unless_present_any = ["replay", "failed"], help_heading = None)]
+    pub(crate) command: Vec<OsString>,
+}
+
+/// The options that choose plans, also for `trace plans`.
+#[derive(Debug, Args)]
+pub(crate) struct Choice {
+    /// Only these functions, such as 'C_Sign*,C_Login'
+    #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = function_pattern, help_heading = CHOICE)]
+    calls: Vec<String>,
+    /// Only these failures, such as logout,outage
+    #[arg(long, value_name = "LIST", value_delimiter = ',', help_heading = CHOICE)]
+    failures: Vec<FailureKind>,
+    /// Fail every call, instead of one of each group of similar calls
+    #[arg(long, help_heading = CHOICE)]
+    thorough: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Expect {
+    /// It may fail, but nothing may be wrong or left
+    Clean,
+    /// It must succeed, unless the HSM is gone
+    Success,
+}
+
+impl Explore {
+    /// Returns the address for the AWS APIs, if they are wanted.
+    pub(crate) fn aws_address(&self) -> Option<SocketAddr> {
+        self.aws.then(|| SocketAddr::from(([127, 0, 0, 1], 0)))
+    }
+}
+
+impl Choice {
+    pub(crate) fn selection(&self) -> Selection {
+        Selection { calls: self.calls.clone(), failures: self.failures.clone(), thorough: self.thorough }
+    }
+}
+
+/// Reads a time. A number without a unit has seconds.
+fn time(text: &str) -> Result<Duration, String> {
+    let text = text.to_ascii_lowercase();
+    let time =
+        strongroom_faults::duration(&text).or_else(|| strongroom_faults::duration(&format!("{text}s")));
+    let time = time.filter(|time| !time.is_zero() && *time <= 7 * MAX_DELAY);
+    time.ok_or_else(|| "write a time such as 90s, 10m or 2h, of at most 7 days".to_owned())
+}
+
+fn shard(text: &str) -> Result<(usize, usize), String> {
+    let numbers =
+        text.split_once('/').and_then(|(k, n)| Some((k.trim().parse().ok()?, n.trim().parse().ok()?)));
+    numbers
+        .filter(|(k, n)| (1..=*n).contains(k))
+        .ok_or_else(|| "write K/N with K from 1 to N, such as 1/4".to_owned())
+}
+
+fn test(text: &str) -> Result<String, String> {
+    match text.contains("{}") {
+        true => Ok(text.to_owned()),
+        false => Err("write {} where the name of the test belongs, as in 'pytest {}'".to_owned()),
+    }
+}

@@ -1,0 +1,213 @@
+//! `strongroom explore`: runs a command again and again, each time with one PKCS#11 call failing.
+//!
+//! `exploration.rs` has the steps. `crates/explore` makes the plans, judges the runs and formats the reports.
+
+mod baselines;
+mod earlier;
+mod exploration;
+mod job;
+mod out;
+pub(super) mod own_clusters;
+mod progress;
+mod reporting;
+mod resume;
+mod schedule;
+mod stop;
+mod subject;
+pub(super) mod supervisor;
+mod template;
+mod tree;
+mod trial;
+mod workdir;
+
+use std::env;
+use std::ffi::OsString;
+use std::io::{self, IsTerminal};
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
+use signal_hook::iterator::Signals;
+use strongroom_explore::Known;
+
+use super::fault::FaultPlanFile;
+use super::run::BY_SIGNAL;
+use crate::args::Explore;
+use crate::failure::{ErrorCode, Failure};
+use crate::output::{self, Output, Style};
+use crate::{files, module_path};
+use earlier::Earlier;
+use out::Out;
+use progress::Progress;
+use stop::{Reason, Stop};
+
+const DEFAULT_BUDGET: Duration = Duration::from_secs(600);
+const DEFAULT_KNOWN: &str = "explore-known.toml";
+/// The exit code if there are new findings.
+const FOUND: u8 = 2;
+/// How often signals, the budget and the progress are looked at.
+const TICK: Duration = Duration::from_millis(50);
+
+/// What all parts of an exploration need.
+#[derive(Debug)]
+struct Context {
+    arguments: Explore,
+    /// The command, as a run starts it.
+    words: Vec<OsString>,
+    /// The user's working directory.
+    directory: PathBuf,
+    module: PathBuf,
+    /// The variable `PATH` of the runs.
+    path: OsString,
+    /// The text of `--faults`, which all runs have beside their own fault.
+    faults: String,
+    known: Known,
+    out: Out,
+    begun: Instant,
+    budget: Duration,
+    stop: Stop,
+    progress: Progress,
+    notes: Mutex<Vec<String>>,
+}
+
+/// What to print, and whether it has new findings.
+type Outcome = (Output, bool);
+
+/// Explores a command, and prints the report.
+pub(crate) fn run(arguments: Explore) -> Output {
+    let is_text = arguments.human || (io::stdout().is_terminal() && !arguments.json);
+    let (outcome, reason) = match start(arguments, is_text) {
+        Ok(ended) => ended,
+        Err(failure) => (Err(failure), None),
+    };
+    let code = match (&outcome, reason) {
+        (_, Some(Reason::Signal(signal))) => BY_SIGNAL + u8::try_from(signal).unwrap_or_default(),
+        (Ok((_, true)), _) => FOUND,
+        (Ok(_), _) => 0,
+        (Err(_), _) => 1,
+    };
+    let is_printed = match outcome {
+        Err(failure) if is_text => {
+            Progress::new().say("error", &failure.to_string());
+            true
+        }
+        outcome => output::print(outcome.map(|(output, _)| output), Style::Line),
+    };
+    Output::Exit(if is_printed { code } else { code.max(1) })
+}
+
+/// Runs the exploration beside a thread that ends it in time.
+fn start(arguments: Explore, is_text: bool) -> Result<(Result<Outcome, Failure>, Option<Reason>), Failure> {
+    let (arguments, earlier) = Earlier::read(arguments)?;
+    let signals = Signals::new([SIGHUP, SIGINT, SIGTERM])
+        .map_err(|error| Failure::new(ErrorCode::Internal, format!("signals can't be watched: {error}")))?;
+    let context = Context::new(arguments, earlier.as_ref())?;
+    let (running, ended) = mpsc::channel::<()>();
+    let outcome = thread::scope(|scope| {
+        let context = &context;
+        scope.spawn(move || context.watch(signals, &ended));
+        let _running = running;
+        exploration::run(context, earlier.as_ref(), is_text)
+    });
+    context.progress.finish();
+    // After a stop, other errors only follow from it.
+    let outcome = outcome.map_err(|failure| match context.stop.reason() {
+        Some(Reason::Signal(_) | Reason::Budget) => context.stop.check().err().unwrap_or(failure),
+        _ => failure,
+    });
+    Ok((outcome, context.stop.reason()))
+}
+
+impl Context {
+    fn new(mut arguments: Explore, earlier: Option<&Earlier>) -> Result<Self, Failure> {
+        let begun = Instant::now();
+        let directory = match earlier.and_then(|earlier| earlier.directory.clone()) {
+            Some(directory) => directory,
+            None => env::current_dir().map_err(file_failure("read", Path::new("the working directory")))?,
+        };
+        let faults =
+            arguments.new.faults.take().map(|file| FaultPlanFile::read(&directory.join(file))).transpose()?;
+        let known = read_known(arguments.known.as_deref())?;
+        let module = module_path::find()?;
+        let mut out = Out::at(&arguments);
+        if arguments.replay.is_none() {
+            out.claim()?;
+        }
+        let mut words = arguments.command.clone();
+        // The copy of the working directory has other neighbours.
+        if workdir::leaves(Path::new(&words[0])) {
+            words[0] = directory.join(&words[0]).into();
+        }
+        // `--setup` often runs `strongroom`, which needn't be installed.
+        let mut path = env::var_os("PATH").unwrap_or_else(|| "/usr/bin:/bin".into());
+        if let Some(folder) = env::current_exe().ok().as_deref().and_then(Path::parent) {
+            path.extend([":".as_ref(), folder.as_os_str()]);
+        }
+        Ok(Self {
+            budget: arguments.budget.unwrap_or(DEFAULT_BUDGET),
+            faults: faults.map(|faults| faults.text() + "\n").unwrap_or_default(),
+            stop: Stop::default(),
+            progress: Progress::new(),
+            notes: Mutex::default(),
+            arguments,
+            words,
+            directory,
+            module,
+            path,
+            known,
+            out,
+            begun,
+        })
+    }
+
+    fn time_left(&self) -> Duration {
+        self.budget.saturating_sub(self.begun.elapsed())
+    }
+
+    /// Tells the user something once, and keeps it for the report.
+    fn note(&self, text: &str) {
+        let mut notes = self.notes.lock();
+        if !notes.iter().any(|note| note == text) {
+            notes.push(text.to_owned());
+            self.progress.say("note", text);
+        }
+    }
+
+    /// Returns the command, as a shell needs it.
+    fn command(&self) -> String {
+        self.arguments.command.iter().map(files::quoted).collect::<Vec<_>>().join(" ")
+    }
+
+    /// Stops the exploration at a signal or when its budget ends, and draws the progress, until the channel closes.
+    fn watch(&self, mut signals: Signals, ended: &Receiver<()>) {
+        // Cleaning up and writing the reports belong to the budget.
+        let reserve = (self.budget / 20).min(Duration::from_secs(1));
+        while ended.recv_timeout(TICK) == Err(RecvTimeoutError::Timeout) {
+            if let Some(signal) = signals.pending().next() {
+                self.stop.now(Reason::Signal(signal));
+            } else if self.time_left() <= reserve {
+                self.stop.now(Reason::Budget);
+            }
+            self.progress.draw();
+        }
+    }
+}
+
+fn read_known(named: Option<&Path>) -> Result<Known, Failure> {
+    let path = named.unwrap_or(Path::new(DEFAULT_KNOWN));
+    if named.is_none() && !path.exists() {
+        return Ok(Known::default());
+    }
+    Known::parse(&files::read_small(path)?).map_err(|error| {
+        Failure::new(ErrorCode::FileContent, format!("the known findings in {}: {error}", path.display()))
+    })
+}
+
+/// Returns a function that says that a file can't be `done`, such as "written".
+fn file_failure(done: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Failure + use<> {
+    let path = path.to_owned();
+    move |error| Failure::new(ErrorCode::File, format!("{} can't be {done}: {error}", path.display()))
+}

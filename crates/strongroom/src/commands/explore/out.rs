@@ -1,0 +1,208 @@
+//! The folder with the results, and the reports.
+
+use std::ffi::OsString;
+use std::fs::{self, File, OpenOptions};
+use std::io::Write;
+use std::path::{Path, PathBuf, absolute};
+
+use serde::{Deserialize, Serialize};
+use strongroom_explore::Judged;
+use strongroom_explore::report::{self, Finding, Report};
+
+use super::trial::Observed;
+use super::{file_failure, tree};
+use crate::args::Explore;
+use crate::failure::{ErrorCode, Failure};
+use crate::files;
+
+/// The file that says how the exploration was started. It marks the folder as ours.
+const STARTED: &str = "exploration.json";
+const RUNS: &str = "runs.jsonl";
+const REPORT: &str = "report.json";
+const HTML: &str = "report.html";
+const JUNIT: &str = "junit.xml";
+const BASELINE: &str = "baseline";
+const FINDINGS: &str = "findings";
+/// What an exploration writes and may replace.
+const ENTRIES: [&str; 7] = [STARTED, RUNS, REPORT, HTML, JUNIT, BASELINE, FINDINGS];
+
+/// The folder of `--out`.
+#[derive(Debug)]
+pub(super) struct Out {
+    /// The path as the user wrote it.
+    pub(super) path: PathBuf,
+    html: PathBuf,
+    junit: PathBuf,
+    /// The locked folder. It's `None` for a replay, which writes nothing.
+    lock: Option<File>,
+}
+
+/// How an exploration was started.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Started {
+    /// The command line, for `--replay` and `--failed`.
+    pub(super) words: Vec<OsString>,
+    pub(super) directory: OsString,
+    /// A hash of the command, the options and the baseline, while plans are left.
+    pub(super) unfinished: Option<String>,
+}
+
+/// Reports whether a folder has the results of an exploration.
+pub(super) fn is_result(folder: &Path) -> bool {
+    folder.join(STARTED).is_file()
+        && fs::read_dir(folder)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .all(|entry| ENTRIES.iter().any(|name| entry.file_name() == *name))
+}
+
+impl Out {
+    /// Names the folder without changing it.
+    pub(super) fn at(arguments: &Explore) -> Self {
+        let path = arguments.out.clone();
+        let html = arguments.html.clone().unwrap_or_else(|| path.join(HTML));
+        Self { junit: arguments.junit.clone().unwrap_or_else(|| path.join(JUNIT)), html, path, lock: None }
+    }
+
+    /// Creates and locks the folder, so that two explorations don't mix their results.
+    pub(super) fn claim(&mut self) -> Result<(), Failure> {
+        let refuse =
+            |why: String| Failure::new(ErrorCode::Explore, format!("{why}: name another folder with --out"));
+        for folder in
+            [Some(self.path.as_path()), self.html.parent(), self.junit.parent()].into_iter().flatten()
+        {
+            fs::create_dir_all(folder).map_err(file_failure("made", folder))?;
+        }
+        let lock = File::open(&self.path).map_err(file_failure("opened", &self.path))?;
+        if matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock)) {
+            return Err(refuse(format!("another exploration writes to {}", self.path.display())));
+        }
+        self.lock = Some(lock);
+        if self.path.join(STARTED).exists() {
+            return Ok(());
+        }
+        match ENTRIES.iter().map(|name| self.path.join(name)).find(|path| path.exists()) {
+            Some(foreign) => {
+                Err(refuse(format!("{} isn't from an exploration, and would be replaced", foreign.display())))
+            }
+            None => self.save_started(&Started::default()),
+        }
+    }
+
+    /// Returns the absolute paths of all that the exploration writes.
+    pub(super) fn reports(&self) -> Vec<PathBuf> {
+        let paths =
+            ENTRIES.iter().map(|name| self.path.join(name)).chain([self.html.clone(), self.junit.clone()]);
+        paths.filter_map(|path| path.canonicalize().or_else(|_| absolute(path)).ok()).collect()
+    }
+
+    /// Returns how the last exploration was started, if there was one.
+    pub(super) fn started(&self) -> Option<Started> {
+        let started: Started = serde_json::from_slice(&fs::read(self.path.join(STARTED)).ok()?).ok()?;
+        (!started.words.is_empty()).then_some(started)
+    }
+
+    pub(super) fn save_started(&self, started: &Started) -> Result<(), Failure> {
+        // The command line can have passwords of the temporary clusters.
+        files::replace(&self.path.join(STARTED), 0o600, json(started).as_bytes())
+    }
+
+    /// Returns the last report.
+    pub(super) fn report(&self) -> Result<Report, Failure> {
+        let path = self.path.join(REPORT);
+        let report = files::read(&path)?.and_then(|bytes| serde_json::from_slice(&bytes).ok());
+        report.ok_or_else(|| {
+            let message = format!(
+                "{} has no report: explore a command first, or name its folder with --out",
+                self.path.display()
+            );
+            Failure::new(ErrorCode::Explore, message)
+        })
+    }
+
+    /// Returns the runs of the last exploration. A line that a killed process left unfinished doesn't count.
+    pub(super) fn runs(&self) -> Vec<Judged> {
+        let bytes = fs::read(self.path.join(RUNS)).unwrap_or_default();
+        bytes.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok()).collect()
+    }
+
+    /// Deletes the reports of the last exploration, which would look like those of this one.
+    pub(super) fn remove_reports(&self) -> Result<(), Failure> {
+        let mut paths = [REPORT, HTML, JUNIT, FINDINGS].map(|name| self.path.join(name)).into_iter();
+        paths.try_for_each(|path| tree::remove(&path).map_err(file_failure("deleted", &path)))
+    }
+
+    /// Replaces the list of runs.
+    pub(super) fn save_runs<'a>(&self, runs: impl Iterator<Item = &'a Judged>) -> Result<(), Failure> {
+        files::replace(&self.path.join(RUNS), 0o644, runs.map(json).collect::<String>().as_bytes())
+    }
+
+    /// Adds a finished run.
+    pub(super) fn append(&self, judged: &Judged) -> Result<(), Failure> {
+        let path = self.path.join(RUNS);
+        let file = OpenOptions::new().append(true).create(true).open(&path);
+        file.and_then(|mut file| file.write_all(json(judged).as_bytes()))
+            .map_err(file_failure("written", &path))
+    }
+
+    /// Saves the output and the calls of a baseline, and returns their folder.
+    pub(super) fn save_baseline(&self, observed: &Observed) -> Result<Option<PathBuf>, Failure> {
+        let folder = self.path.join(BASELINE);
+        self.lock.as_ref().map(|_| save(&folder, &files_of(observed)).map(|_| folder)).transpose()
+    }
+
+    /// Saves the files of a finding, and returns their paths.
+    pub(super) fn save_finding(
+        &self,
+        finding: &Finding,
+        differences: &[String],
+        observed: Option<&Observed>,
+    ) -> Result<Vec<String>, Failure> {
+        let differences: String = differences.iter().map(|line| format!("{line}\n")).collect();
+        let mut files =
+            vec![("plan.toml", finding.plan.as_bytes()), ("differences.txt", differences.as_bytes())];
+        files.extend(observed.into_iter().flat_map(files_of));
+        save(&self.path.join(FINDINGS).join(&finding.name), &files)
+    }
+
+    /// Writes the report in all forms.
+    pub(super) fn save_report(&self, report: &Report) -> Result<(), Failure> {
+        let forms = [
+            (&self.path.join(REPORT), json(report)),
+            (&self.html, report::html(report)),
+            (&self.junit, report::junit(report)),
+        ];
+        forms
+            .into_iter()
+            .try_for_each(|(path, text)| fs::write(path, text).map_err(file_failure("written", path)))
+    }
+}
+
+fn files_of(observed: &Observed) -> Vec<(&'static str, &[u8])> {
+    let ended = &observed.run.ended;
+    let mut files = vec![
+        ("stdout", ended.stdout.as_bytes()),
+        ("stderr", ended.stderr.as_bytes()),
+        ("calls.jsonl", &observed.calls),
+    ];
+    if let Some(check) = observed.run.check.as_ref().filter(|check| !check.is_success()) {
+        files.extend([("check.stdout", check.stdout.as_bytes()), ("check.stderr", check.stderr.as_bytes())]);
+    }
+    files
+}
+
+/// Replaces a folder by one with these files, and returns their paths.
+fn save(folder: &Path, files: &[(&str, &[u8])]) -> Result<Vec<String>, Failure> {
+    tree::remove(folder).and_then(|()| fs::create_dir_all(folder)).map_err(file_failure("made", folder))?;
+    let write = |(name, content): &(&str, &[u8])| {
+        let path = folder.join(name);
+        fs::write(&path, content).map_err(file_failure("written", &path))?;
+        Ok(path.display().to_string())
+    };
+    files.iter().map(write).collect()
+}
+
+fn json(value: &impl Serialize) -> String {
+    serde_json::to_string(value).expect("results have texts and numbers") + "\n"
+}

@@ -1,0 +1,184 @@
+//! Puts the results of an exploration together, and chooses what to print.
+
+use std::path::Path;
+
+use serde_json::json;
+use strongroom_explore::report::{self, BaselineReport, Counts, Finding, Report, count, duration};
+use strongroom_explore::{Judged, Plan, RunResult, Verdict, coverage, findings, hints};
+
+use super::exploration::Prepared;
+use super::schedule::Results;
+use super::trial::Observed;
+use super::{Context, DEFAULT_KNOWN, Outcome};
+use crate::commands::trace;
+use crate::failure::{ErrorCode, Failure};
+use crate::files::quoted;
+use crate::output::{Output, table, visible};
+
+/// Makes the report, and saves it with the files of its findings.
+pub(super) fn report(context: &Context, prepared: &Prepared, results: Results) -> Result<Report, Failure> {
+    let Results { runs: judged, examples, .. } = results;
+    // A finding that a stop has left unconfirmed runs again.
+    let is_settled =
+        |judged: &Judged| judged.cause.is_none() || judged.confirmed || context.stop.reason().is_none();
+    let is_settled = judged.values().all(is_settled);
+    let plans = prepared.plans[..prepared.required].iter().enumerate();
+    let left: Vec<Plan> =
+        plans.filter(|(place, _)| !judged.contains_key(place)).map(|(_, plan)| plan.clone()).collect();
+    let judged: Vec<Judged> = judged.into_values().collect();
+    let (runs, mut findings) = findings(&judged, &context.known, &context.command());
+
+    context.out.remove_reports()?;
+    for finding in &mut findings {
+        let first = finding.runs[0];
+        let observed =
+            judged[first].cause.as_ref().and_then(|cause| examples.get(cause)).map(|(_, observed)| observed);
+        let differences = [
+            std::slice::from_ref(&finding.reason),
+            runs[first].detail.differences.get(1..).unwrap_or_default(),
+        ]
+        .concat();
+        finding.files = context.out.save_finding(finding, &differences, observed)?;
+    }
+    let mut counts = Counts {
+        plans: runs.len() + left.len(),
+        runs: runs.len(),
+        left: left.len(),
+        findings: findings.iter().filter(|finding| finding.is_new()).count(),
+        known: findings.iter().filter(|finding| finding.known.is_some()).count(),
+        ..Counts::default()
+    };
+    runs.iter().for_each(|run| *counts.results.entry(run.result).or_default() += 1);
+    // Later baselines can show more that varies.
+    prepared
+        .subjects
+        .iter()
+        .flat_map(|subject| subject.baseline.read().notes())
+        .for_each(|note| context.note(&note));
+    let out = &context.out.path;
+    let named_out =
+        if out == Path::new("explore.out") { String::new() } else { format!(" --out {}", quoted(out)) };
+    let report = Report {
+        complete: left.is_empty() && is_settled,
+        command: context.command(),
+        out: out.display().to_string(),
+        replay: format!("strongroom explore{named_out} --replay"),
+        known_file: context
+            .arguments
+            .known
+            .as_deref()
+            .unwrap_or(Path::new(DEFAULT_KNOWN))
+            .display()
+            .to_string(),
+        seconds: context.begun.elapsed().as_secs_f64(),
+        baseline: baseline(prepared),
+        hints: hints(&judged),
+        notes: context.notes.lock().clone(),
+        advice: trace::advice_for(&prepared.whole().calls),
+        coverage: coverage(&prepared.whole().run.recording, &runs),
+        counts,
+        findings,
+        runs,
+        left,
+    };
+    context.out.save_report(&report)?;
+    Ok(report)
+}
+
+/// Returns what to print about a report. Fails if no fault has happened, since an empty report would look like a good one.
+pub(super) fn outcome(context: &Context, report: &Report, is_text: bool) -> Result<Outcome, Failure> {
+    if report.counts.plans > 0 && report.runs.iter().all(|run| run.result == RunResult::NotReached) {
+        if report.runs.is_empty() {
+            context.stop.check()?;
+        }
+        let message = format!(
+            "no fault happened in {}, because the command didn't repeat the calls of its baseline: give it fixed input, or explore \
+             it again without --failed",
+            count(report.runs.len(), "run")
+        );
+        return Err(Failure::new(ErrorCode::Explore, message));
+    }
+    let output = if is_text {
+        Output::Text(format!("\n{}", report::text(report)))
+    } else {
+        Output::Data(json!(report))
+    };
+    Ok((output, report.counts.findings > 0))
+}
+
+/// Returns what `--list` prints.
+pub(super) fn list(context: &Context, prepared: &Prepared, seconds: f64, is_text: bool) -> Outcome {
+    let plans = &prepared.plans[..prepared.required];
+    if !is_text {
+        let notes = context.notes.lock().clone();
+        let data = json!({ "baseline": baseline(prepared), "plans": plans, "expected_seconds": seconds, "notes": notes });
+        return (Output::Data(data), false);
+    }
+    let row = |plan: &Plan| {
+        let failure = format!("{} {}", plan.failure, plan.code.as_deref().unwrap_or_default());
+        let [mechanism, key] = [&plan.mechanism, &plan.key].map(|text| text.clone().unwrap_or_default());
+        vec![plan.call.clone(), failure, plan.failure.round().to_string(), mechanism, key]
+    };
+    let rows =
+        table(&["call", "failure", "round", "mechanism", "key"], &plans.iter().map(row).collect::<Vec<_>>());
+    (Output::Text(format!("\n{rows}\n{}, about {}\n", count(plans.len(), "plan"), duration(seconds))), false)
+}
+
+/// Returns what `--replay` prints.
+pub(super) fn replay(
+    finding: &Finding,
+    plan: &Plan,
+    observed: &Observed,
+    verdict: &Verdict,
+    is_text: bool,
+) -> Outcome {
+    let ended = &observed.run.ended;
+    let is_same = verdict.result == finding.result && verdict.cause.is_some();
+    if !is_text {
+        let data = json!({
+            "finding": finding.name, "plan": plan.text, "result": verdict.result, "reason": verdict.reason, "same": is_same,
+            "stdout": ended.stdout, "stderr": ended.stderr,
+        });
+        return (Output::Data(data), verdict.cause.is_some());
+    }
+    let second = observed.run.second.as_ref().filter(|second| !second.ended.is_success());
+    let check = observed.run.check.as_ref().filter(|check| !check.is_success());
+    let sections = [
+        ("Plan", Some(plan.text.clone())),
+        ("Standard output", Some(ended.stdout.clone())),
+        ("Standard error", Some(ended.stderr.clone())),
+        ("--check", check.map(|check| format!("{}{}", check.stdout, check.stderr))),
+        (
+            "The next run, without a fault",
+            second.map(|second| format!("{}{}", second.ended.stdout, second.ended.stderr)),
+        ),
+    ];
+    let mut text = String::new();
+    for (heading, content) in sections {
+        if let Some(content) = content.filter(|content| !content.trim().is_empty()) {
+            let lines: String = content
+                .lines()
+                .map(|line| format!("    {}\n", visible(&line.replace('\t', "    "))))
+                .collect();
+            text += &format!("{heading}:\n{lines}\n");
+        }
+    }
+    let reason = if verdict.reason.is_empty() { verdict.result.meaning() } else { &verdict.reason };
+    text += &report::finding_lines(&finding.name, verdict.result, reason, &plan.name, 0);
+    text += if is_same { "\nThe finding happened again.\n" } else { "\nThe finding didn't happen again.\n" };
+    (Output::Text(text), verdict.cause.is_some())
+}
+
+fn baseline(prepared: &Prepared) -> BaselineReport {
+    let run = &prepared.whole().run;
+    let printed = prepared
+        .subjects
+        .iter()
+        .map(|subject| (subject.test.clone().unwrap_or_default(), subject.baseline.read().printed.clone()));
+    BaselineReport {
+        seconds: run.ended.seconds,
+        calls: run.recording.len(),
+        same_calls: prepared.has_same_calls(),
+        printed: printed.collect(),
+    }
+}

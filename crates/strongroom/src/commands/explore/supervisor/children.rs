@@ -1,0 +1,45 @@
+//! Ends the descendants of this process.
+
+use std::fs;
+
+use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, waitpid};
+
+/// Kills all descendants but one child, waits for them, and returns the names of those that still ran.
+///
+/// It only signals children, whose ids no other process can get before this one has waited for them. Their own children then become
+/// ours, since this process is a subreaper (prctl(2)).
+pub(super) fn kill_all(spared: Option<Pid>) -> Vec<String> {
+    let mut names = Vec::new();
+    let mut left: Vec<Pid> = spared.into_iter().collect();
+    loop {
+        let mut found = children();
+        found.retain(|(pid, _)| !left.contains(pid));
+        if found.is_empty() {
+            return names;
+        }
+        for (pid, name) in found {
+            match kill_process(pid, Signal::KILL) {
+                Ok(()) => _ = rustix::io::retry_on_intr(|| waitpid(Some(pid), WaitOptions::empty())),
+                // It belongs to another user, as after sudo.
+                Err(_) => left.push(pid),
+            }
+            names.extend(name);
+        }
+    }
+}
+
+/// Returns the children, with the names of those that haven't ended.
+fn children() -> Vec<(Pid, Option<String>)> {
+    let own = getpid().as_raw_nonzero().to_string();
+    let child = |entry: fs::DirEntry| {
+        let pid = Pid::from_raw(entry.file_name().to_str()?.parse().ok()?)?;
+        let stat = fs::read(entry.path().join("stat")).ok()?;
+        let stat = String::from_utf8_lossy(&stat);
+        // proc_pid_stat(5): "pid (name) state parent ...". The name can have any character.
+        let (name, rest) = stat.split_once('(')?.1.rsplit_once(')')?;
+        let mut fields = rest.split_whitespace();
+        let (state, parent) = (fields.next()?, fields.next()?);
+        (parent == own).then(|| (pid, (state != "Z").then(|| name.to_owned())))
+    };
+    fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(child).collect()
+}

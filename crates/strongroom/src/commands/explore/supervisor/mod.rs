@@ -1,0 +1,147 @@
+//! The process that runs the programs of one job, and owns the job's temporary folder.
+//!
+//! It's a process of its own for two reasons. The orphans of a run become its children, so it ends them and nothing else. And it
+//! outlives `kill -9` of `explore`: when its standard input ends, it ends its children and deletes the folder.
+
+mod children;
+mod program;
+
+use std::fs::{self, File, Permissions};
+use std::io::{self, BufRead, Write};
+use std::net::SocketAddr;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+use std::process::ChildStdin;
+use std::{env, thread};
+
+use rustix::net::{Shutdown, shutdown};
+use rustix::process::{Pid, Resource, Rlimit, geteuid, getpid, set_child_subreaper, setrlimit, setsid};
+use serde::{Deserialize, Serialize};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
+use signal_hook::iterator::Signals;
+use strongroom_server::Home;
+
+use super::tree;
+use crate::daemon;
+use crate::failure::{ErrorCode, Failure};
+pub(super) use program::{MAX_WRITTEN, Program};
+
+/// How the names of the temporary folders begin.
+pub(super) const PREFIX: &str = "sr-explore-";
+/// The longest path of a folder for them: a socket in a home directory below it has at most 107 bytes.
+const LONGEST_FOLDER: usize = 40;
+/// The file in a job's folder that its supervisor has locked.
+const LOCK: &str = "lock";
+
+/// What a job asks of its supervisor. Each request and each answer is a line of JSON, and an answer is a `Result<_, String>`.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Request {
+    /// Starts a daemon in the job's home directory. The answer is its status.
+    StartDaemon { aws: Option<SocketAddr>, keeps_home: bool },
+    /// Runs a program. The answer is its end.
+    Run(Program),
+    /// Kills the daemon.
+    KillDaemon,
+}
+
+/// The daemon of the present run.
+struct RunningDaemon {
+    pid: Pid,
+    /// It kills the processes that this names if the supervisor is killed.
+    input: Option<ChildStdin>,
+}
+
+/// Answers with the path of a new folder, and then serves requests until standard input ends.
+pub(crate) fn serve() {
+    // Ctrl-C and signals to the process group must not end this process before it has cleaned up.
+    let _ = setsid();
+    // Without it, daemons that a command starts would only be missed.
+    let _ = set_child_subreaper(Some(getpid()));
+    // A command that crashes in each run would fill the disk.
+    let _ = setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) });
+    if let Ok(mut signals) = Signals::new([SIGHUP, SIGINT, SIGTERM]) {
+        thread::spawn(move || signals.forever().for_each(|_| drop(shutdown(io::stdin(), Shutdown::Read))));
+    }
+    let (folder, _lock) = match make_folder() {
+        Ok(made) => made,
+        Err(failure) => return answer::<()>(Err(failure)),
+    };
+    answer(Ok(folder.as_os_str()));
+    let mut running = None;
+    for line in io::stdin().lock().lines().map_while(Result::ok) {
+        let Ok(request) = serde_json::from_str(&line) else { break };
+        handle(&folder, request, &mut running);
+    }
+    children::kill_all(None);
+    // Nobody is left to tell.
+    let _ = tree::remove(&folder);
+}
+
+fn handle(folder: &Path, request: Request, running: &mut Option<RunningDaemon>) {
+    match request {
+        Request::StartDaemon { aws, keeps_home } => {
+            let started = daemon::launch(&Home::new(folder.join("home")), aws.map(Some), !keeps_home);
+            answer(started.map(|(mut child, status)| {
+                *running = Some(RunningDaemon { pid: Pid::from_child(&child), input: child.stdin.take() });
+                status
+            }));
+        }
+        Request::Run(program) => {
+            let spared = running.as_ref().map(|daemon| daemon.pid);
+            answer(program.run(folder, spared, running.as_mut().and_then(|daemon| daemon.input.as_mut())));
+        }
+        Request::KillDaemon => {
+            children::kill_all(None);
+            *running = None;
+            answer(Ok(()));
+        }
+    }
+}
+
+fn answer<T: Serialize>(result: Result<T, Failure>) {
+    let line = serde_json::to_string(&result.map_err(|failure| failure.to_string()))
+        .expect("answers have texts and numbers");
+    // If `explore` has gone, standard input ends, too.
+    let _ = writeln!(io::stdout(), "{line}");
+}
+
+/// Returns the folder for the jobs' folders.
+fn parent() -> PathBuf {
+    // Programs print their working directory without links.
+    let usual = env::temp_dir();
+    let usual = usual.canonicalize().unwrap_or(usual);
+    if usual.as_os_str().len() > LONGEST_FOLDER { PathBuf::from("/tmp") } else { usual }
+}
+
+fn make_folder() -> Result<(PathBuf, File), Failure> {
+    let parent = parent();
+    // A server that root starts may change to another user.
+    let mode = Permissions::from_mode(if geteuid().is_root() { 0o711 } else { 0o700 });
+    let made =
+        tempfile::Builder::new().prefix(PREFIX).permissions(mode).tempdir_in(&parent).and_then(|folder| {
+            // The lock gets its name when it's taken, so nobody takes the folder for abandoned.
+            let lock = tempfile::NamedTempFile::new_in(folder.path())?;
+            lock.as_file().lock()?;
+            let lock = lock.persist(folder.path().join(LOCK))?;
+            Ok((folder.keep(), lock))
+        });
+    made.map_err(|error| {
+        let message = format!(
+            "no folder can be made in {}: {error}; set TMPDIR to a folder that you can write to",
+            parent.display()
+        );
+        Failure::new(ErrorCode::File, message)
+    })
+}
+
+/// Deletes this user's folders whose supervisors were killed together with their `explore`.
+pub(super) fn remove_abandoned() {
+    for entry in fs::read_dir(parent()).into_iter().flatten().flatten() {
+        let is_ours = entry.file_name().to_string_lossy().starts_with(PREFIX)
+            && entry.metadata().is_ok_and(|found| found.is_dir() && found.uid() == geteuid().as_raw());
+        if is_ours && File::open(entry.path().join(LOCK)).is_ok_and(|lock| lock.try_lock().is_ok()) {
+            // The next exploration tries again.
+            let _ = tree::remove(&entry.path());
+        }
+    }
+}

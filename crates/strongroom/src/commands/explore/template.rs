@@ -1,0 +1,76 @@
+//! The cluster and the files with which all runs begin. So handles, keys and PINs are the same in each.
+
+use std::fs;
+use std::path::PathBuf;
+
+use strongroom_server::control::Status;
+
+use super::job::{self, Job};
+use super::stop::Stop;
+use super::supervisor::Request;
+use super::{Context, baselines, file_failure, tree, workdir};
+use crate::commands::{run, up};
+use crate::daemon;
+use crate::failure::Failure;
+
+/// A stopped home directory and a working directory, in the folder of the first job.
+#[derive(Debug)]
+pub(super) struct Template {
+    home: PathBuf,
+    /// `None` with `--in-place`.
+    work: Option<workdir::Template>,
+    /// The bytes in the working directory.
+    pub(super) size: u64,
+    /// The number of the cluster's nodes.
+    pub(super) nodes: usize,
+}
+
+impl Template {
+    /// Creates the cluster and runs `--setup`.
+    pub(super) fn create(context: &Context, job: &mut Job) -> Result<Self, Failure> {
+        let arguments = &context.arguments;
+        context.progress.begin(job.number, "setup");
+        if !arguments.in_place {
+            job.workdir.fill(&context.directory, &context.out.reports(), &context.stop)?;
+        }
+        empty_temporary(job)?;
+        let status: Status =
+            job.ask(&Request::StartDaemon { aws: arguments.aws_address(), keeps_home: true })?;
+        let described = up::bring_up(&job.home, &context.module, &arguments.new, status)?;
+        run::configure(&job.home, &arguments.new.cluster, &arguments.client)?;
+        if let Some(line) = &arguments.setup {
+            job.set_environment(context, &described)?;
+            let size = tree::size(&job.workdir.path);
+            let ended = job.run(job.program(context, &job::shell(line), context.time_left() / 2, size))?;
+            baselines::check_setup(context, &ended)?;
+        }
+        let nodes = daemon::status(&job.home)?.into_iter().flat_map(|status| status.clusters);
+        let nodes = nodes
+            .filter(|cluster| cluster.name == arguments.new.cluster)
+            .map(|cluster| cluster.nodes.len())
+            .sum();
+        daemon::end(&job.home)?;
+        job.ask::<()>(&Request::KillDaemon)?;
+
+        let home = job.folder.join("template-home");
+        fs::rename(job.home.path(), &home).map_err(file_failure("moved", job.home.path()))?;
+        let work =
+            (!arguments.in_place).then(|| job.workdir.save(job.folder.join("template-work"))).transpose()?;
+        Ok(Self { home, size: work.as_ref().map_or(0, workdir::Template::size), work, nodes })
+    }
+
+    /// Makes a job's folder ready for a run.
+    pub(super) fn copy_to(&self, job: &mut Job, stop: &Stop) -> Result<(), Failure> {
+        let home = job.home.path();
+        tree::remove(home)
+            .and_then(|()| tree::copy_all(&self.home, home))
+            .map_err(file_failure("copied", &self.home))?;
+        empty_temporary(job)?;
+        self.work.as_ref().map_or(Ok(()), |work| job.workdir.restore(work, stop))
+    }
+}
+
+fn empty_temporary(job: &Job) -> Result<(), Failure> {
+    let folder = job.temporary();
+    tree::remove(&folder).and_then(|()| fs::create_dir(&folder)).map_err(file_failure("made", &folder))
+}

@@ -1,0 +1,218 @@
+//! The copies of the working directory. A job copies it once, and after each run restores only what has changed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
+use std::fs;
+use std::hash::{DefaultHasher, Hasher};
+use std::io;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::symlink;
+use std::path::{Component, Path, PathBuf};
+
+use strongroom_explore::FileState;
+
+use super::stop::Stop;
+use super::supervisor::{self, MAX_WRITTEN};
+use super::tree::{self, Kind, Listing, Stamp};
+use super::{file_failure, out};
+use crate::failure::{ErrorCode, Failure};
+
+/// The most entries in a working directory.
+const MAX_ENTRIES: usize = 100_000;
+/// The longest file whose content is compared, or searched for a path.
+const MAX_READ: u64 = 4 << 20;
+/// Folders that tools fill by themselves.
+const CACHES: [&str; 2] = ["__pycache__", ".pytest_cache"];
+
+/// The working directory after `--setup`, with which all runs begin.
+#[derive(Debug)]
+pub(super) struct Template {
+    folder: PathBuf,
+    listing: Listing,
+    /// The folder of the job that ran `--setup`.
+    origin: PathBuf,
+    /// The files and links into which `--setup` wrote that path. Each job puts its own there.
+    with_path: BTreeSet<PathBuf>,
+}
+
+/// The working directory of one job.
+#[derive(Debug)]
+pub(super) struct Workdir {
+    job: PathBuf,
+    pub(super) path: PathBuf,
+    /// Its entries when it was last equal to the template.
+    clean: Listing,
+}
+
+impl Template {
+    /// Returns the bytes in it.
+    pub(super) fn size(&self) -> u64 {
+        self.listing.values().map(|stamp| stamp.size).sum()
+    }
+}
+
+impl Workdir {
+    pub(super) fn new(job: &Path) -> Self {
+        Self { job: job.to_owned(), path: job.join("work"), clean: Listing::new() }
+    }
+
+    /// Copies the user's directory, without the results of explorations.
+    pub(super) fn fill(&mut self, source: &Path, reports: &[PathBuf], stop: &Stop) -> Result<(), Failure> {
+        let (mut entries, mut bytes) = (0, 0);
+        let listing = tree::list(source, |path, stamp| {
+            let path = source.join(path);
+            let is_ours = reports.contains(&path)
+                || (stamp.kind == Kind::Folder && out::is_result(&path))
+                || path
+                    .file_name()
+                    .is_some_and(|name| name.as_bytes().starts_with(supervisor::PREFIX.as_bytes()));
+            if !is_ours {
+                (entries, bytes) = (entries + 1, bytes + stamp.size);
+            }
+            !is_ours && entries <= MAX_ENTRIES && bytes <= MAX_WRITTEN
+        });
+        if entries > MAX_ENTRIES || bytes > MAX_WRITTEN {
+            let message = format!(
+                "each job needs a copy of {}, but it has more than 1 GiB or 100,000 files: start in a folder with only what \
+                 the command needs, or add --in-place",
+                source.display()
+            );
+            return Err(Failure::new(ErrorCode::Explore, message));
+        }
+        fs::create_dir(&self.path).map_err(file_failure("made", &self.path))?;
+        for (path, stamp) in listing {
+            stop.check()?;
+            let (from, to) = (source.join(&path), self.path.join(&path));
+            let copied = match fs::read_link(&from) {
+                // A link that leads out of the directory must still arrive.
+                Ok(target) if leaves(&path.with_file_name(&target)) => {
+                    symlink(from.with_file_name(target), &to)
+                }
+                _ => tree::copy(&from, &to, stamp),
+            };
+            copied.map_err(|error| {
+                file_failure("copied", &from)(error).then("Start in another folder, or add --in-place")
+            })?;
+        }
+        self.clean = tree::list_all(&self.path);
+        Ok(())
+    }
+
+    /// Makes the template from the present content.
+    pub(super) fn save(&mut self, folder: PathBuf) -> Result<Template, Failure> {
+        let names_job = |path: &PathBuf| {
+            content(&self.path.join(path))
+                .is_some_and(|content| place(&content, self.job.as_os_str().as_bytes()).is_some())
+        };
+        let with_path = self.changed().into_keys().filter(names_job).collect();
+        tree::copy_all(&self.path, &folder).map_err(file_failure("copied", &self.path))?;
+        self.clean = tree::list_all(&self.path);
+        Ok(Template { listing: tree::list_all(&folder), folder, origin: self.job.clone(), with_path })
+    }
+
+    /// Makes the directory equal to the template.
+    pub(super) fn restore(&mut self, template: &Template, stop: &Stop) -> Result<(), Failure> {
+        if !self.path.is_dir() {
+            fs::create_dir(&self.path).map_err(file_failure("made", &self.path))?;
+        }
+        let mut present = tree::list_all(&self.path);
+        let mut removed: Option<PathBuf> = None;
+        for (path, stamp) in std::mem::take(&mut present) {
+            if removed.as_ref().is_some_and(|folder| path.starts_with(folder)) {
+                continue;
+            }
+            if self.clean.get(&path) == Some(&stamp) {
+                present.insert(path, stamp);
+            } else {
+                tree::remove(&self.path.join(&path))
+                    .map_err(file_failure("deleted", &self.path.join(&path)))?;
+                removed = Some(path);
+            }
+        }
+        for (path, stamp) in &template.listing {
+            if !present.contains_key(path) {
+                stop.check()?;
+                let copied = self
+                    .copy(template, path, *stamp)
+                    .map_err(file_failure("copied", &template.folder.join(path)))?;
+                present.insert(path.clone(), copied);
+            }
+        }
+        self.clean = present;
+        Ok(())
+    }
+
+    fn copy(&self, template: &Template, path: &Path, stamp: Stamp) -> io::Result<Stamp> {
+        let (from, to) = (template.folder.join(path), self.path.join(path));
+        match template.with_path.contains(path).then(|| content(&from)).flatten() {
+            None => tree::copy(&from, &to, stamp)?,
+            Some(mut content) => {
+                // The folders of all jobs have paths of the same length, so this also works in binary files.
+                let (old, new) = (template.origin.as_os_str().as_bytes(), self.job.as_os_str().as_bytes());
+                while let Some(at) = place(&content, old).filter(|_| old != new) {
+                    content[at..at + old.len()].copy_from_slice(new);
+                }
+                if stamp.kind == Kind::Link {
+                    symlink(OsStr::from_bytes(&content), &to)?;
+                } else {
+                    fs::write(&to, content)?;
+                    fs::set_permissions(&to, fs::metadata(&from)?.permissions())?;
+                }
+            }
+        }
+        Ok(Stamp::of(&fs::symlink_metadata(to)?))
+    }
+
+    /// Returns the entries that are new or have changed.
+    fn changed(&self) -> Listing {
+        self.compare().0
+    }
+
+    /// Returns the entries that are new or have changed, and whether any were deleted.
+    fn compare(&self) -> (Listing, bool) {
+        let mut present = tree::list_all(&self.path);
+        let has_deleted = self.clean.keys().any(|path| !present.contains_key(path));
+        present.retain(|path, stamp| self.clean.get(path) != Some(stamp));
+        (present, has_deleted)
+    }
+
+    /// Returns the files that runs have written since the last restore, and whether anything has changed.
+    pub(super) fn written(&self) -> (BTreeMap<String, FileState>, bool) {
+        let (mut changed, has_deleted) = self.compare();
+        changed.retain(|path, _| !path.iter().any(|name| CACHES.iter().any(|cache| name == *cache)));
+        let files = changed.iter().filter(|(_, stamp)| stamp.kind == Kind::File).map(|(path, stamp)| {
+            let hash = content(&self.path.join(path)).map(|content| {
+                let mut hasher = DefaultHasher::new();
+                hasher.write(&content);
+                hasher.finish()
+            });
+            (path.to_string_lossy().into_owned(), FileState { size: stamp.size, hash })
+        });
+        (files.collect(), has_deleted || !changed.is_empty())
+    }
+}
+
+/// Returns the content of a short file, or the target of a link.
+fn content(path: &Path) -> Option<Vec<u8>> {
+    let stamp = Stamp::of(&fs::symlink_metadata(path).ok()?);
+    match stamp.kind {
+        Kind::File if stamp.size <= MAX_READ => fs::read(path).ok(),
+        Kind::Link => Some(fs::read_link(path).ok()?.as_os_str().as_bytes().to_vec()),
+        _ => None,
+    }
+}
+
+fn place(content: &[u8], part: &[u8]) -> Option<usize> {
+    content.windows(part.len()).position(|window| window == part)
+}
+
+/// Reports whether a relative path leads out of the folder where it begins.
+pub(super) fn leaves(path: &Path) -> bool {
+    let mut components = path.components();
+    let depth = components.try_fold(0_usize, |depth, component| match component {
+        Component::ParentDir => depth.checked_sub(1),
+        Component::Normal(_) => Some(depth + 1),
+        _ => Some(depth),
+    });
+    path.is_relative() && depth.is_none()
+}

@@ -1,0 +1,108 @@
+//! `strongroom trace plans`: the plans that `explore` would try, for the test kits.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+use std::thread;
+
+use serde_json::json;
+use strongroom_explore::{FailureKind, MAX_CALLS, Planner, Recording, Selection};
+use strongroom_server::Home;
+
+use super::{PAUSE, fetch};
+use crate::args::Choice;
+use crate::daemon;
+use crate::failure::{ErrorCode, Failure};
+use crate::output::{self, Output, Style};
+
+/// The most bytes of a recording.
+const MAX_RECORDING: usize = 128 << 20;
+/// The nodes of a cluster that only a file tells about.
+const USUAL_NODES: usize = 2;
+
+/// Returns the plans for a recording in a file.
+pub(super) fn of_file(path: &Path, choice: &Choice) -> Result<Output, Failure> {
+    let mut bytes = Vec::new();
+    let limit = MAX_RECORDING as u64 + 1;
+    let read = match path == Path::new("-") {
+        true => io::stdin().take(limit).read_to_end(&mut bytes),
+        false => File::open(path).and_then(|file| file.take(limit).read_to_end(&mut bytes)),
+    };
+    read.map_err(|error| {
+        Failure::new(ErrorCode::File, format!("the recording {} can't be read: {error}", path.display()))
+    })?;
+    check_length(&bytes)?;
+    let text = strongroom_text::decode(&bytes).map_err(|why| {
+        Failure::new(ErrorCode::FileContent, format!("the recording {} {why}", path.display()))
+    })?;
+    plans(text.as_bytes(), choice, USUAL_NODES)
+}
+
+/// Says when it records, and returns the plans for the calls until standard input ends.
+pub(super) fn of_cluster(home: &Home, cluster: &str, choice: &Choice) -> Result<Output, Failure> {
+    let mut next = fetch(home, cluster, None)?.next;
+    let clusters = daemon::status(home)?.into_iter().flat_map(|status| status.clusters);
+    let nodes = clusters.filter(|has| has.name == cluster).map(|has| has.nodes.len()).sum();
+    output::print(Ok(Output::Data(json!({ "recording": true }))), Style::Line);
+    let (open, closed) = std::sync::mpsc::channel::<()>();
+    thread::spawn(move || {
+        // An error also means that nobody writes there any more.
+        let _ = io::copy(&mut io::stdin().lock(), &mut io::sink());
+        drop(open);
+    });
+    let mut bytes = Vec::new();
+    loop {
+        let has_ended = closed.recv_timeout(PAUSE) == Err(std::sync::mpsc::RecvTimeoutError::Disconnected);
+        loop {
+            let calls = fetch(home, cluster, Some(next))?;
+            if calls.lost > 0 {
+                return Err(Failure::new(
+                    ErrorCode::Explore,
+                    "the calls came too fast to be recorded: let the test do each thing a few times",
+                ));
+            }
+            calls.lines.iter().for_each(|line| bytes.extend(line.bytes().chain([b'\n'])));
+            check_length(&bytes)?;
+            if std::mem::replace(&mut next, calls.next) == calls.next {
+                break;
+            }
+        }
+        if has_ended {
+            return plans(&bytes, choice, nodes);
+        }
+    }
+}
+
+fn plans(bytes: &[u8], choice: &Choice, nodes: usize) -> Result<Output, Failure> {
+    let recording = Recording::of_one_cluster(bytes);
+    if !recording.has_targets() {
+        let message =
+            "the recording has no PKCS#11 call that can fail: record while the application uses the module";
+        return Err(Failure::new(ErrorCode::Explore, message));
+    }
+    let mut selection: Selection = choice.selection();
+    // Tests run with each commit, and round 1 finds the most.
+    if selection.failures.is_empty() {
+        selection.failures = FailureKind::ALL.into_iter().filter(|failure| failure.round() == 1).collect();
+    }
+    let calls = recording.len();
+    let mut planner = Planner::new(&selection, nodes);
+    planner.add(&[recording], None);
+    let plans = planner.finish();
+    if plans.is_cut {
+        let message = format!(
+            "more than {MAX_CALLS} calls would get plans: leave out --thorough, or choose functions with --calls"
+        );
+        return Err(Failure::new(ErrorCode::Explore, message));
+    }
+    Ok(Output::Data(json!({ "calls": calls, "plans": plans.required })))
+}
+
+fn check_length(bytes: &[u8]) -> Result<(), Failure> {
+    match bytes.len() > MAX_RECORDING {
+        true => {
+            Err(Failure::new(ErrorCode::Explore, "the recording has more than 128 MiB: record a shorter run"))
+        }
+        false => Ok(()),
+    }
+}

@@ -22,7 +22,7 @@ pub(crate) fn plan(input: &[u8]) {
             return;
         }
     };
-    assert!(!plan.faults.is_empty() && plan.faults.len() <= MAX_FAULTS);
+    assert!(plan.faults.len() <= MAX_FAULTS);
     let nodes = vec![NodeId(0), NodeId(1)];
     let inventory = Inventory { cluster: "fuzz".to_owned(), nodes, has_backup: false, uses_disk: false };
     if let Err(problem) = plan.check(&inventory) {

@@ -118,6 +118,16 @@ impl Module {
         Ok(())
     }
 
+    /// Reports whether a forked child has inherited the module, and hasn't called `C_Initialize` yet.
+    pub(crate) fn is_inherited(&self) -> bool {
+        self.inherited.load(Ordering::Acquire)
+    }
+
+    /// Looks for configurations and daemons that have appeared since `C_Initialize`, so that a plan meets the first call of a slot.
+    pub(crate) fn look_for_daemons(&self) {
+        self.slots.iter().filter_map(|slot| slot.client().ok()).for_each(|client| client.look_for_daemon());
+    }
+
     /// Reports whether this is the first `C_Initialize` in a child that inherited its parent's module.
     pub(crate) fn first_call_in_child(&self) -> bool {
         self.inherited.swap(false, Ordering::AcqRel)

@@ -193,8 +193,20 @@ impl Slot {
         Ok(Cow::Owned(request))
     }
 
+    /// Returns the cluster's handle for one that the application has, if that needs no request.
+    pub(crate) fn known_handle(&self, handle: Handle) -> Option<Handle> {
+        match self.logouts.read(handle) {
+            Marked::Valid(handle) => Some(handle),
+            Marked::IfPublic(_) | Marked::Outdated => None,
+        }
+    }
+
     /// Returns the cluster's handle for one that the application has.
-    fn cluster_handle(&self, handle: Handle) -> Result<Handle> {
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::for_cluster`].
+    pub(crate) fn cluster_handle(&self, handle: Handle) -> Result<Handle> {
         match self.logouts.read(handle) {
             Marked::Valid(handle) => Ok(handle),
             Marked::IfPublic(handle) if self.is_public(handle)? => Ok(handle),

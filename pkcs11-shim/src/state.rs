@@ -91,8 +91,11 @@ pub(crate) fn changing() -> RwLockReadGuard<'static, ()> {
 }
 
 /// `C_Initialize` (PKCS#11 2.40, section 5.4). The module creates no threads, and always uses the operating system's
-/// locks instead of the application's.
-pub(crate) fn initialize(arguments: Src<CK_C_INITIALIZE_ARGS>) -> Result<()> {
+/// locks instead of the application's. `announce` gets the module before the call takes effect, and its error ends the call.
+pub(crate) fn initialize(
+    arguments: Src<CK_C_INITIALIZE_ARGS>,
+    announce: impl FnOnce(&Module) -> Result<()>,
+) -> Result<()> {
     let config = match arguments.get() {
         Some(arguments) => {
             check(&arguments)?;
@@ -105,6 +108,9 @@ pub(crate) fn initialize(arguments: Src<CK_C_INITIALIZE_ARGS>) -> Result<()> {
     if let Some(module) = state.module() {
         // The standard wants a forked child to call C_Initialize. The first such call succeeds and keeps what the
         // child inherited.
+        if module.is_inherited() {
+            announce(&module)?;
+        }
         return if module.first_call_in_child() { Ok(()) } else { Err(already()) };
     }
     {
@@ -114,6 +120,7 @@ pub(crate) fn initialize(arguments: Src<CK_C_INITIALIZE_ARGS>) -> Result<()> {
     }
     // This reads files, so it needs to be outside of the lock. If several threads do it, the first one wins.
     let module = Module::new(config);
+    announce(&module)?;
     let _replacing = lock(&state.replacing);
     if state.module().is_some() {
         return Err(already());

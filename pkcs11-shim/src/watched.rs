@@ -1,112 +1,32 @@
-//! Announces calls to a daemon with a fault plan, and reports them to whoever records them. Calls come here only then.
+//! Announces calls for a fault plan or a recording, and reports them to whoever records them. Only `C_Initialize` comes here otherwise.
 
-use std::ffi::c_void;
+mod arguments;
+
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime};
 
-use cryptoki_sys::*;
-use strongroom_client::{Client, NodeResponse, Route, SendOptions};
-use strongroom_model::{AttributeType, Handle, MechanismType, NodeId, Profile, Result, ReturnCode, Value};
-use strongroom_wire::{AnnouncedCall, Argument, CallRecord, MAX_TEXT, Request, TemplateValue};
+use cryptoki_sys::CKF_RW_SESSION;
+use strongroom_client::{Client, NodeResponse, Route, Scope, SendOptions};
+use strongroom_model::{Handle, MechanismType, NodeId, Profile, Result, ReturnCode};
+use strongroom_wire::{AnnouncedCall, CallFacts, CallRecord, Question, Request};
 
+pub(crate) use self::arguments::{Arguments, Described};
+use self::arguments::{RawArgument, described};
+use crate::module::Module;
 use crate::session::Session;
 use crate::slot::{Slot, route_of};
 use crate::sync::lock;
-use crate::template::Template;
 use crate::{operations, state, trace_file};
-
-/// The arguments of a call, by the names in its definition.
-pub(crate) type Arguments = Vec<(&'static str, RawArgument)>;
-
-/// An argument of a call.
-#[derive(Clone, Copy)]
-pub(crate) enum RawArgument {
-    Number(u64),
-    Mechanism(MechanismType),
-    /// An array. The next argument has its length.
-    Template(*const CK_ATTRIBUTE),
-    /// The pointer to data or to room for some.
-    Bytes {
-        is_null: bool,
-    },
-    /// Another pointer.
-    Pointer {
-        is_null: bool,
-    },
-}
-
-/// A type of arguments.
-pub(crate) trait Described {
-    /// Describes an argument.
-    ///
-    /// # Safety
-    ///
-    /// A pointer to a mechanism is null or valid.
-    unsafe fn describe(self) -> RawArgument;
-}
-
-impl Described for u64 {
-    unsafe fn describe(self) -> RawArgument {
-        RawArgument::Number(self)
-    }
-}
-
-impl Described for u8 {
-    unsafe fn describe(self) -> RawArgument {
-        RawArgument::Number(self.into())
-    }
-}
-
-impl Described for CK_NOTIFY {
-    unsafe fn describe(self) -> RawArgument {
-        RawArgument::Pointer { is_null: self.is_none() }
-    }
-}
-
-impl Described for *mut CK_ATTRIBUTE {
-    unsafe fn describe(self) -> RawArgument {
-        RawArgument::Template(self)
-    }
-}
-
-impl Described for *mut CK_MECHANISM {
-    unsafe fn describe(self) -> RawArgument {
-        if self.is_null() {
-            return RawArgument::Pointer { is_null: true };
-        }
-        // SAFETY: not null, so valid by the contract.
-        RawArgument::Mechanism(MechanismType(unsafe { self.read_unaligned() }.mechanism))
-    }
-}
-
-impl Described for *mut u8 {
-    unsafe fn describe(self) -> RawArgument {
-        RawArgument::Bytes { is_null: self.is_null() }
-    }
-}
-
-macro_rules! pointers {
-    ($($target:ty)*) => {
-        $(impl Described for *mut $target {
-            unsafe fn describe(self) -> RawArgument {
-                RawArgument::Pointer { is_null: self.is_null() }
-            }
-        })*
-    };
-}
-
-pointers! {
-    u64 c_void CK_INFO CK_SLOT_INFO CK_TOKEN_INFO CK_MECHANISM_INFO CK_SESSION_INFO CK_ASYNC_DATA
-    *mut CK_FUNCTION_LIST
-}
 
 /// A call that a daemon or the user wants to know about.
 pub(crate) struct WatchedCall {
     function: &'static str,
     arguments: Arguments,
     session: Option<Arc<Session>>,
-    client: Option<Arc<Client>>,
+    mechanism: Option<MechanismType>,
+    /// The clusters that the call concerns, each with what its daemon said about it.
+    clusters: Vec<(Arc<Client>, CallFacts)>,
     is_recorded: bool,
     time: Duration,
     begun: Instant,
@@ -114,47 +34,38 @@ pub(crate) struct WatchedCall {
 
 impl WatchedCall {
     pub(crate) fn new(function: &'static str, arguments: Arguments) -> Self {
-        let module = state::module().ok();
-        let number = |wanted| match arguments.first() {
-            Some((name, RawArgument::Number(number))) if *name == wanted => Some(*number),
-            _ => None,
-        };
-        let session = number("session").and_then(|handle| module.as_ref()?.session(handle).ok());
-        let slot = number("slot").and_then(|id| module.as_ref()?.slot(id).ok().cloned());
-        let slot = session.as_ref().map(|session| session.slot().clone()).or(slot);
-        let client = slot.as_deref().and_then(Slot::connected).cloned();
-        let is_recorded = trace_file::is_on() || client.as_ref().is_some_and(|client| client.wants_records());
-        if is_recorded && let Some(session) = &session {
-            session.notes().begin();
-        }
         let time = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        Self { function, arguments, session, client, is_recorded, time, begun: Instant::now() }
+        Self {
+            function,
+            arguments,
+            session: None,
+            mechanism: None,
+            clusters: Vec::new(),
+            is_recorded: trace_file::is_on(),
+            time,
+            begun: Instant::now(),
+        }
     }
 
-    /// Announces the call, if the daemon has a fault plan.
+    /// Announces the call to the daemon of its slot or session, or to all if it has none.
     ///
     /// # Errors
     ///
     /// The error that the function must return.
-    pub(crate) fn announce(&self) -> Result<()> {
-        let Some(client) = self.client.as_ref().filter(|client| client.wants_announcements()) else {
-            return Ok(());
+    pub(crate) fn announce(&mut self) -> Result<()> {
+        let Ok(module) = state::module() else { return Ok(()) };
+        let number = |wanted| match self.arguments.first() {
+            Some((name, RawArgument::Number(number))) if *name == wanted => Some(*number),
+            _ => None,
         };
-        if self.asks_for_length() {
-            return Ok(());
-        }
-        let (mechanism, key) = self.uses();
-        let function = self.function.to_owned();
-        let announcement = Request::Announce(AnnouncedCall { function, mechanism, key });
-        let handle = self.session.as_ref().map_or(0, |session| session.handle());
-        let options = SendOptions { route: route_of(key.as_slice()), ..SendOptions::default() };
-        let result = match &self.session {
-            Some(session) => match session.slot().for_cluster(&announcement) {
-                Ok(announcement) => client.announce(handle, &announcement, options),
-                // The function will say so.
-                Err(_) => Ok(()),
-            },
-            None => client.announce(handle, &announcement, options),
+        let slot = number("slot").and_then(|id| module.slot(id).ok().cloned());
+        self.session = number("session").and_then(|handle| module.session(handle).ok());
+        let slot = self.session.as_ref().map(|session| session.slot().clone()).or(slot);
+        let can_fail = slot.is_some() || matches!(self.function, "C_GetInfo" | "C_GetSlotList");
+        let question = if can_fail && !self.asks_for_length() { Question::Verdict } else { Question::Facts };
+        let result = match slot {
+            Some(slot) => self.announce_to(&[slot], Scope::Cluster, question),
+            None => self.announce_to(module.slots(), Scope::Module, question),
         };
         result.inspect_err(|error| {
             self.leave_removed_token(error.code);
@@ -164,6 +75,67 @@ impl WatchedCall {
                 operations::end_after_failure(session, self.function);
             }
         })
+    }
+
+    /// Announces `C_Initialize` to the daemons of the module that it's about to put into use.
+    ///
+    /// # Errors
+    ///
+    /// The error that the function must return.
+    pub(crate) fn announce_initialization(&mut self, module: &Module) -> Result<()> {
+        self.announce_to(module.slots(), Scope::Module, Question::Verdict)
+    }
+
+    /// Prepares the record of a `C_Initialize` that failed by itself, since the module is initialised already. No plan counts it.
+    pub(crate) fn note_refused_initialization(&mut self) {
+        if let (true, Ok(module)) = (self.clusters.is_empty(), state::module()) {
+            // No fault happens after this question.
+            let _ = self.announce_to(module.slots(), Scope::Module, Question::Facts);
+        }
+    }
+
+    /// Asks the daemons of slots, until one makes the call fail. It leaves out those without a plan, unless the call is recorded.
+    fn announce_to(&mut self, slots: &[Arc<Slot>], scope: Scope, question: Question) -> Result<()> {
+        let clients = slots.iter().filter_map(|slot| slot.connected());
+        self.clusters = clients.map(|client| (client.clone(), CallFacts::default())).collect();
+        self.is_recorded =
+            trace_file::is_on() || self.clusters.iter().any(|(client, _)| client.wants_records());
+        if self.is_recorded
+            && let Some(session) = &self.session
+        {
+            session.notes().begin();
+        }
+        let is_recorded = self.is_recorded;
+        let is_asked = |client: &Client| match question {
+            // A daemon that the process hasn't reached has no numbers for it.
+            Question::Facts => is_recorded && client.cluster().is_some(),
+            _ => trace_file::is_on() || client.wants_records() || client.has_plan(),
+        };
+        if !is_recorded && !self.clusters.iter().any(|(client, _)| is_asked(client)) {
+            return Ok(());
+        }
+        let (mechanism, key) = self.uses();
+        self.mechanism = mechanism;
+        let session = self.session.as_ref().map_or(0, |session| session.handle());
+        let options = SendOptions { route: route_of(key.as_slice()), session, ..SendOptions::default() };
+        let (question, key) = match (&self.session, key) {
+            (Some(session), Some(key)) if question == Question::Facts => {
+                (question, session.slot().known_handle(key))
+            }
+            (Some(session), Some(key)) => match session.slot().cluster_handle(key) {
+                Ok(key) => (question, Some(key)),
+                // The function will say so.
+                Err(_) => (Question::Facts, None),
+            },
+            _ => (question, None),
+        };
+        let call = AnnouncedCall { function: self.function.to_owned(), mechanism, key, question };
+        for (client, facts) in self.clusters.iter_mut().filter(|(client, _)| is_asked(client)) {
+            let announced = client.announce(&call, scope, options);
+            *facts = announced.facts;
+            announced.failure.map_or(Ok(()), Err)?;
+        }
+        Ok(())
     }
 
     /// Closes the sessions if the token was removed from the slot (PKCS#11 3.2, section 5.6).
@@ -187,17 +159,27 @@ impl WatchedCall {
             process: std::process::id(),
             thread: u32::try_from(rustix::thread::gettid().as_raw_nonzero().get()).unwrap_or(0),
             function: self.function.to_owned(),
-            arguments: self.described(),
+            arguments: described(&self.arguments),
             result,
             node,
             cloudhsm: cloudhsm.or_else(|| self.refused_by_cloudhsm()).filter(|_| result == ReturnCode::OK),
+            program: program(),
+            mechanism: self.mechanism,
+            facts: self.main_facts().cloned().unwrap_or_default(),
         };
         if trace_file::is_on() {
             trace_file::write(&record);
         }
-        if let Some(client) = self.client.filter(|client| client.wants_records()) {
-            client.record(record);
+        for (client, facts) in self.clusters.into_iter().filter(|(client, _)| client.wants_records()) {
+            client.record(CallRecord { facts, ..record.clone() });
         }
+    }
+
+    /// Returns the facts for the application's own recording. Of several clusters, it prefers that whose fault happened, then one with
+    /// a plan, then the first that answered.
+    fn main_facts(&self) -> Option<&CallFacts> {
+        let all = self.clusters.iter().map(|(_, facts)| facts);
+        all.min_by_key(|facts| (facts.fault.is_none(), facts.plan.is_none(), facts.process.is_none()))
     }
 
     /// Reports whether the application only asks for the length of an output: its pointer is NULL, and one to a length follows. That's
@@ -206,7 +188,11 @@ impl WatchedCall {
         self.arguments.windows(2).any(|pair| {
             matches!(
                 pair,
-                [(_, RawArgument::Bytes { is_null: true }), (_, RawArgument::Pointer { is_null: false })]
+                [
+                    (_, RawArgument::Bytes { is_null: true })
+                        | ("list", RawArgument::Pointer { is_null: true }),
+                    (_, RawArgument::Pointer { is_null: false })
+                ]
             )
         })
     }
@@ -239,48 +225,12 @@ impl WatchedCall {
         (self.function == "C_OpenSession" && flags & CKF_RW_SESSION == 0)
             .then_some(ReturnCode::FUNCTION_FAILED)
     }
-
-    fn described(&self) -> Vec<(String, Argument)> {
-        let mut described = Vec::with_capacity(self.arguments.len());
-        for (at, (name, argument)) in self.arguments.iter().enumerate() {
-            // Nobody needs to know how long a password is.
-            if ["pin_len", "old_len", "new_len"].contains(name) {
-                continue;
-            }
-            let argument = match *argument {
-                RawArgument::Number(number) => Argument::Number(number),
-                RawArgument::Mechanism(kind) => Argument::Text(kind.to_string()),
-                RawArgument::Bytes { is_null: true } | RawArgument::Pointer { is_null: true } => {
-                    Argument::Null
-                }
-                // Its content is data or a result.
-                RawArgument::Bytes { is_null: false } | RawArgument::Pointer { is_null: false } => continue,
-                RawArgument::Template(start) => match self.arguments.get(at + 1) {
-                    Some((_, RawArgument::Number(count))) => template(start, *count),
-                    _ => continue,
-                },
-            };
-            described.push(((*name).to_owned(), argument));
-        }
-        described
-    }
 }
 
-/// Describes a template. Only attributes that describe the object have their values.
-fn template(start: *const CK_ATTRIBUTE, count: u64) -> Argument {
-    // SAFETY: the application has passed the pointer with its length.
-    let Ok(attributes) = unsafe { Template::new(start, count) }.attributes() else { return Argument::Null };
-    let value = |kind: AttributeType, value: &Value| match value {
-        Value::Bool(value) => Some(TemplateValue::Bool(*value)),
-        Value::Ulong(value) => Some(TemplateValue::Number(*value)),
-        Value::Bytes(label) if kind == AttributeType::LABEL => {
-            Some(TemplateValue::Text(String::from_utf8_lossy(label).chars().take(MAX_TEXT / 4).collect()))
-        }
-        _ => None,
-    };
-    Argument::Template(
-        attributes.iter().map(|(kind, given)| (kind.to_string(), value(kind, given))).collect(),
-    )
+/// Returns the name of the program. It's read for each call, since forked children often take other names.
+fn program() -> Option<String> {
+    let name = std::fs::read("/proc/self/comm").ok()?;
+    Some(String::from_utf8_lossy(name.strip_suffix(b"\n").unwrap_or(&name)).into_owned())
 }
 
 fn micros(duration: Duration) -> u64 {

@@ -248,7 +248,7 @@ impl Client {
                 self.revision.store(earlier, Ordering::Release);
             }
             self.epoch.store(info.epoch, Ordering::Release);
-            let is_in_turn = info.is_limited || self.wants_announcements();
+            let is_in_turn = info.is_limited || self.has_plan();
             self.step.store(if is_in_turn { choice::RUN } else { 1 }, Ordering::Relaxed);
             state.node_pools = choice::follow(&state.node_pools, &info.members, self.config.tls.is_some());
             state.cluster = Some(Arc::clone(&info));

@@ -11,6 +11,7 @@
 #[cfg(test)]
 extern crate self as strongroom_client;
 
+mod announce;
 mod batching;
 mod channel;
 mod choice;
@@ -31,6 +32,7 @@ mod state;
 mod wait;
 mod watch;
 
+pub use announce::{Announced, Scope};
 pub use client::{Client, NodeResponse, Patience, Route, SendOptions};
 pub use config::{
     CLOUDHSM_FILE, ClusterConfig, Config, ConfigError, EcPoint, Endpoint, Logging, Retry, Tls, TlsFiles,

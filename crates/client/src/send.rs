@@ -113,6 +113,10 @@ impl Client {
                 choice::turn_of(process_group)
             }
             _ if pending.only.is_some() => 0,
+            // These take no turn, so that calls go to the same nodes as without them.
+            _ if matches!(request, Request::Announce(_) | Request::Record(_)) => {
+                self.turn.0.load(Ordering::Relaxed)
+            }
             _ => self.turn.0.fetch_add(self.step.load(Ordering::Relaxed), Ordering::Relaxed),
         };
         let mut rules = ResendRules::new(self.config.retry, request, extras.is_some());

@@ -6,18 +6,11 @@
 use std::path::Path;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Instant;
 
-use strongroom_model::{Error, NodeId, Result, ReturnCode};
-use strongroom_wire::{
-    CallRecord, CallVerdict, Extras, HAS_PLAN, IS_RECORDED, NEXT_PLAN, Request, Response, WATCH_FILE,
-    WatchPage,
-};
+use strongroom_wire::{HAS_PLAN, IS_RECORDED, WATCH_FILE, WatchPage};
 
-use crate::choice::{RUN, Route};
 use crate::client::Client;
 use crate::config::{ClusterConfig, Endpoint};
-use crate::send::{Patience, SendOptions};
 
 /// The first daemon that this process uses, and its flags. They are apart, because each call reads the flags.
 static FIRST: OnceLock<&'static WatchPage> = OnceLock::new();
@@ -47,7 +40,7 @@ pub(crate) struct Watch {
     /// The flags that an answer has set, since the client can't see the page.
     told: AtomicU32,
     /// The number of the plan that the client knows.
-    plan: AtomicU32,
+    pub(crate) plan: AtomicU32,
 }
 
 impl Watch {
@@ -104,80 +97,20 @@ fn open(path: &Path) -> Option<&'static WatchPage> {
 }
 
 impl Client {
-    /// Reports whether the module must announce calls.
-    pub fn wants_announcements(&self) -> bool {
+    /// Looks for the daemon's page if the client hasn't reached the cluster yet. The daemon may have started after the client.
+    pub fn look_for_daemon(&self) {
+        if !self.established.load(Ordering::Relaxed) {
+            self.watch.find_page(&self.config);
+        }
+    }
+
+    /// Reports whether the daemon has a fault plan, so that the module must announce calls.
+    pub fn has_plan(&self) -> bool {
         self.watch.flags() & HAS_PLAN != 0
     }
 
-    /// Reports whether the module must report calls.
+    /// Reports whether the module must announce and report calls.
     pub fn wants_records(&self) -> bool {
         self.watch.flags() & IS_RECORDED != 0
-    }
-
-    /// Announces a call ([`Request::Announce`]), and waits as long as the daemon's fault plan says.
-    ///
-    /// # Errors
-    ///
-    /// The error that the function must return.
-    pub fn announce(&self, session: u64, announcement: &Request, options: SendOptions<'_>) -> Result<()> {
-        let plan = self.watch.flags() / NEXT_PLAN;
-        if self.watch.plan.swap(plan, Ordering::Relaxed) != plan {
-            // Calls go to the nodes in turn, beginning with the first, so that the same calls always meet the same nodes.
-            self.turn.0.store(0, Ordering::Relaxed);
-            self.step.store(RUN, Ordering::Relaxed);
-        }
-        let begun = Instant::now();
-        let answer = self.send(announcement, SendOptions { session, ..options });
-        match answer.map(|answer| answer.response) {
-            Ok(Response::Verdict(CallVerdict::Fails(error))) => Err(error),
-            Ok(Response::Verdict(CallVerdict::Begins)) => {
-                if options.route.only().is_none() {
-                    // The request of the call goes to the same node, since the plan may have a fault for that one.
-                    self.turn.0.fetch_sub(self.step.load(Ordering::Relaxed), Ordering::Relaxed);
-                }
-                Ok(())
-            }
-            Ok(_) => {
-                self.watch.tell(false);
-                Ok(())
-            }
-            Err(error) if error.code == ReturnCode::FUNCTION_FAILED => Err(error),
-            Err(_) if self.config.call_timeout().is_some_and(|limit| begun.elapsed() >= limit) => {
-                Err(Error::new(ReturnCode::DEVICE_ERROR, "the node didn't answer in time"))
-            }
-            // The node has gone. The call meets that, too.
-            Err(_) => Ok(()),
-        }
-    }
-
-    /// Reports a call that has ended. Recording must not make calls fail, so errors don't matter.
-    pub fn record(&self, record: CallRecord) {
-        let node = record.node;
-        let request = Request::Record(Box::new(record));
-        let send = |route| {
-            self.send(&request, SendOptions { route, patience: Patience::Probe, ..SendOptions::default() })
-        };
-        // There is a connection to the node that has answered the call.
-        if node.is_some_and(|node| send(Route::Node(node)).is_ok()) {
-            return;
-        }
-        let _ = send(Route::Any);
-        // Calls go to the same nodes as without a recording.
-        self.turn.0.fetch_sub(self.step.load(Ordering::Relaxed), Ordering::Relaxed);
-    }
-
-    /// Returns the code with which AWS CloudHSM would refuse a request; `None` if it would carry it out, or nobody knows.
-    pub fn rehearse(&self, request: &Request, node: NodeId, options: SendOptions<'_>) -> Option<ReturnCode> {
-        let extras = Extras { is_rehearsal: true, ..Extras::default() };
-        let options = SendOptions {
-            extras: Some(&extras),
-            route: Route::Node(node),
-            patience: Patience::TryOnce,
-            ..options
-        };
-        match self.send(request, options) {
-            Err(error) if error.code != ReturnCode::DEVICE_ERROR => Some(error.code),
-            _ => None,
-        }
     }
 }

@@ -9,11 +9,10 @@ use rand::{RngExt, SeedableRng};
 use serde::{Deserialize, Serialize};
 use strongroom_model::{Error, MechanismType, NodeId, ReturnCode};
 
+use crate::counting::{Counter, Numbers};
 use crate::plan::{Action, Break, Conditions, Delay, Event, Fault, Forgotten, MAX_DELAY, Plan};
 use crate::queue::{Queue, Turn};
 
-/// The most sessions that are numbered. Later ones have no number.
-const MAX_SESSIONS: usize = 100_000;
 /// How long the unused part of a rate can be used later.
 const RATE_WINDOW: Duration = Duration::from_secs(1);
 /// How long after an event was impossible it's due again.
@@ -58,7 +57,7 @@ pub enum Verdict {
 }
 
 /// An event that is due. It counts as happened unless [`Judge::note_impossible`] is called.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DueEvent {
     /// What happens.
     pub event: Event,
@@ -75,6 +74,10 @@ pub struct Outcome {
     pub delay: Duration,
     /// What happens then.
     pub verdict: Verdict,
+    /// The line of the plan whose fault happens.
+    pub line: Option<usize>,
+    /// The numbers by which plans name the call.
+    pub numbers: Numbers,
 }
 
 /// The state of a fault.
@@ -100,9 +103,9 @@ pub struct Judge {
 #[derive(Debug)]
 struct State {
     faults: Vec<FaultState>,
-    /// The numbers of the sessions, in the order of their first calls, and how many each process has.
-    sessions: HashMap<([u8; 16], u64), u64>,
-    in_process: HashMap<[u8; 16], u64>,
+    counter: Counter,
+    /// The place of the fault with `onwards` that has happened.
+    onwards: Option<usize>,
 }
 
 #[derive(Debug)]
@@ -113,6 +116,13 @@ struct FaultState {
     rates: HashMap<NodeId, Queue>,
     /// Why its event was impossible the last time, and when to try again.
     impossible: Option<(String, Duration)>,
+}
+
+impl Default for Judge {
+    /// Returns a judge without faults, which only numbers calls.
+    fn default() -> Self {
+        Self::new(Plan::default())
+    }
 }
 
 impl Judge {
@@ -127,36 +137,48 @@ impl Judge {
             impossible: None,
         };
         let faults = (0..plan.faults.len()).map(state).collect();
-        let state = State { faults, sessions: HashMap::new(), in_process: HashMap::new() };
+        let state = State { faults, counter: Counter::default(), onwards: None };
         Self { plan, state: Mutex::new(state) }
     }
 
-    /// Decides about a call. All faults count it, and the first that applies happens.
+    /// Decides about a call. All faults count it, and the first that applies happens. After a fault with `onwards`, only that one does.
     pub fn decide(&self, call: &Call<'_>, now: Duration) -> Outcome {
-        let mut state = self.state.lock();
-        let session = state.number(call);
-        let goes_on = Outcome { delay: Duration::ZERO, verdict: Verdict::GoOn };
-        let faults = self.plan.faults.iter().zip(&mut state.faults).enumerate();
+        let State { faults, counter, onwards } = &mut *self.state.lock();
+        let mut numbers = counter.number(call);
+        let faults = self.plan.faults.iter().zip(faults).enumerate();
         // A client repeats a call that was answered with "busy". So that it's counted once, the rates decide first.
         let (rates, others): (Vec<_>, Vec<_>) =
             faults.partition(|(_, (fault, _))| matches!(fault.action, Some(Action::Rate(_))));
-        for (_, (fault, state)) in rates {
-            if fault.when.include(call, session, now) && state.exceeds(fault, call.node, now) {
-                return Outcome { verdict: Verdict::Busy, ..goes_on };
+        for (_, (fault, state)) in rates.into_iter().filter(|_| onwards.is_none()) {
+            if fault.when.include(call, numbers, now) && state.exceeds(fault, call.node, now) {
+                return Outcome {
+                    delay: Duration::ZERO,
+                    verdict: Verdict::Busy,
+                    line: Some(fault.line),
+                    numbers,
+                };
             }
         }
+        numbers.nth = counter.count(call.function);
         let mut outcome = None;
         for (at, (fault, state)) in others {
-            if !fault.concerns(call) || !fault.when.include(call, session, now) {
+            let goes_on = *onwards == Some(at);
+            if !(goes_on || (fault.concerns(call) && fault.when.include(call, numbers, now))) {
                 continue;
             }
             state.matched += 1;
-            if state.is_hit(&fault.when) && outcome.is_none() {
+            if goes_on || (state.is_hit(&fault.when) && outcome.is_none() && onwards.is_none()) {
                 state.happened += 1;
-                outcome = Some(state.outcome(at, fault, call));
+                outcome = Some(state.outcome(at, fault, call, numbers));
+                *onwards = fault.onwards.then_some(at);
             }
         }
-        outcome.unwrap_or(goes_on)
+        outcome.unwrap_or(Outcome { delay: Duration::ZERO, verdict: Verdict::GoOn, line: None, numbers })
+    }
+
+    /// Returns the numbers that the process and the session of a call have, and counts nothing.
+    pub fn look_up(&self, call: &Call<'_>) -> Numbers {
+        self.state.lock().counter.look_up(call)
     }
 
     /// Returns the events that are due without a call, each once.
@@ -168,7 +190,7 @@ impl Judge {
                 && state.due_at(fault).is_some_and(|time| time <= now)
             {
                 state.happened = 1;
-                due.push(DueEvent { event, lasts, fault: at });
+                due.push(DueEvent { event: event.clone(), lasts, fault: at });
             }
         }
         due
@@ -216,21 +238,6 @@ impl Judge {
     }
 }
 
-impl State {
-    /// Returns the number of the call's session in its process.
-    fn number(&mut self, call: &Call<'_>) -> Option<u64> {
-        let key = (call.process, call.session);
-        if call.session == 0 || (self.sessions.len() >= MAX_SESSIONS && !self.sessions.contains_key(&key)) {
-            return None;
-        }
-        let in_process = self.in_process.entry(call.process).or_default();
-        Some(*self.sessions.entry(key).or_insert_with(|| {
-            *in_process += 1;
-            *in_process
-        }))
-    }
-}
-
 impl FaultState {
     fn exceeds(&mut self, fault: &Fault, node: NodeId, now: Duration) -> bool {
         let Some(Action::Rate(rate)) = fault.action else { unreachable!("only rates are asked") };
@@ -263,7 +270,7 @@ impl FaultState {
             && times.is_none_or(|times| self.happened < times)
     }
 
-    fn outcome(&mut self, at: usize, fault: &Fault, call: &Call<'_>) -> Outcome {
+    fn outcome(&mut self, at: usize, fault: &Fault, call: &Call<'_>, numbers: Numbers) -> Outcome {
         let delay = fault.delay.map_or(Duration::ZERO, |delay| delay.at(self.rng.random()));
         let fail = |code: ReturnCode, message: &str| {
             Verdict::Fail(Error::new(code, format!("{message} (fault plan)")))
@@ -283,10 +290,10 @@ impl FaultState {
             }
             Some(Action::Forget(what)) => Verdict::Forget(*what),
             Some(Action::Event { event, lasts }) => {
-                Verdict::Event(DueEvent { event: *event, lasts: *lasts, fault: at })
+                Verdict::Event(DueEvent { event: event.clone(), lasts: *lasts, fault: at })
             }
         };
-        Outcome { delay, verdict }
+        Outcome { delay, verdict, line: Some(fault.line), numbers }
     }
 }
 

@@ -6,6 +6,8 @@
 #![forbid(unsafe_code)]
 
 mod capacity;
+mod consistency;
+mod counting;
 mod judge;
 mod matching;
 mod parse;
@@ -16,11 +18,13 @@ mod read;
 mod words;
 
 pub use capacity::{Capacity, Load};
+pub use counting::Numbers;
 pub use judge::{Call, DueEvent, FaultStatus, Judge, Outcome, Verdict};
 pub use plan::{
-    Action, Break, Conditions, Delay, Event, Fault, Forgotten, MAX_DELAY, MAX_FAULTS, MAX_PLAN, Place, Plan,
-    Resource,
+    Action, Break, Conditions, Delay, Event, Fault, Forgotten, MAX_DELAY, MAX_FAULTS, MAX_PLAN, Nodes, Place,
+    Plan, Resource,
 };
 pub use possible::Inventory;
 pub use queue::{Queue, Turn};
-pub use read::Problem;
+pub use read::{Problem, duration};
+pub use words::{MODULE_FUNCTIONS, can_fail};

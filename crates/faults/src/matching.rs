@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use strongroom_model::ReturnCode;
 
+use crate::counting::Numbers;
 use crate::judge::Call;
 use crate::plan::{Action, Conditions, Fault, Forgotten, Resource};
+use crate::words::MODULE_FUNCTIONS;
 
 /// Functions that open a session.
 const OPENS_SESSION: &[&str] = &["C_OpenSession"];
@@ -76,9 +78,9 @@ impl Part {
     /// Returns the first of the functions, if this part is unknown for all of them.
     pub(crate) fn unknown_for(self, functions: &[&'static str]) -> Option<&'static str> {
         let lacking: &[&[&str]] = match self {
-            Self::Session => &[OF_SLOT],
-            Self::Key => &[OF_SLOT, OF_SESSION, WITHOUT_KEY],
-            Self::Mechanism => &[OF_SLOT, OF_SESSION, &USES_OBJECT],
+            Self::Session => &[MODULE_FUNCTIONS, OF_SLOT],
+            Self::Key => &[MODULE_FUNCTIONS, OF_SLOT, OF_SESSION, WITHOUT_KEY],
+            Self::Mechanism => &[MODULE_FUNCTIONS, OF_SLOT, OF_SESSION, &USES_OBJECT],
         };
         let lacks = |function: &&str| lacking.iter().any(|names| names.contains(function));
         functions.first().copied().filter(|_| functions.iter().all(lacks))
@@ -112,15 +114,17 @@ impl Fault {
 
 impl Conditions {
     /// Reports whether a call meets the conditions, apart from those that count calls.
-    pub(crate) fn include(&self, call: &Call<'_>, session: Option<u64>, now: Duration) -> bool {
-        let Self { functions, mechanisms, user, key, node, session: wanted, from, until, .. } = self;
-        (functions.is_empty() || functions.contains(&call.function))
+    pub(crate) fn include(&self, call: &Call<'_>, numbers: Numbers, now: Duration) -> bool {
+        let Self { functions, mechanisms, user, key, node, process, session, from, until, .. } = self;
+        let is_any = functions.is_empty() && !MODULE_FUNCTIONS.contains(&call.function);
+        (is_any || functions.contains(&call.function))
             && (mechanisms.is_empty()
                 || call.mechanism.is_some_and(|mechanism| mechanisms.contains(&mechanism)))
             && user.as_ref().is_none_or(|user| call.user == Some(user))
             && key.as_ref().is_none_or(|key| call.key == Some(key))
             && node.is_none_or(|node| call.node == node)
-            && (wanted.is_none() || session == *wanted)
+            && (process.is_none() || numbers.process == *process)
+            && (session.is_none() || numbers.session == *session)
             && from.is_none_or(|from| from <= now)
             && until.is_none_or(|until| now < until)
     }

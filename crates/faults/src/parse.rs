@@ -5,9 +5,10 @@ use std::time::Duration;
 use strongroom_model::{NodeId, UserName};
 use toml::de::{DeTable, DeValue};
 
-use crate::matching::Part;
+use crate::consistency::check;
 use crate::plan::{
-    Action, Break, Conditions, Delay, Event, Fault, Forgotten, MAX_FAULTS, MAX_PLAN, Place, Plan, Resource,
+    Action, Break, Conditions, Delay, Event, Fault, Forgotten, MAX_FAULTS, MAX_PLAN, Nodes, Place, Plan,
+    Resource,
 };
 use crate::read::{Found, Problem, Text, duration};
 use crate::words;
@@ -15,12 +16,13 @@ use crate::words;
 /// The members of a plan.
 const OF_PLAN: [&str; 2] = ["seed", "fault"];
 /// The members that say when a fault happens.
-const CONDITIONS: [&str; 12] = [
+const CONDITIONS: [&str; 13] = [
     "function",
     "mechanism",
     "user",
     "key",
     "node",
+    "process",
     "session",
     "nth",
     "every",
@@ -30,7 +32,7 @@ const CONDITIONS: [&str; 12] = [
     "until",
 ];
 /// The members that say what happens. A fault has one of them.
-const ACTIONS: [&str; 12] = [
+pub(crate) const ACTIONS: [&str; 12] = [
     "return",
     "hang",
     "drop",
@@ -45,7 +47,9 @@ const ACTIONS: [&str; 12] = [
     "delay",
 ];
 /// The length of an event.
-const LASTS: &str = "for";
+pub(crate) const LASTS: &str = "for";
+/// Makes a fault happen to all later calls, too.
+pub(crate) const ONWARDS: &str = "onwards";
 
 /// What [`Action::Full`] can name. The last two are events.
 const RESOURCES: [&str; 4] = ["sessions", "keys", "disk", "audit-log"];
@@ -68,8 +72,9 @@ impl Plan {
             text.problem(&error.span().unwrap_or_default(), error.message().replace('\n', ", "))
         })?;
         let table = parsed.get_ref();
-        let of_fault =
-            |name: &str| CONDITIONS.iter().chain(&ACTIONS).chain([&LASTS]).any(|known| *known == name);
+        let of_fault = |name: &str| {
+            CONDITIONS.iter().chain(&ACTIONS).chain([&LASTS, &ONWARDS]).any(|known| *known == name)
+        };
         if let Some((name, _)) = table.iter().find(|(name, _)| of_fault(name.get_ref())) {
             let message =
                 format!("`{}` belongs to a fault: write [[fault]] on the line above", name.get_ref());
@@ -78,7 +83,7 @@ impl Plan {
         text.check_members(table, &OF_PLAN)?;
         let seed = table.get("seed").map_or(Ok(0), |value| text.integer("seed", value, 0))?;
         let Some(faults) = table.get("fault") else {
-            return Err(at_start("the plan has no [[fault]]".to_owned()));
+            return Ok(Self { seed, faults: Vec::new() });
         };
         let DeValue::Array(entries) = faults.get_ref() else {
             return Err(text.problem(&faults.span(), "write [[fault]] with two brackets on each side"));
@@ -96,7 +101,7 @@ fn fault(text: &Text<'_>, entry: Found<'_, '_>) -> Result<Fault, Problem> {
     let DeValue::Table(table) = entry.get_ref() else {
         return Err(text.problem(&entry.span(), "a fault is a table"));
     };
-    let known: Vec<_> = CONDITIONS.into_iter().chain(ACTIONS).chain([LASTS]).collect();
+    let known: Vec<_> = CONDITIONS.into_iter().chain(ACTIONS).chain([LASTS, ONWARDS]).collect();
     text.check_members(table, &known)?;
     let when = conditions(text, table)?;
     let delay = table.get("delay").map(|value| delay(text, value)).transpose()?;
@@ -110,10 +115,12 @@ fn fault(text: &Text<'_>, entry: Found<'_, '_>) -> Result<Fault, Problem> {
             return Err(text.problem(&span, message));
         }
     };
+    let onwards = table.get(ONWARDS).map_or(Ok(false), |value| text.boolean(ONWARDS, value))?;
     let line = text.place(entry.span().start).line;
     let places =
         table.iter().map(|(name, value)| (name.get_ref().to_string(), text.place(value.span().start)));
-    let fault = Fault { line, text: members(text, table), places: places.collect(), when, delay, action };
+    let fault =
+        Fault { line, text: members(text, table), places: places.collect(), when, delay, action, onwards };
     check(&fault, table).map_err(|(name, message)| {
         let span = table.get(name).map_or(entry.span(), |value| value.span());
         text.problem(&span, message)
@@ -131,70 +138,6 @@ fn members(text: &Text<'_>, table: &DeTable<'_>) -> String {
     let members =
         members.into_iter().map(|(_, name, value)| format!("{} = {}", name.get_ref(), written(value)));
     members.collect::<Vec<_>>().join(", ")
-}
-
-/// Checks that the members of a fault fit together. Returns the member that doesn't, with the reason.
-fn check(fault: &Fault, table: &DeTable<'_>) -> Result<(), (&'static str, String)> {
-    let Fault { when, delay, action, .. } = fault;
-    let fail = |name, message: &str| Err((name, message.to_owned()));
-    if action.is_none() && delay.is_none() {
-        let actions = ACTIONS.map(|name| format!("`{name}`")).join(", ");
-        return Err(("", format!("the fault doesn't say what happens: add one of {actions}")));
-    }
-    if let (Some(from), Some(until)) = (when.from, when.until)
-        && until <= from
-    {
-        return fail("until", "`until` must be later than `from`");
-    }
-    if !when.nth.is_empty() && when.every.is_some() {
-        return fail("every", "`nth` and `every` can't be in one fault");
-    }
-    let counts = when.nth.len() + usize::from(when.every.is_some()) + usize::from(when.probability.is_some());
-    if matches!(action, Some(Action::Rate(_))) && (counts > 0 || when.times.is_some() || delay.is_some()) {
-        return fail(
-            "rate",
-            "`rate` counts the calls itself: leave out `nth`, `every`, `probability`, `times` and `delay`",
-        );
-    }
-    if let Some(functions) = action.as_ref().and_then(Action::functions)
-        && let Some(other) = when.functions.iter().find(|function| !functions.contains(function))
-    {
-        return Err(("function", format!("this can't happen to {other}, only to {}", functions.join(", "))));
-    }
-    let needs_key = *action == Some(Action::Forget(Forgotten::Key));
-    let needed = [
-        ("session", Part::Session, when.session.is_some()),
-        ("mechanism", Part::Mechanism, !when.mechanisms.is_empty()),
-        ("key", Part::Key, when.key.is_some()),
-        ("forget", Part::Key, needs_key),
-    ];
-    for (name, part, _) in needed.into_iter().filter(|(.., is_needed)| *is_needed) {
-        if let Some(function) = part.unknown_for(&when.functions) {
-            let what = match part {
-                Part::Session => "session",
-                Part::Key => "key",
-                Part::Mechanism => "mechanism",
-            };
-            let message = format!(
-                "a call of {function} has no {what} that a plan knows: leave `{name}` out, or name another function"
-            );
-            return Err((name, message));
-        }
-    }
-    let is_event = fault.event().is_some();
-    if table.contains_key(LASTS) && !is_event {
-        return fail(LASTS, "only an event can last: for other faults, use `until`");
-    }
-    if is_event && delay.is_some() {
-        return fail("delay", "an event can't be delayed: use `from`");
-    }
-    if is_event && when.is_timed() && when.until.is_some() {
-        return fail(
-            "until",
-            "an event without a condition happens once, at `from`: use `for` for its length",
-        );
-    }
-    Ok(())
 }
 
 fn conditions(text: &Text<'_>, table: &DeTable<'_>) -> Result<Conditions, Problem> {
@@ -225,6 +168,7 @@ fn conditions(text: &Text<'_>, table: &DeTable<'_>) -> Result<Conditions, Proble
         user: user.transpose()?,
         key: key.transpose()?,
         node: table.get("node").map(|value| node(text, "node", value)).transpose()?,
+        process: integer("process", 1)?,
         session: integer("session", 1)?,
         nth: nth.transpose()?.unwrap_or_default(),
         every: integer("every", 1)?,
@@ -240,6 +184,23 @@ fn node(text: &Text<'_>, name: &str, value: Found<'_, '_>) -> Result<NodeId, Pro
     u16::try_from(number)
         .map(NodeId)
         .map_err(|_| text.problem(&value.span(), format!("there is no node {number}")))
+}
+
+/// Reads the nodes of an event: one, a list, or "all".
+fn nodes(text: &Text<'_>, name: &str, value: Found<'_, '_>) -> Result<Nodes, Problem> {
+    match value.get_ref() {
+        DeValue::String(word) if word.trim().eq_ignore_ascii_case("all") => Ok(Nodes::All),
+        DeValue::String(_) => {
+            let message = format!("`{name}` must be the number of a node, a list such as [0, 1], or \"all\"");
+            Err(text.problem(&value.span(), message))
+        }
+        _ => {
+            let mut nodes = text.each(value, |value| node(text, name, value))?;
+            nodes.sort_unstable();
+            nodes.dedup();
+            Ok(Nodes::Listed(nodes))
+        }
+    }
 }
 
 fn delay(text: &Text<'_>, value: Found<'_, '_>) -> Result<Delay, Problem> {
@@ -294,8 +255,8 @@ fn action(text: &Text<'_>, table: &DeTable<'_>, name: &str) -> Result<Action, Pr
             "disk" => event(Event::FullDisk),
             _ => event(Event::FullAuditLog),
         },
-        "stop" => event(Event::Stop(node(text, name, value)?)),
-        "disconnect" => event(Event::Disconnect(node(text, name, value)?)),
+        "stop" => event(Event::Stop(nodes(text, name, value)?)),
+        "disconnect" => event(Event::Disconnect(nodes(text, name, value)?)),
         "clock" => event(Event::Clock(shift(text, value)?)),
         "remove_token" => match value.get_ref() {
             DeValue::Boolean(true) => event(Event::RemoveToken),

@@ -11,8 +11,8 @@ pub const MAX_FAULTS: usize = 1000;
 /// The longest delay, hang and time window.
 pub const MAX_DELAY: Duration = Duration::from_secs(24 * 3600);
 
-/// A fault plan.
-#[derive(Clone, Debug, PartialEq)]
+/// A fault plan. The default has no faults.
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Plan {
     /// The start of the random numbers for probabilities and delays.
     pub seed: u64,
@@ -35,6 +35,8 @@ pub struct Fault {
     pub delay: Option<Delay>,
     /// What happens.
     pub action: Option<Action>,
+    /// Whether it happens to all later calls once it has happened, whatever the conditions say.
+    pub onwards: bool,
 }
 
 /// A place in the text of a plan.
@@ -59,6 +61,8 @@ pub struct Conditions {
     pub key: Option<String>,
     /// The node that gets the call.
     pub node: Option<NodeId>,
+    /// The number of the process, from 1, in the order of their first calls.
+    pub process: Option<u64>,
     /// The number of the session in its process, from 1, in the order of their first calls.
     pub session: Option<u64>,
     /// Which of the calls that meet the conditions above, from 1; all if it's empty.
@@ -146,13 +150,22 @@ pub enum Resource {
     Keys,
 }
 
+/// The nodes of an event.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Nodes {
+    /// All that the cluster has at that time.
+    All,
+    /// These, each once.
+    Listed(Vec<NodeId>),
+}
+
 /// Something that happens to a cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// A node stops, as in a crash.
-    Stop(NodeId),
-    /// A node is disconnected from its cluster.
-    Disconnect(NodeId),
+    /// Nodes stop, as in a crash.
+    Stop(Nodes),
+    /// Nodes are disconnected from their cluster.
+    Disconnect(Nodes),
     /// The disk has no space for changes.
     FullDisk,
     /// The disk has no space for the audit log.
@@ -175,9 +188,9 @@ impl Conditions {
 
 impl Fault {
     /// Returns the event and its length, if the fault causes one.
-    pub fn event(&self) -> Option<(Event, Option<Duration>)> {
-        match self.action {
-            Some(Action::Event { event, lasts }) => Some((event, lasts)),
+    pub fn event(&self) -> Option<(&Event, Option<Duration>)> {
+        match &self.action {
+            Some(Action::Event { event, lasts }) => Some((event, *lasts)),
             _ => None,
         }
     }

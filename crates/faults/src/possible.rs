@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use strongroom_model::NodeId;
 
-use crate::plan::{Event, Fault, Plan};
+use crate::plan::{Event, Fault, Nodes, Plan};
 use crate::read::Problem;
 
 /// What a cluster has that a plan can name.
@@ -38,8 +38,8 @@ impl Fault {
             self.check_node("node", node, inventory)?;
         }
         match self.event().map(|(event, _)| event) {
-            Some(Event::Stop(node)) => self.check_node("stop", node, inventory),
-            Some(Event::Disconnect(node)) => self.check_node("disconnect", node, inventory),
+            Some(Event::Stop(nodes)) => self.check_nodes("stop", nodes, inventory),
+            Some(Event::Disconnect(nodes)) => self.check_nodes("disconnect", nodes, inventory),
             Some(Event::DamageBackup) if !inventory.has_backup && self.is_due_at_once() => {
                 let message = format!(
                     "cluster {} has no backup: run `strongroom backup create` before you load the plan, or add `from`",
@@ -60,6 +60,15 @@ impl Fault {
 
     fn is_due_at_once(&self) -> bool {
         self.when.is_timed() && self.when.from.is_none_or(|from| from == Duration::ZERO)
+    }
+
+    fn check_nodes(&self, member: &str, nodes: &Nodes, inventory: &Inventory) -> Result<(), Problem> {
+        match nodes {
+            Nodes::All => Ok(()),
+            Nodes::Listed(nodes) => {
+                nodes.iter().try_for_each(|node| self.check_node(member, *node, inventory))
+            }
+        }
     }
 
     fn check_node(&self, member: &str, node: NodeId, inventory: &Inventory) -> Result<(), Problem> {

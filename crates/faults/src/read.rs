@@ -90,6 +90,13 @@ impl<'t> Text<'t> {
         }
     }
 
+    pub(crate) fn boolean(&self, name: &str, value: Found<'_, '_>) -> Result<bool, Problem> {
+        match value.get_ref() {
+            DeValue::Boolean(value) => Ok(*value),
+            _ => self.wrong(name, value, "true or false"),
+        }
+    }
+
     /// Reads a number in a range that excludes 0.
     pub(crate) fn number(&self, name: &str, value: Found<'_, '_>, most: f64) -> Result<f64, Problem> {
         let number = match value.get_ref() {
@@ -149,8 +156,8 @@ impl<'t> Text<'t> {
     }
 }
 
-/// Reads a time such as `50ms` or `1.5 s`.
-pub(crate) fn duration(text: &str) -> Option<Duration> {
+/// Reads a time with its unit, such as `50ms`, `1.5 s` or `2m`.
+pub fn duration(text: &str) -> Option<Duration> {
     let text = text.trim();
     let split = text.find(|char: char| char.is_ascii_alphabetic())?;
     let (number, unit) = text.split_at(split);

@@ -5,11 +5,14 @@ use strongroom_model::{MECHANISMS, MechanismType, ReturnCode};
 /// The similarity from which on a word is suggested, from 0 to 1.
 const SIMILAR: f64 = 0.4;
 
+/// The functions without a slot or session that can fail. Only a fault that names them meets them.
+pub const MODULE_FUNCTIONS: &[&str] = &["C_Initialize", "C_GetInfo", "C_GetSlotList"];
+
 macro_rules! names {
     ([$($without:ident)*] [$($name:ident)*]) => {
-        /// Functions without a slot or session. The module can't know which cluster's plan applies to them.
+        /// Functions that need no cluster. A plan can name only those in [`MODULE_FUNCTIONS`].
         static WITHOUT_CLUSTER: &[&str] = &[$(stringify!($without)),*];
-        /// The functions that a plan can name: those that the module doesn't answer before it knows the cluster.
+        /// Functions of a slot or a session.
         static FUNCTIONS: &[&str] = &[$(stringify!($name)),*];
     };
 }
@@ -28,12 +31,25 @@ static MORE_CODES: &[(&str, ReturnCode)] = more_codes! {
     CKR_RANDOM_NO_RNG CKR_TOKEN_RESOURCE_EXCEEDED CKR_USER_TOO_MANY_TYPES CKR_VENDOR_DEFINED
 };
 
+/// Reports whether a plan can name a PKCS#11 function, such as `C_Sign`, and make it fail.
+pub fn can_fail(function: &str) -> bool {
+    failing().any(|name| name == function)
+}
+
+/// Returns the functions that can fail.
+pub(crate) fn failing() -> impl Iterator<Item = &'static str> {
+    FUNCTIONS.iter().chain(MODULE_FUNCTIONS).copied()
+}
+
 /// Finds a function by its name.
 pub(crate) fn function(text: &str) -> Result<&'static str, String> {
-    if let Some(name) = find(WITHOUT_CLUSTER.iter().copied(), text) {
-        return Err(format!("{name} can't fail by a plan: it has neither a slot nor a session"));
-    }
-    find(FUNCTIONS.iter().copied(), text).ok_or_else(|| unknown("function", text, FUNCTIONS.iter().copied()))
+    find(failing(), text).ok_or_else(|| match find(WITHOUT_CLUSTER.iter().copied(), text) {
+        Some(name) => format!(
+            "{name} can't fail by a plan: it has neither a slot nor a session, and isn't one of {}",
+            MODULE_FUNCTIONS.join(", ")
+        ),
+        None => unknown("function", text, failing()),
+    })
 }
 
 /// Finds a mechanism by its name.

@@ -1,5 +1,6 @@
 //! Serves one client's connection from its first message to its last.
 
+mod announcement;
 mod interception;
 
 use std::io;

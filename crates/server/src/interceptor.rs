@@ -4,11 +4,11 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
-use strongroom_faults::{Break, Capacity, Queue};
+use strongroom_faults::{Break, Capacity, Judge, Outcome, Queue};
 use strongroom_wire::{Envelope, InstanceId, Request};
 
 use crate::fault_plans::RunningPlan;
@@ -40,6 +40,13 @@ pub(crate) struct ClusterInterceptor {
     pub(crate) is_removed: AtomicBool,
     /// What the fault plan has for the next requests of sessions.
     announced: Mutex<HashMap<(InstanceId, u64), Announced>>,
+    /// Numbers the calls of recordings while there is no plan.
+    pub(crate) without_plan: RwLock<Judge>,
+    /// What the plan has decided about calls whose clients haven't asked for the rest yet, by their numbers.
+    waiting: Mutex<HashMap<(InstanceId, u64), Outcome>>,
+    next_waiting: AtomicU64,
+    /// The lines of the rates that have refused the present calls of sessions. Their clients announce these calls again.
+    throttled: Mutex<HashMap<(InstanceId, u64), usize>>,
 }
 
 /// What a fault plan has for the request of an announced call.
@@ -97,8 +104,39 @@ impl ClusterInterceptor {
         self.announced.lock().remove(&session).unwrap_or_default()
     }
 
-    /// Forgets what an ended plan had for requests.
+    /// Keeps a decision until the client asks for the rest, and returns its number; `None` if too many wait.
+    pub(crate) fn keep_waiting(&self, instance: InstanceId, outcome: &Outcome) -> Option<u64> {
+        let mut waiting = self.waiting.lock();
+        (waiting.len() < MAX_ANNOUNCED).then(|| {
+            let number = self.next_waiting.fetch_add(1, Ordering::Relaxed);
+            waiting.insert((instance, number), outcome.clone());
+            number
+        })
+    }
+
+    /// Returns a decision that was kept, unless its plan has ended.
+    pub(crate) fn take_waiting(&self, instance: InstanceId, number: u64) -> Option<Outcome> {
+        self.waiting.lock().remove(&(instance, number))
+    }
+
+    /// Notes the line of the rate that has refused the call of a session.
+    pub(crate) fn note_throttled(&self, session: (InstanceId, u64), line: usize) {
+        let mut throttled = self.throttled.lock();
+        if throttled.len() < MAX_ANNOUNCED {
+            throttled.insert(session, line);
+        }
+    }
+
+    /// Returns the line of the rate that has refused the present call of a session before.
+    pub(crate) fn take_throttled(&self, session: (InstanceId, u64)) -> Option<usize> {
+        self.throttled.lock().remove(&session)
+    }
+
+    /// Forgets what an ended plan had for calls, and the numbers of calls.
     pub(crate) fn forget_calls(&self) {
         self.announced.lock().clear();
+        self.waiting.lock().clear();
+        self.throttled.lock().clear();
+        *self.without_plan.write() = Judge::default();
     }
 }

@@ -143,6 +143,7 @@ impl Recorder {
 #[cfg(test)]
 mod tests {
     use strongroom_model::ReturnCode;
+    use strongroom_wire::CallFacts;
 
     use super::*;
 
@@ -163,6 +164,9 @@ mod tests {
             result: ReturnCode::OK,
             node: None,
             cloudhsm: None,
+            program: None,
+            mechanism: None,
+            facts: CallFacts::default(),
         };
         recorder.add("a", &record);
         let begun = recorder.follow("a", None, 10);

@@ -169,6 +169,9 @@ impl Handler for Commands {
             ControlRequest::Calls { cluster, from } => {
                 self.daemon.recorded_calls(&cluster, from).map(ControlResponse::Calls)
             }
+            ControlRequest::Objects { cluster } => {
+                self.daemon.object_summaries(&cluster).map(ControlResponse::Objects)
+            }
             ControlRequest::Monitor { console, metrics } => {
                 Ok(ControlResponse::Monitor(self.monitors.start(&self.daemon, console, metrics)?))
             }

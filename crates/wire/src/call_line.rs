@@ -11,8 +11,7 @@ pub struct CallLine<'a>(pub &'a CallRecord);
 
 impl Serialize for CallLine<'_> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        let CallRecord { time, duration, process, thread, function, arguments, result, node, cloudhsm } =
-            self.0;
+        let CallRecord { time, duration, process, thread, function, arguments, result, facts, .. } = self.0;
         let mut line = to.serialize_map(None)?;
         line.serialize_entry("time", &written(*time))?;
         line.serialize_entry("process", process)?;
@@ -21,14 +20,26 @@ impl Serialize for CallLine<'_> {
         line.serialize_entry("arguments", &Arguments(arguments))?;
         line.serialize_entry("result", &result.to_string())?;
         line.serialize_entry("duration_us", duration)?;
-        if let Some(node) = node {
-            line.serialize_entry("node", &node.0)?;
-        }
-        if let Some(code) = cloudhsm {
-            line.serialize_entry("cloudhsm", &code.to_string())?;
-        }
+        if_known(&mut line, "node", self.0.node.map(|node| node.0))?;
+        if_known(&mut line, "cloudhsm", self.0.cloudhsm.map(|code| code.to_string()))?;
+        if_known(&mut line, "program", self.0.program.as_ref())?;
+        if_known(&mut line, "nth", facts.nth)?;
+        if_known(&mut line, "process_number", facts.process)?;
+        if_known(&mut line, "session_number", facts.session)?;
+        if_known(&mut line, "mechanism", self.0.mechanism.map(|mechanism| mechanism.to_string()))?;
+        if_known(&mut line, "key", facts.key.as_ref())?;
+        if_known(&mut line, "plan", facts.plan.as_ref())?;
+        if_known(&mut line, "fault", facts.fault)?;
         line.end()
     }
+}
+
+fn if_known<M: SerializeMap>(
+    line: &mut M,
+    name: &str,
+    value: Option<impl Serialize>,
+) -> Result<(), M::Error> {
+    value.map_or(Ok(()), |value| line.serialize_entry(name, &value))
 }
 
 struct Arguments<'a>(&'a [(String, Argument)]);

@@ -17,6 +17,47 @@ pub struct AnnouncedCall {
     pub mechanism: Option<MechanismType>,
     /// The key or object that it uses.
     pub key: Option<Handle>,
+    /// What the module wants to know.
+    pub question: Question,
+}
+
+/// What the module asks about a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Question {
+    /// What happens to it. The daemon counts the call.
+    Verdict,
+    /// Only what a recording says about it. The daemon doesn't count the call, and no fault happens.
+    Facts,
+    /// What happens after [`CallVerdict::Waits`] with this number.
+    Rest(u64),
+}
+
+/// The daemon's answer about a call.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Judgement {
+    /// What happens to it.
+    pub verdict: CallVerdict,
+    /// What a recording says about it. After [`Question::Rest`] it has only the fault.
+    pub facts: CallFacts,
+    /// Whether the cluster has a plan or is recorded.
+    pub is_watched: bool,
+}
+
+/// What only the daemon knows about a call: the values by which a plan names it, and what the plan did.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CallFacts {
+    /// Which call of its function it is; `None` if no plan can make it fail.
+    pub nth: Option<u64>,
+    /// The number of its process.
+    pub process: Option<u64>,
+    /// The number of its session in the process.
+    pub session: Option<u64>,
+    /// The label of its key.
+    pub key: Option<String>,
+    /// The line of the plan whose fault happened to it.
+    pub fault: Option<u64>,
+    /// The source of the cluster's plan.
+    pub plan: Option<String>,
 }
 
 /// A call that has ended. It has no secrets.
@@ -41,6 +82,12 @@ pub struct CallRecord {
     pub node: Option<NodeId>,
     /// What AWS CloudHSM would return, if the cluster's profile allows more than that does.
     pub cloudhsm: Option<ReturnCode>,
+    /// The name of the process's program.
+    pub program: Option<String>,
+    /// Its mechanism, or that of the operation that it continues.
+    pub mechanism: Option<MechanismType>,
+    /// What the daemon said about it.
+    pub facts: CallFacts,
 }
 
 /// An argument of a call.
@@ -76,4 +123,6 @@ pub enum CallVerdict {
     Begins,
     /// The function returns this error.
     Fails(Error),
+    /// A fault takes time, or may stop the node. So the module gets the facts first, and then asks for the [`Question::Rest`].
+    Waits(u64),
 }

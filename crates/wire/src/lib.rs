@@ -26,7 +26,10 @@ mod stream;
 mod watch_page;
 
 pub use call_line::CallLine;
-pub use calls::{AnnouncedCall, Argument, CallRecord, CallVerdict, MAX_ARGUMENTS, MAX_TEXT, TemplateValue};
+pub use calls::{
+    AnnouncedCall, Argument, CallFacts, CallRecord, CallVerdict, Judgement, MAX_ARGUMENTS, MAX_TEXT,
+    Question, TemplateValue,
+};
 pub use frame::{Frames, append, decode, encode, encode_before_data, encode_secret, renumber};
 pub use long::LONG;
 pub use message::{

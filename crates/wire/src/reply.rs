@@ -5,7 +5,7 @@ use std::slice::from_ref;
 use serde::{Deserialize, Serialize};
 use strongroom_model::{Blob, Error, MtlsEnforcement, ObjectInfo, Role, UserName, Value};
 
-use crate::calls::CallVerdict;
+use crate::calls::Judgement;
 use crate::message::{ClusterInfo, Ticket};
 use crate::quorum::{Ownership, QuorumSettings, QuorumTokenInfo};
 
@@ -104,7 +104,7 @@ pub enum Response {
     TrustAnchors(Vec<TrustAnchorInfo>),
     /// The setting that decides whether clients need a certificate.
     MtlsEnforcement(MtlsEnforcement),
-    /// The names in an announced call. The daemon replaces this by the [`Self::Verdict`] of its fault plan, if it has one.
+    /// The names in an announced call. The daemon replaces this by a [`Self::Verdict`].
     CallNames {
         /// The user who is logged in.
         user: Option<UserName>,
@@ -112,7 +112,7 @@ pub enum Response {
         key: Option<String>,
     },
     /// What happens to an announced call.
-    Verdict(CallVerdict),
+    Verdict(Box<Judgement>),
 }
 
 impl Response {

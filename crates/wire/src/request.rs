@@ -236,8 +236,7 @@ pub enum Request {
     },
     /// Closes the session: deletes its objects and operations on this node.
     CloseSession,
-    /// Announces a call of a PKCS#11 function: [`Response::Verdict`](crate::Response::Verdict), or
-    /// [`Response::CallNames`](crate::Response::CallNames) if the daemon doesn't want to know about calls.
+    /// Announces a call of a PKCS#11 function: [`Response::Verdict`](crate::Response::Verdict).
     Announce(AnnouncedCall),
     /// Reports a call for a recording.
     Record(Box<CallRecord>),

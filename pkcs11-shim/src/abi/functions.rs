@@ -12,31 +12,32 @@ use crate::{events, login, objects, operations, slots, state};
 
 entry_points! {
     /// PKCS#11 2.40, section 5.4.
-    bare fn C_Initialize(arguments: *mut c_void) || state::initialize(Src::new(arguments.cast()));
+    initializing fn C_Initialize(arguments: *mut c_void)
+        |announce| state::initialize(Src::new(arguments.cast()), announce);
     /// PKCS#11 2.40, section 5.4.
     bare fn C_Finalize(reserved: *mut c_void) || state::finalize(!reserved.is_null());
     /// PKCS#11 2.40, section 5.4.
-    with fn C_GetInfo(info: *mut CK_INFO) |_| Dest::new(info).put(slots::module_info());
+    early fn C_GetInfo(info: *mut CK_INFO) |_| Dest::new(info).put(slots::module_info());
     /// PKCS#11 2.40, section 5.4.
     bare fn C_GetFunctionList(list: *mut *mut CK_FUNCTION_LIST)
         || Dest::new(list).put((&raw const FUNCTIONS).cast_mut());
 
     /// PKCS#11 2.40, section 5.5.
-    with fn C_GetSlotList(present: CK_BBOOL, list: *mut CK_SLOT_ID, count: *mut CK_ULONG)
+    early fn C_GetSlotList(present: CK_BBOOL, list: *mut CK_SLOT_ID, count: *mut CK_ULONG)
         |m| slots::list(m, present != CK_FALSE, List::new(list, count));
     /// PKCS#11 2.40, section 5.5.
-    with fn C_GetSlotInfo(slot: CK_SLOT_ID, info: *mut CK_SLOT_INFO) |m| slots::slot_info(m, slot, Dest::new(info));
+    early fn C_GetSlotInfo(slot: CK_SLOT_ID, info: *mut CK_SLOT_INFO) |m| slots::slot_info(m, slot, Dest::new(info));
     /// PKCS#11 2.40, section 5.5.
-    with fn C_GetTokenInfo(slot: CK_SLOT_ID, info: *mut CK_TOKEN_INFO)
+    early fn C_GetTokenInfo(slot: CK_SLOT_ID, info: *mut CK_TOKEN_INFO)
         |m| slots::token_info(m, slot, Dest::new(info));
     /// PKCS#11 2.40, section 5.5.
-    with fn C_GetMechanismList(slot: CK_SLOT_ID, list: *mut CK_MECHANISM_TYPE, count: *mut CK_ULONG)
+    early fn C_GetMechanismList(slot: CK_SLOT_ID, list: *mut CK_MECHANISM_TYPE, count: *mut CK_ULONG)
         |m| slots::mechanisms(m, slot, List::new(list, count));
     /// PKCS#11 2.40, section 5.5.
-    with fn C_GetMechanismInfo(slot: CK_SLOT_ID, kind: CK_MECHANISM_TYPE, info: *mut CK_MECHANISM_INFO)
+    early fn C_GetMechanismInfo(slot: CK_SLOT_ID, kind: CK_MECHANISM_TYPE, info: *mut CK_MECHANISM_INFO)
         |m| slots::mechanism_info(m, slot, kind, Dest::new(info));
     /// PKCS#11 2.40, section 5.5.
-    with fn C_InitToken(slot: CK_SLOT_ID, pin: *mut CK_UTF8CHAR, pin_len: CK_ULONG, label: *mut CK_UTF8CHAR)
+    early fn C_InitToken(slot: CK_SLOT_ID, pin: *mut CK_UTF8CHAR, pin_len: CK_ULONG, label: *mut CK_UTF8CHAR)
         |m| login::init_token(m, slot, In::new(pin, pin_len), In::new(label, 32));
     /// PKCS#11 2.40, section 5.5.
     beyond(session) fn C_InitPIN(session: CK_SESSION_HANDLE, pin: *mut CK_UTF8CHAR, pin_len: CK_ULONG)
@@ -50,13 +51,13 @@ entry_points! {
         |m| events::wait(m, flags & CKF_DONT_BLOCK == 0, Dest::new(slot), !reserved.is_null());
 
     /// PKCS#11 2.40, section 5.6.
-    with fn C_OpenSession(
+    early fn C_OpenSession(
         slot: CK_SLOT_ID, flags: CK_FLAGS, application: *mut c_void, notify: CK_NOTIFY, session: *mut CK_SESSION_HANDLE,
     ) |m| m.open_session(slot, flags, notify.is_some() || !application.is_null(), Dest::new(session));
     /// PKCS#11 2.40, section 5.6.
     with fn C_CloseSession(session: CK_SESSION_HANDLE) |m| m.close_session(session);
     /// PKCS#11 2.40, section 5.6.
-    with fn C_CloseAllSessions(slot: CK_SLOT_ID) |m| m.close_all_sessions(slot);
+    early fn C_CloseAllSessions(slot: CK_SLOT_ID) |m| m.close_all_sessions(slot);
     /// PKCS#11 2.40, section 5.6.
     with fn C_GetSessionInfo(session: CK_SESSION_HANDLE, info: *mut CK_SESSION_INFO)
         |m| Dest::new(info).put(m.session(session)?.info());

@@ -27,6 +27,8 @@ pub(crate) use output::{Dest, List, Out, OutBuffer};
 ///
 /// - `bare`: none; the function works before `C_Initialize`.
 /// - `with`: returns `CKR_CRYPTOKI_NOT_INITIALIZED` before `C_Initialize`. The body gets the module.
+/// - `early`: as `with`, for functions that can be the first to use a cluster. It looks for the daemon first.
+/// - `initializing`: for `C_Initialize`. The body gets a function that announces the call.
 /// - `beyond(session)`: as `with`, and returns `CKR_FUNCTION_NOT_SUPPORTED` if the session's cluster emulates AWS
 ///   CloudHSM, whose library doesn't have the function.
 ///
@@ -72,6 +74,31 @@ pub(crate) fn beyond(
     })
 }
 
+/// Runs the body of an entry point that can be the first to use a cluster.
+pub(crate) fn early(
+    name: &'static str,
+    described: impl FnOnce() -> Arguments,
+    body: impl FnOnce(&Module) -> Result<()>,
+) -> CK_RV {
+    observe(|| state::module().iter().for_each(|module| module.look_for_daemons()));
+    with(name, described, body)
+}
+
+/// Runs the body of `C_Initialize`. Only the body learns whether a daemon or the user wants to know about calls.
+pub(crate) fn initializing(
+    name: &'static str,
+    described: impl FnOnce() -> Arguments,
+    body: impl FnOnce(&mut dyn FnMut(&Module) -> Result<()>) -> Result<()>,
+) -> CK_RV {
+    let mut call = WatchedCall::new(name, described());
+    let code = run(name, || {
+        body(&mut |module| call.announce_initialization(module))
+            .inspect_err(|_| call.note_refused_initialization())
+    });
+    observe(|| call.end(code));
+    code.0
+}
+
 /// Runs the body of an entry point that works after `C_Initialize`.
 pub(crate) fn with(
     name: &'static str,
@@ -90,16 +117,15 @@ pub(crate) fn bare(
     if !strongroom_client::is_watched() {
         return run(name, body).0;
     }
-    let call = WatchedCall::new(name, described());
-    let code = match call.announce() {
-        Ok(()) => run(name, body),
-        Err(error) => {
-            log::failure(name, &error);
-            error.code
-        }
-    };
-    call.end(code);
+    let mut call = WatchedCall::new(name, described());
+    let code = run(name, || call.announce().and_then(|()| body()));
+    observe(|| call.end(code));
     code.0
+}
+
+/// Runs something that only observes a call. A panic in it is in the log, and doesn't change the call's result.
+fn observe(observer: impl FnOnce()) {
+    let _ = catch_unwind(AssertUnwindSafe(observer));
 }
 
 /// Runs the body of an entry point. Converts an error or a panic to a return code.

@@ -59,14 +59,20 @@ impl Client {
             if reply.readiness != Readiness::Ready {
                 self.note_readiness(reply.readiness, node_pool);
             }
-            if detached {
+            if detached && matches!(request, Request::Announce(_) | Request::Record(_)) {
+                // The application's next request sends the ticket again, and gets the answer that it would get without an observer.
+                conn.speaks_for = UNKNOWN;
+            } else if detached {
                 conn.speaks_for = NOBODY;
                 self.log.say(Level::Warn, format_args!("the cluster no longer accepts the login"));
                 self.forget_login(generation);
             } else {
                 conn.speaks_for = generation;
             }
-            self.note_revision(reply.revision);
+            // A new revision empties the module's cache, so a recording would cause requests.
+            if !self.only_records(request) {
+                self.note_revision(reply.revision);
+            }
             if detached || logged_in_again || !needs_login_again(&reply, generation, attach.is_some()) {
                 break reply;
             }

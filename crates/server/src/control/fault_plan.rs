@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 pub use strongroom_faults::FaultStatus;
+use strongroom_model::ObjectClass;
 
 /// A request about the fault plan of a cluster. The response is [`ControlResponse::FaultPlan`](super::ControlResponse::FaultPlan).
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -32,6 +33,17 @@ pub struct FaultPlanStatus {
     pub faults: Vec<FaultStatus>,
     /// Why events that were due haven't happened yet.
     pub problems: Vec<String>,
+}
+
+/// A token object, for tests that compare a cluster before and after a fault.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ObjectSummary {
+    /// Its handle.
+    pub handle: u64,
+    /// Its class.
+    pub class: ObjectClass,
+    /// Its label, or the beginning of a very long one.
+    pub label: String,
 }
 
 /// Where the console and the metrics are.

@@ -8,14 +8,14 @@ use serde::{Deserialize, Serialize};
 use strongroom_model::{Blob, CloudHsmOptions, HsmType, NodeId, Profile, UserName};
 
 use super::backup::{BackupCommand, BackupInfo, Restored, UnservedCluster, VerifiedBackup};
-use super::fault_plan::{FaultPlanCommand, FaultPlanStatus, MonitorStatus, RecordedCalls};
+use super::fault_plan::{FaultPlanCommand, FaultPlanStatus, MonitorStatus, ObjectSummary, RecordedCalls};
 use crate::audit::AuditHead;
 use crate::{DaemonError, Invited, StoreSettings};
 
 pub use strongroom_cluster::Certificates as ClusterCertificates;
 
 /// The version of these messages. A command and a daemon with different versions return an error.
-pub(crate) const VERSION: u16 = 9;
+pub(crate) const VERSION: u16 = 10;
 /// The greatest length of a request, in bytes. Responses can have the length of a frame, because they list thousands of
 /// backups.
 pub(crate) const MAX_REQUEST: usize = 1024 * 1024;
@@ -112,6 +112,11 @@ pub enum ControlRequest {
     Invite,
     /// Stops the daemon after the calls that it has: [`ControlResponse::Ending`], which comes before that.
     Shutdown,
+    /// Returns the token objects of all users, if the daemon allows fault plans: [`ControlResponse::Objects`].
+    Objects {
+        /// The cluster's name.
+        cluster: String,
+    },
 }
 
 /// A fault to inject into a node, for testing applications. All faults end when the daemon stops.
@@ -219,6 +224,8 @@ pub enum ControlResponse {
         /// The process to wait for.
         pid: u32,
     },
+    /// The token objects of a cluster, by handle.
+    Objects(Vec<ObjectSummary>),
 }
 
 /// The status of a daemon.

@@ -13,7 +13,9 @@ pub use backup::{
     UnservedCluster, VerifiedBackup,
 };
 pub use client::{ControlError, call};
-pub use fault_plan::{FaultPlanCommand, FaultPlanStatus, FaultStatus, MonitorStatus, RecordedCalls};
+pub use fault_plan::{
+    FaultPlanCommand, FaultPlanStatus, FaultStatus, MonitorStatus, ObjectSummary, RecordedCalls,
+};
 pub use message::{
     ClusterCertificates, ClusterStatus, ControlRequest, ControlResponse, CreateCluster, Fault, NodeState,
     NodeStatus, Refusal, Status,

@@ -1,22 +1,18 @@
 //! Answers requests of a node that has faults, a fault plan or a limited capacity, or whose requests are counted.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use strongroom_faults::{Break, Call, Forgotten, Load, Outcome, Turn, Verdict};
+use strongroom_faults::{Break, Load, Turn};
 use strongroom_model::{AttributeType, Error, KeyType, ReturnCode};
 use strongroom_node::Connection;
-use strongroom_wire::{CallVerdict, Envelope, Numbered, Readiness, Reply, Request, Response, Work, encode};
+use strongroom_wire::{Envelope, Numbered, Readiness, Reply, Request, Response, Work, encode};
 
 use super::{Conversation, Ended, busy};
-use crate::fault_plans::RunningPlan;
 use crate::faults::{InjectedFaults, RequestFault};
-use crate::interceptor::Announced;
-use crate::statistics::work_of;
 
 /// What the application gets if an answer is lost, unless the module can repeat the request.
-const LOST: ReturnCode = ReturnCode::DEVICE_ERROR;
+pub(super) const LOST: ReturnCode = ReturnCode::DEVICE_ERROR;
 
 /// A request that was carried out, and whose answer a fault delays.
 #[derive(Debug)]
@@ -147,93 +143,7 @@ impl Conversation<'_> {
         }
     }
 
-    /// Answers an announced call by what the fault plan says about it.
-    fn answer_announcement(
-        &mut self,
-        connection: &mut Connection,
-        request: Numbered<Envelope>,
-    ) -> Result<(), Ended> {
-        let begun = Instant::now();
-        let Numbered { number, message: envelope } = request;
-        let session = (self.instance, envelope.session);
-        let Request::Announce(call) = envelope.request.clone() else { return Ok(()) };
-        let mut reply = connection.handle(envelope);
-        let plan = self.interceptor.cluster.plan.read().clone();
-        if let Ok(Response::CallNames { user, key }) = &reply.result
-            && (plan.is_some() || self.recorder.is_on())
-        {
-            let judged = Call {
-                function: &call.function,
-                mechanism: call.mechanism,
-                user: user.as_ref().map(|user| user.as_str()),
-                key: key.as_deref(),
-                node: self.node.id(),
-                process: session.0.0,
-                session: session.1,
-            };
-            let (mut point, mut waits) = (None, false);
-            reply = match plan {
-                Some(plan) => {
-                    let outcome = plan.judge.decide(&judged, plan.now());
-                    waits = !outcome.delay.is_zero() || matches!(outcome.verdict, Verdict::Hang(_));
-                    if let Verdict::Drop(at) = outcome.verdict {
-                        point = Some(at);
-                    }
-                    self.carry_out(connection, &plan, outcome)
-                }
-                None => self.reply(Ok(Response::Verdict(CallVerdict::Begins))),
-            };
-            // The plan may have done that just now.
-            if self.interceptor.cluster.is_removed.load(Ordering::Relaxed) {
-                let code = match session.1 {
-                    0 => ReturnCode::TOKEN_NOT_PRESENT,
-                    _ => ReturnCode::DEVICE_REMOVED,
-                };
-                let error = Error::new(code, "the token was removed from its slot (fault plan)");
-                reply = self.reply(Ok(Response::Verdict(CallVerdict::Fails(error))));
-            }
-            let delay = if waits { begun.elapsed() } else { Duration::ZERO };
-            let failure = match &reply.result {
-                Ok(Response::Verdict(CallVerdict::Fails(error))) | Err(error) => Some(error.code),
-                Ok(_) => self.channel.has_given_up().then_some(LOST),
-            };
-            // A call that goes on is counted with its request. One that fails here sends none.
-            let announced = match failure {
-                Some(code) => {
-                    self.guard.count_request();
-                    self.interceptor.statistics.count(work_of(&call.function), code, delay);
-                    Announced::default()
-                }
-                None => Announced { point, delay },
-            };
-            self.interceptor.cluster.announce(session, announced);
-        }
-        Ok(encode(&Numbered { number, message: reply }, &mut self.out)?)
-    }
-
-    /// Does what a plan says about a call, and returns the answer to its announcement.
-    fn carry_out(&self, connection: &Connection, plan: &Arc<RunningPlan>, outcome: Outcome) -> Reply {
-        let has_gone = || self.guard.is_closed() || self.channel.has_given_up();
-        if !outcome.delay.is_zero() {
-            plan.delay(outcome.delay, has_gone);
-        }
-        match outcome.verdict {
-            // Its request loses the connection.
-            Verdict::GoOn | Verdict::Drop(_) => {}
-            Verdict::Fail(error) => return self.reply(Ok(Response::Verdict(CallVerdict::Fails(error)))),
-            Verdict::Busy => return busy(self.node),
-            Verdict::Hang(limit) => plan.delay(limit, has_gone),
-            Verdict::Forget(Forgotten::SessionKeys) => self.node.lose_session_state(),
-            Verdict::Forget(_) => {
-                // It fails if nobody is logged in.
-                let _ = connection.end_login();
-            }
-            Verdict::Event(due) => plan.cause(&due),
-        }
-        self.reply(Ok(Response::Verdict(CallVerdict::Begins)))
-    }
-
-    fn reply(&self, result: Result<Response, Error>) -> Reply {
+    pub(super) fn reply(&self, result: Result<Response, Error>) -> Reply {
         Reply {
             revision: self.node.revision(),
             epoch: 0,

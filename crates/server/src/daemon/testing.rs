@@ -9,7 +9,7 @@ use strongroom_crypto::seal::SealingKey;
 use super::{Daemon, DaemonError};
 use crate::Home;
 use crate::cluster_service::ClusterService;
-use crate::control::{BackupInfo, RecordedCalls};
+use crate::control::{BackupInfo, ObjectSummary, RecordedCalls};
 use crate::disk_space::DiskSpace;
 use crate::fault_plans::PlanError;
 use crate::hsm_clock::HsmClock;
@@ -17,6 +17,8 @@ use crate::listener::Common;
 
 /// The most calls in a response about a recording.
 const MAX_CALLS: usize = 10_000;
+/// The most characters of a label in a list of objects.
+const MAX_LABEL: usize = 256;
 
 impl Daemon {
     /// Sets whether fault plans may be loaded, and the capacity of nodes limited. At first they may.
@@ -38,6 +40,26 @@ impl Daemon {
             self.watch_requests();
         }
         Ok(RecordedCalls { lines: recorded.lines, next: recorded.next, lost: recorded.lost })
+    }
+
+    /// Returns the token objects of all users.
+    ///
+    /// # Errors
+    ///
+    /// [`DaemonError`] if fault plans aren't allowed, there is no such cluster, or none of its nodes runs.
+    pub fn object_summaries(&self, cluster: &str) -> Result<Vec<ObjectSummary>, DaemonError> {
+        self.check_allows_plans()?;
+        let nodes = self.clusters.get(cluster)?.cluster().nodes();
+        // A disconnected node may have missed changes.
+        let newest = nodes.iter().max_by_key(|node| node.revision());
+        let newest = newest.ok_or_else(|| PlanError::NoNode { cluster: cluster.to_owned() })?;
+        let summaries =
+            newest.object_overview(None, "", usize::MAX).into_iter().map(|object| ObjectSummary {
+                handle: object.handle.0,
+                class: object.class,
+                label: object.label.chars().take(MAX_LABEL).collect(),
+            });
+        Ok(summaries.collect())
     }
 
     /// Ends the recording if nobody wants it any more.

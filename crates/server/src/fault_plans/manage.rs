@@ -5,11 +5,11 @@ use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use strongroom_faults::{Capacity, Event, Inventory, Plan};
+use strongroom_faults::{Capacity, Event, Inventory, Nodes, Plan};
 use strongroom_model::HsmType;
 
 use super::{EventError, PlanError, RunningPlan};
-use crate::cluster_service::ClusterService;
+use crate::cluster_service::{ClusterService, ServiceError};
 use crate::control::{ClusterStatus, Fault, FaultPlanStatus};
 use crate::files::FileError;
 use crate::{Daemon, DaemonError};
@@ -38,7 +38,7 @@ impl Daemon {
         plan.check(&inventory).map_err(PlanError::Invalid)?;
         self.clear_plan(cluster)?;
         let (daemon, of) = (Arc::downgrade(self), Arc::downgrade(&service));
-        let act = move |event, begins| match (daemon.upgrade(), of.upgrade()) {
+        let act = move |event: &Event, begins| match (daemon.upgrade(), of.upgrade()) {
             (Some(daemon), Some(service)) => daemon.act(&service, event, begins),
             // Both are stopping.
             _ => Ok(()),
@@ -64,7 +64,7 @@ impl Daemon {
         Ok(self.cluster_of(cluster)?.plan_status())
     }
 
-    /// Removes a cluster's fault plan, and ends everything that it causes.
+    /// Removes a cluster's fault plan, and ends everything that it causes. Calls are numbered from 1 again, also if there was no plan.
     ///
     /// # Errors
     ///
@@ -74,9 +74,9 @@ impl Daemon {
         let ended = service.interceptor().plan.write().take();
         if let Some(ended) = ended {
             ended.end();
-            service.interceptor().forget_calls();
             self.watch_requests();
         }
+        service.interceptor().forget_calls();
         Ok(service.plan_status())
     }
 
@@ -106,17 +106,19 @@ impl Daemon {
     }
 
     /// Begins or ends an event.
-    fn act(&self, service: &ClusterService, event: Event, begins: bool) -> Result<(), EventError> {
+    fn act(&self, service: &ClusterService, event: &Event, begins: bool) -> Result<(), EventError> {
         match event {
-            Event::Stop(node) => service.fault(node, if begins { Fault::Stop } else { Fault::Start })?,
-            Event::Disconnect(node) => service.fault(node, if begins { Fault::Cut } else { Fault::Heal })?,
+            Event::Stop(nodes) => inject(service, nodes, if begins { Fault::Stop } else { Fault::Start })?,
+            Event::Disconnect(nodes) => {
+                inject(service, nodes, if begins { Fault::Cut } else { Fault::Heal })?
+            }
             // The cluster may have moved to etcd since the plan was loaded.
             Event::FullDisk if begins && service.cluster().is_shared() => {
                 return Err(EventError::NoDisk { cluster: service.cluster().name().to_owned() });
             }
             Event::FullDisk => self.disk_space().is_full_for_changes.store(begins, Ordering::Relaxed),
             Event::FullAuditLog => self.disk_space().is_full_for_audit.store(begins, Ordering::Relaxed),
-            Event::Clock(seconds) => self.hsm_clock().move_by(if begins { seconds } else { 0 }),
+            Event::Clock(seconds) => self.hsm_clock().move_by(if begins { *seconds } else { 0 }),
             Event::RemoveToken => {
                 service.interceptor().is_removed.store(begins, Ordering::Relaxed);
                 service.watch_requests();
@@ -140,4 +142,14 @@ impl Daemon {
         };
         damage().map_err(|error| FileError::Change { path: newest, error }.into())
     }
+}
+
+/// Injects a fault into nodes. Returns the first error after it has tried all, so that a removed node doesn't keep others stopped.
+fn inject(service: &ClusterService, nodes: &Nodes, fault: Fault) -> Result<(), ServiceError> {
+    let nodes = match nodes {
+        Nodes::All => service.node_ids(),
+        Nodes::Listed(nodes) => nodes.clone(),
+    };
+    let results: Vec<_> = nodes.into_iter().map(|node| service.fault(node, fault)).collect();
+    results.into_iter().collect()
 }

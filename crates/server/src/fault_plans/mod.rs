@@ -17,9 +17,9 @@ use crate::files::FileError;
 const LOOK: Duration = Duration::from_millis(20);
 
 /// Begins or ends an event. Ending one that has ended does nothing.
-type Act = Box<dyn Fn(Event, bool) -> Result<(), EventError> + Send + Sync>;
+type Act = Box<dyn Fn(&Event, bool) -> Result<(), EventError> + Send + Sync>;
 
-/// Why a plan can't be loaded.
+/// Why a plan can't be loaded, or its effects can't be shown.
 #[derive(Debug, thiserror::Error)]
 pub enum PlanError {
     #[error(
@@ -31,6 +31,10 @@ pub enum PlanError {
     Invalid(Problem),
     #[error("can't start a thread for the plan: {0}")]
     NoThread(io::Error),
+    #[error(
+        "can't list the objects of cluster {cluster}, since none of its nodes runs: run `strongroom fault clear`, or start a node"
+    )]
+    NoNode { cluster: String },
 }
 
 /// Why an event of a plan can't begin or end.
@@ -110,39 +114,41 @@ impl RunningPlan {
     }
 
     fn cause_due(&self) {
-        self.judge.due(self.now()).iter().for_each(|due| self.cause(due));
+        self.judge.due(self.now()).iter().for_each(|due| _ = self.cause(due));
     }
 
     fn end_due(&self) {
         let now = self.now();
         let is_due = |(_, end): &mut (Event, Option<Duration>)| end.is_some_and(|end| end <= now);
         let due: Vec<_> = self.state.lock().lasting.extract_if(.., is_due).collect();
-        due.into_iter().for_each(|(event, _)| self.finish(event));
+        due.into_iter().for_each(|(event, _)| self.finish(&event));
     }
 
-    /// Causes an event, and returns when it has happened or turned out to be impossible.
-    pub(crate) fn cause(&self, due: &DueEvent) {
-        let DueEvent { event, lasts, .. } = *due;
+    /// Causes an event, and returns when it has happened. Returns false if it's impossible.
+    pub(crate) fn cause(&self, due: &DueEvent) -> bool {
+        let DueEvent { event, lasts, .. } = due;
         if let Err(problem) = (self.act)(event, true) {
             // It may have happened in part.
             let _ = (self.act)(event, false);
             if self.judge.note_impossible(due, problem.to_string(), self.now()) {
                 tracing::error!("fault plan {}: {event:?} is impossible: {problem}", self.source);
             }
-            return;
+            return false;
         }
         tracing::warn!("fault plan {}: {event:?}", self.source);
         let mut state = self.state.lock();
         // Another thread may have cleared the plan since.
         if state.is_ended {
             drop(state);
-            return self.finish(event);
+            self.finish(event);
+            return true;
         }
-        state.lasting.push((event, lasts.map(|lasts| self.now() + lasts)));
+        state.lasting.push((event.clone(), lasts.map(|lasts| self.now() + lasts)));
         self.changed.notify_all();
+        true
     }
 
-    fn finish(&self, event: Event) {
+    fn finish(&self, event: &Event) {
         if let Err(problem) = (self.act)(event, false) {
             tracing::error!("fault plan {}: {event:?} can't be ended: {problem}", self.source);
         }
@@ -156,7 +162,7 @@ impl RunningPlan {
             std::mem::take(&mut state.lasting)
         };
         self.changed.notify_all();
-        lasting.into_iter().for_each(|(event, _)| self.finish(event));
+        lasting.into_iter().for_each(|(event, _)| self.finish(&event));
     }
 
     /// Blocks for a time, until the plan ends or `has_ended` returns true.

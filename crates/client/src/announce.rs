@@ -1,0 +1,148 @@
+//! Announces calls of PKCS#11 functions to a daemon, for its fault plan or a recording, and reports them when they have ended.
+
+use std::sync::atomic::Ordering;
+use std::time::Instant;
+
+use strongroom_model::{Error, NodeId, Result, ReturnCode};
+use strongroom_wire::{
+    AnnouncedCall, CallFacts, CallRecord, CallVerdict, Extras, Judgement, NEXT_PLAN, Question, Request,
+    Response,
+};
+
+use crate::choice::{RUN, Route};
+use crate::client::{Client, unexpected};
+use crate::send::{NodeResponse, Patience, SendOptions};
+
+/// What a call belongs to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// The whole module, as `C_Initialize` does. It doesn't wait for a cluster that is down.
+    Module,
+    /// A slot, or a session.
+    Cluster,
+}
+
+/// The result of an announcement.
+#[derive(Debug, Default)]
+pub struct Announced {
+    /// What a recording says about the call; nothing if no node answered.
+    pub facts: CallFacts,
+    /// The error that the function must return.
+    pub failure: Option<Error>,
+}
+
+impl Client {
+    /// Announces a call, and waits as long as the daemon's fault plan says. `options` has its session and its route.
+    pub fn announce(&self, call: &AnnouncedCall, scope: Scope, options: SendOptions<'_>) -> Announced {
+        let meets_plan = self.has_plan() && call.question == Question::Verdict;
+        if meets_plan {
+            self.follow_plan(scope);
+        }
+        // A recording must not make a call wait.
+        let patience =
+            if meets_plan && scope == Scope::Cluster { Patience::Reconnect } else { Patience::Probe };
+        let options = SendOptions { patience, ..options };
+        let begun = Instant::now();
+        let mut facts = CallFacts::default();
+        let verdict = self.ask(call, call.question, options).and_then(|(node, judgement)| {
+            facts = judgement.facts;
+            let CallVerdict::Waits(number) = judgement.verdict else { return Ok(judgement.verdict) };
+            let (_, rest) =
+                self.ask(call, Question::Rest(number), SendOptions { route: Route::Node(node), ..options })?;
+            facts.fault = rest.facts.fault;
+            Ok(rest.verdict)
+        });
+        let is_judged = meets_plan || facts.fault.is_some();
+        let is_late = || self.config.call_timeout().is_some_and(|limit| begun.elapsed() >= limit);
+        let failure = match verdict {
+            Ok(CallVerdict::Fails(error)) => Some(error),
+            // The request of the call goes to the same node, since the plan may have a fault for that one.
+            Ok(_) => return Announced { facts, failure: None },
+            // A node that is busy says no more than that.
+            Err(error) if error.code == ReturnCode::FUNCTION_FAILED => {
+                facts =
+                    self.ask(call, Question::Facts, options).map_or(facts, |(_, judgement)| judgement.facts);
+                Some(error)
+            }
+            Err(_) if is_judged && is_late() => {
+                Some(Error::new(ReturnCode::DEVICE_ERROR, "the node didn't answer in time"))
+            }
+            // The node has gone. The call meets that, too.
+            Err(_) => None,
+        };
+        if meets_plan && options.route.only().is_none() {
+            // The node has had its turn.
+            self.turn.0.fetch_add(self.step.load(Ordering::Relaxed), Ordering::Relaxed);
+        }
+        Announced { facts, failure }
+    }
+
+    /// Makes calls go to the nodes in turn after a new plan, beginning with the first, so that the same calls always meet the same
+    /// nodes.
+    fn follow_plan(&self, scope: Scope) {
+        let plan = self.watch.flags() / NEXT_PLAN;
+        let known = match scope {
+            // The turns begin with the first call of a slot or session, whatever the application calls before it.
+            Scope::Module => self.watch.plan.load(Ordering::Relaxed),
+            Scope::Cluster => self.watch.plan.swap(plan, Ordering::Relaxed),
+        };
+        if known != plan {
+            self.turn.0.store(0, Ordering::Relaxed);
+            self.step.store(RUN, Ordering::Relaxed);
+        }
+    }
+
+    fn ask(
+        &self,
+        call: &AnnouncedCall,
+        question: Question,
+        options: SendOptions<'_>,
+    ) -> Result<(NodeId, Judgement)> {
+        match self.send(&Request::Announce(AnnouncedCall { question, ..call.clone() }), options)? {
+            NodeResponse { node, response: Response::Verdict(judgement) } => {
+                if !judgement.is_watched {
+                    self.watch.tell(false);
+                }
+                Ok((node, *judgement))
+            }
+            NodeResponse { response, .. } => Err(unexpected(&response)),
+        }
+    }
+
+    /// Reports whether the client sends a request only for a recording.
+    pub(crate) fn only_records(&self, request: &Request) -> bool {
+        match request {
+            Request::Announce(call) => call.question == Question::Facts || !self.has_plan(),
+            Request::Record(_) => true,
+            _ => false,
+        }
+    }
+
+    /// Reports a call that has ended. Recording must not make calls fail, so errors don't matter.
+    pub fn record(&self, record: CallRecord) {
+        let node = record.node;
+        let request = Request::Record(Box::new(record));
+        let send = |route| {
+            self.send(&request, SendOptions { route, patience: Patience::Probe, ..SendOptions::default() })
+        };
+        // There is a connection to the node that has answered the call.
+        if node.is_none_or(|node| send(Route::Node(node)).is_err()) {
+            let _ = send(Route::Any);
+        }
+    }
+
+    /// Returns the code with which AWS CloudHSM would refuse a request; `None` if it would carry it out, or nobody knows.
+    pub fn rehearse(&self, request: &Request, node: NodeId, options: SendOptions<'_>) -> Option<ReturnCode> {
+        let extras = Extras { is_rehearsal: true, ..Extras::default() };
+        let options = SendOptions {
+            extras: Some(&extras),
+            route: Route::Node(node),
+            patience: Patience::TryOnce,
+            ..options
+        };
+        match self.send(request, options) {
+            Err(error) if error.code != ReturnCode::DEVICE_ERROR => Some(error.code),
+            _ => None,
+        }
+    }
+}

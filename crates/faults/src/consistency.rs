@@ -1,0 +1,102 @@
+//! Checks that the members of a fault fit together.
+
+use toml::de::DeTable;
+
+use crate::matching::Part;
+use crate::parse::{ACTIONS, LASTS, ONWARDS};
+use crate::plan::{Action, Fault, Forgotten};
+
+/// Checks a fault. Returns the member that doesn't fit, with the reason.
+pub(crate) fn check(fault: &Fault, table: &DeTable<'_>) -> Result<(), (&'static str, String)> {
+    let Fault { when, delay, action, .. } = fault;
+    let fail = |name, message: &str| Err((name, message.to_owned()));
+    if action.is_none() && delay.is_none() {
+        let actions = ACTIONS.map(|name| format!("`{name}`")).join(", ");
+        return Err(("", format!("the fault doesn't say what happens: add one of {actions}")));
+    }
+    if let (Some(from), Some(until)) = (when.from, when.until)
+        && until <= from
+    {
+        return fail("until", "`until` must be later than `from`");
+    }
+    if !when.nth.is_empty() && when.every.is_some() {
+        return fail("every", "`nth` and `every` can't be in one fault");
+    }
+    let counts = when.nth.len() + usize::from(when.every.is_some()) + usize::from(when.probability.is_some());
+    if matches!(action, Some(Action::Rate(_))) && (counts > 0 || when.times.is_some() || delay.is_some()) {
+        return fail(
+            "rate",
+            "`rate` counts the calls itself: leave out `nth`, `every`, `probability`, `times` and `delay`",
+        );
+    }
+    if let Some(functions) = action.as_ref().and_then(Action::functions)
+        && let Some(other) = when.functions.iter().find(|function| !functions.contains(function))
+    {
+        return Err(("function", format!("this can't happen to {other}, only to {}", functions.join(", "))));
+    }
+    let needs_key = *action == Some(Action::Forget(Forgotten::Key));
+    let needed = [
+        ("session", Part::Session, when.session.is_some()),
+        ("mechanism", Part::Mechanism, !when.mechanisms.is_empty()),
+        ("key", Part::Key, when.key.is_some()),
+        ("forget", Part::Key, needs_key),
+    ];
+    for (name, part, _) in needed.into_iter().filter(|(.., is_needed)| *is_needed) {
+        if let Some(function) = part.unknown_for(&when.functions) {
+            let what = match part {
+                Part::Session => "session",
+                Part::Key => "key",
+                Part::Mechanism => "mechanism",
+            };
+            let message = format!(
+                "a call of {function} has no {what} that a plan knows: leave `{name}` out, or name another function"
+            );
+            return Err((name, message));
+        }
+    }
+    let is_event = fault.event().is_some();
+    if table.contains_key(LASTS) && !is_event {
+        return fail(LASTS, "only an event can last: for other faults, use `until`");
+    }
+    if is_event && delay.is_some() {
+        return fail("delay", "an event can't be delayed: use `from`");
+    }
+    if is_event && when.is_timed() && when.until.is_some() {
+        return fail(
+            "until",
+            "an event without a condition happens once, at `from`: use `for` for its length",
+        );
+    }
+    if fault.onwards { check_onwards(fault) } else { Ok(()) }
+}
+
+/// Checks that a fault can happen to every call, and that nothing else limits it.
+fn check_onwards(fault: &Fault) -> Result<(), (&'static str, String)> {
+    let Fault { when, action, .. } = fault;
+    if fault.event().is_some() {
+        return Err((
+            ONWARDS,
+            "an event without `for` lasts until the plan is cleared: leave `onwards` out".to_owned(),
+        ));
+    }
+    if !matches!(action, None | Some(Action::Return(_) | Action::Hang(_) | Action::Drop(_))) {
+        let message =
+            "`onwards` needs something that can happen to every call: `return`, `delay`, `hang` or `drop`";
+        return Err((ONWARDS, message.to_owned()));
+    }
+    let limits =
+        [("times", when.times.is_some()), ("until", when.until.is_some()), ("every", when.every.is_some())];
+    if let Some((name, _)) = limits.into_iter().find(|(_, is_given)| *is_given) {
+        let message = format!(
+            "with `onwards` the fault happens to all later calls, until the plan is cleared: leave `{name}` out"
+        );
+        return Err((name, message));
+    }
+    if when.nth.len() > 1 {
+        return Err((
+            "nth",
+            "with `onwards` the fault happens to all later calls: name only the first in `nth`".to_owned(),
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,176 @@
+//! Answers the announcement of a call: numbers the call, and does what the fault plan says about it.
+
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use strongroom_faults::{Call, Forgotten, Judge, MODULE_FUNCTIONS, Outcome, Verdict, can_fail};
+use strongroom_model::{Error, ReturnCode};
+use strongroom_node::Connection;
+use strongroom_wire::{
+    CallFacts, CallVerdict, Envelope, Judgement, Numbered, Question, Reply, Request, Response, encode,
+};
+
+use super::interception::LOST;
+use super::{Conversation, Ended, busy};
+use crate::fault_plans::RunningPlan;
+use crate::interceptor::Announced;
+use crate::statistics::work_of;
+
+/// The longest label in a recording, in bytes. A longer one is left out, since a plan with a part of it would meet no call.
+const MAX_LABEL: usize = 1024;
+/// The most characters of a plan's source in a recording.
+const MAX_SOURCE: usize = 4096;
+
+impl Conversation<'_> {
+    /// Answers an announcement.
+    pub(super) fn answer_announcement(
+        &mut self,
+        connection: &mut Connection,
+        request: Numbered<Envelope>,
+    ) -> Result<(), Ended> {
+        let Numbered { number, message: envelope } = request;
+        let session = envelope.session;
+        let Request::Announce(announced) = envelope.request.clone() else { return Ok(()) };
+        let mut reply = connection.handle(envelope);
+        if let Ok(Response::CallNames { user, key }) = &reply.result {
+            let call = Call {
+                function: &announced.function,
+                mechanism: announced.mechanism,
+                user: user.as_ref().map(|user| user.as_str()),
+                key: key.as_deref(),
+                node: self.node.id(),
+                process: self.instance.0,
+                session,
+            };
+            let answer = match self.judge(connection, &call, announced.question) {
+                Some(judgement) => self.reply(Ok(Response::Verdict(Box::new(judgement)))),
+                None => busy(self.node),
+            };
+            reply = Reply { detached: reply.detached, ..answer };
+        }
+        Ok(encode(&Numbered { number, message: reply }, &mut self.out)?)
+    }
+
+    /// Answers a question about a call. Returns `None` if the node is busy.
+    fn judge(&self, connection: &Connection, call: &Call<'_>, question: Question) -> Option<Judgement> {
+        let cluster = &self.interceptor.cluster;
+        let plan = cluster.plan.read().clone();
+        let plan = plan.as_deref();
+        let session = (self.instance, call.session);
+        let (numbers, line, verdict) = match question {
+            Question::Verdict if can_fail(call.function) => {
+                let outcome = self.with_judge(plan, |judge, now| judge.decide(call, now));
+                if let (Verdict::Busy, Some(line)) = (&outcome.verdict, outcome.line) {
+                    cluster.note_throttled(session, line);
+                    if self.removed_token(call).is_none() {
+                        self.count_failure(call, ReturnCode::FUNCTION_FAILED, Duration::ZERO);
+                        return None;
+                    }
+                }
+                let (numbers, throttled) = (outcome.numbers, cluster.take_throttled(session));
+                // The answer may come too late, or be lost with the node.
+                let is_lengthy = waits(&outcome) || matches!(outcome.verdict, Verdict::Event(_));
+                let (line, verdict) = match is_lengthy.then(|| cluster.keep_waiting(self.instance, &outcome))
+                {
+                    Some(Some(number)) => (outcome.line, CallVerdict::Waits(number)),
+                    _ => self.carry_out(connection, plan, call, outcome),
+                };
+                (numbers, line.or(throttled), verdict)
+            }
+            Question::Verdict | Question::Facts => {
+                let numbers = self.with_judge(plan, |judge, _| judge.look_up(call));
+                (numbers, cluster.take_throttled(session), CallVerdict::Begins)
+            }
+            Question::Rest(number) => {
+                let (line, verdict) = match cluster.take_waiting(self.instance, number) {
+                    Some(outcome) => self.carry_out(connection, plan, call, outcome),
+                    None => (None, CallVerdict::Begins),
+                };
+                (Default::default(), line, verdict)
+            }
+        };
+        let facts = CallFacts {
+            nth: numbers.nth,
+            process: numbers.process,
+            session: numbers.session,
+            key: call.key.filter(|label| label.len() <= MAX_LABEL).map(str::to_owned),
+            fault: line.map(|line| line as u64),
+            plan: plan.map(|plan| plan.source.chars().take(MAX_SOURCE).collect()),
+        };
+        Some(Judgement { verdict, facts, is_watched: plan.is_some() || self.recorder.is_on() })
+    }
+
+    /// Passes on the judge that numbers the cluster's calls, and its time.
+    fn with_judge<T>(&self, plan: Option<&RunningPlan>, ask: impl FnOnce(&Judge, Duration) -> T) -> T {
+        match plan {
+            Some(plan) => ask(&plan.judge, plan.now()),
+            None => ask(&self.interceptor.cluster.without_plan.read(), Duration::ZERO),
+        }
+    }
+
+    /// Does what a plan has decided about a call. Returns the line of the fault that has happened, and how the call goes on.
+    fn carry_out(
+        &self,
+        connection: &Connection,
+        plan: Option<&RunningPlan>,
+        call: &Call<'_>,
+        outcome: Outcome,
+    ) -> (Option<usize>, CallVerdict) {
+        let Some(plan) = plan else { return (None, CallVerdict::Begins) };
+        let begun = waits(&outcome).then(Instant::now);
+        let has_gone = || self.guard.is_closed() || self.channel.has_given_up();
+        if !outcome.delay.is_zero() {
+            plan.delay(outcome.delay, has_gone);
+        }
+        let (mut line, mut point, mut failure) = (outcome.line, None, None);
+        match outcome.verdict {
+            Verdict::GoOn | Verdict::Busy => {}
+            // Its request loses the connection.
+            Verdict::Drop(at) => point = Some(at),
+            Verdict::Fail(error) => failure = Some(error),
+            Verdict::Hang(limit) => plan.delay(limit, has_gone),
+            Verdict::Forget(Forgotten::SessionKeys) => self.node.lose_session_state(),
+            Verdict::Forget(_) => {
+                // It fails if nobody is logged in.
+                let _ = connection.end_login();
+            }
+            Verdict::Event(due) if plan.cause(&due) => {}
+            Verdict::Event(_) => line = None,
+        }
+        // The plan may have removed the token just now.
+        let failure = self.removed_token(call).or(failure);
+        let delay = begun.map_or(Duration::ZERO, |begun| begun.elapsed());
+        let code = failure.as_ref().map(|error| error.code);
+        // A call that goes on is counted with its request.
+        match code.or_else(|| self.channel.has_given_up().then_some(LOST)) {
+            Some(code) => self.count_failure(call, code, delay),
+            // These send no request, and that of a later call must not get their fault.
+            None if matches!(call.function, "C_Initialize" | "C_GetInfo") => {}
+            None => {
+                self.interceptor.cluster.announce((self.instance, call.session), Announced { point, delay })
+            }
+        }
+        (line, failure.map_or(CallVerdict::Begins, CallVerdict::Fails))
+    }
+
+    /// Returns the error of a call that needs the token, if that isn't in its slot.
+    fn removed_token(&self, call: &Call<'_>) -> Option<Error> {
+        let is_removed = self.interceptor.cluster.is_removed.load(Ordering::Relaxed);
+        (is_removed && !MODULE_FUNCTIONS.contains(&call.function)).then(|| {
+            let code =
+                if call.session == 0 { ReturnCode::TOKEN_NOT_PRESENT } else { ReturnCode::DEVICE_REMOVED };
+            Error::new(code, "the token was removed from its slot (fault plan)")
+        })
+    }
+
+    /// Counts a call that fails at its announcement, and so sends no request.
+    fn count_failure(&self, call: &Call<'_>, code: ReturnCode, delay: Duration) {
+        self.guard.count_request();
+        self.interceptor.statistics.count(work_of(call.function), code, delay);
+        self.interceptor.cluster.announce((self.instance, call.session), Announced::default());
+    }
+}
+
+fn waits(outcome: &Outcome) -> bool {
+    !outcome.delay.is_zero() || matches!(outcome.verdict, Verdict::Hang(_))
+}

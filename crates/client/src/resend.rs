@@ -5,7 +5,7 @@ use std::io;
 
 use rustix::io::Errno;
 use strongroom_model::{Error, ReturnCode};
-use strongroom_wire::{Readiness, Reply, Request};
+use strongroom_wire::{Question, Readiness, Reply, Request};
 
 use crate::config::Retry;
 use crate::conn::{Generation, NOBODY};
@@ -20,6 +20,7 @@ use crate::conn::{Generation, NOBODY};
 /// | [`Self::Disconnected`] | Yes, to other nodes, until `reconnect_ms` is over | The node's |
 /// | [`Self::Busy`] | The same, unless the configuration turns retries off | The node's |
 /// | [`Self::OutcomeUnknown`] | Once, if it's idempotent and has no approvals, unless retries are off | `CKR_DEVICE_ERROR` |
+/// | The same, for the announcement or the record of a call | To each other node, unless it timed out | None: the call goes on |
 /// | [`Self::Fatal`] | No | `CKR_DATA_LEN_RANGE`, `CKR_DEVICE_ERROR` |
 /// | The node rejects a login that it accepted before ([`needs_login_again`]) | Once, with the ticket | The node's |
 /// | Any of these, in another caller's batch ([`must_leave_batch`]) | By itself, under the same rules | The same |
@@ -47,13 +48,23 @@ pub(crate) struct ResendRules {
     after_busy: bool,
     /// True if the request may be sent once more after [`Failure::OutcomeUnknown`].
     after_unknown_outcome: bool,
+    /// True for an announcement or a record. Otherwise a plan would miss the call that finds the connection of a stopped node.
+    describes_call: bool,
 }
 
 impl ResendRules {
     /// Creates the rules for a request. A node accepts an approval only once, so a request with approvals isn't repeated.
     pub(crate) fn new(retry: Retry, request: &Request, has_approvals: bool) -> Self {
         let after_busy = retry == Retry::Standard;
-        Self { after_busy, after_unknown_outcome: after_busy && !has_approvals && request.is_idempotent() }
+        let describes_call = match request {
+            Request::Announce(call) => !matches!(call.question, Question::Rest(_)),
+            request => matches!(request, Request::Record(_)),
+        };
+        Self {
+            after_busy,
+            after_unknown_outcome: after_busy && !has_approvals && request.is_idempotent(),
+            describes_call,
+        }
     }
 
     /// Reports whether another node may get the request after a failure.
@@ -61,6 +72,7 @@ impl ResendRules {
         match failure {
             Failure::NotSent(_) | Failure::Disconnected(_) => true,
             Failure::Busy(_) => self.after_busy,
+            Failure::OutcomeUnknown(_) if self.describes_call => !failure.is_timeout(),
             Failure::OutcomeUnknown(_) => std::mem::take(&mut self.after_unknown_outcome),
             Failure::Fatal(_) => false,
         }

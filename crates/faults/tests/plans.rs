@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use strongroom_faults::{Break, Call, DueEvent, Event, Inventory, Judge, Plan, Verdict};
+use strongroom_faults::{Break, Call, DueEvent, Event, Inventory, Judge, Nodes, Plan, Verdict};
 use strongroom_model::{MechanismType, NodeId, ReturnCode};
 
 const CALL: Call<'static> = Call {
@@ -108,7 +108,11 @@ fn events_happen_at_their_time_or_with_a_call() {
         judge("[[fault]]\nfrom = \"5s\"\nstop = 1\nfor = \"2s\"\n[[fault]]\nnth = 2\nremove_token = true\n");
     assert_eq!(judge.next_due(), Some(Duration::from_secs(5)));
     assert_eq!(judge.due(Duration::from_secs(4)), []);
-    let stop = DueEvent { event: Event::Stop(NodeId(1)), lasts: Some(Duration::from_secs(2)), fault: 0 };
+    let stop = DueEvent {
+        event: Event::Stop(Nodes::Listed(vec![NodeId(1)])),
+        lasts: Some(Duration::from_secs(2)),
+        fault: 0,
+    };
     assert_eq!(judge.due(Duration::from_secs(6)), [stop]);
     assert_eq!((judge.due(Duration::from_secs(7)), judge.next_due()), (vec![], None));
     assert_eq!(judge.decide(&CALL, Duration::ZERO).verdict, Verdict::GoOn);
@@ -154,6 +158,7 @@ fn a_fault_that_cannot_happen_to_the_cluster_is_named_with_its_place() {
     };
     let cases = [
         ("stop = 2", 8, "cluster test has no node 2; its nodes are 0, 1"),
+        ("stop = [0, 2]", 8, "no node 2"),
         ("disconnect = 7", 14, "no node 7"),
         ("from = \"1h\"\nstop = 2", 8, "no node 2"),
         ("function = \"C_Sign\"\nstop = 2", 8, "no node 2"),
@@ -208,12 +213,11 @@ fn a_mistake_is_named_with_its_place_and_the_nearest_word() {
         ("[[fault]]\nnth = 0\nhang = \"1s\"\n", (2, 7), "from 1 on"),
         ("[[fault]]\nprobability = 1.5\nhang = \"1s\"\n", (2, 15), "up to 1"),
         ("[[fault]]\ndelay = 50\n", (2, 9), "\"50ms\""),
-        ("[[fault]]\nfunction = \"C_Initialize\"\nhang = \"1s\"\n", (2, 12), "neither a slot nor a session"),
+        ("[[fault]]\nfunction = \"C_Finalize\"\nhang = \"1s\"\n", (2, 12), "neither a slot nor a session"),
         ("[[fault]]\nfunction = \"C_Sign\"\nfull = \"sessions\"\n", (2, 12), "only to C_OpenSession"),
         ("[[fault]]\nreturn = \"CKR_DEVICE_ERROR\"\nhang = \"1s\"\n", (3, 8), "two [[fault]]"),
         ("[[fault]]\nfunction = \"C_Sign\"\n", (1, 1), "doesn't say what happens"),
         ("[fault]\nhang = \"1s\"\n", (1, 1), "two brackets"),
-        ("", (1, 1), "no [[fault]]"),
         ("seed = 1\nfunction = \"C_Sign\"\n", (2, 1), "write [[fault]] on the line above"),
         ("for = \"5s\"\nstop = 1\n", (1, 1), "write [[fault]]"),
         ("[[fault]]\nclock = \"8 days\"\n", (2, 9), "\"+8d\""),
@@ -246,7 +250,7 @@ fn a_mistake_is_named_with_its_place_and_the_nearest_word() {
 fn a_clock_moves_by_any_unit() {
     let moved = |by: &str| {
         let due = judge(&format!("[[fault]]\nclock = \"{by}\"\n")).due(Duration::ZERO);
-        due.iter().map(|due| due.event).collect::<Vec<_>>()
+        due.into_iter().map(|due| due.event).collect::<Vec<_>>()
     };
     assert_eq!(moved("+8d"), [Event::Clock(8 * 86_400)]);
     assert_eq!(moved("+192h"), moved("+8d"));

@@ -5,6 +5,7 @@ mod calls;
 mod console;
 mod events;
 mod metrics;
+mod numbers;
 mod operations;
 mod plans;
 mod recordings;

@@ -47,7 +47,7 @@ fn a_recording_of_the_cluster_has_the_calls_of_all_applications() {
     let text = || fs::read_to_string(&calls).expect("the recording");
     wait_until("a call is recorded", Duration::from_secs(20), || {
         play(&cluster, &["sign", "1"]);
-        text().contains("\"C_Sign\"")
+        text().contains("\"C_Sign\"") && text().contains("\"C_Initialize\"")
     });
     drop(recording);
     // Modules stop reporting some seconds later.

@@ -1,0 +1,131 @@
+//! The numbers of calls, and the faults that name calls by them or that go on.
+
+use std::time::Duration;
+
+use strongroom_faults::{Call, Event, Judge, Nodes, Numbers, Plan, Verdict, can_fail, duration};
+use strongroom_model::NodeId;
+
+const ERROR: &str = "return = 'CKR_DEVICE_ERROR'";
+
+fn judge(plan: &str) -> Judge {
+    Judge::new(Plan::parse(plan.as_bytes()).unwrap())
+}
+
+fn call(function: &str, process: u8, session: u64) -> Call<'_> {
+    Call {
+        function,
+        mechanism: None,
+        user: None,
+        key: None,
+        node: NodeId(0),
+        process: [process; 16],
+        session,
+    }
+}
+
+/// Two processes. The second begins before the first ends.
+fn calls() -> [Call<'static>; 8] {
+    [
+        call("C_Initialize", 9, 0),
+        call("C_Sign", 9, 70),
+        call("C_Sign", 9, 50),
+        call("C_Initialize", 4, 0),
+        call("C_GetSlotList", 4, 0),
+        call("C_Login", 4, 70),
+        call("C_Sign", 4, 70),
+        call("C_Sign", 9, 70),
+    ]
+}
+
+/// Returns for each call the line of its fault, or 0.
+fn lines(plan: &str) -> [usize; 8] {
+    let judge = judge(plan);
+    calls().map(|call| judge.decide(&call, Duration::ZERO).line.unwrap_or(0))
+}
+
+#[test]
+fn a_plan_with_the_numbers_of_a_call_meets_only_that_call() {
+    let empty = judge("");
+    let numbers = calls().map(|call| empty.decide(&call, Duration::ZERO).numbers);
+    assert_eq!(numbers.map(|numbers| numbers.nth.unwrap()), [1, 1, 2, 2, 1, 1, 3, 4]);
+    assert_eq!(numbers.map(|numbers| numbers.process.unwrap()), [1, 1, 1, 2, 2, 2, 2, 1]);
+    assert_eq!(numbers.map(|numbers| numbers.session.unwrap_or(0)), [0, 1, 2, 0, 0, 1, 1, 1]);
+    for (at, (call, numbers)) in calls().iter().zip(numbers).enumerate() {
+        let plan =
+            format!("[[fault]]\nfunction = '{}'\nnth = {}\n{ERROR}", call.function, numbers.nth.unwrap());
+        assert_eq!(lines(&plan), std::array::from_fn(|other| usize::from(other == at)), "{plan}");
+    }
+    assert_eq!(lines(&format!("[[fault]]\nprocess = 1\nsession = 1\n{ERROR}")), [0, 1, 0, 0, 0, 0, 0, 1]);
+}
+
+#[test]
+fn looking_up_counts_nothing() {
+    let judge = Judge::default();
+    assert_eq!(judge.look_up(&call("C_Sign", 1, 5)), Numbers::default());
+    let first = judge.decide(&call("C_Sign", 2, 6), Duration::ZERO).numbers;
+    assert_eq!(first, Numbers { nth: Some(1), process: Some(1), session: Some(1) });
+    assert_eq!(judge.look_up(&call("C_Sign", 2, 6)), Numbers { nth: None, ..first });
+}
+
+#[test]
+fn a_call_that_is_repeated_after_busy_has_one_number() {
+    let judge = judge("[[fault]]\nrate = 1");
+    let decide = |seconds| judge.decide(&call("C_Sign", 1, 1), Duration::from_secs(seconds));
+    let outcomes = [0, 0, 5].map(decide).map(|outcome| (outcome.verdict, outcome.numbers.nth));
+    assert_eq!(outcomes, [(Verdict::GoOn, Some(1)), (Verdict::Busy, None), (Verdict::GoOn, Some(2))]);
+}
+
+#[test]
+fn a_fault_without_a_function_neither_meets_nor_counts_the_functions_of_the_module() {
+    assert_eq!(lines(&format!("[[fault]]\n{ERROR}")), [0, 1, 1, 0, 0, 1, 1, 1]);
+    assert_eq!(lines(&format!("[[fault]]\nnth = 3\n{ERROR}")), [0, 0, 0, 0, 0, 1, 0, 0]);
+}
+
+#[test]
+fn a_fault_with_onwards_meets_every_later_call_before_all_other_faults() {
+    let onwards = format!("[[fault]]\nfunction = 'C_Sign'\nnth = 2\nonwards = true\n{ERROR}\n");
+    assert_eq!(lines(&onwards), [0, 0, 1, 1, 1, 1, 1, 1]);
+    assert_eq!(lines(&onwards.replace("true", "false")), [0, 0, 1, 0, 0, 0, 0, 0]);
+    let other = "[[fault]]\nfunction = 'C_Login'\ndelay = '1s'\n";
+    assert_eq!(lines(&format!("{other}{onwards}")), [0, 0, 4, 4, 4, 4, 4, 4]);
+    assert_eq!(lines(&format!("{onwards}{other}[[fault]]\nrate = 2")), [0, 0, 1, 1, 1, 1, 1, 1]);
+}
+
+#[test]
+fn an_event_names_one_node_a_list_or_all() {
+    let event = |action: &str| judge(&format!("[[fault]]\n{action}")).due(Duration::ZERO).remove(0).event;
+    assert_eq!(event("stop = 'all'"), Event::Stop(Nodes::All));
+    assert_eq!(event("disconnect = [1, 0, 1]"), Event::Disconnect(Nodes::Listed(vec![NodeId(0), NodeId(1)])));
+}
+
+#[test]
+fn members_that_do_not_fit_are_refused_in_their_line() {
+    let cases = [
+        ("stop = 0\nonwards = true", "lasts until the plan is cleared"),
+        ("forget = 'login'\nonwards = true", "can happen to every call"),
+        ("rate = 5\nonwards = true", "can happen to every call"),
+        ("hang = '1s'\nonwards = 1", "true or false"),
+        ("hang = '1s'\nonwards = true\ntimes = 2", "leave `times` out"),
+        ("hang = '1s'\nonwards = true\nevery = 2", "leave `every` out"),
+        ("hang = '1s'\nonwards = true\nuntil = '2s'", "leave `until` out"),
+        ("hang = '1s'\nonwards = true\nnth = [1, 2]", "only the first"),
+        ("hang = '1s'\nprocess = 0", "from 1 on"),
+        ("hang = '1s'\nfunction = 'C_Initialize'\nsession = 1", "has no session"),
+        ("stop = 'every'", "\"all\""),
+        ("stop = []", "the list is empty"),
+    ];
+    for (fault, part) in cases {
+        let problem = Plan::parse(format!("[[fault]]\n{fault}").as_bytes()).unwrap_err();
+        assert_eq!(problem.place.line, fault.lines().count() + 1, "{fault}: {problem}");
+        assert!(problem.message.contains(part), "{fault}: {problem}");
+    }
+}
+
+#[test]
+fn other_crates_read_functions_and_times_as_plans_do() {
+    assert_eq!(["C_Sign", "C_Initialize", "C_Finalize", "C_Sing"].map(can_fail), [true, true, false, false]);
+    assert_eq!(
+        ["500ms", "2m", "2"].map(duration),
+        [Some(500), Some(120_000), None].map(|ms| ms.map(Duration::from_millis))
+    );
+}

@@ -2,11 +2,22 @@
 //!
 //! Every text in it can come from the command or its keys, so each form of the report escapes them.
 
+mod html;
+mod junit;
+mod standing;
+mod text;
+mod words;
+
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
 use crate::{FailureKind, Plan, RunResult};
+
+pub use html::html;
+pub use junit::junit;
+pub use text::{finding_lines, text};
+pub use words::{count, duration};
 
 /// What an exploration has found.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -1,0 +1,69 @@
+//! The report as one HTML page. The page has no script and loads nothing.
+
+mod coverage;
+mod findings;
+mod markup;
+mod output;
+mod run;
+mod table;
+mod verdict;
+
+use self::markup::{Text, code, each, list};
+use super::Report;
+use super::standing::judge;
+
+/// Forbids everything but the page's own styles, in case a text ever became markup.
+const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; base-uri 'none'; form-action 'none'";
+const STYLE: &str = include_str!("page.css");
+
+/// Returns the page: the verdict, the findings, the table of all runs, and the coverage.
+pub fn html(report: &Report) -> String {
+    let runs = judge(report);
+    let sections = [
+        ("findings", "Findings", findings::findings(report, &runs)),
+        ("runs", "All runs", table::table(report, &runs)),
+        ("legend", "Legend", table::legend(report, &runs)),
+        ("coverage", "Coverage", coverage::coverage(&report.coverage)),
+        ("remarks", "Hints and notes", remarks(report)),
+    ];
+    let sections = sections.iter().filter(|(_, _, content)| !content.is_empty());
+    let links = each(sections.clone(), |(id, title, _)| format!("<a href=\"#{id}\">{title}</a>"));
+    let sections = each(sections, |(id, title, content)| {
+        format!("<section id=\"{id}\">\n<h2>{title}</h2>\n{content}</section>\n")
+    });
+    format!(
+        r#"<!doctype html>
+<html lang="en">
+<head>
+<meta charset="utf-8">
+<meta http-equiv="Content-Security-Policy" content="{POLICY}">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<title>Strongroom explore: {command}</title>
+<style>
+{STYLE}</style>
+</head>
+<body>
+<header><h1>Strongroom <span>explore</span></h1><nav aria-label="Sections">{links}</nav></header>
+<main>
+{verdict}{sections}{details}</main>
+<footer>The folder {out} has this report as JSON and JUnit XML, and the files of each finding.</footer>
+</body>
+</html>
+"#,
+        command = Text(&report.command),
+        verdict = verdict::verdict(report, &runs),
+        details = run::panels(report, &runs),
+        out = code(&report.out),
+    )
+}
+
+fn remarks(report: &Report) -> String {
+    let kinds = [
+        ("Hints", "These are suspicious, but no findings.", &report.hints),
+        ("Notes", "These are about the exploration itself.", &report.notes),
+        ("Advice", "This is about the calls that the command makes without a fault.", &report.advice),
+    ];
+    each(kinds.iter().filter(|(_, _, texts)| !texts.is_empty()), |(title, about, texts)| {
+        format!("<div class=\"card\"><h3>{title}</h3><p class=\"quiet\">{about}</p>{}</div>\n", list(texts))
+    })
+}

@@ -1,0 +1,87 @@
+//! The top of the page: the verdict, and the numbers behind it.
+
+use super::markup::{Text, code, each, tone};
+use crate::report::standing::{Judged, Standing, tally};
+use crate::report::{Report, count, duration};
+
+/// Returns the verdict, what was done, and a bar with the results.
+pub(super) fn verdict(report: &Report, runs: &[Judged]) -> String {
+    let (colour, sentence) = judgement(report, runs);
+    let unfinished =
+        each(report.unfinished(), |rest| format!("<p class=\"notice\"><b>Incomplete.</b> {rest}</p>"));
+    let baseline = &report.baseline;
+    let varies = if baseline.same_calls { "" } else { ", but not the same ones each time" };
+    let notes = match report.notes.len() {
+        0 => String::new(),
+        notes => format!(" Read the <a href=\"#remarks\">{}</a> on this exploration.", count(notes, "note")),
+    };
+    format!(
+        "<section class=\"card verdict {colour}\" aria-label=\"Verdict\">\n<p class=\"command\">{command}</p>\n\
+         <p class=\"sentence\">{sentence}</p>\n\
+         <p class=\"quiet\">Without a fault, the command takes {time} and makes {calls}{varies}. \
+         Strongroom ran it {times} more in {total}, each time with a plan that lets the HSM fail at one of these calls.{notes}</p>\n\
+         {unfinished}{bar}</section>\n",
+        command = code(&report.command),
+        sentence = Text(&sentence),
+        time = duration(baseline.seconds),
+        calls = count(baseline.calls, "PKCS#11 call"),
+        times = count(runs.len(), "time"),
+        total = duration(report.seconds),
+        bar = bar(report, runs),
+    )
+}
+
+/// Returns the colour and the sentence. Only a complete exploration in which faults happened is green.
+fn judgement(report: &Report, runs: &[Judged]) -> (&'static str, String) {
+    let findings =
+        |standing| report.findings.iter().filter(|&finding| Standing::of(finding) == standing).count();
+    let (new, unconfirmed, known) =
+        (findings(Standing::New), findings(Standing::Unconfirmed), findings(Standing::Known));
+    let with = |standing| runs.iter().filter(|judged| judged.standing == standing).count();
+    let reached = runs.len() - with(Standing::NotReached);
+    let faulty = count(reached, "run");
+    if new > 0 {
+        let (new, all) =
+            (count(new, if known > 0 { "new finding" } else { "finding" }), count(runs.len(), "run"));
+        return (
+            "bad",
+            format!("{new}: the command mishandles an HSM failure in {} of {all}.", with(Standing::New)),
+        );
+    }
+    if reached == 0 {
+        return ("warn", "No fault has happened, so this report says nothing about the command.".to_owned());
+    }
+    if unconfirmed > 0 {
+        let possible = count(unconfirmed, "possible finding");
+        return ("warn", format!("{possible}: the exploration ended before it could make sure."));
+    }
+    let none = if known > 0 { "No new findings" } else { "No findings" };
+    if !report.complete {
+        return ("warn", format!("{none} in {faulty} so far, but the exploration is incomplete."));
+    }
+    let sentence = match known {
+        0 if with(Standing::Dismissed) > 0 => format!("{none} in {faulty} with an HSM failure."),
+        0 if with(Standing::CleanError) == 0 => {
+            format!("{none}: the command survives every HSM failure in {faulty}.")
+        }
+        0 => format!("{none}: the command succeeds or fails cleanly in {faulty} with an HSM failure."),
+        _ => format!("{none} in {faulty} with an HSM failure, besides {}.", count(known, "known one")),
+    };
+    ("good", sentence)
+}
+
+fn bar(report: &Report, runs: &[Judged]) -> String {
+    let counted = |(standing, runs): (Standing, _)| (tone(standing), runs, standing.counted(runs));
+    let mut parts: Vec<_> = tally(runs).into_iter().map(counted).collect();
+    if !report.left.is_empty() {
+        parts.push(("left", report.left.len(), format!("{} not run", report.left.len())));
+    }
+    if parts.is_empty() {
+        return String::new();
+    }
+    format!(
+        "<div class=\"bar\" aria-hidden=\"true\">{}</div>\n<ul class=\"parts\">{}</ul>\n",
+        each(&parts, |(tone, runs, _)| format!("<span class=\"{tone}\" style=\"flex-grow:{runs}\"></span>")),
+        each(&parts, |(tone, _, words)| format!("<li class=\"{tone}\">{words}</li>")),
+    )
+}

@@ -1,0 +1,120 @@
+//! The report as JUnit XML, for CI servers.
+
+use std::collections::BTreeMap;
+
+use strongroom_text::visible;
+
+use super::Report;
+use super::standing::{Judged, Standing, judge};
+use super::words::{UNCONFIRMED, fault_clause, reason_or_meaning};
+use crate::Plan;
+
+/// A plan as a test case.
+struct Case<'a> {
+    plan: &'a Plan,
+    seconds: f64,
+    outcome: Outcome,
+}
+
+enum Outcome {
+    Passed { message: String },
+    Skipped { message: String },
+    Failed { kind: &'static str, message: String, lines: Vec<String> },
+}
+
+/// Returns JUnit XML with a suite for each function and a case for each plan. The runs of new findings are its failures.
+pub fn junit(report: &Report) -> String {
+    let ran = judge(report).into_iter().map(|judged| Case {
+        plan: &judged.run.plan,
+        seconds: judged.run.seconds,
+        outcome: outcome(report, &judged),
+    });
+    let left = report.left.iter().map(|plan| Case {
+        plan,
+        seconds: 0.0,
+        outcome: Outcome::Skipped { message: "not run: the exploration ended before this plan".to_owned() },
+    });
+    let mut suites = BTreeMap::<&str, Vec<Case>>::new();
+    for case in ran.chain(left) {
+        suites.entry(&case.plan.function).or_default().push(case);
+    }
+
+    let mut xml = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
+    let all = totals(suites.values().flatten(), report.seconds);
+    xml += &format!("<testsuites name=\"strongroom explore\" {all}>\n");
+    for (function, cases) in &suites {
+        let totals = totals(cases.iter(), cases.iter().map(|case| case.seconds).sum());
+        xml += &format!("  <testsuite name=\"{}\" {totals}>\n", escaped(function));
+        xml.extend(cases.iter().map(element));
+        xml += "  </testsuite>\n";
+    }
+    xml + "</testsuites>\n"
+}
+
+fn outcome(report: &Report, judged: &Judged) -> Outcome {
+    let run = judged.run;
+    let message = format!("{}: {}", run.result, reason_or_meaning(&run.reason, run.result));
+    let Some((_, finding)) = judged.finding else {
+        return match judged.standing {
+            Standing::NotReached => Outcome::Skipped { message },
+            _ => Outcome::Passed { message },
+        };
+    };
+    if !finding.is_new() {
+        let why = match &finding.known {
+            Some(reason) => format!("known: {reason}"),
+            None => format!("unconfirmed: {UNCONFIRMED}"),
+        };
+        return Outcome::Skipped { message: format!("{message} ({} is {why})", finding.name) };
+    }
+    let mut lines = vec![
+        format!("Finding {} (id {}): {}", finding.name, finding.id, run.result.meaning()),
+        format!("Fault: {}: {}", run.plan.call, fault_clause(&run.plan)),
+        format!("Result: {message}"),
+    ];
+    lines.extend(run.detail.differences.iter().map(|difference| format!("Difference: {difference}")));
+    lines.extend([format!("See it again: {}", report.replay_of(finding)), String::new(), "Plan:".to_owned()]);
+    lines.extend(run.plan.text.lines().map(str::to_owned));
+    Outcome::Failed { kind: run.result.name(), message, lines }
+}
+
+fn totals<'a>(cases: impl Iterator<Item = &'a Case<'a>>, seconds: f64) -> String {
+    let (mut tests, mut failures, mut skipped) = (0, 0, 0);
+    for case in cases {
+        tests += 1;
+        failures += usize::from(matches!(case.outcome, Outcome::Failed { .. }));
+        skipped += usize::from(matches!(case.outcome, Outcome::Skipped { .. }));
+    }
+    format!(r#"tests="{tests}" failures="{failures}" errors="0" skipped="{skipped}" time="{seconds:.3}""#)
+}
+
+fn element(case: &Case) -> String {
+    let content = match &case.outcome {
+        Outcome::Passed { message } => format!("<system-out>{}</system-out>", escaped(message)),
+        Outcome::Skipped { message } => format!("<skipped message=\"{}\"/>", escaped(message)),
+        Outcome::Failed { kind, message, lines } => {
+            let body: String = lines.iter().map(|line| escaped(line) + "\n").collect();
+            format!("<failure type=\"{kind}\" message=\"{}\">{body}</failure>", escaped(message))
+        }
+    };
+    let (function, name, seconds) = (escaped(&case.plan.function), escaped(&case.plan.name), case.seconds);
+    format!(
+        "    <testcase classname=\"explore.{function}\" name=\"{name}\" time=\"{seconds:.3}\">\n      {content}\n    </testcase>\n"
+    )
+}
+
+/// Escapes one line for an element or an attribute. XML 1.0 (section 2.2) has no way to write most controls, U+FFFE and U+FFFF.
+fn escaped(line: &str) -> String {
+    let mut xml = String::with_capacity(line.len());
+    for character in visible(line).chars() {
+        match character {
+            '&' => xml += "&amp;",
+            '<' => xml += "&lt;",
+            '>' => xml += "&gt;",
+            '"' => xml += "&quot;",
+            '\u{fffe}' | '\u{ffff}' => xml.extend(character.escape_default()),
+            _ => xml.push(character),
+        }
+    }
+    xml
+}

@@ -1,0 +1,117 @@
+//! The report for a terminal.
+
+use std::path::Path;
+
+use strongroom_text::visible;
+
+use super::standing::{Standing, judge, tally};
+use super::words::{UNCONFIRMED, reason_or_meaning};
+use super::{Coverage, Finding, Report, Used, count, duration};
+use crate::RunResult;
+
+/// The most hints, and the most names in a list. The page has all.
+const LONGEST_LIST: usize = 6;
+
+/// Returns what the terminal shows at the end of an exploration. Each line ends with a line feed.
+pub fn text(report: &Report) -> String {
+    let findings = report.findings.iter().flat_map(|finding| finding_block(report, finding)).collect();
+    let blocks = [findings, remarks(report), ending(report)];
+    let blocks: Vec<_> = blocks.iter().filter(|lines| !lines.is_empty()).map(|lines| shown(lines)).collect();
+    blocks.join("\n")
+}
+
+/// Returns the two lines that announce a finding, each with a line feed. `name` can be empty. `others` is the number of its runs
+/// besides that of `plan_name`.
+pub fn finding_lines(name: &str, result: RunResult, reason: &str, plan_name: &str, others: usize) -> String {
+    shown(&announcement(name, result, reason, plan_name, others))
+}
+
+/// Joins lines. All output passes through here, so no text can steer the terminal or begin a line of its own.
+fn shown(lines: &[String]) -> String {
+    lines.iter().map(|line| visible(line) + "\n").collect()
+}
+
+fn announcement(name: &str, result: RunResult, reason: &str, plan_name: &str, others: usize) -> [String; 2] {
+    let others = if others == 0 { String::new() } else { format!(", and {}", count(others, "other")) };
+    [
+        format!("{name:<3} {:<9} {}", result.name().to_uppercase(), reason_or_meaning(reason, result)),
+        format!("{}{plan_name}{others}", indent(name)),
+    ]
+}
+
+fn indent(name: &str) -> String {
+    " ".repeat(name.chars().count().max(3) + 11)
+}
+
+fn finding_block(report: &Report, finding: &Finding) -> Vec<String> {
+    let example = finding.runs.first().and_then(|&index| report.runs.get(index));
+    let plan_name = example.map_or("", |run| &run.plan.name);
+    let others = finding.runs.len().saturating_sub(1);
+    let [first, second] = announcement(&finding.name, finding.result, &finding.reason, plan_name, others);
+    let mut lines = vec![first, format!("{second} (id {})", finding.id)];
+    let indent = indent(&finding.name);
+    match &finding.known {
+        Some(reason) => lines.push(format!("{indent}known: {reason}")),
+        None if !finding.confirmed => lines.push(format!("{indent}unconfirmed: {UNCONFIRMED}")),
+        None => {}
+    }
+    lines
+}
+
+fn remarks(report: &Report) -> Vec<String> {
+    let mut lines = Vec::new();
+    let mut add = |label: &str, text: &str| lines.push(format!("{label:<11} {text}"));
+    report.hints.iter().take(LONGEST_LIST).for_each(|hint| add("hint", hint));
+    if report.hints.len() > LONGEST_LIST {
+        add("", &format!("The report has {}.", count(report.hints.len() - LONGEST_LIST, "more hint")));
+    }
+    report.notes.iter().for_each(|note| add("note", note));
+    let Coverage { functions, mechanisms, .. } = &report.coverage;
+    if !functions.is_empty() {
+        let used = match mechanisms.len() {
+            0 => "no mechanism".to_owned(),
+            number => format!("{}: {}", count(number, "mechanism"), names(mechanisms.iter())),
+        };
+        add("coverage", &format!("{}, {used}", count(functions.len(), "function")));
+    }
+    let untried = names(functions.iter().chain(mechanisms).filter(|used| used.is_untried()));
+    if !untried.is_empty() {
+        add("never tried", &untried);
+    }
+    report.advice.iter().for_each(|advice| add("advice", advice));
+    lines
+}
+
+fn names<'a>(mut list: impl Iterator<Item = &'a Used>) -> String {
+    let first: Vec<_> = list.by_ref().take(LONGEST_LIST).map(|used| used.name.as_str()).collect();
+    match list.count() {
+        0 => first.join(", "),
+        more => format!("{}, and {more} more", first.join(", ")),
+    }
+}
+
+fn ending(report: &Report) -> Vec<String> {
+    let mut lines = vec![summary(report)];
+    lines.extend(report.unfinished());
+    let new = report.findings.iter().find(|finding| finding.is_new());
+    if let Some(finding) = new.or(report.findings.first()) {
+        lines.push(format!("See one again: {}", report.replay_of(finding)));
+    }
+    if let Some(finding) = new {
+        lines.push(format!("To accept {} as known, add this to {}:", finding.name, report.known_file));
+        lines.extend(finding.known_entry().map(|line| format!("    {line}")));
+    }
+    lines.push(format!("Report: {}", Path::new(&report.out).join("report.html").display()));
+    lines
+}
+
+fn summary(report: &Report) -> String {
+    let tally = tally(&judge(report));
+    let mut parts: Vec<_> = tally.iter().map(|(standing, &runs)| standing.counted(runs)).collect();
+    if !tally.contains_key(&Standing::New) {
+        parts
+            .insert(0, if report.findings.is_empty() { "no findings" } else { "no new findings" }.to_owned());
+    }
+    let plans = count(report.counts.plans, "run");
+    format!("{} of {plans} in {}: {}", report.counts.runs, duration(report.seconds), parts.join(", "))
+}

@@ -1,0 +1,84 @@
+//! Words that all forms of the report use.
+
+use super::{Finding, Report, Used};
+use crate::{Plan, RunResult};
+
+/// Returns a time as people say it: `0.5 s`, `48 s`, `5 min`, `2 h 10 min`.
+pub fn duration(seconds: f64) -> String {
+    // A time above zero never shows as `0 s`. The casts make 0 of negative numbers and NaN.
+    let tenths = ((seconds * 10.0).round() as u64).max(u64::from(seconds > 0.0));
+    let whole = seconds.round() as u64;
+    let minutes = (seconds / 60.0).round() as u64;
+    let both = |number: u64, large: &str, small: &str| match (number / 60, number % 60) {
+        (first, 0) => format!("{first} {large}"),
+        (first, rest) => format!("{first} {large} {rest} {small}"),
+    };
+    match whole {
+        _ if tenths < 100 && !tenths.is_multiple_of(10) => format!("{}.{} s", tenths / 10, tenths % 10),
+        0..60 => format!("{whole} s"),
+        60..300 => both(whole, "min", "s"),
+        _ if minutes < 60 => format!("{minutes} min"),
+        _ => both(minutes, "h", "min"),
+    }
+}
+
+/// Returns a number with its noun: `1 call`, `22 calls`, `2 processes`.
+pub fn count(number: usize, noun: &str) -> String {
+    match number {
+        1 => format!("1 {noun}"),
+        _ if noun.ends_with('s') => format!("{number} {noun}es"),
+        _ => format!("{number} {noun}s"),
+    }
+}
+
+/// Returns the reason, or the meaning of the result if there is none.
+pub(super) fn reason_or_meaning(reason: &str, result: RunResult) -> &str {
+    if reason.is_empty() { result.meaning() } else { reason }
+}
+
+/// Returns what a plan does to its call, as a clause.
+pub(super) fn fault_clause(plan: &Plan) -> String {
+    match &plan.code {
+        Some(code) => format!("this one call returns {code}"),
+        None => plan.failure.meaning().to_owned(),
+    }
+}
+
+/// Why an unconfirmed finding doesn't count, as a clause.
+pub(super) const UNCONFIRMED: &str = "the exploration ended before it could repeat the run";
+
+impl Report {
+    /// Returns the command line that shows a finding again.
+    pub(super) fn replay_of(&self, finding: &Finding) -> String {
+        format!("{} {}", self.replay, finding.name)
+    }
+
+    /// Returns what is left to do, as sentences, or `None` if the exploration is complete.
+    pub(super) fn unfinished(&self) -> Option<String> {
+        let rest = match self.counts.left {
+            _ if self.complete => return None,
+            0 => "The exploration ended early".to_owned(),
+            1 => "1 plan hasn't run".to_owned(),
+            left => format!("{left} plans haven't run"),
+        };
+        Some(format!("{rest}. Run the same command again to continue."))
+    }
+}
+
+impl Finding {
+    /// Returns the lines that accept the finding in the file of known findings.
+    pub(super) fn known_entry(&self) -> [String; 3] {
+        [
+            "[[known]]".to_owned(),
+            format!("id = \"{}\"", self.id),
+            "reason = \"why it's acceptable\"".to_owned(),
+        ]
+    }
+}
+
+impl Used {
+    /// Reports whether a plan could have failed it, but none did. No plan can fail `C_Finalize`.
+    pub(super) fn is_untried(&self) -> bool {
+        self.runs == 0 && self.name != "C_Finalize"
+    }
+}

@@ -1,6 +1,6 @@
 //! The findings: a list of all, and a card for each.
 
-use super::markup::{Text, chip, code, copyable, each, run_link, sentence, tone};
+use super::markup::{Text, chip, code, copyable, each, meaning, run_link, sentence, tone};
 use super::run::{evidence, facts};
 use crate::report::standing::{Judged, Standing};
 use crate::report::words::{UNCONFIRMED, reason_or_meaning};
@@ -54,7 +54,7 @@ fn card(report: &Report, runs: &[Judged], place: usize, finding: &Finding) -> St
         open = if standing == Standing::Known { "" } else { " open" },
         name = Text(&finding.name),
         chip = chip(finding.result, standing),
-        meaning = sentence(finding.result.meaning()),
+        meaning = meaning(finding.result, standing),
         facts = each(example, |run| facts(run, &finding.reason)),
         others = others(&own.collect::<Vec<_>>()),
         replay = copyable([report.replay_of(finding)]),

@@ -35,7 +35,9 @@ pub(super) fn code(text: &str) -> String {
 
 /// Returns lines that people copy. One click selects them.
 pub(super) fn copyable<T: AsRef<str>>(lines: impl IntoIterator<Item = T>) -> String {
-    format!("<pre class=\"copy\">{}</pre>", each(lines, |line| format!("{}\n", Text(line.as_ref()))))
+    // No line feed follows the last line, because a shell would run a pasted command at once.
+    let lines: Vec<_> = lines.into_iter().map(|line| Text(line.as_ref()).to_string()).collect();
+    format!("<pre class=\"copy\">{}</pre>", lines.join("\n"))
 }
 
 /// Returns a list of texts, or nothing if there are none.
@@ -51,6 +53,16 @@ pub(super) fn sentence(clause: &str) -> String {
     let mut characters = clause.chars();
     let first = characters.next().map(|first| first.to_ascii_uppercase());
     first.into_iter().chain(characters).chain(['.']).collect()
+}
+
+/// Returns what a result means, as a sentence.
+pub(super) fn meaning(result: RunResult, standing: Standing) -> String {
+    match result {
+        RunResult::Error if standing != Standing::CleanError => {
+            "The command fails cleanly, but the option --expect demands success.".to_owned()
+        }
+        _ => sentence(result.meaning()),
+    }
 }
 
 /// Returns the CSS class with the colours of a standing.

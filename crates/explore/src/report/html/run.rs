@@ -1,7 +1,8 @@
 //! What the page says about one run, in the card of a finding or in the panel that a cell opens.
 
-use super::markup::{Text, chip, code, copyable, each, list, sentence, subject, tone};
+use super::markup::{Text, chip, code, copyable, each, list, meaning, sentence, subject, tone};
 use super::output::{comparison, printed};
+use crate::RunResult;
 use crate::report::standing::{Judged, Standing};
 use crate::report::words::fault_clause;
 use crate::report::{Report, Run, ShownCall, count, duration};
@@ -15,7 +16,7 @@ pub(super) fn panels(report: &Report, runs: &[Judged]) -> String {
     let mut runs: Vec<_> = runs.iter().collect();
     runs.sort_by_key(|judged| judged.standing);
     let mut spent = 0;
-    each(runs, |judged| {
+    let panels = each(runs, |judged| {
         let run = judged.run;
         if spent >= EVIDENCE_BYTES {
             let note =
@@ -25,7 +26,9 @@ pub(super) fn panels(report: &Report, runs: &[Judged]) -> String {
         let evidence = evidence(report, run, &run.plan.text);
         spent += evidence.len();
         panel(report, judged, &evidence)
-    })
+    });
+    // A click beside a panel leads to this hidden element, which closes the panel without scrolling.
+    panels + "<span id=\"closed\" hidden></span>\n"
 }
 
 /// Returns what was done and what happened, as items of a `dl`.
@@ -36,16 +39,18 @@ pub(super) fn facts(run: &Run, reason: &str) -> String {
     context.extend((plan.cluster > 0).then(|| format!("cluster {}", plan.cluster)));
     let context = if context.is_empty() { String::new() } else { format!(" ({})", context.join(", ")) };
     let end = match run.exit_code {
-        Some(code) => format!("Exit code {code}"),
-        None => "No exit code".to_owned(),
+        Some(code) => format!("The command ended with exit code {code}"),
+        None if run.result == RunResult::Hang => "Strongroom ended the command".to_owned(),
+        None => "A signal ended the command".to_owned(),
     };
     let tests = each(run.failed_tests, |tests| format!(", with {}", count(tests, "failed test")));
     let reason = if reason.is_empty() { String::new() } else { format!("<p><b>{}</b></p>", Text(reason)) };
     format!(
-        "<dt>The fault</dt><dd>At <b>{call}</b>{context}, {fault}.</dd>\
+        "<dt>The fault</dt><dd><p><b>{failure}</b> at <b>{call}</b>{context}</p><p>{fault}</p></dd>\
          <dt>What happened</dt><dd>{reason}{differences}<p class=\"quiet\">{end} after {time} and {calls}{tests}.</p></dd>",
         call = code(&plan.call),
-        fault = Text(&fault_clause(plan)),
+        failure = plan.failure,
+        fault = Text(&sentence(&fault_clause(plan))),
         differences = list(&run.detail.differences),
         time = duration(run.seconds),
         calls = count(run.calls, "call"),
@@ -71,21 +76,21 @@ fn panel(report: &Report, judged: &Judged, evidence: &str) -> String {
     let finding = each(finding, |(place, finding)| {
         let (name, replay) = (Text(&finding.name), code(&report.replay_of(finding)));
         format!(
-            "<dt>Finding</dt><dd><a href=\"#finding-{}\">{name}</a>. See it again: {replay}</dd>",
+            "<dt>Finding</dt><dd><a href=\"#finding-{}\">{name}</a>. See its example again: {replay}</dd>",
             place + 1
         )
     });
     let dismissed = if standing == Standing::Dismissed { " This run belongs to no finding." } else { "" };
     format!(
         "<div class=\"panel\" id=\"run-{number}\" role=\"dialog\" aria-label=\"{name}\" tabindex=\"-1\">\
-         <a class=\"outside\" href=\"#cell-{number}\" tabindex=\"-1\" aria-hidden=\"true\"></a><div class=\"card {tone}\">\
+         <a class=\"outside\" href=\"#closed\" tabindex=\"-1\" aria-hidden=\"true\"></a><div class=\"card {tone}\">\
          <div class=\"top\"><h3>{name}</h3><a class=\"close\" href=\"#cell-{number}\">Close</a></div>\
          <p>{chip} {meaning}{dismissed}</p><dl class=\"facts\">{facts}{finding}</dl>{evidence}</div></div>\n",
         number = index + 1,
         name = Text(&run.plan.name),
         tone = tone(standing),
         chip = chip(run.result, standing),
-        meaning = sentence(run.result.meaning()),
+        meaning = meaning(run.result, standing),
         facts = facts(run, &run.reason),
     )
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::markup::{Text, chip, code, each, excuse, sentence, subject, tone, word};
+use super::markup::{Text, chip, code, each, excuse, meaning, sentence, subject, tone, word};
 use crate::report::Report;
 use crate::report::standing::{Judged, Standing};
 use crate::{FailureKind, Plan};
@@ -46,8 +46,10 @@ pub(super) fn table(report: &Report, runs: &[Judged]) -> String {
         }
     };
     format!(
-        "<p class=\"quiet\">Each row is a call, in the order in which the command makes them. Each column is a way in which the HSM fails. \
-         A cell shows what the command did then, and opens the details of that run. The <a href=\"#legend\">legend</a> explains the words.</p>\n\
+        "<p class=\"quiet\">Each row is a call, in the order in which the command makes them; #2 is the second call of its function. \
+         Each column is a way in which the HSM fails. \
+         A cell shows what the command did then, and opens the details of that run. \
+         The <a href=\"#legend\">legend</a> explains the words.</p>\n\
          {filter}<div class=\"grid\"><table>\n<thead><tr><th scope=\"col\">Call</th>{head}</tr></thead>\n\
          <tbody>\n{body}</tbody></table></div>\n"
     )
@@ -69,7 +71,7 @@ pub(super) fn legend(report: &Report, runs: &[Judged]) -> String {
             Standing::Dismissed => " The run belongs to no finding.",
             _ => "",
         };
-        format!("<dt>{}</dt><dd>{}{remark}</dd>", chip(result, standing), sentence(result.meaning()))
+        format!("<dt>{}</dt><dd>{}{remark}</dd>", chip(result, standing), meaning(result, standing))
     });
     if !report.left.is_empty() {
         results += "<dt><span class=\"chip left\">not run</span></dt><dd>The exploration ended before this plan.</dd>";
@@ -77,7 +79,9 @@ pub(super) fn legend(report: &Report, runs: &[Judged]) -> String {
     format!(
         "<div class=\"pair\"><div class=\"card\"><h3>How the HSM fails</h3><dl class=\"legend\">{failures}</dl></div>\n\
          <div class=\"card\"><h3>What the command does</h3><dl class=\"legend\">{results}\
-         <dt class=\"quiet\">empty cell</dt><dd>No plan has this failure for this call.</dd></dl></div></div>\n"
+         <dt class=\"quiet\">empty cell</dt><dd>No plan has this failure for this call.</dd></dl></div></div>\n\
+         <p class=\"quiet\">The marks − and + in an output show every line that differs, \
+         also times and random numbers, which are no findings.</p>\n"
     )
 }
 

@@ -11,9 +11,12 @@ pub(super) fn verdict(report: &Report, runs: &[Judged]) -> String {
         each(report.unfinished(), |rest| format!("<p class=\"notice\"><b>Incomplete.</b> {rest}</p>"));
     let baseline = &report.baseline;
     let varies = if baseline.same_calls { "" } else { ", but not the same ones each time" };
-    let notes = match report.notes.len() {
-        0 => String::new(),
-        notes => format!(" Read the <a href=\"#remarks\">{}</a> on this exploration.", count(notes, "note")),
+    let remarks = [(report.hints.len(), "hint"), (report.notes.len(), "note")];
+    let remarks: Vec<_> =
+        remarks.iter().filter(|(number, _)| *number > 0).map(|&(number, noun)| count(number, noun)).collect();
+    let notes = match remarks.join(" and ") {
+        none if none.is_empty() => none,
+        remarks => format!(" This report also has <a href=\"#remarks\">{remarks}</a>."),
     };
     format!(
         "<section class=\"card verdict {colour}\" aria-label=\"Verdict\">\n<p class=\"command\">{command}</p>\n\

@@ -16,7 +16,6 @@ const LONGEST_LABEL: usize = 60;
 #[derive(Debug)]
 pub struct Planner<'a> {
     selection: &'a Selection,
-    nodes: usize,
     groups: HashSet<Group>,
     /// How many calls of each function have plans.
     turns: HashMap<String, usize>,
@@ -62,10 +61,10 @@ struct Conditions<'a> {
 }
 
 impl<'a> Planner<'a> {
-    /// Begins with no plans, for clusters with this number of nodes.
-    pub fn new(selection: &'a Selection, nodes: usize) -> Self {
+    /// Begins with no plans.
+    pub fn new(selection: &'a Selection) -> Self {
         let (groups, turns, served, plans) = Default::default();
-        Self { selection, nodes, groups, turns, served, plans, calls: 0 }
+        Self { selection, groups, turns, served, plans, calls: 0 }
     }
 
     /// Returns the tests of a recording that make a kind of call that no earlier test makes.
@@ -85,8 +84,9 @@ impl<'a> Planner<'a> {
         tests
     }
 
-    /// Adds the plans for the calls of the first baseline. The others show what differs by itself.
-    pub fn add(&mut self, baselines: &[Recording], test: Option<&str>) {
+    /// Adds the plans for the calls of the first baseline. The others show what differs by itself. `nodes` run to
+    /// the end of a baseline.
+    pub fn add(&mut self, baselines: &[Recording], test: Option<&str>, nodes: usize) {
         let Some(recording) = baselines.first() else { return };
         let conditions = Conditions::of(baselines);
         let numbers = numbers(recording, &conditions);
@@ -106,19 +106,19 @@ impl<'a> Planner<'a> {
                 call.function,
                 conditions.lines(call)
             );
-            self.add_call(call, of_function, &lines, test);
+            self.add_call(call, of_function, &lines, test, nodes);
         }
     }
 
     /// Adds the plans for a call. `lines` are the conditions of its faults.
-    fn add_call(&mut self, call: &Call, number: usize, lines: &str, test: Option<&str>) {
+    fn add_call(&mut self, call: &Call, number: usize, lines: &str, test: Option<&str>, nodes: usize) {
         let cluster = call.cluster.unwrap_or_default();
         let of_cluster = if cluster > 0 { format!(" of cluster {cluster}") } else { String::new() };
         let of_test = test.map(|test| format!(" in {test}")).unwrap_or_default();
         let name = format!("{} #{number}{of_cluster}{of_test}", call.function);
         let turn = *self.turns.entry(call.function.clone()).and_modify(|turn| *turn += 1).or_default();
         for failure in FailureKind::ALL.into_iter().filter(|failure| self.selection.has_failure(*failure)) {
-            let actions = failure.actions(call, self.nodes);
+            let actions = failure.actions(call, nodes);
             if actions.is_empty()
                 || (failure.is_once_for_function()
                     && !self.served.insert((call.function.clone(), failure))
@@ -180,7 +180,9 @@ impl<'a> Conditions<'a> {
         Self {
             has_mechanism: true,
             // If sessions do other work each time, the named one may never make the call.
-            has_session: has_threads && baselines.iter().all(|other| other.sessions() == first.sessions()),
+            has_session: has_threads
+                && baselines.len() > 1
+                && baselines.iter().all(|other| other.sessions() == first.sessions()),
             labels: labels.reduce(|all, more| &all & &more).unwrap_or_default(),
         }
     }

@@ -111,7 +111,7 @@ impl Prepared {
     ) -> Result<Self, Failure> {
         let baselines = Baselines { context, template };
         let selection = context.arguments.choice.selection();
-        let mut planner = Planner::new(&selection, template.nodes);
+        let mut planner = Planner::new(&selection);
         let survey = (earlier.is_none() && context.arguments.test.is_some())
             .then(|| baselines.survey(&mut jobs[0]))
             .transpose()?;
@@ -133,7 +133,7 @@ impl Prepared {
         let mut subjects = Vec::new();
         for test in &tests {
             let (subject, recordings) = baselines.learn(jobs, test.as_deref())?;
-            planner.add(&recordings, test.as_deref());
+            planner.add(&recordings, test.as_deref(), subject.first.running_nodes);
             subjects.push(subject);
         }
         let plans = match earlier {

@@ -21,8 +21,6 @@ pub(super) struct Template {
     work: Option<workdir::Template>,
     /// The bytes in the working directory.
     pub(super) size: u64,
-    /// The number of the cluster's nodes.
-    pub(super) nodes: usize,
 }
 
 impl Template {
@@ -44,11 +42,6 @@ impl Template {
             let ended = job.run(job.program(context, &job::shell(line), context.time_left() / 2, size))?;
             baselines::check_setup(context, &ended)?;
         }
-        let nodes = daemon::status(&job.home)?.into_iter().flat_map(|status| status.clusters);
-        let nodes = nodes
-            .filter(|cluster| cluster.name == arguments.new.cluster)
-            .map(|cluster| cluster.nodes.len())
-            .sum();
         daemon::end(&job.home)?;
         job.ask::<()>(&Request::KillDaemon)?;
 
@@ -56,7 +49,7 @@ impl Template {
         fs::rename(job.home.path(), &home).map_err(file_failure("moved", job.home.path()))?;
         let work =
             (!arguments.in_place).then(|| job.workdir.save(job.folder.join("template-work"))).transpose()?;
-        Ok(Self { home, size: work.as_ref().map_or(0, workdir::Template::size), work, nodes })
+        Ok(Self { home, size: work.as_ref().map_or(0, workdir::Template::size), work })
     }
 
     /// Makes a job's folder ready for a run.

@@ -7,10 +7,12 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use strongroom_explore::{
-    Ended, Object, Observation, Plan, Recording, SecondRun, State, failed_tests, matches, plan_source,
+    Ended, Exit, Object, Observation, Plan, Recording, SecondRun, State, failed_tests, matches, plan_source,
 };
 use strongroom_model::ObjectClass;
-use strongroom_server::control::{ControlRequest, ControlResponse, FaultPlanCommand, Status, call};
+use strongroom_server::control::{
+    ClusterStatus, ControlRequest, ControlResponse, FaultPlanCommand, NodeState, Status, call,
+};
 
 use super::job::{self, Job};
 use super::supervisor::Request;
@@ -55,6 +57,8 @@ pub(super) struct Observed {
     pub(super) calls: Vec<u8>,
     /// Whether it has changed the token.
     pub(super) has_changed_token: bool,
+    /// How many nodes ran at its end. The command may stop some itself.
+    pub(super) running_nodes: usize,
     /// How long `--check` took, if it ran.
     pub(super) check_seconds: f64,
 }
@@ -93,8 +97,9 @@ impl Run<'_> {
         fault::send(&self.job.home, self.cluster(), FaultPlanCommand::Clear)?;
 
         let (state, has_written) = self.state()?;
-        let has_changed_token =
-            self.revision(&daemon::status(&self.job.home)?.ok_or_else(daemon::unexpected)?) != revision;
+        let cluster = self.cluster_in(daemon::status(&self.job.home)?.ok_or_else(daemon::unexpected)?)?;
+        let has_changed_token = cluster.revision != revision;
+        let running_nodes = cluster.nodes.iter().filter(|node| node.state == NodeState::Running).count();
         let failed_tests = self
             .context
             .arguments
@@ -111,30 +116,35 @@ impl Run<'_> {
             _ => false,
         };
         // The first rules decide about a run that hangs.
-        let has_ended = !matches!(ended.exit, strongroom_explore::Exit::Stopped(_));
+        let has_ended = !matches!(ended.exit, Exit::Stopped(_));
         let second = (runs_again && has_ended).then(|| self.run_again()).transpose()?;
         let check_seconds = check.as_ref().map_or(0.0, |check| check.seconds);
         let recording = Recording::of_run(&calls);
         let run =
             Observation { ended, recording, fault_line, has_happened, state, failed_tests, check, second };
-        Ok(Observed { run, calls, has_changed_token, check_seconds })
+        Ok(Observed { run, calls, has_changed_token, running_nodes, check_seconds })
     }
 
     fn cluster(&self) -> &str {
         &self.context.arguments.new.cluster
     }
 
-    fn revision(&self, status: &Status) -> Option<u64> {
-        status.clusters.iter().find(|cluster| cluster.name == self.cluster()).map(|cluster| cluster.revision)
+    fn cluster_in(&self, status: Status) -> Result<ClusterStatus, Failure> {
+        daemon::check_served(&status, self.cluster())?;
+        status
+            .clusters
+            .into_iter()
+            .find(|cluster| cluster.name == self.cluster())
+            .ok_or_else(daemon::unexpected)
     }
 
     /// Copies the template, starts the daemon, and returns the cluster's revision.
-    fn start_cluster(&mut self) -> Result<Option<u64>, Failure> {
+    fn start_cluster(&mut self) -> Result<u64, Failure> {
         let Context { arguments, module, .. } = self.context;
         self.template.copy_to(self.job, &self.context.stop)?;
         let status: Status =
             self.job.ask(&Request::StartDaemon { aws: arguments.aws_address(), keeps_home: false })?;
-        let revision = self.revision(&status);
+        let revision = self.cluster_in(status.clone())?.revision;
         let described = up::put_to_use(&self.job.home, module, &arguments.new, status)?;
         self.job.set_environment(self.context, &described)?;
         Ok(revision)

@@ -86,8 +86,8 @@ fn plans(bytes: &[u8], choice: &Choice, nodes: usize) -> Result<Output, Failure>
         selection.failures = FailureKind::ALL.into_iter().filter(|failure| failure.round() == 1).collect();
     }
     let calls = recording.len();
-    let mut planner = Planner::new(&selection, nodes);
-    planner.add(&[recording], None);
+    let mut planner = Planner::new(&selection);
+    planner.add(&[recording], None, nodes);
     let plans = planner.finish();
     if plans.is_cut {
         let message = format!(

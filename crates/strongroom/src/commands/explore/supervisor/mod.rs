@@ -60,7 +60,7 @@ pub(crate) fn serve() {
     // A command that crashes in each run would fill the disk.
     let _ = setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) });
     if let Ok(mut signals) = Signals::new([SIGHUP, SIGINT, SIGTERM]) {
-        thread::spawn(move || signals.forever().for_each(|_| drop(shutdown(io::stdin(), Shutdown::Read))));
+        thread::spawn(move || signals.forever().for_each(|_| _ = shutdown(io::stdin(), Shutdown::Read)));
     }
     let (folder, _lock) = match make_folder() {
         Ok(made) => made,

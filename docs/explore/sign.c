@@ -36,7 +36,7 @@ static CK_SESSION_HANDLE log_in(const char *path, char *pin)
     CK_SESSION_HANDLE session;
     CK_RV code;
     for (int attempt = 1; attempt <= 1000; attempt++) {
-        code = p11->C_OpenSession(slots[0], CKF_SERIAL_SESSION, NULL, NULL, &session);
+        code = p11->C_OpenSession(slots[0], CKF_SERIAL_SESSION | CKF_RW_SESSION, NULL, NULL, &session);
         if (code == CKR_OK) break;
     }
     must(code, "open a session");

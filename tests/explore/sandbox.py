@@ -17,6 +17,8 @@ from pathlib import Path
 
 BIN = Path(os.environ["STRONGROOM_BIN_DIR"]).resolve()
 LIMIT = 300
+# How often the command runs without a fault: alone, again on the result, twice side by side, and alone if that fails.
+MAX_BASELINES = 5
 PR_SET_CHILD_SUBREAPER = 36
 
 

@@ -7,7 +7,7 @@ import sys
 import termios
 import time
 
-from sandbox import Case, main, shell
+from sandbox import MAX_BASELINES, Case, main, shell
 from twelve import ONE_PLAN, api_token, expect_no_finding
 
 
@@ -15,7 +15,7 @@ class BadInput(Case):
     def refuse(self, script, *options, **streams):
         """Returns why `explore` refuses a script."""
         message = self.explore(*options, *shell(f"echo ran >> $ROOT/log; {script}"), code=1, **streams)
-        self.assertLessEqual(len(self.box.lines("log")), 2, "only the baseline may run")
+        self.assertLessEqual(len(self.box.lines("log")), MAX_BASELINES, "only the baseline may run")
         return message
 
     def test_a_command_that_fails_by_itself(self):
@@ -23,7 +23,7 @@ class BadInput(Case):
         self.assertRegex(message, r"(?s)exit code 7.*the disk is full")
 
     def test_a_command_that_fails_only_the_second_time(self):
-        self.assertIn("second", self.refuse(f"{api_token('correct')}; mkdir $ROOT/once"))
+        self.assertIn("only once", self.refuse(f"{api_token('correct')}; mkdir $ROOT/once"))
 
     def test_a_command_that_does_not_exist(self):
         self.assertIn("./no-such-program", self.explore("--", "./no-such-program", code=1))
@@ -63,9 +63,8 @@ with socket.create_server(("127.0.0.1", {port})):
         self.assertNotIn("not-reached", report["counts"]["results"])
         self.assertRegex("\n".join(report["notes"]), "STRONGROOM_PORT")
 
-    def test_a_server_that_never_ends(self):
-        message = self.refuse(f"{api_token('correct')}; sleep 600", "--timeout", "2s")
-        self.assertRegex(message, "server")
+    def test_a_command_that_takes_longer_than_the_timeout(self):
+        self.assertIn("--timeout", self.refuse("sleep 600", "--timeout", "1s"))
 
     def test_a_command_that_needs_a_terminal(self):
         terminal, device = os.openpty()
@@ -85,10 +84,11 @@ with socket.create_server(("127.0.0.1", {port})):
         self.explore(*ONE_PLAN, *shell(f"{api_token('mistaken')}; head -c 30000000 /dev/zero >&2"), code=2)
         self.assertLess(sum(path.stat().st_size for path in self.box.out.rglob("*")), 20 << 20)
 
-    def test_a_command_that_takes_longer_than_the_budget(self):
+    def test_a_server_or_a_command_that_takes_longer_than_the_budget(self):
         began = time.monotonic()
-        self.assertIn("--budget", self.refuse(f"{api_token('correct')}; sleep 3600", "--budget", "4s"))
-        self.assertLess(time.monotonic() - began, 7)
+        message = self.refuse(f"{api_token('correct')}; sleep 3600", "--budget", "6s")
+        self.assertRegex(message, r"would take more than .*--budget.*server")
+        self.assertLess(time.monotonic() - began, 9)
 
 
 if __name__ == "__main__":

@@ -4,7 +4,7 @@ import itertools
 import json
 import time
 
-from sandbox import Case, main, names, results, shell
+from sandbox import MAX_BASELINES, Case, main, names, results, shell
 from twelve import BY_NAME, ONE_PLAN, api_token, build
 
 TWO_PLANS = ["--calls", "C_GenerateRandom", "--failures", "error,outage"]
@@ -25,7 +25,7 @@ class Plans(Case):
 
     def test_list_runs_only_the_baseline_and_has_the_rounds_in_order(self):
         listed = self.explore("--list", *counted(api_token("correct")))
-        self.assertEqual(self.box.lines("log").count("1"), 2)
+        self.assertIn(self.box.lines("log").count("1"), range(2, MAX_BASELINES + 1))
         self.assertEqual(set(listed), {"baseline", "plans", "expected_seconds", "notes"})
         self.assertGreater(listed["expected_seconds"], 0)
         plans = listed["plans"]

@@ -112,7 +112,7 @@ class Known(Case):
             ('[[known]]\nreslut = "silent"\nreason = "why"\n', "reslut"),
             ('[[known]]\nreason = "it would hide every finding"\n', "id"),
             ("[[known]\n", "line 1"),
-            (None, "No such file"),
+            (None, "no file"),
         ]
         for number, (text, word) in enumerate(mistakes):
             with self.subTest(text):

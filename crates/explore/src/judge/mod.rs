@@ -45,7 +45,7 @@ pub struct Verdict {
     pub cause: Option<String>,
     /// Whether chance can explain the result, so that one repetition isn't enough.
     pub is_uncertain: bool,
-    /// All differences from the baseline that the rule found.
+    /// The differences from the baseline that the reason doesn't name.
     pub differences: Vec<String>,
 }
 
@@ -88,7 +88,7 @@ impl Verdict {
             reason: format!("{introduction}{}", first.text),
             cause: Some(format!("{result}: {}", first.cause)),
             is_uncertain: first.is_uncertain,
-            differences: differences.into_iter().map(|difference| difference.text).collect(),
+            differences: differences.into_iter().skip(1).map(|difference| difference.text).collect(),
         })
     }
 }

@@ -144,7 +144,7 @@ pub struct Run {
 pub struct Detail {
     /// What the command printed.
     pub printed: Printed,
-    /// Clauses that say how the run differs from the baseline: `contract.sig is empty`.
+    /// Clauses that say how else the run differs from the baseline: `contract.sig is empty`.
     pub differences: Vec<String>,
     /// What `--check` printed, if it failed.
     pub check: Option<Printed>,

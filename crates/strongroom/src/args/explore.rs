@@ -84,10 +84,10 @@ pub(crate) struct Explore {
     /// Folder for the results
     #[arg(long, value_name = "DIR", default_value = "explore.out", help_heading = RESULTS)]
     pub(crate) out: PathBuf,
-    /// Report for people [default: report.html in the folder]
+    /// Also write the report for people to this file
     #[arg(long, value_name = "FILE", help_heading = RESULTS)]
     pub(crate) html: Option<PathBuf>,
-    /// Report for CI [default: junit.xml in the folder]
+    /// Also write the report as JUnit XML to this file
     #[arg(long, value_name = "FILE", help_heading = RESULTS)]
     pub(crate) junit: Option<PathBuf>,
     /// Print JSON, even on a terminal

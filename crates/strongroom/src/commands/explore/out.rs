@@ -31,8 +31,9 @@ const ENTRIES: [&str; 7] = [STARTED, RUNS, REPORT, HTML, JUNIT, BASELINE, FINDIN
 pub(super) struct Out {
     /// The path as the user wrote it.
     pub(super) path: PathBuf,
-    html: PathBuf,
-    junit: PathBuf,
+    /// The files of `--html` and `--junit`.
+    html: Option<PathBuf>,
+    junit: Option<PathBuf>,
     /// The locked folder. It's `None` for a replay, which writes nothing.
     lock: Option<File>,
 }
@@ -60,18 +61,19 @@ pub(super) fn is_result(folder: &Path) -> bool {
 impl Out {
     /// Names the folder without changing it.
     pub(super) fn at(arguments: &Explore) -> Self {
-        let path = arguments.out.clone();
-        let html = arguments.html.clone().unwrap_or_else(|| path.join(HTML));
-        Self { junit: arguments.junit.clone().unwrap_or_else(|| path.join(JUNIT)), html, path, lock: None }
+        Self {
+            path: arguments.out.clone(),
+            html: arguments.html.clone(),
+            junit: arguments.junit.clone(),
+            lock: None,
+        }
     }
 
     /// Creates and locks the folder, so that two explorations don't mix their results.
     pub(super) fn claim(&mut self) -> Result<(), Failure> {
         let refuse =
             |why: String| Failure::new(ErrorCode::Explore, format!("{why}: name another folder with --out"));
-        for folder in
-            [Some(self.path.as_path()), self.html.parent(), self.junit.parent()].into_iter().flatten()
-        {
+        for folder in self.copies().filter_map(|file| file.parent()).chain([self.path.as_path()]) {
             fs::create_dir_all(folder).map_err(file_failure("made", folder))?;
         }
         let lock = File::open(&self.path).map_err(file_failure("opened", &self.path))?;
@@ -92,9 +94,12 @@ impl Out {
 
     /// Returns the absolute paths of all that the exploration writes.
     pub(super) fn reports(&self) -> Vec<PathBuf> {
-        let paths =
-            ENTRIES.iter().map(|name| self.path.join(name)).chain([self.html.clone(), self.junit.clone()]);
+        let paths = ENTRIES.iter().map(|name| self.path.join(name)).chain(self.copies().cloned());
         paths.filter_map(|path| path.canonicalize().or_else(|_| absolute(path)).ok()).collect()
+    }
+
+    fn copies(&self) -> impl Iterator<Item = &PathBuf> {
+        self.html.iter().chain(&self.junit)
     }
 
     /// Returns how the last exploration was started, if there was one.
@@ -169,13 +174,16 @@ impl Out {
     /// Writes the report in all forms.
     pub(super) fn save_report(&self, report: &Report) -> Result<(), Failure> {
         let forms = [
-            (&self.path.join(REPORT), json(report)),
-            (&self.html, report::html(report)),
-            (&self.junit, report::junit(report)),
+            (REPORT, None, json(report)),
+            (HTML, self.html.as_ref(), report::html(report)),
+            (JUNIT, self.junit.as_ref(), report::junit(report)),
         ];
-        forms
-            .into_iter()
-            .try_for_each(|(path, text)| fs::write(path, text).map_err(file_failure("written", path)))
+        for (name, copy, text) in forms {
+            for path in copy.into_iter().chain([&self.path.join(name)]) {
+                fs::write(path, &text).map_err(file_failure("written", path))?;
+            }
+        }
+        Ok(())
     }
 }
 

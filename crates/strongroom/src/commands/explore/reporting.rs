@@ -33,11 +33,7 @@ pub(super) fn report(context: &Context, prepared: &Prepared, results: Results) -
         let first = finding.runs[0];
         let observed =
             judged[first].cause.as_ref().and_then(|cause| examples.get(cause)).map(|(_, observed)| observed);
-        let differences = [
-            std::slice::from_ref(&finding.reason),
-            runs[first].detail.differences.get(1..).unwrap_or_default(),
-        ]
-        .concat();
+        let differences = [std::slice::from_ref(&finding.reason), &runs[first].detail.differences].concat();
         finding.files = context.out.save_finding(finding, &differences, observed)?;
     }
     let mut counts = Counts {

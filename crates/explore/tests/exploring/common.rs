@@ -1,0 +1,81 @@
+//! Runs that are written down instead of observed.
+
+use std::collections::HashMap;
+
+use serde_json::json;
+use strongroom_explore::{
+    Ended, Exit, FailureKind, FileState, Object, Observation, Plan, Recording, SecondRun, State,
+};
+
+/// Makes a recording from calls such as `C_Sign`, with a tenth of a second between them.
+///
+/// `!` before a call marks the fault, and `=CODE` after it is its result. Words with `:` set members for it, as in `key:tls`.
+pub(crate) fn recording(calls: &str) -> Recording {
+    let mut counts = HashMap::<&str, u64>::new();
+    let mut lines = String::new();
+    for (at, call) in calls.split_whitespace().enumerate() {
+        let mut parts = call.split(',');
+        let head = parts.next().expect("a function");
+        let (function, result) =
+            head.trim_start_matches('!').split_once('=').unwrap_or((head.trim_start_matches('!'), "OK"));
+        let nth = *counts.entry(function).and_modify(|count| *count += 1).or_insert(1);
+        let mut line = json!({
+            "time": format!("2026-01-01T23:59:{:09.6}Z", at as f64 / 10.0), "duration_us": 10, "process": 7, "thread": 7,
+            "function": function, "arguments": { "session": 1 }, "result": format!("CKR_{result}"), "node": 0, "nth": nth,
+            "process_number": 1, "session_number": 1, "plan": "explore-0", "fault": head.starts_with('!').then_some(1),
+        });
+        for (name, value) in parts.filter_map(|part| part.split_once(':')) {
+            line[name] = value.parse::<u64>().map_or_else(|_| json!(value), |number| json!(number));
+        }
+        line["arguments"]["session"] = line["session_number"].clone();
+        lines += &format!("{line}\n");
+    }
+    Recording::of_run(lines.as_bytes())
+}
+
+pub(crate) fn ended(code: i32, stdout: &str) -> Ended {
+    let (stdout, stderr) = (stdout.to_owned(), String::new());
+    Ended { exit: Exit::Code(code), seconds: 0.1, stdout, stderr, is_cut: false, survivors: Vec::new() }
+}
+
+/// Makes a state from the labels of private keys, and from files with their sizes and hashes.
+pub(crate) fn state(keys: &[&str], files: &[(&str, u64, u64)]) -> State {
+    let file = |(path, size, hash): &(&str, u64, u64)| {
+        ((*path).to_owned(), FileState { size: *size, hash: Some(*hash) })
+    };
+    let key = |label: &&str| Object { class: "private key", label: (*label).to_owned() };
+    State { objects: keys.iter().map(key).collect(), files: files.iter().map(file).collect() }
+}
+
+pub(crate) fn run(code: i32, calls: &str) -> Observation {
+    Observation {
+        ended: ended(code, ""),
+        recording: recording(calls),
+        fault_line: 1,
+        has_happened: false,
+        state: State::default(),
+        failed_tests: None,
+        check: None,
+        second: None,
+    }
+}
+
+pub(crate) fn second(code: i32, state: State) -> Option<SecondRun> {
+    Some(SecondRun { ended: ended(code, ""), state, check: None })
+}
+
+pub(crate) fn plan(function: &str, failure: FailureKind) -> Plan {
+    Plan {
+        name: format!("{function} #1: {failure}"),
+        call: format!("{function} #1"),
+        place: 0,
+        function: function.to_owned(),
+        mechanism: None,
+        key: None,
+        failure,
+        code: None,
+        test: None,
+        cluster: 0,
+        text: "[[fault]]\n".to_owned(),
+    }
+}

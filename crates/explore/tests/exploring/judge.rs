@@ -1,0 +1,195 @@
+//! Each rule, with a program that breaks it and a similar one that is correct.
+
+use strongroom_explore::FailureKind::{Error, Logout, LostReply, Outage, Removed};
+use strongroom_explore::{Baseline, Exit, Expect, FailureKind, Limit, Observation, RunResult, State, judge};
+
+use crate::common::{ended, plan, run, second, state};
+
+fn baseline(runs: &[Observation]) -> Baseline {
+    let mut baseline = Baseline::new(&runs[0]);
+    runs[1..].iter().for_each(|run| baseline.add(run));
+    baseline
+}
+
+fn result(baseline: &Baseline, failure: FailureKind, run: &Observation) -> RunResult {
+    judge(baseline, &plan("C_Sign", failure), run, Expect::Clean).result
+}
+
+fn of_calls(usual: &str, failure: FailureKind, code: i32, calls: &str) -> RunResult {
+    result(&baseline(&[run(0, usual)]), failure, &run(code, calls))
+}
+
+fn of_output(usual: [&str; 2], calls: &str, stdout: &str) -> RunResult {
+    let printing = |calls, stdout| Observation { ended: ended(0, stdout), ..run(0, calls) };
+    result(&baseline(&usual.map(|stdout| printing("C_FindObjects", stdout))), Error, &printing(calls, stdout))
+}
+
+fn leaving(code: i32, calls: &str, state: State) -> Observation {
+    Observation { state, ..run(code, calls) }
+}
+
+#[test]
+fn a_fault_that_didnt_happen_shows_nothing() {
+    assert_eq!(of_calls("C_Sign", Error, 139, "C_Login"), RunResult::NotReached);
+}
+
+#[test]
+fn a_failed_call_must_be_made_good() {
+    let usual = "C_GenerateRandom C_Sign C_CloseSession";
+    for (calls, expected) in [
+        ("!C_GenerateRandom=DEVICE_ERROR C_Sign C_CloseSession", RunResult::Silent),
+        ("!C_GenerateRandom=DEVICE_ERROR C_GenerateRandom C_Sign C_CloseSession", RunResult::Survived),
+        (
+            "C_GenerateRandom !C_Sign=DEVICE_ERROR C_SignUpdate C_SignFinal C_CloseSession",
+            RunResult::Survived,
+        ),
+        ("C_GenerateRandom C_Sign !C_CloseSession=DEVICE_ERROR", RunResult::Survived),
+        // A program has other sources of random numbers, but not of signatures.
+        ("!C_GetTokenInfo=DEVICE_ERROR C_Sign", RunResult::Survived),
+        ("C_GenerateRandom !C_SignInit=DEVICE_ERROR", RunResult::Silent),
+    ] {
+        assert_eq!(of_calls(usual, Error, 0, calls), expected, "{calls}");
+    }
+    assert_eq!(
+        of_calls("C_GenerateKey", LostReply, 0, "!C_GenerateKey=DEVICE_ERROR C_FindObjects"),
+        RunResult::Survived
+    );
+}
+
+#[test]
+fn only_a_fatal_signal_or_its_message_is_a_crash() {
+    let usual = baseline(&[run(0, "C_Sign")]);
+    let ending = |exit, stderr: &str| {
+        let mut run = run(1, "!C_Sign=DEVICE_ERROR");
+        (run.ended.exit, run.ended.stderr) = (exit, stderr.to_owned());
+        result(&usual, Error, &run)
+    };
+    for (exit, stderr, expected) in [
+        (Exit::Signal(11), "", RunResult::Crash),
+        (Exit::Code(134), "", RunResult::Crash),
+        (Exit::Code(1), "sh: line 1: Segmentation fault", RunResult::Crash),
+        // Programs exit with -1 or a return code, and end themselves by an alarm.
+        (Exit::Code(255), "", RunResult::Error),
+        (Exit::Code(0x91), "", RunResult::Error),
+        (Exit::Signal(14), "", RunResult::Error),
+        (Exit::Stopped(Limit::Time), "", RunResult::Hang),
+    ] {
+        assert_eq!(ending(exit, stderr), expected, "{exit}");
+    }
+}
+
+#[test]
+fn only_missing_lines_of_the_output_count() {
+    let (failed, repeated) = ("!C_FindObjects=DEVICE_ERROR", "!C_FindObjects=DEVICE_ERROR C_FindObjects");
+    let listing = ["a\nb\n2 keys\n"; 2];
+    let random = ["new key 3fa91c07\nin 0.25 s\n", "new key 77b0e2d4\nin 0.25 s\n"];
+    for (usual, calls, stdout, expected) in [
+        (listing, failed, "a\n2 keys\n", RunResult::Output),
+        (listing, failed, "a\nb\n0 keys\n", RunResult::Output),
+        (listing, repeated, "trying again\nb\na\n2 keys\n", RunResult::Survived),
+        (listing, repeated, "a\n2 keys\n", RunResult::Output),
+        (["done, 0 retries\n"; 2], repeated, "done, 1 retries\n", RunResult::Survived),
+        (["signing...\n"; 2], repeated, "signing again\n", RunResult::Survived),
+        (random, failed, "new key deadbeef\nin 3.01 s\n", RunResult::Survived),
+        (random, failed, "new key\nin 0.25 s\n", RunResult::Output),
+        (["one", "other"], failed, "third", RunResult::Survived),
+        (["one", "other"], failed, "", RunResult::Output),
+    ] {
+        assert_eq!(of_output(usual, calls, stdout), expected, "{stdout:?}");
+    }
+}
+
+#[test]
+fn random_labels_logs_and_signatures_may_differ() {
+    let files = |signature, size| [("a.sig", size, signature), ("a.txt", 10, 1), ("app.log", 5, 1)];
+    let usual = baseline(&[
+        leaving(0, "C_Login", state(&["k-17"], &files(1, 72))),
+        leaving(0, "C_Login", state(&["k-93"], &files(2, 71))),
+    ]);
+    for (keys, files, expected) in [
+        (&["k-55"][..], &[("a.sig", 70, 3), ("a.txt", 10, 1)][..], RunResult::Survived),
+        (&["k-55", "k-56"], &files(3, 70), RunResult::Silent),
+        (&[], &files(3, 70), RunResult::Silent),
+        (&["k-55"], &files(3, 0), RunResult::Silent),
+        (&["k-55"], &[("a.sig", 70, 3), ("a.txt", 10, 2)], RunResult::Silent),
+    ] {
+        assert_eq!(
+            result(&usual, Error, &leaving(0, "!C_Login=DEVICE_ERROR", state(keys, files))),
+            expected,
+            "{keys:?} {files:?}"
+        );
+    }
+}
+
+#[test]
+fn a_failure_lasts_if_the_work_goes_on_and_all_of_it_fails() {
+    let failing = |count: usize| {
+        format!("!C_SignInit=USER_NOT_LOGGED_IN {}", "C_SignInit=USER_NOT_LOGGED_IN ".repeat(count))
+    };
+    let usual = "C_SignInit ".repeat(10);
+    assert_eq!(of_calls(&usual, Logout, 1, &failing(9)), RunResult::Lasting);
+    assert_eq!(of_calls(&usual, Logout, 1, &(failing(8) + "C_SignInit")), RunResult::Error);
+    // It gives up after three more attempts.
+    assert_eq!(of_calls(&usual, Logout, 1, &failing(3)), RunResult::Error);
+    assert_eq!(of_calls(&usual, Outage, 1, &failing(9)), RunResult::Error);
+    // The token was still removed during half of them.
+    assert_eq!(of_calls(&usual, Removed, 1, &failing(9)), RunResult::Error);
+    assert_eq!(of_calls(&usual, Removed, 1, &failing(15)), RunResult::Lasting);
+}
+
+#[test]
+fn many_more_calls_are_a_storm() {
+    let repeating = |count: usize| of_calls("C_Sign", Outage, 1, &"!C_Sign=DEVICE_ERROR ".repeat(count));
+    assert_eq!((repeating(53), repeating(54)), (RunResult::Error, RunResult::Storm));
+}
+
+#[test]
+fn the_next_run_must_put_a_failed_one_right() {
+    let whole = || state(&["ca"], &[("ca.pem", 500, 1)]);
+    let failed = |left, second| Observation { second, ..leaving(1, "!C_Sign=DEVICE_ERROR", left) };
+    let repeats = baseline(&[Observation { second: second(0, whole()), ..leaving(0, "C_Sign", whole()) }]);
+    let half = || state(&["ca"], &[]);
+    assert_eq!(result(&repeats, Error, &failed(half(), second(0, whole()))), RunResult::Error);
+    assert_eq!(result(&repeats, Error, &failed(half(), second(1, half()))), RunResult::Stuck);
+    assert_eq!(result(&repeats, Error, &failed(half(), second(0, half()))), RunResult::Leftover);
+    let twice = || state(&["ca", "ca"], &[("ca.pem", 500, 1)]);
+    assert_eq!(result(&repeats, Outage, &failed(half(), second(0, twice()))), RunResult::Leftover);
+
+    let refuses = baseline(&[Observation { second: second(1, whole()), ..leaving(0, "C_Sign", whole()) }]);
+    assert_eq!(result(&refuses, Error, &failed(whole(), second(1, whole()))), RunResult::Error);
+    assert_eq!(result(&refuses, Error, &failed(half(), second(1, half()))), RunResult::Stuck);
+
+    // It can't delete its new key while the HSM is gone.
+    let adds = baseline(&[Observation { second: second(0, twice()), ..leaving(0, "C_Sign", whole()) }]);
+    assert_eq!(result(&adds, Error, &failed(half(), second(0, twice()))), RunResult::Leftover);
+    assert_eq!(result(&adds, Outage, &failed(half(), second(0, twice()))), RunResult::Error);
+}
+
+#[test]
+fn an_error_is_a_finding_only_if_success_is_expected_and_possible() {
+    let (usual, failed) = (baseline(&[run(0, "C_Sign")]), run(1, "!C_Sign=DEVICE_ERROR"));
+    let is_finding =
+        |failure, expect| judge(&usual, &plan("C_Sign", failure), &failed, expect).cause.is_some();
+    assert_eq!(
+        [
+            is_finding(Error, Expect::Clean),
+            is_finding(Error, Expect::Success),
+            is_finding(Outage, Expect::Success)
+        ],
+        [false, true, false]
+    );
+}
+
+#[test]
+fn a_session_that_nobody_closes_is_a_leak() {
+    let usual = "C_OpenSession C_Sign C_CloseSession";
+    let again = "C_OpenSession,session_number:2 C_Sign,session_number:2 C_CloseSession,session_number:2";
+    assert_eq!(
+        of_calls(usual, Error, 0, &format!("C_OpenSession !C_Sign=DEVICE_ERROR {again}")),
+        RunResult::Leak
+    );
+    assert_eq!(
+        of_calls(usual, Error, 0, &format!("C_OpenSession !C_Sign=SESSION_HANDLE_INVALID {again}")),
+        RunResult::Survived
+    );
+}

@@ -1,0 +1,6 @@
+//! Plans, judgements and findings, for runs that are written down.
+
+mod common;
+mod findings;
+mod judge;
+mod planner;

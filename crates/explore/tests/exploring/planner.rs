@@ -1,0 +1,96 @@
+//! Which plans a recording gets.
+
+use strongroom_explore::{FailureKind, Planner, Plans, Recording, Selection};
+
+use crate::common::recording;
+
+const SIGN: &str = "C_SignInit,key:tls,mechanism:CKM_ECDSA C_Sign,key:tls,mechanism:CKM_ECDSA ";
+
+fn plans(selection: &Selection, baselines: &[&str]) -> Plans {
+    let mut planner = Planner::new(selection);
+    planner.add(&baselines.iter().map(|calls| recording(calls)).collect::<Vec<_>>(), None, 2);
+    planner.finish()
+}
+
+fn only(failure: FailureKind) -> Selection {
+    Selection { failures: vec![failure], ..Selection::default() }
+}
+
+fn calls(plans: &Plans) -> Vec<&str> {
+    plans.required.iter().map(|plan| plan.call.as_str()).collect()
+}
+
+#[test]
+fn one_call_stands_for_its_group_and_each_function_has_its_turn_first() {
+    let program = format!("C_Login C_FindObjects {} C_CloseSession", SIGN.repeat(50));
+    let expected = [
+        "C_Sign #1",
+        "C_FindObjects #1",
+        "C_Login #1",
+        "C_SignInit #1",
+        "C_CloseSession #1",
+        "C_SignInit #2",
+    ];
+    assert_eq!(calls(&plans(&only(FailureKind::Error), &[&program])), expected);
+    let thorough = Selection { thorough: true, calls: vec!["c_sign".to_owned()], ..only(FailureKind::Error) };
+    assert_eq!(plans(&thorough, &[&program]).required.len(), 50);
+}
+
+#[test]
+fn every_plan_is_valid_and_the_rounds_are_in_order() {
+    let program = format!(
+        "C_Initialize C_OpenSession C_Login C_GenerateKey,mechanism:CKM_AES_KEY_GEN {SIGN} C_DestroyObject,key:a\"\\"
+    );
+    let all = Selection { failures: FailureKind::ALL.to_vec(), ..Selection::default() };
+    let plans = plans(&all, &[&program, &format!("C_GetInfo {program}")]).required;
+    for plan in &plans {
+        assert_eq!(strongroom_faults::Plan::parse(plan.text.as_bytes()).err(), None, "{}", plan.text);
+    }
+    assert!(plans.is_sorted_by_key(|plan| plan.failure.round()));
+    assert!(FailureKind::ALL.iter().all(|failure| plans.iter().any(|plan| plan.failure == *failure)));
+}
+
+#[test]
+fn codes_are_tried_on_three_calls_first() {
+    let plans = plans(&Selection::default(), &[&format!("C_OpenSession C_Login C_FindObjects {SIGN}")]);
+    let mut probed: Vec<_> =
+        plans.required.iter().filter(|plan| plan.code.is_some()).map(|plan| &plan.function).collect();
+    probed.dedup();
+    assert_eq!(probed, ["C_Sign", "C_FindObjects", "C_OpenSession"]);
+    assert!(
+        !plans.optional.is_empty() && plans.optional.iter().all(|plan| plan.failure == FailureKind::Code)
+    );
+}
+
+#[test]
+fn calls_that_change_their_order_are_named_by_more_conditions() {
+    let (rsa, ec) = ("C_Sign,key:a,mechanism:CKM_RSA_PKCS", "C_Sign,key:b,mechanism:CKM_ECDSA");
+    let text =
+        |baselines: &[&str]| plans(&only(FailureKind::Error), baselines).required.pop().expect("a plan").text;
+    let (one, other) = (format!("{rsa} {ec}"), format!("{ec} {rsa}"));
+    assert!(text(&[&one, &one]).contains("\"C_Sign\"\nnth = 2\n"));
+    assert!(text(&[&one, &other]).contains("\"C_Sign\"\nmechanism = \"CKM_ECDSA\"\nkey = \"b\"\nnth = 1\n"));
+    let threads = format!("{rsa} {ec},thread:8,session_number:2");
+    assert!(text(&[&threads, &threads]).contains("process = 1\nsession = 2\n"));
+}
+
+#[test]
+fn only_tests_with_a_new_kind_of_call_are_chosen() {
+    let call = |function: &str, process: u32| {
+        let members = r#""time":"2026-01-01T00:00:00.0Z","duration_us":1,"thread":1,"result":"CKR_OK","nth":1,"plan":"explore-1""#;
+        format!(r#"{{{members},"function":"{function}","process":{process}}}"#)
+    };
+    let test = |name: &str| format!(r#"{{"test":"{name}"}}"#);
+    let lines = [
+        test("a"),
+        call("C_Sign", 1),
+        test("b"),
+        call("C_Sign", 2),
+        test("c"),
+        test("d"),
+        call("C_Login", 3),
+        "{\"ti".to_owned(),
+    ];
+    let recording = Recording::of_run(lines.join("\n").as_bytes());
+    assert_eq!(Planner::new(&Selection::default()).tests(&recording), ["a", "d"]);
+}

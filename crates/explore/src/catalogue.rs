@@ -119,7 +119,7 @@ impl FailureKind {
     const fn row(self) -> (&'static str, u8, &'static str) {
         match self {
             Self::Error => ("error", 1, "this one call returns CKR_DEVICE_ERROR"),
-            Self::Outage => ("outage", 1, "the HSM is gone: this call and all later ones fail"),
+            Self::Outage => ("outage", 1, "the HSM is gone, so this call and all later ones fail"),
             Self::LostReply => ("lost-reply", 1, "the HSM does the work, but its reply is lost"),
             Self::Logout => ("logout", 1, "the login ends before this call"),
             Self::Removed => {

@@ -28,11 +28,7 @@ pub(crate) fn of(plan: &Plan, run: &Observation, verdict: &Verdict) -> Detail {
     let shown = calls.iter().enumerate().filter(|(at, _)| is_shown(*at)).map(|(_, call)| ShownCall {
         line: call.line,
         function: call.function.clone(),
-        subject: [call.mechanism.clone(), call.key.as_ref().map(|key| format!("\"{key}\""))]
-            .into_iter()
-            .flatten()
-            .collect::<Vec<_>>()
-            .join(" "),
+        subject: call.subject(),
         result: call.result.clone(),
         is_fault: call.is_fault_of(plan, run.fault_line),
     });

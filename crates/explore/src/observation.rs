@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use serde::{Deserialize, Serialize};
 
 use crate::Recording;
+use crate::baseline::data;
 
 /// The signals by which a program dies of its own mistake (signal(7)). Others come from outside, or from its own time limit.
 const FATAL_SIGNALS: [(i32, &str); 7] = [
@@ -116,8 +118,28 @@ pub struct Object {
 pub struct FileState {
     /// Its length in bytes.
     pub size: u64,
-    /// A hash of its content; `None` if it's too long to read after each run.
-    pub hash: Option<u64>,
+    /// The hashes of its content; `None` if it's too long to read after each run.
+    pub(crate) hashes: Option<Hashes>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Hashes {
+    pub(crate) whole: u64,
+    /// That of the data in a text, or of all of another file.
+    pub(crate) data: u64,
+}
+
+impl FileState {
+    /// Describes a file, with its content unless that's too long.
+    pub fn new(size: u64, content: Option<&[u8]>) -> Self {
+        let hasher = BuildHasherDefault::<DefaultHasher>::new();
+        let hashes = content.map(|content| {
+            let whole = hasher.hash_one(content);
+            let text = str::from_utf8(content).ok().filter(|text| !text.contains('\0'));
+            Hashes { whole, data: text.map_or(whole, |text| hasher.hash_one(data(text).collect::<Vec<_>>())) }
+        });
+        Self { size, hashes }
+    }
 }
 
 impl Ended {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
+use serde_json::Value;
 
 use crate::{Plan, functions};
 
@@ -52,10 +53,21 @@ pub(crate) struct Arguments {
     template: Option<Template>,
 }
 
+/// What matters of a template.
 #[derive(Clone, Debug, Deserialize)]
+#[serde(from = "BTreeMap<String, Value>")]
 struct Template {
-    #[serde(rename = "CKA_CLASS")]
     class: Option<u64>,
+    /// The name of its attribute, if it has only one.
+    only: Option<String>,
+}
+
+impl From<BTreeMap<String, Value>> for Template {
+    fn from(attributes: BTreeMap<String, Value>) -> Self {
+        let class = attributes.get("CKA_CLASS").and_then(Value::as_u64);
+        let has_one = attributes.len() == 1;
+        Self { class, only: attributes.into_keys().next().filter(|_| has_one) }
+    }
 }
 
 #[derive(Deserialize)]
@@ -188,23 +200,28 @@ impl Call {
         self.result == "CKR_OK"
     }
 
-    /// Reports whether the call failed. Programs expect some codes as answers.
+    /// Reports whether the call failed.
     pub(crate) fn has_failed(&self) -> bool {
-        const ANSWERS: [&str; 6] = [
-            "CKR_OK",
-            "CKR_BUFFER_TOO_SMALL",
-            "CKR_USER_ALREADY_LOGGED_IN",
-            "CKR_CRYPTOKI_ALREADY_INITIALIZED",
-            "CKR_ATTRIBUTE_TYPE_INVALID",
-            "CKR_ATTRIBUTE_SENSITIVE",
-        ];
-        !ANSWERS.contains(&self.result.as_str())
+        is_failure(&self.result)
     }
 
     /// Returns the class of the objects that the call looks for or creates.
     pub(crate) fn class(&self) -> Option<u64> {
         // The template of this function has its results.
         self.arguments.template.as_ref().filter(|_| self.function != "C_GetAttributeValue")?.class
+    }
+
+    /// Returns what tells the call from others of its function: its attribute, its mechanism and its key.
+    pub(crate) fn subject(&self) -> String {
+        let attribute = self.arguments.template.as_ref().and_then(|template| template.only.clone());
+        let key = self.key.as_ref().map(|key| format!("\"{key}\""));
+        let uncounted =
+            (self.nth.is_none() && self.function != "C_Finalize").then(|| "(not counted)".to_owned());
+        [attribute, self.mechanism.clone(), key, uncounted]
+            .into_iter()
+            .flatten()
+            .collect::<Vec<_>>()
+            .join(" ")
     }
 
     /// Reports whether the call does cryptography with a key that exists.
@@ -224,4 +241,17 @@ impl Call {
         // Midnight can lie between them.
         (seconds + DAY / 2.0).rem_euclid(DAY) - DAY / 2.0
     }
+}
+
+/// Reports whether a return code tells of a failure. Programs expect some codes as answers.
+pub(crate) fn is_failure(code: &str) -> bool {
+    const ANSWERS: [&str; 6] = [
+        "CKR_OK",
+        "CKR_BUFFER_TOO_SMALL",
+        "CKR_USER_ALREADY_LOGGED_IN",
+        "CKR_CRYPTOKI_ALREADY_INITIALIZED",
+        "CKR_ATTRIBUTE_TYPE_INVALID",
+        "CKR_ATTRIBUTE_SENSITIVE",
+    ];
+    !ANSWERS.contains(&code)
 }

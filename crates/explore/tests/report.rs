@@ -59,6 +59,10 @@ F5  LEFTOVER  it left contract.sig
               C_Sign #1: outage (id 5eed0061)
               known: the caller removes the file
 
+error       means: this one call returns CKR_DEVICE_ERROR
+outage      means: the HSM is gone, so this call and all later ones fail
+lost-reply  means: the HSM does the work, but its reply is lost
+logout      means: the login ends before this call
 hint        A session stays open after C_CloseSession #1: error.
 note        The command creates its own keys. Create them in --setup.
 coverage    9 functions, 3 mechanisms: CKM_ECDSA, CKM_EC_KEY_PAIR_GEN, CKM_SHA256

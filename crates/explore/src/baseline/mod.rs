@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use crate::report::Printed;
 use crate::{Observation, detail, digest};
-pub(crate) use output::{ExpectedOutput, Strictness};
+pub(crate) use output::{ExpectedOutput, Strictness, data};
 pub(crate) use state::ExpectedState;
 
 /// The runs of one command without faults.

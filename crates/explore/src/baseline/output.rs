@@ -2,37 +2,37 @@
 //!
 //! Only lines that are missing or changed count. A correct program adds lines when it tries again, and threads print in any order.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::LazyLock;
 
 use regex::Regex;
 
 use super::{Difference, keep_common, tally};
 use crate::Ended;
+use crate::report::count;
 
 /// The longest line in a report, in characters.
 const SHOWN: usize = 60;
-/// The most missing lines that are looked for inside other lines.
-const SEARCHED: usize = 20;
+const MISSING: &str = "lines are missing";
 
 /// Durations and times of day. They can agree in two runs by chance, and a fault changes them.
 static TIMES: LazyLock<Regex> = LazyLock::new(|| {
     pattern(r"\d+([.,:]\d+)+\s*(ns|us|µs|ms|s)?\b|\d+\s*(ns|us|µs|ms|s|sec|secs|seconds?|min)\b")
 });
-/// Short numbers, such as counts of attempts and handles.
-static COUNTS: LazyLock<Regex> = LazyLock::new(|| pattern(r"\b(0x[0-9a-fA-F]{1,16}|\d{1,20})\b"));
+/// Long words, which are keys, signatures or ids if they have a digit.
+static LONG_WORDS: LazyLock<Regex> = LazyLock::new(|| pattern(r"[0-9A-Za-z+/=:]{16,}"));
 /// Words that can be random: those with a digit, hexadecimal, and Base64.
 static RANDOM: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"[\w+/=-]*\d[\w+/=-]*|[\w+/=-]{20,}|\b[a-fA-F]{2,}\b"));
 /// Several of them in a row, whose number can vary.
 static SERIES: LazyLock<Regex> = LazyLock::new(|| pattern(r"#([\s:,.]*#)+"));
 
-/// How exactly a run must repeat the baseline's lines.
+/// How exactly a run must repeat the baseline's texts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Strictness {
     /// Only times can differ.
     Exact,
-    /// Short numbers can differ, too, and a line can be longer. A program that has tried again may say so in this way.
+    /// A line can say something else, as long as its data stays. A program that has tried again may tell so.
     Tolerant,
 }
 
@@ -84,35 +84,50 @@ impl ExpectedOutput {
         )
     }
 
-    /// Returns the first line that a run lacks.
+    /// Returns how a run's lines differ, if it lacks one.
     pub(crate) fn compare(&self, ended: &Ended, strictness: Strictness) -> Option<Difference> {
         let printed: Vec<&str> = lines(ended).collect();
         if printed.is_empty() && !self.can_be_empty {
-            return Some(Difference::new("it printed nothing".to_owned(), "lines are missing"));
+            return Some(Difference::new("it printed nothing".to_owned(), MISSING));
         }
         if self.is_cut || ended.is_cut {
             return None;
         }
-        let exact = |line: &str| match strictness {
-            Strictness::Exact => without_times(line),
-            Strictness::Tolerant => COUNTS.replace_all(&without_times(line), "#").into_owned(),
-        };
+        let is_shorter = printed.len() < self.first.len();
         let same = self.expected(&self.same, without_times);
-        let lacked = lacked_line(&same, &printed, exact, strictness).map(|line| (line, false));
-        let (line, is_uncertain) = lacked.or_else(|| {
+        let (line, is_uncertain) = if strictness == Strictness::Tolerant && !is_shorter {
+            let words: HashSet<&str> = data(&ended.stdout).collect();
+            (same.into_iter().find(|line| data(line).any(|word| !words.contains(word)))?, true)
+        } else if let Some(line) = lacked_line(&same, &printed, without_times) {
+            (line, false)
+        } else {
             let mut similar = self.expected(&self.similar, without_random);
             // The number of lines with only random text can vary.
             similar.retain(|line| without_random(line).contains(char::is_alphabetic));
-            lacked_line(&similar, &printed, without_random, strictness).map(|line| (line, true))
-        })?;
-        let cause = if printed.len() < self.first.len() { "lines are missing" } else { "lines differ" };
-        let cut = if line.chars().nth(SHOWN).is_some() { "..." } else { "" };
-        let shown: String = line.trim().chars().take(SHOWN).collect();
-        let text = format!(
-            "the output lacks {} \"{shown}{cut}\"",
-            if is_uncertain { "a line like" } else { "the line" }
-        );
-        Some(Difference::new(text, cause).uncertain_if(is_uncertain || self.varies))
+            (lacked_line(&similar, &printed, without_random)?, true)
+        };
+        Some(self.describe(line, &printed).uncertain_if(is_uncertain || self.varies))
+    }
+
+    /// Says what a run printed in place of a line.
+    fn describe(&self, line: &str, printed: &[&str]) -> Difference {
+        if printed.len() < self.first.len() {
+            let lines = count(printed.len(), "line");
+            return Difference::new(
+                format!("it printed {lines} instead of {}, without {}", self.first.len(), quoted(line)),
+                MISSING,
+            );
+        }
+        let mut usual = tally(self.first.iter().map(|line| without_times(line)));
+        let new = printed.iter().filter(|other| !take(&mut usual, &without_times(other)));
+        let shared = |other: &&&str| {
+            other.trim().chars().zip(line.trim().chars()).take_while(|(one, other)| one == other).count()
+        };
+        let text = match new.max_by_key(shared).filter(|other| shared(other) > 0) {
+            Some(other) => format!("it printed {} instead of {}", quoted(other), quoted(line)),
+            None => format!("it didn't print {}", quoted(line)),
+        };
+        Difference::new(text, "lines differ")
     }
 
     /// Returns the lines of the first baseline that a tally has.
@@ -126,22 +141,23 @@ impl ExpectedOutput {
 }
 
 /// Returns the first expected line that wasn't printed. Lines are equal if they have the same `form`.
-fn lacked_line<'a>(
-    expected: &[&'a str],
-    printed: &[&str],
-    form: impl Fn(&str) -> String,
-    strictness: Strictness,
-) -> Option<&'a str> {
+fn lacked_line<'a>(expected: &[&'a str], printed: &[&str], form: impl Fn(&str) -> String) -> Option<&'a str> {
     let mut others = tally(printed.iter().map(|line| form(line)));
-    let lacked: Vec<&str> = expected.iter().copied().filter(|line| !take(&mut others, &form(line))).collect();
-    if strictness == Strictness::Exact || lacked.len() > SEARCHED {
-        return lacked.first().copied();
-    }
-    others.retain(|_, count| *count > 0);
-    lacked.into_iter().find(|line| {
-        let line = form(line);
-        !others.keys().any(|other| other.contains(line.trim_end_matches('.')))
-    })
+    expected.iter().copied().find(|line| !take(&mut others, &form(line)))
+}
+
+/// Returns the words of a text that are data, such as keys and signatures.
+pub(crate) fn data(text: &str) -> impl Iterator<Item = &str> {
+    LONG_WORDS
+        .find_iter(text)
+        .map(|found| found.as_str())
+        .filter(|word| word.contains(|letter: char| letter.is_ascii_digit()))
+}
+
+fn quoted(line: &str) -> String {
+    let line = line.trim();
+    let cut = if line.chars().nth(SHOWN).is_some() { "..." } else { "" };
+    format!("\"{}{cut}\"", line.chars().take(SHOWN).collect::<String>())
 }
 
 /// Takes one line from a tally. Returns false if it has none left.

@@ -3,8 +3,11 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use super::{Difference, keep_common, tally};
+use super::{Difference, Strictness, keep_common, tally};
 use crate::{FileState, Object, State};
+
+/// A text that is this many bytes shorter has lost a block of a cipher.
+const BLOCK: u64 = 16;
 
 /// The objects and files that all baselines leave.
 #[derive(Clone, Debug)]
@@ -41,7 +44,7 @@ impl ExpectedState {
             let Some(other) = state.files.get(path) else { return false };
             *file = FileState {
                 size: file.size.min(other.size),
-                hash: file.hash.filter(|_| file.hash == other.hash),
+                hashes: file.hashes.filter(|_| file.hashes == other.hashes),
             };
             true
         });
@@ -79,18 +82,23 @@ impl ExpectedState {
                 ),
                 Some(_) => continue,
             };
-            missing.push(Difference::new(text, cause).uncertain_if(expected.hash.is_none()));
+            missing.push(Difference::new(text, cause).uncertain_if(expected.hashes.is_none()));
         }
         missing
     }
 
     /// Returns the files whose content is always the same, but not in this state.
-    pub(crate) fn changed_files(&self, state: &State) -> Vec<Difference> {
+    pub(crate) fn changed_files(&self, state: &State, strictness: Strictness) -> Vec<Difference> {
         let changed = self.files.iter().filter(|(path, expected)| {
             // A longer file may be a log with a line about the error. `missing` has the short ones.
             let sizes = (expected.size / 2).max(1)..=expected.size;
-            let file = state.files.get(*path).filter(|file| sizes.contains(&file.size));
-            expected.hash.is_some() && file.is_some_and(|file| file != *expected)
+            let Some(file) = state.files.get(*path).filter(|file| sizes.contains(&file.size)) else {
+                return false;
+            };
+            file.hashes.zip(expected.hashes).is_some_and(|(has, usual)| match strictness {
+                Strictness::Exact => has.whole != usual.whole,
+                Strictness::Tolerant => has.data != usual.data || file.size + BLOCK <= expected.size,
+            })
         });
         let differs =
             |path| Difference::new(format!("{path} has other content"), "a file differs").uncertain_if(true);

@@ -140,7 +140,7 @@ impl Case<'_> {
             extra.map(|extra| Difference { text: format!("it left {} too many", extra.text), ..extra }),
         );
         differences.extend(failed_check(self.run.check.as_ref()));
-        differences.extend(expected.changed_files(state));
+        differences.extend(expected.changed_files(state, self.strictness()));
         if let Some(failed) = self.run.failed_tests.filter(|failed| *failed > self.baseline.failed_tests) {
             differences.push(Difference::new(format!("{failed} of its tests failed"), "tests fail"));
         }
@@ -152,9 +152,13 @@ impl Case<'_> {
         if !self.run.ended.is_success() || self.plan.failure == FailureKind::LostReply {
             return None;
         }
-        let strictness = if self.has_done_all_work() { Strictness::Tolerant } else { Strictness::Exact };
-        let difference = self.baseline.output.compare(&self.run.ended, strictness)?;
+        let difference = self.baseline.output.compare(&self.run.ended, self.strictness())?;
         Verdict::finding(RunResult::Output, "exit code 0, but ", vec![difference])
+    }
+
+    /// If the HSM has given the command all that it usually gets, a changed text probably tells about another attempt.
+    fn strictness(&self) -> Strictness {
+        if self.has_done_all_work() { Strictness::Tolerant } else { Strictness::Exact }
     }
 
     fn stuck(&self) -> Option<Verdict> {

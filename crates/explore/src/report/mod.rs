@@ -170,7 +170,7 @@ pub struct ShownCall {
     pub line: usize,
     /// Its function.
     pub function: String,
-    /// Its mechanism and the label of its key, as far as it has them.
+    /// Its attribute, its mechanism and the label of its key, as far as it has them.
     pub subject: String,
     /// Its return code.
     pub result: String,

@@ -1,5 +1,6 @@
 //! The report for a terminal.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use strongroom_text::visible;
@@ -61,6 +62,10 @@ fn finding_block(report: &Report, finding: &Finding) -> Vec<String> {
 fn remarks(report: &Report) -> Vec<String> {
     let mut lines = Vec::new();
     let mut add = |label: &str, text: &str| lines.push(format!("{label:<11} {text}"));
+    let examples = report.findings.iter().filter_map(|finding| report.runs.get(*finding.runs.first()?));
+    for failure in examples.map(|run| run.plan.failure).collect::<BTreeSet<_>>() {
+        add(failure.name(), &format!("means: {}", failure.meaning()));
+    }
     report.hints.iter().take(LONGEST_LIST).for_each(|hint| add("hint", hint));
     if report.hints.len() > LONGEST_LIST {
         add("", &format!("The report has {}.", count(report.hints.len() - LONGEST_LIST, "more hint")));

@@ -38,10 +38,10 @@ pub(crate) fn ended(code: i32, stdout: &str) -> Ended {
     Ended { exit: Exit::Code(code), seconds: 0.1, stdout, stderr, is_cut: false, survivors: Vec::new() }
 }
 
-/// Makes a state from the labels of private keys, and from files with their sizes and hashes.
+/// Makes a state from the labels of private keys, and from files with their sizes and contents.
 pub(crate) fn state(keys: &[&str], files: &[(&str, u64, u64)]) -> State {
-    let file = |(path, size, hash): &(&str, u64, u64)| {
-        ((*path).to_owned(), FileState { size: *size, hash: Some(*hash) })
+    let file = |(path, size, content): &(&str, u64, u64)| {
+        ((*path).to_owned(), FileState::new(*size, Some(&content.to_le_bytes())))
     };
     let key = |label: &&str| Object { class: "private key", label: (*label).to_owned() };
     State { objects: keys.iter().map(key).collect(), files: files.iter().map(file).collect() }

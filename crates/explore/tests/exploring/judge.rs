@@ -1,7 +1,9 @@
 //! Each rule, with a program that breaks it and a similar one that is correct.
 
 use strongroom_explore::FailureKind::{Error, Logout, LostReply, Outage, Removed};
-use strongroom_explore::{Baseline, Exit, Expect, FailureKind, Limit, Observation, RunResult, State, judge};
+use strongroom_explore::{
+    Baseline, Exit, Expect, FailureKind, FileState, Limit, Observation, RunResult, State, judge,
+};
 
 use crate::common::{ended, plan, run, second, state};
 
@@ -90,6 +92,8 @@ fn only_missing_lines_of_the_output_count() {
         (listing, repeated, "a\n2 keys\n", RunResult::Output),
         (["done, 0 retries\n"; 2], repeated, "done, 1 retries\n", RunResult::Survived),
         (["signing...\n"; 2], repeated, "signing again\n", RunResult::Survived),
+        (["at the first attempt\n"; 2], repeated, "after one retry\n", RunResult::Survived),
+        (["MAC 0123456789abcdef0123\n"; 2], repeated, "MAC 99999999999999990123\n", RunResult::Output),
         (random, failed, "new key deadbeef\nin 3.01 s\n", RunResult::Survived),
         (random, failed, "new key\nin 0.25 s\n", RunResult::Output),
         (["one", "other"], failed, "third", RunResult::Survived),
@@ -119,6 +123,18 @@ fn random_labels_logs_and_signatures_may_differ() {
             "{keys:?} {files:?}"
         );
     }
+}
+
+#[test]
+fn a_text_may_tell_of_another_attempt_but_keeps_its_data() {
+    let writing = |calls, text: &str| {
+        let file = FileState::new(text.len() as u64, Some(text.as_bytes()));
+        leaving(0, calls, State { objects: Vec::new(), files: [("result.json".to_owned(), file)].into() })
+    };
+    let usual = baseline(&[writing("C_Sign", "retries 0, MAC 0123456789abcdef0")]);
+    let after_retry = |text| result(&usual, Error, &writing("!C_Sign=DEVICE_ERROR C_Sign", text));
+    assert_eq!(after_retry("retries 1, MAC 0123456789abcdef0"), RunResult::Survived);
+    assert_eq!(after_retry("retries 1, MAC 0123456789abcdef9"), RunResult::Silent);
 }
 
 #[test]

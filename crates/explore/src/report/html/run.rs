@@ -3,6 +3,7 @@
 use super::markup::{Text, chip, code, copyable, each, list, meaning, sentence, subject, tone};
 use super::output::{comparison, printed};
 use crate::RunResult;
+use crate::recording::is_failure;
 use crate::report::standing::{Judged, Standing};
 use crate::report::words::fault_clause;
 use crate::report::{Report, Run, ShownCall, count, duration};
@@ -124,7 +125,7 @@ fn calls(calls: &[ShownCall]) -> String {
             "{gap}<tr{class}><td>{}</td><td>{}{mark}{subject}</td><td{}>{}</td></tr>",
             call.line,
             Text(&call.function),
-            if call.result == "CKR_OK" { "" } else { " class=\"failed\"" },
+            if is_failure(&call.result) { " class=\"failed\"" } else { "" },
             Text(&call.result),
         )
     });

@@ -21,6 +21,7 @@ use crate::files::quoted;
 const MAX_RECORDING: u64 = 128 << 20;
 /// How much of its last output a message about a program has, in characters.
 const QUOTED: usize = 400;
+const SERVER: &str = "If it's a server, write a script that starts it, uses it and stops it";
 /// What programs print when they can't ask a person.
 const WANTS_TERMINAL: [&str; 7] =
     ["tty", "terminal", "eoferror", "getpass", "ioctl", "no console", "standard input"];
@@ -210,11 +211,11 @@ fn failed(context: &Context, name: &str, ended: &Ended) -> String {
         Exit::Stopped(Limit::Time)
             if context.arguments.timeout.is_some_and(|limit| ended.seconds > limit.as_secs_f64()) =>
         {
-            format!("{name} didn't end within {time} without a fault: give a larger --timeout")
+            format!("{name} didn't end within {time} without a fault: give a larger --timeout. {SERVER}")
         }
         Exit::Stopped(Limit::Time) => format!(
             "{name} didn't end within {time}, so too few runs fit into the budget of {}: a hundred would take more than {}. \
-             Choose a shorter command or a larger --budget. If it's a server, write a script that starts it, uses it and stops it",
+             Choose a shorter command or a larger --budget. {SERVER}",
             duration(context.budget.as_secs_f64()),
             duration(ended.seconds * 100.0),
         ),

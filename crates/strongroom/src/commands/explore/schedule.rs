@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::thread;
 
 use parking_lot::{Mutex, RwLock};
-use strongroom_explore::{Judged, Plan, Verdict};
+use strongroom_explore::{Judged, Plan, RunResult, Verdict};
 
 use super::Context;
 use super::job::Job;
@@ -178,6 +178,9 @@ impl<'a> Schedule<'a> {
             self.context
                 .progress
                 .say("found", &format!("{result}: {} ({})", verdict.reason, self.plans[place].name));
+        }
+        if verdict.result == RunResult::Hang && self.context.arguments.timeout.is_none() {
+            self.context.note("The expected time doesn't include runs that hang. A shorter --timeout makes them end sooner.");
         }
         if earlier.is_none_or(|first| place < first) {
             examples.insert(cause.clone(), (place, observed));

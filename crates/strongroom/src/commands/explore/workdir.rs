@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::fs;
-use std::hash::{DefaultHasher, Hasher};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::symlink;
@@ -181,12 +180,10 @@ impl Workdir {
         let (mut changed, has_deleted) = self.compare();
         changed.retain(|path, _| !path.iter().any(|name| CACHES.iter().any(|cache| name == *cache)));
         let files = changed.iter().filter(|(_, stamp)| stamp.kind == Kind::File).map(|(path, stamp)| {
-            let hash = content(&self.path.join(path)).map(|content| {
-                let mut hasher = DefaultHasher::new();
-                hasher.write(&content);
-                hasher.finish()
-            });
-            (path.to_string_lossy().into_owned(), FileState { size: stamp.size, hash })
+            (
+                path.to_string_lossy().into_owned(),
+                FileState::new(stamp.size, content(&self.path.join(path)).as_deref()),
+            )
         });
         (files.collect(), has_deleted || !changed.is_empty())
     }

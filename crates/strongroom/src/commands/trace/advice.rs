@@ -1,5 +1,7 @@
 //! What an application should do differently, by the calls that it makes.
 
+use strongroom_explore::report::count;
+
 use super::summary::{Refused, Summary};
 
 /// From how many calls on a habit shows.
@@ -21,6 +23,7 @@ pub(super) struct Advice {
 /// Returns the advice for a recording.
 pub(super) fn advice(summary: &Summary) -> Vec<Advice> {
     let operations = summary.operations();
+    let for_what = count(usize::try_from(operations).unwrap_or(usize::MAX), "operation");
     let per_operation = |function: &str| {
         let count = summary.successes(function);
         (count >= FEW && operations > 0 && count * 2 >= operations).then_some(count)
@@ -32,21 +35,21 @@ pub(super) fn advice(summary: &Summary) -> Vec<Advice> {
     if let Some(logins) = per_operation("C_Login") {
         add(
             "login-per-operation",
-            format!("It logs in {logins} times for {operations} operations."),
+            format!("It logs in {logins} times for {for_what}."),
             "Log in once, and keep a session open. HSMs check passwords slowly on purpose, and lock a user after wrong ones.",
         );
     }
     if let Some(searches) = per_operation("C_FindObjectsInit") {
         add(
             "search-per-operation",
-            format!("It searches for objects {searches} times for {operations} operations."),
+            format!("It searches for objects {searches} times for {for_what}."),
             "Search once, and keep the handle of the key.",
         );
     }
     if let Some(sessions) = per_operation("C_OpenSession") {
         add(
             "session-per-operation",
-            format!("It opens {sessions} sessions for {operations} operations."),
+            format!("It opens {sessions} sessions for {for_what}."),
             "Keep a session for each thread.",
         );
     }

@@ -89,10 +89,18 @@ pub(super) fn advice_for(recording: &[u8]) -> Vec<String> {
         // A killed process leaves half a line.
         let _ = summary.add(number, line);
     }
-    advice::advice(&summary)
-        .into_iter()
-        .map(|advice| format!("{} {}", advice.finding, advice.instead))
-        .collect()
+    let sentences = |advice: advice::Advice| {
+        let place = if advice.code == "refused-by-cloudhsm" {
+            " The lines are those of baseline/calls.jsonl."
+        } else {
+            ""
+        };
+        format!("{}{place} {}", advice.finding, advice.instead)
+    };
+    // A command that does one thing has no habits.
+    let is_apt =
+        |advice: &advice::Advice| summary.operations() > 1 || !advice.code.ends_with("per-operation");
+    advice::advice(&summary).into_iter().filter(is_apt).map(sentences).collect()
 }
 
 fn read(path: &Path) -> Result<Summary, Failure> {

@@ -43,6 +43,8 @@ struct Group {
     function: String,
     mechanism: Option<String>,
     class: Option<u64>,
+    /// The attributes that it reads.
+    attributes: Vec<String>,
     result: String,
     /// The function before it in its session.
     before: Option<String>,
@@ -219,6 +221,7 @@ fn groups(recording: &Recording) -> impl Iterator<Item = (usize, &Call, Group)> 
             function: call.function.clone(),
             mechanism: call.mechanism.clone(),
             class: call.class(),
+            attributes: call.read_attributes().to_vec(),
             result: call.result.clone(),
             before: before.cloned(),
         };

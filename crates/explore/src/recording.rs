@@ -58,15 +58,16 @@ pub(crate) struct Arguments {
 #[serde(from = "BTreeMap<String, Value>")]
 struct Template {
     class: Option<u64>,
-    /// The name of its attribute, if it has only one.
-    only: Option<String>,
+    /// The names of its attributes.
+    names: Vec<String>,
 }
 
 impl From<BTreeMap<String, Value>> for Template {
     fn from(attributes: BTreeMap<String, Value>) -> Self {
-        let class = attributes.get("CKA_CLASS").and_then(Value::as_u64);
-        let has_one = attributes.len() == 1;
-        Self { class, only: attributes.into_keys().next().filter(|_| has_one) }
+        Self {
+            class: attributes.get("CKA_CLASS").and_then(Value::as_u64),
+            names: attributes.into_keys().collect(),
+        }
     }
 }
 
@@ -211,9 +212,15 @@ impl Call {
         self.arguments.template.as_ref().filter(|_| self.function != "C_GetAttributeValue")?.class
     }
 
-    /// Returns what tells the call from others of its function: its attribute, its mechanism and its key.
+    /// Returns the names of the attributes that the call reads.
+    pub(crate) fn read_attributes(&self) -> &[String] {
+        let template = self.arguments.template.as_ref().filter(|_| self.function == "C_GetAttributeValue");
+        template.map_or(&[], |template| &template.names)
+    }
+
+    /// Returns what tells the call from others of its function: its attributes, its mechanism and its key.
     pub(crate) fn subject(&self) -> String {
-        let attribute = self.arguments.template.as_ref().and_then(|template| template.only.clone());
+        let attribute = Some(self.read_attributes().join(" ")).filter(|names| !names.is_empty());
         let key = self.key.as_ref().map(|key| format!("\"{key}\""));
         let uncounted =
             (self.nth.is_none() && self.function != "C_Finalize").then(|| "(not counted)".to_owned());

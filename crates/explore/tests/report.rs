@@ -66,7 +66,7 @@ logout      means: the login ends before this call
 hint        A session stays open after C_CloseSession #1: error.
 note        The command creates its own keys. Create them in --setup.
 coverage    9 functions, 3 mechanisms: CKM_ECDSA, CKM_EC_KEY_PAIR_GEN, CKM_SHA256
-never tried CKM_SHA256
+not tried   CKM_SHA256
 advice      The command searches for the same key 3 times. Keep its handle.
 
 55 of 55 runs in 48 s: 5 with findings, 1 unconfirmed, 1 with known findings, 21 clean errors, 25 survived, 1 left sessions open, 1 not reached

@@ -84,29 +84,34 @@ impl ExpectedOutput {
         )
     }
 
-    /// Returns how a run's lines differ, if it lacks one.
-    pub(crate) fn compare(&self, ended: &Ended, strictness: Strictness) -> Option<Difference> {
+    /// Returns how a run's lines differ, if it lacks any.
+    pub(crate) fn compare(&self, ended: &Ended, strictness: Strictness) -> Vec<Difference> {
         let printed: Vec<&str> = lines(ended).collect();
         if printed.is_empty() && !self.can_be_empty {
-            return Some(Difference::new("it printed nothing".to_owned(), MISSING));
+            return vec![Difference::new("it printed nothing".to_owned(), MISSING)];
         }
         if self.is_cut || ended.is_cut {
-            return None;
+            return Vec::new();
         }
-        let is_shorter = printed.len() < self.first.len();
-        let same = self.expected(&self.same, without_times);
-        let (line, is_uncertain) = if strictness == Strictness::Tolerant && !is_shorter {
+        let is_tolerant = strictness == Strictness::Tolerant && printed.len() >= self.first.len();
+        let mut lacked = self.expected(&self.same, without_times);
+        if is_tolerant {
             let words: HashSet<&str> = data(&ended.stdout).collect();
-            (same.into_iter().find(|line| data(line).any(|word| !words.contains(word)))?, true)
-        } else if let Some(line) = lacked_line(&same, &printed, without_times) {
-            (line, false)
+            lacked.retain(|line| data(line).any(|word| !words.contains(word)));
         } else {
-            let mut similar = self.expected(&self.similar, without_random);
+            keep_lacked(&mut lacked, &printed, without_times);
+        }
+        let is_uncertain = is_tolerant || lacked.is_empty() || self.varies;
+        if lacked.is_empty() && !is_tolerant {
+            lacked = self.expected(&self.similar, without_random);
             // The number of lines with only random text can vary.
-            similar.retain(|line| without_random(line).contains(char::is_alphabetic));
-            (lacked_line(&similar, &printed, without_random)?, true)
-        };
-        Some(self.describe(line, &printed).uncertain_if(is_uncertain || self.varies))
+            lacked.retain(|line| without_random(line).contains(char::is_alphabetic));
+            keep_lacked(&mut lacked, &printed, without_random);
+        }
+        let Some((first, others)) = lacked.split_first() else { return Vec::new() };
+        let others =
+            others.iter().map(|line| Difference::new(format!("it didn't print {}", quoted(line)), MISSING));
+        [self.describe(first, &printed).uncertain_if(is_uncertain)].into_iter().chain(others).collect()
     }
 
     /// Says what a run printed in place of a line.
@@ -140,10 +145,10 @@ impl ExpectedOutput {
     }
 }
 
-/// Returns the first expected line that wasn't printed. Lines are equal if they have the same `form`.
-fn lacked_line<'a>(expected: &[&'a str], printed: &[&str], form: impl Fn(&str) -> String) -> Option<&'a str> {
+/// Keeps the expected lines that weren't printed. Lines are equal if they have the same `form`.
+fn keep_lacked(expected: &mut Vec<&str>, printed: &[&str], form: impl Fn(&str) -> String) {
     let mut others = tally(printed.iter().map(|line| form(line)));
-    expected.iter().copied().find(|line| !take(&mut others, &form(line)))
+    expected.retain(|line| !take(&mut others, &form(line)));
 }
 
 /// Returns the words of a text that are data, such as keys and signatures.

@@ -50,20 +50,27 @@ impl ExpectedState {
         });
     }
 
-    /// Returns the objects that a state has beyond the baseline's, as a phrase such as `a private key and 2 certificates`.
+    /// Returns the objects that a state has beyond the baseline's, as a phrase such as `a private key "tls" and 2 certificates`.
     pub(crate) fn extra_objects(&self, state: &State) -> Option<Difference> {
-        let extra = classes(state).into_iter().filter_map(|(class, count)| {
+        let present = tally(state.objects.iter());
+        let phrase = |(class, count): (&str, usize)| {
             let most = self.classes.get(class).map_or(0, |range| *range.end());
-            (count > most).then(|| (class, count - most))
-        });
-        let (classes, phrases): (Vec<_>, Vec<_>) = extra
-            .map(|(class, count)| {
-                (class, if count == 1 { format!("a {class}") } else { format!("{count} {class}s") })
-            })
-            .unzip();
-        let cause = format!("too many: {}", classes.join(", "));
-        (!classes.is_empty())
-            .then(|| Difference::new(phrases.join(" and "), cause).uncertain_if(self.varies()))
+            let is_new = |(object, count): &(&&Object, &usize)| {
+                object.class == class && self.objects.get(object).is_none_or(|usual| usual < count)
+            };
+            // Among random labels, nobody knows which one is too many.
+            let new =
+                present.iter().find(is_new).filter(|(object, _)| !self.varies() && !object.label.is_empty());
+            match (count.saturating_sub(most), new) {
+                (0, _) => None,
+                (1, Some((object, _))) => Some(format!("a {class} \"{}\"", object.label)),
+                (1, None) => Some(format!("a {class}")),
+                (more, _) => Some(format!("{more} {class}s")),
+            }
+        };
+        let phrases: Vec<String> = classes(state).into_iter().filter_map(phrase).collect();
+        (!phrases.is_empty())
+            .then(|| Difference::new(phrases.join(" and "), "too many objects").uncertain_if(self.varies()))
     }
 
     /// Returns the objects that a state lacks, and its files that are missing, empty or short.

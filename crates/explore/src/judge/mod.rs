@@ -136,9 +136,10 @@ impl Case<'_> {
         let mut differences = self.results_never_obtained();
         differences.extend(expected.missing(state));
         let extra = expected.extra_objects(state);
-        differences.extend(
-            extra.map(|extra| Difference { text: format!("it left {} too many", extra.text), ..extra }),
-        );
+        differences.extend(extra.map(|extra| Difference {
+            text: format!("it left {}, which a run without a fault doesn't", extra.text),
+            ..extra
+        }));
         differences.extend(failed_check(self.run.check.as_ref()));
         differences.extend(expected.changed_files(state, self.strictness()));
         if let Some(failed) = self.run.failed_tests.filter(|failed| *failed > self.baseline.failed_tests) {
@@ -152,8 +153,8 @@ impl Case<'_> {
         if !self.run.ended.is_success() || self.plan.failure == FailureKind::LostReply {
             return None;
         }
-        let difference = self.baseline.output.compare(&self.run.ended, self.strictness())?;
-        Verdict::finding(RunResult::Output, "exit code 0, but ", vec![difference])
+        let differences = self.baseline.output.compare(&self.run.ended, self.strictness());
+        Verdict::finding(RunResult::Output, "exit code 0, but ", differences)
     }
 
     /// If the HSM has given the command all that it usually gets, a changed text probably tells about another attempt.

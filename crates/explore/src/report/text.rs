@@ -81,7 +81,7 @@ fn remarks(report: &Report) -> Vec<String> {
     }
     let untried = names(functions.iter().chain(mechanisms).filter(|used| used.is_untried()));
     if !untried.is_empty() {
-        add("never tried", &untried);
+        add("not tried", &untried);
     }
     report.advice.iter().for_each(|advice| add("advice", advice));
     lines

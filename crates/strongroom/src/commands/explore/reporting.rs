@@ -15,6 +15,9 @@ use crate::failure::{ErrorCode, Failure};
 use crate::files::quoted;
 use crate::output::{Output, table, visible};
 
+/// The most differences that a replay prints.
+const SHOWN_DIFFERENCES: usize = 20;
+
 /// Makes the report, and saves it with the files of its findings.
 pub(super) fn report(context: &Context, prepared: &Prepared, results: Results) -> Result<Report, Failure> {
     let Results { runs: judged, examples, .. } = results;
@@ -143,6 +146,12 @@ pub(super) fn replay(
         ("Plan", Some(plan.text.clone())),
         ("Standard output", Some(ended.stdout.clone())),
         ("Standard error", Some(ended.stderr.clone())),
+        (
+            "Further differences",
+            Some(
+                verdict.differences.iter().take(SHOWN_DIFFERENCES).map(|line| format!("{line}\n")).collect(),
+            ),
+        ),
         ("--check", check.map(|check| format!("{}{}", check.stdout, check.stderr))),
         (
             "The next run, without a fault",

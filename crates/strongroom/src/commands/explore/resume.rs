@@ -36,6 +36,10 @@ pub(super) fn begin(
     if kept.is_empty() {
         return Ok(started);
     }
+    let (runs, out_path) = (count(kept.len(), "run"), out.path.display());
+    context.note(&format!(
+        "This continues an unfinished exploration with {runs}. To begin again, delete {out_path}."
+    ));
     // People often interrupt at the first finding, and correct their program. So one run of each finding must still show it.
     let mut examples = HashMap::new();
     for (place, judged) in &kept {
@@ -51,11 +55,6 @@ pub(super) fn begin(
     {
         context.note("A finding of the unfinished exploration is gone, so all plans run again.");
     } else {
-        context.note(&format!(
-            "This continues an unfinished exploration with {}. To begin again, delete {}.",
-            count(kept.len(), "run"),
-            out.path.display()
-        ));
         // A repetition that a stop has left unconfirmed must not replace its confirmed run.
         runs.extend(kept);
     }

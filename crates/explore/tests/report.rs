@@ -59,10 +59,14 @@ F5  LEFTOVER  it left contract.sig
               C_Sign #1: outage (id 5eed0061)
               known: the caller removes the file
 
+error       means: this one call returns CKR_DEVICE_ERROR
+outage      means: the HSM is gone, so this call and all later ones fail
+lost-reply  means: the HSM does the work, but its reply is lost
+logout      means: the login ends before this call
 hint        A session stays open after C_CloseSession #1: error.
 note        The command creates its own keys. Create them in --setup.
 coverage    9 functions, 3 mechanisms: CKM_ECDSA, CKM_EC_KEY_PAIR_GEN, CKM_SHA256
-never tried CKM_SHA256
+not tried   CKM_SHA256
 advice      The command searches for the same key 3 times. Keep its handle.
 
 55 of 55 runs in 48 s: 5 with findings, 1 unconfirmed, 1 with known findings, 21 clean errors, 25 survived, 1 left sessions open, 1 not reached

@@ -3,8 +3,11 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use super::{Difference, keep_common, tally};
+use super::{Difference, Strictness, keep_common, tally};
 use crate::{FileState, Object, State};
+
+/// A text that is this many bytes shorter has lost a block of a cipher.
+const BLOCK: u64 = 16;
 
 /// The objects and files that all baselines leave.
 #[derive(Clone, Debug)]
@@ -41,26 +44,33 @@ impl ExpectedState {
             let Some(other) = state.files.get(path) else { return false };
             *file = FileState {
                 size: file.size.min(other.size),
-                hash: file.hash.filter(|_| file.hash == other.hash),
+                hashes: file.hashes.filter(|_| file.hashes == other.hashes),
             };
             true
         });
     }
 
-    /// Returns the objects that a state has beyond the baseline's, as a phrase such as `a private key and 2 certificates`.
+    /// Returns the objects that a state has beyond the baseline's, as a phrase such as `a private key "tls" and 2 certificates`.
     pub(crate) fn extra_objects(&self, state: &State) -> Option<Difference> {
-        let extra = classes(state).into_iter().filter_map(|(class, count)| {
+        let present = tally(state.objects.iter());
+        let phrase = |(class, count): (&str, usize)| {
             let most = self.classes.get(class).map_or(0, |range| *range.end());
-            (count > most).then(|| (class, count - most))
-        });
-        let (classes, phrases): (Vec<_>, Vec<_>) = extra
-            .map(|(class, count)| {
-                (class, if count == 1 { format!("a {class}") } else { format!("{count} {class}s") })
-            })
-            .unzip();
-        let cause = format!("too many: {}", classes.join(", "));
-        (!classes.is_empty())
-            .then(|| Difference::new(phrases.join(" and "), cause).uncertain_if(self.varies()))
+            let is_new = |(object, count): &(&&Object, &usize)| {
+                object.class == class && self.objects.get(object).is_none_or(|usual| usual < count)
+            };
+            // Among random labels, nobody knows which one is too many.
+            let new =
+                present.iter().find(is_new).filter(|(object, _)| !self.varies() && !object.label.is_empty());
+            match (count.saturating_sub(most), new) {
+                (0, _) => None,
+                (1, Some((object, _))) => Some(format!("a {class} \"{}\"", object.label)),
+                (1, None) => Some(format!("a {class}")),
+                (more, _) => Some(format!("{more} {class}s")),
+            }
+        };
+        let phrases: Vec<String> = classes(state).into_iter().filter_map(phrase).collect();
+        (!phrases.is_empty())
+            .then(|| Difference::new(phrases.join(" and "), "too many objects").uncertain_if(self.varies()))
     }
 
     /// Returns the objects that a state lacks, and its files that are missing, empty or short.
@@ -79,18 +89,23 @@ impl ExpectedState {
                 ),
                 Some(_) => continue,
             };
-            missing.push(Difference::new(text, cause).uncertain_if(expected.hash.is_none()));
+            missing.push(Difference::new(text, cause).uncertain_if(expected.hashes.is_none()));
         }
         missing
     }
 
     /// Returns the files whose content is always the same, but not in this state.
-    pub(crate) fn changed_files(&self, state: &State) -> Vec<Difference> {
+    pub(crate) fn changed_files(&self, state: &State, strictness: Strictness) -> Vec<Difference> {
         let changed = self.files.iter().filter(|(path, expected)| {
             // A longer file may be a log with a line about the error. `missing` has the short ones.
             let sizes = (expected.size / 2).max(1)..=expected.size;
-            let file = state.files.get(*path).filter(|file| sizes.contains(&file.size));
-            expected.hash.is_some() && file.is_some_and(|file| file != *expected)
+            let Some(file) = state.files.get(*path).filter(|file| sizes.contains(&file.size)) else {
+                return false;
+            };
+            file.hashes.zip(expected.hashes).is_some_and(|(has, usual)| match strictness {
+                Strictness::Exact => has.whole != usual.whole,
+                Strictness::Tolerant => has.data != usual.data || file.size + BLOCK <= expected.size,
+            })
         });
         let differs =
             |path| Difference::new(format!("{path} has other content"), "a file differs").uncertain_if(true);

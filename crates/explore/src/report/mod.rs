@@ -144,7 +144,7 @@ pub struct Run {
 pub struct Detail {
     /// What the command printed.
     pub printed: Printed,
-    /// Clauses that say how the run differs from the baseline: `contract.sig is empty`.
+    /// Clauses that say how else the run differs from the baseline: `contract.sig is empty`.
     pub differences: Vec<String>,
     /// What `--check` printed, if it failed.
     pub check: Option<Printed>,
@@ -170,7 +170,7 @@ pub struct ShownCall {
     pub line: usize,
     /// Its function.
     pub function: String,
-    /// Its mechanism and the label of its key, as far as it has them.
+    /// Its attribute, its mechanism and the label of its key, as far as it has them.
     pub subject: String,
     /// Its return code.
     pub result: String,

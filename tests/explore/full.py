@@ -1,4 +1,4 @@
-"""Tries the whole catalogue on the twelve programs, under load, and prints figures. It takes too long for CI.
+"""Tries the whole catalogue on the twelve programs, under load, and prints figures. It takes 15 minutes on two cores.
 
     STRONGROOM_BIN_DIR=target/release target/python/bin/python3 tests/explore/full.py [PROGRAM...]
 
@@ -101,9 +101,7 @@ def busy_cores():
 def print_table(programs, done):
     """Returns whether 1 and 8 jobs had the same findings."""
     row = "{:15} {:9} {:>9} {:>14} {:>9} {:>8} {:>11} {:>15}".format
-    print(
-        row("program", "mistake", "explored", "runs, mistaken", "findings", "replays", "1 = 8 jobs", "runs, corrected")
-    )
+    print(row("program", "mistake", "time", "runs, mistaken", "findings", "replays", "1 = 8 jobs", "runs, corrected"))
     all_same = True
     for program in programs:
         one, eight, *corrected = (

@@ -1,12 +1,11 @@
 """`explore` finds nothing in the twelve programs when their mistakes are corrected, or in one whose calls vary."""
 
-from sandbox import Case, main
+from sandbox import Case, main, shell
 from twelve import EC_KEY, TWELVE, build, expect_no_finding
 
 ROUND_1 = "error,outage,lost-reply,logout"
 # Failures of later rounds, each for a program that reacts to it. full.py tries all on all.
 MORE = {
-    "api_token": "code",
     "data_key": "no-session-keys",
     "ensure_key": "broken",
     "invoices": "no-key",
@@ -26,6 +25,17 @@ class Corrected(Case):
 
     def test_a_program_whose_calls_vary_gets_a_note_and_no_finding(self):
         expect_a_note_on_varying_calls(self.box, "--calls", "C_Sign*,C_GenerateRandom", "--failures", "error,logout")
+
+    def test_a_program_may_report_its_retries_in_a_file_and_in_other_words(self):
+        script = f"""
+            {build("patient.c")[0]} correct > $TMPDIR/said
+            retries=$(grep -c again $TMPDIR/said || true)
+            echo "{{\\"retries\\": $retries}}" > metrics.json
+            if [ $retries = 0 ]; then echo Signed at the first attempt; else echo Signed after $retries retries; fi
+        """
+        report = self.explore("--setup", EC_KEY, "--calls", "C_Sign", "--failures", "error", *shell(script))
+        expect_no_finding(report)
+        self.assertEqual([run["exit_code"] for run in report["runs"]], [0])
 
 
 def expect_a_note_on_varying_calls(box, *options):

@@ -11,8 +11,9 @@ class Mistaken(Case):
         options += ["--timeout", "4s"] if program.result == "hang" else []
         report = self.explore(*options, *program.arguments("mistaken"), code=0 if program.result == "leak" else 2)
         program.expect_mistake(report)
-        for finding in report["findings"][:1]:
-            replay(self.box, finding, times=1)
+        # The others start slowly. full.py replays every finding.
+        if program.source.endswith(".c") and program.result != "leak":
+            replay(self.box, report["findings"][0], times=1)
 
 
 for one in TWELVE:

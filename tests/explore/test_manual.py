@@ -1,5 +1,6 @@
-"""The program in docs/explore has three findings, and none after its corrections."""
+"""The commands at the beginning of docs/explore.md show three findings, and none after the corrections."""
 
+import re
 import shlex
 import shutil
 import subprocess
@@ -8,22 +9,30 @@ from pathlib import Path
 from sandbox import Case, main, results
 from twelve import expect_no_finding
 
-SAMPLE = Path(__file__).resolve().parents[2] / "docs/explore"
-BUILD = "cc -I/usr/include/p11-kit-1 -o sign sign.c"
-EXPLORE = shlex.split("--setup ./setup --check ./check --failures error,outage,logout -- ./sign contract.txt")
+DOCS = Path(__file__).resolve().parents[2] / "docs"
+SECTION = (DOCS / "explore.md").read_text().split("\n## The first findings\n")[1].split("\n## ")[0]
 
 
 class Manual(Case):
     def type(self, line):
         subprocess.run(line, shell=True, cwd=self.box.work, check=True, timeout=60, stdout=subprocess.DEVNULL)
 
+    def type_explore(self, line, code):
+        return self.explore(*shlex.split(line.removeprefix("strongroom explore ")), code=code, out=False)
+
     def test_the_sample_has_three_findings_until_it_is_corrected(self):
-        shutil.copytree(SAMPLE, self.box.work, dirs_exist_ok=True)
-        self.type(f"{BUILD} -Wall -Wextra -Werror")
-        self.assertEqual(results(self.explore(*EXPLORE, code=2, out=False)), ["silent", "crash", "storm"])
-        self.assertEqual(self.explore("--replay", "F2", code=2, out=False)["result"], "crash")
-        self.type(f"patch sign.c corrections.patch && {BUILD} -Wall -Wextra -Werror")
-        expect_no_finding(self.explore(*EXPLORE, out=False))
+        blocks = re.findall(r"```sh\n(.*?)```", SECTION, re.DOTALL)
+        build, explore, replay, correct, failed = "".join(blocks).splitlines()
+        shutil.copytree(DOCS / "explore", self.box.work, dirs_exist_ok=True)
+        self.type(f"{build} -Wall -Wextra -Werror")
+        report = self.type_explore(explore, code=2)
+        self.assertEqual(results(report), ["silent", "crash", "storm"])
+        for finding in report["findings"]:
+            self.assertIn(f"{finding['name']}  {finding['result'].upper():9} {finding['reason']}\n", SECTION)
+            self.assertIn(f"(id {finding['id']})", SECTION)
+        self.assertEqual(self.type_explore(replay, code=2)["result"], "crash")
+        self.type(f"{correct} -Wall -Wextra -Werror")
+        expect_no_finding(self.type_explore(failed, code=0))
 
 
 if __name__ == "__main__":

@@ -6,17 +6,19 @@ mod life;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Mutex;
 
 use serde::Deserialize;
 use tempfile::TempDir;
 
 use crate::binaries::strongroom;
+use crate::exploration::Trial;
 use crate::process::{Finished, run_any};
 pub use builder::Builder;
 use guard::Guard;
 
 /// Variables that would make the daemon or a client use another home directory or user.
-const FOREIGN: [&str; 8] = [
+pub(crate) const FOREIGN: [&str; 8] = [
     "STRONGROOM_HOME",
     "STRONGROOM_CONFIG",
     "STRONGROOM_ROLE",
@@ -38,6 +40,8 @@ pub struct Cluster {
     officer_password: Option<String>,
     /// The configuration of clients that connect over TLS.
     far: Option<PathBuf>,
+    /// The run of an exploring test.
+    pub(crate) trial: Mutex<Trial>,
 }
 
 /// The output of `strongroom up`.

@@ -27,6 +27,7 @@ impl Cluster {
     /// When the plan has a mistake, with its line and column.
     #[track_caller]
     pub fn load_plan(&self, plan: &str) {
+        self.end_trial();
         let mut load = self.on_nodes(&["fault", "load", "-"]);
         run_with(&mut load, plan.as_bytes(), DEFAULT_TIMEOUT).expect_success();
     }
@@ -42,13 +43,14 @@ impl Cluster {
         parse(&run_with(&mut list, b"", DEFAULT_TIMEOUT).expect_success(), "faults")
     }
 
-    /// Removes the fault plan, and ends all that it caused.
+    /// Removes the fault plan, and ends all that it caused. In an [exploring test](crate::explore), no later call fails.
     ///
     /// # Panics
     ///
     /// When the command fails.
     #[track_caller]
     pub fn clear_plan(&self) {
+        self.end_trial();
         run_with(&mut self.on_nodes(&["fault", "clear"]), b"", DEFAULT_TIMEOUT).expect_success();
     }
 }

@@ -18,6 +18,7 @@
 
 mod binaries;
 mod cluster;
+mod exploration;
 mod fault_plan;
 mod module;
 mod nodes;
@@ -26,6 +27,7 @@ mod wait;
 
 pub use binaries::{bin_dir, node_modules, python, strongroom};
 pub use cluster::{Builder, Cluster};
+pub use exploration::{Exploration, Failure, explore};
 pub use fault_plan::FaultStatus;
 pub use module::Module;
 pub use nodes::NodeStatus;

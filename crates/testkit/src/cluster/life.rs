@@ -2,6 +2,7 @@
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
+use std::sync::Mutex;
 use std::thread;
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use serde_json::Value;
 
 use super::guard::Guard;
 use super::{Builder, Cluster, Up};
+use crate::exploration::announce_test;
 use crate::process::run_with;
 use crate::wait::wait_for_end;
 
@@ -20,6 +22,7 @@ impl Cluster {
     /// Creates a folder, and starts a daemon with a home directory in it.
     #[track_caller]
     pub(super) fn bring_up(builder: Builder) -> Self {
+        announce_test();
         // The name is short because the path of a Unix socket has at most 107 bytes.
         let folder = tempfile::Builder::new().prefix("sr").tempdir().expect("a temporary folder");
         // Clients of other users need access to the sockets.
@@ -33,8 +36,15 @@ impl Cluster {
             fs::write(home.join("config.toml"), config).expect("a new file");
         }
         let guard = Guard::start(folder.path());
-        let mut cluster =
-            Self { _guard: guard, folder, builder, up: Up::default(), officer_password: None, far: None };
+        let mut cluster = Self {
+            _guard: guard,
+            folder,
+            builder,
+            up: Up::default(),
+            officer_password: None,
+            far: None,
+            trial: Mutex::default(),
+        };
         cluster.start_again();
         if cluster.builder.by_tls {
             let far = cluster.folder.path().join("far.toml");

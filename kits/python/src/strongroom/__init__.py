@@ -10,5 +10,6 @@ With pytest, use the fixture ``strongroom`` instead.
 
 from strongroom.cluster import Cluster, FaultStatus, NodeStatus
 from strongroom.command import StrongroomError
+from strongroom.exploration import Failure
 
-__all__ = ["Cluster", "FaultStatus", "NodeStatus", "StrongroomError"]
+__all__ = ["Cluster", "Failure", "FaultStatus", "NodeStatus", "StrongroomError"]

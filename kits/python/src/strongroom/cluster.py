@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -82,6 +82,8 @@ class Cluster:
         self._arguments = arguments(nodes, profile, users, name, client, options)
         self._run: Run | None = None
         self._last_log = ""
+        #: Ends the recording or the fault of an exploring test, before the test changes the plan.
+        self._before_plan_changes: Callable[[], None] = lambda: None
 
     def __repr__(self) -> str:
         return f"<Cluster in {self.home}>" if self.running else "<Cluster that doesn't run>"
@@ -247,6 +249,7 @@ class Cluster:
         one or more ``[[fault]]``. docs/harness.md lists the members. The plan stays until `clear_plan`, or until the cluster ends.
         """
         text = "\n".join([f"seed = {seed}", *map(plan_text, faults)])
+        self._before_plan_changes()
         try:
             self._fault_plan("load", "-", text=text)
         except StrongroomError as error:
@@ -260,7 +263,8 @@ class Cluster:
         return [FaultStatus(**fault) for fault in self._fault_plan("list")["faults"]]
 
     def clear_plan(self) -> None:
-        """Removes the fault plan, and ends all that it caused."""
+        """Removes the fault plan, and ends all that it caused. In an exploring test, no later call fails."""
+        self._before_plan_changes()
         self._fault_plan("clear")
 
     def add_node(self) -> int:
@@ -290,7 +294,7 @@ class Cluster:
     def _data(self) -> dict[str, Any]:
         if self._run is None:
             raise StrongroomError("the cluster doesn't run: use it inside `with Cluster() as cluster`")
-        data: dict[str, Any] = self._run.cluster
+        data: dict[str, Any] = self._run.started
         return data
 
     def _variable(self, name: str, whose: str) -> str:

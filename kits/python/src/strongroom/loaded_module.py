@@ -13,6 +13,9 @@ from contextlib import contextmanager
 
 _OK = 0
 
+#: The modules that a client has initialised, and that a fault kept from being initialised again.
+_owed: set[str] = set()
+
 
 @contextmanager
 def initialised_again(path: str) -> Iterator[None]:
@@ -26,9 +29,10 @@ def initialised_again(path: str) -> Iterator[None]:
     except OSError:
         yield
         return
-    was_initialised = module.C_Finalize(None) == _OK
+    was_initialised = module.C_Finalize(None) == _OK or path in _owed
+    _owed.discard(path)
     try:
         yield
     finally:
-        if was_initialised:
-            module.C_Initialize(None)
+        if was_initialised and module.C_Initialize(None) != _OK:
+            _owed.add(path)

@@ -1,4 +1,4 @@
-"""The arguments of the marker ``strongroom``."""
+"""The arguments of the markers ``strongroom`` and ``strongroom_explore``."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any, Literal, NamedTuple
 import pytest
 
 from strongroom.cluster import Cluster
-from strongroom.settings import arguments
+from strongroom.settings import arguments, plan_arguments
 
 Scope = Literal["function", "class", "module", "package", "session"]
 
@@ -26,18 +26,22 @@ class Wanted(NamedTuple):
 
 def read(marker: pytest.Mark, default_scope: Scope) -> Wanted:
     """Returns what a marker says. Raises TypeError if it's wrong."""
-    if marker.args:
-        raise TypeError(f"{marker.args[0]!r} has no name: write, for example, nodes=3")
     settings = dict(inspect.signature(Cluster).parameters)
-    known = ["scope", *settings]
-    for name in marker.kwargs:
-        if name not in known:
-            similar = difflib.get_close_matches(name, known, n=1)
-            hint = f"did you mean {similar[0]}?" if similar else f"use {', '.join(known)}"
-            raise TypeError(f"there is no setting {name}: {hint}")
+    _check_names(marker, ["scope", *settings], "nodes=3")
     scope = check_scope(marker.kwargs.get("scope", default_scope))
     given = {name: marker.kwargs.get(name, setting.default) for name, setting in settings.items()}
     return Wanted(scope, tuple(arguments(**given)))
+
+
+def read_exploration(marker: pytest.Mark) -> list[str]:
+    """Returns the arguments for ``strongroom trace plans``. Raises TypeError if the marker is wrong."""
+    _check_names(marker, list(inspect.signature(plan_arguments).parameters), 'failures=["error"]')
+    return plan_arguments(**marker.kwargs)
+
+
+def refusal(name: str, test: pytest.Item, why: str) -> BaseException:
+    """Returns the exception that fails a test because of its marker."""
+    return pytest.fail.Exception(f"the marker {name} of {test.nodeid} is wrong: {why}", pytrace=False)
 
 
 def check_scope(scope: Any) -> Scope:
@@ -46,3 +50,13 @@ def check_scope(scope: Any) -> Scope:
         if scope == known:
             return known
     raise TypeError(f"scope={scope!r} isn't valid: use {', '.join(SCOPES)}")
+
+
+def _check_names(marker: pytest.Mark, known: list[str], example: str) -> None:
+    if marker.args:
+        raise TypeError(f"{marker.args[0]!r} has no name: write, for example, {example}")
+    for name in marker.kwargs:
+        if name not in known:
+            similar = difflib.get_close_matches(name, known, n=1)
+            hint = f"did you mean {similar[0]}?" if similar else f"use {', '.join(known)}"
+            raise TypeError(f"there is no setting {name}: {hint}")

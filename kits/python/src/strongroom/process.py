@@ -1,4 +1,4 @@
-"""The process ``strongroom run``, which keeps a temporary cluster."""
+"""Commands that run until their standard input ends, such as ``strongroom run``, which keeps a temporary cluster."""
 
 from __future__ import annotations
 
@@ -13,31 +13,27 @@ from typing import Any
 from strongroom import command
 from strongroom.command import StrongroomError
 
-#: What messages call the process. Its arguments can have passwords.
-_SHOWN = f"{command.NAME} run"
-
-#: Seconds that a cluster may take to start, and to go.
+#: Seconds that a command may take to answer, and to end.
 START_TIMEOUT = 60.0
 STOP_TIMEOUT = 60.0
 
 
 #: The processes whose pipes a forked child has to close.
-_running: weakref.WeakSet[Run] = weakref.WeakSet()
+_running: weakref.WeakSet[Process] = weakref.WeakSet()
 
 
-class Run:
-    """A running ``strongroom run``.
+class Process:
+    """A running command. It ends when its standard input does, so nothing remains if this process dies."""
 
-    It removes its cluster when its standard input ends, so nothing remains if this process dies.
-    """
-
-    def __init__(self, arguments: list[str]) -> None:
-        """Starts the process, and waits for its cluster. Raises StrongroomError if that fails."""
+    def __init__(self, words: list[str], arguments: list[str]) -> None:
+        """Starts the command, and waits for its first answer. Raises StrongroomError if that fails."""
         program = command.find()
+        # Messages leave out the arguments, which can have passwords.
+        self._shown = " ".join([command.NAME, *words])
         self._errors = tempfile.TemporaryFile()
         try:
             self._process = subprocess.Popen(
-                [program, "run", *arguments],
+                [program, *words, *arguments],
                 env=command.clean_environment(),
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
@@ -51,28 +47,30 @@ class Run:
             raise StrongroomError(f"{program} can't be run: {error.strerror}. Install Strongroom again") from None
         _running.add(self)
         try:
-            line = self._first_line()
-            exit_code = None if line.endswith(b"\n") else self._process.wait(STOP_TIMEOUT)
-            #: What the command printed about the cluster.
-            self.cluster: Any = command.parse(_SHOWN, line, self._stderr(), exit_code)
+            #: The member ``data`` of the first line that the command printed.
+            self.started: Any = self._answer()
         except BaseException:
             self._end()
             self._errors.close()
             raise
 
-    def stop(self) -> None:
-        """Removes the cluster. Raises StrongroomError if that fails."""
-        exit_code = self._end()
-        with self._errors:
-            errors = self._stderr().decode(errors="replace").strip()
-        if exit_code != 0:
-            raise StrongroomError(
-                f"`{_SHOWN}` ended with exit code {exit_code}, so files of the cluster may remain in "
-                f"{self.cluster['home']}: {errors or 'it printed no reason'}"
-            )
+    def finish(self) -> Any:
+        """Ends the command's input, and returns its last answer. Raises StrongroomError if the command fails."""
+        assert self._process.stdin is not None
+        self._process.stdin.close()
+        try:
+            return self._answer()
+        finally:
+            self._end()
+            self._errors.close()
 
-    def _first_line(self) -> bytes:
-        """Returns the first line of the output, without a newline if the output ended before."""
+    def _answer(self) -> Any:
+        line = self._line()
+        exit_code = None if line.endswith(b"\n") else self._process.wait(STOP_TIMEOUT)
+        return command.parse(self._shown, line, self._stderr(), exit_code)
+
+    def _line(self) -> bytes:
+        """Returns the next line of the output, without a newline if the output ended before."""
         assert self._process.stdout is not None
         output = self._process.stdout.fileno()
         line = b""
@@ -81,7 +79,7 @@ class Run:
             selector.register(output, selectors.EVENT_READ)
             while not line.endswith(b"\n"):
                 if not selector.select(max(0.0, deadline - time.monotonic())):
-                    raise StrongroomError(f"`{_SHOWN}` started no cluster within {START_TIMEOUT:g} s")
+                    raise StrongroomError(f"`{self._shown}` gave no answer within {START_TIMEOUT:g} s")
                 more = os.read(output, 65536)
                 if not more:
                     break
@@ -106,6 +104,25 @@ class Run:
     def _stderr(self) -> bytes:
         self._errors.seek(0)
         return self._errors.read()
+
+
+class Run(Process):
+    """A running ``strongroom run``, which removes its cluster when it ends."""
+
+    def __init__(self, arguments: list[str]) -> None:
+        """Starts the process, and waits for its cluster. Raises StrongroomError if that fails."""
+        super().__init__(["run"], arguments)
+
+    def stop(self) -> None:
+        """Removes the cluster. Raises StrongroomError if that fails."""
+        exit_code = self._end()
+        with self._errors:
+            errors = self._stderr().decode(errors="replace").strip()
+        if exit_code != 0:
+            raise StrongroomError(
+                f"`{self._shown}` ended with exit code {exit_code}, so files of the cluster may remain in "
+                f"{self.started['home']}: {errors or 'it printed no reason'}"
+            )
 
 
 def _release_in_child() -> None:

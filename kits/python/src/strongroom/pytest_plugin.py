@@ -1,4 +1,4 @@
-"""The pytest plugin: the fixture and the marker ``strongroom``."""
+"""The pytest plugin: the fixture and the marker ``strongroom``. It also loads the plugin for exploring tests."""
 
 from __future__ import annotations
 
@@ -6,9 +6,10 @@ from collections.abc import Generator, Iterator
 
 import pytest
 
+from strongroom import pytest_exploration
 from strongroom.cluster import Cluster
 from strongroom.command import StrongroomError
-from strongroom.marker import SCOPES, Wanted, check_scope, read
+from strongroom.marker import SCOPES, Wanted, check_scope, read, refusal
 
 #: The option of pytest's configuration with the scope of unmarked tests.
 _SCOPE = "strongroom_scope"
@@ -29,6 +30,7 @@ def pytest_configure(config: pytest.Config) -> None:
         "markers",
         "strongroom(scope, nodes, profile, users, name, client, options): choose the cluster of the fixture strongroom",
     )
+    config.pluginmanager.register(pytest_exploration)
     try:
         check_scope(config.getini(_SCOPE))
     except TypeError as error:
@@ -48,7 +50,10 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
         try:
             wanted = read(marker, wanted.scope)
         except TypeError as error:
-            raise _refusal(metafunc.definition, str(error)) from None
+            raise refusal("strongroom", metafunc.definition, str(error)) from None
+    if metafunc.definition.get_closest_marker(pytest_exploration.MARKER) is not None:
+        # Each run needs a new cluster.
+        wanted = wanted._replace(scope="function")
     metafunc.parametrize("strongroom", [wanted], indirect=True, scope=wanted.scope, ids=[pytest.HIDDEN_PARAM])
 
 
@@ -56,7 +61,8 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
     """Refuses a marker that `pytest_generate_tests` hasn't read, because pytest doesn't call that for a TestCase."""
     wanted = isinstance(item, pytest.Function) and "strongroom" in item.fixturenames
     if wanted and not hasattr(item, "callspec") and item.get_closest_marker("strongroom") is not None:
-        raise _refusal(item, "test cases of unittest share one cluster with default settings; use a function")
+        why = "test cases of unittest share one cluster with default settings; use a function"
+        raise refusal("strongroom", item, why)
 
 
 # With this scope, fixtures of any scope can use it. `pytest_generate_tests` sets the one that counts.
@@ -103,7 +109,3 @@ def _plan(cluster: Cluster) -> list[str]:
     except StrongroomError as error:
         return [str(error)]
     return [f"{fault.text}: happened {fault.happened} times in {fault.matched} calls" for fault in faults]
-
-
-def _refusal(test: pytest.Item, why: str) -> BaseException:
-    return pytest.fail.Exception(f"the marker strongroom of {test.nodeid} is wrong: {why}", pytrace=False)

@@ -1,4 +1,4 @@
-"""The settings of a new cluster."""
+"""The settings of a new cluster, and of an exploration."""
 
 from __future__ import annotations
 
@@ -40,6 +40,15 @@ def arguments(
     for setting, value in (client or {}).items():
         rendered += ["--client", f"{setting}={value if isinstance(value, str) else json.dumps(value)}"]
     return rendered + _strings("options", options)
+
+
+def plan_arguments(failures: Sequence[str] = (), calls: Sequence[str] = (), thorough: bool = False) -> list[str]:
+    """Returns the arguments for ``strongroom trace plans``, which checks the values. Raises TypeError as above."""
+    if not isinstance(thorough, bool):
+        raise TypeError(f"thorough={thorough!r} isn't valid: use True or False")
+    lists = {"failures": _strings("failures", failures), "calls": _strings("calls", calls)}
+    rendered = [f"--{option}={','.join(values)}" for option, values in lists.items() if values]
+    return [*rendered, "--thorough"] if thorough else rendered
 
 
 def _check(setting: str, value: Any, wanted: type, called: str) -> None:

@@ -1,6 +1,7 @@
 package strongroom.junit;
 
 import java.lang.reflect.AnnotatedElement;
+import java.util.List;
 import java.util.Optional;
 import org.junit.jupiter.api.extension.ExtensionContext;
 import org.junit.jupiter.api.extension.ParameterContext;
@@ -14,7 +15,9 @@ final class AnnotatedClusters extends ClusterExtension {
     @Override
     public boolean supportsParameter(ParameterContext parameter, ExtensionContext context) {
         return super.supportsParameter(parameter, context)
-                && (parameter.isAnnotated(Strongroom.class) || annotated(context).isPresent());
+                && (parameter.isAnnotated(Strongroom.class)
+                        || annotated(context).isPresent()
+                        || Exploration.annotation(context).isPresent());
     }
 
     @Override
@@ -23,10 +26,23 @@ final class AnnotatedClusters extends ClusterExtension {
         if (own.isPresent()) {
             return cluster(parameter.getParameter(), own.get(), context, context);
         }
+        if (Exploration.annotation(context).isPresent()) {
+            return explored(context);
+        }
         // `supportsParameter` has found it.
         ExtensionContext owner = annotated(context).orElseThrow();
         AnnotatedElement element = owner.getElement().orElseThrow();
         return cluster(element, annotation(element).orElseThrow(), owner, context);
+    }
+
+    /** Returns the cluster of one run of an exploring test. No other run or test has it. */
+    Cluster explored(ExtensionContext run) {
+        ClusterBuilder settings = annotated(run)
+                .flatMap(ExtensionContext::getElement)
+                .flatMap(AnnotatedClusters::annotation)
+                .map(ClusterBuilder::of)
+                .orElseGet(ClusterBuilder::new);
+        return cluster(List.of(Explore.class, run.getUniqueId()), settings, run, run);
     }
 
     private Cluster cluster(Object key, Strongroom annotation, ExtensionContext owner, ExtensionContext user) {

@@ -29,6 +29,7 @@ public final class Cluster implements AutoCloseable {
     private final Map<?, ?> started;
     private final List<String> providerOptions;
     private Token token;
+    private volatile Runnable beforePlanChanges = () -> {};
 
     Cluster(List<String> options, List<String> providerOptions) {
         this.providerOptions = providerOptions;
@@ -208,9 +209,8 @@ public final class Cluster implements AutoCloseable {
      * @param plan a text in TOML with one or more {@code [[fault]]}
      */
     public void loadPlan(String plan) {
-        ProcessBuilder command = Command.strongroom(List.of("fault", "load", "-", "--cluster=" + text("cluster")));
-        command.environment().put("STRONGROOM_HOME", text("home"));
-        Command.run(command, plan);
+        beforePlanChanges.run();
+        Command.run(commandOnNodes(List.of("fault", "load", "-")), plan);
     }
 
     /**
@@ -238,8 +238,9 @@ public final class Cluster implements AutoCloseable {
         return faults.stream().map(fault -> (Long) ((Map<?, ?>) fault).get("happened")).collect(Collectors.toList());
     }
 
-    /** Removes the fault plan, and ends all that it caused. */
+    /** Removes the fault plan, and ends all that it caused. In a test with {@link Explore}, no later call fails. */
     public void clearPlan() {
+        beforePlanChanges.run();
         onNodes("fault", "clear");
     }
 
@@ -329,6 +330,19 @@ public final class Cluster implements AutoCloseable {
         return token;
     }
 
+    /** Sets what ends the recording or the fault of an exploring test, before the test changes the plan. */
+    void beforePlanChanges(Runnable action) {
+        beforePlanChanges = action;
+    }
+
+    /** Prepares a command that has the option {@code --cluster}. */
+    ProcessBuilder commandOnNodes(List<String> arguments) {
+        ProcessBuilder command = Command.strongroom(arguments);
+        command.command().add("--cluster=" + text("cluster"));
+        command.environment().put("STRONGROOM_HOME", text("home"));
+        return command;
+    }
+
     boolean hasCryptoUser() {
         return !users().isEmpty();
     }
@@ -352,8 +366,6 @@ public final class Cluster implements AutoCloseable {
     }
 
     private Object onNodes(String... arguments) {
-        List<String> words = new ArrayList<>(List.of(arguments));
-        words.add("--cluster=" + text("cluster"));
-        return Command.data(strongroom(words.toArray(new String[0])));
+        return Command.data(Command.run(commandOnNodes(List.of(arguments))));
     }
 }

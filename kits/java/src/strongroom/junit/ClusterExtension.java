@@ -8,6 +8,7 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import org.junit.jupiter.api.extension.AfterAllCallback;
 import org.junit.jupiter.api.extension.AfterEachCallback;
+import org.junit.jupiter.api.extension.BeforeEachCallback;
 import org.junit.jupiter.api.extension.ExtensionContext;
 import org.junit.jupiter.api.extension.ExtensionContext.Namespace;
 import org.junit.jupiter.api.extension.ExtensionContext.Store;
@@ -16,7 +17,7 @@ import org.junit.jupiter.api.extension.ParameterResolver;
 import org.opentest4j.TestAbortedException;
 
 /** Passes clusters to tests, and prints their logs if a test fails. Subclasses decide which cluster a test gets. */
-abstract class ClusterExtension implements ParameterResolver, AfterEachCallback, AfterAllCallback {
+abstract class ClusterExtension implements ParameterResolver, BeforeEachCallback, AfterEachCallback, AfterAllCallback {
     /** How many lines of a log a failed test prints. */
     private static final int LOG_LINES = 30;
 
@@ -39,6 +40,11 @@ abstract class ClusterExtension implements ParameterResolver, AfterEachCallback,
             return cluster.keyStore();
         }
         return type == Provider.class ? cluster.provider() : cluster;
+    }
+
+    @Override
+    public void beforeEach(ExtensionContext context) {
+        Exploration.announce(context);
     }
 
     @Override

@@ -63,7 +63,8 @@ final class FaultPlan {
                 + ": use a text, a number, a boolean, a Duration, or a list or map of these");
     }
 
-    private static String text(String value) {
+    /** Returns a text in quotation marks, which is valid in TOML and in JSON. */
+    static String text(String value) {
         StringBuilder written = new StringBuilder("\"");
         for (char character : value.toCharArray()) {
             boolean isPlain = character >= ' ' && character != '"' && character != '\\' && character != 0x7f;

@@ -1,7 +1,6 @@
 package strongroom.junit;
 
 import org.junit.jupiter.api.extension.BeforeAllCallback;
-import org.junit.jupiter.api.extension.BeforeEachCallback;
 import org.junit.jupiter.api.extension.ExtensionContext;
 import org.junit.jupiter.api.extension.ParameterContext;
 
@@ -9,7 +8,7 @@ import org.junit.jupiter.api.extension.ParameterContext;
  * An extension for a field with {@code @RegisterExtension}, for settings that an annotation can't have, and for code
  * that JUnit passes no parameters. In a static field it has one cluster for the class, otherwise one for each test.
  */
-public final class StrongroomExtension extends ClusterExtension implements BeforeAllCallback, BeforeEachCallback {
+public final class StrongroomExtension extends ClusterExtension implements BeforeAllCallback {
     private final ClusterBuilder settings;
     private volatile Cluster cluster;
 
@@ -28,12 +27,19 @@ public final class StrongroomExtension extends ClusterExtension implements Befor
     }
 
     @Override
+    public boolean supportsParameter(ParameterContext parameter, ExtensionContext context) {
+        // The parameters of an exploring test have a new cluster in each run.
+        return super.supportsParameter(parameter, context) && Exploration.annotation(context).isEmpty();
+    }
+
+    @Override
     public void beforeAll(ExtensionContext context) {
         cluster = cluster(null, context);
     }
 
     @Override
     public void beforeEach(ExtensionContext context) {
+        super.beforeEach(context);
         cluster = cluster(null, context);
     }
 

@@ -10,6 +10,8 @@ import (
 // The curve P-256, as an ASN.1 object identifier.
 var p256 = []byte{0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07}
 
+var label = pkcs11.NewAttribute(pkcs11.CKA_LABEL, "documents")
+
 // Signer is a session with the HSM, and the key.
 type Signer struct {
 	hsm                   *pkcs11.Ctx
@@ -17,7 +19,7 @@ type Signer struct {
 	publicKey, privateKey pkcs11.ObjectHandle
 }
 
-// New logs in and creates a key.
+// New logs in and finds the key. The first signer creates it.
 func New(module, pin string) (*Signer, error) {
 	hsm := pkcs11.New(module)
 	if hsm == nil {
@@ -40,13 +42,39 @@ func New(module, pin string) (*Signer, error) {
 	if err := hsm.Login(session, pkcs11.CKU_USER, pin); err != nil {
 		return nil, err
 	}
+	s := &Signer{hsm: hsm, session: session}
+	if s.publicKey, err = s.find(pkcs11.CKO_PUBLIC_KEY); err != nil {
+		return nil, err
+	}
+	if s.privateKey, err = s.find(pkcs11.CKO_PRIVATE_KEY); err != nil {
+		return nil, err
+	}
+	if s.publicKey != 0 && s.privateKey != 0 {
+		return s, nil
+	}
 	token := pkcs11.NewAttribute(pkcs11.CKA_TOKEN, true)
 	curve := pkcs11.NewAttribute(pkcs11.CKA_EC_PARAMS, p256)
-	public, private, err := hsm.GenerateKeyPair(session,
+	s.publicKey, s.privateKey, err = hsm.GenerateKeyPair(session,
 		[]*pkcs11.Mechanism{pkcs11.NewMechanism(pkcs11.CKM_EC_KEY_PAIR_GEN, nil)},
-		[]*pkcs11.Attribute{token, curve, pkcs11.NewAttribute(pkcs11.CKA_VERIFY, true)},
-		[]*pkcs11.Attribute{token, pkcs11.NewAttribute(pkcs11.CKA_SIGN, true)})
-	return &Signer{hsm, session, public, private}, err
+		[]*pkcs11.Attribute{label, token, curve, pkcs11.NewAttribute(pkcs11.CKA_VERIFY, true)},
+		[]*pkcs11.Attribute{label, token, pkcs11.NewAttribute(pkcs11.CKA_SIGN, true)})
+	return s, err
+}
+
+// find returns the key of a class, or 0 if there is none.
+func (s *Signer) find(class uint) (pkcs11.ObjectHandle, error) {
+	template := []*pkcs11.Attribute{label, pkcs11.NewAttribute(pkcs11.CKA_CLASS, class)}
+	if err := s.hsm.FindObjectsInit(s.session, template); err != nil {
+		return 0, err
+	}
+	keys, _, err := s.hsm.FindObjects(s.session, 1)
+	if ended := s.hsm.FindObjectsFinal(s.session); err == nil {
+		err = ended
+	}
+	if err != nil || len(keys) == 0 {
+		return 0, err
+	}
+	return keys[0], nil
 }
 
 var ecdsa = []*pkcs11.Mechanism{pkcs11.NewMechanism(pkcs11.CKM_ECDSA_SHA256, nil)}
@@ -59,10 +87,14 @@ func (s *Signer) Sign(document []byte) ([]byte, error) {
 	return s.hsm.Sign(s.session, document)
 }
 
-// Verify returns nil if a signature belongs to a document.
-func (s *Signer) Verify(document, signature []byte) error {
+// Verify returns whether a signature belongs to a document. An error means that the HSM couldn't tell.
+func (s *Signer) Verify(document, signature []byte) (bool, error) {
 	if err := s.hsm.VerifyInit(s.session, ecdsa, s.publicKey); err != nil {
-		return err
+		return false, err
 	}
-	return s.hsm.Verify(s.session, document, signature)
+	err := s.hsm.Verify(s.session, document, signature)
+	if err == pkcs11.Error(pkcs11.CKR_SIGNATURE_INVALID) || err == pkcs11.Error(pkcs11.CKR_SIGNATURE_LEN_RANGE) {
+		return false, nil
+	}
+	return err == nil, err
 }

@@ -17,11 +17,11 @@ func TestDocumentsAreSignedWhileAnHSMFails(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := signer.Verify(document, signature); err != nil {
-		t.Fatal(err)
+	if valid, err := signer.Verify(document, signature); err != nil || !valid {
+		t.Fatalf("for its document: valid %v, error %v", valid, err)
 	}
-	if signer.Verify([]byte("another contract"), signature) == nil {
-		t.Fatal("the signature belongs to another document, too")
+	if valid, err := signer.Verify([]byte("another contract"), signature); err != nil || valid {
+		t.Fatalf("for another document: valid %v, error %v", valid, err)
 	}
 
 	if said, err := exec.Command("strongroom", "fault", "node", "stop", "0").CombinedOutput(); err != nil {

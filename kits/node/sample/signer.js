@@ -2,18 +2,28 @@
 const { createPublicKey, verify } = require('node:crypto');
 const graphene = require('graphene-pk11');
 
+const label = 'documents';
+
 class Signer {
+  // Logs in and finds the key. The first signer creates it.
   constructor(module, pin) {
     this.module = graphene.Module.load(module, 'HSM');
     this.module.initialize();
     const slot = this.module.getSlots(0);
     this.session = slot.open(graphene.SessionFlag.SERIAL_SESSION | graphene.SessionFlag.RW_SESSION);
     this.session.login(pin);
-    this.keys = this.session.generateKeyPair(
+    const publicKey = this.find(graphene.ObjectClass.PUBLIC_KEY);
+    const privateKey = this.find(graphene.ObjectClass.PRIVATE_KEY);
+    this.keys = publicKey && privateKey ? { publicKey, privateKey } : this.session.generateKeyPair(
       graphene.KeyGenMechanism.RSA,
-      { modulusBits: 2048, publicExponent: Buffer.from([1, 0, 1]), token: true, verify: true },
-      { token: true, sign: true },
+      { label, modulusBits: 2048, publicExponent: Buffer.from([1, 0, 1]), token: true, verify: true },
+      { label, token: true, sign: true },
     );
+  }
+
+  find(objectClass) {
+    const found = this.session.find({ class: objectClass, label });
+    return found.length > 0 ? found.items(0) : null;
   }
 
   sign(document) {

@@ -5,6 +5,7 @@ PKCS11_MODULE names the HSM's PKCS#11 module, PKCS11_TOKEN_LABEL the token, and 
 
 import os
 import sys
+from contextlib import ExitStack
 from pathlib import Path
 
 import pkcs11
@@ -17,20 +18,24 @@ class Signer:
 
     def __init__(self):
         module = pkcs11.lib(os.environ["PKCS11_MODULE"])
-        token = module.get_token(token_label=os.environ["PKCS11_TOKEN_LABEL"])
-        self.session = token.open(rw=True, user_pin=os.environ["PKCS11_PIN"])
-        try:
-            self.private = self._key(pkcs11.ObjectClass.PRIVATE_KEY)
-            self.public = self._key(pkcs11.ObjectClass.PUBLIC_KEY)
-        except pkcs11.NoSuchKey:
-            pair = self.session.generate_keypair(pkcs11.KeyType.RSA, 2048, label=LABEL, store=True)
-            self.public, self.private = pair
+        with ExitStack() as cleanup:
+            # This ends the login even if the HSM fails. Otherwise the next Signer couldn't log in.
+            cleanup.callback(module.finalize)
+            token = module.get_token(token_label=os.environ["PKCS11_TOKEN_LABEL"])
+            self.session = cleanup.enter_context(token.open(rw=True, user_pin=os.environ["PKCS11_PIN"]))
+            try:
+                self.private = self._key(pkcs11.ObjectClass.PRIVATE_KEY)
+                self.public = self._key(pkcs11.ObjectClass.PUBLIC_KEY)
+            except pkcs11.NoSuchKey:
+                pair = self.session.generate_keypair(pkcs11.KeyType.RSA, 2048, label=LABEL, store=True)
+                self.public, self.private = pair
+            self._cleanup = cleanup.pop_all()
 
     def __enter__(self):
         return self
 
     def __exit__(self, *_):
-        self.session.close()
+        self._cleanup.close()
 
     def sign(self, document):
         return self.private.sign(document, mechanism=pkcs11.Mechanism.SHA256_RSA_PKCS)

@@ -1,5 +1,6 @@
 from concurrent.futures import ThreadPoolExecutor
 
+import pkcs11
 import pytest
 
 from signer import Signer, main
@@ -24,3 +25,16 @@ def test_signing_goes_on_while_a_node_fails(strongroom):
         assert [node.state for node in strongroom.nodes] == ["running", "stopped", "running"]
         for _ in range(10):
             assert signer.is_valid(b"contract", signer.sign(b"contract"))
+
+
+# Without arguments, the marker tries all calls.
+@pytest.mark.strongroom_explore(calls=["C_GenerateKeyPair", "C_Logout"], failures=["error", "lost-reply"])
+def test_signing_works_again_after_a_failure(strongroom, failure):
+    try:
+        with Signer() as signer:
+            assert signer.is_valid(b"contract", signer.sign(b"contract"))
+    except pkcs11.PKCS11Error:
+        assert failure is not None
+    strongroom.clear_plan()
+    with Signer() as signer:
+        assert signer.is_valid(b"contract", signer.sign(b"contract"))

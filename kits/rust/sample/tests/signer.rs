@@ -10,8 +10,8 @@ fn documents_are_signed_while_an_hsm_fails() {
     cluster.configure_this_process();
     let signer = Signer::new(cluster.module(), cluster.pin()).expect("a key");
     let signature = signer.sign(b"a contract").expect("a signature");
-    assert!(signer.verify(b"a contract", &signature));
-    assert!(!signer.verify(b"another contract", &signature));
+    assert!(signer.verify(b"a contract", &signature).expect("an answer"));
+    assert!(!signer.verify(b"another contract", &signature).expect("an answer"));
 
     cluster.stop_node(0);
     for _ in 0..100 {

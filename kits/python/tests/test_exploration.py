@@ -54,11 +54,11 @@ class TestIt:
 @pytest.mark.parametrize("workers", ["0", "1"])
 def test_each_failure_has_a_run_with_its_own_cluster_and_fixtures(pytester: pytest.Pytester, workers: str) -> None:
     pytester.makepyfile(test_careless=CARELESS)
-    result = pytester.runpytest_subprocess("-v", "-rfs", "-n", workers, "--junit-xml=results.xml")
-    result.assert_outcomes(passed=2, failed=1, skipped=1)
+    result = pytester.runpytest_subprocess("-v", "-n", workers, "--junit-xml=results.xml")
+    result.assert_outcomes(passed=2, failed=1)
     output = result.stdout.str()
     assert "PASSED [C_Digest #1: error]" in output
-    assert "not reached: the fault C_GenerateKey #1: error didn't happen" in output
+    assert "NOT REACHED [C_GenerateKey #1: error]" in output and ", 1 not reached" in output
     assert "FAILED [C_GenerateRandom #1: error] test_careless.py::TestIt::test_it" in output
     assert "_ TestIt.test_it [C_GenerateRandom #1: error] _" in output
     assert output.count("\noutput of ") == 1
@@ -66,6 +66,7 @@ def test_each_failure_has_a_run_with_its_own_cluster_and_fixtures(pytester: pyte
 
     cases = list(ElementTree.parse(pytester.path / "results.xml").iter("testcase"))
     assert len(cases) == 4
+    assert sum(case.find("skipped") is not None for case in cases) == 1
     (failed,) = [case for case in cases if case.find("failure") is not None]
     assert failed.find("properties/property").get("value") == "C_GenerateRandom #1: error"
     assert '[[fault]]\nfunction = "C_GenerateRandom"\n' in failed.find("failure").text

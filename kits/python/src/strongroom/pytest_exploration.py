@@ -27,6 +27,9 @@ MARKER = "strongroom_explore"
 #: The property of a report, and of a test case in JUnit XML, that has the failure's name.
 _PROPERTY = "strongroom_failure"
 
+#: The outcome of a run whose fault didn't happen.
+_NOT_REACHED = "not reached"
+
 #: The present run of an exploring test.
 _TRIAL = pytest.StashKey[Trial]()
 
@@ -153,17 +156,21 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
         _explain(report, f"Strongroom's plan for {name}{remark}", trial.failure.plan.strip())
     elif report.passed and is_missed:
         report.outcome = "skipped"
-        report.longrepr = str(item.path), (line or 0) + 1, f"not reached: the fault {name} didn't happen"
+        report.longrepr = str(item.path), (line or 0) + 1, f"{_NOT_REACHED}: the fault {name} didn't happen"
     return report
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_report_teststatus(report: pytest.CollectReport | pytest.TestReport) -> Generator[None, Any, Any]:
-    """Adds the failure's name to words such as PASSED. A skipped run has it in its reason."""
+    """Adds the failure's name to words such as PASSED, and counts the runs whose fault didn't happen."""
     status = yield
     name = dict(getattr(report, "user_properties", ())).get(_PROPERTY)
-    if name is None or status is None or report.skipped:
+    if name is None or status is None:
         return status
+    if report.skipped:
+        # The summary would show the word of one skipped test for all of them.
+        is_missed = isinstance(report.longrepr, tuple) and report.longrepr[2].startswith(_NOT_REACHED)
+        return (_NOT_REACHED, "n", f"NOT REACHED [{name}]") if is_missed else status
     category, letter, word = status
     return (category, letter, f"{word} [{name}]") if word and isinstance(word, str) else status
 

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs the Python package as a user does, and runs the sample's and the plugin's tests with it.
+# Installs the Python package as a user does, and runs the sample's and the plugin's tests with it. Explores the sample.
 #
 #     kits/python/check.sh WHEEL_OR_FOLDER WORKDIR
 #
@@ -30,3 +30,9 @@ cp -r "$kit/sample" "$work/sample"
 cd "$work/sample"
 pytest -p no:cacheprovider .
 pytest -p no:cacheprovider -n 2 "$kit/tests"
+
+# The exit code is 0 only if faults happened, and none had a finding.
+strongroom explore --out "$work/program" --failures error,lost-reply --setup 'echo text > contract' \
+    -- python signer.py contract
+strongroom explore --out "$work/tests" --failures lost-reply --test 'pytest {}' -- pytest
+grep '"test":"test_signer.py::test_a_signature_is_valid_for_its_document_only"' "$work/tests/runs.jsonl"

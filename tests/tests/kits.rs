@@ -5,6 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 use std::{env, fs};
 
+use serde_json::Value;
 use strongroom_testkit::{Finished, bin_dir, node_modules, run_with};
 use tempfile::TempDir;
 
@@ -37,6 +38,29 @@ fn run_in(folder: &Path, command: &mut Command) -> Finished {
     run_with(command.current_dir(folder).env("PATH", path), b"", LIMIT).expect_success()
 }
 
+/// Returns a command that explores with the two failures that leave most behind. The caller adds options and the command.
+fn explore(out: &TempDir) -> Command {
+    let mut explore = Command::new("strongroom");
+    explore
+        .args(["explore", "--json", "--failures", "error,lost-reply", "--out"])
+        .arg(out.path().join("out"));
+    explore
+}
+
+/// Checks that an exploration has tried all its plans without a finding. Returns the run in which a new key's reply was lost.
+#[track_caller]
+fn expect_no_findings(explored: &Finished) -> Value {
+    let printed: Value = serde_json::from_str(&explored.stdout()).expect("JSON");
+    let report = &printed["data"];
+    assert!(report["complete"] == true && report["counts"]["findings"] == 0, "{}", explored.report());
+    let runs = report["runs"].as_array().expect("runs");
+    let lost =
+        runs.iter().find(|run| run["function"] == "C_GenerateKeyPair" && run["failure"] == "lost-reply");
+    let lost = lost.expect("a run with a lost reply");
+    assert_eq!(lost["result"], "error");
+    lost.clone()
+}
+
 #[test]
 fn python_with_pytest() {
     let work = temporary();
@@ -61,10 +85,22 @@ fn rust_with_the_testkit() {
     fs::write(&manifest, text).expect("a manifest");
     // The versions that the workspace uses are there already.
     fs::copy(kits().with_file_name("Cargo.lock"), sample.path().join("Cargo.lock")).expect("a copy");
-    let mut test = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    test.args(["test", "--quiet", "--offline", "--target-dir"]).arg(target().join("kits"));
+    let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     // A test of this workspace finds its binaries beside itself.
-    run_in(sample.path(), test.env("STRONGROOM_BIN_DIR", bin_dir()));
+    let variables = [("STRONGROOM_BIN_DIR", bin_dir()), ("CARGO_TARGET_DIR", target().join("kits"))];
+    run_in(
+        sample.path(),
+        Command::new(&cargo).args(["test", "--quiet", "--offline"]).envs(variables.clone()),
+    );
+
+    let out = temporary();
+    let mut explore = explore(&out);
+    // Cargo would compile each copy of the folder.
+    explore.args(["--in-place", "--calls", "C_GenerateKeyPair,C_FindObjects,C_Sign,C_Verify"]);
+    explore.args(["--test", r#""$CARGO" test --quiet --offline --test signer -- --exact {}"#, "--"]);
+    explore.arg(&cargo).args(["test", "--quiet", "--offline", "--test", "signer"]);
+    let lost = expect_no_findings(&run_in(sample.path(), explore.env("CARGO", &cargo).envs(variables)));
+    assert_eq!(lost["test"], "documents_are_signed_while_an_hsm_fails");
 }
 
 #[test]
@@ -73,6 +109,11 @@ fn node_with_a_command() {
     let mut run = Command::new("strongroom");
     run.args(["run", "--", "node", "--test"]).env("NODE_PATH", node_modules());
     run_in(sample.path(), &mut run);
+
+    let out = temporary();
+    let mut explore = explore(&out);
+    explore.args(["--calls", "C_GenerateKeyPair,C_FindObjects,C_Sign", "--", "node", "signer.test.js"]);
+    expect_no_findings(&run_in(sample.path(), explore.env("NODE_PATH", node_modules())));
 }
 
 #[test]
@@ -80,6 +121,12 @@ fn go_with_a_command() {
     let sample = sample("go");
     // Debian's package of the client is a folder of sources, not a module.
     let mut run = Command::new("strongroom");
-    run.args(["run", "--", "go", "test"]).env("GO111MODULE", "off").env("GOPATH", "/usr/share/gocode");
+    // `-o` keeps the test's program, so that no run of the exploration links it again.
+    let out = temporary();
+    let program = out.path().join("signer.test");
+    run.args(["run", "--", "go", "test", "-o"]).arg(&program);
+    run.env("GO111MODULE", "off").env("GOPATH", "/usr/share/gocode");
     run_in(sample.path(), run.env("GOCACHE", target().join("go")));
+
+    expect_no_findings(&run_in(sample.path(), explore(&out).arg("--").arg(&program)));
 }

@@ -45,7 +45,7 @@ pub struct Verdict {
     pub cause: Option<String>,
     /// Whether chance can explain the result, so that one repetition isn't enough.
     pub is_uncertain: bool,
-    /// All differences from the baseline that the rule found.
+    /// The differences from the baseline that the reason doesn't name.
     pub differences: Vec<String>,
 }
 
@@ -88,7 +88,7 @@ impl Verdict {
             reason: format!("{introduction}{}", first.text),
             cause: Some(format!("{result}: {}", first.cause)),
             is_uncertain: first.is_uncertain,
-            differences: differences.into_iter().map(|difference| difference.text).collect(),
+            differences: differences.into_iter().skip(1).map(|difference| difference.text).collect(),
         })
     }
 }
@@ -136,11 +136,12 @@ impl Case<'_> {
         let mut differences = self.results_never_obtained();
         differences.extend(expected.missing(state));
         let extra = expected.extra_objects(state);
-        differences.extend(
-            extra.map(|extra| Difference { text: format!("it left {} too many", extra.text), ..extra }),
-        );
+        differences.extend(extra.map(|extra| Difference {
+            text: format!("it left {}, which a run without a fault doesn't", extra.text),
+            ..extra
+        }));
         differences.extend(failed_check(self.run.check.as_ref()));
-        differences.extend(expected.changed_files(state));
+        differences.extend(expected.changed_files(state, self.strictness()));
         if let Some(failed) = self.run.failed_tests.filter(|failed| *failed > self.baseline.failed_tests) {
             differences.push(Difference::new(format!("{failed} of its tests failed"), "tests fail"));
         }
@@ -152,9 +153,13 @@ impl Case<'_> {
         if !self.run.ended.is_success() || self.plan.failure == FailureKind::LostReply {
             return None;
         }
-        let strictness = if self.has_done_all_work() { Strictness::Tolerant } else { Strictness::Exact };
-        let difference = self.baseline.output.compare(&self.run.ended, strictness)?;
-        Verdict::finding(RunResult::Output, "exit code 0, but ", vec![difference])
+        let differences = self.baseline.output.compare(&self.run.ended, self.strictness());
+        Verdict::finding(RunResult::Output, "exit code 0, but ", differences)
+    }
+
+    /// If the HSM has given the command all that it usually gets, a changed text probably tells about another attempt.
+    fn strictness(&self) -> Strictness {
+        if self.has_done_all_work() { Strictness::Tolerant } else { Strictness::Exact }
     }
 
     fn stuck(&self) -> Option<Verdict> {

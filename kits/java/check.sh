@@ -33,7 +33,8 @@ check() {
     compile classes src/main/java/example/*.java src/test/java/example/*.java src/test/java/*.java
     run_tests classes
     # The exit code is 0 only if faults happened, and none had a finding.
-    "${STRONGROOM_BIN_DIR:+$STRONGROOM_BIN_DIR/}strongroom" explore --out "$work/explored" --calls 'C_Sign*' --failures error \
+    "${STRONGROOM_BIN_DIR:+$STRONGROOM_BIN_DIR/}strongroom" explore --out "$work/explored" \
+        --calls 'C_Sign*' --failures error \
         -- java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp "$path" org.junit.platform.console.ConsoleLauncher \
         --select-class example.DocumentSignerTest --details none --disable-banner
     grep -r '{"test":"example.DocumentSignerTest#aSignatureBelongsToItsDocument"}' "$work/explored/baseline"

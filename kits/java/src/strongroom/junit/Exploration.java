@@ -15,7 +15,7 @@ import org.junit.jupiter.api.extension.TestTemplateInvocationContext;
 import org.junit.jupiter.api.extension.TestTemplateInvocationContextProvider;
 import org.junit.platform.commons.support.AnnotationSupport;
 
-/** The extension behind {@link Explore}, which lists a test's runs. It also names tests for {@code strongroom explore}. */
+/** The extension behind {@link Explore}, which lists runs. It also names tests for {@code strongroom explore}. */
 final class Exploration implements TestTemplateInvocationContextProvider {
     private static final Namespace ANNOUNCED = Namespace.create(Exploration.class);
 

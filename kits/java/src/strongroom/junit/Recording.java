@@ -26,7 +26,7 @@ final class Recording {
         answer();
     }
 
-    /** Ends the recording, and returns the failures of its calls. Throws {@link StrongroomException} if there are none. */
+    /** Ends the recording, and returns the failures of its calls. Throws an exception if there are none. */
     List<Failure> finish() {
         closeInput();
         Map<?, ?> recorded;
@@ -34,7 +34,8 @@ final class Recording {
             recorded = answer();
         } catch (StrongroomException error) {
             throw new StrongroomException("no failure was tried, because " + error.getMessage()
-                    + ". Only calls count that the test method makes before clearPlan, on the cluster of its parameters");
+                    + ". Only calls count that the test method makes before clearPlan,"
+                    + " on the cluster of its parameters");
         }
         List<?> plans = (List<?>) recorded.get("plans");
         if (plans.isEmpty()) {

@@ -8,6 +8,7 @@ import static org.junit.jupiter.api.Assertions.fail;
 import java.security.KeyPairGenerator;
 import java.security.Provider;
 import java.security.SecureRandom;
+import java.util.Arrays;
 import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -114,7 +115,7 @@ class ExploreTest {
 
     /** Runs a method while tests may run in parallel, and returns the results by name. */
     private static Map<String, TestExecutionResult> run(Class<?> type, String name) {
-        var method = List.of(type.getDeclaredMethods()).stream().filter(found -> found.getName().equals(name)).findFirst();
+        var method = Arrays.stream(type.getDeclaredMethods()).filter(found -> found.getName().equals(name)).findFirst();
         Map<String, TestExecutionResult> runs = Collections.synchronizedMap(new LinkedHashMap<>());
         LauncherFactory.create().execute(
                 LauncherDiscoveryRequestBuilder.request()

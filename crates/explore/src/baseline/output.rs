@@ -40,7 +40,7 @@ pub(crate) enum Strictness {
 #[derive(Clone, Debug)]
 pub(crate) struct ExpectedOutput {
     /// The lines of the first baseline.
-    first: Vec<String>,
+    first: Vec<Line>,
     /// The lines that all have, without times.
     same: BTreeMap<String, usize>,
     /// The lines that all have if random words don't count. They include those of `same`.
@@ -50,12 +50,25 @@ pub(crate) struct ExpectedOutput {
     can_be_empty: bool,
 }
 
+/// A line of the first baseline, with the forms in which it's compared. Finding them takes most of the time.
+#[derive(Clone, Debug)]
+struct Line {
+    text: String,
+    exact: String,
+    rough: String,
+}
+
 impl ExpectedOutput {
     pub(super) fn new(ended: &Ended) -> Self {
+        let line = |text: &str| {
+            let exact = without_times(text);
+            Line { text: text.to_owned(), rough: without_random(&exact), exact }
+        };
+        let first: Vec<Line> = lines(ended).filter(|_| !ended.is_cut).map(line).collect();
         Self {
-            first: lines(ended).map(str::to_owned).collect(),
-            same: tally(lines(ended).map(without_times)),
-            similar: tally(lines(ended).map(without_random)),
+            same: tally(first.iter().map(|line| line.exact.clone())),
+            similar: tally(first.iter().map(|line| line.rough.clone())),
+            first,
             varies: false,
             is_cut: ended.is_cut,
             can_be_empty: lines(ended).next().is_none(),
@@ -90,65 +103,69 @@ impl ExpectedOutput {
         if printed.is_empty() && !self.can_be_empty {
             return vec![Difference::new("it printed nothing".to_owned(), MISSING)];
         }
-        if self.is_cut || ended.is_cut {
+        if self.is_cut || ended.is_cut || printed.iter().eq(self.first.iter().map(|line| &line.text)) {
             return Vec::new();
         }
+        let exact: Vec<String> = printed.iter().map(|line| without_times(line)).collect();
         let is_tolerant = strictness == Strictness::Tolerant && printed.len() >= self.first.len();
-        let mut lacked = self.expected(&self.same, without_times);
+        let mut lacked = self.expected(&self.same, |line| &line.exact);
         if is_tolerant {
             let words: HashSet<&str> = data(&ended.stdout).collect();
-            lacked.retain(|line| data(line).any(|word| !words.contains(word)));
+            lacked.retain(|line| data(&line.exact).any(|word| !words.contains(word)));
         } else {
-            keep_lacked(&mut lacked, &printed, without_times);
+            let mut others = tally(exact.iter().cloned());
+            lacked.retain(|line| !take(&mut others, &line.exact));
         }
-        let is_uncertain = is_tolerant || lacked.is_empty() || self.varies;
-        if lacked.is_empty() && !is_tolerant {
-            lacked = self.expected(&self.similar, without_random);
+        if lacked.is_empty() && self.varies && !is_tolerant {
+            let mut others = tally(exact.iter().map(|line| without_random(line)));
+            lacked = self.expected(&self.similar, |line| &line.rough);
             // The number of lines with only random text can vary.
-            lacked.retain(|line| without_random(line).contains(char::is_alphabetic));
-            keep_lacked(&mut lacked, &printed, without_random);
+            lacked.retain(|line| line.rough.contains(char::is_alphabetic) && !take(&mut others, &line.rough));
         }
         let Some((first, others)) = lacked.split_first() else { return Vec::new() };
-        let others =
-            others.iter().map(|line| Difference::new(format!("it didn't print {}", quoted(line)), MISSING));
-        [self.describe(first, &printed).uncertain_if(is_uncertain)].into_iter().chain(others).collect()
+        let first = self.describe(&first.text, &printed, &exact).uncertain_if(is_tolerant || self.varies);
+        let others = others
+            .iter()
+            .map(|line| Difference::new(format!("it didn't print {}", quoted(&line.text, 0)), MISSING));
+        [first].into_iter().chain(others).collect()
     }
 
-    /// Says what a run printed in place of a line.
-    fn describe(&self, line: &str, printed: &[&str]) -> Difference {
+    /// Says what a run printed in place of a line. `exact` has the run's lines without times.
+    fn describe(&self, line: &str, printed: &[&str], exact: &[String]) -> Difference {
         if printed.len() < self.first.len() {
             let lines = count(printed.len(), "line");
             return Difference::new(
-                format!("it printed {lines} instead of {}, without {}", self.first.len(), quoted(line)),
+                format!("it printed {lines} instead of {}, without {}", self.first.len(), quoted(line, 0)),
                 MISSING,
             );
         }
-        let mut usual = tally(self.first.iter().map(|line| without_times(line)));
-        let new = printed.iter().filter(|other| !take(&mut usual, &without_times(other)));
-        let shared = |other: &&&str| {
+        let mut usual = tally(self.first.iter().map(|line| line.exact.clone()));
+        let new = printed.iter().zip(exact).filter(|(_, exact)| !take(&mut usual, exact));
+        let shared = |other: &str| {
             other.trim().chars().zip(line.trim().chars()).take_while(|(one, other)| one == other).count()
         };
-        let text = match new.max_by_key(shared).filter(|other| shared(other) > 0) {
-            Some(other) => format!("it printed {} instead of {}", quoted(other), quoted(line)),
-            None => format!("it didn't print {}", quoted(line)),
+        let text = match new.map(|(other, _)| (shared(other), other)).max().filter(|(shared, _)| *shared > 0)
+        {
+            Some((shared, other)) => {
+                // The quotations must reach the place where they differ.
+                let from = if shared > SHOWN * 2 / 3 { shared - SHOWN / 3 } else { 0 };
+                format!("it printed {} instead of {}", quoted(other, from), quoted(line, from))
+            }
+            None => format!("it didn't print {}", quoted(line, 0)),
         };
         Difference::new(text, "lines differ")
     }
 
     /// Returns the lines of the first baseline that a tally has.
-    fn expected(&self, common: &BTreeMap<String, usize>, form: impl Fn(&str) -> String) -> Vec<&str> {
+    fn expected(&self, common: &BTreeMap<String, usize>, form: impl Fn(&Line) -> &String) -> Vec<&Line> {
         let mut left = common.clone();
         // Random bytes have short lines that agree by chance.
-        let texts =
-            self.first.iter().filter(|line| !(self.varies && line.contains(char::REPLACEMENT_CHARACTER)));
-        texts.filter(|line| take(&mut left, &form(line))).map(String::as_str).collect()
+        let texts = self
+            .first
+            .iter()
+            .filter(|line| !(self.varies && line.text.contains(char::REPLACEMENT_CHARACTER)));
+        texts.filter(|line| take(&mut left, form(line))).collect()
     }
-}
-
-/// Keeps the expected lines that weren't printed. Lines are equal if they have the same `form`.
-fn keep_lacked(expected: &mut Vec<&str>, printed: &[&str], form: impl Fn(&str) -> String) {
-    let mut others = tally(printed.iter().map(|line| form(line)));
-    expected.retain(|line| !take(&mut others, &form(line)));
 }
 
 /// Returns the words of a text that are data, such as keys and signatures.
@@ -159,10 +176,12 @@ pub(crate) fn data(text: &str) -> impl Iterator<Item = &str> {
         .filter(|word| word.contains(|letter: char| letter.is_ascii_digit()))
 }
 
-fn quoted(line: &str) -> String {
-    let line = line.trim();
-    let cut = if line.chars().nth(SHOWN).is_some() { "..." } else { "" };
-    format!("\"{}{cut}\"", line.chars().take(SHOWN).collect::<String>())
+/// Quotes a line from a character on.
+fn quoted(line: &str, from: usize) -> String {
+    let rest = || line.trim().chars().skip(from);
+    let [before, after] =
+        [from > 0, rest().nth(SHOWN).is_some()].map(|is_cut| if is_cut { "..." } else { "" });
+    format!("\"{before}{}{after}\"", rest().take(SHOWN).collect::<String>())
 }
 
 /// Takes one line from a tally. Returns false if it has none left.
@@ -180,7 +199,7 @@ fn without_times(line: &str) -> String {
 }
 
 fn without_random(line: &str) -> String {
-    SERIES.replace_all(&RANDOM.replace_all(&without_times(line), "#"), "#").into_owned()
+    SERIES.replace_all(&RANDOM.replace_all(line, "#"), "#").into_owned()
 }
 
 fn pattern(text: &str) -> Regex {

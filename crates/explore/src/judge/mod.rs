@@ -137,7 +137,7 @@ impl Case<'_> {
         differences.extend(expected.missing(state));
         let extra = expected.extra_objects(state);
         differences.extend(extra.map(|extra| Difference {
-            text: format!("it left {}, which a run without a fault doesn't", extra.text),
+            text: format!("the token has {} more than usual", extra.text),
             ..extra
         }));
         differences.extend(failed_check(self.run.check.as_ref()));

@@ -29,7 +29,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
+use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 use strongroom_explore::Known;
 
@@ -102,7 +102,8 @@ pub(crate) fn run(arguments: Explore) -> Output {
 /// Runs the exploration beside a thread that ends it in time.
 fn start(arguments: Explore, is_text: bool) -> Result<(Result<Outcome, Failure>, Option<Reason>), Failure> {
     let (arguments, earlier) = Earlier::read(arguments)?;
-    let signals = Signals::new([SIGHUP, SIGINT, SIGTERM])
+    // Not SIGHUP, which `nohup` ignores. If it ends this process, the supervisors clean up.
+    let signals = Signals::new([SIGINT, SIGTERM])
         .map_err(|error| Failure::new(ErrorCode::Internal, format!("signals can't be watched: {error}")))?;
     let context = Context::new(arguments, earlier.as_ref())?;
     let (running, ended) = mpsc::channel::<()>();

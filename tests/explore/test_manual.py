@@ -9,8 +9,8 @@ from pathlib import Path
 from sandbox import Case, main, results
 from twelve import expect_no_finding
 
-DOCS = Path(__file__).resolve().parents[2] / "docs"
-SECTION = (DOCS / "explore.md").read_text().split("\n## The first findings\n")[1].split("\n## ")[0]
+ROOT = Path(__file__).resolve().parents[2]
+SECTION = (ROOT / "docs/explore.md").read_text().split("\n## The first findings\n")[1].split("\n## ")[0]
 
 
 class Manual(Case):
@@ -23,7 +23,7 @@ class Manual(Case):
     def test_the_sample_has_three_findings_until_it_is_corrected(self):
         blocks = re.findall(r"```sh\n(.*?)```", SECTION, re.DOTALL)
         build, explore, replay, correct, failed = "".join(blocks).splitlines()
-        shutil.copytree(DOCS / "explore", self.box.work, dirs_exist_ok=True)
+        shutil.copytree(ROOT / "kits/explore", self.box.work, dirs_exist_ok=True)
         self.type(f"{build} -Wall -Wextra -Werror")
         report = self.type_explore(explore, code=2)
         self.assertEqual(results(report), ["silent", "crash", "storm"])

@@ -126,6 +126,11 @@ impl Recording {
         self.calls.iter().filter(|call| call.nth.is_some() && call.cluster.is_none()).count()
     }
 
+    /// Returns the function and the return code of the last call that failed.
+    pub fn last_failure(&self) -> Option<(&str, &str)> {
+        self.calls.iter().rfind(|call| call.has_failed()).map(|call| (&*call.function, &*call.result))
+    }
+
     /// Reports whether a plan can fail any call.
     pub fn has_targets(&self) -> bool {
         self.counted().next().is_some()

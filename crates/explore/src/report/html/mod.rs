@@ -12,8 +12,8 @@ use self::markup::{Text, code, each, list};
 use super::Report;
 use super::standing::judge;
 
-/// Forbids everything but the page's own styles, in case a text ever became markup.
-const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; base-uri 'none'; form-action 'none'";
+/// The page's fixed elements. Their policy forbids everything but its own styles, in case a text ever became markup.
+const HEAD: &str = include_str!("head.html");
 const STYLE: &str = include_str!("page.css");
 
 /// Returns the page: the verdict, the findings, the table of all runs, and the coverage.
@@ -35,10 +35,7 @@ pub fn html(report: &Report) -> String {
         r#"<!doctype html>
 <html lang="en">
 <head>
-<meta charset="utf-8">
-<meta http-equiv="Content-Security-Policy" content="{POLICY}">
-<meta name="viewport" content="width=device-width, initial-scale=1">
-<title>Strongroom explore: {command}</title>
+{HEAD}<title>Strongroom explore: {command}</title>
 <style>
 {STYLE}</style>
 </head>

@@ -187,7 +187,11 @@ fn note_survivors(context: &Context, ended: &Ended, who: &str, advice: &str) {
 fn problem(context: &Context, observed: &Observed, name: &str) -> Option<String> {
     let run = &observed.run;
     if !run.ended.is_success() {
-        return Some(failed(context, name, &run.ended));
+        let call = run
+            .recording
+            .last_failure()
+            .map(|(function, code)| format!(". The last call that failed is {function} ({code})"));
+        return Some(failed(context, name, &run.ended) + &call.unwrap_or_default());
     }
     if !run.recording.has_targets() {
         return Some(format!(
@@ -229,15 +233,21 @@ fn failed(context: &Context, name: &str, ended: &Ended) -> String {
             format!("{name} wrote more than 1 GiB to files in {time} and was stopped: give it smaller input")
         }
         exit => {
-            let advice = if WANTS_TERMINAL.iter().any(|word| last.to_lowercase().contains(word)) {
-                "It has no terminal and no input, so give it the PIN in $PKCS11_PIN instead of a prompt"
-            } else if context.arguments.in_place {
-                "It starts with an empty token, so create its keys with --setup"
-            } else {
-                "It starts with an empty token, so create its keys with --setup. It runs in a copy of the working directory, unless \
-                 you add --in-place"
-            };
-            format!("{name} fails without a fault: it ended with {exit}{printed}. {advice}")
+            let arguments = &context.arguments;
+            let advice = [
+                (
+                    WANTS_TERMINAL.iter().any(|word| last.to_lowercase().contains(word)),
+                    ". It has no terminal and no input, so give it the PIN in $PKCS11_PIN instead of a prompt",
+                ),
+                (arguments.setup.is_none(), ". The token is empty, unless --setup creates keys"),
+                (
+                    !arguments.in_place,
+                    ". It runs in a copy of the working directory, unless you add --in-place",
+                ),
+            ];
+            let advice: String =
+                advice.into_iter().filter_map(|(fits, advice)| fits.then_some(advice)).collect();
+            format!("{name} fails without a fault: it ended with {exit}{printed}{advice}")
         }
     }
 }

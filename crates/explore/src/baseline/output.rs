@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-use super::{Difference, keep_common, tally};
+use super::{Difference, tally};
 use crate::Ended;
 use crate::report::count;
 
@@ -41,9 +41,9 @@ pub(crate) enum Strictness {
 pub(crate) struct ExpectedOutput {
     /// The lines of the first baseline.
     first: Vec<Line>,
-    /// The lines that all have, without times.
+    /// The lines that all have equally often, without times. There are none if the number of lines varies.
     same: BTreeMap<String, usize>,
-    /// The lines that all have if random words don't count. They include those of `same`.
+    /// The same if random words don't count.
     similar: BTreeMap<String, usize>,
     varies: bool,
     is_cut: bool,
@@ -80,8 +80,10 @@ impl ExpectedOutput {
         self.varies |= other.same != self.same;
         self.is_cut |= other.is_cut;
         self.can_be_empty |= other.can_be_empty;
-        keep_common(&mut self.same, &other.same);
-        keep_common(&mut self.similar, &other.similar);
+        // If a number varies, any run can have fewer than all baselines.
+        let is_as_long = other.first.len() == self.first.len();
+        self.same.retain(|line, count| is_as_long && other.same.get(line) == Some(count));
+        self.similar.retain(|line, count| is_as_long && other.similar.get(line) == Some(count));
     }
 
     /// Returns what the report must say if a part of the output isn't compared.
@@ -92,9 +94,11 @@ impl ExpectedOutput {
                  --check examine the result.",
             );
         }
-        (self.similar.values().sum::<usize>() < self.first.len()).then_some(
-            "Some lines of the output differ from run to run, so they aren't compared. Let --check examine the result.",
-        )
+        let compared: usize = self.similar.values().sum();
+        (compared < self.first.len()).then_some(match compared {
+            0 => "The output differs from run to run, so it isn't compared. Let --check examine the result.",
+            _ => "Some lines of the output differ from run to run, so they aren't compared. Let --check examine the result.",
+        })
     }
 
     /// Returns how a run's lines differ, if it lacks any.

@@ -1,22 +1,21 @@
 //! Compares the token and the files after a run.
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
 
-use super::{Difference, Strictness, keep_common, tally};
+use super::{Difference, Strictness, tally};
 use crate::{FileState, Object, State};
 
 /// A text that is this many bytes shorter has lost a block of a cipher.
 const BLOCK: u64 = 16;
 
-/// The objects and files that all baselines leave.
+/// The objects and files that all baselines leave. What varies isn't compared, since any run can lie outside the range so far.
 #[derive(Clone, Debug)]
 pub(crate) struct ExpectedState {
     /// The objects whose labels are always the same.
     objects: BTreeMap<Object, usize>,
-    /// How many objects of each class there are. Some programs give their keys random labels.
-    classes: BTreeMap<&'static str, RangeInclusive<usize>>,
-    /// The files with the smallest size that they had, and with their hash if it's always the same.
+    /// How many objects of each class there are; `None` if that varies. Some programs give their keys random labels.
+    classes: BTreeMap<&'static str, Option<usize>>,
+    /// The files with the smallest size that they had, and with their hashes if these are always the same.
     files: BTreeMap<String, FileState>,
 }
 
@@ -25,27 +24,29 @@ impl ExpectedState {
         let results = state.files.iter().filter(|(path, _)| !is_log(path));
         Self {
             objects: tally(state.objects.iter().cloned()),
-            classes: classes(state).into_iter().map(|(class, count)| (class, count..=count)).collect(),
+            classes: classes(state).into_iter().map(|(class, count)| (class, Some(count))).collect(),
             files: results.map(|(path, file)| (path.clone(), *file)).collect(),
         }
     }
 
     pub(super) fn add(&mut self, state: &State) {
-        keep_common(&mut self.objects, &tally(state.objects.iter().cloned()));
         let counts = classes(state);
         for class in counts.keys() {
-            self.classes.entry(class).or_insert(0..=0);
+            self.classes.entry(class).or_default();
         }
-        for (class, range) in &mut self.classes {
-            let count = counts.get(class).copied().unwrap_or_default();
-            *range = count.min(*range.start())..=count.max(*range.end());
+        for (class, count) in &mut self.classes {
+            count.take_if(|count| counts.get(class) != Some(count));
         }
+        let present = tally(state.objects.iter());
+        self.objects.retain(|object, count| {
+            present.get(object) == Some(count) && self.classes[object.class].is_some()
+        });
         self.files.retain(|path, file| {
             let Some(other) = state.files.get(path) else { return false };
-            *file = FileState {
-                size: file.size.min(other.size),
-                hashes: file.hashes.filter(|_| file.hashes == other.hashes),
-            };
+            let (small, large) = (file.size.min(other.size), file.size.max(other.size));
+            // If the size varies much, the file must only have some content.
+            let size = if large > small + small / 8 + BLOCK { small.min(1) } else { small };
+            *file = FileState { size, hashes: file.hashes.filter(|_| file.hashes == other.hashes) };
             true
         });
     }
@@ -54,7 +55,7 @@ impl ExpectedState {
     pub(crate) fn extra_objects(&self, state: &State) -> Option<Difference> {
         let present = tally(state.objects.iter());
         let phrase = |(class, count): (&str, usize)| {
-            let most = self.classes.get(class).map_or(0, |range| *range.end());
+            let most = self.classes.get(class).copied().unwrap_or(Some(0))?;
             let is_new = |(object, count): &(&&Object, &usize)| {
                 object.class == class && self.objects.get(object).is_none_or(|usual| usual < count)
             };
@@ -119,8 +120,9 @@ impl ExpectedState {
         let named: Vec<_> =
             named.map(|(Object { class, label }, _)| format!("the {class} \"{label}\" is missing")).collect();
         let counts = classes(state);
-        let few =
-            self.classes.iter().filter(|(class, range)| counts.get(*class).unwrap_or(&0) < range.start());
+        let few = self.classes.iter().filter(|(class, usual)| {
+            usual.is_some_and(|usual| counts.get(*class).is_none_or(|count| *count < usual))
+        });
         let texts = if named.is_empty() {
             few.map(|(class, _)| format!("a {class} is missing")).collect()
         } else {
@@ -134,7 +136,7 @@ impl ExpectedState {
 
     /// Reports whether the baselines leave different objects.
     fn varies(&self) -> bool {
-        self.objects.values().sum::<usize>() < self.classes.values().map(RangeInclusive::end).sum()
+        self.classes.values().copied().sum::<Option<usize>>() != Some(self.objects.values().sum())
     }
 }
 

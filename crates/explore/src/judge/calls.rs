@@ -44,6 +44,8 @@ impl Case<'_> {
                 *needed.entry(result).or_default() += count;
             }
         }
+        // A command whose calls vary can leave one out by itself.
+        let has_cause = self.baseline.outline.is_some() || self.run.recording.last_failure().is_some();
         let differences = needed.into_iter().filter_map(|(result, needed)| {
             let of_result =
                 |call: &&Call| call.nth.is_some() && functions::result_of(&call.function) == Some(result);
@@ -58,7 +60,7 @@ impl Case<'_> {
             } else {
                 format!("{result} failed, and no later one succeeded")
             };
-            (obtained < needed && is_lacking).then(|| {
+            (obtained < needed && is_lacking && has_cause).then(|| {
                 Difference::new(text, format!("no {result}")).uncertain_if(self.baseline.outline.is_none())
             })
         });

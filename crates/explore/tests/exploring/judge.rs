@@ -96,6 +96,8 @@ fn only_missing_lines_of_the_output_count() {
         (["MAC 0123456789abcdef0123\n"; 2], repeated, "MAC 99999999999999990123\n", RunResult::Output),
         (random, failed, "new key deadbeef\nin 3.01 s\n", RunResult::Survived),
         (random, failed, "new key\nin 0.25 s\n", RunResult::Output),
+        (["ok\nok\n", "ok\nok\nok\n"], failed, "ok\n", RunResult::Survived),
+        (["a\na\nb\n", "a\nb\nb\n"], failed, "b\nb\nb\n", RunResult::Survived),
         (["one", "other"], failed, "third", RunResult::Survived),
         (["one", "other"], failed, "", RunResult::Output),
     ] {
@@ -121,6 +123,22 @@ fn random_labels_logs_and_signatures_may_differ() {
             result(&usual, Error, &leaving(0, "!C_Login=DEVICE_ERROR", state(keys, files))),
             expected,
             "{keys:?} {files:?}"
+        );
+    }
+}
+
+#[test]
+fn numbers_of_keys_and_sizes_that_vary_arent_compared() {
+    let making =
+        |calls, keys: usize, size| leaving(0, calls, state(&vec!["k"; keys], &[("list", size, size)]));
+    let usual = baseline(&[making("C_Login", 3, 900), making("C_Login", 5, 2000)]);
+    for (keys, size, expected) in
+        [(1, 100, RunResult::Survived), (9, 5000, RunResult::Survived), (4, 0, RunResult::Silent)]
+    {
+        assert_eq!(
+            result(&usual, Error, &making("!C_Login=DEVICE_ERROR", keys, size)),
+            expected,
+            "{keys} {size}"
         );
     }
 }

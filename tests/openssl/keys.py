@@ -96,13 +96,17 @@ def software(cluster, kind="rsa"):
 
 def import_key(key):
     """Imports the private half of a software key, and returns it as a key in the cluster."""
-    cluster, gate = key.cluster, next(LABELS)
-    options = ["--label", gate, "--key-length-bytes", 32, "--attributes", "encrypt=true", "unwrap=true"]
-    cluster.strongroom("key", "generate-symmetric", "aes", *options)
+    cluster = key.cluster
     options = ["--path", key.path, "--key-type-class", "rsa-private" if key.kind == "rsa" else "ec-private"]
     options += ["--label", next(LABELS), "--attributes", *attributes(key.kind, None)]
-    imported = cluster.strongroom("key", "import", "pem", *options, "--wrapping-filter", f"attr.label={gate}")
+    imported = cluster.strongroom("key", "import", "pem", *options, "--wrapping-filter", gate(cluster))
     return Key(cluster, key.kind, key.public_path.read_bytes(), int(imported["key"]["key-reference"], 16))
+
+
+@functools.cache
+def gate(cluster):
+    """Returns the filter of a key that unwraps imported keys."""
+    return generate(cluster, uses=["unwrap"]).filter[1]
 
 
 def attributes(kind, uses):

@@ -1,4 +1,4 @@
-//! What has to be installed: Debian packages, and packages for Python and Node in folders of their own.
+//! What has to be installed: Debian packages, and in folders of their own packages for Python and Node, and versions of OpenSSL.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,6 +15,7 @@ pub(crate) const ETCD: &[&str] = &["libprotobuf-dev", "protobuf-compiler"];
 
 /// What the tests and benchmarks use beyond that.
 pub(crate) const TESTS: &[&str] = &[
+    "apache2-bin",
     "apache2-utils",
     "awscli",
     "binutils",
@@ -28,6 +29,7 @@ pub(crate) const TESTS: &[&str] = &[
     "gnutls-bin",
     "golang-github-miekg-pkcs11-dev",
     "golang-go",
+    "haproxy",
     "iproute2",
     "jq",
     "junit5",
@@ -79,6 +81,12 @@ pub(crate) const PYTHON_PKCS11: &str = "python-pkcs11==0.10.1";
 /// What the tests use from npm. The second is C++, built when it's installed.
 const NODE: &[(&str, &str)] = &[("graphene-pk11", "2.3.6"), ("pkcs11js", "2.1.7")];
 
+/// The versions of OpenSSL that the tests use beside Debian's, from conda-forge: the name of the folder, and the release.
+const OPENSSL: &[(&str, &str)] = &[("1.1.1", "1.1.1w"), ("3.2", "3.2.6"), ("3.5", "3.5.9"), ("4.0", "4.0.1")];
+
+/// The client of conda-forge, from PyPI.
+const RATTLER: &str = "py-rattler==0.30.0";
+
 /// The authorities that this machine trusts.
 const AUTHORITIES: &str = "/etc/ssl/certs/ca-certificates.crt";
 
@@ -86,7 +94,8 @@ const AUTHORITIES: &str = "/etc/ssl/certs/ca-certificates.crt";
 pub(crate) const DEBIAN: &str = "bookworm";
 
 /// Packages that Debian starts a service of when it installs them, and the services.
-const SERVICES: &[(&str, &str)] = &[("etcd-server", "etcd"), ("nginx", "nginx"), ("openssh-server", "ssh")];
+const SERVICES: &[(&str, &str)] =
+    &[("etcd-server", "etcd"), ("haproxy", "haproxy"), ("nginx", "nginx"), ("openssh-server", "ssh")];
 
 /// Fails if Debian packages are missing that this user or this system can't install.
 pub(crate) fn check(wanted: &[&str]) -> Result<(), Failure> {
@@ -169,6 +178,28 @@ pub(crate) fn install_python_in(folder: &Path, packages: &[&str]) -> Result<(), 
         )?;
     }
     announce(&format!("Python environment: {}", folder.display()));
+    Ok(())
+}
+
+/// Installs each of [`OPENSSL`] in the folder `openssl` of the target directory.
+pub(crate) fn install_openssl() -> Result<(), Failure> {
+    let (folder, client) = (target().join("openssl"), target().join("rattler"));
+    let is_missing = |(name, release): &&(&str, &str)| {
+        !output(Command::new(folder.join(name).join("bin/openssl")).arg("version"))
+            .is_ok_and(|said| said.starts_with(&format!("OpenSSL {release} ")))
+    };
+    let missing: Vec<_> = OPENSSL.iter().filter(is_missing).collect();
+    if !missing.is_empty() {
+        install_python_in(&client, &[RATTLER])?;
+    }
+    for (name, release) in missing {
+        // The client would trust the records of a damaged installation.
+        let _ = fs::remove_dir_all(folder.join(name));
+        let mut python = Command::new(client.join("bin/python3"));
+        python.args(["xtask/install_openssl.py", release]).arg(folder.join(name));
+        step(&format!("install OpenSSL {release}"), &mut python)?;
+    }
+    announce(&format!("versions of OpenSSL: {}", folder.display()));
     Ok(())
 }
 

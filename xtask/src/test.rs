@@ -31,6 +31,7 @@ fn tools() -> Result<(), Failure> {
     packages::install(packages::QUICKSTART)?;
     packages::install(packages::TESTS)?;
     packages::install_python()?;
+    packages::install_openssl()?;
     packages::install_node()?;
     packages::make_system()
 }

@@ -19,6 +19,7 @@ pub mod pkcs11_tool;
 pub mod process;
 pub mod programs;
 pub mod raw;
+pub mod unittest;
 pub mod workbench;
 
 use std::env;

@@ -26,5 +26,4 @@ mod slots;
 mod state;
 mod sync;
 mod template;
-mod trace_file;
 mod watched;

@@ -2,6 +2,7 @@
 //! it's the password of the role's default user.
 
 use cryptoki_sys::{CK_SESSION_HANDLE, CK_SLOT_ID, CK_USER_TYPE, CKU_CONTEXT_SPECIFIC, CKU_SO, CKU_USER};
+use strongroom_client::pin::{split_pin, without_mark};
 use strongroom_client::{Route, SendOptions};
 use strongroom_model::{Blob, Error, Profile, Result, ReturnCode, Role, UserName, limits};
 use strongroom_wire::{Login, Request};
@@ -14,8 +15,6 @@ use crate::sync::lock;
 
 /// The most bytes in a PIN: a user's name, a colon and a password.
 pub(crate) const MAX_PIN: usize = UserName::MAX_LEN + 1 + limits::MAX_PASSWORD;
-/// A byte-order mark. Programs read PINs from files that begin with one.
-const MARK: &[u8] = "\u{feff}".as_bytes();
 /// The name of the officer that `C_InitToken` creates.
 const OFFICER: &str = "admin";
 
@@ -260,19 +259,7 @@ impl<'a> Pin<'a> {
     ///
     /// `invalid` for an invalid name.
     fn into_parts(self, invalid: ReturnCode) -> Result<(Option<UserName>, Blob)> {
-        let Some(colon) = self.0.iter().position(|byte| *byte == b':') else {
-            return Ok((None, Blob::from(self.0)));
-        };
-        let name = without_mark(&self.0[..colon]);
-        let name = std::str::from_utf8(name).ok().and_then(|name| name.parse().ok());
-        match name {
-            Some(name) => Ok((Some(name), Blob::from(&self.0[colon + 1..]))),
-            None => {
-                let message =
-                    "the text before the PIN's first colon isn't a valid user name; a PIN is user:password";
-                Err(Error::new(invalid, message))
-            }
-        }
+        split_pin(self.0, invalid)
     }
 
     /// Returns the password for the officer that `C_InitToken` creates.
@@ -302,10 +289,6 @@ impl<'a> Pin<'a> {
         });
         Blob::from(password.unwrap_or(new))
     }
-}
-
-fn without_mark(text: &[u8]) -> &[u8] {
-    text.strip_prefix(MARK).unwrap_or(text)
 }
 
 #[cfg(test)]

@@ -33,6 +33,7 @@ use std::sync::{Arc, Mutex, Once, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 
 use cryptoki_sys::CK_C_INITIALIZE_ARGS;
+use strongroom_client::trace_file;
 use strongroom_model::{Error, Result, ReturnCode};
 
 use crate::abi::{Src, string_after};
@@ -40,7 +41,6 @@ use crate::fork_detector::ForkDetector;
 use crate::log;
 use crate::module::Module;
 use crate::sync::{lock, read, write};
-use crate::trace_file;
 
 /// The number of references to the module.
 const REFERENCES: usize = 16;

@@ -4,10 +4,9 @@ mod arguments;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant, SystemTime};
 
 use cryptoki_sys::CKF_RW_SESSION;
-use strongroom_client::{Client, NodeResponse, Route, Scope, SendOptions};
+use strongroom_client::{CallStart, Client, NodeResponse, Route, Scope, SendOptions, trace_file};
 use strongroom_model::{Handle, MechanismType, NodeId, Profile, Result, ReturnCode};
 use strongroom_wire::{AnnouncedCall, CallFacts, CallRecord, Question, Request};
 
@@ -17,7 +16,7 @@ use crate::module::Module;
 use crate::session::Session;
 use crate::slot::{Slot, route_of};
 use crate::sync::lock;
-use crate::{operations, state, trace_file};
+use crate::{operations, state};
 
 /// A call that a daemon or the user wants to know about.
 pub(crate) struct WatchedCall {
@@ -28,13 +27,11 @@ pub(crate) struct WatchedCall {
     /// The clusters that the call concerns, each with what its daemon said about it.
     clusters: Vec<(Arc<Client>, CallFacts)>,
     is_recorded: bool,
-    time: Duration,
-    begun: Instant,
+    start: CallStart,
 }
 
 impl WatchedCall {
     pub(crate) fn new(function: &'static str, arguments: Arguments) -> Self {
-        let time = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         Self {
             function,
             arguments,
@@ -42,8 +39,7 @@ impl WatchedCall {
             mechanism: None,
             clusters: Vec::new(),
             is_recorded: trace_file::is_on(),
-            time,
-            begun: Instant::now(),
+            start: CallStart::now(),
         }
     }
 
@@ -154,18 +150,12 @@ impl WatchedCall {
         }
         let (node, cloudhsm) = self.session.as_ref().map(|session| session.notes().end()).unwrap_or_default();
         let record = CallRecord {
-            time: micros(self.time),
-            duration: micros(self.begun.elapsed()),
-            process: std::process::id(),
-            thread: u32::try_from(rustix::thread::gettid().as_raw_nonzero().get()).unwrap_or(0),
-            function: self.function.to_owned(),
             arguments: described(&self.arguments),
-            result,
             node,
             cloudhsm: cloudhsm.or_else(|| self.refused_by_cloudhsm()).filter(|_| result == ReturnCode::OK),
-            program: program(),
             mechanism: self.mechanism,
             facts: self.main_facts().cloned().unwrap_or_default(),
+            ..self.start.record(self.function, result)
         };
         if trace_file::is_on() {
             trace_file::write(&record);
@@ -225,16 +215,6 @@ impl WatchedCall {
         (self.function == "C_OpenSession" && flags & CKF_RW_SESSION == 0)
             .then_some(ReturnCode::FUNCTION_FAILED)
     }
-}
-
-/// Returns the name of the program. It's read for each call, since forked children often take other names.
-fn program() -> Option<String> {
-    let name = std::fs::read("/proc/self/comm").ok()?;
-    Some(String::from_utf8_lossy(name.strip_suffix(b"\n").unwrap_or(&name)).into_owned())
-}
-
-fn micros(duration: Duration) -> u64 {
-    u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
 }
 
 /// What a session learns about the call that is being recorded.

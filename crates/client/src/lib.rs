@@ -2,8 +2,8 @@
 //!
 //! [`Config`] has the clusters and their nodes' addresses. A [`Client`] sends requests to one cluster ([`Client::send`]).
 //!
-//! Applications load this library through the PKCS#11 module. So it starts no threads, installs no signal handlers,
-//! has no thread-local state and no exit handlers, and writes only to sockets that it opened itself. A forked child
+//! Applications load this crate through the PKCS#11 module or the library for OpenSSL. So it starts no threads, installs no signal
+//! handlers, and has no thread-local state and no exit handlers. A client writes only to sockets that it opened itself. A forked child
 //! can go on using it.
 
 #![forbid(unsafe_code)]
@@ -13,6 +13,7 @@ extern crate self as strongroom_client;
 
 mod announce;
 mod batching;
+mod call_start;
 mod channel;
 mod choice;
 mod client;
@@ -26,17 +27,21 @@ mod json;
 mod log;
 mod login;
 mod node_pool;
+pub mod pin;
+pub mod process_log;
 mod resend;
 mod send;
 mod state;
+pub mod trace_file;
 mod wait;
 mod watch;
 
 pub use announce::{Announced, Scope};
+pub use call_start::CallStart;
 pub use client::{Client, NodeResponse, Patience, Route, SendOptions};
 pub use config::{
-    CLOUDHSM_FILE, ClusterConfig, Config, ConfigError, EcPoint, Endpoint, Logging, Retry, Tls, TlsFiles,
-    is_privileged,
+    CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE, CLOUDHSM_PROVIDER_FILE, ClusterConfig, Config, ConfigError, EcPoint,
+    Endpoint, Logging, Retry, Tls, TlsFiles, is_privileged,
 };
 pub use json::to_json;
 pub use log::{Level, LogFn};

@@ -6,7 +6,7 @@ use std::fmt;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Level {
     /// Something failed.
-    Error,
+    Error = 1,
     /// Something is wrong, but work goes on.
     Warn,
     /// Something changed: a node is gone or back.

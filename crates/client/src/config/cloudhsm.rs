@@ -14,6 +14,10 @@ use super::{ClusterConfig, Config, Endpoint, Logging, PORT, Retry};
 
 /// The configuration file of AWS CloudHSM's PKCS#11 library.
 pub const CLOUDHSM_FILE: &str = "/opt/cloudhsm/etc/cloudhsm-pkcs11.cfg";
+/// The configuration file of AWS CloudHSM's OpenSSL engine.
+pub const CLOUDHSM_ENGINE_FILE: &str = "/opt/cloudhsm/etc/cloudhsm-dyn.cfg";
+/// The configuration file of AWS CloudHSM's OpenSSL provider.
+pub const CLOUDHSM_PROVIDER_FILE: &str = "/opt/cloudhsm/etc/cloudhsm-openssl-provider.cfg";
 /// The certificates that come with AWS CloudHSM's client. Its tools write these paths even if the files don't exist.
 const BUNDLED: [&str; 2] = ["/opt/cloudhsm/etc/ssl-client.crt", "/opt/cloudhsm/etc/client.crt"];
 

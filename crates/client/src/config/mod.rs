@@ -17,7 +17,7 @@ use serde::Deserialize;
 use strongroom_model::{Error, ReturnCode};
 use strongroom_wire::Availability;
 
-pub use cloudhsm::CLOUDHSM_FILE;
+pub use cloudhsm::{CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE, CLOUDHSM_PROVIDER_FILE};
 pub use logging::Logging;
 pub use search::is_privileged;
 pub use tls::{Tls, TlsFiles};

@@ -5,6 +5,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::{CLOUDHSM_FILE, Config, ConfigError, FILE, client_toml, cloudhsm};
+use crate::process_log::variable;
+
+/// The variable with which AWS CloudHSM's libraries take another file than their own.
+const CLOUDHSM_VARIABLE: &str = "CLOUDHSM_CONFIG_FILENAME";
 
 impl Config {
     /// Reads the configuration file:
@@ -13,7 +17,7 @@ impl Config {
     /// 2. Otherwise the first `client.toml` that exists in these directories: `strongroom` under `$XDG_CONFIG_HOME`
     ///    (or `~/.config`), under `$XDG_DATA_HOME` (or `~/.local/share`, where `strongroom up` writes it) and under
     ///    `/etc`; `/var/lib/strongroom`.
-    /// 3. Otherwise [`CLOUDHSM_FILE`].
+    /// 3. Otherwise `$CLOUDHSM_CONFIG_FILENAME`, or else [`CLOUDHSM_FILE`].
     ///
     /// A file whose name ends in `.cfg` or `.json` has AWS CloudHSM's format. A setuid or setgid program ignores the
     /// environment, which its caller controls.
@@ -22,25 +26,41 @@ impl Config {
     ///
     /// [`ConfigError`].
     pub fn load() -> Result<Self, ConfigError> {
-        if is_privileged() {
-            return Self::search(|_| None);
-        }
-        Self::search(|name| std::env::var_os(name))
+        Self::search(variable, &[])
+    }
+
+    /// Reads the configuration of a library for which AWS CloudHSM has other files than for PKCS#11. Whoever wrote one of these
+    /// `own_files` chose it for this library, so they come before step 2 of [`Self::load`]. `$CLOUDHSM_CONFIG_FILENAME` comes right
+    /// after `$STRONGROOM_CONFIG`, and its file must exist.
+    ///
+    /// # Errors
+    ///
+    /// [`ConfigError`].
+    pub fn load_for(own_files: &[&str]) -> Result<Self, ConfigError> {
+        Self::search(variable, own_files)
     }
 
     /// Finds and reads the file. `var` returns environment variables.
-    fn search(var: impl Fn(&str) -> Option<OsString>) -> Result<Self, ConfigError> {
+    fn search(var: impl Fn(&str) -> Option<OsString>, own_files: &[&str]) -> Result<Self, ConfigError> {
         if let Some(file) = path(&var, "STRONGROOM_CONFIG") {
             return Self::from_file(&file);
+        }
+        let named = path(&var, CLOUDHSM_VARIABLE);
+        if let Some(file) = named.as_ref().filter(|_| !own_files.is_empty()) {
+            return Self::from_cloudhsm_file(file);
         }
         if let Some(file) = in_home(&var) {
             return Self::first_of(vec![file]);
         }
-        let mut places = in_user_folders(&var);
+        let mut places: Vec<PathBuf> = own_files.iter().map(PathBuf::from).collect();
+        places.extend(in_user_folders(&var));
         places.push(Path::new("/etc/strongroom").join(FILE));
         places.push(Path::new("/var/lib/strongroom").join(FILE));
-        places.push(PathBuf::from(CLOUDHSM_FILE));
-        Self::first_of(places)
+        places.extend(named.is_none().then(|| PathBuf::from(CLOUDHSM_FILE)));
+        match (Self::first_of(places), named) {
+            (Err(ConfigError::NotFound { .. }), Some(file)) => Self::from_cloudhsm_file(&file),
+            (result, _) => result,
+        }
     }
 
     /// Returns the user's own file, which [`Self::load`] reads before any other, whether it exists or not. Without a home
@@ -68,13 +88,21 @@ impl Config {
     ///
     /// [`ConfigError::Read`] and [`ConfigError::Invalid`].
     pub fn from_file(path: &Path) -> Result<Self, ConfigError> {
+        Self::read(path, Self::check)
+    }
+
+    fn from_cloudhsm_file(path: &Path) -> Result<Self, ConfigError> {
+        Self::read(path, Self::check_cloudhsm)
+    }
+
+    fn read(path: &Path, check: fn(&Path, &str) -> Result<Self, ConfigError>) -> Result<Self, ConfigError> {
         let file =
             std::fs::read(path).map_err(|source| ConfigError::Read { path: path.to_owned(), source })?;
         let text = strongroom_text::decode(&file).map_err(|why| ConfigError::Invalid {
             path: Some(path.to_owned()),
             message: format!("it {why}"),
         })?;
-        Self::check(path, &text)
+        check(path, &text)
     }
 
     /// Reads the content of a file that needn't exist. `path` decides the format and where relative paths begin.
@@ -83,12 +111,19 @@ impl Config {
     ///
     /// [`ConfigError::Invalid`].
     pub fn check(path: &Path, text: &str) -> Result<Self, ConfigError> {
-        let folder = std::path::absolute(path).ok().and_then(|path| path.parent().map(Path::to_owned));
-        let parsed = match path.extension().and_then(|extension| extension.to_str()) {
-            Some("cfg" | "json") => cloudhsm::parse(text, folder.as_deref()),
-            _ => client_toml::parse(text, folder.as_deref()),
-        };
-        parsed.map_err(|message| ConfigError::Invalid { path: Some(path.to_owned()), message })
+        match path.extension().and_then(|extension| extension.to_str()) {
+            Some("cfg" | "json") => Self::check_cloudhsm(path, text),
+            _ => parse_at(path, text, client_toml::parse),
+        }
+    }
+
+    /// Does what [`Self::check`] does for a file in AWS CloudHSM's format, whatever its name is.
+    ///
+    /// # Errors
+    ///
+    /// [`ConfigError::Invalid`].
+    pub fn check_cloudhsm(path: &Path, text: &str) -> Result<Self, ConfigError> {
+        parse_at(path, text, cloudhsm::parse)
     }
 
     /// Reads the text of a `client.toml`.
@@ -99,6 +134,17 @@ impl Config {
     pub fn from_toml(text: &str) -> Result<Self, ConfigError> {
         client_toml::parse(text, None).map_err(|message| ConfigError::Invalid { path: None, message })
     }
+}
+
+/// Parses the text of the file at `path`.
+fn parse_at(
+    path: &Path,
+    text: &str,
+    parse: fn(&str, Option<&Path>) -> Result<Config, String>,
+) -> Result<Config, ConfigError> {
+    let folder = std::path::absolute(path).ok().and_then(|path| path.parent().map(Path::to_owned));
+    parse(text, folder.as_deref())
+        .map_err(|message| ConfigError::Invalid { path: Some(path.to_owned()), message })
 }
 
 /// Returns the path in an environment variable.
@@ -146,9 +192,14 @@ mod tests {
     use super::*;
 
     fn searched(pairs: &[(&str, &Path)]) -> Result<Config, ConfigError> {
-        Config::search(|name| {
+        searched_for(&[], pairs)
+    }
+
+    fn searched_for(own_files: &[&str], pairs: &[(&str, &Path)]) -> Result<Config, ConfigError> {
+        let var = |name: &str| {
             pairs.iter().find(|(known, _)| *known == name).map(|(_, value)| value.as_os_str().to_owned())
-        })
+        };
+        Config::search(var, own_files)
     }
 
     fn write(file: &Path, name: &str) {
@@ -186,6 +237,24 @@ mod tests {
         assert_eq!(searched(&all[4..]).unwrap().clusters[0].name, "dot-config");
         let empty = [("STRONGROOM_CONFIG", Path::new("")), ("HOME", &user)];
         assert_eq!(searched(&empty).unwrap().clusters[0].name, "dot-config");
+    }
+
+    #[test]
+    fn a_library_with_files_of_its_own_prefers_them_to_the_users_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let (own, named) = (dir.path().join("own.toml"), dir.path().join("named"));
+        let own_files = [own.to_str().unwrap()];
+        let name = |own_files, pairs| searched_for(own_files, pairs).unwrap().clusters[0].name.clone();
+        write(&dir.path().join(".config/strongroom/client.toml"), "user");
+        let all = [(CLOUDHSM_VARIABLE, named.as_path()), ("HOME", dir.path())];
+        assert_eq!(name(&own_files, &all[1..]), "user");
+        write(&own, "own");
+        assert_eq!(name(&own_files, &all[1..]), "own");
+        // The variable's file has AWS's format, whatever its name is. The module prefers client.toml to it.
+        std::fs::write(&named, "{}").unwrap();
+        let error = searched_for(&own_files, &all).unwrap_err().to_string();
+        assert!(error.contains("named: missing field `clusters`"), "{error}");
+        assert_eq!(name(&[], &all), "user");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The recording of one application: `STRONGROOM_TRACE` names a file, to which the module appends a line of JSON for each call.
+//! The recording of one application: `STRONGROOM_TRACE` names a file, to which its library appends a line of JSON for each call.
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -8,29 +8,29 @@ use std::sync::{Once, OnceLock};
 
 use strongroom_wire::{CallLine, CallRecord};
 
-use crate::log;
+use crate::process_log;
 
-/// The absolute path of the file at the first `C_Initialize`, since an application may change its working directory later.
+/// The absolute path of the file at the first [`set_up`], since an application may change its working directory later.
 static FILE: OnceLock<Option<PathBuf>> = OnceLock::new();
 
 /// Reads the environment variable.
-pub(crate) fn set_up() {
+pub fn set_up() {
     FILE.get_or_init(|| {
-        let path = std::path::absolute(log::variable("STRONGROOM_TRACE")?).ok()?;
-        strongroom_client::watch_always();
+        let path = std::path::absolute(process_log::variable("STRONGROOM_TRACE")?).ok()?;
+        crate::watch_always();
         Some(path)
     });
 }
 
 /// Reports whether there is a file.
-pub(crate) fn is_on() -> bool {
+pub fn is_on() -> bool {
     FILE.get().is_some_and(Option::is_some)
 }
 
 /// Appends a record.
-pub(crate) fn write(record: &CallRecord) {
+pub fn write(record: &CallRecord) {
     let Some(path) = FILE.get().and_then(Option::as_ref) else { return };
-    let Ok(mut line) = strongroom_client::to_json(&CallLine(record)) else { return };
+    let Ok(mut line) = crate::to_json(&CallLine(record)) else { return };
     line.push('\n');
     // Opened for each line, as the log is, since some daemons close all descriptors that they don't know. One write for the line, so
     // that processes can share the file.
@@ -45,7 +45,7 @@ pub(crate) fn write(record: &CallRecord) {
     if let Err(error) = written {
         TOLD.call_once(|| {
             let path = path.display();
-            log::tell_user(format_args!(
+            process_log::tell_user(format_args!(
                 "STRONGROOM_TRACE: calls can't be recorded in {path}: {error}. Name a file that can be written"
             ));
         });

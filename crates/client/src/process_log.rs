@@ -1,0 +1,143 @@
+//! The log of the library that an application has loaded: the module, or the one for OpenSSL. `STRONGROOM_LOG` sets its level and
+//! switches it on. It goes to the file in `STRONGROOM_LOG_FILE`, or else to standard error. It has function names, return codes and
+//! error messages, and never a secret.
+
+use std::ffi::{OsStr, OsString};
+use std::fmt;
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::{Once, OnceLock};
+use std::time::SystemTime;
+
+use crate::config::{Logging, is_privileged};
+pub use crate::log::Level;
+
+impl Level {
+    const ALL: [Self; 5] = [Self::Error, Self::Warn, Self::Info, Self::Debug, Self::Trace];
+
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Error => "error",
+            Self::Warn => "warn",
+            Self::Info => "info",
+            Self::Debug => "debug",
+            Self::Trace => "trace",
+        }
+    }
+
+    fn parse(text: &OsStr) -> Option<Self> {
+        Self::ALL.into_iter().find(|level| text.eq_ignore_ascii_case(level.name()))
+    }
+}
+
+static LEVEL: AtomicU8 = AtomicU8::new(0);
+/// The absolute path of the log file at the first [`set_up`]. An application may change its working directory and
+/// its environment later.
+static FILE: OnceLock<Option<PathBuf>> = OnceLock::new();
+
+/// The settings from the first configuration file.
+static CONFIGURED: OnceLock<Logging> = OnceLock::new();
+
+/// Reads the environment variables, and makes panics go to the log instead of standard error.
+pub fn set_up() {
+    FILE.get_or_init(|| {
+        let name = variable("STRONGROOM_LOG_FILE")?;
+        std::path::absolute(name).ok()
+    });
+    let level = variable("STRONGROOM_LOG").and_then(|text| Level::parse(&text));
+    LEVEL.store(level.map_or(0, |level| level as u8), Ordering::Relaxed);
+    static HOOK: Once = Once::new();
+    // A library has its own copy of the standard library, so an application in Rust keeps its own hook.
+    HOOK.call_once(|| {
+        std::panic::set_hook(Box::new(|panic| match panic.location() {
+            Some(location) => {
+                write(Level::Error, format_args!("panic at {}:{}", location.file(), location.line()));
+            }
+            None => write(Level::Error, format_args!("panic")),
+        }));
+    });
+}
+
+/// Returns an environment variable. A setuid or setgid program ignores them, since its caller controls them.
+pub fn variable(name: &str) -> Option<OsString> {
+    std::env::var_os(name).filter(|value| !value.is_empty() && !is_privileged())
+}
+
+/// Applies the settings in the configuration file, unless the environment has a level.
+pub fn configured(logging: &Logging) {
+    if variable("STRONGROOM_LOG").is_some() {
+        return;
+    }
+    let Some(level) = logging.log_level.as_deref().and_then(|level| Level::parse(level.as_ref())) else {
+        return;
+    };
+    CONFIGURED.get_or_init(|| logging.clone());
+    LEVEL.store(level as u8, Ordering::Relaxed);
+}
+
+/// Reports whether the log has messages of this level.
+pub fn enabled(level: Level) -> bool {
+    LEVEL.load(Ordering::Relaxed) >= level as u8
+}
+
+/// Logs a message.
+pub fn write(level: Level, message: fmt::Arguments<'_>) {
+    if !enabled(level) {
+        return;
+    }
+    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    let line = format!(
+        "{}.{:03} strongroom[{}] {}: {message}\n",
+        now.as_secs(),
+        now.subsec_millis(),
+        std::process::id(),
+        level.name()
+    );
+    let configured = || CONFIGURED.get().and_then(|logging| logging.file_at(now.as_secs()));
+    // The application must not fail because of the log.
+    let _ = match FILE.get().cloned().flatten().or_else(configured) {
+        // Opened for each message. Some daemons close all descriptors that they don't know, and open others under the
+        // same numbers.
+        Some(path) => std::fs::OpenOptions::new()
+            .append(true)
+            .create(true)
+            .mode(0o600)
+            .open(path)
+            .and_then(|mut file| file.write_all(line.as_bytes())),
+        _ => write_to_standard_error(&line),
+    };
+}
+
+/// Writes a line to standard error.
+fn write_to_standard_error(line: &str) -> std::io::Result<()> {
+    // Not through the standard library: after a fork, its lock may stay locked.
+    rustix::io::write(std::io::stderr(), line.as_bytes())?;
+    Ok(())
+}
+
+/// Tells the user on standard error, whatever the log's level is, what they must correct.
+pub fn tell_user(message: fmt::Arguments<'_>) {
+    // There is no other place to tell it.
+    let _ = write_to_standard_error(&format!("strongroom[{}]: {message}\n", std::process::id()));
+}
+
+/// Logs a message of a client; see [`Client::log_to`](crate::Client::log_to).
+pub fn of_client(level: Level, message: &str) {
+    write(level, format_args!("{message}"));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn levels_have_names() {
+        for level in Level::ALL {
+            assert_eq!(Level::parse(OsStr::new(&level.name().to_uppercase())), Some(level));
+        }
+        assert_eq!(Level::parse(OsStr::new("loud")), None);
+        assert!(Level::Error < Level::Trace);
+    }
+}

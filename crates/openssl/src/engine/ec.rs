@@ -1,0 +1,164 @@
+//! The engine's `EC_KEY_METHOD`: ECDSA.
+
+use std::ffi::c_int;
+use std::ptr;
+
+use strongroom_model::{Mechanism, MechanismType};
+use strongroom_reference_pem::{Layout, PublicKey};
+
+use super::engine;
+use crate::failure::{Failure, Reason, Result};
+use crate::hsm::Reference;
+use crate::libcrypto::{Library, Opaque, bytes, functions};
+
+/// `POINT_CONVERSION_UNCOMPRESSED`.
+const UNCOMPRESSED: c_int = 4;
+/// The bytes of a point on the largest curve, P-521.
+const MAX_POINT: usize = 133;
+
+/// Signs a digest. It gets the digest, its length, two precomputed numbers and the key, and returns an `ECDSA_SIG` or null.
+type Sign = unsafe extern "C" fn(*const u8, c_int, Opaque, Opaque, Opaque) -> Opaque;
+/// Agrees on a secret. It gets the places for the secret and its length, the other side's point, and the key.
+type Agree = unsafe extern "C" fn(*mut *mut u8, *mut usize, Opaque, Opaque) -> c_int;
+
+functions! {
+    struct Functions {
+        fn ECDSA_SIG_new() -> Opaque;
+        fn ECDSA_SIG_set0(Opaque, Opaque, Opaque) -> c_int;
+        fn EC_GROUP_get_curve_name(Opaque) -> c_int;
+        fn EC_KEY_METHOD_get_compute_key(Opaque, *mut Option<Agree>);
+        fn EC_KEY_METHOD_get_sign(Opaque, *mut Opaque, *mut Opaque, *mut Option<Sign>);
+        fn EC_KEY_METHOD_new(Opaque) -> Opaque;
+        fn EC_KEY_METHOD_set_compute_key(Opaque, Agree);
+        fn EC_KEY_METHOD_set_sign(Opaque, Opaque, Opaque, Sign);
+        fn EC_KEY_get0_group(Opaque) -> Opaque;
+        fn EC_KEY_get0_private_key(Opaque) -> Opaque;
+        fn EC_KEY_get0_public_key(Opaque) -> Opaque;
+        fn EC_KEY_get_default_method() -> Opaque;
+        fn EC_KEY_set_default_method(Opaque);
+        fn EC_POINT_point2oct(Opaque, Opaque, c_int, *mut u8, usize, Opaque) -> usize;
+        fn OBJ_get0_data(Opaque) -> *const u8;
+        fn OBJ_length(Opaque) -> usize;
+        fn OBJ_nid2obj(c_int) -> Opaque;
+    }
+}
+
+/// The method, and the functions of OpenSSL that it replaces.
+pub(super) struct EcMethod {
+    functions: Functions,
+    pub(super) method: Opaque,
+    software_sign: Sign,
+    software_agree: Agree,
+}
+
+impl EcMethod {
+    pub(super) fn new(library: Library) -> Result<Self> {
+        let f = Functions::load(library)?;
+        let failed = || Failure::of_openssl("EC_KEY_METHOD_new");
+        // SAFETY: each function gets a method that isn't null. The copy is this function's own.
+        unsafe {
+            let method = (f.EC_KEY_METHOD_new)((f.EC_KEY_get_default_method)());
+            if method.is_null() {
+                return Err(failed());
+            }
+            // OpenSSL's function for a signature in DER calls the one for an `ECDSA_SIG`, so it stays.
+            let (mut sign_to_der, mut prepare, mut software_sign, mut software_agree) =
+                (ptr::null_mut(), ptr::null_mut(), None, None);
+            (f.EC_KEY_METHOD_get_sign)(method, &mut sign_to_der, &mut prepare, &mut software_sign);
+            (f.EC_KEY_METHOD_set_sign)(method, sign_to_der, prepare, sign);
+            (f.EC_KEY_METHOD_get_compute_key)(method, &mut software_agree);
+            (f.EC_KEY_METHOD_set_compute_key)(method, agree);
+            let (software_sign, software_agree) = software_sign.zip(software_agree).ok_or_else(failed)?;
+            Ok(Self { functions: f, method, software_sign, software_agree })
+        }
+    }
+
+    /// Sets the method of new keys that have no engine.
+    pub(super) fn make_default(&self) {
+        // SAFETY: the method lives as long as the process.
+        unsafe { (self.functions.EC_KEY_set_default_method)(self.method) }
+    }
+}
+
+/// Returns the handle in a key, or `None` for a software key.
+///
+/// # Safety
+///
+/// `key` is an `EC_KEY`.
+unsafe fn handle(key: Opaque) -> Option<u64> {
+    let engine = engine();
+    // SAFETY: the caller promises a key, whose number is null or valid.
+    Layout::EC.handle(&unsafe { engine.numbers.bytes((engine.ec.functions.EC_KEY_get0_private_key)(key)) })
+}
+
+/// Returns the public part of a key, as a `SubjectPublicKeyInfo`.
+///
+/// # Safety
+///
+/// `key` is an `EC_KEY`.
+unsafe fn public_key_info(key: Opaque) -> Result<Vec<u8>> {
+    let f = &engine().ec.functions;
+    let incomplete =
+        || Reason::Unsupported.because("the reference PEM lacks a named curve or its public key");
+    let mut buffer = [0; MAX_POINT];
+    // SAFETY: the caller promises a key. Its parts aren't null where they are used, and the functions for objects accept null.
+    unsafe {
+        let (group, point) = ((f.EC_KEY_get0_group)(key), (f.EC_KEY_get0_public_key)(key));
+        if group.is_null() || point.is_null() {
+            return Err(incomplete());
+        }
+        let len = (f.EC_POINT_point2oct)(
+            group,
+            point,
+            UNCOMPRESSED,
+            buffer.as_mut_ptr(),
+            MAX_POINT,
+            ptr::null_mut(),
+        );
+        let name = (f.OBJ_nid2obj)((f.EC_GROUP_get_curve_name)(group));
+        let curve = bytes((f.OBJ_get0_data)(name), (f.OBJ_length)(name));
+        if len == 0 || curve.is_empty() {
+            return Err(incomplete());
+        }
+        Ok(PublicKey::Ec { curve, point: &buffer[..len] }.to_info())
+    }
+}
+
+unsafe extern "C" fn sign(digest: *const u8, len: c_int, inverse: Opaque, r: Opaque, key: Opaque) -> Opaque {
+    let engine = engine();
+    let f = &engine.ec.functions;
+    // SAFETY: OpenSSL passes a digest and a key. The new signature takes the new numbers.
+    unsafe {
+        let Some(handle) = handle(key) else {
+            return (engine.ec.software_sign)(digest, len, inverse, r, key);
+        };
+        engine.errors.guard(ptr::null_mut(), || {
+            let reference = Reference { public_key_info: public_key_info(key)?, handle };
+            let digest = bytes(digest, usize::try_from(len).unwrap_or(0));
+            let numbers = reference.sign(&Mechanism::plain(MechanismType::ECDSA), digest, false)?;
+            let [r, s] = engine.numbers.create(numbers.split_at(numbers.len() / 2).into())?;
+            let signature = (f.ECDSA_SIG_new)();
+            if signature.is_null() {
+                [r, s].into_iter().for_each(|number| (engine.numbers.BN_clear_free)(number));
+                return Err(Failure::of_openssl("ECDSA_SIG_new"));
+            }
+            (f.ECDSA_SIG_set0)(signature, r, s);
+            Ok(signature)
+        })
+    }
+}
+
+/// Refuses ECDH with a reference PEM. OpenSSL would compute a secret from the filler, which everybody knows.
+unsafe extern "C" fn agree(secret: *mut *mut u8, len: *mut usize, other: Opaque, key: Opaque) -> c_int {
+    let engine = engine();
+    // SAFETY: OpenSSL passes the arguments of its own function.
+    unsafe {
+        match handle(key) {
+            None => (engine.ec.software_agree)(secret, len, other, key),
+            Some(_) => engine.errors.status(|| {
+                Err(Reason::Unsupported
+                    .because("the engine can't do ECDH with a key in a cluster: use PKCS#11"))
+            }),
+        }
+    }
+}

@@ -1,0 +1,16 @@
+//! The engine and the provider `cloudhsm` for OpenSSL, in one library.
+//!
+//! | folder | job |
+//! |---|---|
+//! | `engine/` | replaces the private operations of RSA and EC keys, in OpenSSL 1.1.1 to 3 |
+//! | `provider/` | loads key files as keys of its own, in OpenSSL 3 and later |
+//! | `hsm/` | settings, login, and the requests to the cluster |
+//! | `libcrypto/` | calls the OpenSSL that has loaded the library, which links none |
+//!
+//! The library starts no threads, changes no signal handlers, catches panics, and runs no code at exit.
+
+mod engine;
+mod failure;
+mod hsm;
+mod libcrypto;
+mod provider;

@@ -1,0 +1,20 @@
+//! OpenSSL's numbers for the paddings of RSA (`openssl/rsa.h`).
+
+use std::ffi::c_int;
+
+use crate::failure::{Failure, Reason};
+
+pub(crate) const PKCS1: c_int = 1;
+pub(crate) const NONE: c_int = 3;
+pub(crate) const OAEP: c_int = 4;
+pub(crate) const PSS: c_int = 6;
+/// PKCS#1 around the premaster secret of TLS.
+pub(crate) const PKCS1_WITH_TLS: c_int = 7;
+pub(crate) const PKCS1_WITHOUT_IMPLICIT_REJECTION: c_int = 8;
+
+/// Returns the failure for any other padding.
+pub(crate) fn unsupported(padding: c_int) -> Failure {
+    Reason::Unsupported.because(format!(
+        "a key in a cluster can't do this with RSA padding {padding}: use PKCS#1, PSS or OAEP"
+    ))
+}

@@ -1,0 +1,190 @@
+//! Signatures of a digest: RSA and ECDSA (the manual page `provider-signature(7)`).
+
+use std::ffi::{CStr, c_char, c_int};
+
+use strongroom_model::{self as model, Blob, Hash, MECHANISMS, Mechanism, MechanismType};
+use strongroom_reference_pem::{Algorithm, der};
+
+use super::abi::{Dispatch, Params, dispatch, optional};
+use super::keys::Key;
+use super::operation::{self, Operation, not_begun};
+use super::software::{Digest, Purpose};
+use crate::failure::{Reason, Result};
+use crate::libcrypto::{bytes, padding};
+
+/// The lengths of a salt that depend on the key or the hash (`RSA_PSS_SALTLEN_*`). The other negative ones mean the longest salt.
+const SALT_AS_DIGEST: c_int = -1;
+const SALT_AT_MOST_DIGEST: c_int = -4;
+
+pub(super) const FUNCTIONS: &[Dispatch] = dispatch![
+    1 => operation::create_signature,
+    2 => sign_init,
+    3 => sign,
+    4 => verify_init,
+    5 => operation::verify,
+    6 => recover_init,
+    7 => operation::transform,
+    8 => digest_sign_init,
+    9 => update,
+    10 => digest_sign_final,
+    12 => digest_verify_init,
+    13 => update,
+    14 => digest_verify_final,
+    16 => operation::free,
+    17 => operation::duplicate,
+    18 => operation::get_params,
+    19 => operation::gettable_params,
+    20 => operation::set_params,
+    21 => operation::settable_params,
+];
+
+extern "C" fn sign_init(operation: &mut Operation, key: Option<&Key>, params: Params<'_>) -> c_int {
+    operation.begin(key, Purpose::Sign, params, |_| Ok(()))
+}
+
+extern "C" fn verify_init(operation: &mut Operation, key: Option<&Key>, params: Params<'_>) -> c_int {
+    operation.begin(key, Purpose::Verify, params, |_| Ok(()))
+}
+
+extern "C" fn recover_init(operation: &mut Operation, key: Option<&Key>, params: Params<'_>) -> c_int {
+    operation.begin(key, Purpose::Recover, params, |_| Ok(()))
+}
+
+unsafe extern "C" fn digest_sign_init(
+    operation: &mut Operation,
+    hash: *const c_char,
+    key: Option<&Key>,
+    params: Params<'_>,
+) -> c_int {
+    // SAFETY: OpenSSL passes a name or null.
+    operation
+        .begin(key, Purpose::Sign, params, |operation| begin_digest(operation, unsafe { optional(hash) }))
+}
+
+unsafe extern "C" fn digest_verify_init(
+    operation: &mut Operation,
+    hash: *const c_char,
+    key: Option<&Key>,
+    params: Params<'_>,
+) -> c_int {
+    // SAFETY: OpenSSL passes a name or null.
+    operation
+        .begin(key, Purpose::Verify, params, |operation| begin_digest(operation, unsafe { optional(hash) }))
+}
+
+fn begin_digest(operation: &mut Operation, hash: Option<&CStr>) -> Result<()> {
+    let hash = hash.unwrap_or(c"SHA256");
+    operation.software_mut()?.set_text(c"digest", hash)?;
+    operation.digest = Some((hash.to_owned(), Digest::begin(operation.provider, hash)?));
+    Ok(())
+}
+
+unsafe extern "C" fn update(operation: &mut Operation, data: *const u8, len: usize) -> c_int {
+    // SAFETY: OpenSSL passes the data with its length.
+    let data = unsafe { bytes(data, len) };
+    operation.provider.errors.status(|| operation.digest.as_mut().ok_or_else(not_begun)?.1.update(data))
+}
+
+fn finish_digest(operation: &mut Operation) -> Result<Vec<u8>> {
+    let (hash, digest) = operation.digest.take().ok_or_else(not_begun)?;
+    let named = operation.software()?.name(c"digest")?.unwrap_or_default();
+    if named != hash && operation.provider.hash(&named)? != operation.provider.hash(&hash)? {
+        return Err(Reason::Unsupported
+            .because(format!("the signature began with the hash {hash:?}, so it can't use {named:?}")));
+    }
+    digest.finish()
+}
+
+unsafe extern "C" fn sign(
+    operation: &mut Operation,
+    signature: *mut u8,
+    signature_len: *mut usize,
+    room: usize,
+    digest: *const u8,
+    len: usize,
+) -> c_int {
+    // SAFETY: OpenSSL passes both buffers with their lengths.
+    unsafe {
+        operation
+            .answer(signature, signature_len, room, |operation| sign_digest(operation, bytes(digest, len)))
+    }
+}
+
+unsafe extern "C" fn digest_sign_final(
+    operation: &mut Operation,
+    signature: *mut u8,
+    len: *mut usize,
+    room: usize,
+) -> c_int {
+    let compute = |operation: &mut Operation| {
+        finish_digest(operation).and_then(|digest| sign_digest(operation, &digest))
+    };
+    // SAFETY: OpenSSL passes the buffer with its length.
+    unsafe { operation.answer(signature, len, room, compute) }
+}
+
+unsafe extern "C" fn digest_verify_final(
+    operation: &mut Operation,
+    signature: *const u8,
+    len: usize,
+) -> c_int {
+    operation.provider.errors.guard(0, || {
+        let digest = finish_digest(operation)?;
+        // SAFETY: OpenSSL passes the signature with its length.
+        Ok(operation.software_mut()?.verifies(unsafe { bytes(signature, len) }, &digest).into())
+    })
+}
+
+fn sign_digest(operation: &Operation, digest: &[u8]) -> Result<Blob> {
+    let private = operation.private()?;
+    if operation.key()?.algorithm == Algorithm::Rsa {
+        let mechanism = rsa_mechanism(operation)?;
+        return private.sign(
+            &mechanism,
+            digest,
+            mechanism.kind.spec().is_some_and(|spec| spec.hash.is_some()),
+        );
+    }
+    let numbers = private.sign(&Mechanism::plain(MechanismType::ECDSA), digest, false)?;
+    let (r, s) = numbers.split_at(numbers.len() / 2);
+    Ok(der::sequence(&[&der::unsigned(r), &der::unsigned(s)]).into())
+}
+
+fn rsa_mechanism(operation: &Operation) -> Result<Mechanism> {
+    let (provider, software) = (operation.provider, operation.software()?);
+    // TLS before 1.2 signs its two digests without a DigestInfo.
+    let hash = software.name(c"digest")?.filter(|name| !name.as_bytes().eq_ignore_ascii_case(b"MD5-SHA1"));
+    let hash = hash.map(|name| provider.hash(&name)).transpose()?;
+    match (software.integer(c"pad-mode")?, hash) {
+        (padding::NONE, None) => Ok(Mechanism::plain(MechanismType::RSA_X_509)),
+        (padding::PKCS1, hash) => {
+            let spec = MECHANISMS
+                .iter()
+                .find(|spec| spec.algorithm == model::Algorithm::RsaPkcs && spec.hash == hash);
+            let missing = || {
+                Reason::Unsupported.because("a key in a cluster can't use this hash with PKCS#1: use SHA-256")
+            };
+            Ok(Mechanism::plain(spec.ok_or_else(missing)?.kind))
+        }
+        (padding::PSS, Some(hash)) => {
+            let mgf = software.name(c"mgf1-digest")?.map_or(Ok(hash), |name| provider.hash(&name))?;
+            let salt = salt_len(software.integer(c"saltlen")?, hash, operation.public()?.bits());
+            Ok(Mechanism {
+                kind: MechanismType::RSA_PKCS_PSS,
+                params: model::Params::Pss { hash, mgf, salt },
+            })
+        }
+        (other, _) => Err(padding::unsupported(other)),
+    }
+}
+
+/// Returns the bytes of the salt for OpenSSL's parameter (RFC 8017, section 9.1.1).
+fn salt_len(wanted: c_int, hash: Hash, key_bits: usize) -> u32 {
+    let longest = key_bits.saturating_sub(1).div_ceil(8).saturating_sub(hash.len() + 2);
+    let len = match wanted {
+        SALT_AS_DIGEST => hash.len(),
+        SALT_AT_MOST_DIGEST => hash.len().min(longest),
+        _ => usize::try_from(wanted).unwrap_or(longest),
+    };
+    u32::try_from(len).unwrap_or(u32::MAX)
+}

@@ -1,0 +1,142 @@
+//! Signatures of a whole message: Ed25519 and ML-DSA (the manual page `provider-signature(7)`).
+
+use std::ffi::{c_char, c_int};
+
+use strongroom_model::{self as model, Blob, Hedge, Mechanism, MechanismType, SignContext};
+use strongroom_reference_pem::Algorithm;
+
+use super::abi::{Dispatch, Param, Params, dispatch, optional};
+use super::keys::Key;
+use super::operation::{self, Operation};
+use super::software::Purpose;
+use crate::failure::{Reason, Result};
+use crate::libcrypto::bytes;
+
+pub(super) const FUNCTIONS: &[Dispatch] = dispatch![
+    1 => operation::create_signature,
+    8 => sign_init,
+    11 => sign,
+    12 => verify_init,
+    15 => operation::verify,
+    16 => operation::free,
+    17 => operation::duplicate,
+    18 => operation::get_params,
+    19 => operation::gettable_params,
+    20 => operation::set_params,
+    21 => operation::settable_params,
+];
+
+/// The parameters that OpenSSL accepts but doesn't tell again.
+#[derive(Clone, Default)]
+pub(super) struct MessageOptions {
+    context: Blob,
+    is_deterministic: bool,
+    /// True for Ed25519ph.
+    prehashes: bool,
+}
+
+impl MessageOptions {
+    /// Notes a parameter of any operation. Refuses one that a node would ignore, so that the signature would be another than the program
+    /// wants.
+    pub(super) fn note(&mut self, param: &Param<'_>) -> Result<()> {
+        let value = param.value();
+        let is_on = value.iter().any(|byte| *byte != 0);
+        let is_refused = match param.name().to_bytes() {
+            b"context-string" => {
+                self.context = value.into();
+                false
+            }
+            b"deterministic" => {
+                self.is_deterministic = is_on;
+                false
+            }
+            b"instance" => {
+                self.prehashes = value.eq_ignore_ascii_case(b"Ed25519ph");
+                false
+            }
+            b"nonce-type" | b"mu" | b"test-entropy" => is_on,
+            b"message-encoding" => !is_on,
+            _ => false,
+        };
+        if is_refused {
+            return Err(Reason::Unsupported.because(format!(
+                "a key in a cluster can't sign with this value of the parameter {:?}",
+                param.name()
+            )));
+        }
+        Ok(())
+    }
+
+    fn mechanism(&self, algorithm: Algorithm) -> Mechanism {
+        let context = self.context.clone();
+        match algorithm {
+            Algorithm::Ed25519 if context.is_empty() && !self.prehashes => {
+                Mechanism::plain(MechanismType::EDDSA)
+            }
+            Algorithm::Ed25519 => Mechanism {
+                kind: MechanismType::EDDSA,
+                params: model::Params::Eddsa { prehash: self.prehashes, context },
+            },
+            _ => {
+                let hedge = if self.is_deterministic { Hedge::Deterministic } else { Hedge::Preferred };
+                Mechanism {
+                    kind: MechanismType::ML_DSA,
+                    params: model::Params::Context(SignContext { hedge, context, hash: None }),
+                }
+            }
+        }
+    }
+}
+
+unsafe extern "C" fn sign_init(
+    operation: &mut Operation,
+    hash: *const c_char,
+    key: Option<&Key>,
+    params: Params<'_>,
+) -> c_int {
+    // SAFETY: OpenSSL passes a name or null.
+    operation.begin(key, Purpose::SignMessage, params, |_| unsafe { refuse_hash(hash) })
+}
+
+unsafe extern "C" fn verify_init(
+    operation: &mut Operation,
+    hash: *const c_char,
+    key: Option<&Key>,
+    params: Params<'_>,
+) -> c_int {
+    // SAFETY: OpenSSL passes a name or null.
+    operation.begin(key, Purpose::VerifyMessage, params, |_| unsafe { refuse_hash(hash) })
+}
+
+/// # Safety
+///
+/// `hash` is null or a C string.
+unsafe fn refuse_hash(hash: *const c_char) -> Result<()> {
+    // SAFETY: the caller promises it.
+    match unsafe { optional(hash) } {
+        // OpenSSL asks with hashes to learn that a key takes none, so this is no mistake of the user.
+        Some(hash) => Err(Reason::WrongData
+            .because(format!("Ed25519 and ML-DSA sign a message without a hash, not with {hash:?}"))),
+        None => Ok(()),
+    }
+}
+
+unsafe extern "C" fn sign(
+    operation: &mut Operation,
+    signature: *mut u8,
+    signature_len: *mut usize,
+    room: usize,
+    message: *const u8,
+    len: usize,
+) -> c_int {
+    // SAFETY: OpenSSL passes both buffers with their lengths.
+    unsafe {
+        operation.answer(signature, signature_len, room, |operation| {
+            operation.private()?.sign(
+                &operation.options.mechanism(operation.key()?.algorithm),
+                bytes(message, len),
+                false,
+            )
+        })
+    }
+}

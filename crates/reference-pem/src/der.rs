@@ -1,0 +1,68 @@
+//! Writes the few elements of DER that key files and signatures have (ITU-T X.690).
+
+/// The tag of an INTEGER.
+pub(crate) const INTEGER: u8 = 0x02;
+const BIT_STRING: u8 = 0x03;
+/// The tag of an OCTET STRING.
+pub(crate) const OCTET_STRING: u8 = 0x04;
+const OBJECT_IDENTIFIER: u8 = 0x06;
+/// The tag of a SEQUENCE.
+pub const SEQUENCE: u8 = 0x30;
+/// The element NULL.
+pub(crate) const NULL: &[u8] = &[0x05, 0];
+
+/// Encodes an element.
+pub fn element(tag: u8, content: &[u8]) -> Vec<u8> {
+    let length = content.len().to_be_bytes();
+    match without_leading_zeros(&length) {
+        [] => vec![tag, 0],
+        [short @ 0..128] => [&[tag, *short], content].concat(),
+        long => [&[tag, 0x80 | long.len() as u8], long, content].concat(),
+    }
+}
+
+/// Encodes a SEQUENCE of elements.
+pub fn sequence(elements: &[&[u8]]) -> Vec<u8> {
+    element(SEQUENCE, &elements.concat())
+}
+
+/// Encodes a number that isn't negative, highest byte first, as an INTEGER.
+pub fn unsigned(number: &[u8]) -> Vec<u8> {
+    match without_leading_zeros(number) {
+        digits @ [0..128, ..] => element(INTEGER, digits),
+        digits => element(INTEGER, &[&[0], digits].concat()),
+    }
+}
+
+pub(crate) fn bit_string(bytes: &[u8]) -> Vec<u8> {
+    element(BIT_STRING, &[&[0], bytes].concat())
+}
+
+pub(crate) fn oid(content: &[u8]) -> Vec<u8> {
+    element(OBJECT_IDENTIFIER, content)
+}
+
+/// Removes the zeros at the beginning of a number.
+pub fn without_leading_zeros(number: &[u8]) -> &[u8] {
+    &number[number.iter().take_while(|byte| **byte == 0).count()..]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_elements_say_their_length_in_more_bytes() {
+        assert_eq!(element(0x0c, &[]), [0x0c, 0]);
+        assert_eq!(element(0x0c, &[7]), [0x0c, 1, 7]);
+        assert_eq!(element(0x0c, &[7; 200])[..3], [0x0c, 0x81, 200]);
+        assert_eq!(element(0x0c, &[7; 300])[..4], [0x0c, 0x82, 1, 44]);
+    }
+
+    #[test]
+    fn an_integer_has_the_fewest_bytes_and_no_sign() {
+        assert_eq!(unsigned(&[0, 0]), [2, 1, 0]);
+        assert_eq!(unsigned(&[0, 0x7f]), [2, 1, 0x7f]);
+        assert_eq!(unsigned(&[0, 0, 0x80]), [2, 2, 0, 0x80]);
+    }
+}

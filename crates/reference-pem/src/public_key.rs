@@ -1,0 +1,113 @@
+//! The public part of a key file, and its `SubjectPublicKeyInfo` (RFC 5280, section 4.1.2.7), by which a node finds the private key.
+
+use x509_cert::der::Decode;
+use x509_cert::der::asn1::{ObjectIdentifier, UintRef};
+use x509_cert::spki::SubjectPublicKeyInfoRef;
+
+use crate::der::{NULL, bit_string, oid, sequence, unsigned};
+
+/// The algorithms whose keys have a reference PEM.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Algorithm {
+    /// RSA.
+    Rsa,
+    /// ECDSA, on any named curve.
+    Ec,
+    /// Ed25519.
+    Ed25519,
+    /// ML-DSA-44.
+    MlDsa44,
+    /// ML-DSA-65.
+    MlDsa65,
+    /// ML-DSA-87.
+    MlDsa87,
+}
+
+impl Algorithm {
+    /// All of them, in the order of their numbers.
+    pub const ALL: [Self; 6] =
+        [Self::Rsa, Self::Ec, Self::Ed25519, Self::MlDsa44, Self::MlDsa65, Self::MlDsa87];
+
+    fn oid(self) -> ObjectIdentifier {
+        match self {
+            Self::Rsa => const { ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.1") },
+            Self::Ec => const { ObjectIdentifier::new_unwrap("1.2.840.10045.2.1") },
+            Self::Ed25519 => const { ObjectIdentifier::new_unwrap("1.3.101.112") },
+            Self::MlDsa44 => const { ObjectIdentifier::new_unwrap("2.16.840.1.101.3.4.3.17") },
+            Self::MlDsa65 => const { ObjectIdentifier::new_unwrap("2.16.840.1.101.3.4.3.18") },
+            Self::MlDsa87 => const { ObjectIdentifier::new_unwrap("2.16.840.1.101.3.4.3.19") },
+        }
+    }
+
+    /// Encodes an `AlgorithmIdentifier`.
+    pub(crate) fn identifier(self, parameters: &[u8]) -> Vec<u8> {
+        sequence(&[&oid(self.oid().as_bytes()), parameters])
+    }
+
+    pub(crate) fn of(oid: ObjectIdentifier) -> Option<Self> {
+        Self::ALL.into_iter().find(|algorithm| algorithm.oid() == oid)
+    }
+}
+
+/// A public key. Numbers have their highest byte first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PublicKey<'a> {
+    /// An RSA key.
+    Rsa {
+        /// The modulus.
+        modulus: &'a [u8],
+        /// The public exponent.
+        exponent: &'a [u8],
+    },
+    /// A key on a named curve.
+    Ec {
+        /// The curve's object identifier, without tag and length.
+        curve: &'a [u8],
+        /// The uncompressed point.
+        point: &'a [u8],
+    },
+    /// An Ed25519 or ML-DSA key.
+    Bytes {
+        /// The algorithm.
+        algorithm: Algorithm,
+        /// The key.
+        key: &'a [u8],
+    },
+}
+
+impl<'a> PublicKey<'a> {
+    /// Reads a `SubjectPublicKeyInfo`. Returns `None` if it's malformed, or if its algorithm has no reference PEM.
+    pub fn from_info(info: &'a [u8]) -> Option<Self> {
+        let SubjectPublicKeyInfoRef { algorithm, subject_public_key } = Decode::from_der(info).ok()?;
+        let key = subject_public_key.as_bytes()?;
+        match Algorithm::of(algorithm.oid)? {
+            Algorithm::Rsa => {
+                let [modulus, exponent] = Vec::<UintRef<'_>>::from_der(key).ok()?.try_into().ok()?;
+                Some(Self::Rsa { modulus: modulus.as_bytes(), exponent: exponent.as_bytes() })
+            }
+            Algorithm::Ec => Some(Self::Ec { curve: algorithm.parameters?.value(), point: key }),
+            algorithm => Some(Self::Bytes { algorithm, key }),
+        }
+    }
+
+    /// Returns the key's algorithm.
+    pub const fn algorithm(&self) -> Algorithm {
+        match self {
+            Self::Rsa { .. } => Algorithm::Rsa,
+            Self::Ec { .. } => Algorithm::Ec,
+            Self::Bytes { algorithm, .. } => *algorithm,
+        }
+    }
+
+    /// Encodes the key as a `SubjectPublicKeyInfo`.
+    pub fn to_info(&self) -> Vec<u8> {
+        let (parameters, key) = match *self {
+            Self::Rsa { modulus, exponent } => {
+                (NULL.to_vec(), sequence(&[&unsigned(modulus), &unsigned(exponent)]))
+            }
+            Self::Ec { curve, point } => (oid(curve), point.to_vec()),
+            Self::Bytes { key, .. } => (Vec::new(), key.to_vec()),
+        };
+        sequence(&[&self.algorithm().identifier(&parameters), &bit_string(&key)])
+    }
+}

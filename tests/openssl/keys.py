@@ -88,6 +88,11 @@ def generate(cluster, kind="rsa", bits=2048, uses=None):
 def software(cluster, kind="rsa"):
     """Generates a key that the cluster doesn't have: `rsa`, or one of `CURVES`. It also has `private`."""
     private = rsa.generate_private_key(65537, 2048) if kind == "rsa" else ec.generate_private_key(CURVES[kind][0])
+    return from_private(cluster, kind, private)
+
+
+def from_private(cluster, kind, private):
+    """Returns a private key of `cryptography` as a software key."""
     key = Key(cluster, kind, private.public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo))
     key.private = private
     key.path = cluster.file(private.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, serialization.NoEncryption()))

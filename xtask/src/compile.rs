@@ -67,7 +67,7 @@ pub(crate) fn test_programs(build: &mut Command) -> Result<Vec<TestProgram>, Fai
     Ok(programs)
 }
 
-/// Has cargo lint the crates of the workspace while it compiles them.
+/// Has cargo lint the crates of the workspace and their documentation while it compiles them.
 pub(crate) fn with_lints(command: &mut Command) -> &mut Command {
     command.env("RUSTC_WORKSPACE_WRAPPER", root().join("xtask/rustc.sh"));
     // Nobody edits between a build and its tests, so data for the next build would be written in vain. Panics name their line

@@ -42,7 +42,7 @@ pub(crate) fn all_tools() -> Result<(), Failure> {
     suites::install()
 }
 
-/// Checks, builds and tests the workspace. Only a failure of the documentation lets the tests run.
+/// Checks, builds and tests the workspace. Only a failure of an example in the documentation lets the tests run.
 pub(crate) fn run() -> Result<(), Failure> {
     step("formatting", &mut cargo(&["fmt", "--all", "--check"]))?;
     // Not after the build, which takes minutes.
@@ -58,10 +58,10 @@ pub(crate) fn run() -> Result<(), Failure> {
     let programs = programs?;
     suites::install()?;
     // Packing keeps one core busy.
-    let (packages, documentation) = thread::scope(|scope| {
+    let (packages, examples) = thread::scope(|scope| {
         let packages = scope.spawn(|| dist::run(Some(&target().join("debug"))));
-        let documentation = documentation();
-        (packages.join().expect("packing doesn't panic"), documentation)
+        let examples = examples();
+        (packages.join().expect("packing doesn't panic"), examples)
     });
     packages?;
     let jobs = jobs(&programs, "")?;
@@ -71,18 +71,12 @@ pub(crate) fn run() -> Result<(), Failure> {
         )));
     }
     runner::run(jobs)?;
-    // A broken link must not hide what the tests find.
-    documentation
+    // A broken example must not hide what the tests find.
+    examples
 }
 
-/// Finds broken links in the documentation, and runs its examples.
-fn documentation() -> Result<(), Failure> {
-    step(
-        "documentation",
-        cargo(&["doc", "--workspace", "--no-deps", "--quiet"])
-            .args(FEATURES)
-            .env("RUSTDOCFLAGS", "-D warnings"),
-    )?;
+/// Runs the examples in the documentation.
+fn examples() -> Result<(), Failure> {
     step(
         "examples in the documentation",
         with_lints(cargo(&["test", "--workspace", "--doc", "--quiet"]).args(FEATURES)),

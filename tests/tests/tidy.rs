@@ -9,9 +9,9 @@ use std::process::Command;
 /// The most lines of a file. Files aim for 300.
 const MAX_LINES: usize = 800;
 
-/// The folders that may use `unsafe`: two with product code, the others only for tests.
-const UNSAFE_FOLDERS: [&str; 5] =
-    ["pkcs11-shim/", "crates/crypto/src/ffi/", "crates/testkit/", "tests/", "benches/"];
+/// The folders that may use `unsafe`: three with product code, the others only for tests.
+const UNSAFE_FOLDERS: [&str; 6] =
+    ["pkcs11-shim/", "crates/openssl/", "crates/crypto/src/ffi/", "crates/testkit/", "tests/", "benches/"];
 
 /// Ends of the names of files that are read as text.
 const SOURCES: [&str; 13] =
@@ -97,12 +97,15 @@ fn unsafe_code_stays_in_its_folders() {
             || code.contains("undocumented_unsafe");
         path.ends_with(".rs") && !is_allowed && !lint && words(code).any(|word| word == "unsafe")
     });
-    assert_none(&offences, "`unsafe` belongs into pkcs11-shim/ and crates/crypto/src/ffi/ (tests apart):");
+    assert_none(
+        &offences,
+        "`unsafe` belongs into pkcs11-shim/, crates/openssl/ and crates/crypto/src/ffi/ (tests apart):",
+    );
 }
 
 #[test]
 fn crates_without_unsafe_code_say_so() {
-    let with: BTreeSet<&str> = ["crates/crypto", "crates/testkit"].into();
+    let with: BTreeSet<&str> = ["crates/crypto", "crates/openssl", "crates/testkit"].into();
     let silent: Vec<String> = tracked()
         .into_iter()
         .filter(|path| path.starts_with("crates/") || path.starts_with("xtask/"))

@@ -22,7 +22,8 @@ const SIGNATURE: c_int = 12;
 const CIPHER: c_int = 13;
 const DECODER: c_int = 21;
 
-const PROPERTIES: &CStr = c"cloudhsm=yes";
+/// OpenSSL accepts a new property only if its name has a dot.
+const PROPERTIES: &CStr = c"x.cloudhsm=yes";
 const DIGEST_SIGNATURE: &CStr = c"CLOUDHSM-DIGEST-SIGNATURE";
 const MESSAGE_SIGNATURE: &CStr = c"CLOUDHSM-MESSAGE-SIGNATURE";
 const RSA_CIPHER: &CStr = c"CLOUDHSM-RSA-CIPHER";
@@ -87,8 +88,8 @@ fn in_software(provider: &'static Provider) -> impl Iterator<Item = Algorithm> {
 
 fn decoders(algorithm: Algorithm) -> impl Iterator<Item = Implementation> {
     let structures = [
-        c"cloudhsm=yes,input=der,structure=PrivateKeyInfo",
-        c"cloudhsm=yes,input=der,structure=type-specific",
+        c"x.cloudhsm=yes,input=der,structure=PrivateKeyInfo",
+        c"x.cloudhsm=yes,input=der,structure=type-specific",
     ];
     let count = if matches!(algorithm, Algorithm::Rsa | Algorithm::Ec) { 2 } else { 1 };
     structures.into_iter().take(count).map(move |properties| {

@@ -146,6 +146,10 @@ const EXAMPLES: &[(&str, &str)] = &[
         "strongroom key generate-file --encoding reference-pem --path web.key --filter attr.label=web attr.class=private-key",
     ),
     (
+        "key generate-file",
+        "strongroom key generate-file --encoding pkcs11-uri-pem --path web.key --filter attr.label=web attr.class=private-key",
+    ),
+    (
         "key import pem",
         "strongroom key import pem --path ec.pub --label ec --key-type-class ec-public --attributes verify=true",
     ),

@@ -69,7 +69,7 @@ pub(crate) enum KeyCommand {
     GenerateFile {
         #[command(flatten)]
         key: OneKey,
-        /// pem: a public key; reference-pem: the URI of a private key
+        /// pem: a public key; the others: a reference to a private key
         #[arg(long, value_name = "ENCODING")]
         encoding: Encoding,
         /// File to write; it must not exist
@@ -130,8 +130,11 @@ pub(crate) struct OneKey {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Encoding {
-    /// The PKCS#11 URI of a private key, for OpenSSL's PKCS#11 provider
+    /// For the engine and provider cloudhsm; also cloudhsm-reference-pem
+    #[value(alias = "cloudhsm-reference-pem")]
     ReferencePem,
+    /// The PKCS#11 URI of a private key, for pkcs11-provider
+    Pkcs11UriPem,
     /// A public key, as SubjectPublicKeyInfo
     Pem,
 }

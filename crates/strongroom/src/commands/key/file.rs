@@ -7,6 +7,8 @@ use pem_rfc7468::LineEnding;
 use serde_json::json;
 use strongroom_crypto::Key;
 use strongroom_model::{AttributeType as A, Attributes, Blob, ObjectClass, ObjectInfo, Role, Value};
+use strongroom_reference_pem::der::element;
+use strongroom_reference_pem::{Encoded, encode};
 use strongroom_wire::{Answer, Request, Response};
 
 use super::{find, find_one};
@@ -21,6 +23,10 @@ use crate::tokens::write_new;
 const PROVIDER_LABEL: &str = "PKCS#11 PROVIDER URI";
 const PROVIDER_VERSION: &str = "PKCS#11 Provider URI v1.0";
 
+const EXPORTED: &str = "Successfully exported key in PEM format";
+const GENERATED: &str = "Successfully generated PEM reference";
+const GENERATED_URI_INSTEAD: &str = "Successfully generated PEM reference, as pkcs11-uri-pem, because CloudHSM has no form for this type of key";
+
 /// Writes a public key, or a reference to a private key.
 pub(super) fn run(
     sessions: &SessionManager,
@@ -31,18 +37,25 @@ pub(super) fn run(
     let filter = Filter::parse(filter)?;
     let session = sessions.login(access, Role::CryptoUser)?;
     let key = find_one(&session, &filter, "so no file was written")?;
-    let (label, der) = match encoding {
-        Encoding::Pem => ("PUBLIC KEY", public_key(&session, &key)?),
-        Encoding::ReferencePem => (PROVIDER_LABEL, provider_key(&uri(&session, &key)?)),
+    let (Encoded { label, der }, message) = match encoding {
+        Encoding::Pem => (Encoded { label: "PUBLIC KEY", der: public_key(&session, &key)? }, EXPORTED),
+        Encoding::ReferencePem => {
+            check_private(&key, "reference-pem")?;
+            let [public_half] = bytes(&session, &key, [A::PUBLIC_HALF])?;
+            match encode(&public_half, key.handle.0) {
+                Some(reference) => (reference, GENERATED),
+                None => (provider_key(&uri(&session, &key)?), GENERATED_URI_INSTEAD),
+            }
+        }
+        Encoding::Pkcs11UriPem => {
+            check_private(&key, "pkcs11-uri-pem")?;
+            (provider_key(&uri(&session, &key)?), GENERATED)
+        }
     };
     let pem = pem_rfc7468::encode_string(label, LineEnding::LF, &der).map_err(|error| {
         Failure::new(ErrorCode::Internal, format!("the key can't be written as PEM: {error}"))
     })?;
     write_new(path, 0o644, pem.as_bytes())?;
-    let message = match encoding {
-        Encoding::Pem => "Successfully exported key in PEM format",
-        Encoding::ReferencePem => "Successfully generated PEM reference",
-    };
     Ok(Output::Data(json!({"message": format!("{message}: {}", path.display())})))
 }
 
@@ -77,18 +90,22 @@ fn public_key(session: &Session, key: &ObjectInfo) -> Result<Vec<u8>, Failure> {
         })
 }
 
-/// Returns the PKCS#11 URI (RFC 7512) that matches only this key.
-fn uri(session: &Session, key: &ObjectInfo) -> Result<String, Failure> {
+fn check_private(key: &ObjectInfo, encoding: &str) -> Result<(), Failure> {
     if key.class != ObjectClass::PrivateKey {
         return Err(Failure::new(
             ErrorCode::Key,
             format!(
-                "the key is a {}, but --encoding reference-pem needs a private key: add \
+                "the key is a {}, but --encoding {encoding} needs a private key: add \
                  attr.class=private-key to the filter",
                 class_name(key.class)
             ),
         ));
     }
+    Ok(())
+}
+
+/// Returns the PKCS#11 URI (RFC 7512) that matches only this private key.
+fn uri(session: &Session, key: &ObjectInfo) -> Result<String, Failure> {
     let [id, label] = bytes(session, key, [A::ID, A::LABEL])?;
     let template = Attributes::new()
         .with(A::CLASS, ObjectClass::PrivateKey.to_ck())
@@ -129,20 +146,9 @@ fn escaped(bytes: &[u8]) -> String {
 }
 
 /// Encodes a DER sequence of a VisibleString, the version, and a UTF8String, the URI.
-fn provider_key(uri: &str) -> Vec<u8> {
+fn provider_key(uri: &str) -> Encoded {
     let content = [element(0x1a, PROVIDER_VERSION.as_bytes()), element(0x0c, uri.as_bytes())].concat();
-    element(0x30, &content)
-}
-
-fn element(tag: u8, content: &[u8]) -> Vec<u8> {
-    let length = content.len().to_be_bytes();
-    let zeros = length.iter().take_while(|byte| **byte == 0).count();
-    let length = &length[zeros..];
-    let head = match content.len() {
-        short @ 0..128 => vec![tag, u8::try_from(short).unwrap_or_default()],
-        _ => [&[tag, 0x80 | u8::try_from(length.len()).unwrap_or_default()], length].concat(),
-    };
-    [&head, content].concat()
+    Encoded { label: PROVIDER_LABEL, der: element(0x30, &content) }
 }
 
 /// Reads attributes whose values are bytes. Missing ones are empty.
@@ -169,12 +175,5 @@ mod tests {
     #[test]
     fn what_means_something_in_a_uri_is_escaped() {
         assert_eq!(escaped("a-b_c;d=é".as_bytes()), "a-b_c%3Bd%3D%C3%A9");
-    }
-
-    #[test]
-    fn long_elements_say_their_length_in_more_bytes() {
-        assert_eq!(element(0x0c, &[7]), [0x0c, 1, 7]);
-        assert_eq!(element(0x0c, &[7; 200])[..3], [0x0c, 0x81, 200]);
-        assert_eq!(element(0x0c, &[7; 300])[..4], [0x0c, 0x82, 1, 44]);
     }
 }

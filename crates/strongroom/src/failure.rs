@@ -134,6 +134,11 @@ impl Failure {
         self.code == Code::Command(code)
     }
 
+    /// Returns whether the cluster refused with this code.
+    pub(crate) fn is_refusal(&self, code: ReturnCode) -> bool {
+        self.code == Code::Pkcs11(code)
+    }
+
     /// Puts in front of the message what succeeded before the failure.
     pub(crate) fn after(mut self, done: &str) -> Self {
         self.message = format!("{done}, but {}", self.message);

@@ -123,7 +123,7 @@ pub(crate) enum Import {
     /// Import a public key, or a private key in PKCS#8, from a PEM file
     ///
     /// The command encrypts a private key with the key that --wrapping-filter names, and the cluster unwraps it. An AES
-    /// key needs encrypt=true and unwrap=true, an RSA private key unwrap=true.
+    /// key needs encrypt=true and unwrap=true, an RSA private key unwrap=true. The profile cloudhsm needs an RSA key.
     Pem {
         #[command(flatten)]
         new_key: NewKeyArgs,

@@ -3,7 +3,7 @@
 use strongroom_crypto::{Key, from_pkcs8, from_public_key_info};
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, Hash, KeyType, Mechanism, MechanismType, ObjectClass, ObjectInfo,
-    Params, Role, Value,
+    Params, ReturnCode, Role, Value,
 };
 use strongroom_wire::{Extras, Operation, Request, Response};
 
@@ -96,9 +96,18 @@ fn private(
 fn by_aes(session: &Session, wrapping: &ObjectInfo, der: &Blob) -> Result<(Mechanism, Blob), Failure> {
     let mechanism = Mechanism::plain(BY);
     let operation = Operation { key: wrapping.handle, mechanism: mechanism.clone(), data: der.clone() };
-    match session.call_about(wrapping.handle, &Request::Encrypt(operation))? {
+    let encrypted = session.call_about(wrapping.handle, &Request::Encrypt(operation));
+    match encrypted.map_err(with_remedy)? {
         Response::Bytes(wrapped) => Ok((mechanism, wrapped)),
         _ => Err(unexpected()),
+    }
+}
+
+/// Adds what to do under profiles whose AES key wrap takes only keys, not data.
+fn with_remedy(failure: Failure) -> Failure {
+    match failure.is_refusal(ReturnCode::MECHANISM_INVALID) {
+        true => failure.then("Name an RSA private key with unwrap=true in --wrapping-filter"),
+        false => failure,
     }
 }
 

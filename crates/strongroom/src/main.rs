@@ -23,15 +23,21 @@ mod shell;
 mod tokens;
 mod views;
 
+use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 
+use commands::Tool;
 use output::{Output, Style};
 use session::SessionManager;
 
 fn main() -> ExitCode {
-    let outcome = match args::given() {
+    let mut words: Vec<OsString> = std::env::args_os().collect();
+    if Tool::invoked().is_some() {
+        words.splice(..1, ["strongroom", "configure"].map(OsString::from));
+    }
+    let outcome = match args::given(&words) {
         Ok(command) => commands::run(&SessionManager::of_one_command(), command),
         // The user asked for this text, so it isn't JSON.
         Err(error) if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) => {
@@ -39,9 +45,8 @@ fn main() -> ExitCode {
         }
         Err(error) if error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => error.exit(),
         Err(error) => {
-            let words: Vec<_> =
-                std::env::args_os().skip(1).filter_map(|word| word.into_string().ok()).collect();
-            let names = args::names_in(&args::command(), words.iter().map(String::as_str));
+            let names =
+                args::names_in(&args::command(), words.iter().skip(1).filter_map(|word| word.to_str()));
             let help = ["strongroom", &names, "--help"].join(" ").replace("  ", " ");
             Err(output::usage_error(&error.to_string(), &help))
         }

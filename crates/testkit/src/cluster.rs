@@ -18,13 +18,15 @@ pub use builder::Builder;
 use guard::Guard;
 
 /// Variables that would make the daemon or a client use another home directory or user.
-pub(crate) const FOREIGN: [&str; 8] = [
+pub(crate) const FOREIGN: [&str; 10] = [
     "STRONGROOM_HOME",
     "STRONGROOM_CONFIG",
     "STRONGROOM_ROLE",
     "STRONGROOM_PIN",
     "CLOUDHSM_ROLE",
     "CLOUDHSM_PIN",
+    "CLOUDHSM_CONFIG_FILENAME",
+    "n3fips_password",
     "STRONGROOM_LOG",
     "STRONGROOM_LOG_FILE",
 ];

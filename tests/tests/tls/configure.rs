@@ -3,10 +3,12 @@
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpListener;
+use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
+use std::thread::JoinHandle;
 
 use serde_json::{Value, json};
-use strongroom_testkit::{Cluster, Finished, run_any};
+use strongroom_testkit::{Cluster, Finished, run_any, strongroom};
 use strongroom_tests::workbench::Workbench;
 
 use crate::tls::{single, users, without_home};
@@ -179,10 +181,8 @@ fn what_the_module_could_not_use_is_not_written() {
     }
 }
 
-#[test]
-fn the_control_plane_is_asked_for_addresses() {
-    let cluster = single();
-    let file = cluster.folder().join("asked.toml");
+/// Starts an AWS API that answers one call with the cluster's node. Returns its address, and the thread that returns the call.
+fn control_plane(cluster: &Cluster) -> (String, JoinHandle<String>) {
     let (host, _) = cluster.addresses()[0].rsplit_once(':').expect("an address");
     let answer =
         json!({ "Clusters": [{ "ClusterId": "default", "Hsms": [{ "State": "ACTIVE", "EniIp": host }] }] })
@@ -201,6 +201,14 @@ fn the_control_plane_is_asked_for_addresses() {
         client.write_all((head + &answer).as_bytes()).expect("a client that reads");
         String::from_utf8(request).expect("text")
     });
+    (endpoint, asked)
+}
+
+#[test]
+fn the_control_plane_is_asked_for_addresses() {
+    let cluster = single();
+    let file = cluster.folder().join("asked.toml");
+    let (endpoint, asked) = control_plane(&cluster);
     let ca = cluster.ca();
     data(configure(
         &cluster,
@@ -220,4 +228,53 @@ fn the_control_plane_is_asked_for_addresses() {
     assert!(request.ends_with(r#"{"Filters":{"clusterIds":["default"]}}"#), "{request}");
     assert!(!request.contains("authorization"), "nobody has signed it: {request}");
     users(&cluster, &file).expect_success();
+}
+
+/// Runs the program under the name of one of AWS's tools, with a umask that would hide files from other users.
+fn tool(cluster: &Cluster, name: &str, file: &Path, endpoint: &str, arguments: &[&str]) -> Finished {
+    let link = cluster.folder().join(name);
+    if !link.exists() {
+        symlink(strongroom(), &link).expect("a link");
+    }
+    let mut command = cluster.command("sh");
+    command.args(["-c", "umask 077 && exec \"$@\"", "sh"]).arg(link).args(arguments);
+    run_any(command.env("CLOUDHSM_CONFIG_FILENAME", file).env("AWS_ENDPOINT_URL_CLOUDHSM_V2", endpoint))
+}
+
+#[test]
+fn under_the_names_of_aws_tools_it_writes_a_librarys_file_step_by_step() {
+    let cluster = single();
+    let (endpoint, asked) = control_plane(&cluster);
+    let read =
+        |file: &Path| -> Value { serde_json::from_slice(&fs::read(file).expect("a file")).expect("JSON") };
+    let mode = |path: &Path| fs::metadata(path).expect("a file").permissions().mode() & 0o777;
+    let own_before = fs::read(cluster.config()).expect("a file");
+
+    // The name has no ending that tells the format.
+    let file = cluster.folder().join("engine/settings");
+    let engine = |arguments: &[&str]| tool(&cluster, "configure-dyn", &file, &endpoint, arguments);
+    let said = data(engine(&["--hsm-ca-cert", text(&cluster.ca())]));
+    assert_eq!(said["missing"], "the library needs more to use it:  configure-dyn -a ADDRESS");
+    data(engine(&["--cluster-id", "default", "--region", "eu-west-1"]));
+    asked.join().expect("a request");
+    let said = data(engine(&["--log-level", "info", "--log-type", "file", "--disable-validate-key-at-init"]));
+    assert_eq!(said["clusters"][0]["nodes"], json!(cluster.addresses()));
+    let log =
+        json!({ "log_level": "info", "log_type": "file", "log_file": "/opt/cloudhsm/run/cloudhsm-dyn.log" });
+    assert_eq!(read(&file)["logging"], log);
+    assert_eq!([mode(&file), mode(&cluster.folder().join("engine"))], [0o644, 0o755]);
+    let refused = engine(&["--hsm-ca-cert", "/none.crt"]).expect_failure().stdout();
+    assert!(refused.contains("`configure-dyn --hsm-ca-cert FILE`"), "{refused}");
+
+    // AWS's guide names no CA: it's customerCA.crt beside the file, which may come later.
+    for name in ["configure-openssl-provider", "configure-pkcs11"] {
+        let file = cluster.folder().join(format!("{name}.d/library.cfg"));
+        let run = |arguments: &[&str]| data(tool(&cluster, name, &file, &endpoint, arguments));
+        run(&["-a", cluster.addresses()[0]]);
+        let said = run(&["--disable-key-availability-check"]);
+        assert!(said["missing"].as_str().is_some_and(|missing| missing.contains("customerCA.crt")), "{said}");
+        fs::copy(cluster.ca(), file.with_file_name("customerCA.crt")).expect("a copy");
+        users(&cluster, &file).expect_success();
+    }
+    assert_eq!(fs::read(cluster.config()).expect("a file"), own_before);
 }

@@ -19,7 +19,10 @@ Examples:
 Changes the file that --config or STRONGROOM_CONFIG names, else client.toml in STRONGROOM_HOME, else in
 ~/.config/strongroom. Other settings in the file stay as they are. If the name ends in .cfg or .json, the file has
 CloudHSM's own format. With --cluster-id alone, or for a cluster that isn't in the file, the command gets the addresses
-from the AWS API. It signs the call with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY if they are set.";
+from the AWS API. It signs the call with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY if they are set.
+
+Started by a link with the name configure-dyn, configure-openssl-provider or configure-pkcs11, the program is this
+command. It then changes that library's file in /opt/cloudhsm/etc, or the one that CLOUDHSM_CONFIG_FILENAME names.";
 
 /// The arguments of `configure`.
 #[derive(Debug, Args)]
@@ -128,8 +131,9 @@ pub(crate) struct IneffectiveOptions {
 }
 
 impl IneffectiveOptions {
-    /// Returns why an option that was given has no effect, and what to do.
-    pub(crate) fn problem(&self) -> Option<&'static str> {
+    /// Returns why an option that was given has no effect, and what to do. Scripts for AWS's tools must run unchanged, so
+    /// `is_aws_tool` accepts the option that only saves time there.
+    pub(crate) fn problem(&self, is_aws_tool: bool) -> Option<&'static str> {
         const CERTIFICATES: &str = "certificate storage is a setting of the cluster, not of the client: create the cluster with `strongroom up --profile \
              cloudhsm --quirk certificate-storage=on`";
         const KDF: &str = "ECDH without a KDF is a setting of the cluster, not of the client: create the cluster with `strongroom up --profile \
@@ -141,7 +145,7 @@ impl IneffectiveOptions {
         let asked = [
             (self.enable_certificate_storage || self.disable_certificate_storage, CERTIFICATES),
             (self.enable_ecdh_without_kdf || self.disable_ecdh_without_kdf, KDF),
-            (self.disable_validate_key_at_init, VALIDATION),
+            (self.disable_validate_key_at_init && !is_aws_tool, VALIDATION),
             (
                 self.enable_clear_key_extraction_in_software || self.disable_clear_key_extraction_in_software,
                 JCE,

@@ -99,9 +99,9 @@ pub(crate) fn with_examples(command: clap::Command) -> clap::Command {
     examples::attach(command, "")
 }
 
-/// Parses the command line of this process.
-pub(crate) fn given() -> Result<Command, clap::Error> {
-    let matches = command().try_get_matches().map_err(new_cluster::without_password)?;
+/// Parses a command line, whose first word is the program.
+pub(crate) fn given(words: &[OsString]) -> Result<Command, clap::Error> {
+    let matches = command().try_get_matches_from(words).map_err(new_cluster::without_password)?;
     run::check(&matches)?;
     Ok(Arguments::from_arg_matches(&matches)?.command)
 }
@@ -169,7 +169,7 @@ pub(crate) enum Command {
     Cluster(ClusterCommand),
     /// Write the client configuration: node addresses and certificates
     ///
-    /// Accepts the options of CloudHSM's configure-pkcs11.
+    /// Accepts the options of CloudHSM's configure-pkcs11, configure-dyn and configure-openssl-provider.
     #[command(after_help = configure::HELP)]
     Configure(Box<Configure>),
     /// Log in

@@ -30,6 +30,8 @@ mod user;
 
 use strongroom_server::{Home, default_home};
 
+pub(crate) use configure::Tool;
+
 use crate::args::{Command, HomeOption};
 use crate::failure::Failure;
 use crate::output::Output;

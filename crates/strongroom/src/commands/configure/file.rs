@@ -17,8 +17,9 @@ pub(super) enum Document {
 }
 
 impl Document {
-    /// Reads a file, or returns an empty document if it doesn't exist. The extension of its name selects the format.
-    pub(super) fn read(path: &Path) -> Result<Self, Failure> {
+    /// Reads a file, or returns an empty document if it doesn't exist. The extension of its name selects the format, unless
+    /// `is_cloudhsm` does.
+    pub(super) fn read(path: &Path, is_cloudhsm: bool) -> Result<Self, Failure> {
         let damaged = |problem: &dyn std::fmt::Display| {
             Failure::new(
                 ErrorCode::Config,
@@ -30,7 +31,8 @@ impl Document {
         };
         let text = files::read(path)?.map(|content| strongroom_text::decode(&content)).transpose();
         let text = text.map_err(|why| damaged(&format!("it {why}")))?;
-        let is_cloudhsm = path.extension().is_some_and(|extension| extension == "cfg" || extension == "json");
+        let is_cloudhsm = is_cloudhsm
+            || path.extension().is_some_and(|extension| extension == "cfg" || extension == "json");
         if !is_cloudhsm {
             return text
                 .as_ref()
@@ -87,6 +89,26 @@ impl Document {
             (_, true) => Some("--hsm-ca-cert FILE"),
             _ => None,
         }
+    }
+
+    /// Sets what the files of AWS's packages have from the start, unless it's set: the CA, and the file for a log.
+    pub(super) fn set_defaults(&mut self, ca: &Path, log: &Path) {
+        let Self::CloudHsm(json) = self else { return };
+        for entry in json["clusters"].as_array_mut().into_iter().flatten() {
+            if let Some(cluster) = entry.get_mut("cluster").and_then(Json::as_object_mut) {
+                cluster.entry("hsm_ca_file").or_insert_with(|| ca.to_string_lossy().into());
+            }
+        }
+        if json["logging"]["log_type"] == "file" && json["logging"]["log_file"].is_null() {
+            json["logging"]["log_file"] = log.to_string_lossy().into();
+        }
+    }
+
+    /// Returns whether a cluster in CloudHSM's format has this CA.
+    pub(super) fn has_ca(&self, ca: &Path) -> bool {
+        let Self::CloudHsm(json) = self else { return false };
+        let mut entries = json["clusters"].as_array().into_iter().flatten();
+        entries.any(|entry| entry["cluster"]["hsm_ca_file"].as_str() == ca.to_str())
     }
 
     /// Returns whether the file has addresses for a cluster.

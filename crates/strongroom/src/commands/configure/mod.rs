@@ -4,22 +4,22 @@ mod describe;
 mod file;
 mod http;
 mod sign;
+mod target;
+mod tool;
 
 use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
 use serde_json::json;
-use strongroom_client::{Config, Endpoint};
+use strongroom_client::Endpoint;
 use strongroom_model::DEFAULT_PORT;
 
 use crate::args::{Configure, ConfigureCommand, Settings};
 use crate::failure::{ErrorCode, Failure};
-use crate::files;
 use crate::output::Output;
 use file::Document;
-
-/// Applications of other users must be able to read the file.
-const MODE: u32 = 0o644;
+use target::Target;
+pub(crate) use tool::Tool;
 
 /// The new settings of a cluster. Those that are `None` stay as they are.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -43,18 +43,18 @@ pub(crate) fn run(arguments: &Configure) -> Result<Output, Failure> {
         None => change(&arguments.settings, false),
         Some(ConfigureCommand::AddCluster(settings)) => change(settings, true),
         Some(ConfigureCommand::RemoveCluster { cluster_id, config }) => {
-            let path = file_to_change(config.as_deref())?;
-            let mut document = Document::read(&path)?;
+            let target = Target::new(config.as_deref())?;
+            let mut document = target.read()?;
             document.remove(cluster_id)?;
-            write(&path, &document)?;
-            Ok(Output::Data(json!({ "config": path, "removed": cluster_id })))
+            target.write(&mut document)?;
+            Ok(Output::Data(json!({ "config": target.path, "removed": cluster_id })))
         }
     }
 }
 
 fn change(settings: &Settings, adds: bool) -> Result<Output, Failure> {
-    let path = file_to_change(settings.config.as_deref())?;
-    let mut document = Document::read(&path)?;
+    let target = Target::new(settings.config.as_deref())?;
+    let mut document = target.read()?;
     if adds && settings.cluster_id.is_none() {
         return Err(Failure::new(ErrorCode::Usage, "name the new cluster with --cluster-id"));
     }
@@ -63,7 +63,7 @@ fn change(settings: &Settings, adds: bool) -> Result<Output, Failure> {
         true => document.add(&change)?,
         false => document.change(&change)?,
     }
-    let config = write(&path, &document)?;
+    let config = target.write(&mut document)?;
     let clusters: Vec<_> = config
         .clusters
         .iter()
@@ -76,17 +76,16 @@ fn change(settings: &Settings, adds: bool) -> Result<Output, Failure> {
             })
         })
         .collect();
-    let mut written = json!({ "config": path, "clusters": clusters });
-    if let Some(option) = document.missing() {
-        written["missing"] =
-            format!("the module needs more to use it:  strongroom configure {option}").into();
+    let mut written = json!({ "config": target.path, "clusters": clusters });
+    if let Some(missing) = target.missing(&document) {
+        written["missing"] = missing.into();
     }
     Ok(Output::Data(written))
 }
 
 /// Returns the change that the command line asks for.
 fn wanted(settings: &Settings, document: &Document) -> Result<Change, Failure> {
-    if let Some(problem) = settings.fixed.problem() {
+    if let Some(problem) = settings.fixed.problem(Tool::invoked().is_some()) {
         return Err(Failure::new(ErrorCode::Usage, problem));
     }
     let pair = |certificate: &Option<PathBuf>, key: &Option<PathBuf>| match (certificate, key) {
@@ -162,39 +161,11 @@ fn word(value: impl ValueEnum) -> String {
     value.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
 }
 
-/// Returns the file to change: the one that is named, or the user's own.
-fn file_to_change(named: Option<&Path>) -> Result<PathBuf, Failure> {
-    let path = named.map(Path::to_owned).or_else(Config::user_file).ok_or_else(|| {
-        let message = "the environment has no HOME: name the file to write with --config";
-        Failure::new(ErrorCode::Usage, message)
-    })?;
-    absolute(&path)
-}
-
 /// Makes a path absolute, because other processes read it elsewhere.
 fn absolute(path: &Path) -> Result<PathBuf, Failure> {
     std::path::absolute(path).map_err(|error| {
         Failure::new(ErrorCode::File, format!("the path {} can't be resolved: {error}", path.display()))
     })
-}
-
-/// Checks a configuration as the module does, and writes it. A configuration that other commands will complete isn't checked.
-fn write(path: &Path, document: &Document) -> Result<Config, Failure> {
-    let failed = |error: &dyn std::fmt::Display| {
-        Failure::new(ErrorCode::File, format!("{} wasn't changed: {error}", path.display()))
-    };
-    let folder = path.parent().unwrap_or(Path::new("/"));
-    std::fs::create_dir_all(folder).map_err(|error| failed(&error))?;
-    let text = document.text()?;
-    // The last cluster can be removed.
-    let config = match document.is_empty() || document.missing().is_some() {
-        true => Config { clusters: Vec::new(), logging: None },
-        false => Config::check(path, &text).map_err(|error| {
-            Failure::new(ErrorCode::Config, format!("{} wasn't changed: {error}", path.display()))
-        })?,
-    };
-    files::replace(path, MODE, text.as_bytes())?;
-    Ok(config)
 }
 
 #[cfg(test)]

@@ -1,0 +1,100 @@
+//! The file that `configure` changes.
+
+use std::fs::{self, Permissions};
+use std::io;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use strongroom_client::Config;
+
+use super::{Document, Tool, absolute};
+use crate::failure::{ErrorCode, Failure};
+use crate::files;
+
+/// Applications of other users must be able to read the file.
+const MODE: u32 = 0o644;
+const FOLDER_MODE: u32 = 0o755;
+
+/// The file to change.
+#[derive(Debug)]
+pub(super) struct Target {
+    pub(super) path: PathBuf,
+    /// The tool of AWS whose file it is. That file has CloudHSM's format, whatever its name is.
+    tool: Option<Tool>,
+}
+
+impl Target {
+    /// Returns the file that is named, else that of AWS's tool if the program has its name, else the user's own.
+    pub(super) fn new(named: Option<&Path>) -> Result<Self, Failure> {
+        let tool = Tool::invoked().filter(|_| named.is_none());
+        let path = named.map(Path::to_owned).or_else(|| tool.map(Tool::file)).or_else(Config::user_file);
+        let path = path.ok_or_else(|| {
+            let message = "the environment has no HOME: name the file to write with --config";
+            Failure::new(ErrorCode::Usage, message)
+        })?;
+        Ok(Self { path: absolute(&path)?, tool })
+    }
+
+    pub(super) fn read(&self) -> Result<Document, Failure> {
+        Document::read(&self.path, self.tool.is_some())
+    }
+
+    /// Returns what the user must still do before applications can use a configuration.
+    pub(super) fn missing(&self, document: &Document) -> Option<String> {
+        let Some(Tool { name, .. }) = self.tool else {
+            let option = document.missing()?;
+            return Some(format!("the module needs more to use it:  strongroom configure {option}"));
+        };
+        if let Some(option) = document.missing() {
+            return Some(format!("the library needs more to use it:  {name} {option}"));
+        }
+        // Images are often configured before they get this certificate.
+        let ca = Tool::default_ca(&self.path);
+        (document.has_ca(&ca) && !ca.exists()).then(|| {
+            format!(
+                "the library needs the CA's certificate in {}, or:  {name} --hsm-ca-cert FILE",
+                ca.display()
+            )
+        })
+    }
+
+    /// Checks a configuration as the module does, and writes it. A configuration that other commands will complete isn't checked.
+    pub(super) fn write(&self, document: &mut Document) -> Result<Config, Failure> {
+        let path = &self.path;
+        let folder = path.parent().unwrap_or(Path::new("/"));
+        let unchanged =
+            |code, why: &str| Failure::new(code, format!("{} wasn't changed: {why}", path.display()));
+        let made = match self.tool {
+            Some(tool) => {
+                document.set_defaults(&Tool::default_ca(path), &tool.default_log());
+                create_for_all(folder)
+            }
+            None => fs::create_dir_all(folder),
+        };
+        made.map_err(|error| unchanged(ErrorCode::File, &error.to_string()))?;
+        let text = document.text()?;
+        // The last cluster can be removed.
+        let config = match document.is_empty() || self.missing(document).is_some() {
+            true => Config { clusters: Vec::new(), logging: None },
+            false => self.check(&text).map_err(|why| unchanged(ErrorCode::Config, &why))?,
+        };
+        files::replace(path, MODE, text.as_bytes())?;
+        Ok(config)
+    }
+
+    fn check(&self, text: &str) -> Result<Config, String> {
+        match self.tool {
+            // `strongroom configure` would change another file.
+            Some(tool) => Config::check_cloudhsm(&self.path, text)
+                .map_err(|error| error.to_string().replace("strongroom configure", tool.name)),
+            None => Config::check(&self.path, text).map_err(|error| error.to_string()),
+        }
+    }
+}
+
+/// Creates a folder and those above it so that all users can enter them, whatever the umask is. Existing ones stay as they are.
+fn create_for_all(folder: &Path) -> io::Result<()> {
+    let absent: Vec<&Path> = folder.ancestors().take_while(|folder| !folder.exists()).collect();
+    fs::create_dir_all(folder)?;
+    absent.into_iter().try_for_each(|folder| fs::set_permissions(folder, Permissions::from_mode(FOLDER_MODE)))
+}

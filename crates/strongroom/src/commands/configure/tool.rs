@@ -1,0 +1,48 @@
+//! The names of AWS CloudHSM's configure tools, under which this program is `strongroom configure` for one library's file.
+
+use std::env;
+use std::path::{Path, PathBuf};
+
+use strongroom_client::{CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE, CLOUDHSM_PROVIDER_FILE};
+
+const TOOLS: [Tool; 3] = [
+    Tool { name: "configure-dyn", usual_file: CLOUDHSM_ENGINE_FILE },
+    Tool { name: "configure-openssl-provider", usual_file: CLOUDHSM_PROVIDER_FILE },
+    Tool { name: "configure-pkcs11", usual_file: CLOUDHSM_FILE },
+];
+/// The certificate that AWS's packages name in their files, and that its guide has people put beside them.
+const CA: &str = "customerCA.crt";
+/// The folder of the logs in AWS's files.
+const LOGS: &str = "/opt/cloudhsm/run";
+
+/// One of AWS's tools.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Tool {
+    pub(crate) name: &'static str,
+    usual_file: &'static str,
+}
+
+impl Tool {
+    /// Returns the tool under whose name this program was started.
+    pub(crate) fn invoked() -> Option<Self> {
+        let program = PathBuf::from(env::args_os().next()?);
+        let name = program.file_name()?;
+        TOOLS.into_iter().find(|tool| name == tool.name)
+    }
+
+    /// Returns the file that the tool changes.
+    pub(super) fn file(self) -> PathBuf {
+        let named = env::var_os("CLOUDHSM_CONFIG_FILENAME").filter(|named| !named.is_empty());
+        named.map_or_else(|| self.usual_file.into(), PathBuf::from)
+    }
+
+    /// Returns the CA for a configuration file that names none.
+    pub(super) fn default_ca(file: &Path) -> PathBuf {
+        file.with_file_name(CA)
+    }
+
+    /// Returns the log file for a configuration that asks for one and names none.
+    pub(super) fn default_log(self) -> PathBuf {
+        Path::new(LOGS).join(Path::new(self.usual_file).file_name().unwrap_or_default()).with_extension("log")
+    }
+}

@@ -105,6 +105,18 @@ fn variables_name_users_and_home() {
     folder.expect_empty();
 }
 
+#[test]
+fn openssl_finds_the_engine_and_the_provider_beside_its_own() {
+    let folder = Folder::new();
+    let script =
+        "openssl engine -t cloudhsm pkcs11 && openssl list -providers -provider cloudhsm -provider legacy";
+    let said = run_any(&mut folder.command(&["--nodes", "1", "--openssl", "--", "sh", "-c", script]));
+    let said = said.expect_success();
+    assert_eq!(said.stdout().matches("[ available ]").count(), 2, "{}", said.report());
+    assert_eq!(said.stdout().matches("status: active").count(), 2, "{}", said.report());
+    folder.expect_empty();
+}
+
 /// Clients of AWS need nothing else, and don't use the account of the person who runs the tests.
 #[test]
 fn aws_clients_need_no_other_settings() {

@@ -1,4 +1,4 @@
-//! Finds the PKCS#11 module.
+//! Finds the PKCS#11 module and the OpenSSL library.
 
 use std::env;
 use std::env::consts::ARCH;
@@ -7,6 +7,9 @@ use std::path::{Path, PathBuf};
 use crate::failure::{ErrorCode, Failure};
 
 const FILE: &str = "libstrongroom_pkcs11.so";
+const OPENSSL_LIBRARY: &str = "libstrongroom_openssl.so";
+/// Where packages have that library, from the folder of this program.
+const PACKAGED_OPENSSL_LIBRARY: &str = "../lib/strongroom/cloudhsm.so";
 
 /// Returns the absolute path of the module: from `STRONGROOM_MODULE`, beside this program, in `../lib`, or where Debian has PKCS#11
 /// modules. A program from `cargo install` brings the module in itself.
@@ -20,16 +23,12 @@ pub(crate) fn find() -> Result<PathBuf, Failure> {
             )
         });
     }
-    let program = env::current_exe().map_err(|error| {
-        Failure::new(ErrorCode::Module, format!("the path of this program is unknown: {error}"))
-    })?;
-    let folder = program.parent().unwrap_or(Path::new("/"));
+    let folder = own_folder()?;
     let lib = folder.join("../lib");
     #[cfg(bundled_module)]
     bundled::install(&lib)?;
     let paths = [folder.join(FILE), lib.join(FILE), lib.join(format!("{ARCH}-linux-gnu/pkcs11")).join(FILE)];
-    let found = paths.iter().find_map(|path| path.canonicalize().ok().filter(|path| path.is_file()));
-    found.ok_or_else(|| {
+    first_file(&paths).ok_or_else(|| {
         Failure::new(
             ErrorCode::Module,
             format!(
@@ -39,6 +38,34 @@ pub(crate) fn find() -> Result<PathBuf, Failure> {
             ),
         )
     })
+}
+
+/// Returns the absolute path of the OpenSSL engine and provider: beside this program, or where packages have it.
+pub(crate) fn find_openssl_library() -> Result<PathBuf, Failure> {
+    let folder = own_folder()?;
+    let paths = [folder.join(OPENSSL_LIBRARY), folder.join(PACKAGED_OPENSSL_LIBRARY)];
+    first_file(&paths).ok_or_else(|| {
+        Failure::new(
+            ErrorCode::Module,
+            format!(
+                "the OpenSSL library is neither {} nor {}: install a package of Strongroom. In a checkout, `cargo \
+                 build --release` makes it",
+                paths[0].display(),
+                paths[1].display()
+            ),
+        )
+    })
+}
+
+fn own_folder() -> Result<PathBuf, Failure> {
+    let program = env::current_exe().map_err(|error| {
+        Failure::new(ErrorCode::Module, format!("the path of this program is unknown: {error}"))
+    })?;
+    Ok(program.parent().unwrap_or(Path::new("/")).to_owned())
+}
+
+fn first_file(paths: &[PathBuf]) -> Option<PathBuf> {
+    paths.iter().find_map(|path| path.canonicalize().ok().filter(|path| path.is_file()))
 }
 
 /// The module inside this program. `build.rs` says when that is so.

@@ -101,6 +101,9 @@ pub(crate) struct Explore {
     /// Also serve the AWS APIs of CloudHSM and KMS, at a free port
     #[arg(long, help_heading = TESTS)]
     pub(crate) aws: bool,
+    /// Let OpenSSL find the engine and provider cloudhsm, and their PIN
+    #[arg(long, help_heading = TESTS)]
+    pub(crate) openssl: bool,
     /// Set an option of the module in client.toml, such as retry=off
     #[arg(long, value_name = "NAME=VALUE", value_parser = setting, help_heading = TESTS)]
     pub(crate) client: Vec<(String, toml::Value)>,

@@ -17,6 +17,7 @@ Examples:
   strongroom run --nodes 3 --profile cloudhsm -- mvn test
   strongroom run --client retry=off --console -- pytest
   strongroom run --aws -- aws kms create-key
+  strongroom run --openssl -- openssl genrsa -engine cloudhsm -out web.key 2048
   strongroom run -- sh -c 'pkcs11-tool --module $PKCS11_MODULE --login --pin $PKCS11_PIN --list-objects'
 
 The command finds the cluster by these variables:
@@ -28,6 +29,8 @@ The command finds the cluster by these variables:
                                          for other clients
   AWS_ENDPOINT_URL, AWS_ENDPOINT_URL_KMS, AWS_REGION, AWS_ACCESS_KEY_ID and others
                                          with --aws, for AWS clients, which need no other setting
+  CLOUDHSM_PIN, OPENSSL_ENGINES, OPENSSL_MODULES
+                                         with --openssl, for the engine and provider cloudhsm
 
 The exit code is the command's, or 128 and the signal that ended it. It's 127 if there is no such command, 126 if it can't
 be run, and 125 if there is no cluster.
@@ -42,6 +45,9 @@ pub(crate) struct Run {
     /// Also serve the AWS APIs of CloudHSM and KMS, at a free port by default
     #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = "127.0.0.1:0")]
     pub(crate) aws: Option<SocketAddr>,
+    /// Let OpenSSL find the engine and provider cloudhsm, and their PIN
+    #[arg(long)]
+    pub(crate) openssl: bool,
     /// Also start the console; print its address on standard error
     #[arg(long, help_heading = TESTS)]
     pub(crate) console: bool,

@@ -1,6 +1,7 @@
 //! `strongroom run`: a temporary cluster for a command, or until standard input ends.
 
 mod aws_client;
+pub(super) mod openssl;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -98,6 +99,9 @@ impl TemporaryCluster {
         configure(&home, &arguments.new.cluster, &arguments.client)?;
         cluster.watch(&home, arguments)?;
         cluster.environment = environment(&home, &cluster.described)?;
+        if arguments.openssl {
+            cluster.environment.extend(openssl::environment(home.path(), &cluster.described)?);
+        }
         Ok(cluster)
     }
 

@@ -83,8 +83,11 @@ impl Job {
                 Failure::new(ErrorCode::Explore, format!("the loopback has no free port: {error}"))
             })?
             .port();
-        let variables =
-            run::environment(&self.home, described)?.into_iter().map(|(name, value)| (name, value.into()));
+        let mut variables = run::environment(&self.home, described)?;
+        if context.arguments.openssl {
+            variables.extend(run::openssl::environment(&self.folder, described)?);
+        }
+        let variables = variables.into_iter().map(|(name, value)| (name, value.into()));
         let own = [
             ("STRONGROOM_PORT", port.to_string().into()),
             ("TMPDIR", self.temporary().into()),

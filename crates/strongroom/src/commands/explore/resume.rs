@@ -98,6 +98,13 @@ fn fingerprint(context: &Context, prepared: &Prepared) -> String {
         arguments.expect,
         arguments.timeout,
     );
-    let cluster = (&arguments.new, &arguments.client, &context.faults, arguments.aws, arguments.in_place);
+    let cluster = (
+        &arguments.new,
+        &arguments.client,
+        &context.faults,
+        arguments.aws,
+        arguments.openssl,
+        arguments.in_place,
+    );
     digest(&format!("{:?}", (env!("CARGO_PKG_VERSION"), command, runs, cluster)))
 }

@@ -21,6 +21,14 @@ contents:
     dst: /usr/bin/strongroom
   - src: libstrongroom_pkcs11.so
     dst: /usr/lib/ARCH_TRIPLET/pkcs11/libstrongroom_pkcs11.so
+  # postinstall.sh links these to OpenSSL's folders and to /opt/cloudhsm.
+  - src: libstrongroom_openssl.so
+    dst: /usr/lib/strongroom/libstrongroom_openssl.so
+  - src: libstrongroom_openssl.so
+    dst: /usr/lib/strongroom/cloudhsm.so
+    type: symlink
+  - src: cloudhsm-links
+    dst: /usr/lib/strongroom/cloudhsm-links
   - src: strongroom.service
     dst: /usr/lib/systemd/system/strongroom.service
   - src: strongroom.module

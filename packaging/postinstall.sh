@@ -19,6 +19,9 @@ if [ ! -e $home ]; then
     install --directory --mode 0711 --owner strongroom --group strongroom $home
 fi
 
+# The daemon and the module work without these links, for example if /opt is read-only.
+/usr/lib/strongroom/cloudhsm-links add || echo "Some links for the OpenSSL engine and provider are missing." >&2
+
 if [ -d /run/systemd/system ]; then
     systemctl daemon-reload
     if [ -z "$2" ]; then

@@ -1,4 +1,4 @@
-"""Puts the command and the PKCS#11 module into the wheel.
+"""Puts the command, the PKCS#11 module and the OpenSSL library into the wheel.
 
 If STRONGROOM_BIN_DIR is set, they are taken from that folder as they are. Otherwise cargo builds them.
 """
@@ -17,6 +17,7 @@ from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 COMMAND = "strongroom"
 MODULE = "libstrongroom_pkcs11.so"
+OPENSSL = "libstrongroom_openssl.so"
 
 #: Machines by their number in an ELF header, as platform tags call them.
 MACHINES = {62: "x86_64", 183: "aarch64", 21: "ppc64le", 22: "s390x", 243: "riscv64"}
@@ -29,12 +30,15 @@ class BinariesHook(BuildHookInterface[Any]):
         build_data["shared_scripts"][str(files[COMMAND])] = COMMAND
         # The command looks for the module in ../lib.
         build_data["shared_data"][str(files[MODULE])] = f"lib/{MODULE}"
+        if OPENSSL in files:
+            # A wheel has no links, so the file has the name that OpenSSL looks for.
+            build_data["shared_data"][str(files[OPENSSL])] = "lib/strongroom/cloudhsm.so"
         build_data["pure_python"] = False
         build_data["tag"] = f"py3-none-{platform([file.read_bytes() for file in files.values()])}"
 
 
 def take(folder: Path) -> dict[str, Path]:
-    """Returns the paths of both files in a folder, by their names."""
+    """Returns the paths of the files in a folder, by their names. The OpenSSL library is optional."""
     files = {name: folder / name for name in (COMMAND, MODULE)}
     missing = [name for name, file in files.items() if not file.is_file()]
     if missing:
@@ -42,17 +46,20 @@ def take(folder: Path) -> dict[str, Path]:
             f"STRONGROOM_BIN_DIR is {folder}, and there is no {' and no '.join(missing)} in it: correct or unset the "
             "variable"
         )
+    if (folder / OPENSSL).is_file():
+        files[OPENSSL] = folder / OPENSSL
     return files
 
 
 def build(root: str) -> dict[str, Path]:
-    """Builds both files with cargo, and returns their paths by their names."""
+    """Builds the files with cargo, and returns their paths by their names."""
     if shutil.which("cargo") is None:
         raise SystemExit(
             "cargo, which builds Strongroom, isn't in PATH: install Rust, or set STRONGROOM_BIN_DIR to a folder with "
             f"{COMMAND} and {MODULE}"
         )
-    command = ["cargo", "build", "--release", "--locked", "--package=strongroom", "--package=strongroom-pkcs11"]
+    packages = ["--package=strongroom", "--package=strongroom-pkcs11", "--package=strongroom-openssl"]
+    command = ["cargo", "build", "--release", "--locked", *packages]
     # Nobody debugs these, and symbols make them seven times as large.
     smaller = ["--config=profile.release.debug=0", "--config=profile.release.strip=true"]
     # pip sets PYTHONPATH for this build, which would break linkers that are written in Python.
@@ -68,7 +75,7 @@ def build(root: str) -> dict[str, Path]:
     # Cargo's settings can change the folder, so its messages tell the paths.
     messages = [json.loads(line) for line in built.stdout.splitlines()]
     files = [Path(name) for message in messages for name in message.get("filenames", ())]
-    return {file.name: file for file in files if file.name in (COMMAND, MODULE)}
+    return {file.name: file for file in files if file.name in (COMMAND, MODULE, OPENSSL)}
 
 
 def platform(files: list[bytes]) -> str:

@@ -21,7 +21,7 @@ impl System {
         let system = Self::empty();
         system.unpack(&target().join("debian.tar"), system.0.path());
         fs::copy(package, system.0.path().join("tmp").join(name(package))).expect("a copy of the package");
-        for script in ["try.sh", "upgrade.sh", "port.sh", "restore.sh"] {
+        for script in ["try.sh", "upgrade.sh", "port.sh", "restore.sh", "openssl.sh", "beside.sh"] {
             fs::copy(folder().join(script), system.0.path().join("tmp").join(script)).expect("a script");
         }
         system
@@ -90,15 +90,20 @@ fn the_debian_package_installs_works_and_goes() {
     let package = package(".deb");
     let system = System::with(&package);
     let said = system.run(&format!(
-        "dpkg --install /tmp/{} && /tmp/try.sh
+        "dpkg --install /tmp/{0} && /tmp/try.sh
+         /tmp/openssl.sh
          /tmp/port.sh && strongroom up > /dev/null && p11-kit list-modules && strongroom down
          ls -l /usr/share/man/man1/strongroom-up.1.gz /usr/share/bash-completion/completions/strongroom
-         dpkg --purge strongroom && test ! -e /usr/bin/strongroom && test -e /var/lib/strongroom/root.key",
+         dpkg --purge strongroom && test ! -e /usr/bin/strongroom && test -e /var/lib/strongroom/root.key
+         test -z \"$(find /opt /usr/lib -name '*cloudhsm*')\"
+         /tmp/beside.sh /tmp/{0}",
         name(&package)
     ));
     let said = said.output();
     assert!(said.contains("Verified OK") && said.contains("token: default"), "{said}");
     assert!(said.contains("http://127.0.0.1:443"), "{said}");
+    assert_eq!(said.matches("served by the engine").count(), 2, "{said}");
+    assert!(said.contains("The other package is unchanged."), "{said}");
     assert!(said.contains("The keys are still in /var/lib/strongroom"), "{said}");
 }
 
@@ -150,21 +155,26 @@ fn the_archive_works_wherever_it_lies() {
     let system = System::with(&package);
     let said = system.run(&format!(
         "mkdir '/srv/some folder' && cd '/srv/some folder' && tar xzf /tmp/{}
-         mv strongroom-* here && PATH=$PWD/here/bin:$PATH /tmp/try.sh",
+         mv strongroom-* here && PATH=$PWD/here/bin:$PATH /tmp/try.sh
+         here/lib/strongroom/cloudhsm-links add
+         here/bin/strongroom run --nodes 1 -- sh -c 'CLOUDHSM_PIN=$PKCS11_PIN openssl engine -t cloudhsm'",
         name(&package)
     ));
     assert!(said.stdout().contains("Verified OK"), "{}", said.report());
+    assert!(said.stdout().contains("[ available ]"), "{}", said.report());
 }
 
 #[test]
-fn the_wheel_brings_the_command_and_the_module() {
+fn the_wheel_brings_the_command_the_module_and_the_engine() {
     let package = package(".whl");
     let system = System::with(&package);
     let said = system.run(&format!(
         "python3 -m venv /srv/python && /srv/python/bin/pip install --quiet --no-index /tmp/{}
-         PATH=/srv/python/bin:$PATH /tmp/try.sh",
+         PATH=/srv/python/bin:$PATH /tmp/try.sh
+         /srv/python/bin/strongroom run --nodes 1 --openssl -- openssl engine -t cloudhsm",
         name(&package)
     ));
+    assert!(said.stdout().contains("[ available ]"), "{}", said.report());
     assert!(said.stdout().contains("Verified OK"), "{}", said.report());
 }
 

@@ -1,4 +1,4 @@
-//! The command and the module, as packages have them.
+//! The command, the module and the OpenSSL library, as packages have them.
 
 use std::env::consts::ARCH;
 use std::ffi::OsString;
@@ -12,14 +12,15 @@ use crate::compile::FEATURES;
 use crate::step::{Failure, cargo, step};
 use crate::target;
 
-/// The names of the two files.
+/// The names of the files.
 pub(super) const COMMAND: &str = "strongroom";
 pub(super) const MODULE: &str = "libstrongroom_pkcs11.so";
+pub(super) const OPENSSL: &str = "libstrongroom_openssl.so";
 
 /// The C library that they need at least: that of CentOS 7 and all later systems.
 const GLIBC: &str = "2.17";
 
-/// Builds both for old systems, and returns their folder. Zig has the old C library's symbols.
+/// Builds them for old systems, and returns their folder. Zig has the old C library's symbols.
 pub(super) fn build(python: &Path) -> Result<PathBuf, Failure> {
     let triple = format!("{ARCH}-unknown-linux-gnu");
     // Another linker makes cargo compile everything anew, so this has a folder of its own.
@@ -28,7 +29,16 @@ pub(super) fn build(python: &Path) -> Result<PathBuf, Failure> {
     path.push(":");
     path.push(env::var_os("PATH").unwrap_or_default());
     let mut build = cargo(&["zigbuild", "--release", "--locked", "--target", &format!("{triple}.{GLIBC}")]);
-    build.args(["--package", "strongroom", "--package", "strongroom-pkcs11"]).args(FEATURES);
+    build
+        .args([
+            "--package",
+            "strongroom",
+            "--package",
+            "strongroom-pkcs11",
+            "--package",
+            "strongroom-openssl",
+        ])
+        .args(FEATURES);
     // For the archive of symbols.
     build.env("CARGO_PROFILE_RELEASE_DEBUG", "1");
     build.arg("--target-dir").arg(&folder);
@@ -36,11 +46,11 @@ pub(super) fn build(python: &Path) -> Result<PathBuf, Failure> {
     Ok(folder.join(triple).join("release"))
 }
 
-/// Puts both into the packages without their symbols for debuggers, which get an archive of their own.
+/// Puts them into the packages without their symbols for debuggers, which get an archive of their own.
 pub(super) fn strip(built: &Path, dist: &Dist) -> Result<(), Failure> {
     let name = format!("strongroom-{}-{ARCH}-linux-debug", dist.version);
     let symbols = dist.folder(&name)?;
-    for file in [COMMAND, MODULE] {
+    for file in [COMMAND, MODULE, OPENSSL] {
         let from = built.join(file);
         if !from.is_file() {
             return Err(Failure::new(format!("{} is missing: build it first", from.display())));

@@ -6,6 +6,7 @@ mod image;
 use std::env::consts::ARCH;
 use std::fs;
 use std::io;
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -14,7 +15,7 @@ use serde_json::Value;
 use crate::packages;
 use crate::step::{Failure, announce, cargo, output, step};
 use crate::target;
-use binaries::{COMMAND, MODULE};
+use binaries::{COMMAND, MODULE, OPENSSL};
 
 /// Debian packages with the tools.
 const TOOLS: &[&str] = &["binutils", "junit5", "mmdebstrap", "openjdk-17-jdk-headless", "python3-venv"];
@@ -29,7 +30,7 @@ struct Dist {
     version: String,
 }
 
-/// Makes all packages in `target/dist`. With `binaries`, of the command and the module in that folder, which then need the C library
+/// Makes all packages in `target/dist`. With `binaries`, of the binaries in that folder, which then need the C library
 /// that they were linked with; else of new ones for old systems.
 pub(crate) fn run(binaries: Option<&Path>) -> Result<(), Failure> {
     packages::install(TOOLS)?;
@@ -104,7 +105,20 @@ impl Dist {
             fs::create_dir_all(to.parent().unwrap_or(&to)).map_err(|error| cannot(&to, &error))?;
             copy(&self.stage.join(from), &to)?;
         }
+        self.add_openssl_library(&self.stage.join(&name))?;
         self.compress(&self.stage, &name, &name)
+    }
+
+    /// Makes `lib/strongroom` in a folder that has `bin/strongroom`, as the Debian package has it. `OPENSSL_ENGINES` and
+    /// `OPENSSL_MODULES` can name it.
+    fn add_openssl_library(&self, prefix: &Path) -> Result<(), Failure> {
+        let folder = prefix.join("lib/strongroom");
+        fs::create_dir_all(&folder).map_err(|error| cannot(&folder, &error))?;
+        for file in [OPENSSL, "cloudhsm-links"] {
+            copy(&self.stage.join(file), &folder.join(file))?;
+        }
+        let link = folder.join("cloudhsm.so");
+        symlink(OPENSSL, &link).map_err(|error| cannot(&link, &error))
     }
 
     /// Packs a folder into an archive of that name.

@@ -1,4 +1,4 @@
-//! What the pages on users and on keys tell to type at a shell works, in the order in which it stands there. Passwords, which people are
+//! What the pages on users, keys and OpenSSL tell to type at a shell works, in the order in which it stands there. Passwords, which people are
 //! asked for, come by standard input.
 
 use std::process::Command;
@@ -39,6 +39,16 @@ fn keys_and_sharing() {
     assert!(script.lines().count() > 15 && script.contains("$(jq"), "{script}");
     let printed = play(&script);
     assert!(printed.contains("Key shared successfully") && printed.contains("Attribute set"), "{printed}");
+}
+
+#[test]
+fn the_engine_and_the_provider() {
+    let module = bin_dir().join("libstrongroom_pkcs11.so");
+    let readme = format!("MODULE={}\nstrongroom up --crypto-user app:1234-secret\n", module.display());
+    let printed = play(&(readme + &typed("docs/openssl.md")));
+    for expected in ["[ available ]", "Key is valid", "Verified OK", "api.key needs the engine"] {
+        assert!(printed.contains(expected), "{printed}");
+    }
 }
 
 #[test]

@@ -86,10 +86,12 @@ fn in_software(provider: &'static Provider) -> impl Iterator<Item = Algorithm> {
     Algorithm::ALL.into_iter().filter(|algorithm| provider.gettable_key_params(name(*algorithm)).is_some())
 }
 
+/// Returns the decoders of an algorithm. They have the properties of the default provider's decoders. Otherwise a query could prefer those,
+/// and OpenSSL would sign with the filler.
 fn decoders(algorithm: Algorithm) -> impl Iterator<Item = Implementation> {
     let structures = [
-        c"x.cloudhsm=yes,input=der,structure=PrivateKeyInfo",
-        c"x.cloudhsm=yes,input=der,structure=type-specific",
+        c"provider=default,fips=yes,input=der,structure=PrivateKeyInfo",
+        c"provider=default,fips=yes,input=der,structure=type-specific",
     ];
     let count = if matches!(algorithm, Algorithm::Rsa | Algorithm::Ec) { 2 } else { 1 };
     structures.into_iter().take(count).map(move |properties| {

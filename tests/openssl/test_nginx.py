@@ -26,7 +26,7 @@ VARIABLES = ["CLOUDHSM_PIN", "OPENSSL_CONF", "OPENSSL_ENGINES", "OPENSSL_MODULES
 
 
 class Nginx(Server):
-    """NGINX in the background, where alone it lets a new binary take over. `changes` are those of its environment."""
+    """NGINX in the background: only there can a new binary take over. `changes` change its environment."""
 
     quit = signal.SIGQUIT
 
@@ -151,7 +151,8 @@ class Serving(Case):
                 nginx.check_sites()
                 for key in sites:
                     key.delete()
-                nginx.check_handshakes_fail(sites * 2, "has no private key for the reference PEM")
+                with self.cluster.expect(sign=0):
+                    nginx.check_handshakes_fail(sites * 2, "has no private key for the reference PEM")
 
     def test_workers_need_no_rights_on_the_configuration(self):
         config = network_configuration(self.cluster)

@@ -15,6 +15,9 @@ struct ErrorText {
     text: *const c_char,
 }
 
+// SAFETY: the text is a constant.
+unsafe impl Sync for ErrorText {}
+
 functions! {
     struct Queue {
         fn ERR_get_next_error_library() -> c_int;
@@ -54,6 +57,8 @@ pub(crate) struct Errors {
     raise: Raise,
     /// The number of this library in error codes.
     number: c_int,
+    /// OpenSSL keeps pointers into this list.
+    _texts: Vec<ErrorText>,
 }
 
 impl Errors {
@@ -92,11 +97,11 @@ impl Errors {
             ErrorText { code: c_ulong::from(number.unsigned_abs()) << shift, text: c"cloudhsm".as_ptr() };
         let reasons =
             Reason::TEXTS.map(|(reason, text)| ErrorText { code: reason as c_ulong, text: text.as_ptr() });
-        let texts: Vec<_> =
+        let mut texts: Vec<_> =
             [name].into_iter().chain(reasons).chain([ErrorText { code: 0, text: ptr::null() }]).collect();
         // SAFETY: the list ends with code 0, and lives as long as the process.
-        unsafe { (queue.ERR_load_strings)(number, texts.leak().as_mut_ptr()) };
-        Ok(Self { library, queue, raise, number })
+        unsafe { (queue.ERR_load_strings)(number, texts.as_mut_ptr()) };
+        Ok(Self { library, queue, raise, number, _texts: texts })
     }
 
     /// Runs the body of a function that OpenSSL calls. Reports a failure or a panic, and returns `failed` for it.

@@ -24,6 +24,8 @@ const DECODER: c_int = 21;
 
 /// OpenSSL accepts a new property only if its name has a dot.
 const PROPERTIES: &CStr = c"x.cloudhsm=yes";
+/// The query that leaves out this provider.
+pub(super) const OTHER_PROVIDERS: &CStr = c"x.cloudhsm!=yes";
 const DIGEST_SIGNATURE: &CStr = c"CLOUDHSM-DIGEST-SIGNATURE";
 const MESSAGE_SIGNATURE: &CStr = c"CLOUDHSM-MESSAGE-SIGNATURE";
 const RSA_CIPHER: &CStr = c"CLOUDHSM-RSA-CIPHER";
@@ -56,8 +58,12 @@ impl Catalogue {
                 let has_decoder = |algorithm: &Algorithm| provider.has_decoder(name(*algorithm));
                 in_software(provider).filter(has_decoder).flat_map(decoders).collect()
             }),
-            SIGNATURE => Some(SIGNATURES),
-            CIPHER => Some(CIPHERS),
+            SIGNATURE | CIPHER => {
+                // An operation makes OpenSSL cache this provider's key management. A fetch without a provider takes the first entry of the
+                // cache, so another one must be there before. OpenSSL asks for the operation again whenever it has emptied the cache.
+                in_software(provider).for_each(|algorithm| provider.cache_key_management(name(algorithm)));
+                Some(if operation == SIGNATURE { SIGNATURES } else { CIPHERS })
+            }
             _ => Some(const { &[Implementation::END] }),
         }
     }

@@ -10,6 +10,7 @@ use crate::failure::Result;
 use crate::libcrypto::Opaque;
 use crate::provider::Provider;
 use crate::provider::abi::{Callback, PRIVATE_KEY, PUBLIC_KEY, Params};
+use crate::provider::catalogue::OTHER_PROVIDERS;
 
 /// An `EVP_PKEY`.
 pub(crate) struct SoftwareKey {
@@ -47,7 +48,11 @@ impl SoftwareKey {
         let (evp, mut key) = (&provider.evp, ptr::null_mut());
         // SAFETY: the name is a C string, and the functions accept a context that is null.
         unsafe {
-            let context = (evp.EVP_PKEY_CTX_new_from_name)(provider.context, algorithm.as_ptr(), ptr::null());
+            let context = (evp.EVP_PKEY_CTX_new_from_name)(
+                provider.context,
+                algorithm.as_ptr(),
+                OTHER_PROVIDERS.as_ptr(),
+            );
             let is_done = (evp.EVP_PKEY_fromdata_init)(context) > 0
                 && (evp.EVP_PKEY_fromdata)(context, &mut key, selection & !PRIVATE_KEY, params.as_ptr()) > 0;
             (evp.EVP_PKEY_CTX_free)(context);

@@ -12,6 +12,7 @@ pub(super) use self::key::SoftwareKey;
 pub(super) use self::operation::{Purpose, SoftwareOperation};
 use super::Provider;
 use super::abi::{Callback, Param};
+use super::catalogue::OTHER_PROVIDERS;
 use crate::failure::{Failure, Result};
 use crate::libcrypto::{Opaque, functions};
 
@@ -80,14 +81,31 @@ functions! {
 }
 
 impl Provider {
-    /// Returns the parameters that keys of an algorithm have, or `None` if OpenSSL lacks the algorithm.
+    /// Returns the parameters that keys of an algorithm have in another provider, or `None` if none has the algorithm.
     pub(super) fn gettable_key_params(&self, algorithm: &CStr) -> Option<*const Param<'static>> {
-        // SAFETY: the name is a C string. The list is a constant of the provider that has the algorithm.
+        // SAFETY: it's a key management. The list is a constant of its provider.
+        self.with_key_management(algorithm, OTHER_PROVIDERS, |found| unsafe {
+            (self.evp.EVP_KEYMGMT_gettable_params)(found)
+        })
+    }
+
+    /// Fetches a key management as a program does, so that OpenSSL caches the result.
+    pub(super) fn cache_key_management(&self, algorithm: &CStr) {
+        self.with_key_management(algorithm, c"", drop);
+    }
+
+    fn with_key_management<T>(
+        &self,
+        algorithm: &CStr,
+        query: &CStr,
+        body: impl FnOnce(Opaque) -> T,
+    ) -> Option<T> {
+        // SAFETY: both are C strings, and this function owns one reference to what it has found.
         self.errors.quietly(|| unsafe {
-            let found = (self.evp.EVP_KEYMGMT_fetch)(self.context, algorithm.as_ptr(), ptr::null());
-            let params = (!found.is_null()).then(|| (self.evp.EVP_KEYMGMT_gettable_params)(found));
+            let found = (self.evp.EVP_KEYMGMT_fetch)(self.context, algorithm.as_ptr(), query.as_ptr());
+            let result = (!found.is_null()).then(|| body(found));
             (self.evp.EVP_KEYMGMT_free)(found);
-            params
+            result
         })
     }
 

@@ -80,6 +80,15 @@ class BadInput(Case):
         key = keys.generate(self.cluster, "secp256r1", uses=["derive"])
         self.refuse("CKR_KEY_FUNCTION_NOT_PERMITTED", key, [ENGINE, PROVIDER])
 
+    def test_no_secret_is_derived_from_the_filler(self):
+        for way in WAYS:
+            options = ["-derive", "-inkey", self.ec.path, "-peerkey", self.ec.public_path]
+            self.assertEqual(way.run(self.cluster, "pkeyutl", *options, ok=False).stdout, b"")
+
+    def test_the_engine_generates_no_software_key_after_its_init_has_failed(self):
+        for way in (ENGINE, Way(V1_1_1, "engine-option")):
+            self.assertEqual(way.run(self.cluster, "genrsa", "2048", ok=False, CLOUDHSM_PIN=None).stdout, b"")
+
     def test_a_key_that_is_deleted_under_a_server(self):
         authority = keys.authority(self.cluster)
         for way in (ENGINE, PROVIDER):

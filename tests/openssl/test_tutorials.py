@@ -47,15 +47,16 @@ class Tutorials(Case):
     def test_a_size_that_the_cluster_refuses_gives_no_software_key(self):
         self.assertEqual(ENGINE.run(self.cluster, "genrsa", "1024", ok=False).stdout, b"")
 
-    def test_a_ca_signs_certificates_lists_and_messages(self):
+    def test_a_ca_signs_certificates_lists_answers_and_messages(self):
         cluster = self.cluster
         leaf = keys.software(cluster, "secp256r1")
         request = cluster.file(cluster.openssl("req", "-new", "-key", leaf.path, *SUBJECT).stdout)
-        settings = cluster.file(f"[ca]\ndefault_ca = own\n[own]\ndatabase = {cluster.file('')}\ndefault_md = sha256\n")
+        index = cluster.file("")
+        settings = cluster.file(f"[ca]\ndefault_ca = own\n[own]\ndatabase = {index}\ndefault_md = sha256\n")
         for key in (keys.generate(cluster), keys.generate(cluster, "secp384r1")):
-            for way in (ENGINE, PROVIDER):
-                with self.subTest(way=way, key=key), cluster.expect(sign=4):
-                    root, issued, revoked = cluster.file(), cluster.file(), cluster.file()
+            for way in (Way(DEBIAN, "engine"), PROVIDER):
+                with self.subTest(way=way, key=key), cluster.expect(sign=5):
+                    root, issued, revoked, answer = (cluster.file() for _ in range(4))
                     options = ["-key", key.path, "-subj", "/CN=root", "-addext", "basicConstraints=CA:true"]
                     way.run(cluster, "req", "-new", "-x509", *options, "-out", root)
                     way.run(cluster, "x509", "-req", "-in", request, "-CA", root, "-CAkey", key.path, "-out", issued)
@@ -63,6 +64,10 @@ class Tutorials(Case):
                     way.run(cluster, "ca", "-gencrl", *options, "-out", revoked)
                     options = ["-check_ss_sig", "-CAfile", root, "-crl_check", "-CRLfile", revoked]
                     cluster.openssl("verify", *options, issued)
+                    # `ocsp` begins to sign before it compares key and certificate.
+                    options = ["-index", index, "-CA", root, "-rsigner", root, "-rkey", key.path]
+                    way.run(cluster, "ocsp", *options, "-issuer", root, "-cert", issued, "-respout", answer)
+                    self.assertIn("verify OK", cluster.openssl("ocsp", "-respin", answer, "-CAfile", root).stderr)
                     signed = way.run(cluster, "cms", "-sign", "-signer", root, "-inkey", key.path, stdin=MESSAGE).stdout
                     self.assertEqual(cluster.openssl("cms", "-verify", "-CAfile", root, stdin=signed).stdout, MESSAGE)
 

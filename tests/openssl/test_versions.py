@@ -1,8 +1,8 @@
 """Each version of OpenSSL uses keys in a cluster: by the engine, by the provider in both orders, and by both."""
 
 import keys
-from cluster import Case, main
-from ways import EVERY_WAY, fetch
+from cluster import DEBIAN, PROVIDERS, V3_5, V4_0, Case, main
+from ways import EVERY_WAY, Way, fetch
 
 
 class Versions(Case):
@@ -19,6 +19,15 @@ class Versions(Case):
             for key in (self.rsa, self.ec):
                 with self.subTest(way=way, key=key):
                     way.expect_signature(key)
+
+    def test_no_query_for_properties_makes_openssl_sign_with_the_filler(self):
+        for version in (DEBIAN, V3_5, V4_0):
+            for setup in PROVIDERS:
+                with self.subTest(version=version.version, setup=setup):
+                    for preference in ("?provider=default", "?provider=cloudhsm", "?fips=yes"):
+                        Way(version, setup, ("-propquery", preference)).expect_signature(self.ec)
+                    excluded = Way(version, setup, ("-propquery", "provider=default"))
+                    self.assertEqual(excluded.sign(self.ec, ok=False).stdout, b"")
 
     def test_each_handshake_takes_one_operation_of_the_node(self):
         cluster, authority = self.cluster, keys.authority(self.cluster)

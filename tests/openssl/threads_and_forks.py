@@ -60,6 +60,17 @@ def sign_in_threads(keys):
         thread.join()
 
 
+def sign_and_generate(keys):
+    """Checks that a signature doesn't make OpenSSL take the provider for new keys, even if its cache is empty."""
+    has_providers = hasattr(crypto, "OSSL_PROVIDER_load")
+    if has_providers:
+        # This empties the cache.
+        assert crypto.EVP_set_default_properties(None, b"") == 1
+    sign_with_each(keys)
+    if has_providers:
+        crypto.EVP_PKEY_free(call("EVP_PKEY_Q_keygen", None, None, b"EC", b"P-256"))
+
+
 def main():
     assert crypto.OPENSSL_init_crypto(ctypes.c_uint64(OPENSSL_INIT_LOAD_CONFIG), None) == 1
     keys = [read(path) for path in sys.argv[3:]]
@@ -75,7 +86,7 @@ def main():
     sign_with_each(keys)
     assert [os.waitpid(child, 0)[1] for child in children] == [0] * CHILDREN
     # The children's ends have left the parent's connections alone.
-    sign_with_each(keys)
+    sign_and_generate(keys)
     # The other keys remain when OpenSSL cleans up.
     crypto.EVP_PKEY_free(keys[0])
 

@@ -5,13 +5,14 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use crate::packages::RATTLER;
 use crate::step::{Failure, output, step};
 use crate::{packages, target};
 
 /// The files that are older than these checks, one in each line.
 const EXEMPT: &str = "xtask/unlinted.txt";
-/// The tools from PyPI. `pytest` has the types that the plugin uses.
-const PYTHON_TOOLS: &[&str] = &["mypy==2.5.0", "pytest==9.2.0", "ruff==0.17.8"];
+/// The tools from PyPI. `pytest` and the client of conda-forge have types that the files use.
+const PYTHON_TOOLS: &[&str] = &["mypy==2.5.0", RATTLER, "pytest==9.2.0", "ruff==0.17.8"];
 
 /// Installs the tools, and runs them.
 pub(crate) fn run() -> Result<(), Failure> {

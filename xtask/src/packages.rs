@@ -85,7 +85,7 @@ const NODE: &[(&str, &str)] = &[("graphene-pk11", "2.3.6"), ("pkcs11js", "2.1.7"
 const OPENSSL: &[(&str, &str)] = &[("1.1.1", "1.1.1w"), ("3.2", "3.2.6"), ("3.5", "3.5.9"), ("4.0", "4.0.1")];
 
 /// The client of conda-forge, from PyPI.
-const RATTLER: &str = "py-rattler==0.30.0";
+pub(crate) const RATTLER: &str = "py-rattler==0.30.0";
 
 /// The authorities that this machine trusts.
 const AUTHORITIES: &str = "/etc/ssl/certs/ca-certificates.crt";

@@ -12,7 +12,7 @@ pub(crate) const END_TO_END: &str = "strongroom-tests";
 /// The package that starts clusters for tests.
 const TESTKIT: &str = "strongroom-testkit";
 /// The packages whose binaries testkit starts and loads.
-const BINARIES: [&str; 2] = ["strongroom", "strongroom-pkcs11"];
+const BINARIES: [&str; 3] = ["strongroom", "strongroom-openssl", "strongroom-pkcs11"];
 
 /// What to build, and whose tests to run.
 #[derive(Debug)]

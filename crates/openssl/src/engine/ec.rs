@@ -11,10 +11,8 @@ use crate::failure::{Failure, Reason, Result};
 use crate::hsm::Reference;
 use crate::libcrypto::{Library, Opaque, bytes, functions};
 
-/// `POINT_CONVERSION_UNCOMPRESSED`.
-const UNCOMPRESSED: c_int = 4;
-/// The bytes of a point on the largest curve, P-521.
-const MAX_POINT: usize = 133;
+/// The first byte of an uncompressed point.
+const UNCOMPRESSED: u8 = 4;
 
 /// Signs a digest. It gets the digest, its length, two precomputed numbers and the key, and returns an `ECDSA_SIG` or null.
 type Sign = unsafe extern "C" fn(*const u8, c_int, Opaque, Opaque, Opaque) -> Opaque;
@@ -26,6 +24,7 @@ functions! {
         fn ECDSA_SIG_new() -> Opaque;
         fn ECDSA_SIG_set0(Opaque, Opaque, Opaque) -> c_int;
         fn EC_GROUP_get_curve_name(Opaque) -> c_int;
+        fn EC_GROUP_get_degree(Opaque) -> c_int;
         fn EC_KEY_METHOD_get_compute_key(Opaque, *mut Option<Agree>);
         fn EC_KEY_METHOD_get_sign(Opaque, *mut Opaque, *mut Opaque, *mut Option<Sign>);
         fn EC_KEY_METHOD_new(Opaque) -> Opaque;
@@ -36,7 +35,7 @@ functions! {
         fn EC_KEY_get0_public_key(Opaque) -> Opaque;
         fn EC_KEY_get_default_method() -> Opaque;
         fn EC_KEY_set_default_method(Opaque);
-        fn EC_POINT_point2oct(Opaque, Opaque, c_int, *mut u8, usize, Opaque) -> usize;
+        fn EC_POINT_get_Jprojective_coordinates_GFp(Opaque, Opaque, Opaque, Opaque, Opaque, Opaque) -> c_int;
         fn OBJ_get0_data(Opaque) -> *const u8;
         fn OBJ_length(Opaque) -> usize;
         fn OBJ_nid2obj(c_int) -> Opaque;
@@ -99,29 +98,43 @@ unsafe fn handle(key: Opaque) -> Option<u64> {
 unsafe fn public_key_info(key: Opaque) -> Result<Vec<u8>> {
     let f = &engine().ec.functions;
     let incomplete =
-        || Reason::Unsupported.because("the reference PEM lacks a named curve or its public key");
-    let mut buffer = [0; MAX_POINT];
+        || Reason::Unsupported.because("the reference PEM lacks a named prime curve or its public key");
     // SAFETY: the caller promises a key. Its parts aren't null where they are used, and the functions for objects accept null.
     unsafe {
         let (group, point) = ((f.EC_KEY_get0_group)(key), (f.EC_KEY_get0_public_key)(key));
         if group.is_null() || point.is_null() {
             return Err(incomplete());
         }
-        let len = (f.EC_POINT_point2oct)(
-            group,
-            point,
-            UNCOMPRESSED,
-            buffer.as_mut_ptr(),
-            MAX_POINT,
-            ptr::null_mut(),
-        );
         let name = (f.OBJ_nid2obj)((f.EC_GROUP_get_curve_name)(group));
         let curve = bytes((f.OBJ_get0_data)(name), (f.OBJ_length)(name));
-        if len == 0 || curve.is_empty() {
-            return Err(incomplete());
-        }
-        Ok(PublicKey::Ec { curve, point: &buffer[..len] }.to_info())
+        let point = uncompressed(group, point).filter(|_| !curve.is_empty()).ok_or_else(incomplete)?;
+        Ok(PublicKey::Ec { curve, point: &point }.to_info())
     }
+}
+
+/// Encodes a point that OpenSSL has read from a file, so that its Z is 1. `EC_POINT_point2oct` would invert Z for each signature, which takes
+/// a fifth of its time.
+///
+/// # Safety
+///
+/// `point` is an `EC_POINT` of `group`.
+unsafe fn uncompressed(group: Opaque, point: Opaque) -> Option<Vec<u8>> {
+    let (f, numbers) = (&engine().ec.functions, &engine().numbers);
+    let places @ [x, y, z] = numbers.create([&[]; 3]).ok()?;
+    // SAFETY: the caller promises the point, and the numbers are this function's own.
+    let (status, [x, y, z], bits) = unsafe {
+        let status = (f.EC_POINT_get_Jprojective_coordinates_GFp)(group, point, x, y, z, ptr::null_mut());
+        let coordinates = places.map(|number| numbers.bytes(number));
+        places.into_iter().for_each(|number| (numbers.BN_clear_free)(number));
+        (status, coordinates, (f.EC_GROUP_get_degree)(group))
+    };
+    let len = usize::try_from(bits).ok().filter(|_| status == 1 && *z == [1])?.div_ceil(8);
+    let mut encoded = vec![UNCOMPRESSED];
+    for coordinate in [x, y] {
+        encoded.resize(encoded.len() + len.checked_sub(coordinate.len())?, 0);
+        encoded.extend_from_slice(&coordinate);
+    }
+    Some(encoded)
 }
 
 unsafe extern "C" fn sign(digest: *const u8, len: c_int, inverse: Opaque, r: Opaque, key: Opaque) -> Opaque {

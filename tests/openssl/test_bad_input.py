@@ -67,7 +67,8 @@ class BadInput(Case):
     def test_a_file_without_its_public_point(self):
         # OpenSSL computes a point from the filler.
         path = self.cluster.file(self.cluster.openssl("ec", "-no_public", "-in", self.ec.path).stdout)
-        self.refuse(NO_KEY, ways=[ENGINE, PROVIDER, Way(DEBIAN, "provider-first")], path=path)
+        self.refuse(NO_KEY, ways=[PROVIDER, Way(DEBIAN, "provider-first")], path=path)
+        self.refuse("lacks a named prime curve or its public key", ways=[ENGINE], path=path)
 
     def test_a_file_that_is_cut_short(self):
         for key, label in ((self.ec, "EC PRIVATE KEY"), (self.rsa, "RSA PRIVATE KEY")):

@@ -62,16 +62,19 @@ impl Secrets {
 
     /// What is in some bytes.
     pub(crate) fn find_in(&self, bytes: &[u8]) -> BTreeSet<&str> {
-        let mut is_first = vec![false; 1 << 16];
-        self.needles.keys().for_each(|first| is_first[usize::from(u16::from_ne_bytes(*first))] = true);
-        let mut found = BTreeSet::new();
-        for (at, first) in bytes.windows(2).enumerate() {
-            let first = [first[0], first[1]];
-            if is_first[usize::from(u16::from_ne_bytes(first))] {
+        let mut table = vec![false; 1 << 16];
+        self.needles.keys().for_each(|first| table[usize::from(u16::from_be_bytes(*first))] = true);
+        let (is_first, mut found) = (table.as_slice(), BTreeSet::new());
+        // Tests aren't optimised, so an iterator would call several functions for each byte.
+        let (mut at, end) = (0, bytes.len().saturating_sub(1));
+        while at < end {
+            if is_first[(bytes[at] as usize) << 8 | bytes[at + 1] as usize] {
+                let first = [bytes[at], bytes[at + 1]];
                 let here =
                     self.needles[&first].iter().filter(|needle| bytes[at..].starts_with(&needle.bytes));
                 found.extend(here.map(|needle| needle.name.as_str()));
             }
+            at += 1;
         }
         found
     }

@@ -1,0 +1,177 @@
+"""A temporary daemon with a cluster, for the tests in tests/openssl and tests/jce."""
+
+import contextlib
+import itertools
+import json
+import os
+import re
+import select
+import shutil
+import socket
+import subprocess
+import tempfile
+import time
+import unittest
+import urllib.request
+from pathlib import Path
+
+BIN = Path(os.environ["STRONGROOM_BIN_DIR"]).resolve()
+LIMIT = 60
+USER, PASSWORD = "web", "never-print-this"
+PIN = f"{USER}:{PASSWORD}"
+
+
+class Daemon:
+    """A daemon with one cluster and the crypto user of `PIN`, in a folder that every user can enter.
+
+    `options` are further options of `strongroom up`. Under `cloudhsm` the mode is NON_FIPS, unless they name one.
+    """
+
+    # The variables that a failure shows beside its command.
+    reported = ()
+
+    def __init__(self, *options, profile="cloudhsm", nodes=2):
+        # The paths of sockets must be short, so TMPDIR won't do.
+        self.root = Path(tempfile.mkdtemp(prefix="so", dir="/tmp"))
+        self.root.chmod(0o755)
+        self.home = self.root / "home"
+        self.config = self.home / "client.toml"
+        self.plain = {"PATH": f"{BIN}:{os.environ['PATH']}:/usr/sbin", "HOME": str(self.root)}
+        mode = ["--mode", "NON_FIPS"] if profile == "cloudhsm" and "--mode" not in options else []
+        self.options = ["--profile", profile, "--nodes", str(nodes), "--crypto-user", PIN, *mode, *options]
+        self.numbers = itertools.count()
+        self.daemon = None
+        try:
+            self.start()
+        except BaseException:
+            self.close()
+            raise
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.close()
+
+    def close(self):
+        self.stop()
+        shutil.rmtree(self.root)
+
+    def start(self):
+        """Starts the daemon. `self.up` is what `up` prints. The counts of requests begin at 0 again."""
+        line = [BIN / "strongroom", "up", "--foreground", "--home", self.home, "--metrics", "127.0.0.1:0"]
+        log = self.root / "daemon.log"
+        with log.open("a") as errors:
+            streams = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": errors}
+            self.daemon = subprocess.Popen([*line, *self.options], env=self.plain, **streams)
+        assert select.select([self.daemon.stdout], [], [], LIMIT)[0], f"the daemon is silent: {log.read_text()}"
+        answer = json.loads(self.daemon.stdout.readline())
+        assert answer["error_code"] == 0, answer
+        self.up = answer["data"]
+
+    def stop(self):
+        """Stops the daemon. Its keys stay."""
+        if self.daemon:
+            end(self.daemon)
+            self.daemon = None
+
+    def stop_node(self, node):
+        self.strongroom("fault", "node", "stop", node)
+
+    def start_node(self, node):
+        self.strongroom("fault", "node", "start", node)
+
+    @contextlib.contextmanager
+    def plan(self, text):
+        """Loads a fault plan for the time of a block."""
+        self.strongroom("fault", "load", self.file(text))
+        try:
+            yield
+        finally:
+            self.strongroom("fault", "clear")
+
+    def file(self, content=None, name=None):
+        """Returns a new path in the folder, and writes text or bytes to it, if there are any."""
+        path = self.root / (name or f"file-{next(self.numbers)}")
+        if content is not None:
+            path.write_bytes(content.encode() if isinstance(content, str) else content)
+        return path
+
+    def run(self, *line, env=None, stdin=b"", ok=True, limit=LIMIT):
+        """Runs a program in the folder. `ok` is whether it must succeed, or `None`.
+
+        The result has `stdout` as bytes, `stderr` as text, and `said`: the command with all its output.
+        """
+        line = [str(word) for word in line]
+        env = env or self.plain
+        ended = subprocess.run(
+            line, cwd=self.root, env=env, input=stdin, capture_output=True, timeout=limit, check=False
+        )
+        ended.stderr = ended.stderr.decode(errors="replace")
+        variables = "".join(f"{name}={env.get(name)}, " for name in self.reported)
+        ended.said = f"{' '.join(line)}\n{variables}exit code {ended.returncode}\n"
+        ended.said += f"{ended.stdout[:5000].decode(errors='replace')}\n{ended.stderr}"
+        assert ended.returncode >= 0, f"a signal ended {ended.said}"
+        assert ok in (None, ended.returncode == 0), ended.said
+        assert PASSWORD not in ended.stderr and PASSWORD.encode() not in ended.stdout, ended.said
+        return ended
+
+    def strongroom(self, *arguments, pin=None, ok=True):
+        """Returns the `data` that a command prints. `pin` names another crypto user than the first."""
+        env = self.plain | {"STRONGROOM_HOME": str(self.home)}
+        env |= {"CLOUDHSM_PIN": pin, "CLOUDHSM_ROLE": "crypto-user"} if pin else {}
+        return json.loads(self.run(BIN / "strongroom", *arguments, env=env, ok=ok).stdout)["data"]
+
+    def metrics(self):
+        """Returns the daemon's metrics, as text."""
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with opener.open(self.up["metrics"], timeout=LIMIT) as answer:
+            return answer.read().decode()
+
+    def count(self, operation="sign", node=None):
+        """Returns how many requests the nodes have carried out without an error, by their own metrics.
+
+        Operations are `sign`, `decrypt`, `login`, `read`, `generate_key_pair` and others.
+        """
+        text = self.metrics()
+        labels = rf'{{cluster="[^"]*",node="{"[0-9]+" if node is None else node}",operation="{operation}"}} (\d+)'
+        requests, errors = (
+            sum(map(int, re.findall(f"strongroom_request_{name}{labels}", text)))
+            for name in ("duration_seconds_count", "errors_total")
+        )
+        return requests - errors
+
+    @contextlib.contextmanager
+    def expect(self, **counts):
+        """Checks how many requests the nodes carry out during a block, as in `expect(sign=1, decrypt=0)`."""
+        before = {operation: self.count(operation) for operation in counts}
+        yield
+        found = {operation: self.count(operation) - before[operation] for operation in counts}
+        assert found == counts, f"the nodes carried out {found}, not {counts}"
+
+
+def main():
+    unittest.main(verbosity=2)
+
+
+def end(process):
+    """Ends a child process, and closes its pipes."""
+    with process:
+        process.terminate()
+        try:
+            process.wait(LIMIT)
+        finally:
+            process.kill()
+
+
+def free_port():
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        return server.getsockname()[1]
+
+
+def wait_until(condition, complaint, limit=LIMIT):
+    """Waits for a function to return something true. The function `complaint` returns the message of a failure."""
+    deadline = time.monotonic() + limit
+    while not condition():
+        assert time.monotonic() < deadline, complaint()
+        time.sleep(0.02)

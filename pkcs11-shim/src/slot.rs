@@ -398,12 +398,6 @@ fn no_key(message: String) -> Error {
     Error::new(ReturnCode::KEY_HANDLE_INVALID, message)
 }
 
-/// Returns the route for a request that uses these objects. If one is a session object, the request must go to its node.
-pub(crate) fn route_of(uses: &[Handle]) -> Route {
-    let on_node = |handle: &&Handle| matches!(handle.location(), ObjectLocation::Node(_));
-    uses.iter().find(on_node).map_or(Route::Any, |handle| Route::Of(*handle))
-}
-
 /// Returns the error for a node's answer that doesn't match the request.
 pub(crate) fn unexpected() -> Error {
     Error::new(ReturnCode::DEVICE_ERROR, "the node's answer doesn't match the request")

@@ -14,7 +14,7 @@ pub(crate) use self::arguments::{Arguments, Described};
 use self::arguments::{RawArgument, described};
 use crate::module::Module;
 use crate::session::Session;
-use crate::slot::{Slot, route_of};
+use crate::slot::Slot;
 use crate::sync::lock;
 use crate::{operations, state};
 
@@ -113,7 +113,7 @@ impl WatchedCall {
         let (mechanism, key) = self.uses();
         self.mechanism = mechanism;
         let session = self.session.as_ref().map_or(0, |session| session.handle());
-        let options = SendOptions { route: route_of(key.as_slice()), session, ..SendOptions::default() };
+        let options = SendOptions { route: Route::of_all(key.as_slice()), session, ..SendOptions::default() };
         let (question, key) = match (&self.session, key) {
             (Some(session), Some(key)) if question == Question::Facts => {
                 (question, session.slot().known_handle(key))

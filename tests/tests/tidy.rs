@@ -9,9 +9,16 @@ use std::process::Command;
 /// The most lines of a file. Files aim for 300.
 const MAX_LINES: usize = 800;
 
-/// The folders that may use `unsafe`: three with product code, the others only for tests.
-const UNSAFE_FOLDERS: [&str; 6] =
-    ["pkcs11-shim/", "crates/openssl/", "crates/crypto/src/ffi/", "crates/testkit/", "tests/", "benches/"];
+/// The folders that may use `unsafe`: four with product code, the others only for tests.
+const UNSAFE_FOLDERS: [&str; 7] = [
+    "pkcs11-shim/",
+    "crates/openssl/",
+    "crates/jce/src/jni/",
+    "crates/crypto/src/ffi/",
+    "crates/testkit/",
+    "tests/",
+    "benches/",
+];
 
 /// Ends of the names of files that are read as text.
 const SOURCES: [&str; 13] =
@@ -99,13 +106,13 @@ fn unsafe_code_stays_in_its_folders() {
     });
     assert_none(
         &offences,
-        "`unsafe` belongs into pkcs11-shim/, crates/openssl/ and crates/crypto/src/ffi/ (tests apart):",
+        "`unsafe` belongs into pkcs11-shim/, crates/openssl/, crates/jce/src/jni/ and crates/crypto/src/ffi/ (tests apart):",
     );
 }
 
 #[test]
 fn crates_without_unsafe_code_say_so() {
-    let with: BTreeSet<&str> = ["crates/crypto", "crates/openssl", "crates/testkit"].into();
+    let with: BTreeSet<&str> = ["crates/crypto", "crates/jce", "crates/openssl", "crates/testkit"].into();
     let silent: Vec<String> = tracked()
         .into_iter()
         .filter(|path| path.starts_with("crates/") || path.starts_with("xtask/"))

@@ -133,7 +133,8 @@ impl Client {
 
     /// Returns the code with which AWS CloudHSM would refuse a request; `None` if it would carry it out, or nobody knows.
     pub fn rehearse(&self, request: &Request, node: NodeId, options: SendOptions<'_>) -> Option<ReturnCode> {
-        let extras = Extras { is_rehearsal: true, ..Extras::default() };
+        let library = options.extras.map(|extras| extras.library).unwrap_or_default();
+        let extras = Extras { is_rehearsal: true, library, ..Extras::default() };
         let options = SendOptions {
             extras: Some(&extras),
             route: Route::Node(node),

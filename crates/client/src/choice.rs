@@ -35,6 +35,12 @@ pub enum Route {
 }
 
 impl Route {
+    /// Returns the route for a request that uses these objects. If one is a session object, the request must go to its node.
+    pub fn of_all(uses: &[Handle]) -> Self {
+        let on_node = |handle: &&Handle| matches!(handle.location(), ObjectLocation::Node(_));
+        uses.iter().find(on_node).map_or(Self::Any, |handle| Self::Of(*handle))
+    }
+
     /// Returns the only node that may get the request, if there is one.
     pub(crate) fn only(self) -> Option<NodeId> {
         match self {

@@ -2,9 +2,9 @@
 //!
 //! [`Config`] has the clusters and their nodes' addresses. A [`Client`] sends requests to one cluster ([`Client::send`]).
 //!
-//! Applications load this crate through the PKCS#11 module or the library for OpenSSL. So it starts no threads, installs no signal
-//! handlers, and has no thread-local state and no exit handlers. A client writes only to sockets that it opened itself. A forked child
-//! can go on using it.
+//! Applications load this crate through the PKCS#11 module or the libraries for OpenSSL and Java. So it starts no threads, installs no
+//! signal handlers, and has no thread-local state and no exit handlers. A client writes only to sockets that it opened itself. A forked
+//! child can go on using it.
 
 #![forbid(unsafe_code)]
 
@@ -13,6 +13,7 @@ extern crate self as strongroom_client;
 
 mod announce;
 mod batching;
+mod call;
 mod call_start;
 mod channel;
 mod choice;
@@ -30,6 +31,7 @@ mod node_pool;
 pub mod pin;
 pub mod process_log;
 mod resend;
+mod search;
 mod send;
 mod state;
 pub mod trace_file;
@@ -37,12 +39,14 @@ mod wait;
 mod watch;
 
 pub use announce::{Announced, Scope};
+pub use call::Call;
 pub use call_start::CallStart;
 pub use client::{Client, NodeResponse, Patience, Route, SendOptions};
 pub use config::{
-    CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE, CLOUDHSM_PROVIDER_FILE, ClusterConfig, Config, ConfigError, EcPoint,
-    Endpoint, Logging, Retry, Tls, TlsFiles, is_privileged,
+    CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE, CLOUDHSM_JCE_FILE, CLOUDHSM_PROVIDER_FILE, ClusterConfig, Config,
+    ConfigError, EcPoint, Endpoint, Logging, Retry, Tls, TlsFiles, is_privileged,
 };
 pub use json::to_json;
 pub use log::{Level, LogFn};
+pub use search::Search;
 pub use watch::{is_watched, watch_always};

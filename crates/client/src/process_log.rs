@@ -1,5 +1,5 @@
-//! The log of the library that an application has loaded: the module, or the one for OpenSSL. `STRONGROOM_LOG` sets its level and
-//! switches it on. It goes to the file in `STRONGROOM_LOG_FILE`, or else to standard error. It has function names, return codes and
+//! The log of the library that an application has loaded: the module, or one for OpenSSL or Java. `STRONGROOM_LOG` sets its level
+//! and switches it on. It goes to the file in `STRONGROOM_LOG_FILE`, or else to standard error. It has function names, return codes and
 //! error messages, and never a secret.
 
 use std::ffi::{OsStr, OsString};

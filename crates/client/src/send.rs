@@ -33,7 +33,7 @@ pub struct SendOptions<'a> {
     pub route: Route,
     /// The session that the request belongs to. Objects and multi-part operations end with it.
     pub session: u64,
-    /// Approvals, or the terms of a new key. A request with them isn't repeated after its answer was lost.
+    /// Additions to the request. One with approvals or the terms of a new key isn't repeated after its answer was lost.
     pub extras: Option<&'a Extras>,
     /// How long to wait if no node can be reached.
     pub patience: Patience,
@@ -119,7 +119,11 @@ impl Client {
             }
             _ => self.turn.0.fetch_add(self.step.load(Ordering::Relaxed), Ordering::Relaxed),
         };
-        let mut rules = ResendRules::new(self.config.retry, request, extras.is_some());
+        let mut rules = ResendRules::new(
+            self.config.retry,
+            request,
+            extras.is_some_and(|extras| !extras.allow_repetition()),
+        );
         let mut may_batch = pending.in_flight.should_batch()
             && extras.is_none()
             && long_data.is_empty()

@@ -163,8 +163,8 @@ attribute_types! {
 }
 
 impl AttributeType {
-    /// The public key of a private key, encoded as in `CKA_PUBLIC_KEY_INFO`. It isn't an attribute of PKCS#11: nodes return it to
-    /// the command under every profile, also where applications can't read `CKA_PUBLIC_KEY_INFO`.
+    /// The public key of either key of a pair, encoded as in `CKA_PUBLIC_KEY_INFO`. It isn't an attribute of PKCS#11: nodes return
+    /// it under every profile, also where applications can't read `CKA_PUBLIC_KEY_INFO`.
     pub const PUBLIC_HALF: Self = Self(cryptoki_sys::CKA_VENDOR_DEFINED | 0x5352_0001);
 
     /// Returns whether the attribute can have secret key material. (`VALUE` has it in keys, not in certificates and data.)

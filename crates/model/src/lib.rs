@@ -34,6 +34,6 @@ pub use mechanism::{
     ResultLength, Salt, SignContext, Tls, algorithm_sizes,
 };
 pub use object::{KeyType, ObjectClass, ObjectInfo, Usage};
-pub use profile_settings::{CloudHsmOptions, HsmType, Mode, ProfileSettings, Quirk, Quirks};
+pub use profile_settings::{CloudHsmOptions, HsmType, Library, Mode, ProfileSettings, Quirk, Quirks};
 pub use quorum::{KeyTerms, MtlsEnforcement, Service};
 pub use user::{FIRST_OFFICER, Profile, Role, UserName};

@@ -14,6 +14,18 @@ pub struct ProfileSettings {
     pub profile: Profile,
     /// The options, which only `cloudhsm` has.
     pub cloudhsm_options: CloudHsmOptions,
+    /// The library whose rules apply to a request. It's no setting of the cluster.
+    pub library: Library,
+}
+
+/// One of AWS's client libraries. They offer different mechanisms of the same HSMs, so under `cloudhsm` each has its rules.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Library {
+    /// The PKCS#11 library. Its rules also apply to the command and to OpenSSL.
+    #[default]
+    Pkcs11,
+    /// The JCE provider for Java.
+    Jce,
 }
 
 /// The options of a cluster under `cloudhsm`: by default an `hsm2m.medium` in FIPS mode, with AWS CloudHSM's known behavior.
@@ -89,7 +101,7 @@ quirks! {
     VendorSizes = "vendor-sizes", true;
     /// One call with a key accepts at most some 16 kB of data, depending on the mechanism.
     DataLimits = "data-limits", true;
-    /// ECDH needs an X9.63 KDF and rejects CKD_NULL.
+    /// ECDH needs an X9.63 KDF and rejects CKD_NULL. The Java provider has a setting of its own instead.
     KdfRequired = "kdf-required", true;
     /// OAEP and its mask generation must use the same hash.
     OaepSameHash = "oaep-same-hash", true;
@@ -114,8 +126,12 @@ pub struct Quirks(u32);
 impl ProfileSettings {
     /// Returns a profile with its default options.
     pub const fn of(profile: Profile) -> Self {
-        let cloudhsm_options = CloudHsmOptions { hsm: HsmType::Hsm2m, mode: Mode::Fips, quirks: Quirks(0) };
-        Self { profile, cloudhsm_options }
+        Self::new(profile, CloudHsmOptions { hsm: HsmType::Hsm2m, mode: Mode::Fips, quirks: Quirks(0) })
+    }
+
+    /// Returns a profile with options.
+    pub const fn new(profile: Profile, cloudhsm_options: CloudHsmOptions) -> Self {
+        Self { profile, cloudhsm_options, library: Library::Pkcs11 }
     }
 
     /// Returns whether the profile is `cloudhsm` with this quirk on.

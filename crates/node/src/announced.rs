@@ -42,7 +42,8 @@ impl Connection {
             return Ok(Response::Done);
         }
         let actual = self.staleness.profile_settings;
-        self.staleness.profile_settings = ProfileSettings::of(Profile::CloudHsm);
+        self.staleness.profile_settings =
+            ProfileSettings { library: actual.library, ..ProfileSettings::of(Profile::CloudHsm) };
         let result = self.dispatch(properties, session, extras, request);
         self.staleness.profile_settings = actual;
         match result {

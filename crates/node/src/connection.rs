@@ -69,7 +69,8 @@ impl Connection {
         let connected = self.node.is_connected();
         let (revision, valid) = {
             let replica = self.node.replica.read();
-            self.staleness = RequestStaleness::new(connected, replica.profile_settings());
+            let profile_settings = ProfileSettings { library: extras.library, ..replica.profile_settings() };
+            self.staleness = RequestStaleness::new(connected, profile_settings);
             let login = self.principal.as_ref().map(|principal| principal.version(&replica));
             self.staleness.observe(login.map_or(0, |version| version.unwrap_or(Revision::MAX)));
             (replica.revision(), login != Some(None))

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use strongroom_crypto::Key;
+use strongroom_crypto::{Key, SecretKey};
 use strongroom_model::{
-    Algorithm, AttributeType as A, Error, Handle, KeyTerms, Mechanism, MechanismSpec, Result, ReturnCode,
-    Service, Value,
+    Algorithm, AttributeType as A, Error, Handle, KeyTerms, KeyType, Library, Mechanism, MechanismSpec,
+    Result, ReturnCode, Service, Value,
 };
 
 use crate::access::{Caller, Located};
@@ -53,7 +53,11 @@ impl Caller<'_> {
         };
         let allowed = rules::check_mechanism(self.profile_settings, mechanism, purpose)?;
         let spec = allowed.spec;
-        if !spec.takes(key_type) {
+        // AWS's JCE provider computes HMACs with AES keys.
+        let is_aes_for_hmac = (key_type, spec.algorithm) == (KeyType::Aes, Algorithm::Hmac)
+            && self.profile_settings.library == Library::Jce
+            && !self.profile_settings.is_strict();
+        if !spec.takes(key_type) && !is_aes_for_hmac {
             return Err(Error::new(
                 part.type_inconsistent(),
                 format!("{} can't use keys of type {key_type:?}", mechanism.kind),
@@ -86,7 +90,10 @@ impl Caller<'_> {
             _ => {}
         }
         self.must_be_available(handle, &located)?;
-        let key = object.key(&self.node.masking)?;
+        let mut key = object.key(&self.node.masking)?;
+        if is_aes_for_hmac && let Key::Secret(secret) = &*key {
+            key = Arc::new(Key::Secret(SecretKey { key_type: KeyType::GenericSecret, ..secret.clone() }));
+        }
         // Checked last, so that a refused request doesn't use up the login. Other operations than signing and decryption can't be
         // preceded by such a login.
         let once = matches!(usage, A::SIGN | A::DECRYPT | A::SIGN_RECOVER);

@@ -157,7 +157,7 @@ impl StoredObject {
         reveals: bool,
     ) -> Result<Answer> {
         let class = self.class();
-        if attribute == A::PUBLIC_HALF && class == ObjectClass::PrivateKey {
+        if attribute == A::PUBLIC_HALF && matches!(class, ObjectClass::PrivateKey | ObjectClass::PublicKey) {
             return Ok(self
                 .attributes
                 .get(A::PUBLIC_KEY_INFO)

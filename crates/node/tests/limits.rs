@@ -213,7 +213,7 @@ fn no_object_grows_beyond_what_it_may_have_at_first() {
 fn hsm1() -> ProfileSettings {
     let cloudhsm_options =
         CloudHsmOptions { hsm: HsmType::Hsm1, mode: Mode::NonFips, ..CloudHsmOptions::default() };
-    ProfileSettings { profile: Profile::CloudHsm, cloudhsm_options }
+    ProfileSettings::new(Profile::CloudHsm, cloudhsm_options)
 }
 
 /// On `hsm1.medium` there are at most 3,300 keys.
@@ -292,10 +292,8 @@ fn what_was_encrypted_within_the_vendors_limit_is_decrypted() {
 #[test]
 fn certificates_are_limited_under_cloudhsm() {
     let quirks = CloudHsmOptions::default().quirks.with(Quirk::CertificateStorage, true);
-    let profile_settings = ProfileSettings {
-        profile: Profile::CloudHsm,
-        cloudhsm_options: CloudHsmOptions { quirks, ..CloudHsmOptions::default() },
-    };
+    let profile_settings =
+        ProfileSettings::new(Profile::CloudHsm, CloudHsmOptions { quirks, ..CloudHsmOptions::default() });
     let world = world_under(profile_settings);
     let mut app = world.app(1);
     let certificate = Attributes::new()

@@ -118,12 +118,7 @@ fn attributes() -> String {
             row.of.map(|letters| format!("`{}`", letters.iter().map(|l| char::from(*l)).collect::<String>()));
         let of = |hsm, class, key| {
             let cloudhsm_options = CloudHsmOptions { hsm, ..CloudHsmOptions::default() };
-            motion(
-                ProfileSettings { profile: Profile::CloudHsm, cloudhsm_options },
-                row.attribute,
-                class,
-                Some(key),
-            )
+            motion(ProfileSettings::new(Profile::CloudHsm, cloudhsm_options), row.attribute, class, Some(key))
         };
         let all = [HsmType::Hsm2m, HsmType::Hsm1].map(|hsm| {
             let secret = of(hsm, ObjectClass::SecretKey, KeyType::Aes);
@@ -165,9 +160,8 @@ fn mechanisms() -> String {
          | mechanism | number | keys | sizes | standard | strict | cloudhsm, FIPS | cloudhsm, NON_FIPS | most data in one call under cloudhsm, in bytes |\n\
          |---|---|---|---|---|---|---|---|---|\n",
     );
-    let cloudhsm = |mode| ProfileSettings {
-        profile: Profile::CloudHsm,
-        cloudhsm_options: CloudHsmOptions { mode, ..CloudHsmOptions::default() },
+    let cloudhsm = |mode| {
+        ProfileSettings::new(Profile::CloudHsm, CloudHsmOptions { mode, ..CloudHsmOptions::default() })
     };
     for spec in MECHANISMS {
         let standard = uses(spec.purposes);

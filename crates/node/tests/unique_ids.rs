@@ -13,10 +13,7 @@ use strongroom_wire::{Request, Response};
 
 fn quirky() -> ProfileSettings {
     let quirks = CloudHsmOptions::default().quirks.with(Quirk::UniqueIds, true);
-    ProfileSettings {
-        profile: Profile::CloudHsm,
-        cloudhsm_options: CloudHsmOptions { quirks, ..CloudHsmOptions::default() },
-    }
+    ProfileSettings::new(Profile::CloudHsm, CloudHsmOptions { quirks, ..CloudHsmOptions::default() })
 }
 
 fn aes(client: &mut Client, token: bool, id: &[u8]) -> Result<Handle> {

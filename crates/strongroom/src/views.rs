@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Map, Value as Json, json};
 use strongroom_crypto::from_public_key_info;
 use strongroom_model::{
-    AttributeType, Error, Handle, KeyType, NodeId, ObjectInfo, ObjectLocation, ReturnCode, UserName, Value,
+    AttributeType, Error, Handle, KeyType, NodeId, ObjectClass, ObjectInfo, ObjectLocation, ReturnCode,
+    UserName, Value,
 };
 use strongroom_wire::{Answer, Ownership, Request, Response, UserInfo};
 
@@ -98,7 +99,7 @@ struct KeyView {
 /// Describes a key as the verbose `key list` does.
 pub(crate) fn key(session: &Session, key: &ObjectInfo) -> Result<Json, Failure> {
     let mut types = attributes::all();
-    types.push(AttributeType::PUBLIC_HALF);
+    types.extend((key.class == ObjectClass::PrivateKey).then_some(AttributeType::PUBLIC_HALF));
     let views = key_views(session, key.handle, &types)?;
     let known: Vec<&KeyView> = views.iter().flatten().collect();
     let everywhere = known.len() == views.len();

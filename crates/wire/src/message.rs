@@ -13,7 +13,7 @@ use crate::request::Request;
 /// The version of the protocol. A node rejects a [`Hello`] with another version.
 ///
 /// Raise it with each change to a message: encoded messages have no names or numbers of their fields.
-pub const PROTOCOL: u16 = 11;
+pub const PROTOCOL: u16 = 12;
 
 /// The random identifier of a client instance: a process that loaded the module, or a forked child of it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -174,7 +174,7 @@ pub struct ClusterInfo {
 impl ClusterInfo {
     /// Returns the profile together with its options.
     pub fn profile_settings(&self) -> ProfileSettings {
-        ProfileSettings { profile: self.profile, cloudhsm_options: self.cloudhsm_options }
+        ProfileSettings::new(self.profile, self.cloudhsm_options)
     }
 }
 

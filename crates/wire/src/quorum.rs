@@ -1,7 +1,7 @@
 //! Quorum tokens, approvals, challenges, and the owners of keys.
 
 use serde::{Deserialize, Serialize};
-use strongroom_model::{Blob, Handle, KeyTerms, Role, Service, UserName, at_most, limits};
+use strongroom_model::{Blob, Handle, KeyTerms, Library, Role, Service, UserName, at_most, limits};
 
 /// Additions to a request that few requests need.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -13,12 +13,19 @@ pub struct Extras {
     pub terms: KeyTerms,
     /// Asks whether AWS CloudHSM would carry out the request, instead of carrying it out.
     pub is_rehearsal: bool,
+    /// The library whose rules apply under `cloudhsm`. A client may name any, as it could with a real HSM.
+    pub library: Library,
 }
 
 impl Extras {
     /// Reports whether there are no additions.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
+    }
+
+    /// Reports whether the additions change nothing about sending the request twice.
+    pub fn allow_repetition(&self) -> bool {
+        *self == Self { library: self.library, ..Self::default() }
     }
 }
 

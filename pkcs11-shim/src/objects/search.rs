@@ -1,19 +1,14 @@
-//! Searches for objects. Any node finds the token objects. The session objects are on each node where this process
-//! has created some.
+//! `C_FindObjects` and the functions around it.
 
 use std::collections::VecDeque;
 
 use cryptoki_sys::{CK_OBJECT_HANDLE, CK_SESSION_HANDLE, CK_ULONG};
-use strongroom_client::{Patience, Route, SendOptions};
-use strongroom_model::{
-    AttributeType, Attributes, Error, Handle, ObjectLocation, Profile, Result, ReturnCode, limits,
-};
-use strongroom_wire::{Found, Request, Response};
+use strongroom_client::{Patience, SendOptions};
+use strongroom_model::{Error, Handle, Profile, Result, ReturnCode};
 
 use crate::abi::Dest;
 use crate::module::Module;
 use crate::session::Session;
-use crate::slot::unexpected;
 use crate::sync::lock;
 use crate::template::Template;
 
@@ -22,19 +17,10 @@ const REMEMBERED: usize = 64;
 
 /// An active search.
 pub(crate) struct Search {
-    template: Attributes,
     /// The found objects that the application hasn't got yet.
     found: VecDeque<Handle>,
-    /// The nodes that may have more objects.
-    sources: VecDeque<Source>,
-}
-
-/// A node to ask.
-#[derive(Debug, PartialEq, Eq)]
-struct Source {
-    route: Route,
-    /// Only objects with higher handles are wanted.
-    after: Option<Handle>,
+    /// The search for the other objects.
+    rest: strongroom_client::Search,
 }
 
 /// `C_FindObjectsInit`: asks the first node.
@@ -45,10 +31,8 @@ pub(crate) fn find_init(module: &Module, session: CK_SESSION_HANDLE, template: T
         let message = "another search is active; end it with C_FindObjectsFinal";
         return Err(Error::new(ReturnCode::OPERATION_ACTIVE, message));
     }
-    let mut search = match template.wanted()? {
-        Some(template) => Search { sources: sources(&session, &template), found: VecDeque::new(), template },
-        None => Search { template: Attributes::new(), found: VecDeque::new(), sources: VecDeque::new() },
-    };
+    let rest = template.wanted()?.map(|template| strongroom_client::Search::new(session.client(), template));
+    let mut search = Search { found: VecDeque::new(), rest: rest.unwrap_or_default() };
     search.ask(&session)?;
     *current = Some(search);
     Ok(())
@@ -73,13 +57,13 @@ pub(crate) fn find(
     let search = search.as_mut().ok_or_else(no_search)?;
     let room = usize::try_from(room).unwrap_or(usize::MAX);
     if counts {
-        while search.found.len() < room && !search.sources.is_empty() {
+        while search.found.len() < room && search.rest.has_more() {
             search.ask(&session)?;
         }
         return count.put(search.found.len().min(room) as CK_ULONG);
     }
     let mut batch: Vec<CK_OBJECT_HANDLE> = Vec::new();
-    while batch.len() < room && (!search.found.is_empty() || !search.sources.is_empty()) {
+    while batch.len() < room && (!search.found.is_empty() || search.rest.has_more()) {
         if search.found.is_empty() {
             search.ask(&session)?;
         }
@@ -99,51 +83,16 @@ pub(crate) fn find_final(module: &Module, session: CK_SESSION_HANDLE) -> Result<
 }
 
 impl Search {
-    /// Asks the next source, if there is one.
+    /// Asks the next node, if there is one.
     fn ask(&mut self, session: &Session) -> Result<()> {
-        let Some(Source { route, after }) = self.sources.front() else { return Ok(()) };
-        let (route, after) = (*route, *after);
-        let limit = limits::MAX_FOUND as u32;
-        let request = Request::Find { template: self.template.clone(), after, limit };
-        // All nodes have the token objects, so there's no need to wait for a node that is disconnected from its cluster.
-        let answer = match route {
-            Route::Node(_) if wants_tokens(after) => {
-                let options = SendOptions {
-                    route,
-                    session: session.handle(),
-                    patience: Patience::TryOnce,
-                    ..SendOptions::default()
-                };
-                session.client().send(&request, options).map(|answer| answer.response)
+        let mut objects = self.rest.ask(|request, route, patience| {
+            if patience == Patience::Reconnect {
+                return session.call(route, request);
             }
-            _ => session.call(route, &request),
-        };
-        let Found { mut objects, mut more } = match answer {
-            Ok(Response::Found(found)) => found,
-            Ok(_) => return Err(unexpected()),
-            Err(error) if route == Route::Any => return Err(error),
-            // Another node finds the token objects. If this one is only disconnected from its cluster, it still finds
-            // its session objects. Otherwise they are lost.
-            Err(_) => {
-                self.sources.pop_front();
-                if wants_tokens(after) {
-                    self.sources.push_front(Source { route, after: Some(Handle(Handle::MAX_TOKEN)) });
-                    self.sources.push_front(Source { route: Route::Any, after });
-                }
-                return Ok(());
-            }
-        };
-        self.sources.pop_front();
-        if route == Route::Any && !self.sources.is_empty() {
-            // This node answered instead of one that failed. The search asks each node for its session objects separately.
-            let tokens =
-                objects.partition_point(|object| object.handle.location() == ObjectLocation::Cluster);
-            more &= tokens == objects.len();
-            objects.truncate(tokens);
-        }
-        if let (true, Some(last)) = (more, objects.last()) {
-            self.sources.push_front(Source { route, after: Some(last.handle) });
-        }
+            let options =
+                SendOptions { route, session: session.handle(), patience, ..SendOptions::default() };
+            session.client().send(request, options).map(|answer| answer.response)
+        })?;
         objects.iter_mut().for_each(|object| session.slot().for_application(object));
         self.found.extend(objects.iter().map(|object| object.handle));
         for object in objects.into_iter().take(REMEMBERED) {
@@ -153,54 +102,6 @@ impl Search {
     }
 }
 
-/// Returns the nodes to ask for objects that match `template`.
-fn sources(session: &Session, template: &Attributes) -> VecDeque<Source> {
-    plan(template.bool(AttributeType::TOKEN), session.client().used_nodes().into_iter().map(Route::Node))
-}
-
-/// Asks the first node for all objects, and the others in `nodes` for their session objects only. Session objects
-/// have higher handles than token objects.
-fn plan(token: Option<bool>, nodes: impl Iterator<Item = Route>) -> VecDeque<Source> {
-    let only_session = Some(Handle(Handle::MAX_TOKEN));
-    if token == Some(true) {
-        return VecDeque::from([Source { route: Route::Any, after: None }]);
-    }
-    let mut plan: VecDeque<_> = nodes.map(|route| Source { route, after: only_session }).collect();
-    if token.is_none() {
-        match plan.front_mut() {
-            Some(first) => first.after = None,
-            None => plan.push_back(Source { route: Route::Any, after: None }),
-        }
-    }
-    plan
-}
-
-/// Reports whether token objects may have higher handles than this one.
-fn wants_tokens(after: Option<Handle>) -> bool {
-    after.is_none_or(|after| after.0 < Handle::MAX_TOKEN)
-}
-
 fn no_search() -> Error {
     Error::new(ReturnCode::OPERATION_NOT_INITIALIZED, "no search is active; begin one with C_FindObjectsInit")
-}
-
-#[cfg(test)]
-mod tests {
-    use strongroom_model::NodeId;
-
-    use super::*;
-
-    #[test]
-    fn only_nodes_that_can_have_objects_are_asked() {
-        let nodes = || [NodeId(1), NodeId(2)].into_iter().map(Route::Node);
-        let routes = |plan: VecDeque<Source>| plan.iter().map(|source| source.route).collect::<Vec<_>>();
-        assert_eq!(routes(plan(Some(true), nodes())), [Route::Any]);
-        assert_eq!(routes(plan(Some(false), nodes())), nodes().collect::<Vec<_>>());
-        assert_eq!(routes(plan(None, nodes())), nodes().collect::<Vec<_>>());
-        assert_eq!(routes(plan(None, std::iter::empty())), [Route::Any]);
-        let only_session = Some(Handle(Handle::MAX_TOKEN));
-        let behind = plan(None, nodes()).iter().map(|source| source.after).collect::<Vec<_>>();
-        assert_eq!(behind, [None, only_session]);
-        assert_eq!(plan(Some(false), nodes())[0].after, only_session);
-    }
 }

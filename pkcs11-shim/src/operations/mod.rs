@@ -38,7 +38,6 @@ use strongroom_wire::{MechanismEntry, Request, Response};
 use crate::abi::Src;
 use crate::params::{self, ParamOutputs, Parsed};
 use crate::session::Session;
-use crate::slot::route_of;
 use crate::sync::lock;
 
 pub(crate) use asynchronous::*;
@@ -361,7 +360,7 @@ impl Nodes for Session {
 
     fn make(&self, templates: &[&Attributes], uses: &[Handle], request: &Request) -> Result<Response> {
         templates.iter().try_for_each(|template| self.check_can_create(template))?;
-        Session::call(self, route_of(uses), request)
+        Session::call(self, Route::of_all(uses), request)
     }
 
     fn send(&self, route: Route, request: &Request, long_data: &[u8]) -> Result<NodeResponse> {

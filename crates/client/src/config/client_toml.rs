@@ -13,6 +13,8 @@
 //! ec_point = "der"        # CKA_EC_POINT of Ed25519, Ed448, X25519 and X448 keys: in a DER OCTET STRING, or "raw"
 //! # create and use token keys only if at least two nodes have them; default: only under `cloudhsm`
 //! key_availability_check = true
+//! clear_key_extraction = false # true: the Java provider returns the values of extractable keys
+//! ecdh_without_kdf = false     # true: the Java provider offers ECDH without a KDF
 //!
 //! [[cluster]]
 //! name = "far"
@@ -91,6 +93,10 @@ struct Table {
     ec_point: Option<EcPoint>,
     #[serde(default)]
     key_availability_check: Option<bool>,
+    #[serde(default)]
+    clear_key_extraction: bool,
+    #[serde(default)]
+    ecdh_without_kdf: bool,
 }
 
 /// A node that the client reaches over TLS.
@@ -135,6 +141,8 @@ impl Table {
             prefer_listed: self.prefer_listed,
             shared_memory: self.shared_memory.unwrap_or(true),
             ec_point: self.ec_point,
+            clear_key_extraction: self.clear_key_extraction,
+            ecdh_without_kdf: self.ecdh_without_kdf,
             availability: match self.key_availability_check {
                 None => Availability::ByProfile,
                 Some(true) => Availability::TwoNodes,

@@ -18,6 +18,8 @@ pub const CLOUDHSM_FILE: &str = "/opt/cloudhsm/etc/cloudhsm-pkcs11.cfg";
 pub const CLOUDHSM_ENGINE_FILE: &str = "/opt/cloudhsm/etc/cloudhsm-dyn.cfg";
 /// The configuration file of AWS CloudHSM's OpenSSL provider.
 pub const CLOUDHSM_PROVIDER_FILE: &str = "/opt/cloudhsm/etc/cloudhsm-openssl-provider.cfg";
+/// The configuration file of AWS CloudHSM's JCE provider.
+pub const CLOUDHSM_JCE_FILE: &str = "/opt/cloudhsm/etc/cloudhsm-jce.cfg";
 /// The certificates that come with AWS CloudHSM's client. Its tools write these paths even if the files don't exist.
 const BUNDLED: [&str; 2] = ["/opt/cloudhsm/etc/ssl-client.crt", "/opt/cloudhsm/etc/client.crt"];
 
@@ -48,11 +50,12 @@ struct Cluster {
 }
 
 #[derive(Default, Deserialize)]
+#[serde(default)]
 struct Options {
-    #[serde(default)]
     disable_key_availability_check: bool,
-    #[serde(default)]
     retry_mode: Retry,
+    enable_clear_key_extraction_in_software: bool,
+    enable_ecdh_without_kdf: bool,
 }
 
 #[derive(Deserialize)]
@@ -139,6 +142,8 @@ impl Cluster {
             availability,
             cluster_id: self.cluster_id,
             tls: Some(tls),
+            clear_key_extraction: self.options.enable_clear_key_extraction_in_software,
+            ecdh_without_kdf: self.options.enable_ecdh_without_kdf,
             ..ClusterConfig::new(name, nodes)
         })
     }

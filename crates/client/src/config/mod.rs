@@ -17,7 +17,7 @@ use serde::Deserialize;
 use strongroom_model::{Error, ReturnCode};
 use strongroom_wire::Availability;
 
-pub use cloudhsm::{CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE, CLOUDHSM_PROVIDER_FILE};
+pub use cloudhsm::{CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE, CLOUDHSM_JCE_FILE, CLOUDHSM_PROVIDER_FILE};
 pub use logging::Logging;
 pub use search::is_privileged;
 pub use tls::{Tls, TlsFiles};
@@ -72,6 +72,10 @@ pub struct ClusterConfig {
     pub cluster_id: Option<String>,
     /// The certificates for nodes that the client reaches over TCP. Without them it can't use such nodes.
     pub tls: Option<Tls>,
+    /// True if the Java provider returns the values of extractable keys.
+    pub clear_key_extraction: bool,
+    /// True if the Java provider offers ECDH without a KDF.
+    pub ecdh_without_kdf: bool,
 }
 
 /// The policy for repeating a request.
@@ -158,6 +162,8 @@ impl ClusterConfig {
             availability: Availability::default(),
             cluster_id: None,
             tls: None,
+            clear_key_extraction: false,
+            ecdh_without_kdf: false,
         }
     }
 

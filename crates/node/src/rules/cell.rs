@@ -1,6 +1,8 @@
 //! Applies a profile to the table of attributes. Only this file has the differences between profiles.
 
-use strongroom_model::{AttributeType, Attributes, KeyType, ObjectClass, Profile, ProfileSettings, Quirk};
+use strongroom_model::{
+    AttributeType, Attributes, HsmType, KeyType, Library, ObjectClass, Profile, ProfileSettings, Quirk,
+};
 
 use super::apply::Origin;
 use super::cloudhsm_attributes::{self, Letter};
@@ -44,7 +46,7 @@ pub(super) fn of_rule(
         _ => default_of(profile_settings, rule, key),
     };
     let able = Cell { supply, fallback };
-    let Some(key) = key.filter(|_| profile_settings.has(Quirk::VendorTemplates)) else { return able };
+    let Some(key) = in_vendor_tables(profile_settings, key) else { return able };
     let supply = match cloudhsm_attributes::letter(rule.attribute, class, key, origin) {
         Letter::Unsupported => Supply::Unsupported,
         Letter::ReadOnly => Supply::Never,
@@ -75,7 +77,7 @@ pub fn motion(
     key: Option<KeyType>,
 ) -> Option<Motion> {
     let rule = rule(attribute, class, key)?;
-    Some(if key.is_some() && profile_settings.has(Quirk::VendorTemplates) {
+    Some(if in_vendor_tables(profile_settings, key).is_some() {
         cloudhsm_attributes::motion(attribute, class, profile_settings.cloudhsm_options)
     } else {
         restricted(profile_settings, attribute, rule.set)
@@ -104,12 +106,13 @@ pub fn is_told(
     key: Option<KeyType>,
 ) -> bool {
     rule(attribute, class, key).is_some()
-        && match key {
-            Some(key) if profile_settings.has(Quirk::VendorTemplates) => {
-                cloudhsm_attributes::is_told(attribute, class, key)
-            }
-            _ => true,
-        }
+        && in_vendor_tables(profile_settings, key)
+            .is_none_or(|key| cloudhsm_attributes::is_told(attribute, class, key))
+}
+
+/// Returns the type of a key if AWS's tables of attributes apply to it. They have no column for ML-DSA.
+fn in_vendor_tables(profile_settings: ProfileSettings, key: Option<KeyType>) -> Option<KeyType> {
+    key.filter(|key| *key != KeyType::MlDsa && profile_settings.has(Quirk::VendorTemplates))
 }
 
 /// Returns whether a profile has objects of a class, and keys of a type.
@@ -122,6 +125,10 @@ pub fn exists(profile_settings: ProfileSettings, class: ObjectClass, key: Option
     }
     match (class, key) {
         (ObjectClass::Certificate, _) => profile_settings.has(Quirk::CertificateStorage),
+        (_, Some(KeyType::MlDsa)) => {
+            profile_settings.library == Library::Jce
+                && profile_settings.cloudhsm_options.hsm == HsmType::Hsm2m
+        }
         (class, Some(key)) => cloudhsm_attributes::has_keys(class, key),
         (_, None) => false,
     }

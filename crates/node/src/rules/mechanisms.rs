@@ -1,11 +1,12 @@
 //! The mechanisms of each profile, with their purposes and key sizes.
 //!
 //! `standard` has all mechanisms. `strict` lacks broken ones and those that can reveal the base key ([`is_reducing`]), and wraps
-//! only with those in [`STRICT_WRAPS`]. `cloudhsm` has only those in [`CLOUDHSM`], so a new mechanism isn't there by mistake.
+//! only with those in [`STRICT_WRAPS`]. `cloudhsm` has only those in [`CLOUDHSM`] and [`CLOUDHSM_JCE`], so a new mechanism isn't
+//! there by mistake.
 
 use strongroom_model::{
-    Error, Hash, HsmType, Kbkdf, KbkdfField, KeyType, MECHANISMS, Mechanism, MechanismSpec, MechanismType,
-    Mode, NumberFormat, Params, Profile, ProfileSettings, Purposes, Quirk, Result, ReturnCode,
+    Error, Hash, HsmType, Kbkdf, KbkdfField, KeyType, Library, MECHANISMS, Mechanism, MechanismSpec,
+    MechanismType, Mode, NumberFormat, Params, Profile, ProfileSettings, Purposes, Quirk, Result, ReturnCode,
 };
 
 use super::derived_attributes::is_reducing;
@@ -130,6 +131,16 @@ static CLOUDHSM: &[CloudHsmMechanism] = {
     ]
 };
 
+/// The rows that AWS's JCE provider adds to [`CLOUDHSM`] or replaces (AWS CloudHSM User Guide, "Supported mechanisms for JCE
+/// provider": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/java-lib-supported_5.html>).
+#[rustfmt::skip]
+static CLOUDHSM_JCE: &[CloudHsmMechanism] = &[
+    limited(MechanismType::AES_CBC.0, CIPHER | Purposes::UNWRAP, 16_272),
+    CloudHsmMechanism { newer: true, ..both(MechanismType::ML_DSA_KEY_PAIR_GEN.0, PAIR) },
+    CloudHsmMechanism { newer: true, ..both(MechanismType::ML_DSA.0, SIGN) },
+    CloudHsmMechanism { newer: true, ..both(MechanismType::STRONGROOM_ML_DSA_EXTERNAL_MU.0, SIGN) },
+];
+
 /// The mechanisms that wrap under `strict`. They detect changed wrapped keys, and their padding reveals nothing (docs/attacks.md,
 /// A15c and A18).
 #[rustfmt::skip]
@@ -175,14 +186,16 @@ pub(crate) fn check_mechanism(
         };
         Error::new(ReturnCode::MECHANISM_INVALID, format!("{} can't be used for this: {why}", mechanism.kind))
     })?;
+    let is_jce = profile_settings.library == Library::Jce;
     let refusal = match &mechanism.params {
         Params::Kbkdf(params)
             if mechanism.kind == MechanismType::CLOUDHSM_SP800_108_COUNTER_KDF
-                && !is_cloudhsm_kdf(params) =>
+                && !is_cloudhsm_kdf(params, if is_jce { &[8, 16, 24, 32] } else { &[16, 32] }) =>
         {
             "CloudHSM's KDF derives one key from a counter of 16 or 32 bits, bytes, and the key's length in 8 to 64 bits"
         }
-        Params::Ecdh { kdf: None, .. } if profile_settings.has(Quirk::KdfRequired) => {
+        // The Java provider has a setting for this.
+        Params::Ecdh { kdf: None, .. } if profile_settings.has(Quirk::KdfRequired) && !is_jce => {
             "the profile cloudhsm needs an X9.63 KDF, not CKD_NULL"
         }
         // docs/attacks.md, A25.
@@ -249,11 +262,11 @@ pub(crate) fn ciphertext_overhead(mechanism: &Mechanism) -> usize {
     vector + tag_bits(&mechanism.params).map_or(0, |bits| usize::from(bits / 8))
 }
 
-/// Returns whether CloudHSM's KDF accepts these parameters.
-fn is_cloudhsm_kdf(params: &Kbkdf) -> bool {
+/// Returns whether CloudHSM's KDF accepts these parameters. `counters` are the sizes of counters in bits.
+fn is_cloudhsm_kdf(params: &Kbkdf, counters: &[u8]) -> bool {
     let plain = |format: &NumberFormat, sizes: &[u8]| !format.little_endian && sizes.contains(&format.bits);
     let fits = |field: &KbkdfField| match field {
-        KbkdfField::Counter(format) => plain(format, &[16, 32]),
+        KbkdfField::Counter(format) => plain(format, counters),
         KbkdfField::Length { of_segments, format } => !of_segments && plain(format, &[8, 16, 32, 64]),
         KbkdfField::Bytes(_) => true,
         KbkdfField::Iteration | KbkdfField::Key(_) => false,
@@ -320,7 +333,8 @@ fn allowed_row(profile_settings: ProfileSettings, spec: &'static MechanismSpec) 
         Profile::Strict => Some(Allowed { purposes: without(WRAP), ..all }).filter(Allowed::has_purpose),
         Profile::CloudHsm => {
             let cloudhsm_options = profile_settings.cloudhsm_options;
-            let row = CLOUDHSM.iter().find(|row| row.kind == spec.kind.0)?;
+            let added = if profile_settings.library == Library::Jce { CLOUDHSM_JCE } else { &[] };
+            let row = added.iter().chain(CLOUDHSM).find(|row| row.kind == spec.kind.0)?;
             let wanted = if cloudhsm_options.mode == Mode::Fips { row.fips } else { row.non_fips };
             let there = (!row.newer || cloudhsm_options.hsm == HsmType::Hsm2m)
                 && row.quirk.is_none_or(|quirk| profile_settings.has(quirk));
@@ -355,10 +369,7 @@ mod tests {
     use super::*;
 
     fn cloudhsm(hsm: HsmType, mode: Mode) -> ProfileSettings {
-        ProfileSettings {
-            profile: Profile::CloudHsm,
-            cloudhsm_options: CloudHsmOptions { hsm, mode, ..CloudHsmOptions::default() },
-        }
+        ProfileSettings::new(Profile::CloudHsm, CloudHsmOptions { hsm, mode, ..CloudHsmOptions::default() })
     }
 
     #[test]
@@ -438,10 +449,8 @@ mod tests {
             assert!(check_mechanism(profile_settings, &gcm(vec![0; 12]), purpose).is_ok());
         }
         let quirks = CloudHsmOptions::default().quirks.with(Quirk::DrawnIv, false);
-        let without = ProfileSettings {
-            profile: Profile::CloudHsm,
-            cloudhsm_options: CloudHsmOptions { quirks, ..CloudHsmOptions::default() },
-        };
+        let without =
+            ProfileSettings::new(Profile::CloudHsm, CloudHsmOptions { quirks, ..CloudHsmOptions::default() });
         assert!(check_mechanism(without, &gcm(vec![0; 12]), Purposes::ENCRYPT).is_ok());
     }
 

@@ -176,9 +176,8 @@ impl Replica {
 
     /// Returns the cluster's profile and its options.
     pub fn profile_settings(&self) -> ProfileSettings {
-        self.policy().map_or_else(ProfileSettings::default, |policy| ProfileSettings {
-            profile: policy.profile,
-            cloudhsm_options: policy.cloudhsm_options,
+        self.policy().map_or_else(ProfileSettings::default, |policy| {
+            ProfileSettings::new(policy.profile, policy.cloudhsm_options)
         })
     }
 

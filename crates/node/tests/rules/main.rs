@@ -16,10 +16,8 @@ use strongroom_wire::{Answer, Request};
 
 /// The profiles, and the variants of `cloudhsm`. The last variant supports all classes.
 fn regimes() -> Vec<ProfileSettings> {
-    let cloudhsm = |hsm, mode, quirks| ProfileSettings {
-        profile: Profile::CloudHsm,
-        cloudhsm_options: CloudHsmOptions { hsm, mode, quirks },
-    };
+    let cloudhsm =
+        |hsm, mode, quirks| ProfileSettings::new(Profile::CloudHsm, CloudHsmOptions { hsm, mode, quirks });
     let stores = Quirks::default().with(Quirk::CertificateStorage, true);
     let lax = Quirks::default().with(Quirk::VendorTemplates, false);
     vec![

@@ -7,13 +7,13 @@ mod settings;
 
 use std::fmt;
 
+use strongroom_client::Call;
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, Handle, Mechanism, MechanismType, ObjectClass, Value, hex,
 };
 use strongroom_reference_pem::PublicKey;
 use strongroom_wire::{Answer, Operation, Request, Response};
 
-use self::calls::Call;
 use self::process::Process;
 pub(crate) use self::settings::{Interface, load};
 use crate::failure::{Failure, Reason, Result};
@@ -45,12 +45,11 @@ pub(crate) fn generate_rsa(bits: u64, exponent: &[u8]) -> Result<Reference> {
     let public = public.with(A::VERIFY, true).with(A::ENCRYPT, true);
     let private = token.with(A::PRIVATE, true).with(A::SIGN, true).with(A::DECRYPT, true);
     let mechanism = Mechanism::plain(MechanismType::RSA_PKCS_KEY_PAIR_GEN);
-    let call =
-        Call { mechanism: Some(mechanism.kind), ..Call::of("C_GenerateKeyPair", "generate an RSA key") };
+    let call = Call { mechanism: Some(mechanism.kind), ..Call::of("C_GenerateKeyPair") };
     // A second attempt could leave a second key, so a harmless request finds out whether the login has ended.
     process.logged_in(|_| process.ask(&Request::Info))?;
     let Response::Pair { private, .. } =
-        process.send(call, &Request::GeneratePair { mechanism, public, private })?
+        process.send(call, "generate an RSA key", &Request::GeneratePair { mechanism, public, private })?
     else {
         return Err(unexpected());
     };
@@ -71,7 +70,7 @@ impl Reference {
 
     /// Signs data. `digested`: the data is already the digest by the mechanism's hash.
     pub(crate) fn sign(&self, mechanism: &Mechanism, data: &[u8], digested: bool) -> Result<Blob> {
-        self.operate(Call::of("C_Sign", "sign"), A::SIGN, mechanism, data, |operation| Request::Sign {
+        self.operate(("C_Sign", "sign"), A::SIGN, mechanism, data, |operation| Request::Sign {
             operation,
             digested,
         })
@@ -79,12 +78,12 @@ impl Reference {
 
     /// Decrypts data.
     pub(crate) fn decrypt(&self, mechanism: &Mechanism, data: &[u8]) -> Result<Blob> {
-        self.operate(Call::of("C_Decrypt", "decrypt"), A::DECRYPT, mechanism, data, Request::Decrypt)
+        self.operate(("C_Decrypt", "decrypt"), A::DECRYPT, mechanism, data, Request::Decrypt)
     }
 
     fn operate(
         &self,
-        call: Call,
+        (function, action): (&str, &str),
         usage: A,
         mechanism: &Mechanism,
         data: &[u8],
@@ -92,8 +91,12 @@ impl Reference {
     ) -> Result<Blob> {
         let process = Process::current()?;
         let send = |key| {
-            let call = Call { mechanism: Some(mechanism.kind), key: Some(key), ..call };
-            process.send(call, &request(Operation { key, mechanism: mechanism.clone(), data: data.into() }))
+            let call = Call { function, mechanism: Some(mechanism.kind), key: Some(key) };
+            process.send(
+                call,
+                action,
+                &request(Operation { key, mechanism: mechanism.clone(), data: data.into() }),
+            )
         };
         let response = process.logged_in(|login| {
             let key = self.locate(process, login, usage)?;
@@ -126,7 +129,7 @@ impl Reference {
         let template = Attributes::new().with(A::CLASS, ObjectClass::PrivateKey.to_ck());
         let template = template.with(A::PUBLIC_KEY_INFO, self.public_key_info.as_slice());
         let request = Request::Find { template, after: None, limit: MAX_COPIES };
-        let Response::Found(found) = process.send(Call::of("C_FindObjects", "find the key"), &request)?
+        let Response::Found(found) = process.send(Call::of("C_FindObjects"), "find the key", &request)?
         else {
             return Err(unexpected());
         };

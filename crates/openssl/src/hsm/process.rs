@@ -7,10 +7,9 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicPtr, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError, RwLock};
 
-use strongroom_client::{Client, process_log};
+use strongroom_client::{Call, Client, process_log};
 use strongroom_model::{AttributeType, Error, Handle, ReturnCode};
 
-use super::calls::Call;
 use super::login_gate::LoginGate;
 use super::settings::{self, Pin};
 use crate::failure::{Failure, Reason, Result};
@@ -105,7 +104,6 @@ impl Process {
         }
         let login = self.login.fetch_add(1, Ordering::AcqRel) + 1;
         let is_wrong = |error: &Error| error.code == ReturnCode::PIN_INCORRECT;
-        let call = Call::of("C_Login", "log in");
         let attempt = || {
             let result = self.gate.attempt(
                 || self.client.login(0, self.pin.login.clone()),
@@ -113,7 +111,7 @@ impl Process {
             );
             result.unwrap_or_else(|| Err(ReturnCode::PIN_INCORRECT.into())).map(|()| (None, login))
         };
-        self.watched(call, attempt).map_err(|error| self.login_failure(call, &error))
+        self.client.watched(Call::of("C_Login"), attempt).map_err(|error| self.login_failure(&error))
     }
 
     fn running_login(&self) -> Option<u64> {
@@ -121,7 +119,7 @@ impl Process {
     }
 
     /// Explains why a login failed. It names no user: a password with a colon and without a name would look like one.
-    fn login_failure(&self, call: Call, error: &Error) -> Failure {
+    fn login_failure(&self, error: &Error) -> Failure {
         let advice = match error.code {
             ReturnCode::PIN_INCORRECT | ReturnCode::PIN_LEN_RANGE => {
                 "set it to user:password of a crypto user without a second factor, and restart the program"
@@ -129,7 +127,7 @@ impl Process {
             ReturnCode::PIN_LOCKED => {
                 "the user is locked, and an officer can unlock it with `strongroom user change-password`"
             }
-            _ => return Failure::of_request(call.action, error),
+            _ => return Failure::of_request("log in", error),
         };
         Reason::Pin.because(format!(
             "the cluster refuses the PIN in {} ({}): {advice}",

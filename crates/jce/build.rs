@@ -1,0 +1,7 @@
+//! Links the library so that it stays loaded.
+
+fn main() {
+    println!("cargo::rerun-if-changed=build.rs");
+    // Java closes a library when it collects its class loader. Threads that have used the library call it once more when they end.
+    println!("cargo::rustc-cdylib-link-arg=-Wl,-z,nodelete");
+}

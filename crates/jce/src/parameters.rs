@@ -1,0 +1,57 @@
+//! Reads a mechanism. Its algorithm decides which parameters follow; `Mechanism.java` writes them.
+
+use strongroom_model::{
+    AgreementKdf, Algorithm, Blob, Hash, Kbkdf, KbkdfField, Mechanism, MechanismType, NumberFormat, Params,
+    Prf, Result,
+};
+
+use crate::message::{Reader, malformed};
+
+/// The length of AES-GCM's tag in bits. AWS's provider has no other.
+const TAG_BITS: u8 = 128;
+/// The length in bytes of the AES key that RSA wraps together with a key.
+const WRAPPING_KEY_LEN: u8 = 32;
+
+impl Reader<'_> {
+    pub(crate) fn mechanism(&mut self) -> Result<Mechanism> {
+        let kind = MechanismType(self.number()?);
+        let params = match kind.spec().ok_or_else(malformed)?.algorithm {
+            Algorithm::AesCbc | Algorithm::DesCbc => Params::Iv(self.blob()?),
+            Algorithm::AesCtr => {
+                Params::Ctr { bits: 128, block: self.bytes()?.try_into().map_err(|_| malformed())? }
+            }
+            Algorithm::AesGcm => Params::Gcm { iv: self.blob()?, aad: self.blob()?, tag_bits: TAG_BITS },
+            Algorithm::RsaPss => Params::Pss { hash: self.hash()?, mgf: self.hash()?, salt: self.number()? },
+            Algorithm::RsaOaep => Params::Oaep { hash: self.hash()?, mgf: self.hash()?, label: self.blob()? },
+            Algorithm::RsaAesKeyWrap => Params::RsaAesWrap {
+                key_len: WRAPPING_KEY_LEN,
+                hash: self.hash()?,
+                mgf: self.hash()?,
+                label: self.blob()?,
+            },
+            Algorithm::Eddsa => Params::Eddsa { prehash: self.flag()?, context: Blob::new() },
+            Algorithm::Ecdh => {
+                let kdf = if self.flag()? { Some(AgreementKdf::X963(self.hash()?)) } else { None };
+                Params::Ecdh { kdf, shared: self.blob()?, public: self.blob()? }
+            }
+            Algorithm::KbkdfCounter => Params::Kbkdf(self.counter_kdf()?),
+            _ => Params::None,
+        };
+        Ok(Mechanism { kind, params })
+    }
+
+    fn hash(&mut self) -> Result<Hash> {
+        Hash::from_mechanism(MechanismType(self.number()?)).ok_or_else(malformed)
+    }
+
+    /// Reads the data before the counter, the counter's size in bits, and the data after it.
+    fn counter_kdf(&mut self) -> Result<Kbkdf> {
+        let mut fields = vec![
+            KbkdfField::Bytes(self.blob()?),
+            KbkdfField::Counter(NumberFormat { little_endian: false, bits: self.number()? }),
+            KbkdfField::Bytes(self.blob()?),
+        ];
+        fields.retain(|field| !matches!(field, KbkdfField::Bytes(bytes) if bytes.is_empty()));
+        Ok(Kbkdf { prf: Prf::Cmac, fields, iv: Blob::new(), further: Vec::new() })
+    }
+}

@@ -1,0 +1,44 @@
+#!/bin/sh
+# Usage: build.sh OUTDIR VERSION [LIBRARY...]. Makes OUTDIR/strongroom-jce-VERSION.jar with Debian's package
+# openjdk-17-jdk-headless. A LIBRARY is the libstrongroom_jce.so of one processor; the default is that of
+# `cargo build --release`. The same sources and libraries always make the same bytes.
+set -eu
+fail() {
+    echo "build.sh: $1" >&2
+    exit 1
+}
+[ $# -ge 2 ] || fail "usage: build.sh OUTDIR VERSION [LIBRARY...]"
+here=$(cd "$(dirname "$0")" && pwd)
+mkdir -p "$1"
+version=$2
+jar=$(cd "$1" && pwd)/strongroom-jce-$version.jar
+shift 2
+[ $# -gt 0 ] || set -- "${CARGO_TARGET_DIR:-$here/../../target}/release/libstrongroom_jce.so"
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+content=$work/content
+
+for library; do
+    [ -f "$library" ] || fail "$library doesn't exist: run \`cargo build --release\` first"
+    # The field e_machine of the ELF header.
+    case $(od -An -j18 -N2 -tx1 "$library" | tr -d ' ') in
+    3e00) processor=x86_64 ;;
+    b700) processor=aarch64 ;;
+    *) fail "$library is no Linux library for x86-64 or aarch64" ;;
+    esac
+    mkdir -p "$content/META-INF/native/linux-$processor"
+    cp "$library" "$content/META-INF/native/linux-$processor/libstrongroom_jce.so"
+done
+
+cd "$here"
+find src -name '*.java' > "$work/sources"
+# Newer compilers warn that Java 8 is old.
+javac --release 8 -encoding UTF-8 -Xlint:all,-options -Werror -d "$content" "@$work/sources"
+cp ../../LICENSE "$content/META-INF"
+printf 'Automatic-Module-Name: com.amazonaws.cloudhsm.jce\nImplementation-Title: Strongroom\nImplementation-Version: %s\n' \
+    "$version" > "$work/manifest"
+
+# The order of files in a folder and their times differ each time.
+cd "$content"
+find . -type f | sed 's,^\./,,' | LC_ALL=C sort > "$work/files"
+jar --create --file "$jar" --manifest "$work/manifest" --date 2000-01-01T00:00:00Z "@$work/files"

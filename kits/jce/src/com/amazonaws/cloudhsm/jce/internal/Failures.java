@@ -1,0 +1,70 @@
+package com.amazonaws.cloudhsm.jce.internal;
+
+import com.amazonaws.cloudhsm.jce.jni.exception.AuthenticationException;
+import com.amazonaws.cloudhsm.jce.jni.exception.InternalException;
+import com.amazonaws.cloudhsm.jce.jni.exception.ProviderException;
+import java.util.function.Function;
+
+/** Turns failures into AWS's exceptions. They contain the words of AWS's messages that programs compare. */
+final class Failures {
+    /** The return codes for attributes and values that can't make a key. */
+    static final String[] OF_NEW_KEY = {
+        "CKR_ATTRIBUTE_READ_ONLY", "CKR_ATTRIBUTE_TYPE_INVALID", "CKR_ATTRIBUTE_VALUE_INVALID", "CKR_KEY_SIZE_RANGE",
+        "CKR_TEMPLATE_INCOMPLETE", "CKR_TEMPLATE_INCONSISTENT", "CKR_CURVE_NOT_SUPPORTED", "CKR_DOMAIN_PARAMS_INVALID",
+    };
+
+    private Failures() {}
+
+    /** Returns the exception for an error of the native library, which begins with its return code. */
+    static RuntimeException of(String error, Hsm hsm) {
+        String code = error.split(":", 2)[0];
+        switch (code) {
+            case "CKR_USER_NOT_LOGGED_IN":
+                String advice = hsm == null ? "" : ": " + hsm.loginAdvice;
+                return new AuthenticationException("The provider is not authenticated (" + error + ")" + advice);
+            case "CKR_DEVICE_ERROR":
+            case "CKR_DEVICE_REMOVED":
+            case "CKR_TOKEN_NOT_PRESENT":
+                return new ProviderException("The underlying Provider connection was lost: " + error);
+            default:
+                String message = knownWords(error) + Template.withJavaNames(error);
+                return new InternalException("Unexpected error with the Provider: " + message, code);
+        }
+    }
+
+    private static String knownWords(String error) {
+        if (error.contains("does not meet the availability requirements")) {
+            return "Key does not meet the availability requirements: ";
+        }
+        return error.contains("(response code: 187)") ? "The HSM could not queue the request for processing: " : "";
+    }
+
+    /** Returns an exception with the message of another, which becomes its cause. */
+    static <T extends Exception> T as(Function<String, T> create, Exception cause) {
+        T exception = create.apply(cause.getMessage());
+        exception.initCause(cause);
+        return exception;
+    }
+
+    /** Throws a refusal as a checked exception if it has one of these return codes. */
+    static <T extends Exception> void throwAs(Function<String, T> create, InternalException refusal, String... codes)
+            throws T {
+        if (refusal.hasReturnCode(codes)) {
+            throw as(create, refusal);
+        }
+    }
+
+    /** Returns the message for an argument of the wrong class. */
+    static String wrongClass(String wanted, Object given) {
+        if (given == null) {
+            return wanted + ", not null";
+        }
+        Class<?> type = given.getClass();
+        boolean isOfProvider = type.getName().startsWith("com.amazonaws.cloudhsm.jce.");
+        if (isOfProvider && type.getClassLoader() != Failures.class.getClassLoader()) {
+            return "this " + type.getSimpleName() + " comes from a second class loader: put the provider's jar only "
+                    + "where all applications of this process share it, such as Tomcat's folder lib";
+        }
+        return wanted + ", not " + (type.getSimpleName().isEmpty() ? type.getName() : type.getSimpleName());
+    }
+}

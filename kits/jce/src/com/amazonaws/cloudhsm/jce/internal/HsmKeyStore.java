@@ -119,7 +119,7 @@ public final class HsmKeyStore extends KeyStoreSpi {
     public void engineSetEntry(String alias, KeyStore.Entry entry, KeyStore.ProtectionParameter unused)
             throws KeyStoreException {
         boolean isKey = !(entry instanceof KeyStore.TrustedCertificateEntry);
-        super.engineSetEntry(alias, entry, isKey ? new KeyStore.PasswordProtection(null) : null);
+        super.engineSetEntry(alias, entry, isKey ? new KeyStore.PasswordProtection(new char[0]) : null);
     }
 
     @Override

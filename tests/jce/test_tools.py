@@ -1,0 +1,202 @@
+"""keytool, jarsigner, Tomcat and BouncyCastle with the provider, set up as AWS's guide does it.
+
+The provider is the last one in `java.security`, and logs in by the environment. OpenSSL checks the results.
+"""
+
+import contextlib
+import http.client
+import re
+import socket
+import ssl
+import subprocess
+import zipfile
+
+from jvm import HERE, JDK17, LIMIT, Case, class_path, debian_jars, end, main, wait_until
+
+STORE_PASSWORD = "of-the-file"
+TOMCAT = "annotations-api api catalina coyote jaspic-api jni juli servlet-api util util-scan"
+SERVER = """\
+<Server port="-1">
+  <Service name="Catalina">
+    {}
+    <Engine name="Catalina" defaultHost="localhost"><Host name="localhost" autoDeploy="false"/></Engine>
+  </Service>
+</Server>
+"""
+CONNECTOR = """\
+<Connector address="127.0.0.1" port="0" SSLEnabled="true" minSpareThreads="1">
+  <SSLHostConfig>
+    <Certificate certificateKeystoreType="CLOUDHSM" certificateKeystoreFile="{}" certificateKeystorePassword="{}" {}/>
+  </SSLHostConfig>
+</Connector>
+"""
+
+
+class Tools(Case):
+    """The tests share two keys, because each start of keytool costs a second.
+
+    keytool generates `Rsa` and gets a certificate for it, which `rsa.store` has. It imports `ec` from a PKCS#12 file.
+    `both.store` has the two.
+    """
+
+    jdk = JDK17
+
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        home = cls.jdk.program().resolve().parent.parent
+        [settings] = [*home.glob("conf/security/java.security"), *home.glob("jre/lib/security/java.security")]
+        number = len(re.findall(r"^security\.provider\.\d+=", settings.read_text(), re.MULTILINE)) + 1
+        line = f"security.provider.{number}=com.amazonaws.cloudhsm.jce.provider.CloudHsmProvider\n"
+        cls.registration = f"-Djava.security.properties={cls.cluster.file(line)}"
+        # Java 8 has jarsigner's classes in this file.
+        cls.path = class_path(*home.glob("lib/tools.jar"))
+
+        new_key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
+        cls.openssl(f"req -x509 {new_key} -subj /CN=authority -keyout ca.key -out ca.crt")
+
+        cls.keytool("rsa.store", "-genkeypair -alias Rsa -keyalg rsa -keysize 2048 -dname CN=rsa")
+        with cls.cluster.expect(sign=1):
+            cls.keytool("rsa.store", "-certreq -alias Rsa -file rsa.csr")
+        cls.certify("rsa")
+        cls.keytool("rsa.store", "-importcert -noprompt -alias Rsa -file rsa.chain")
+
+        cls.openssl(f"req {new_key} -subj /CN=ec -keyout ec.key -out ec.csr")
+        cls.certify("ec")
+        cls.openssl(f"pkcs12 -export -name ec -inkey ec.key -in ec.chain -passout pass:{STORE_PASSWORD} -out ec.p12")
+        cls.copy("rsa.store", "both.store")
+        cls.keytool("both.store", f"-importkeystore -srckeystore ec.p12 -srcstorepass {STORE_PASSWORD}")
+
+    def test_keytool_leaves_keys_in_the_cluster_and_certificates_in_the_file(self):
+        self.assertEqual([self.classes_of("Rsa"), self.classes_of("ec")], [["private-key"], ["private-key"]])
+        listed = self.keytool("both.store", "-list -rfc")
+        for alias in "Rsa", "ec":
+            entry = rf"Alias name: {alias}\n.*\nEntry type: PrivateKeyEntry\nCertificate chain length: 2\n"
+            self.assertRegex(listed, entry)
+            self.assertIn(self.read(f"{alias.lower()}.crt"), listed)
+
+    def test_keytool_generates_a_secret_key_and_deletes_only_certificates(self):
+        self.keytool("other.store", "-genseckey -alias secret -keyalg aes -keysize 256")
+        self.keytool("other.store", "-importcert -noprompt -alias authority -file ca.crt")
+        self.assertIn("CN = authority", self.certificates_in("other.store"))
+        self.keytool("other.store", "-delete -alias authority")
+        self.assertNotIn("CN = authority", self.certificates_in("other.store"))
+        self.assertIn("destroy", self.keytool("other.store", "-delete -alias secret", ok=False))
+        self.assertEqual(self.classes_of("secret"), ["secret-key"])
+
+    def test_jarsigner_signs_in_the_cluster_and_verifies_without_the_provider(self):
+        with zipfile.ZipFile(self.cluster.file(name="code.jar"), "w") as archive:
+            archive.writestr("content.txt", "content")
+        for alias in "Rsa", "ec":
+            with self.cluster.expect(sign=1):
+                self.tool("jarsigner", "both.store", f"code.jar {alias}")
+        ended = self.cluster.run(*self.jdk.tool("jarsigner"), "-verify", "-verbose", "code.jar")
+        self.assertIn(b"jar verified.", ended.stdout)
+        self.assertCountEqual(re.findall(rb'Signed by "CN=(\w+)"', ended.stdout), [b"rsa", b"ec"])
+
+    def test_tomcat_signs_each_handshake_in_the_cluster(self):
+        # Without an alias Tomcat takes the first key, which must be the file's and not any of the cluster's.
+        connectors = [("rsa", "rsa.store", None), ("rsa", "both.store", "Rsa"), ("ec", "both.store", "ec")]
+        with self.tomcat([(store, alias) for _, store, alias in connectors]) as ports:
+            for (name, store, alias), port in zip(connectors, ports, strict=True):
+                for version in ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3:
+                    with self.subTest(store=store, alias=alias, version=version), self.cluster.expect(sign=1):
+                        # This Tomcat has no application.
+                        self.assertEqual(self.get(port, name, version), 404)
+
+    def test_bouncy_castle_builds_certificates_with_keys_in_the_cluster(self):
+        algorithms = {
+            "SHA512withRSA": "sha512WithRSAEncryption",
+            "SHA256withRSAandMGF1": "rsassaPss",
+            "SHA256withECDSA": "ecdsa-with-SHA256",
+        }
+        jars = debian_jars("bcprov", "bcpkix", "bcutil")
+        classes = self.cluster.compile(HERE / "tools/Certificates.java", path=jars)
+        with self.cluster.expect(sign=len(algorithms)):
+            self.cluster.java("Certificates", *algorithms, path=[classes, *jars], jdk=self.jdk)
+        for algorithm, name in algorithms.items():
+            self.openssl(f"verify -check_ss_sig -CAfile {algorithm}.crt {algorithm}.crt")
+            self.assertIn(f"Signature Algorithm: {name}", self.openssl(f"x509 -text -in {algorithm}.crt"))
+
+    @classmethod
+    def tool(cls, name, store, arguments, ok=True):
+        """Runs keytool or jarsigner with the provider, and returns what it prints."""
+        java = [cls.registration, f"-Djava.io.tmpdir={cls.cluster.root}", "-classpath", cls.path]
+        line = [*cls.jdk.tool(name), *(f"-J{option}" for option in java)]
+        line += ["-storetype", "CLOUDHSM", "-keystore", store, "-storepass", STORE_PASSWORD, *arguments.split()]
+        ended = cls.cluster.run(*line, env=cls.cluster.environment(), ok=ok)
+        return ended.stdout.decode().replace("\r", "") + ended.stderr
+
+    @classmethod
+    def keytool(cls, store, arguments, ok=True):
+        # keytool asks for a key's password unless the type of the store is PKCS12.
+        return cls.tool("keytool", store, f"{arguments} -keypass {STORE_PASSWORD}", ok)
+
+    @classmethod
+    def openssl(cls, arguments):
+        return cls.cluster.run("openssl", *arguments.split()).stdout.decode()
+
+    @classmethod
+    def certify(cls, name):
+        """Checks the signature of NAME.csr, and writes NAME.crt and NAME.chain."""
+        extensions = cls.cluster.file(f"subjectAltName = DNS:{name}\n")
+        cls.openssl(f"x509 -req -in {name}.csr -CA ca.crt -CAkey ca.key -extfile {extensions} -out {name}.crt")
+        cls.cluster.file(cls.read(f"{name}.crt") + cls.read("ca.crt"), f"{name}.chain")
+
+    @classmethod
+    def read(cls, name):
+        return cls.cluster.file(name=name).read_text()
+
+    @classmethod
+    def copy(cls, source, target):
+        cls.cluster.file(cls.cluster.file(name=source).read_bytes(), target)
+
+    def certificates_in(self, store):
+        return self.openssl(f"pkcs12 -nokeys -in {store} -passin pass:{STORE_PASSWORD}")
+
+    def classes_of(self, label):
+        """Returns the classes of the token keys with a label."""
+        found = self.cluster.strongroom("key", "list", "--verbose", "--filter", f"attr.label={label}")
+        return [key["attributes"]["class"] for key in found["matched_keys"]]
+
+    @contextlib.contextmanager
+    def tomcat(self, connectors):
+        """Runs Tomcat with a connector for each pair of key store and alias, and yields their ports."""
+        base, log = self.cluster.file(), self.cluster.file()
+        (base / "conf").mkdir(parents=True)
+        elements = [
+            CONNECTOR.format(self.cluster.root / store, STORE_PASSWORD, f'certificateKeyAlias="{alias}"' * bool(alias))
+            for store, alias in connectors
+        ]
+        (base / "conf/server.xml").write_text(SERVER.format("".join(elements)))
+        jars = debian_jars(*(f"tomcat10-{name}" for name in TOMCAT.split()))
+        arguments = [self.registration, f"-Dcatalina.base={base}", "org.apache.catalina.startup.Tomcat"]
+        line = self.cluster.java_line(*arguments, "--no-jmx", "--await", path=jars, jdk=self.jdk)
+        with log.open("w") as output:
+            streams = {"stdin": subprocess.DEVNULL, "stdout": output, "stderr": output}
+            server = subprocess.Popen(line, cwd=base, env=self.cluster.environment(), **streams)
+
+        def ports():
+            said = log.read_text()
+            assert server.poll() is None and "SEVERE" not in said, said
+            return [int(port) for port in re.findall(r'Starting ProtocolHandler \[".*-(\d+)"\]', said)]
+
+        try:
+            wait_until(lambda: len(ports()) == len(connectors), log.read_text)
+            yield ports()
+        finally:
+            end(server)
+
+    def get(self, port, name, version):
+        """Returns the status of a request, after a full handshake that checks the certificate for `name`."""
+        context = ssl.create_default_context(cafile=self.cluster.root / "ca.crt")
+        context.minimum_version = context.maximum_version = version
+        with contextlib.closing(http.client.HTTPConnection(name)) as connection:
+            plain = socket.create_connection(("127.0.0.1", port), LIMIT)
+            connection.sock = context.wrap_socket(plain, server_hostname=name)
+            connection.request("GET", "/")
+            return connection.getresponse().status
+
+
+if __name__ == "__main__":
+    main()

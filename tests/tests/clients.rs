@@ -1,5 +1,6 @@
 //! Programs and libraries that speak PKCS#11, with their keys in a cluster.
 
+mod cloudhsm_jce;
 mod cloudhsm_openssl;
 mod cryptoki;
 mod graphene;

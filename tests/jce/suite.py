@@ -1,0 +1,67 @@
+"""Compiles and runs the Java tests in the folders beside this file.
+
+With STRONGROOM_JCE_ALL=1, all tests run on all versions of Java, and all of Wycheproof's files run.
+"""
+
+import json
+import os
+import re
+import subprocess
+
+import jvm
+from jvm import BIN, HERE, JDK17, LIMIT, PIN
+
+ALL = bool(os.environ.get("STRONGROOM_JCE_ALL"))
+LIBRARIES = jvm.debian_jars(
+    *("junit-platform-console", "junit-jupiter-engine", "junit-jupiter-params", "bcprov", "bcpkix", "bcutil")
+)
+
+
+class Case(jvm.Case):
+    """Tests that share a cluster, and the classes of a folder."""
+
+    folder = None
+
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        sources = [*HERE.glob("support/*.java"), *HERE.glob(f"{cls.folder}/*.java")]
+        resources = cls.cluster.file(name="resources")
+        resources.mkdir()
+        cls.path = [cls.cluster.compile(*sources, path=LIBRARIES), resources, *LIBRARIES]
+
+    @classmethod
+    def add_cluster(cls, name, *options):
+        """Adds a cluster of one node to the daemon, writes NAME.toml for it, and returns what `up` prints."""
+        # `up` prints the PINs, which `Cluster.run` doesn't allow.
+        line = [BIN / "strongroom", "up", "--home", cls.cluster.home, "--cluster", name, "--nodes", "1"]
+        line += ["--crypto-user", PIN, *options]
+        up = json.loads(subprocess.check_output(line, env=cls.cluster.plain, timeout=LIMIT))["data"]
+        cls.write_config(name, up)
+        return up
+
+    @classmethod
+    def write_config(cls, name, up):
+        nodes = [f"unix:{node['socket']}" for node in up["nodes"]]
+        cls.cluster.file(f"[[cluster]]\nname = {up['cluster']!r}\nnodes = {nodes}\n", f"{name}.toml")
+
+    @property
+    def properties(self):
+        """Returns the options that tell support/Admin.java where the daemon is."""
+        return [f"-Dtest.folder={self.cluster.root}", f"-Dtest.metrics={self.cluster.up['metrics']}"]
+
+    def java(self, *arguments, **options):
+        return self.cluster.java(*self.properties, *arguments, path=self.path, limit=8 * LIMIT, **options)
+
+    def junit(self, *options, jdk=JDK17, tag=None, **variables):
+        """Runs the folder's tests, or those with a tag. `options` are for the JVM, `variables` for `environment`."""
+        arguments = ["org.junit.platform.console.ConsoleLauncher", "--scan-class-path", self.path[0]]
+        arguments += ["--disable-banner", "--details=summary", "--disable-ansi-colors", "--fail-if-no-tests"]
+        arguments += ["--include-tag", tag] if tag else []
+        env = self.cluster.environment(SEED=os.environ.get("SEED"), **variables)
+        ended = self.java(*options, *arguments, jdk=jdk, env=env, ok=None)
+        said = ended.stdout.decode()
+        self.assertEqual((ended.returncode, ended.stderr), (0, ""), said)
+        counts = {state: int(number) for number, state in re.findall(r"(\d+) tests (\w+)", said)}
+        self.assertEqual(counts["successful"], counts["found"], said)
+        print(f"Java {jdk.version}: {counts['successful']} tests in {self.folder}/")

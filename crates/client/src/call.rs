@@ -1,6 +1,6 @@
 //! Shows the work of the libraries for OpenSSL and Java to fault plans and recordings, as calls of PKCS#11 functions.
 
-use strongroom_model::{Handle, MechanismType, NodeId, Result, ReturnCode};
+use strongroom_model::{Handle, MechanismType, NodeId, Profile, Result, ReturnCode};
 use strongroom_wire::{AnnouncedCall, CallRecord, Question, Request, Response};
 
 use crate::announce::Scope;
@@ -36,9 +36,10 @@ impl Client {
     ///
     /// The fault plan's, and those of [`Self::send`].
     pub fn call(&self, call: Call<'_>, request: &Request, options: SendOptions<'_>) -> Result<Response> {
-        self.watched(call, || {
-            self.send(request, options).map(|NodeResponse { node, response }| (Some(node), response))
-        })
+        let send =
+            || self.send(request, options).map(|NodeResponse { node, response }| (Some(node), response));
+        let is_cloudhsm = || self.cluster().is_some_and(|cluster| cluster.profile == Profile::CloudHsm);
+        self.run(call, send, |node| if is_cloudhsm() { None } else { self.rehearse(request, node, options) })
     }
 
     /// Runs a call unless the fault plan makes it fail, and records it. `run` also returns the node that answered.
@@ -47,9 +48,20 @@ impl Client {
     ///
     /// The fault plan's, and that of `run`.
     pub fn watched<T>(&self, call: Call<'_>, run: impl FnOnce() -> Result<(Option<NodeId>, T)>) -> Result<T> {
+        self.run(call, run, |_| None)
+    }
+
+    /// As [`Self::watched`]. `rehearse` returns the code with which AWS CloudHSM would refuse what a node has carried out.
+    fn run<T>(
+        &self,
+        call: Call<'_>,
+        run: impl FnOnce() -> Result<(Option<NodeId>, T)>,
+        rehearse: impl FnOnce(NodeId) -> Option<ReturnCode>,
+    ) -> Result<T> {
         let Call { function, mechanism, key } = call;
         self.look_for_daemon();
-        let announced = (self.has_plan() || self.wants_records() || trace_file::is_on()).then(|| {
+        let is_recorded = self.wants_records() || trace_file::is_on();
+        let announced = (is_recorded || self.has_plan()).then(|| {
             let call =
                 AnnouncedCall { function: function.to_owned(), mechanism, key, question: Question::Verdict };
             let options = SendOptions { route: Route::of_all(key.as_slice()), ..SendOptions::default() };
@@ -59,10 +71,11 @@ impl Client {
         let result = fault.map_or_else(run, Err);
         let code = result.as_ref().map_or_else(|error| error.code, |_| ReturnCode::OK);
         process_log::write(Level::Trace, format_args!("{function} -> {code}"));
-        if let Some((start, announced)) = announced {
+        if let Some((start, announced)) = announced.filter(|_| is_recorded) {
             let node = result.as_ref().ok().and_then(|(node, _)| *node);
             let record =
                 CallRecord { node, mechanism, facts: announced.facts, ..start.record(function, code) };
+            let record = CallRecord { cloudhsm: node.and_then(rehearse), ..record };
             trace_file::write(&record);
             if self.wants_records() {
                 self.record(record);

@@ -92,6 +92,7 @@ impl Writer {
             .number(key.class.to_ck())
             .number(key.key_type.map_or(u64::MAX, KeyType::to_ck))
             .number(key.size)
+            .number(key.token)
             .number(usages.filter_map(bit).sum::<u64>())
     }
 

@@ -184,6 +184,7 @@ fn mechanisms() -> String {
             most.map_or(String::new(), |most| most.to_string()),
         );
     }
+    page += "\nThe [Java provider](jce.md#profiles) has some more under `cloudhsm`.\n";
     page += "\nUnder `cloudhsm` only `hsm2m.medium` has EdDSA. `CKM_EC_KEY_PAIR_GEN_W_EXTRA_BITS` generates private keys with the same\n\
              distribution as `CKM_EC_KEY_PAIR_GEN`. GCM decrypts at most 16 MiB in one operation (`CKR_ENCRYPTED_DATA_LEN_RANGE`),\n\
              because the node must verify the tag before it returns data.\n\n\

@@ -53,10 +53,10 @@ public final class Hsm {
         return tokenHandles.isEmpty() ? firstHandle : tokenHandles.getOrDefault(firstHandle, firstHandle);
     }
 
-    /** Turns a session key into a token key. */
+    /** Turns a session key into a token key, once. */
     synchronized void persist(long firstHandle) {
-        long handle = new KeyInfo(new Message("persist", this).number(presentHandle(firstHandle)).send()).handle;
-        if (handle != firstHandle) {
+        if (!tokenHandles.containsKey(firstHandle)) {
+            long handle = new KeyInfo(new Message("persist", this).number(firstHandle).send()).handle;
             firstHandles.put(handle, firstHandle);
             tokenHandles.put(firstHandle, handle);
         }

@@ -34,9 +34,11 @@ public abstract class HsmKey implements Key, Destroyable {
         return hsm.presentHandle(firstHandle);
     }
 
-    /** Makes the key a token key, if it isn't one. */
+    /** Makes the key a token key, if it isn't one. A token key may be another user's, who alone may change it. */
     void persist() {
-        hsm.persist(firstHandle);
+        if (!info.isToken) {
+            hsm.persist(firstHandle);
+        }
     }
 
     @Override

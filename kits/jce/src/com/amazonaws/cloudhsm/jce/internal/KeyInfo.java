@@ -11,6 +11,7 @@ final class KeyInfo {
     final Kind kind;
     /** The bits of a secret key, of a modulus or of a curve's order; the number of an ML-DSA parameter set. */
     final int size;
+    final boolean isToken;
     private final long usages;
 
     /** Reads what {@code Writer::key} in {@code crates/jce/src/message.rs} writes. */
@@ -19,6 +20,7 @@ final class KeyInfo {
         keyClass = Template.keyClass(answer.number());
         kind = Kind.ofNumber(answer.number());
         size = (int) answer.number() * (keyClass == ObjectClassType.SECRET_KEY ? Byte.SIZE : 1);
+        isToken = answer.flag();
         usages = answer.number();
     }
 

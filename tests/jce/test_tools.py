@@ -152,7 +152,8 @@ class Tools(Case):
         cls.cluster.file(cls.cluster.file(name=source).read_bytes(), target)
 
     def certificates_in(self, store):
-        return self.openssl(f"pkcs12 -nokeys -in {store} -passin pass:{STORE_PASSWORD}")
+        # Java 8 encrypts certificates with RC2.
+        return self.openssl(f"pkcs12 -legacy -nokeys -in {store} -passin pass:{STORE_PASSWORD}")
 
     def classes_of(self, label):
         """Returns the classes of the token keys with a label."""

@@ -27,6 +27,8 @@ contents:
   - src: libstrongroom_openssl.so
     dst: /usr/lib/strongroom/cloudhsm.so
     type: symlink
+  - src: strongroom-jce.jar
+    dst: /usr/lib/strongroom/strongroom-jce.jar
   - src: cloudhsm-links
     dst: /usr/lib/strongroom/cloudhsm-links
   - src: strongroom.service
@@ -45,6 +47,11 @@ contents:
     dst: /usr/share/doc/strongroom/examples/config.toml
   - src: LICENSE
     dst: /usr/share/doc/strongroom/copyright
+deb:
+  triggers:
+    # dpkg runs postinstall.sh when another package changes this folder.
+    interest_noawait:
+      - /opt/cloudhsm/java
 scripts:
   postinstall: postinstall.sh
   preremove: preremove.sh

@@ -2,6 +2,11 @@
 set -e
 home=/var/lib/strongroom
 
+if [ "$1" = triggered ]; then
+    /usr/lib/strongroom/cloudhsm-links yield || echo "Some links for the Java provider remain." >&2
+    exit 0
+fi
+
 # Commands work as soon as the package is installed. A daemon with many keys may take longer than this waits.
 wait_for_daemon() {
     for _ in $(seq 100); do
@@ -20,7 +25,7 @@ if [ ! -e $home ]; then
 fi
 
 # The daemon and the module work without these links, for example if /opt is read-only.
-/usr/lib/strongroom/cloudhsm-links add || echo "Some links for the OpenSSL engine and provider are missing." >&2
+/usr/lib/strongroom/cloudhsm-links add || echo "Some links for OpenSSL and Java are missing." >&2
 
 if [ -d /run/systemd/system ]; then
     systemctl daemon-reload

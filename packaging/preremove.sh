@@ -2,7 +2,7 @@
 set -e
 # An upgrade restarts the daemon afterwards, so that applications wait for it only shortly.
 if [ "$1" = remove ]; then
-    /usr/lib/strongroom/cloudhsm-links remove || echo "Some links for the OpenSSL engine and provider remain." >&2
+    /usr/lib/strongroom/cloudhsm-links remove || echo "Some links for OpenSSL and Java remain." >&2
     if [ -d /run/systemd/system ]; then
         systemctl disable --now strongroom
     else

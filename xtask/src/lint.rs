@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::packages::RATTLER;
+use crate::conda::RATTLER;
 use crate::step::{Failure, output, step};
 use crate::{packages, target};
 

@@ -3,6 +3,7 @@
 #![forbid(unsafe_code)]
 
 mod compile;
+mod conda;
 mod dist;
 mod lint;
 mod packages;

@@ -1,4 +1,4 @@
-//! What has to be installed: Debian packages, and in folders of their own packages for Python and Node, and versions of OpenSSL.
+//! What has to be installed: Debian packages, and in folders of their own packages for Python and Node.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -33,10 +33,12 @@ pub(crate) const TESTS: &[&str] = &[
     "iproute2",
     "jq",
     "junit5",
+    "libbcpkix-java",
     "libc6-dev",
     "libfaketime",
     "libnss3-tools",
     "libp11-kit-dev",
+    "libtomcat10-java",
     "make",
     "mmdebstrap",
     "mount",
@@ -80,12 +82,6 @@ pub(crate) const PYTHON_PKCS11: &str = "python-pkcs11==0.10.1";
 
 /// What the tests use from npm. The second is C++, built when it's installed.
 const NODE: &[(&str, &str)] = &[("graphene-pk11", "2.3.6"), ("pkcs11js", "2.1.7")];
-
-/// The versions of OpenSSL that the tests use beside Debian's, from conda-forge: the name of the folder, and the release.
-const OPENSSL: &[(&str, &str)] = &[("1.1.1", "1.1.1w"), ("3.2", "3.2.6"), ("3.5", "3.5.9"), ("4.0", "4.0.1")];
-
-/// The client of conda-forge, from PyPI.
-pub(crate) const RATTLER: &str = "py-rattler==0.30.0";
 
 /// The authorities that this machine trusts.
 const AUTHORITIES: &str = "/etc/ssl/certs/ca-certificates.crt";
@@ -178,28 +174,6 @@ pub(crate) fn install_python_in(folder: &Path, packages: &[&str]) -> Result<(), 
         )?;
     }
     announce(&format!("Python environment: {}", folder.display()));
-    Ok(())
-}
-
-/// Installs each of [`OPENSSL`] in the folder `openssl` of the target directory.
-pub(crate) fn install_openssl() -> Result<(), Failure> {
-    let (folder, client) = (target().join("openssl"), target().join("rattler"));
-    let is_missing = |(name, release): &&(&str, &str)| {
-        !output(Command::new(folder.join(name).join("bin/openssl")).arg("version"))
-            .is_ok_and(|said| said.starts_with(&format!("OpenSSL {release} ")))
-    };
-    let missing: Vec<_> = OPENSSL.iter().filter(is_missing).collect();
-    if !missing.is_empty() {
-        install_python_in(&client, &[RATTLER])?;
-    }
-    for (name, release) in missing {
-        // The client would trust the records of a damaged installation.
-        let _ = fs::remove_dir_all(folder.join(name));
-        let mut python = Command::new(client.join("bin/python3"));
-        python.args(["xtask/install_openssl.py", release]).arg(folder.join(name));
-        step(&format!("install OpenSSL {release}"), &mut python)?;
-    }
-    announce(&format!("versions of OpenSSL: {}", folder.display()));
     Ok(())
 }
 

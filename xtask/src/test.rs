@@ -8,7 +8,7 @@ use crate::packages;
 use crate::runner::{self, Job};
 use crate::selection::{self, END_TO_END, Selection};
 use crate::step::{Failure, cargo, output, step};
-use crate::{dist, lint, suites, target};
+use crate::{conda, dist, lint, suites, target};
 
 /// Tests that measure time or fill all cores, by the beginnings of their names. They run one by one, after the others.
 const ALONE: &[&str] = &[
@@ -31,7 +31,7 @@ fn tools() -> Result<(), Failure> {
     packages::install(packages::QUICKSTART)?;
     packages::install(packages::TESTS)?;
     packages::install_python()?;
-    packages::install_openssl()?;
+    conda::install()?;
     packages::install_node()?;
     packages::make_system()
 }
@@ -93,11 +93,15 @@ pub(crate) fn run_some(name: &str) -> Result<(), Failure> {
     let Selection { arguments, package } = selection::find(name)?;
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let mut programs = compile(&arguments)?;
-    if ["kits", "packages"].iter().any(|module| name.starts_with(module)) {
-        dist::run(Some(&target().join("debug")))?;
-    }
     programs.retain(|program| program.package == package);
-    runner::run(jobs(&programs, if package == END_TO_END { name } else { "" })?)
+    let jobs = jobs(&programs, if package == END_TO_END { name } else { "" })?;
+    let has = |module: &str| jobs.iter().any(|job| job.name.starts_with(module));
+    if has("kits::") || has("packages::") {
+        dist::run(Some(&target().join("debug")))?;
+    } else if has("cloudhsm_jce::") || package == "strongroom-jce" {
+        dist::only_java_provider(&target().join("debug"))?;
+    }
+    runner::run(jobs)
 }
 
 /// What there is to run of some programs. Each end-to-end test whose name begins so gets a process of its own. Those of other

@@ -1,4 +1,4 @@
-//! The command, the module and the OpenSSL library, as packages have them.
+//! The command, the module and the libraries for OpenSSL and Java, as packages have them.
 
 use std::env::consts::ARCH;
 use std::ffi::OsString;
@@ -16,6 +16,7 @@ use crate::target;
 pub(super) const COMMAND: &str = "strongroom";
 pub(super) const MODULE: &str = "libstrongroom_pkcs11.so";
 pub(super) const OPENSSL: &str = "libstrongroom_openssl.so";
+pub(super) const JCE: &str = "libstrongroom_jce.so";
 
 /// The C library that they need at least: that of CentOS 7 and all later systems.
 const GLIBC: &str = "2.17";
@@ -37,6 +38,8 @@ pub(super) fn build(python: &Path) -> Result<PathBuf, Failure> {
             "strongroom-pkcs11",
             "--package",
             "strongroom-openssl",
+            "--package",
+            "strongroom-jce",
         ])
         .args(FEATURES);
     // For the archive of symbols.
@@ -50,7 +53,7 @@ pub(super) fn build(python: &Path) -> Result<PathBuf, Failure> {
 pub(super) fn strip(built: &Path, dist: &Dist) -> Result<(), Failure> {
     let name = format!("strongroom-{}-{ARCH}-linux-debug", dist.version);
     let symbols = dist.folder(&name)?;
-    for file in [COMMAND, MODULE, OPENSSL] {
+    for file in [COMMAND, MODULE, OPENSSL, JCE] {
         let from = built.join(file);
         if !from.is_file() {
             return Err(Failure::new(format!("{} is missing: build it first", from.display())));

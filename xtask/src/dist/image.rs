@@ -61,7 +61,7 @@ fn add_files(dist: &Dist, folder: &Path) -> Result<(), Failure> {
     write(&folder.join("var/lib/strongroom/config.toml"), CONFIG)?;
     copy(&dist.stage.join(COMMAND), &folder.join("usr/bin").join(COMMAND))?;
     copy(&dist.stage.join(MODULE), &folder.join("usr/lib").join(MODULE))?;
-    dist.add_openssl_library(&folder.join("usr"))?;
+    dist.add_libraries(&folder.join("usr"))?;
     for (path, mode) in [("tmp", 0o1777), ("var/lib/strongroom", 0o711)] {
         let path = folder.join(path);
         fs::set_permissions(&path, fs::Permissions::from_mode(mode))

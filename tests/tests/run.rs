@@ -117,6 +117,18 @@ fn openssl_finds_the_engine_and_the_provider_beside_its_own() {
     folder.expect_empty();
 }
 
+#[test]
+fn the_java_provider_gets_a_login_only_on_request() {
+    let folder = Folder::new();
+    let cluster = ["--nodes", "1", "--crypto-user", "web:with:colons"];
+    for (options, expected) in [(&["--jce"][..], "web with:colons"), (&[], "")] {
+        let mut command = folder.command(&[&cluster, options].concat());
+        command.args(["--", "sh", "-c", "echo $HSM_USER $HSM_PASSWORD"]);
+        let said = run_any(command.env_remove("HSM_USER").env_remove("HSM_PASSWORD")).expect_success();
+        assert_eq!(said.stdout().trim(), expected);
+    }
+}
+
 /// Clients of AWS need nothing else, and don't use the account of the person who runs the tests.
 #[test]
 fn aws_clients_need_no_other_settings() {

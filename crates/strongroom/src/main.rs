@@ -35,7 +35,12 @@ use session::SessionManager;
 fn main() -> ExitCode {
     let mut words: Vec<OsString> = std::env::args_os().collect();
     if Tool::invoked().is_some() {
-        words.splice(..1, ["strongroom", "configure"].map(OsString::from));
+        // AWS's guide has both short forms.
+        if words.len() == 2 && ["--version", "-V", "-v"].iter().any(|option| words[1] == *option) {
+            words = ["strongroom", "--version"].map(OsString::from).into();
+        } else {
+            words.splice(..1, ["strongroom", "configure"].map(OsString::from));
+        }
     }
     let outcome = match args::given(&words) {
         Ok(command) => commands::run(&SessionManager::of_one_command(), command),

@@ -169,9 +169,7 @@ fn what_the_module_could_not_use_is_not_written() {
             &["-a", "127.0.0.9", "--hsm-ca-cert", text(&ca), "--enable-certificate-storage"],
             "--quirk certificate-storage=on",
         ),
-        (&["-a", "127.0.0.9", "--enable-ecdh-without-kdf"], "--quirk kdf-required=off"),
         (&["-a", "127.0.0.9", "--disable-validate-key-at-init"], "which costs no call"),
-        (&["-a", "127.0.0.9", "--enable-clear-key-extraction-in-software"], "SunPKCS11"),
         (&["-a", "127.0.0.9", "--hsm-ca-cert", text(&ca), "--log-rotation", "daily"], "CloudHSM's own file"),
     ] {
         let said =
@@ -267,7 +265,7 @@ fn under_the_names_of_aws_tools_it_writes_a_librarys_file_step_by_step() {
     assert!(refused.contains("`configure-dyn --hsm-ca-cert FILE`"), "{refused}");
 
     // AWS's guide names no CA: it's customerCA.crt beside the file, which may come later.
-    for name in ["configure-openssl-provider", "configure-pkcs11"] {
+    for name in ["configure-jce", "configure-openssl-provider", "configure-pkcs11"] {
         let file = cluster.folder().join(format!("{name}.d/library.cfg"));
         let run = |arguments: &[&str]| data(tool(&cluster, name, &file, &endpoint, arguments));
         run(&["-a", cluster.addresses()[0]]);
@@ -275,6 +273,27 @@ fn under_the_names_of_aws_tools_it_writes_a_librarys_file_step_by_step() {
         assert!(said["missing"].as_str().is_some_and(|missing| missing.contains("customerCA.crt")), "{said}");
         fs::copy(cluster.ca(), file.with_file_name("customerCA.crt")).expect("a copy");
         users(&cluster, &file).expect_success();
+    }
+
+    let file = cluster.folder().join("configure-jce.d/library.cfg");
+    let java = |arguments: &[&str]| tool(&cluster, "configure-jce", &file, &endpoint, arguments);
+    let said = data(java(&["--enable-clear-key-extraction-in-software", "--enable-ecdh-without-kdf"]));
+    assert_eq!(said["note"], Value::Null);
+    data(java(&["--disable-ecdh-without-kdf", "--log-rotation", "weekly"]));
+    let options = json!({
+        "disable_key_availability_check": true,
+        "enable_clear_key_extraction_in_software": true,
+        "enable_ecdh_without_kdf": false,
+    });
+    assert_eq!(read(&file)["clusters"][0]["cluster"]["options"], options);
+    assert!(java(&["--version"]).expect_success().stdout().starts_with("strongroom "));
+    for (option, advice) in [
+        ("--enable-ecdh-without-kdf", "--quirk kdf-required=off"),
+        ("--enable-clear-key-extraction-in-software", "SunPKCS11"),
+    ] {
+        let refused =
+            tool(&cluster, "configure-pkcs11", &file, &endpoint, &[option]).expect_failure().stdout();
+        assert!(refused.contains(advice), "{refused}");
     }
     assert_eq!(fs::read(cluster.config()).expect("a file"), own_before);
 }

@@ -21,8 +21,9 @@ Changes the file that --config or STRONGROOM_CONFIG names, else client.toml in S
 CloudHSM's own format. With --cluster-id alone, or for a cluster that isn't in the file, the command gets the addresses
 from the AWS API. It signs the call with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY if they are set.
 
-Started by a link with the name configure-dyn, configure-openssl-provider or configure-pkcs11, the program is this
-command. It then changes that library's file in /opt/cloudhsm/etc, or the one that CLOUDHSM_CONFIG_FILENAME names.";
+Started by a link with the name configure-dyn, configure-jce, configure-openssl-provider or configure-pkcs11, the
+program is this command. It then changes that library's file in /opt/cloudhsm/etc, or the one that
+CLOUDHSM_CONFIG_FILENAME names.";
 
 /// The arguments of `configure`.
 #[derive(Debug, Args)]
@@ -102,10 +103,44 @@ pub(crate) struct Settings {
     #[arg(long, value_name = "INTERVAL")]
     pub(crate) log_rotation: Option<LogRotation>,
     #[command(flatten)]
+    pub(crate) java: JavaOptions,
+    #[command(flatten)]
     pub(crate) fixed: IneffectiveOptions,
     /// File to change
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
+}
+
+/// Options that only the Java provider obeys.
+#[derive(Debug, Args)]
+pub(crate) struct JavaOptions {
+    /// Let the Java provider return the bytes of extractable keys
+    #[arg(long, conflicts_with = "disable_clear_key_extraction_in_software")]
+    pub(crate) enable_clear_key_extraction_in_software: bool,
+    /// Don't let it, which is the default
+    #[arg(long)]
+    pub(crate) disable_clear_key_extraction_in_software: bool,
+    /// Let the Java provider return the secret of ECDH without a KDF
+    #[arg(long, conflicts_with = "disable_ecdh_without_kdf")]
+    pub(crate) enable_ecdh_without_kdf: bool,
+    /// Don't let it, which is the default
+    #[arg(long)]
+    pub(crate) disable_ecdh_without_kdf: bool,
+}
+
+impl JavaOptions {
+    /// Returns, for an option that was given, what users of other libraries do instead.
+    pub(crate) fn only_for_java(&self) -> Option<&'static str> {
+        const KDF: &str = "only the Java provider obeys the option for ECDH without a KDF. For other libraries it's a setting of the \
+             cluster: create the cluster with `strongroom up --profile cloudhsm --quirk kdf-required=off`";
+        const EXTRACTION: &str = "only the Java provider CloudHSM obeys the option for key extraction. Other libraries, such as \
+             SunPKCS11, read the value of a key that is extractable and not sensitive";
+        let extraction =
+            self.enable_clear_key_extraction_in_software || self.disable_clear_key_extraction_in_software;
+        (self.enable_ecdh_without_kdf || self.disable_ecdh_without_kdf)
+            .then_some(KDF)
+            .or(extraction.then_some(EXTRACTION))
+    }
 }
 
 /// Options of `configure-pkcs11` that have no effect here. The command knows them so that it can say why.
@@ -115,19 +150,11 @@ pub(crate) struct IneffectiveOptions {
     enable_certificate_storage: bool,
     #[arg(long, hide = true)]
     disable_certificate_storage: bool,
-    #[arg(long, hide = true)]
-    enable_ecdh_without_kdf: bool,
-    #[arg(long, hide = true)]
-    disable_ecdh_without_kdf: bool,
     /// As it always is
     #[arg(long, hide = true, conflicts_with = "disable_validate_key_at_init")]
     enable_validate_key_at_init: bool,
     #[arg(long, hide = true)]
     disable_validate_key_at_init: bool,
-    #[arg(long, hide = true)]
-    enable_clear_key_extraction_in_software: bool,
-    #[arg(long, hide = true)]
-    disable_clear_key_extraction_in_software: bool,
 }
 
 impl IneffectiveOptions {
@@ -136,20 +163,11 @@ impl IneffectiveOptions {
     pub(crate) fn problem(&self, is_aws_tool: bool) -> Option<&'static str> {
         const CERTIFICATES: &str = "certificate storage is a setting of the cluster, not of the client: create the cluster with `strongroom up --profile \
              cloudhsm --quirk certificate-storage=on`";
-        const KDF: &str = "ECDH without a KDF is a setting of the cluster, not of the client: create the cluster with `strongroom up --profile \
-             cloudhsm --quirk kdf-required=off`";
         const VALIDATION: &str = "the module always checks a key when an operation begins, which costs no call: leave \
              --disable-validate-key-at-init out";
-        const JCE: &str = "key extraction is an option of AWS's JCE provider, which Strongroom doesn't have: use SunPKCS11, which reads the \
-             value of a key that is extractable and not sensitive";
         let asked = [
             (self.enable_certificate_storage || self.disable_certificate_storage, CERTIFICATES),
-            (self.enable_ecdh_without_kdf || self.disable_ecdh_without_kdf, KDF),
             (self.disable_validate_key_at_init && !is_aws_tool, VALIDATION),
-            (
-                self.enable_clear_key_extraction_in_software || self.disable_clear_key_extraction_in_software,
-                JCE,
-            ),
         ];
         asked.into_iter().find_map(|(is_asked, why)| is_asked.then_some(why))
     }
@@ -182,6 +200,8 @@ pub(crate) enum LogType {
 /// How often the module starts a new log file.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum LogRotation {
+    // AWS's guide also has `weekly`, which the libraries don't do.
+    #[value(alias = "weekly")]
     Never,
     Hourly,
     Daily,

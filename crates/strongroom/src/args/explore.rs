@@ -104,6 +104,9 @@ pub(crate) struct Explore {
     /// Let OpenSSL find the engine and provider cloudhsm, and their PIN
     #[arg(long, help_heading = TESTS)]
     pub(crate) openssl: bool,
+    /// Let the Java provider CloudHSM log in as the crypto user
+    #[arg(long, help_heading = TESTS)]
+    pub(crate) jce: bool,
     /// Set an option of the module in client.toml, such as retry=off
     #[arg(long, value_name = "NAME=VALUE", value_parser = setting, help_heading = TESTS)]
     pub(crate) client: Vec<(String, toml::Value)>,

@@ -169,7 +169,7 @@ pub(crate) enum Command {
     Cluster(ClusterCommand),
     /// Write the client configuration: node addresses and certificates
     ///
-    /// Accepts the options of CloudHSM's configure-pkcs11, configure-dyn and configure-openssl-provider.
+    /// Accepts the options of CloudHSM's configure-pkcs11, configure-dyn, configure-jce and configure-openssl-provider.
     #[command(after_help = configure::HELP)]
     Configure(Box<Configure>),
     /// Log in

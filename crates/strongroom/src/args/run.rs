@@ -18,6 +18,7 @@ Examples:
   strongroom run --client retry=off --console -- pytest
   strongroom run --aws -- aws kms create-key
   strongroom run --openssl -- openssl genrsa -engine cloudhsm -out web.key 2048
+  strongroom run --jce -- java -jar application.jar
   strongroom run -- sh -c 'pkcs11-tool --module $PKCS11_MODULE --login --pin $PKCS11_PIN --list-objects'
 
 The command finds the cluster by these variables:
@@ -31,6 +32,7 @@ The command finds the cluster by these variables:
                                          with --aws, for AWS clients, which need no other setting
   CLOUDHSM_PIN, OPENSSL_ENGINES, OPENSSL_MODULES
                                          with --openssl, for the engine and provider cloudhsm
+  HSM_USER, HSM_PASSWORD                 with --jce, for the implicit login of the Java provider CloudHSM
 
 The exit code is the command's, or 128 and the signal that ended it. It's 127 if there is no such command, 126 if it can't
 be run, and 125 if there is no cluster.
@@ -48,6 +50,9 @@ pub(crate) struct Run {
     /// Let OpenSSL find the engine and provider cloudhsm, and their PIN
     #[arg(long)]
     pub(crate) openssl: bool,
+    /// Let the Java provider CloudHSM log in as the crypto user
+    #[arg(long)]
+    pub(crate) jce: bool,
     /// Also start the console; print its address on standard error
     #[arg(long, help_heading = TESTS)]
     pub(crate) console: bool,

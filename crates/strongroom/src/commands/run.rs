@@ -102,6 +102,9 @@ impl TemporaryCluster {
         if arguments.openssl {
             cluster.environment.extend(openssl::environment(home.path(), &cluster.described)?);
         }
+        if arguments.jce {
+            cluster.environment.extend(implicit_login(&cluster.described));
+        }
         Ok(cluster)
     }
 
@@ -247,6 +250,14 @@ pub(super) fn environment(home: &Home, described: &Value) -> Result<BTreeMap<&'s
         variables.extend(client.variables);
     }
     Ok(variables)
+}
+
+/// Returns the variables with which the Java provider logs in as the first crypto user.
+pub(super) fn implicit_login(described: &Value) -> Vec<(&'static str, String)> {
+    let pin = described["crypto_users"][0]["pin"].as_str().and_then(|pin| pin.split_once(':'));
+    pin.map_or_else(Vec::new, |(user, password)| {
+        vec![("HSM_USER", user.to_owned()), ("HSM_PASSWORD", password.to_owned())]
+    })
 }
 
 /// Sends signals on to the command, except those that a terminal has sent to both.

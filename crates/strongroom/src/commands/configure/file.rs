@@ -264,6 +264,12 @@ fn in_toml(cluster: &mut Table, change: &Change) -> Result<(), Failure> {
     if let Some(check) = change.check_availability {
         set("key_availability_check", Toml::from(check));
     }
+    if let Some(is_allowed) = change.clear_key_extraction {
+        set("clear_key_extraction", Toml::from(is_allowed));
+    }
+    if let Some(is_allowed) = change.ecdh_without_kdf {
+        set("ecdh_without_kdf", Toml::from(is_allowed));
+    }
     if let Some(retry) = &change.retry {
         set("retry", Toml::from(retry.as_str()));
     }
@@ -301,6 +307,12 @@ fn in_cloudhsm(json: &mut Json, at: usize, change: &Change) {
     }
     if let Some(check) = change.check_availability {
         cluster["options"]["disable_key_availability_check"] = json!(!check);
+    }
+    if let Some(is_allowed) = change.clear_key_extraction {
+        cluster["options"]["enable_clear_key_extraction_in_software"] = json!(is_allowed);
+    }
+    if let Some(is_allowed) = change.ecdh_without_kdf {
+        cluster["options"]["enable_ecdh_without_kdf"] = json!(is_allowed);
     }
     if let Some(retry) = &change.retry {
         cluster["options"]["retry_mode"] = json!(retry);

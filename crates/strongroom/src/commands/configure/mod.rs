@@ -30,6 +30,8 @@ struct Change {
     outer: Option<(PathBuf, PathBuf)>,
     inner: Option<(PathBuf, PathBuf)>,
     check_availability: Option<bool>,
+    clear_key_extraction: Option<bool>,
+    ecdh_without_kdf: Option<bool>,
     retry: Option<String>,
     log_level: Option<String>,
     log_file: Option<PathBuf>,
@@ -80,12 +82,17 @@ fn change(settings: &Settings, adds: bool) -> Result<Output, Failure> {
     if let Some(missing) = target.missing(&document) {
         written["missing"] = missing.into();
     }
+    if let Some(note) = settings.java.only_for_java().filter(|_| Tool::invoked().is_none()) {
+        written["note"] = note.into();
+    }
     Ok(Output::Data(written))
 }
 
 /// Returns the change that the command line asks for.
 fn wanted(settings: &Settings, document: &Document) -> Result<Change, Failure> {
-    if let Some(problem) = settings.fixed.problem(Tool::invoked().is_some()) {
+    let tool = Tool::invoked();
+    let misplaced = settings.java.only_for_java().filter(|_| tool.is_some_and(|tool| !tool.is_for_java()));
+    if let Some(problem) = settings.fixed.problem(tool.is_some()).or(misplaced) {
         return Err(Failure::new(ErrorCode::Usage, problem));
     }
     let pair = |certificate: &Option<PathBuf>, key: &Option<PathBuf>| match (certificate, key) {
@@ -93,19 +100,23 @@ fn wanted(settings: &Settings, document: &Document) -> Result<Change, Failure> {
         _ => Ok::<_, Failure>(None),
     };
     let named = settings.addresses.iter().map(|address| server(address)).collect::<Result<Vec<_>, _>>()?;
-    let check_availability =
-        match (settings.enable_key_availability_check, settings.disable_key_availability_check) {
-            (true, _) => Some(true),
-            (_, true) => Some(false),
-            _ => None,
-        };
+    let switch = |enable: bool, disable: bool| (enable || disable).then_some(enable);
+    let java = &settings.java;
     let mut change = Change {
         cluster_id: settings.cluster_id.clone(),
         servers: (!named.is_empty()).then_some(named),
         ca: settings.hsm_ca_cert.as_deref().map(absolute).transpose()?,
         outer: pair(&settings.server_client_cert_file, &settings.server_client_key_file)?,
         inner: pair(&settings.client_cert_hsm_tls_file, &settings.client_key_hsm_tls_file)?,
-        check_availability,
+        check_availability: switch(
+            settings.enable_key_availability_check,
+            settings.disable_key_availability_check,
+        ),
+        clear_key_extraction: switch(
+            java.enable_clear_key_extraction_in_software,
+            java.disable_clear_key_extraction_in_software,
+        ),
+        ecdh_without_kdf: switch(java.enable_ecdh_without_kdf, java.disable_ecdh_without_kdf),
         retry: settings.default_retry_mode.map(word),
         log_level: settings.log_level.map(word),
         log_file: settings.log_file.as_deref().map(absolute).transpose()?,

@@ -3,10 +3,11 @@
 use std::env;
 use std::path::{Path, PathBuf};
 
-use strongroom_client::{CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE, CLOUDHSM_PROVIDER_FILE};
+use strongroom_client::{CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE, CLOUDHSM_JCE_FILE, CLOUDHSM_PROVIDER_FILE};
 
-const TOOLS: [Tool; 3] = [
+const TOOLS: [Tool; 4] = [
     Tool { name: "configure-dyn", usual_file: CLOUDHSM_ENGINE_FILE },
+    Tool { name: "configure-jce", usual_file: CLOUDHSM_JCE_FILE },
     Tool { name: "configure-openssl-provider", usual_file: CLOUDHSM_PROVIDER_FILE },
     Tool { name: "configure-pkcs11", usual_file: CLOUDHSM_FILE },
 ];
@@ -28,6 +29,11 @@ impl Tool {
         let program = PathBuf::from(env::args_os().next()?);
         let name = program.file_name()?;
         TOOLS.into_iter().find(|tool| name == tool.name)
+    }
+
+    /// Returns whether the tool's library is the Java provider.
+    pub(super) fn is_for_java(self) -> bool {
+        self.usual_file == CLOUDHSM_JCE_FILE
     }
 
     /// Returns the file that the tool changes.

@@ -208,6 +208,8 @@ fn problem(context: &Context, observed: &Observed, name: &str) -> Option<String>
 fn failed(context: &Context, name: &str, ended: &Ended) -> String {
     let time = duration(ended.seconds);
     let text = if ended.stderr.trim().is_empty() { &ended.stdout } else { &ended.stderr };
+    // Java prints the message of an exception before a long list of calls.
+    let text = text.split_inclusive('\n').filter(|line| !line.starts_with("\tat ")).collect::<String>();
     let last: Vec<char> = text.trim().chars().rev().take(QUOTED).collect();
     let last: String = last.into_iter().rev().collect();
     let printed = if last.is_empty() { String::new() } else { format!(" and printed {last:?}") };
@@ -238,6 +240,11 @@ fn failed(context: &Context, name: &str, ended: &Ended) -> String {
                 (
                     WANTS_TERMINAL.iter().any(|word| last.to_lowercase().contains(word)),
                     ". It has no terminal and no input, so give it the PIN in $PKCS11_PIN instead of a prompt",
+                ),
+                (
+                    !arguments.jce
+                        && text.contains("com.amazonaws.cloudhsm.jce.jni.exception.AuthenticationException"),
+                    ". The Java provider has no login, unless you add --jce",
                 ),
                 (arguments.setup.is_none(), ". The token is empty, unless --setup creates keys"),
                 (

@@ -87,6 +87,9 @@ impl Job {
         if context.arguments.openssl {
             variables.extend(run::openssl::environment(&self.folder, described)?);
         }
+        if context.arguments.jce {
+            variables.extend(run::implicit_login(described));
+        }
         let variables = variables.into_iter().map(|(name, value)| (name, value.into()));
         let own = [
             ("STRONGROOM_PORT", port.to_string().into()),

@@ -104,6 +104,7 @@ fn fingerprint(context: &Context, prepared: &Prepared) -> String {
         &context.faults,
         arguments.aws,
         arguments.openssl,
+        arguments.jce,
         arguments.in_place,
     );
     digest(&format!("{:?}", (env!("CARGO_PKG_VERSION"), command, runs, cluster)))

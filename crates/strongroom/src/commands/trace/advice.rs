@@ -39,7 +39,13 @@ pub(super) fn advice(summary: &Summary) -> Vec<Advice> {
             "Log in once, and keep a session open. HSMs check passwords slowly on purpose, and lock a user after wrong ones.",
         );
     }
-    if let Some(searches) = per_operation("C_FindObjectsInit") {
+    // The Java provider searches in one call.
+    let search = if summary.functions.contains_key("C_FindObjectsInit") {
+        "C_FindObjectsInit"
+    } else {
+        "C_FindObjects"
+    };
+    if let Some(searches) = per_operation(search) {
         add(
             "search-per-operation",
             format!("It searches for objects {searches} times for {for_what}."),
@@ -114,6 +120,8 @@ mod tests {
         let bad = [("C_Login", 10), ("C_FindObjectsInit", 10), ("C_OpenSession", 10), ("C_Sign", 10)];
         assert_eq!(codes(&bad), ["login-per-operation", "search-per-operation", "session-per-operation"]);
         assert_eq!(codes(&[("C_Sign", 100)]), ["one-thread"]);
+        assert_eq!(codes(&[("C_FindObjects", 10), ("C_Sign", 10)]), ["search-per-operation"]);
+        assert_eq!(codes(&[("C_FindObjectsInit", 1), ("C_FindObjects", 10), ("C_Sign", 10)]), [""; 0]);
     }
 
     #[test]

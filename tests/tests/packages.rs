@@ -21,7 +21,8 @@ impl System {
         let system = Self::empty();
         system.unpack(&target().join("debian.tar"), system.0.path());
         fs::copy(package, system.0.path().join("tmp").join(name(package))).expect("a copy of the package");
-        for script in ["try.sh", "upgrade.sh", "port.sh", "restore.sh", "openssl.sh", "beside.sh"] {
+        for script in ["try.sh", "upgrade.sh", "port.sh", "restore.sh", "openssl.sh", "java.sh", "beside.sh"]
+        {
             fs::copy(folder().join(script), system.0.path().join("tmp").join(script)).expect("a script");
         }
         system
@@ -85,6 +86,12 @@ pub(crate) fn package(end: &str) -> PathBuf {
     found.unwrap_or_else(|| panic!("{} has no package *{end}", dist.display()))
 }
 
+/// Returns the package `strongroom-NAME-VERSION.jar`.
+#[track_caller]
+pub(crate) fn jar(name: &str) -> PathBuf {
+    package(&format!("strongroom-{name}-{}.jar", env!("CARGO_PKG_VERSION")))
+}
+
 #[test]
 fn the_debian_package_installs_works_and_goes() {
     let package = package(".deb");
@@ -92,12 +99,14 @@ fn the_debian_package_installs_works_and_goes() {
     let said = system.run(&format!(
         "dpkg --install /tmp/{0} && /tmp/try.sh
          /tmp/openssl.sh
+         /tmp/java.sh {1}
          /tmp/port.sh && strongroom up > /dev/null && p11-kit list-modules && strongroom down
          ls -l /usr/share/man/man1/strongroom-up.1.gz /usr/share/bash-completion/completions/strongroom
          dpkg --purge strongroom && test ! -e /usr/bin/strongroom && test -e /var/lib/strongroom/root.key
          test -z \"$(find /opt /usr/lib -name '*cloudhsm*')\"
          /tmp/beside.sh /tmp/{0}",
-        name(&package)
+        name(&package),
+        fs::metadata(jar("jce")).expect("a jar").len()
     ));
     let said = said.output();
     assert!(said.contains("Verified OK") && said.contains("token: default"), "{said}");
@@ -157,11 +166,26 @@ fn the_archive_works_wherever_it_lies() {
         "mkdir '/srv/some folder' && cd '/srv/some folder' && tar xzf /tmp/{}
          mv strongroom-* here && PATH=$PWD/here/bin:$PATH /tmp/try.sh
          here/lib/strongroom/cloudhsm-links add
+         cmp here/lib/strongroom/strongroom-jce.jar /opt/cloudhsm/java/cloudhsm-jce-5.18.1.jar
          here/bin/strongroom run --nodes 1 -- sh -c 'CLOUDHSM_PIN=$PKCS11_PIN openssl engine -t cloudhsm'",
         name(&package)
     ));
     assert!(said.stdout().contains("Verified OK"), "{}", said.report());
     assert!(said.stdout().contains("[ available ]"), "{}", said.report());
+}
+
+#[test]
+fn the_library_in_the_jar_is_stripped_exports_only_to_java_and_needs_only_system_libraries() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let script = "jar --extract --file \"$0\" && library=$(find . -name '*.so')
+        nm --dynamic --defined-only --format=just-symbols $library
+        readelf --dynamic --sections $library | grep -o -e '\\[lib.*\\]' -e '\\.symtab'";
+    let mut list = Command::new("sh");
+    list.args(["-ec", script]).arg(jar("jce")).current_dir(folder.path());
+    let said = run_with(&mut list, b"", LIMIT).expect_success().stdout();
+    let expected = ["Java_", "JNI_", "[libc.so.", "[libgcc_s.so."];
+    assert!(said.contains("Java_") && said.contains("[libc.so."), "{said}");
+    assert!(said.lines().all(|line| expected.iter().any(|start| line.starts_with(start))), "{said}");
 }
 
 #[test]

@@ -1,10 +1,11 @@
 #!/bin/sh
-# Usage: check.sh JAR WORKDIR. Tests the JAR that build.sh made, with a copy of the sample in WORKDIR and with the tests
-# in this folder. Prints something only if a test fails. STRONGROOM_BIN_DIR or PATH leads to `strongroom`. Needs
-# Debian's packages junit5 and openjdk-17-jdk-headless.
+# Usage: check.sh JAR PROVIDER WORKDIR. Tests the JAR that build.sh made, with a copy of the sample in WORKDIR and with
+# the tests in this folder. PROVIDER is the jar of kits/jce. Prints something only if a test fails. STRONGROOM_BIN_DIR
+# or PATH leads to `strongroom`. Needs Debian's packages junit5 and openjdk-17-jdk-headless.
 set -eu
-mkdir -p "$2"
-work=$(cd "$2" && pwd)
+mkdir -p "$3"
+work=$(cd "$3" && pwd)
+provider=$(realpath "$2")
 path=$(realpath "$1"):/usr/share/java/junit-platform-console-standalone.jar
 here=$(cd "$(dirname "$0")" && pwd)
 
@@ -38,8 +39,15 @@ check() {
         -- java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp "$path" org.junit.platform.console.ConsoleLauncher \
         --select-class example.DocumentSignerTest --details none --disable-banner
     grep -r '{"test":"example.DocumentSignerTest#aSignatureBelongsToItsDocument"}' "$work/explored/baseline"
+    # The sample has shown that SunPKCS11 doesn't need this jar.
+    path=$path:$provider
     compile "$work/tests" "$here"/tests/strongroom/junit/*.java
+    # The extension and --jce must override a developer's own login.
+    export HSM_USER=somebody HSM_PASSWORD=of-another-cluster
     run_tests "$work/tests"
+    "${STRONGROOM_BIN_DIR:+$STRONGROOM_BIN_DIR/}strongroom" explore --jce --out "$work/explored-jce" \
+        --calls C_Sign --failures error \
+        -- java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp "$path" strongroom.junit.Application
 }
 
 # `set -e` doesn't work in a condition.

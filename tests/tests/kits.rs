@@ -9,7 +9,7 @@ use serde_json::Value;
 use strongroom_testkit::{Finished, bin_dir, node_modules, run_with};
 use tempfile::TempDir;
 
-use crate::packages::{package, target};
+use crate::packages::{jar, package, target};
 
 const LIMIT: Duration = Duration::from_secs(300);
 
@@ -72,7 +72,7 @@ fn python_with_pytest() {
 fn java_with_junit() {
     let work = temporary();
     let mut check = Command::new(kits().join("java/check.sh"));
-    run_in(work.path(), check.arg(package(".jar")).arg(work.path()));
+    run_in(work.path(), check.arg(jar("junit")).arg(jar("jce")).arg(work.path()));
 }
 
 #[test]

@@ -1,6 +1,8 @@
 package strongroom.junit;
 
 import java.lang.reflect.AnnotatedElement;
+import java.lang.reflect.Method;
+import java.lang.reflect.Parameter;
 import java.util.List;
 import java.util.Optional;
 import org.junit.jupiter.api.extension.ExtensionContext;
@@ -29,7 +31,30 @@ final class AnnotatedClusters extends ClusterExtension {
         if (Exploration.annotation(context).isPresent()) {
             return explored(context);
         }
-        // `supportsParameter` has found it.
+        return nearest(context);
+    }
+
+    /** That of the method or class comes before those of the test's parameters. */
+    @Override
+    Optional<Cluster> ofApplication(ExtensionContext context) {
+        if (isCloudHsm(nearestAnnotation(context))) {
+            return Optional.of(Exploration.annotation(context).isPresent() ? explored(context) : nearest(context));
+        }
+        for (Parameter parameter : context.getTestMethod().map(Method::getParameters).orElse(new Parameter[0])) {
+            Optional<Strongroom> own = annotation(parameter);
+            if (isCloudHsm(own)) {
+                return Optional.of(cluster(parameter, own.get(), context, context));
+            }
+        }
+        return Optional.empty();
+    }
+
+    private static boolean isCloudHsm(Optional<Strongroom> annotation) {
+        return annotation.filter(found -> ClusterBuilder.of(found).isCloudHsm()).isPresent();
+    }
+
+    /** Returns the cluster of the nearest method or class with the annotation. The caller has found one. */
+    private Cluster nearest(ExtensionContext context) {
         ExtensionContext owner = annotated(context).orElseThrow();
         AnnotatedElement element = owner.getElement().orElseThrow();
         return cluster(element, annotation(element).orElseThrow(), owner, context);
@@ -37,11 +62,7 @@ final class AnnotatedClusters extends ClusterExtension {
 
     /** Returns the cluster of one run of an exploring test. No other run or test has it. */
     Cluster explored(ExtensionContext run) {
-        ClusterBuilder settings = annotated(run)
-                .flatMap(ExtensionContext::getElement)
-                .flatMap(AnnotatedClusters::annotation)
-                .map(ClusterBuilder::of)
-                .orElseGet(ClusterBuilder::new);
+        ClusterBuilder settings = nearestAnnotation(run).map(ClusterBuilder::of).orElseGet(ClusterBuilder::new);
         return cluster(List.of(Explore.class, run.getUniqueId()), settings, run, run);
     }
 
@@ -62,6 +83,10 @@ final class AnnotatedClusters extends ClusterExtension {
             at = at.getParent().get();
         }
         return Optional.of(at);
+    }
+
+    private static Optional<Strongroom> nearestAnnotation(ExtensionContext context) {
+        return annotated(context).flatMap(ExtensionContext::getElement).flatMap(AnnotatedClusters::annotation);
     }
 
     private static Optional<Strongroom> annotation(AnnotatedElement element) {

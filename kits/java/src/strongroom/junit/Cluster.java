@@ -28,10 +28,14 @@ public final class Cluster implements AutoCloseable {
     private final Process process;
     private final Map<?, ?> started;
     private final List<String> providerOptions;
+    /** Null if the provider is SunPKCS11. */
+    private final CloudHsm cloudHsm;
     private Token token;
+    private Runnable deselect;
     private volatile Runnable beforePlanChanges = () -> {};
 
-    Cluster(List<String> options, List<String> providerOptions) {
+    Cluster(List<String> options, List<String> providerOptions, boolean isCloudHsm, boolean implicitLogin) {
+        Class<?> providerType = isCloudHsm ? CloudHsm.find() : null;
         this.providerOptions = providerOptions;
         List<String> arguments = new ArrayList<>(List.of("run"));
         arguments.addAll(options);
@@ -49,6 +53,7 @@ public final class Cluster implements AutoCloseable {
             throw Command.failure(command, printed, Command.await(errors, process, command));
         }
         started = (Map<?, ?>) data;
+        cloudHsm = isCloudHsm ? new CloudHsm(this, providerType, implicitLogin) : null;
     }
 
     /** Returns a builder for a cluster with other than the default settings. */
@@ -63,14 +68,20 @@ public final class Cluster implements AutoCloseable {
         return builder().start();
     }
 
-    /** Returns a new key store with the keys of the first crypto user. It lists the keys that there are now. */
+    /**
+     * Returns a new key store with the keys of the first crypto user. It lists the keys that there are now. That of
+     * the provider {@code cloudhsm} is a {@code KeyStoreWithAttributes}.
+     */
     public KeyStore keyStore() {
-        return token().keyStore();
+        return cloudHsm == null ? token().keyStore() : cloudHsm.keyStore();
     }
 
-    /** Returns the cluster's own provider, a SunPKCS11. It's logged in as the first crypto user. */
+    /**
+     * Returns the cluster's own provider, a SunPKCS11 or a {@code CloudHsmProvider}. It's logged in as the first crypto
+     * user, unless {@link ClusterBuilder#implicitLogin} is false.
+     */
     public Provider provider() {
-        return token().provider();
+        return cloudHsm == null ? token().provider() : cloudHsm.provider();
     }
 
     /** Returns the path of the provider's configuration, for applications that configure SunPKCS11 themselves. */
@@ -84,7 +95,11 @@ public final class Cluster implements AutoCloseable {
      * @param algorithm {@code RSA} for 2048 bits, or {@code EC} for the curve P-256
      */
     public void createKey(String alias, String algorithm) {
-        token().createKey(alias, algorithm);
+        if (cloudHsm == null) {
+            token().createKey(alias, algorithm);
+        } else {
+            cloudHsm.createKey(alias, algorithm);
+        }
     }
 
     /** Returns the path of the module, {@code libstrongroom_pkcs11.so}. */
@@ -301,6 +316,10 @@ public final class Cluster implements AutoCloseable {
             if (token != null) {
                 token.close();
             }
+            if (deselect != null) {
+                deselect.run();
+                deselect = null;
+            }
         }
         closeInput();
         try {
@@ -328,6 +347,21 @@ public final class Cluster implements AutoCloseable {
             token = new Token(this, providerOptions);
         }
         return token;
+    }
+
+    /** Returns what leads applications to this cluster, which must have the provider {@code cloudhsm}. */
+    Selection selection() {
+        return cloudHsm.selection();
+    }
+
+    /** Leads applications to this cluster until it's closed. Closes it if that fails. */
+    synchronized void select() {
+        try {
+            deselect = selection().choose();
+        } catch (StrongroomException error) {
+            close();
+            throw error;
+        }
     }
 
     /** Sets what ends the recording or the fault of an exploring test, before the test changes the plan. */

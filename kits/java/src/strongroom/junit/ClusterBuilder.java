@@ -8,6 +8,8 @@ import java.util.Objects;
 public final class ClusterBuilder {
     private final List<String> options = new ArrayList<>();
     private final List<String> providerOptions = new ArrayList<>();
+    private boolean isCloudHsm;
+    private boolean implicitLogin = true;
 
     ClusterBuilder() {}
 
@@ -15,7 +17,9 @@ public final class ClusterBuilder {
         ClusterBuilder builder = new ClusterBuilder()
                 .nodes(settings.nodes())
                 .profile(settings.profile())
-                .name(settings.name());
+                .name(settings.name())
+                .provider(settings.provider())
+                .implicitLogin(settings.implicitLogin());
         for (String user : settings.cryptoUsers()) {
             builder.option("--crypto-user=" + user);
         }
@@ -59,6 +63,24 @@ public final class ClusterBuilder {
         return this;
     }
 
+    /**
+     * Sets the provider: {@code sunpkcs11}, which is the default, or {@code cloudhsm}. See
+     * {@link Strongroom#provider()}.
+     */
+    public ClusterBuilder provider(String provider) {
+        isCloudHsm = provider.equalsIgnoreCase("cloudhsm");
+        if (!isCloudHsm && !provider.equalsIgnoreCase("sunpkcs11")) {
+            throw new StrongroomException("there is no provider \"" + provider + "\"; use sunpkcs11 or cloudhsm");
+        }
+        return this;
+    }
+
+    /** Sets whether the provider {@code cloudhsm} logs in by itself, which is the default. */
+    public ClusterBuilder implicitLogin(boolean implicitLogin) {
+        this.implicitLogin = implicitLogin;
+        return this;
+    }
+
     /** Adds a line to the configuration of SunPKCS11, such as {@code attributes = compatibility}. */
     public ClusterBuilder providerOption(String line) {
         providerOptions.add(Objects.requireNonNull(line));
@@ -66,16 +88,33 @@ public final class ClusterBuilder {
     }
 
     /**
-     * Starts the cluster. {@link Cluster#close()} removes it; if the JVM ends first, it goes, too.
+     * Starts the cluster. {@link Cluster#close()} removes it; if the JVM ends first, it goes, too. With the provider
+     * {@code cloudhsm}, applications reach the newest cluster that is still open.
      *
      * @throws StrongroomException if that fails; the message says why
      */
     public Cluster start() {
-        return new Cluster(List.copyOf(options), List.copyOf(providerOptions));
+        Cluster cluster = startUnselected();
+        if (isCloudHsm) {
+            cluster.select();
+        }
+        return cluster;
+    }
+
+    /** Starts the cluster without leading applications to it. */
+    Cluster startUnselected() {
+        if (!isCloudHsm && !implicitLogin) {
+            throw new StrongroomException("only the provider cloudhsm has an implicit login to turn off; set provider");
+        }
+        return new Cluster(List.copyOf(options), List.copyOf(providerOptions), isCloudHsm, implicitLogin);
+    }
+
+    boolean isCloudHsm() {
+        return isCloudHsm;
     }
 
     /** Returns what clusters with the same settings have in common. */
     Object settings() {
-        return List.of(List.copyOf(options), List.copyOf(providerOptions));
+        return List.of(List.copyOf(options), List.copyOf(providerOptions), isCloudHsm, implicitLogin);
     }
 }

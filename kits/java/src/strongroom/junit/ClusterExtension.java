@@ -1,23 +1,30 @@
 package strongroom.junit;
 
+import java.lang.reflect.Constructor;
+import java.lang.reflect.Method;
 import java.security.KeyStore;
 import java.security.Provider;
 import java.util.LinkedHashSet;
 import java.util.List;
+import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import org.junit.jupiter.api.extension.AfterAllCallback;
 import org.junit.jupiter.api.extension.AfterEachCallback;
+import org.junit.jupiter.api.extension.BeforeAllCallback;
 import org.junit.jupiter.api.extension.BeforeEachCallback;
 import org.junit.jupiter.api.extension.ExtensionContext;
 import org.junit.jupiter.api.extension.ExtensionContext.Namespace;
 import org.junit.jupiter.api.extension.ExtensionContext.Store;
+import org.junit.jupiter.api.extension.InvocationInterceptor;
 import org.junit.jupiter.api.extension.ParameterContext;
 import org.junit.jupiter.api.extension.ParameterResolver;
+import org.junit.jupiter.api.extension.ReflectiveInvocationContext;
 import org.opentest4j.TestAbortedException;
 
 /** Passes clusters to tests, and prints their logs if a test fails. Subclasses decide which cluster a test gets. */
-abstract class ClusterExtension implements ParameterResolver, BeforeEachCallback, AfterEachCallback, AfterAllCallback {
+abstract class ClusterExtension implements ParameterResolver, InvocationInterceptor,
+        BeforeAllCallback, BeforeEachCallback, AfterEachCallback, AfterAllCallback {
     /** How many lines of a log a failed test prints. */
     private static final int LOG_LINES = 30;
 
@@ -25,6 +32,9 @@ abstract class ClusterExtension implements ParameterResolver, BeforeEachCallback
 
     /** Returns the cluster for a parameter. */
     abstract Cluster cluster(ParameterContext parameter, ExtensionContext context);
+
+    /** Returns the cluster that the application's provider {@code CloudHSM} must reach, if the test asks for that. */
+    abstract Optional<Cluster> ofApplication(ExtensionContext context);
 
     @Override
     public boolean supportsParameter(ParameterContext parameter, ExtensionContext context) {
@@ -42,9 +52,50 @@ abstract class ClusterExtension implements ParameterResolver, BeforeEachCallback
         return type == Provider.class ? cluster.provider() : cluster;
     }
 
+    /** Other extensions can start the application between the turns, such as those that inject dependencies. */
+    @Override
+    public void beforeAll(ExtensionContext context) {
+        ofApplication(context).ifPresent(cluster -> {
+            // The provider is created in a turn, because that changes properties for a moment.
+            new Turn(cluster).close();
+            atEnd(context, cluster.selection().chooseAsFallback());
+        });
+    }
+
     @Override
     public void beforeEach(ExtensionContext context) {
         Exploration.announce(context);
+        ofApplication(context).ifPresent(cluster -> atEnd(context, new Turn(cluster)::close));
+    }
+
+    @Override
+    public <T> T interceptTestClassConstructor(
+            Invocation<T> call, ReflectiveInvocationContext<Constructor<T>> constructor, ExtensionContext context)
+            throws Throwable {
+        return inTurn(call, context);
+    }
+
+    @Override
+    public void interceptBeforeAllMethod(
+            Invocation<Void> call, ReflectiveInvocationContext<Method> method, ExtensionContext context)
+            throws Throwable {
+        inTurn(call, context);
+    }
+
+    @Override
+    public void interceptAfterAllMethod(
+            Invocation<Void> call, ReflectiveInvocationContext<Method> method, ExtensionContext context)
+            throws Throwable {
+        inTurn(call, context);
+    }
+
+    private <T> T inTurn(Invocation<T> call, ExtensionContext context) throws Throwable {
+        Optional<Turn> turn = ofApplication(context).map(Turn::new);
+        try {
+            return call.proceed();
+        } finally {
+            turn.ifPresent(Turn::close);
+        }
     }
 
     @Override
@@ -65,9 +116,15 @@ abstract class ClusterExtension implements ParameterResolver, BeforeEachCallback
      */
     final Cluster cluster(Object key, ClusterBuilder settings, ExtensionContext owner, ExtensionContext user) {
         // JUnit starts it only once, whatever the number of threads, and closes it with the context.
-        Held held = owner.getStore(CLUSTERS).getOrComputeIfAbsent(key, any -> new Held(settings.start()), Held.class);
+        Held held = owner.getStore(CLUSTERS)
+                .getOrComputeIfAbsent(key, any -> new Held(settings.startUnselected()), Held.class);
         used(user).add(held.cluster);
         return held.cluster;
+    }
+
+    /** Runs an action when the context ends, after the callbacks of all extensions. */
+    private static void atEnd(ExtensionContext context, Runnable action) {
+        context.getStore(CLUSTERS).put(new Object(), (Ending) action::run);
     }
 
     @SuppressWarnings("unchecked")
@@ -99,7 +156,13 @@ abstract class ClusterExtension implements ParameterResolver, BeforeEachCallback
         System.err.print(report);
     }
 
-    private static final class Held implements Store.CloseableResource, AutoCloseable {
+    /** What JUnit closes, in old and new versions. */
+    private interface Ending extends Store.CloseableResource, AutoCloseable {
+        @Override
+        void close();
+    }
+
+    private static final class Held implements Ending {
         private final Cluster cluster;
 
         Held(Cluster cluster) {

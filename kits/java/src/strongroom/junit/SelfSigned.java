@@ -6,6 +6,7 @@ import java.math.BigInteger;
 import java.nio.charset.StandardCharsets;
 import java.security.GeneralSecurityException;
 import java.security.KeyPair;
+import java.security.KeyPairGenerator;
 import java.security.Signature;
 import java.security.cert.Certificate;
 import java.security.cert.CertificateFactory;
@@ -39,6 +40,13 @@ final class SelfSigned {
     private static final byte[] SHA256_WITH_ECDSA = {0x2a, (byte) 0x86, 0x48, (byte) 0xce, 0x3d, 0x04, 0x03, 0x02};
 
     private SelfSigned() {}
+
+    /** Generates an RSA key with 2048 bits, or an EC key on P-256. */
+    static KeyPair generate(String algorithm) throws GeneralSecurityException {
+        KeyPairGenerator generator = KeyPairGenerator.getInstance(algorithm);
+        generator.initialize(algorithm.equals("RSA") ? 2048 : 256);
+        return generator.generateKeyPair();
+    }
 
     /** Certifies an RSA or EC key for a year. */
     static Certificate certify(KeyPair pair, String name) throws GeneralSecurityException {

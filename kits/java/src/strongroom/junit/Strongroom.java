@@ -39,6 +39,20 @@ public @interface Strongroom {
     /** Returns more options of {@code strongroom run}, such as {@code --quirk=certificate-storage=on}. */
     String[] options() default {};
 
+    /**
+     * Returns the provider: {@code sunpkcs11}, or {@code cloudhsm} for applications that are written for AWS's
+     * {@code CloudHsmProvider}. That one needs {@code strongroom-jce-VERSION.jar} in the class path. During a test, the
+     * application's own {@code CloudHsmProvider} and the name {@code CloudHSM} lead to the cluster, so such tests run
+     * one at a time.
+     */
+    String provider() default "sunpkcs11";
+
+    /**
+     * Returns whether the provider {@code cloudhsm} logs in by itself, as the first crypto user. If not, the
+     * application adds the provider to Java's list, and calls {@code login}.
+     */
+    boolean implicitLogin() default true;
+
     /** Returns more lines for the configuration of SunPKCS11, such as {@code attributes = compatibility}. */
     String[] providerOptions() default {};
 

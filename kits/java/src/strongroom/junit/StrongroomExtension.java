@@ -1,6 +1,6 @@
 package strongroom.junit;
 
-import org.junit.jupiter.api.extension.BeforeAllCallback;
+import java.util.Optional;
 import org.junit.jupiter.api.extension.ExtensionContext;
 import org.junit.jupiter.api.extension.ParameterContext;
 
@@ -8,7 +8,7 @@ import org.junit.jupiter.api.extension.ParameterContext;
  * An extension for a field with {@code @RegisterExtension}, for settings that an annotation can't have, and for code
  * that JUnit passes no parameters. In a static field it has one cluster for the class, otherwise one for each test.
  */
-public final class StrongroomExtension extends ClusterExtension implements BeforeAllCallback {
+public final class StrongroomExtension extends ClusterExtension {
     private final ClusterBuilder settings;
     private volatile Cluster cluster;
 
@@ -35,6 +35,7 @@ public final class StrongroomExtension extends ClusterExtension implements Befor
     @Override
     public void beforeAll(ExtensionContext context) {
         cluster = cluster(null, context);
+        super.beforeAll(context);
     }
 
     @Override
@@ -46,5 +47,10 @@ public final class StrongroomExtension extends ClusterExtension implements Befor
     @Override
     Cluster cluster(ParameterContext parameter, ExtensionContext context) {
         return cluster(this, settings, context, context);
+    }
+
+    @Override
+    Optional<Cluster> ofApplication(ExtensionContext context) {
+        return settings.isCloudHsm() ? Optional.of(cluster(null, context)) : Optional.empty();
     }
 }

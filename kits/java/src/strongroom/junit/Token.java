@@ -8,7 +8,6 @@ import java.security.AuthProvider;
 import java.security.GeneralSecurityException;
 import java.security.InvalidParameterException;
 import java.security.KeyPair;
-import java.security.KeyPairGenerator;
 import java.security.KeyStore;
 import java.security.Provider;
 import java.security.Security;
@@ -19,7 +18,7 @@ import javax.security.auth.callback.Callback;
 import javax.security.auth.callback.PasswordCallback;
 import javax.security.auth.login.LoginException;
 
-/** A cluster's token in this JVM. */
+/** A cluster's token in this JVM, through SunPKCS11. */
 final class Token {
     private static final AtomicInteger LAST = new AtomicInteger();
     /** Under the profiles cloudhsm and strict, keys can do only what their template says. */
@@ -104,9 +103,7 @@ final class Token {
      */
     void createKey(String alias, String algorithm) {
         try {
-            KeyPairGenerator generator = KeyPairGenerator.getInstance(algorithm);
-            generator.initialize(algorithm.equals("RSA") ? 2048 : 256);
-            KeyPair pair = generator.generateKeyPair();
+            KeyPair pair = SelfSigned.generate(algorithm);
             Certificate certificate = SelfSigned.certify(pair, alias);
             keyStore().setKeyEntry(alias, pair.getPrivate(), null, new Certificate[] {certificate});
         } catch (GeneralSecurityException error) {
@@ -134,6 +131,11 @@ final class Token {
     }
 
     private void answer(Callback[] questions) {
+        answer(questions, cluster);
+    }
+
+    /** Answers with the PIN of the first crypto user. */
+    static void answer(Callback[] questions, Cluster cluster) {
         for (Callback question : questions) {
             if (question instanceof PasswordCallback) {
                 ((PasswordCallback) question).setPassword(cluster.pin().toCharArray());
@@ -142,7 +144,7 @@ final class Token {
     }
 
     /** Returns the innermost message, such as {@code CKR_DEVICE_ERROR}. */
-    private static String reason(Throwable error) {
+    static String reason(Throwable error) {
         Throwable cause = error;
         while (cause.getCause() != null) {
             cause = cause.getCause();

@@ -4,7 +4,7 @@ use strongroom_model::{Handle, MechanismType, NodeId, Profile, Result, ReturnCod
 use strongroom_wire::{AnnouncedCall, CallRecord, Question, Request, Response};
 
 use crate::announce::Scope;
-use crate::call_start::CallStart;
+use crate::call_start::{CallStart, thread_id};
 use crate::choice::Route;
 use crate::client::Client;
 use crate::process_log::{self, Level};
@@ -30,24 +30,31 @@ impl<'a> Call<'a> {
 }
 
 impl Client {
-    /// Sends the one request of a call.
+    /// Sends the one request of a call. It chooses the session in `options`.
     ///
     /// # Errors
     ///
     /// The fault plan's, and those of [`Self::send`].
     pub fn call(&self, call: Call<'_>, request: &Request, options: SendOptions<'_>) -> Result<Response> {
-        let send =
-            || self.send(request, options).map(|NodeResponse { node, response }| (Some(node), response));
+        let send = |session| {
+            let NodeResponse { node, response } = self.send(request, SendOptions { session, ..options })?;
+            Ok((Some(node), response))
+        };
         let is_cloudhsm = || self.cluster().is_some_and(|cluster| cluster.profile == Profile::CloudHsm);
         self.run(call, send, |node| if is_cloudhsm() { None } else { self.rehearse(request, node, options) })
     }
 
-    /// Runs a call unless the fault plan makes it fail, and records it. `run` also returns the node that answered.
+    /// Runs a call unless the fault plan makes it fail, and records it. `run` gets the session for its requests, and also returns
+    /// the node that answered.
     ///
     /// # Errors
     ///
     /// The fault plan's, and that of `run`.
-    pub fn watched<T>(&self, call: Call<'_>, run: impl FnOnce() -> Result<(Option<NodeId>, T)>) -> Result<T> {
+    pub fn watched<T>(
+        &self,
+        call: Call<'_>,
+        run: impl FnOnce(u64) -> Result<(Option<NodeId>, T)>,
+    ) -> Result<T> {
         self.run(call, run, |_| None)
     }
 
@@ -55,20 +62,23 @@ impl Client {
     fn run<T>(
         &self,
         call: Call<'_>,
-        run: impl FnOnce() -> Result<(Option<NodeId>, T)>,
+        run: impl FnOnce(u64) -> Result<(Option<NodeId>, T)>,
         rehearse: impl FnOnce(NodeId) -> Option<ReturnCode>,
     ) -> Result<T> {
         let Call { function, mechanism, key } = call;
         self.look_for_daemon();
-        let is_recorded = self.wants_records() || trace_file::is_on();
-        let announced = (is_recorded || self.has_plan()).then(|| {
+        let (has_plan, is_recorded) = (self.has_plan(), self.wants_records() || trace_file::is_on());
+        // The daemon keeps a fault for the next request of the session, and another thread mustn't take it.
+        let session = if has_plan { thread_id().into() } else { 0 };
+        let announced = (is_recorded || has_plan).then(|| {
             let call =
                 AnnouncedCall { function: function.to_owned(), mechanism, key, question: Question::Verdict };
-            let options = SendOptions { route: Route::of_all(key.as_slice()), ..SendOptions::default() };
+            let options =
+                SendOptions { route: Route::of_all(key.as_slice()), session, ..SendOptions::default() };
             (CallStart::now(), self.announce(&call, Scope::Cluster, options))
         });
         let fault = announced.as_ref().and_then(|(_, announced)| announced.failure.clone());
-        let result = fault.map_or_else(run, Err);
+        let result = fault.map_or_else(|| run(session), Err);
         let code = result.as_ref().map_or_else(|error| error.code, |_| ReturnCode::OK);
         process_log::write(Level::Trace, format_args!("{function} -> {code}"));
         if let Some((start, announced)) = announced.filter(|_| is_recorded) {

@@ -25,7 +25,7 @@ impl CallStart {
             time: micros(self.since_1970),
             duration: micros(self.instant.elapsed()),
             process: std::process::id(),
-            thread: u32::try_from(rustix::thread::gettid().as_raw_nonzero().get()).unwrap_or(0),
+            thread: thread_id(),
             function: function.to_owned(),
             arguments: Vec::new(),
             result,
@@ -36,6 +36,11 @@ impl CallStart {
             facts: CallFacts::default(),
         }
     }
+}
+
+/// Returns the kernel's number of this thread.
+pub(crate) fn thread_id() -> u32 {
+    u32::try_from(rustix::thread::gettid().as_raw_nonzero().get()).unwrap_or(0)
 }
 
 /// Returns the name of the program. It's read for each call, since forked children often take other names.

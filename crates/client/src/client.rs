@@ -188,6 +188,12 @@ impl Client {
         }
     }
 
+    /// Closes all sessions that have created something.
+    pub fn close_sessions(&self) {
+        let sessions: Vec<u64> = self.state.read().sessions.keys().copied().collect();
+        sessions.into_iter().for_each(|session| self.close_session(session));
+    }
+
     /// Waits until no other thread changes the client's state, and keeps them from doing so. The thread that forks
     /// calls this before the fork. It takes microseconds, and never more than a fraction of a second.
     pub fn before_fork(&self) {

@@ -8,9 +8,6 @@ use strongroom_client::{Call, Client, ClusterConfig, Route, Search, SendOptions,
 use strongroom_model::{Attributes, Blob, Error, Handle, Library, ObjectInfo, Result, ReturnCode, Role};
 use strongroom_wire::{ClusterInfo, Extras, Login, Request, Response};
 
-/// The one session of a connection. Its keys end with the logout or the connection.
-const SESSION: u64 = 1;
-
 /// A connection to one cluster. Any number of threads may use it.
 pub(crate) struct Connection {
     client: Client,
@@ -65,9 +62,9 @@ impl Connection {
     pub(crate) fn log_out(&self) -> Result<()> {
         let mut credentials = self.credentials();
         credentials.as_ref().map_err(Error::clone)?;
-        self.client.watched(Call::of("C_Logout"), || {
+        self.client.watched(Call::of("C_Logout"), |_| {
             *credentials = Err(ReturnCode::USER_NOT_LOGGED_IN.into());
-            self.client.close_session(SESSION);
+            self.client.close_sessions();
             // It fails only if the login has ended by itself.
             let _ = self.client.logout();
             Ok((None, ()))
@@ -83,12 +80,8 @@ impl Connection {
         request: &Request,
     ) -> Result<Response> {
         let extras = Extras { library, ..Extras::default() };
-        let options = SendOptions {
-            route: Route::of_all(keys),
-            session: SESSION,
-            extras: Some(&extras),
-            ..SendOptions::default()
-        };
+        let options =
+            SendOptions { route: Route::of_all(keys), extras: Some(&extras), ..SendOptions::default() };
         self.logged_in(request.is_idempotent(), || match call {
             Some(call) => self.client.call(call, request, options),
             None => self.client.send(request, options).map(|answer| answer.response),
@@ -97,12 +90,12 @@ impl Connection {
 
     /// Returns all keys with these attributes.
     pub(crate) fn find(&self, template: &Attributes) -> Result<Vec<ObjectInfo>> {
-        let find = || {
+        let find = |session| {
             let mut search = Search::new(&self.client, template.clone());
             let (mut node, mut keys) = (None, Vec::new());
             while search.has_more() {
                 let objects = search.ask(|request, route, patience| {
-                    let options = SendOptions { route, session: SESSION, patience, ..SendOptions::default() };
+                    let options = SendOptions { route, session, patience, ..SendOptions::default() };
                     let answer = self.client.send(request, options)?;
                     node = Some(answer.node);
                     Ok(answer.response)
@@ -156,7 +149,7 @@ impl Connection {
 
     fn send_login(&self, login: &Login) -> Result<u64> {
         let number = self.logins.fetch_add(1, Ordering::AcqRel) + 1;
-        let log_in = || self.client.login(SESSION, login.clone()).map(|()| (None, number));
+        let log_in = |session| self.client.login(session, login.clone()).map(|()| (None, number));
         self.client.watched(Call::of("C_Login"), log_in)
     }
 

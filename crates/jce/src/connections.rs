@@ -8,7 +8,7 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
 use strongroom_client::{
     CLOUDHSM_JCE_FILE, ClusterConfig, Config, Endpoint, Logging, Tls, TlsFiles, process_log, trace_file,
 };
-use strongroom_model::{Error, Quirk, Result, ReturnCode};
+use strongroom_model::{Error, Mode, Profile, Quirk, Result, ReturnCode};
 use strongroom_wire::Availability;
 
 use crate::connection::Connection;
@@ -38,6 +38,7 @@ pub(crate) fn open(earlier: u64, message: &mut Reader<'_>) -> Result<Writer> {
         .number(number)
         .number(config.clear_key_extraction)
         .number(config.ecdh_without_kdf)
+        .number(settings.profile == Profile::CloudHsm && settings.cloudhsm_options.mode == Mode::Fips)
         .bytes(settings.profile.to_string().as_bytes())
         .bytes(quirks.collect::<Vec<_>>().join(" ").as_bytes()))
 }
@@ -73,7 +74,7 @@ fn config_in_file(message: &mut Reader<'_>) -> Result<ClusterConfig> {
 fn config_by_code(message: &mut Reader<'_>) -> Result<ClusterConfig> {
     let name = message.text()?.ok_or_else(malformed)?;
     let ca = PathBuf::from(message.text()?.ok_or_else(malformed)?);
-    let availability = if message.flag()? { Availability::TwoNodes } else { Availability::OneNode };
+    let availability = if message.flag()? { Availability::ByProfile } else { Availability::OneNode };
     let count: usize = message.number()?;
     let server =
         |_| Ok(Endpoint::Tcp { host: message.text()?.ok_or_else(malformed)?, port: message.number()? });

@@ -175,11 +175,16 @@ pub(crate) fn check_mechanism(
     mechanism: &Mechanism,
     purpose: u64,
 ) -> Result<Allowed> {
-    let allowed =
-        allowed(profile_settings, mechanism.kind).filter(|allowed| allowed.purposes.contains(purpose));
-    let allowed = allowed.ok_or_else(|| {
+    let for_purpose =
+        |settings| allowed(settings, mechanism.kind).filter(|row| row.purposes.contains(purpose));
+    let allowed = for_purpose(profile_settings).ok_or_else(|| {
         let known = mechanism.kind.spec().is_some_and(|spec| spec.purposes.contains(purpose));
-        let why = if known {
+        let mut other_mode = profile_settings;
+        other_mode.cloudhsm_options.mode = Mode::NonFips;
+        let why = if for_purpose(other_mode).is_some() {
+            "the profile cloudhsm doesn't allow it in FIPS mode; create the cluster with `--mode NON_FIPS`"
+                .into()
+        } else if known {
             format!("the profile {} doesn't allow it", profile_settings.profile)
         } else {
             "it has other purposes".into()

@@ -104,9 +104,9 @@ impl Process {
         }
         let login = self.login.fetch_add(1, Ordering::AcqRel) + 1;
         let is_wrong = |error: &Error| error.code == ReturnCode::PIN_INCORRECT;
-        let attempt = || {
+        let attempt = |session| {
             let result = self.gate.attempt(
-                || self.client.login(0, self.pin.login.clone()),
+                || self.client.login(session, self.pin.login.clone()),
                 |result| result.as_ref().is_err_and(is_wrong),
             );
             result.unwrap_or_else(|| Err(ReturnCode::PIN_INCORRECT.into())).map(|()| (None, login))

@@ -45,6 +45,13 @@ public final class Connections {
         return open(null, message -> message.flag(true).with(config));
     }
 
+    /** Closes the connections that were collected. A thread for this would keep the class loader alive. */
+    static void closeUnused() {
+        for (Reference<?> unused; (unused = UNUSED.poll()) != null; ) {
+            new Message("close", OPEN.remove(unused)).exchange();
+        }
+    }
+
     private static synchronized Hsm sharedByFile() throws IOException, LoginException {
         String file = System.getProperty("strongroom.config");
         SHARED.values().removeIf(connection -> connection.get() == null);
@@ -57,10 +64,6 @@ public final class Connections {
     /** Returns {@code earlier} if its configuration, credentials and cluster are the same, or else a new connection. */
     private static Hsm open(Hsm earlier, Consumer<Message> config) throws IOException, LoginException {
         Native.load();
-        // A thread for this would keep the class loader from being collected.
-        for (Reference<?> unused; (unused = UNUSED.poll()) != null; ) {
-            new Message("close", OPEN.remove(unused)).send();
-        }
         Credentials credentials = Credentials.find();
         Answer answer;
         try {

@@ -1,5 +1,6 @@
 package com.amazonaws.cloudhsm.jce.internal;
 
+import com.amazonaws.cloudhsm.jce.provider.attributes.EcParams;
 import java.io.IOException;
 import java.math.BigInteger;
 import java.nio.ByteBuffer;
@@ -46,6 +47,14 @@ final class Curves {
         } catch (NoSuchAlgorithmException | InvalidParameterSpecException | IOException e) {
             throw unknown(e);
         }
+    }
+
+    static boolean isOfCloudHsm(byte[] identifier) {
+        byte[][] curves = {
+            EcParams.EC_CURVE_SECP224, EcParams.EC_CURVE_PRIME256, EcParams.EC_CURVE_PRIME384,
+            EcParams.EC_CURVE_SECP521, EcParams.EC_CURVE_SECP256,
+        };
+        return Arrays.stream(curves).anyMatch(curve -> Arrays.equals(curve, identifier));
     }
 
     /** Returns the uncompressed form of a point (SEC 1, section 2.3.3), if it's on the curve. */

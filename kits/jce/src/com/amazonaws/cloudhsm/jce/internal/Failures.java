@@ -3,6 +3,7 @@ package com.amazonaws.cloudhsm.jce.internal;
 import com.amazonaws.cloudhsm.jce.jni.exception.AuthenticationException;
 import com.amazonaws.cloudhsm.jce.jni.exception.InternalException;
 import com.amazonaws.cloudhsm.jce.jni.exception.ProviderException;
+import java.util.Arrays;
 import java.util.function.Function;
 
 /** Turns failures into AWS's exceptions. They contain the words of AWS's messages that programs compare. */
@@ -11,6 +12,12 @@ final class Failures {
     static final String[] OF_NEW_KEY = {
         "CKR_ATTRIBUTE_READ_ONLY", "CKR_ATTRIBUTE_TYPE_INVALID", "CKR_ATTRIBUTE_VALUE_INVALID", "CKR_KEY_SIZE_RANGE",
         "CKR_TEMPLATE_INCOMPLETE", "CKR_TEMPLATE_INCONSISTENT", "CKR_CURVE_NOT_SUPPORTED", "CKR_DOMAIN_PARAMS_INVALID",
+    };
+
+    /** The return codes for a key that the node doesn't have. */
+    static final String[] OF_LOST_KEY = {
+        "CKR_KEY_HANDLE_INVALID", "CKR_OBJECT_HANDLE_INVALID", "CKR_WRAPPING_KEY_HANDLE_INVALID",
+        "CKR_UNWRAPPING_KEY_HANDLE_INVALID",
     };
 
     private Failures() {}
@@ -28,6 +35,9 @@ final class Failures {
                 return new ProviderException("The underlying Provider connection was lost: " + error);
             default:
                 String message = knownWords(error) + Template.withJavaNames(error);
+                if (Arrays.asList(OF_LOST_KEY).contains(error)) {
+                    message += ": the key was deleted, or it was a session key and has ended with its node or login";
+                }
                 return new InternalException("Unexpected error with the Provider: " + message, code);
         }
     }

@@ -16,6 +16,7 @@ public final class Hsm {
     final long number;
     final boolean extractsKeys;
     final boolean hasPlainEcdh;
+    final boolean isFips;
     /** The place of the credentials with which the connection was opened, or null. */
     final String implicitLogin;
     final String loginAdvice;
@@ -29,6 +30,7 @@ public final class Hsm {
         this.number = number;
         extractsKeys = opened.flag();
         hasPlainEcdh = opened.flag();
+        isFips = opened.flag();
         profile = opened.text();
         quirks = Arrays.asList(opened.text().split(" "));
         implicitLogin = credentials.source;
@@ -118,6 +120,18 @@ public final class Hsm {
 
     /** Imports a key for the time of some work. Fault plans don't see that, since the application didn't ask for it. */
     <T> T borrow(Template template, LongFunction<T> work) {
+        try {
+            return borrowOnce(template, work);
+        } catch (InternalException e) {
+            // The key has ended with its node.
+            if (e.hasReturnCode(Failures.OF_LOST_KEY)) {
+                return borrowOnce(template, work);
+            }
+            throw e;
+        }
+    }
+
+    private <T> T borrowOnce(Template template, LongFunction<T> work) {
         long key = new KeyInfo(new Message("borrow", this).with(template::writeTo).send()).handle;
         try {
             return work.apply(key);

@@ -4,7 +4,6 @@ import com.amazonaws.cloudhsm.jce.provider.attributes.KeyAttribute;
 import com.amazonaws.cloudhsm.jce.provider.attributes.KeyPairAttributesMap;
 import com.amazonaws.cloudhsm.jce.provider.attributes.KeyPairAttributesMapBuilder;
 import com.amazonaws.cloudhsm.jce.provider.attributes.ObjectClassType;
-import java.math.BigInteger;
 import java.security.InvalidAlgorithmParameterException;
 import java.security.InvalidParameterException;
 import java.security.KeyPair;
@@ -103,7 +102,8 @@ final class HsmKeyPairGenerator extends KeyPairGeneratorSpi {
             publicKey.checkModulus(KeyAttribute.MODULUS_BITS, bits);
             Object exponent = ofPair(publicKey, privateKey, KeyAttribute.PUBLIC_EXPONENT, new byte[] {1, 0, 1});
             publicKey.set(KeyAttribute.MODULUS_BITS, bits);
-            publicKey.set(KeyAttribute.PUBLIC_EXPONENT, checked((byte[]) exponent));
+            publicKey.checkExponent((byte[]) exponent);
+            publicKey.set(KeyAttribute.PUBLIC_EXPONENT, Der.unsigned((byte[]) exponent, 0));
         } else if (kind == Kind.ML_DSA) {
             Object size = ofPair(publicKey, privateKey, KeyAttribute.MLDSA_ALGORITHM, null);
             publicKey.set(KeyAttribute.MLDSA_ALGORITHM, size);
@@ -111,7 +111,7 @@ final class HsmKeyPairGenerator extends KeyPairGeneratorSpi {
             Object usual = kind == Kind.ED25519 ? Curves.ED25519 : null;
             byte[] curve = Curves.identifier(ofPair(publicKey, privateKey, KeyAttribute.EC_PARAMS, usual));
             if (kind == Kind.EC) {
-                Curves.spec(curve);
+                publicKey.checkCurve(curve);
             } else if (!Arrays.equals(curve, Curves.ED25519)) {
                 throw NewKey.refusal(KeyAttribute.EC_PARAMS, "doesn't name Ed25519: leave it out");
             }
@@ -121,16 +121,6 @@ final class HsmKeyPairGenerator extends KeyPairGeneratorSpi {
         Template checked = publicKey.finish(wraps);
         privateTemplate = privateKey.finish(wraps);
         publicTemplate = checked;
-    }
-
-    /** Returns an RSA exponent without leading zeros, if the profile has it. */
-    private byte[] checked(byte[] exponent) throws InvalidKeySpecException {
-        BigInteger number = new BigInteger(1, exponent);
-        int least = hsm.has("vendor-sizes") ? 65_537 : 3;
-        if (!number.testBit(0) || number.compareTo(BigInteger.valueOf(least)) < 0) {
-            throw NewKey.refusal(KeyAttribute.PUBLIC_EXPONENT, "must be odd and at least " + least);
-        }
-        return Der.unsigned(exponent, 0);
     }
 
     /** Takes an attribute of the whole pair from either key. Without a {@code usual} value one of them must have it. */

@@ -134,6 +134,10 @@ public final class HsmKeyStore extends KeyStoreSpi {
         if (file.isCertificate(alias) || !present.isEmpty() && !hasAlias) {
             throw new KeyStoreException("the alias " + alias + " is in use: choose another, or destroy its key first");
         }
+        // Before anything changes in the HSM.
+        if (key instanceof PrivateKey) {
+            KeyStoreFile.checkChain(chain);
+        }
         HsmKey own = isOwn ? (HsmKey) key : imported(alias, key);
         if (isOwn && !hasAlias) {
             assign(alias, own, chain);
@@ -194,6 +198,13 @@ public final class HsmKeyStore extends KeyStoreSpi {
             }
         }
         return !KeySearch.withLabel(hsm, alias).isEmpty();
+    }
+
+    @Override
+    public boolean engineEntryInstanceOf(String alias, Class<? extends KeyStore.Entry> type) {
+        return type == KeyStore.SecretKeyEntry.class
+                ? keysOf(alias).stream().anyMatch(key -> key.keyClass == ObjectClassType.SECRET_KEY)
+                : super.engineEntryInstanceOf(alias, type);
     }
 
     @Override

@@ -13,6 +13,8 @@ import java.security.NoSuchAlgorithmException;
 import java.security.UnrecoverableKeyException;
 import java.security.cert.Certificate;
 import java.security.cert.CertificateException;
+import java.security.cert.X509Certificate;
+import java.util.Arrays;
 import java.util.Collections;
 import java.util.Date;
 import java.util.HashMap;
@@ -76,6 +78,22 @@ final class KeyStoreFile {
     void setCertificate(String label, Certificate certificate) throws KeyStoreException {
         file.setCertificateEntry(alias(label), certificate);
         aliases.put(label, alias(label));
+    }
+
+    /** Checks a chain as the JDK's PKCS#12 key store will. */
+    static void checkChain(Certificate[] chain) throws KeyStoreException {
+        boolean isValid = chain != null && chain.length > 0 && Arrays.stream(chain).distinct().count() == chain.length;
+        for (int at = 0; isValid && at < chain.length; at++) {
+            isValid = chain[at] instanceof X509Certificate && (at == 0 || isIssuer(chain[at], chain[at - 1]));
+        }
+        if (!isValid) {
+            throw new KeyStoreException("the chain must have the key's certificate, and then each issuer in turn");
+        }
+    }
+
+    private static boolean isIssuer(Certificate issuer, Certificate of) {
+        Object name = ((X509Certificate) issuer).getSubjectX500Principal();
+        return name.equals(((X509Certificate) of).getIssuerX500Principal());
     }
 
     void setKey(String label, HsmPrivateKey key, Certificate[] chain) throws KeyStoreException {

@@ -55,6 +55,12 @@ public final class Message {
 
     /** Sends and wipes the message. It throws what {@link Failures#of} returns. */
     Answer send() {
+        Connections.closeUnused();
+        return exchange();
+    }
+
+    /** As {@link #send}, but does nothing else. */
+    Answer exchange() {
         Answer answer;
         try {
             answer = new Answer(Native.call(buffer.array(), buffer.length()));

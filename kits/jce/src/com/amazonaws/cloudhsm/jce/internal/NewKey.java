@@ -62,10 +62,7 @@ final class NewKey {
     Template ofValue() throws InvalidKeySpecException {
         boolean isPublic = keyClass == ObjectClassType.PUBLIC_KEY;
         if (kind.isSecret()) {
-            byte[] value = (byte[]) require(KeyAttribute.VALUE);
-            checkSize(KeyAttribute.VALUE, (long) value.length * Byte.SIZE);
-            expect(KeyAttribute.SIZE, value.length * Byte.SIZE);
-            set(KeyAttribute.VALUE, value);
+            importSecret();
         } else if (kind == Kind.RSA) {
             importRsa(isPublic);
         } else if (kind == Kind.EC) {
@@ -137,6 +134,22 @@ final class NewKey {
         }
     }
 
+    void checkExponent(byte[] exponent) throws InvalidKeySpecException {
+        BigInteger number = new BigInteger(1, exponent);
+        int least = hsm.has("vendor-sizes") || hsm.isStrict() ? 65_537 : 3;
+        if (!number.testBit(0) || number.compareTo(BigInteger.valueOf(least)) < 0) {
+            throw refusal(KeyAttribute.PUBLIC_EXPONENT, "must be odd and at least " + least);
+        }
+    }
+
+    /** Checks the identifier of a curve, and returns its parameters. */
+    ECParameterSpec checkCurve(byte[] curve) throws InvalidKeySpecException {
+        if (hsm.has("vendor-sizes") && !Curves.isOfCloudHsm(curve)) {
+            throw refusal(KeyAttribute.EC_PARAMS, "must name P-224, P-256, P-384, P-521 or secp256k1");
+        }
+        return Curves.spec(curve);
+    }
+
     static InvalidKeySpecException refusal(KeyAttribute attribute, String why) {
         return new InvalidKeySpecException("the attribute " + attribute + " " + why);
     }
@@ -150,6 +163,19 @@ final class NewKey {
         return value;
     }
 
+    private void importSecret() throws InvalidKeySpecException {
+        byte[] value = (byte[]) require(KeyAttribute.VALUE);
+        checkSize(KeyAttribute.VALUE, (long) value.length * Byte.SIZE);
+        expect(KeyAttribute.SIZE, value.length * Byte.SIZE);
+        value = value.clone();
+        // Java ignores the parity bits of DES, and nodes check them.
+        for (int at = 0; kind == Kind.DESEDE && at < value.length; at++) {
+            value[at] ^= (byte) (~Integer.bitCount(value[at] & 0xff) & 1);
+        }
+        set(KeyAttribute.VALUE, value);
+        Buffer.wipe(value);
+    }
+
     private void importRsa(boolean isPublic) throws InvalidKeySpecException {
         for (KeyAttribute attribute : Encodings.RSA_NUMBERS.subList(0, isPublic ? 2 : Encodings.RSA_NUMBERS.size())) {
             boolean isOptional = attribute.name().startsWith("PRIME") || attribute == KeyAttribute.CRT_COEFFICIENT;
@@ -161,6 +187,8 @@ final class NewKey {
                 int bits = new BigInteger(1, number).bitLength();
                 checkModulus(attribute, bits);
                 expect(KeyAttribute.MODULUS_BITS, bits);
+            } else if (attribute == KeyAttribute.PUBLIC_EXPONENT) {
+                checkExponent(number);
             }
             // The JDK encodes a key without primes with zeros in their place.
             if (number.length > 0 || !isOptional) {
@@ -172,7 +200,7 @@ final class NewKey {
 
     private void importEc(boolean isPublic) throws InvalidKeySpecException {
         byte[] curve = Curves.identifier(require(KeyAttribute.EC_PARAMS));
-        ECParameterSpec spec = Curves.spec(curve);
+        ECParameterSpec spec = checkCurve(curve);
         set(KeyAttribute.EC_PARAMS, curve);
         if (isPublic) {
             Object point = require(KeyAttribute.EC_POINT);

@@ -9,7 +9,7 @@ import java.util.Arrays;
 import java.util.EnumSet;
 import java.util.List;
 
-/** The list of the provider's services. It has those of AWS's provider, and no others. */
+/** The list of the provider's services, which follows AWS's. */
 public final class Services {
     private final Provider provider;
     private final Hsm hsm;
@@ -41,6 +41,7 @@ public final class Services {
             add("KeyPairGenerator", name, () -> new HsmKeyPairGenerator(hsm, Kind.ofAlgorithm(name)));
             add("KeyFactory", name, () -> new HsmKeyFactory(hsm, Kind.ofAlgorithm(name)));
         }
+        add("KeyFactory", Kind.ED25519.algorithm, () -> new HsmKeyFactory(hsm, Kind.ED25519));
         add("KeyPairGenerator", "ML-DSA", () -> new HsmKeyPairGenerator(hsm, Kind.ML_DSA));
     }
 
@@ -72,7 +73,10 @@ public final class Services {
         add("Signature", "NONEwithRSA", () -> new HsmSignature(hsm, Kind.RSA, Mechanism.RSA_PKCS, null));
         add("Signature", "NONEwithECDSA", () -> new EcdsaSignature(hsm, null));
         add("Signature", "RSASSA-PSS", () -> new PssSignature(hsm, null));
-        add("Signature", "Ed25519", () -> new HsmSignature(hsm, Kind.ED25519, Mechanism.eddsa(false), null));
+        // The JDK's tools take the key's algorithm for the name of the signature.
+        for (String name : Arrays.asList("Ed25519", Kind.ED25519.algorithm)) {
+            add("Signature", name, () -> new HsmSignature(hsm, Kind.ED25519, Mechanism.eddsa(false), null));
+        }
         add("Signature", "Ed25519ph", () -> new HsmSignature(hsm, Kind.ED25519, Mechanism.eddsa(true), Hash.SHA512));
         add("Signature", "ML-DSA", () -> new MlDsaSignature(hsm, Mechanism.ML_DSA, null));
         add("Signature", "ML-DSA-EXTERNAL-MU", () -> new MlDsaSignature(hsm, Mechanism.ML_DSA_EXTERNAL_MU, null));

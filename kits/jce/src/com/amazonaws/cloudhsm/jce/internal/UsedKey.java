@@ -29,6 +29,10 @@ final class UsedKey {
         try {
             Encodings given = Encodings.of(key);
             Keys.checkKind(given.kind, kind);
+            // Java tries the next provider only if init fails.
+            if (kind == Kind.ED25519 && hsm.isFips) {
+                throw new InvalidKeyException("Ed25519 needs a cluster with `--mode NON_FIPS`");
+            }
             own = null;
             software = new NewKey(hsm, given).ofValue();
             size = sizeOf(given);

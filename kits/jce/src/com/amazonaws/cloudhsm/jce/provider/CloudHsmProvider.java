@@ -13,7 +13,7 @@ import javax.security.auth.login.LoginException;
 
 /**
  * The security provider for the keys in a Strongroom cluster. It takes the place of AWS CloudHSM's provider; see
- * {@code docs/java.md}. Any number of threads may use it.
+ * {@code docs/jce.md}. Any number of threads may use it.
  */
 public class CloudHsmProvider extends AuthProvider {
     public static final String PROVIDER_NAME = "CloudHSM";

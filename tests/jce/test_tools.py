@@ -84,6 +84,12 @@ class Tools(Case):
         self.assertIn("destroy", self.keytool("other.store", "-delete -alias secret", ok=False))
         self.assertEqual(self.classes_of("secret"), ["secret-key"])
 
+    def test_keytool_signs_with_an_ed25519_key_if_it_gets_the_algorithm(self):
+        self.keytool("edwards.store", "-genkeypair -alias edwards -keyalg Ed25519 -dname CN=edwards")
+        with self.cluster.expect(sign=1):
+            self.keytool("edwards.store", "-certreq -alias edwards -sigalg Ed25519 -file edwards.csr")
+        self.certify("edwards")
+
     def test_jarsigner_signs_in_the_cluster_and_verifies_without_the_provider(self):
         with zipfile.ZipFile(self.cluster.file(name="code.jar"), "w") as archive:
             archive.writestr("content.txt", "content")

@@ -9,12 +9,17 @@ import re
 import subprocess
 
 import jvm
+from cryptography.hazmat.primitives.asymmetric import rsa
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from jvm import BIN, HERE, JDK17, LIMIT, PIN
 
 ALL = bool(os.environ.get("STRONGROOM_JCE_ALL"))
 LIBRARIES = jvm.debian_jars(
     *("junit-platform-console", "junit-jupiter-engine", "junit-jupiter-params", "bcprov", "bcpkix", "bcutil")
 )
+
+# The default of 10,000 iterations would make each PKCS#12 file slow.
+CHEAP_FILES = [f"-Dkeystore.pkcs12.{part}IterationCount=1" for part in ("keyPbe", "certPbe", "mac")]
 
 
 class Case(jvm.Case):
@@ -29,6 +34,11 @@ class Case(jvm.Case):
         resources = cls.cluster.file(name="resources")
         resources.mkdir()
         cls.path = [cls.cluster.compile(*sources, path=LIBRARIES), resources, *LIBRARIES]
+        # A JVM without its optimising compiler needs seconds for an RSA key.
+        for bits, exponent in ((2048, 65537), (2048, 3), (1024, 65537)):
+            key = rsa.generate_private_key(exponent, bits)
+            encoded = key.private_bytes(Encoding.DER, PrivateFormat.PKCS8, NoEncryption())
+            cls.cluster.file(encoded, f"rsa-{bits}-{exponent}.der")
 
     @classmethod
     def add_cluster(cls, name, *options):
@@ -59,7 +69,7 @@ class Case(jvm.Case):
         arguments += ["--disable-banner", "--details=summary", "--disable-ansi-colors", "--fail-if-no-tests"]
         arguments += ["--include-tag", tag] if tag else []
         env = self.cluster.environment(SEED=os.environ.get("SEED"), **variables)
-        ended = self.java(*options, *arguments, jdk=jdk, env=env, ok=None)
+        ended = self.java(*CHEAP_FILES, *options, *arguments, jdk=jdk, env=env, ok=None)
         said = ended.stdout.decode()
         self.assertEqual((ended.returncode, ended.stderr), (0, ""), said)
         counts = {state: int(number) for number, state in re.findall(r"(\d+) tests (\w+)", said)}

@@ -150,7 +150,7 @@ class ConfigurationTest extends Clusters {
                         .withLogFile(Admin.FOLDER.resolve("provider.log").toString())
                         .withLogInterval("daily")
                         .withLogType("file")
-                        .withLogLevel("debug")
+                        .withLogLevel("trace")
                         .build())
                 .build();
         Hsm hsm = new Hsm(new CloudHsmProvider(config));

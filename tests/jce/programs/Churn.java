@@ -2,11 +2,12 @@ import static com.amazonaws.cloudhsm.jce.provider.attributes.KeyAttribute.SIZE;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static javax.crypto.Cipher.ENCRYPT_MODE;
 
-import com.amazonaws.cloudhsm.jce.provider.KeyStoreWithAttributes;
 import java.io.File;
 import java.nio.file.Files;
 import java.nio.file.Paths;
-import java.security.*;
+import java.security.KeyPair;
+import java.security.PublicKey;
+import java.security.Signature;
 import javax.crypto.SecretKey;
 
 /** Makes and drops ciphers and signatures, and prints what the process and the nodes hold before and after. */
@@ -86,10 +87,7 @@ final class Churn {
     }
 
     private void report() throws Exception {
-        Security.addProvider(hsm.provider);
-        KeyStoreWithAttributes store = KeyStoreWithAttributes.getInstance("CloudHSM");
-        store.load(null, null);
-        int keys = store.getKeys(Hsm.map()).size();
+        int keys = hsm.count();
         long connections = Admin.metric("connections");
         System.gc();
         String status = new String(Files.readAllBytes(Paths.get("/proc/self/status")), UTF_8);

@@ -94,7 +94,7 @@ class AttributeTest extends Base {
         hsm.secret("GenericSecret", bytes(20), LABEL, label);
         hsm.generatePair("EC", Hsm.map(LABEL, label, EC_PARAMS, EcParams.EC_CURVE_PRIME256), Hsm.map(LABEL, label));
         hsm.generatePair("Ed25519", Hsm.map(LABEL, label), Hsm.map(LABEL, label));
-        assertEquals(6, count(LABEL, label, TOKEN, false));
+        assertEquals(6, hsm.count(LABEL, label, TOKEN, false));
         assertEquals(Arrays.asList("0"), Admin.all("\"total_key_count\":(\\d+)", Admin.keys(label)));
     }
 

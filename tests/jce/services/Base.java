@@ -30,9 +30,4 @@ abstract class Base extends Checks {
         store.load(null, null);
         return store;
     }
-
-    /** Returns how many keys have these attributes. */
-    static int count(Object... attributes) throws Exception {
-        return store().getKeys(Hsm.map(attributes)).size();
-    }
 }

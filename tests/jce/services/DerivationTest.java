@@ -5,7 +5,6 @@ import com.amazonaws.cloudhsm.jce.provider.AesCmacKdfFixedInputData;
 import com.amazonaws.cloudhsm.jce.provider.AesCmacKdfParameterSpec;
 import com.amazonaws.cloudhsm.jce.provider.attributes.KeyAttributesMap;
 import com.amazonaws.cloudhsm.jce.provider.attributes.KeyType;
-import com.amazonaws.cloudhsm.jce.provider.attributes.ObjectClassType;
 import com.amazonaws.cloudhsm.jce.provider.spec.EcdhWithX963KdfParamSpec;
 import java.nio.ByteBuffer;
 import java.security.*;
@@ -44,7 +43,7 @@ class DerivationTest extends Base {
                     digest.digest(join(secret, counter(1, 32), shared)),
                     digest.digest(join(secret, counter(2, 32), shared)));
             assertArrayEquals(Arrays.copyOf(stream, bits / 8), valueOf(hsm, key));
-            assertEquals(1, count(LABEL, label, KEY_TYPE, KeyType.AES, TOKEN, false, ENCRYPT, true));
+            assertEquals(1, hsm.count(LABEL, label, KEY_TYPE, KeyType.AES, TOKEN, false, ENCRYPT, true));
         }
     }
 
@@ -81,7 +80,7 @@ class DerivationTest extends Base {
             agreement.init(ours.getPrivate());
             KeyPair peer = Software.ec(curve);
             byte[] expected = secret(curve, peer, ours.getPublic());
-            int secrets = count(OBJECT_CLASS, ObjectClassType.SECRET_KEY);
+            int keys = plain.count();
             agreement.doPhase(peer.getPublic(), true);
             assertArrayEquals(expected, agreement.generateSecret());
             agreement.doPhase(peer.getPublic(), true);
@@ -89,7 +88,7 @@ class DerivationTest extends Base {
             assertThrows(ShortBufferException.class, () -> agreement.generateSecret(output, 2));
             assertEquals(expected.length, agreement.generateSecret(output, 1));
             assertArrayEquals(join(new byte[1], expected), output);
-            assertEquals(secrets, count(OBJECT_CLASS, ObjectClassType.SECRET_KEY), "A secret stayed on the HSM");
+            assertEquals(keys, plain.count(), "A secret stayed on the HSM");
         }
     }
 

@@ -6,7 +6,6 @@ import static org.junit.jupiter.api.Assertions.*;
 import com.amazonaws.cloudhsm.jce.jni.MldsaAlgorithm;
 import com.amazonaws.cloudhsm.jce.provider.attributes.EcParams;
 import com.amazonaws.cloudhsm.jce.provider.attributes.KeyAttributesMap;
-import com.amazonaws.cloudhsm.jce.provider.attributes.ObjectClassType;
 import java.io.ByteArrayOutputStream;
 import java.io.NotSerializableException;
 import java.io.ObjectOutputStream;
@@ -65,11 +64,11 @@ class KeyObjectTest extends Base {
         byte[] value = bytes(32);
         for (String type : Arrays.asList("AES", "GenericSecret")) {
             SecretKey key = clear.secret(type, value);
-            int secrets = count(OBJECT_CLASS, ObjectClassType.SECRET_KEY);
+            int keys = clear.count();
             Arrays.fill(key.getEncoded(), (byte) 0);
             assertArrayEquals(value, key.getEncoded());
             assertEquals("RAW", key.getFormat());
-            assertEquals(secrets, count(OBJECT_CLASS, ObjectClassType.SECRET_KEY), "A helper key stayed on the HSM");
+            assertEquals(keys, clear.count(), "A helper key stayed on the HSM");
         }
         RSAPrivateCrtKey expected = (RSAPrivateCrtKey) Software.rsa().getPrivate();
         RSAPrivateCrtKey rsa = (RSAPrivateCrtKey) clear.copy("RSA", Software.rsa()).getPrivate();
@@ -124,7 +123,7 @@ class KeyObjectTest extends Base {
         Hsm.destroy(pair.getPublic());
         assertEquals(pair.getPrivate(), store().getKey(label, null));
         pair.getPrivate().destroy();
-        assertEquals(0, count(LABEL, label));
+        assertEquals(0, hsm.count(LABEL, label));
     }
 
     @Test

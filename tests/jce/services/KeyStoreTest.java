@@ -81,12 +81,12 @@ class KeyStoreTest extends Base {
         assertEquals(pair.getPrivate(), store.getKey(Hsm.map(LABEL, label, OBJECT_CLASS, ObjectClassType.PRIVATE_KEY)));
         assertEquals(pair.getPublic(), store.getKey(Hsm.map(LABEL, label, OBJECT_CLASS, ObjectClassType.PUBLIC_KEY)));
         assertEquals(pair.getPrivate(), store.getKey((KeySpec) Hsm.map(ID, label.getBytes(UTF_8))));
-        assertEquals(2, count(LABEL, label, KEY_TYPE, KeyType.EC));
+        assertEquals(2, hsm.count(LABEL, label, KEY_TYPE, KeyType.EC));
         assertNull(store.getKey(Hsm.map(LABEL, label, KEY_TYPE, KeyType.RSA)));
         assertEquals(1, Collections.frequency(Collections.list(store.aliases()), label));
         hsm.generate("AES", LABEL, label, SIZE, 192);
-        assertEquals(1, count(LABEL, label, SIZE, 192));
-        assertEquals(0, count(LABEL, label, SIZE, 128));
+        assertEquals(1, hsm.count(LABEL, label, SIZE, 192));
+        assertEquals(0, hsm.count(LABEL, label, SIZE, 128));
         refused(InvalidKeySpecException.class, "", () -> store.getKey(new X509EncodedKeySpec(bytes(5))));
     }
 
@@ -121,10 +121,10 @@ class KeyStoreTest extends Base {
         Certificate[] chain = chain(pair.getPublic());
         KeyStore store = store();
         store.setEntry(label, new KeyStore.PrivateKeyEntry(pair.getPrivate(), chain), PROTECTION);
-        assertEquals(1, count(LABEL, label, TOKEN, false));
+        assertEquals(1, hsm.count(LABEL, label, TOKEN, false));
         byte[] file = save(store);
-        assertEquals(1, count(LABEL, label));
-        assertEquals(1, count(LABEL, label, TOKEN, true));
+        assertEquals(1, hsm.count(LABEL, label));
+        assertEquals(1, hsm.count(LABEL, label, TOKEN, true));
         assertPair(hsm, pair.getPublic(), pair.getPrivate());
 
         KeyStore loaded = load(KeyStore.getInstance("CloudHSM"), save(load(store(), file)));
@@ -149,9 +149,9 @@ class KeyStoreTest extends Base {
                 type.equals("RSA") ? Software.rsa() : type.equals("EC") ? Software.ec("secp256r1") : Software.ed25519();
         KeyStore store = store();
         store.setKeyEntry(label, pair.getPrivate(), SECRET, chain(pair.getPublic()));
-        assertEquals(1, count(LABEL, label, TOKEN, false, EXTRACTABLE, true));
+        assertEquals(1, hsm.count(LABEL, label, TOKEN, false, EXTRACTABLE, true));
         byte[] file = save(store);
-        assertEquals(1, count(LABEL, label, TOKEN, true));
+        assertEquals(1, hsm.count(LABEL, label, TOKEN, true));
         assertPair(hsm, pair.getPublic(), load(store(), file).getKey(label, null));
         if (!type.equals("Ed25519") || Software.JAVA >= 15) {
             KeyStore plain = load(KeyStore.getInstance("PKCS12"), file);
@@ -166,7 +166,7 @@ class KeyStoreTest extends Base {
         KeyStore store = store();
         store.setEntry(label, new KeyStore.SecretKeyEntry(Software.aes(value)), PROTECTION);
         byte[] file = save(store);
-        assertEquals(1, count(LABEL, label, TOKEN, true));
+        assertEquals(1, hsm.count(LABEL, label, TOKEN, true));
         assertArrayEquals(value, valueOf(hsm, load(store(), file).getKey(label, null)));
     }
 
@@ -181,6 +181,13 @@ class KeyStoreTest extends Base {
         assertArrayEquals(chain, loaded.getCertificateChain(label));
         byte[] signed = hsm.sign("ML-DSA", loaded.getKey(label, SECRET), new byte[3]);
         assertTrue(hsm.verify("ML-DSA", chain[0].getPublicKey(), new byte[3], signed));
+        if (Software.JAVA >= 24) {
+            Hsm.destroy(pair.getPrivate());
+            KeyPair software = KeyPairGenerator.getInstance("ML-DSA-65", "SUN").generateKeyPair();
+            store().setKeyEntry(label, software.getPrivate(), SECRET, chain(software.getPublic()));
+            signed = hsm.sign("ML-DSA", store().getKey(label, null), new byte[3]);
+            assertTrue(Software.verify("ML-DSA", software.getPublic(), new byte[3], signed));
+        }
     }
 
     @Test
@@ -237,7 +244,7 @@ class KeyStoreTest extends Base {
         KeyStore store = store();
         PrivateKey key = Software.rsa().getPrivate();
         refused(KeyStoreException.class, "", () -> store.setKeyEntry(label, key, null, reversed));
-        assertEquals(0, count(LABEL, label));
+        assertEquals(0, hsm.count(LABEL, label));
     }
 
     @Test

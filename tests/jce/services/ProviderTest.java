@@ -1,13 +1,17 @@
+import static com.amazonaws.cloudhsm.jce.provider.attributes.KeyAttribute.DERIVE;
+import static com.amazonaws.cloudhsm.jce.provider.attributes.KeyAttribute.MLDSA_ALGORITHM;
 import static com.amazonaws.cloudhsm.jce.provider.attributes.KeyAttribute.SIZE;
 import static javax.crypto.Cipher.DECRYPT_MODE;
 import static javax.crypto.Cipher.ENCRYPT_MODE;
 import static org.junit.jupiter.api.Assertions.*;
 
+import com.amazonaws.cloudhsm.jce.jni.MldsaAlgorithm;
 import com.amazonaws.cloudhsm.jce.provider.CloudHsmProvider;
+import com.amazonaws.cloudhsm.jce.provider.attributes.KeyAttributesMap;
 import java.io.ByteArrayOutputStream;
-import java.math.BigInteger;
 import java.security.*;
-import java.security.spec.RSAKeyGenParameterSpec;
+import java.security.spec.MGF1ParameterSpec;
+import java.security.spec.PSSParameterSpec;
 import java.util.*;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CyclicBarrier;
@@ -15,9 +19,7 @@ import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
-import javax.crypto.Cipher;
-import javax.crypto.Mac;
-import javax.crypto.SecretKey;
+import javax.crypto.*;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
@@ -49,11 +51,10 @@ class ProviderTest extends Base {
 
     @Test
     void aSecondProviderUsesTheKeysOfTheFirst() throws Exception {
+        KeyPair pair = Hsm.with().generateEc();
         Hsm second = Hsm.with();
         assertEquals(-1, Security.addProvider(second.provider));
-        assertPair(second, rsa().getPublic(), rsa().getPrivate());
-        KeyPair pair = second.generateEc();
-        assertPair(hsm, pair.getPublic(), pair.getPrivate());
+        assertPair(second, pair.getPublic(), pair.getPrivate());
     }
 
     @Tag("quick")
@@ -65,7 +66,14 @@ class ProviderTest extends Base {
         assertSigns("SHA256withRSA", rsa().getPrivate());
         assertSigns("NONEwithRSA", rsa().getPrivate());
         assertSigns("SHA256withECDSA", hsm.generateEc().getPrivate());
+        assertSigns("NONEwithECDSA", hsm.generateEc().getPrivate());
         assertSigns("Ed25519", edwards);
+        KeyAttributesMap size = Hsm.map(MLDSA_ALGORITHM, MldsaAlgorithm.MlDsa44);
+        assertSigns("ML-DSA", hsm.generatePair("ML-DSA", size, size).getPrivate());
+        Signature pss = Signature.getInstance("RSASSA-PSS");
+        pss.initSign(rsa().getPrivate());
+        pss.setParameter(new PSSParameterSpec("SHA-256", "MGF1", MGF1ParameterSpec.SHA256, 32, 1));
+        assertTrue(hsm.verify("SHA256withRSA/PSS", rsa().getPublic(), new byte[0], pss.sign()));
         SecretKey aes = hsm.generate("AES", SIZE, 256);
         for (String name : Arrays.asList("AES/GCM/NoPadding", "AES/CBC/PKCS5Padding", "AES/CTR/NoPadding")) {
             Cipher cipher = Cipher.getInstance(name);
@@ -84,6 +92,23 @@ class ProviderTest extends Base {
         assertSame(hsm.provider, mac.getProvider());
     }
 
+    @Tag("quick")
+    @Test
+    void javaFindsTheProviderForEcdhByTheKey() throws Exception {
+        Hsm plain = Hsm.with(Hsm.PLAIN_ECDH, "true");
+        Security.removeProvider("CloudHSM");
+        Security.addProvider(plain.provider);
+        try {
+            KeyAgreement agreement = KeyAgreement.getInstance("ECDH");
+            agreement.init(plain.generateEc(DERIVE, true).getPrivate());
+            agreement.doPhase(Software.ec("secp256r1").getPublic(), true);
+            assertEquals(32, agreement.generateSecret().length);
+        } finally {
+            Security.removeProvider("CloudHSM");
+            Security.addProvider(hsm.provider);
+        }
+    }
+
     @Test
     void softwareKeysWorkWhenTheProviderComesFirst() throws Exception {
         KeyPair software = Software.rsa();
@@ -94,10 +119,7 @@ class ProviderTest extends Base {
             signature.initSign(software.getPrivate());
             assertTrue(hsm.verify("SHA256withRSA", software.getPublic(), new byte[0], signature.sign()));
             // Some certificates have such keys. If the HSM doesn't, Java must get the chance to ask the next provider.
-            for (int[] sizes : new int[][] {{1024, 65537}, {2048, 3}}) {
-                KeyPairGenerator generator = KeyPairGenerator.getInstance("RSA", "SunRsaSign");
-                generator.initialize(new RSAKeyGenParameterSpec(sizes[0], BigInteger.valueOf(sizes[1])));
-                KeyPair unusual = generator.generateKeyPair();
+            for (KeyPair unusual : Arrays.asList(Software.rsa(1024, 65537), Software.rsa(2048, 3))) {
                 signature.initSign(unusual.getPrivate());
                 Signature verifying = Signature.getInstance("SHA256withRSA");
                 verifying.initVerify(unusual.getPublic());
@@ -109,14 +131,14 @@ class ProviderTest extends Base {
             assertEquals(32, MessageDigest.getInstance("SHA-256").digest().length);
 
             // The provider reads encodings and writes files. It must not find itself when it wants the JDK for that.
-            int keys = count();
+            int keys = hsm.count();
             KeyPair pair = hsm.copy("RSA", software);
             String label = label();
             KeyStore store = store();
             store.setKeyEntry(label, Software.aes(bytes(16)), null, null);
             store.store(new ByteArrayOutputStream(), "of the file".toCharArray());
             Hsm.destroy(pair.getPublic(), pair.getPrivate(), store.getKey(label, null));
-            assertEquals(keys, count());
+            assertEquals(keys, hsm.count());
         } finally {
             Security.removeProvider("CloudHSM");
             Security.addProvider(hsm.provider);

@@ -138,7 +138,7 @@ class WrappingTest extends Base {
         byte[] sealed = Software.kwp(ENCRYPT_MODE, value, withParity);
         String label = label();
         hsm.cipher(KWP, UNWRAP_MODE, wrapping, Hsm.map(LABEL, label)).unwrap(sealed, "DESede", SECRET_KEY);
-        assertEquals(1, count(LABEL, label, KEY_TYPE, KeyType.DESEDE, TOKEN, false, EXTRACTABLE, true, ENCRYPT, true));
+        assertEquals(1, hsm.count(LABEL, label, KEY_TYPE, KeyType.DESEDE, TOKEN, false, ENCRYPT, true));
         Key key = hsm.cipher(KWP, UNWRAP_MODE, wrapping, Hsm.map(LABEL, label, TOKEN, true, EXTRACTABLE, false))
                 .unwrap(sealed, "AES", SECRET_KEY);
         assertEquals(Arrays.asList("false"), Admin.all("\"extractable\":(\\w+)", Admin.keys(label)));

@@ -2,6 +2,7 @@ import static com.amazonaws.cloudhsm.jce.provider.attributes.KeyAttribute.EC_PAR
 import static com.amazonaws.cloudhsm.jce.provider.attributes.KeyAttribute.VALUE;
 
 import com.amazonaws.cloudhsm.jce.provider.CloudHsmProvider;
+import com.amazonaws.cloudhsm.jce.provider.KeyStoreWithAttributes;
 import com.amazonaws.cloudhsm.jce.provider.attributes.*;
 import java.security.*;
 import java.security.spec.AlgorithmParameterSpec;
@@ -122,9 +123,14 @@ final class Hsm {
     }
 
     /** Returns a key store with an empty local part. */
-    KeyStore store() throws Exception {
-        KeyStore store = KeyStore.getInstance("CloudHSM", provider);
+    KeyStoreWithAttributes store() throws Exception {
+        KeyStoreWithAttributes store = KeyStoreWithAttributes.getInstance("CloudHSM", provider);
         store.load(null, null);
         return store;
+    }
+
+    /** Returns how many keys have these attributes. Only the provider that has session keys sees them. */
+    int count(Object... attributes) throws Exception {
+        return store().getKeys(map(attributes)).size();
     }
 }

@@ -1,7 +1,9 @@
 import static javax.crypto.Cipher.ENCRYPT_MODE;
 
 import com.amazonaws.cloudhsm.jce.provider.CloudHsmProvider;
+import java.nio.file.Files;
 import java.security.*;
+import java.security.interfaces.RSAPrivateCrtKey;
 import java.security.spec.*;
 import javax.crypto.Cipher;
 import javax.crypto.Mac;
@@ -20,19 +22,22 @@ final class Software {
     /** The version of Java: 8, 11 and so on. */
     static final int JAVA = Integer.parseInt(System.getProperty("java.specification.version").replace("1.", ""));
 
-    private static KeyPair rsa;
     private static Provider bouncyCastle;
 
     private Software() {}
 
-    /** Returns the same pair of 2,048 bits each time, because a new one takes long. */
-    static synchronized KeyPair rsa() throws Exception {
-        if (rsa == null) {
-            KeyPairGenerator generator = KeyPairGenerator.getInstance("RSA", "SunRsaSign");
-            generator.initialize(2048);
-            rsa = generator.generateKeyPair();
-        }
-        return rsa;
+    /** Returns the same pair each time. */
+    static KeyPair rsa() throws Exception {
+        return rsa(2048, 65537);
+    }
+
+    /** Returns one of the pairs of suite.py. */
+    static KeyPair rsa(int bits, int exponent) throws Exception {
+        KeyFactory factory = KeyFactory.getInstance("RSA", "SunRsaSign");
+        byte[] encoded = Files.readAllBytes(Admin.FOLDER.resolve("rsa-" + bits + "-" + exponent + ".der"));
+        RSAPrivateCrtKey key = (RSAPrivateCrtKey) factory.generatePrivate(new PKCS8EncodedKeySpec(encoded));
+        KeySpec numbers = new RSAPublicKeySpec(key.getModulus(), key.getPublicExponent());
+        return new KeyPair(factory.generatePublic(numbers), key);
     }
 
     static KeyPair ec(String curve) throws Exception {

@@ -1,7 +1,7 @@
 //! Shows the work of the libraries for OpenSSL and Java to fault plans and recordings, as calls of PKCS#11 functions.
 
 use strongroom_model::{Handle, MechanismType, NodeId, Profile, Result, ReturnCode};
-use strongroom_wire::{AnnouncedCall, CallRecord, Question, Request, Response};
+use strongroom_wire::{AnnouncedCall, Argument, CallRecord, Question, Request, Response};
 
 use crate::announce::Scope;
 use crate::call_start::{CallStart, thread_id};
@@ -85,7 +85,12 @@ impl Client {
             let node = result.as_ref().ok().and_then(|(node, _)| *node);
             let record =
                 CallRecord { node, mechanism, facts: announced.facts, ..start.record(function, code) };
-            let record = CallRecord { cloudhsm: node.and_then(rehearse), ..record };
+            let arguments = [
+                mechanism.map(|mechanism| ("mechanism".to_owned(), Argument::Text(mechanism.to_string()))),
+                key.map(|key| ("key".to_owned(), Argument::Number(key.0))),
+            ];
+            let arguments = arguments.into_iter().flatten().collect();
+            let record = CallRecord { arguments, cloudhsm: node.and_then(rehearse), ..record };
             trace_file::write(&record);
             if self.wants_records() {
                 self.record(record);

@@ -4,8 +4,8 @@
 //! module looks at the client of the call's cluster.
 
 use std::path::Path;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use strongroom_wire::{HAS_PLAN, IS_RECORDED, WATCH_FILE, WatchPage};
 
@@ -13,7 +13,7 @@ use crate::client::Client;
 use crate::config::{ClusterConfig, Endpoint};
 
 /// The first daemon that this process uses, and its flags. They are apart, because each call reads the flags.
-static FIRST: OnceLock<&'static WatchPage> = OnceLock::new();
+static FIRST: OnceLock<Arc<WatchPage>> = OnceLock::new();
 static FIRST_FLAGS: OnceLock<&'static AtomicU32> = OnceLock::new();
 /// The number of other reasons to look at each call: another daemon, a daemon that is reached over TCP and said so, or a trace file.
 static OTHERS: AtomicU32 = AtomicU32::new(0);
@@ -36,7 +36,7 @@ pub fn watch_always() {
 /// What the daemon of one cluster wants to know.
 #[derive(Debug, Default)]
 pub(crate) struct Watch {
-    page: OnceLock<&'static WatchPage>,
+    page: OnceLock<Arc<WatchPage>>,
     /// The flags that an answer has set, since the client can't see the page.
     told: AtomicU32,
     /// The number of the plan that the client knows.
@@ -82,18 +82,25 @@ impl Watch {
     }
 }
 
-/// Maps the page of a daemon. It stays mapped as long as the process lives, because calls read it without a lock.
-fn open(path: &Path) -> Option<&'static WatchPage> {
-    let page = WatchPage::open(path).ok()?;
-    if let Some(first) = FIRST.get().filter(|first| first.id() == page.id()) {
-        return Some(first);
+impl Drop for Watch {
+    fn drop(&mut self) {
+        // An application may have closed the descriptor, and have one of its own under that number.
+        if let Some(page) = self.page.take().filter(|page| !page.has_its_descriptor()) {
+            std::mem::forget(page);
+        }
     }
-    let page: &'static WatchPage = Box::leak(Box::new(page));
-    match FIRST.set(page) {
-        Ok(()) => _ = FIRST_FLAGS.set(page.flags()),
-        Err(_) => watch_always(),
+}
+
+/// Maps the page of a daemon. The first stays mapped as long as the process lives, because calls read it without a lock.
+fn open(path: &Path) -> Option<Arc<WatchPage>> {
+    let page = Arc::new(WatchPage::open(path).ok()?);
+    let first = FIRST.get_or_init(|| Arc::clone(&page));
+    if first.id() != page.id() {
+        watch_always();
+        return Some(page);
     }
-    Some(page)
+    let _ = FIRST_FLAGS.set(first.flags());
+    Some(Arc::clone(first))
 }
 
 impl Client {

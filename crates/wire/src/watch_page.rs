@@ -78,6 +78,12 @@ impl WatchPage {
         self.region.get_atomic_ref(0).expect("the page has a first word")
     }
 
+    /// Reports whether the page's descriptor still refers to its file.
+    pub fn has_its_descriptor(&self) -> bool {
+        let found = self.region.file_offset().and_then(|mapped| mapped.file().metadata().ok());
+        found.is_some_and(|found| (found.dev(), found.ino()) == self.id)
+    }
+
     /// Identifies the file, whatever its path.
     pub const fn id(&self) -> (u64, u64) {
         self.id

@@ -77,6 +77,9 @@ pub(super) const OPERATIONS: [&str; 14] = [
     "C_SignMessage",
 ];
 
+/// The functions that use a key on a whole message.
+const SINGLE_PART: [&str; 4] = ["C_Sign", "C_Verify", "C_Encrypt", "C_Decrypt"];
+
 /// The names of outputs. A call with NULL there only asks for the length, which is no use of a key.
 const OUTPUTS: [&str; 4] = ["signature", "output", "wrapped", "digest"];
 
@@ -110,8 +113,10 @@ impl Summary {
             self.refused.entry(refused).or_insert((number, 0)).1 += 1;
         }
         let key = line.arguments.get("key").and_then(Value::as_u64).map(Handle);
+        // The provider for Java calls no `Init` function, and names the key in the operation itself.
+        let uses_key = line.function.ends_with("Init") || SINGLE_PART.contains(&line.function.as_str());
         if let Some(key) = key.filter(|key| matches!(key.location(), ObjectLocation::Node(_)))
-            && line.function.ends_with("Init")
+            && uses_key
         {
             *self.session_keys.entry(key.0).or_default() += 1;
         }

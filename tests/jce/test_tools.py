@@ -205,5 +205,16 @@ class Tools(Case):
             return connection.getresponse().status
 
 
+class Manual(Case):
+    def test_the_commands_of_the_page_work(self):
+        page = (HERE / "../../docs/jce.md").read_text()
+        [program], commands = (re.findall(rf"^```{kind}\n(.*?)^```", page, re.M | re.S) for kind in ("java", "sh"))
+        self.cluster.file(program, "Hello.java")
+        path = f"{JDK17.program().parent}:{self.cluster.plain['PATH']}"
+        env = self.cluster.environment(JAR=class_path(), PATH=path, JAVA_TOOL_OPTIONS=" ".join(JDK17.options))
+        printed = self.cluster.run("bash", "-ec", "".join(commands), env=env).stdout.decode()
+        self.assertRegex(printed, r"(?s)^signed with \d+ bytes\n.*jar signed")
+
+
 if __name__ == "__main__":
     main()

@@ -73,7 +73,7 @@ public final class Services {
         add("Signature", "NONEwithRSA", () -> new HsmSignature(hsm, Kind.RSA, Mechanism.RSA_PKCS, null));
         add("Signature", "NONEwithECDSA", () -> new EcdsaSignature(hsm, null));
         add("Signature", "RSASSA-PSS", () -> new PssSignature(hsm, null));
-        // The JDK's tools take the key's algorithm for the name of the signature.
+        // Programs take the key's algorithm for the name of the signature.
         for (String name : Arrays.asList("Ed25519", Kind.ED25519.algorithm)) {
             add("Signature", name, () -> new HsmSignature(hsm, Kind.ED25519, Mechanism.eddsa(false), null));
         }

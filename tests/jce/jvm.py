@@ -7,7 +7,6 @@ The jar is that of `cargo xtask dist`, or the one in STRONGROOM_JCE_JAR.
 import functools
 import os
 import sys
-import unittest
 from pathlib import Path
 from typing import NamedTuple
 
@@ -15,7 +14,7 @@ import tomllib
 
 HERE = Path(__file__).resolve().parent
 sys.path.append(str(HERE.parent / "python"))
-from daemon import BIN, LIMIT, PASSWORD, PIN, USER, Daemon, end, free_port, main, wait_until
+from daemon import BIN, LIMIT, PASSWORD, PIN, USER, Daemon, DaemonCase, end, free_port, main, wait_until
 
 __all__ = ["BIN", "LIMIT", "PASSWORD", "PIN", "USER", "end", "free_port", "main", "wait_until"]
 
@@ -105,14 +104,5 @@ class Cluster(Daemon):
         return self.run(*self.java_line(*arguments, path=path, jdk=jdk), env=env or self.environment(), **options)
 
 
-class Case(unittest.TestCase):
-    """Tests that share `self.cluster`."""
-
-    maxDiff = None
-    profile = "cloudhsm"
-    options = ()
-
-    @classmethod
-    def setUpClass(cls):
-        cls.cluster = Cluster(*cls.options, profile=cls.profile)
-        cls.addClassCleanup(cls.cluster.close)
+class Case(DaemonCase):
+    daemon = Cluster

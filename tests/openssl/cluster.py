@@ -4,12 +4,11 @@ To run the tests of a file: STRONGROOM_BIN_DIR=target/debug target/python/bin/py
 """
 
 import sys
-import unittest
 from pathlib import Path
 from typing import NamedTuple
 
 sys.path.append(str(Path(__file__).resolve().parent.parent / "python"))
-from daemon import BIN, LIMIT, PASSWORD, PIN, USER, Daemon, end, free_port, main, wait_until
+from daemon import BIN, LIMIT, PASSWORD, PIN, USER, Daemon, DaemonCase, end, free_port, main, wait_until
 
 __all__ = ["BIN", "LIMIT", "PASSWORD", "PIN", "USER", "end", "free_port", "main", "wait_until"]
 
@@ -97,14 +96,5 @@ class Cluster(Daemon):
         return self.run(version.program, *arguments, **options)
 
 
-class Case(unittest.TestCase):
-    """Tests that share `self.cluster`."""
-
-    maxDiff = None
-    profile = "cloudhsm"
-    options = ()
-
-    @classmethod
-    def setUpClass(cls):
-        cls.cluster = Cluster(*cls.options, profile=cls.profile)
-        cls.addClassCleanup(cls.cluster.close)
+class Case(DaemonCase):
+    daemon = Cluster

@@ -150,6 +150,20 @@ class Daemon:
         assert found == counts, f"the nodes carried out {found}, not {counts}"
 
 
+class DaemonCase(unittest.TestCase):
+    """Tests that share `self.cluster`, which has the class `daemon`."""
+
+    maxDiff = None
+    daemon = Daemon
+    profile = "cloudhsm"
+    options = ()
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = cls.daemon(*cls.options, profile=cls.profile)
+        cls.addClassCleanup(cls.cluster.close)
+
+
 def main():
     unittest.main(verbosity=2)
 

@@ -3,6 +3,7 @@ import static javax.crypto.Cipher.DECRYPT_MODE;
 import static javax.crypto.Cipher.ENCRYPT_MODE;
 import static org.junit.jupiter.api.Assertions.*;
 
+import com.amazonaws.cloudhsm.jce.jni.MldsaAlgorithm;
 import com.amazonaws.cloudhsm.jce.jni.exception.AddAttributeException;
 import com.amazonaws.cloudhsm.jce.provider.attributes.*;
 import java.security.KeyPair;
@@ -85,6 +86,15 @@ class AttributeTest extends Base {
                         "decrypt encrypt extractable private sign unwrap verify wrap")),
                 found);
         assertTrue(listed.contains("\"id\":\"0x0102\""), listed);
+    }
+
+    @Test
+    void everyKeyNeedsALoginOnCloudHsm() throws Exception {
+        String label = label();
+        KeyAttributesMap size = Hsm.map(MLDSA_ALGORITHM, MldsaAlgorithm.MlDsa44, LABEL, label);
+        hsm.generatePair("ML-DSA", size, size);
+        hsm.generate("AES", SIZE, 128, LABEL, label, PRIVATE, false);
+        assertEquals(3, hsm.count(LABEL, label, PRIVATE, true));
     }
 
     @Test

@@ -108,7 +108,10 @@ final class NewKey {
         flag(KeyAttribute.EXTRACTABLE, true, !isPublic, forData);
         flag(KeyAttribute.WRAP_WITH_TRUSTED, !isPublic, true, null);
         // On CloudHSM every key needs a login, whatever this attribute says.
-        flag(KeyAttribute.PRIVATE, true, !hsm.has("vendor-templates"), true);
+        if (hsm.has("vendor-templates")) {
+            take(KeyAttribute.PRIVATE);
+        }
+        flag(KeyAttribute.PRIVATE, true, true, true);
         if (!isPublic) {
             template.set(Template.SENSITIVE, true);
         }

@@ -35,7 +35,7 @@ impl Client {
     /// # Errors
     ///
     /// The fault plan's, and those of [`Self::send`].
-    pub fn call(&self, call: Call<'_>, request: &Request, options: SendOptions<'_>) -> Result<Response> {
+    pub fn send_call(&self, call: Call<'_>, request: &Request, options: SendOptions<'_>) -> Result<Response> {
         let send = |session| {
             let NodeResponse { node, response } = self.send(request, SendOptions { session, ..options })?;
             Ok((Some(node), response))

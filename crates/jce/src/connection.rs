@@ -83,7 +83,7 @@ impl Connection {
         let options =
             SendOptions { route: Route::of_all(keys), extras: Some(&extras), ..SendOptions::default() };
         self.logged_in(request.is_idempotent(), || match call {
-            Some(call) => self.client.call(call, request, options),
+            Some(call) => self.client.send_call(call, request, options),
             None => self.client.send(request, options).map(|answer| answer.response),
         })
     }

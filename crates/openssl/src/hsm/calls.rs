@@ -10,7 +10,7 @@ impl Process {
     /// Sends the request of a call. `action` completes "can't" in a message.
     pub(super) fn send(&self, call: Call<'_>, action: &str, request: &Request) -> Result<Response> {
         self.client
-            .call(call, request, SendOptions::default())
+            .send_call(call, request, SendOptions::default())
             .map_err(|error| Failure::of_request(action, &error))
     }
 

@@ -1,8 +1,9 @@
 //! What a key's owner, the users whom it's shared with, and others can do with it.
 
+#[path = "../common/mod.rs"]
 mod common;
-
-use std::time::Instant;
+mod hidden_handles;
+mod histories;
 
 use common::people::{terms, world_of_people};
 use common::{Client, P256, World, operation, world};
@@ -268,114 +269,6 @@ fn whose_a_key_is_may_be_asked_by_whoever_sees_it() {
     assert_eq!(cyd.code(Request::Ownership { handle }), ReturnCode::OBJECT_HANDLE_INVALID);
 }
 
-/// All requests about a key with this handle.
-fn requests(key: Handle, own: Handle) -> Vec<Request> {
-    let mechanism = Mechanism::plain(KWP);
-    let plain = |kind| operation(kind, key, &[1; 16]);
-    let public = Blob::from([4; 65]);
-    let params = Params::Ecdh { kdf: None, shared: Blob::new(), public };
-    vec![
-        Request::Object { handle: key },
-        Request::GetAttributes { handle: key, types: vec![A::CLASS, A::VALUE] },
-        Request::SetAttributes { handle: key, template: named("x") },
-        Request::ObjectSize { handle: key },
-        Request::Copy { handle: key, template: Attributes::new() },
-        Request::Destroy { handle: key },
-        Request::Ownership { handle: key },
-        Request::Persist { handle: key },
-        share(key, "ben", true),
-        share(key, "ben", false),
-        encrypt(key),
-        sign(key),
-        Request::Decrypt(plain(MechanismType::AES_ECB)),
-        Request::Verify {
-            operation: plain(MechanismType::ECDSA),
-            digested: false,
-            signature: Blob::from([1; 64]),
-        },
-        Request::Open { kind: StreamKind::Encrypt, operation: plain(MechanismType::AES_ECB) },
-        Request::Open { kind: StreamKind::Sign, operation: plain(MechanismType::SHA256_HMAC) },
-        wrap(key, own),
-        wrap(own, key),
-        Request::Unwrap {
-            mechanism,
-            unwrapping: key,
-            wrapped: Blob::from([1; 40]),
-            template: Attributes::new(),
-        },
-        Request::Derive {
-            mechanism: Mechanism { kind: MechanismType::ECDH1_DERIVE, params },
-            base: key,
-            template: Attributes::new(),
-        },
-    ]
-}
-
-/// The code and the message are those for a handle without an object (docs/attacks.md, A28).
-#[test]
-fn a_handle_one_may_not_see_is_as_none() {
-    for profile in PROFILES {
-        let world = world_of_people(profile);
-        let (mut ann, mut ben) = (world.person("ann"), world.person("ben"));
-        let hidden_public = on_token().with(A::EC_PARAMS, P256).with(A::PRIVATE, true);
-        let mechanism = Mechanism::plain(MechanismType::EC_KEY_PAIR_GEN);
-        let (public, private) = ann.pair(mechanism, hidden_public, on_token().with(A::SIGN, true));
-        let mut hidden = vec![ann.aes(on_token()), private];
-        // Under these profiles all users can see public keys.
-        hidden.extend((profile != Profile::CloudHsm).then_some(public));
-        let own = ben.aes(Attributes::new().with(A::WRAP, true));
-        for key in hidden {
-            for (request, twin) in requests(key, own).into_iter().zip(requests(Handle(987_654_321), own)) {
-                let refusal = ben.ask(request.clone()).unwrap_err();
-                let codes = [
-                    ReturnCode::OBJECT_HANDLE_INVALID,
-                    ReturnCode::KEY_HANDLE_INVALID,
-                    ReturnCode::WRAPPING_KEY_HANDLE_INVALID,
-                    ReturnCode::UNWRAPPING_KEY_HANDLE_INVALID,
-                ];
-                assert!(codes.contains(&refusal.code), "{request:?}: {refusal}");
-                assert_eq!(Err(refusal), ben.ask(twin).map(drop), "{request:?}");
-            }
-        }
-        let taken = ann.find(Attributes::new());
-        assert_eq!(taken.len(), 3);
-        for attempt in 1..=100_000 {
-            let code = ben.code(Request::Object { handle: Handle(attempt) });
-            let seen = profile == Profile::CloudHsm && attempt == public.0;
-            let expected = if seen { ReturnCode::OK } else { ReturnCode::OBJECT_HANDLE_INVALID };
-            assert_eq!(code, expected, "{attempt}");
-        }
-    }
-}
-
-/// It takes the same time, however many users the key is shared with (docs/attacks.md, A28).
-#[test]
-fn a_handle_one_may_not_see_takes_as_long_as_none() {
-    let world = world_of_people(Profile::Standard);
-    let (mut ann, mut ben) = (world.person("ann"), world.person("ben"));
-    let hidden = ann.aes(on_token());
-    for name in ["cyd", "dan", "app", "other"] {
-        ann.ask(share(hidden, name, true)).unwrap();
-    }
-    let mut times = [Vec::new(), Vec::new()];
-    // Measured in turn, so that other load on the machine affects both.
-    for _ in 0..20_000 {
-        for (key, times) in [hidden, Handle(hidden.0 + 1_000_000)].into_iter().zip(&mut times) {
-            let request = sign(key);
-            let begun = Instant::now();
-            let reply = ben.reply(request);
-            times.push(begun.elapsed());
-            assert!(reply.result.is_err());
-        }
-    }
-    let [hidden, absent] = times.map(|mut times| {
-        times.sort_unstable();
-        times[times.len() / 2].as_nanos()
-    });
-    // Tens of nanoseconds for a comparison of names; a request's way to the node takes microseconds.
-    assert!(hidden.abs_diff(absent) <= absent.max(200), "hidden {hidden} ns, absent {absent} ns");
-}
-
 /// An officer finds keys, to mark them as trusted, and can't read their values.
 #[test]
 fn an_officer_finds_keys_but_neither_material_nor_data() {
@@ -434,80 +327,4 @@ fn a_later_user_of_a_name_has_nothing_shared() {
     };
     officer.ask(Request::CreateUser(login)).unwrap();
     assert_eq!(world.other(4).code(encrypt(key)), ReturnCode::KEY_HANDLE_INVALID);
-}
-
-/// Compares random requests of many users for many keys with a short model of the rules.
-#[test]
-fn who_may_what_holds_through_any_history() {
-    struct Known {
-        handle: Handle,
-        owner: usize,
-        sharees: Vec<usize>,
-    }
-    const PEOPLE: [&str; 4] = common::people::NAMES;
-    for (round, profile) in PROFILES.into_iter().enumerate() {
-        let world = world_of_people(profile);
-        let mut clients = PEOPLE.map(|name| world.person(name));
-        let mut keys: Vec<Known> = Vec::new();
-        let mut state = 0x5eed + round as u64;
-        let mut draw = |below: usize| {
-            // Numerical Recipes' generator; its high bits are good enough here.
-            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-            (state >> 33) as usize % below
-        };
-        for step in 0..3000 {
-            let who = draw(PEOPLE.len());
-            if keys.len() < 3 || draw(20) == 0 && keys.len() < 12 {
-                let handle = clients[who].aes(on_token().with(A::ENCRYPT, true));
-                keys.push(Known { handle, owner: who, sharees: Vec::new() });
-                continue;
-            }
-            let at = draw(keys.len());
-            let (key, other) = (&mut keys[at], draw(PEOPLE.len()));
-            let (handle, owns) = (key.handle, key.owner == who);
-            let sees = owns || key.sharees.contains(&who);
-            let managed = |done: bool, missing, otherwise| match (sees, owns, done) {
-                (false, ..) => missing,
-                (true, false, _) => ReturnCode::ACTION_PROHIBITED,
-                (true, true, true) => ReturnCode::OK,
-                (true, true, false) => otherwise,
-            };
-            let missing = ReturnCode::OBJECT_HANDLE_INVALID;
-            let client = &mut clients[who];
-            let context = format!("{profile}, step {step}: {} and {key:?}", PEOPLE[who], key = handle);
-            match draw(12) {
-                0..=4 => {
-                    let expected = if sees { ReturnCode::OK } else { ReturnCode::KEY_HANDLE_INVALID };
-                    assert_eq!(client.code(encrypt(handle)), expected, "{context}");
-                }
-                5..=6 => assert_eq!(client.find(Attributes::new()).contains(&handle), sees, "{context}"),
-                7..=8 => {
-                    let possible = other != key.owner && !key.sharees.contains(&other);
-                    let expected = managed(possible, missing, ReturnCode::ARGUMENTS_BAD);
-                    assert_eq!(client.code(share(handle, PEOPLE[other], true)), expected, "{context}");
-                    if expected == ReturnCode::OK {
-                        key.sharees.push(other);
-                    }
-                }
-                9 => {
-                    let expected = managed(key.sharees.contains(&other), missing, ReturnCode::ARGUMENTS_BAD);
-                    assert_eq!(client.code(share(handle, PEOPLE[other], false)), expected, "{context}");
-                    if expected == ReturnCode::OK {
-                        key.sharees.retain(|sharee| *sharee != other);
-                    }
-                }
-                10 => {
-                    let set = Request::SetAttributes { handle, template: named("other") };
-                    assert_eq!(client.code(set), managed(true, missing, missing), "{context}");
-                }
-                _ => {
-                    let expected = managed(true, missing, missing);
-                    assert_eq!(client.code(Request::Destroy { handle }), expected, "{context}");
-                    if expected == ReturnCode::OK {
-                        keys.swap_remove(at);
-                    }
-                }
-            }
-        }
-    }
 }

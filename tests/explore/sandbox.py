@@ -10,12 +10,14 @@ import os
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
-import time
 import unittest
 from pathlib import Path
 
-BIN = Path(os.environ["STRONGROOM_BIN_DIR"]).resolve()
+sys.path.append(str(Path(__file__).resolve().parent.parent / "python"))
+from daemon import BIN, wait_until
+
 LIMIT = 300
 # How often the command runs without a fault: alone, again on the result, twice side by side, and alone if that fails.
 MAX_BASELINES = 5
@@ -112,13 +114,6 @@ def results(report):
 
 def names(plans):
     return [plan["name"] for plan in plans]
-
-
-def wait_until(condition, complaint, limit=60):
-    end = time.monotonic() + limit
-    while not condition():
-        assert time.monotonic() < end, complaint()
-        time.sleep(0.02)
 
 
 def summary(stdout):

@@ -83,14 +83,20 @@ impl Client {
         process_log::write(Level::Trace, format_args!("{function} -> {code}"));
         if let Some((start, announced)) = announced.filter(|_| is_recorded) {
             let node = result.as_ref().ok().and_then(|(node, _)| *node);
-            let record =
-                CallRecord { node, mechanism, facts: announced.facts, ..start.record(function, code) };
+            // The call's time doesn't include the rehearsal.
+            let ended = start.record(function, code);
             let arguments = [
                 mechanism.map(|mechanism| ("mechanism".to_owned(), Argument::Text(mechanism.to_string()))),
                 key.map(|key| ("key".to_owned(), Argument::Number(key.0))),
             ];
-            let arguments = arguments.into_iter().flatten().collect();
-            let record = CallRecord { arguments, cloudhsm: node.and_then(rehearse), ..record };
+            let record = CallRecord {
+                arguments: arguments.into_iter().flatten().collect(),
+                node,
+                cloudhsm: node.and_then(rehearse),
+                mechanism,
+                facts: announced.facts,
+                ..ended
+            };
             trace_file::write(&record);
             if self.wants_records() {
                 self.record(record);

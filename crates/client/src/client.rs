@@ -272,7 +272,7 @@ impl Client {
 }
 
 /// Returns the error for an answer of the wrong kind.
-pub(crate) fn unexpected(response: &Response) -> Error {
+pub fn unexpected(response: &Response) -> Error {
     let message =
         format!("the node's answer doesn't match the request: {:?}", std::mem::discriminant(response));
     Error::new(ReturnCode::DEVICE_ERROR, message)

@@ -41,7 +41,7 @@ mod watch;
 pub use announce::{Announced, Scope};
 pub use call::Call;
 pub use call_start::CallStart;
-pub use client::{Client, NodeResponse, Patience, Route, SendOptions};
+pub use client::{Client, NodeResponse, Patience, Route, SendOptions, unexpected};
 pub use config::{
     CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE, CLOUDHSM_JCE_FILE, CLOUDHSM_PROVIDER_FILE, ClusterConfig, Config,
     ConfigError, EcPoint, Endpoint, Logging, Retry, Tls, TlsFiles, is_privileged,

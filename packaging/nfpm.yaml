@@ -1,4 +1,4 @@
-# The .deb. `cargo xtask dist` runs nfpm in a folder with these files, and replaces VERSION and ARCH_TRIPLET.
+# The .deb and the .rpm. `cargo xtask dist` runs nfpm in a folder with these files, and replaces ARCH, VERSION and ARCH_TRIPLET.
 name: strongroom
 arch: ARCH
 version: VERSION
@@ -11,9 +11,15 @@ description: |
   several HSM nodes. Nodes can be made to fail, to test software that depends
   on HSMs.
 license: Apache-2.0
-depends:
-  - libc6 (>= 2.17)
-  - passwd
+overrides:
+  deb:
+    depends:
+      - libc6 (>= 2.17)
+      - passwd
+  rpm:
+    depends:
+      - glibc >= 2.17
+      - shadow-utils
 recommends:
   - opensc
 contents:
@@ -21,6 +27,10 @@ contents:
     dst: /usr/bin/strongroom
   - src: libstrongroom_pkcs11.so
     dst: /usr/lib/ARCH_TRIPLET/pkcs11/libstrongroom_pkcs11.so
+    packager: deb
+  - src: libstrongroom_pkcs11.so
+    dst: /usr/lib64/pkcs11/libstrongroom_pkcs11.so
+    packager: rpm
   # postinstall.sh links these to OpenSSL's folders and to /opt/cloudhsm.
   - src: libstrongroom_openssl.so
     dst: /usr/lib/strongroom/libstrongroom_openssl.so
@@ -41,12 +51,33 @@ contents:
     dst: /usr/share/bash-completion/completions/strongroom
   - src: completions/_strongroom
     dst: /usr/share/zsh/vendor-completions/_strongroom
+    packager: deb
+  - src: completions/_strongroom
+    dst: /usr/share/zsh/site-functions/_strongroom
+    packager: rpm
   - src: completions/strongroom.fish
     dst: /usr/share/fish/vendor_completions.d/strongroom.fish
   - src: config.toml
     dst: /usr/share/doc/strongroom/examples/config.toml
   - src: LICENSE
     dst: /usr/share/doc/strongroom/copyright
+    packager: deb
+  - src: LICENSE
+    dst: /usr/share/licenses/strongroom/LICENSE
+    type: license
+    packager: rpm
+  # RPM removes only the folders that a package names.
+  - { dst: /usr/lib/strongroom, type: dir, packager: rpm }
+  - { dst: /usr/share/doc/strongroom, type: dir, packager: rpm }
+  - { dst: /usr/share/doc/strongroom/examples, type: dir, packager: rpm }
+  - { dst: /usr/share/licenses/strongroom, type: dir, packager: rpm }
+rpm:
+  summary: Software HSM cluster that behaves like AWS CloudHSM
+  group: Applications/System
+  # Otherwise the package names the machine that made it.
+  buildhost: localhost
+  # The rpm of Amazon Linux 2 doesn't read zstd.
+  compression: gzip
 deb:
   triggers:
     # dpkg runs postinstall.sh when another package changes this folder.

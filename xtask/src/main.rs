@@ -1,4 +1,4 @@
-//! Chores of the workspace: `cargo xtask quickstart`, `cargo xtask test`, `cargo xtask lint`, `cargo xtask tools`, `cargo xtask dist`.
+//! Chores of the workspace: `cargo xtask` with `quickstart`, `test`, `lint`, `tools`, `dist` or `try`.
 
 #![forbid(unsafe_code)]
 
@@ -27,8 +27,10 @@ cargo xtask test                      install what the tests need, then check, b
 cargo xtask test NAME                 only the tests of a crate, such as `node`, or of a client, such as `nginx`
 cargo xtask lint                      only check Python files and shell scripts
 cargo xtask tools                     only install what the tests need
-cargo xtask dist [--binaries DIR]     make the packages that users install, in target/dist
-                                      (of new binaries for old systems, or of those in DIR)
+cargo xtask dist [--target NAME]      make the packages that users install, in target/dist
+                                      (for this machine's processor, or for x86_64, aarch64 or all)
+cargo xtask dist --binaries DIR       the same of the binaries in DIR, instead of new ones for old systems
+cargo xtask try                       install each package of target/dist in a clean system, and time the first signature
 ";
 
 fn main() -> ExitCode {
@@ -46,8 +48,8 @@ fn main() -> ExitCode {
             ["test", name] => test::run_some(name),
             ["lint"] => lint::run(),
             ["tools"] => test::all_tools(),
-            ["dist"] => dist::run(None),
-            ["dist", "--binaries", folder] => dist::run(Some(Path::new(folder))),
+            ["dist", options @ ..] => dist::run(options),
+            ["try"] => dist::try_packages(),
             _ => Err(Failure::new(USAGE)),
         });
     match outcome {

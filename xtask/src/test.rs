@@ -59,7 +59,7 @@ pub(crate) fn run() -> Result<(), Failure> {
     suites::install()?;
     // Packing keeps one core busy.
     let (packages, examples) = thread::scope(|scope| {
-        let packages = scope.spawn(|| dist::run(Some(&target().join("debug"))));
+        let packages = scope.spawn(|| dist::of_binaries(&target().join("debug")));
         let examples = examples();
         (packages.join().expect("packing doesn't panic"), examples)
     });
@@ -97,7 +97,7 @@ pub(crate) fn run_some(name: &str) -> Result<(), Failure> {
     let jobs = jobs(&programs, if package == END_TO_END { name } else { "" })?;
     let has = |module: &str| jobs.iter().any(|job| job.name.starts_with(module));
     if has("kits::") || has("packages::") {
-        dist::run(Some(&target().join("debug")))?;
+        dist::of_binaries(&target().join("debug"))?;
     } else if has("cloudhsm_jce::") || package == "strongroom-jce" {
         dist::only_java_provider(&target().join("debug"))?;
     }

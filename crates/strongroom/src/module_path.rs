@@ -11,8 +11,8 @@ const OPENSSL_LIBRARY: &str = "libstrongroom_openssl.so";
 /// Where packages have that library, from the folder of this program.
 const PACKAGED_OPENSSL_LIBRARY: &str = "../lib/strongroom/cloudhsm.so";
 
-/// Returns the absolute path of the module: from `STRONGROOM_MODULE`, beside this program, in `../lib`, or where Debian has PKCS#11
-/// modules. A program from `cargo install` brings the module in itself.
+/// Returns the absolute path of the module: from `STRONGROOM_MODULE`, beside this program, in `../lib`, or where Debian and Red Hat
+/// have PKCS#11 modules. A program from `cargo install` brings the module in itself.
 pub(crate) fn find() -> Result<PathBuf, Failure> {
     if let Some(named) = env::var_os("STRONGROOM_MODULE") {
         let named = PathBuf::from(named);
@@ -27,7 +27,8 @@ pub(crate) fn find() -> Result<PathBuf, Failure> {
     let lib = folder.join("../lib");
     #[cfg(bundled_module)]
     bundled::install(&lib)?;
-    let paths = [folder.join(FILE), lib.join(FILE), lib.join(format!("{ARCH}-linux-gnu/pkcs11")).join(FILE)];
+    let debian = lib.join(format!("{ARCH}-linux-gnu/pkcs11"));
+    let paths = [&folder, &lib, &debian, &folder.join("../lib64/pkcs11")].map(|place| place.join(FILE));
     first_file(&paths).ok_or_else(|| {
         Failure::new(
             ErrorCode::Module,

@@ -1,74 +1,123 @@
 //! The command, the module and the libraries for OpenSSL and Java, as packages have them.
 
-use std::env::consts::ARCH;
 use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, iter};
 
-use super::{Dist, cannot};
+use super::processor::Processor;
+use super::stage::Stage;
+use super::{cannot, python_folder, write};
 use crate::compile::FEATURES;
-use crate::step::{Failure, cargo, step};
-use crate::target;
+use crate::step::{Failure, cargo, output, step};
+use crate::{packages, target};
 
 /// The names of the files.
 pub(super) const COMMAND: &str = "strongroom";
 pub(super) const MODULE: &str = "libstrongroom_pkcs11.so";
 pub(super) const OPENSSL: &str = "libstrongroom_openssl.so";
 pub(super) const JCE: &str = "libstrongroom_jce.so";
+const FILES: [&str; 4] = [COMMAND, MODULE, OPENSSL, JCE];
 
 /// The C library that they need at least: that of CentOS 7 and all later systems.
 const GLIBC: &str = "2.17";
+/// The file in the folder of a build that names its commit.
+const COMMIT: &str = "commit";
 
-/// Builds them for old systems, and returns their folder. Zig has the old C library's symbols.
-pub(super) fn build(python: &Path) -> Result<PathBuf, Failure> {
-    let triple = format!("{ARCH}-unknown-linux-gnu");
-    // Another linker makes cargo compile everything anew, so this has a folder of its own.
-    let folder = target().join("dist-build");
-    let mut path = OsString::from(python.join("bin"));
-    path.push(":");
-    path.push(env::var_os("PATH").unwrap_or_default());
-    let mut build = cargo(&["zigbuild", "--release", "--locked", "--target", &format!("{triple}.{GLIBC}")]);
-    build
-        .args([
-            "--package",
-            "strongroom",
-            "--package",
-            "strongroom-pkcs11",
-            "--package",
-            "strongroom-openssl",
-            "--package",
-            "strongroom-jce",
-        ])
-        .args(FEATURES);
-    // For the archive of symbols.
-    build.env("CARGO_PROFILE_RELEASE_DEBUG", "1");
-    build.arg("--target-dir").arg(&folder);
-    step("build for old systems", build.env("PATH", path))?;
-    Ok(folder.join(triple).join("release"))
+/// A folder with these files, all for one processor.
+pub(super) struct Binaries {
+    pub(super) processor: Processor,
+    folder: PathBuf,
 }
 
-/// Puts them into the packages without their symbols for debuggers, which get an archive of their own.
-pub(super) fn strip(built: &Path, dist: &Dist) -> Result<(), Failure> {
-    let name = format!("strongroom-{}-{ARCH}-linux-debug", dist.version);
-    let symbols = dist.folder(&name)?;
-    for file in [COMMAND, MODULE, OPENSSL, JCE] {
-        let from = built.join(file);
-        if !from.is_file() {
-            return Err(Failure::new(format!("{} is missing: build it first", from.display())));
+impl Binaries {
+    /// Takes those in a folder.
+    pub(super) fn of(folder: &Path) -> Result<Self, Failure> {
+        let processor = Processor::of(&folder.join(COMMAND))?;
+        for file in FILES {
+            if Processor::of(&folder.join(file))? != processor {
+                return Err(Failure::new(format!(
+                    "{file} and {COMMAND} in {} are for different processors: build both again",
+                    folder.display()
+                )));
+            }
         }
-        let debug = symbols.join(format!("{file}.debug"));
-        let mut keep = Command::new("objcopy");
-        keep.args(["--only-keep-debug", "--compress-debug-sections=zlib"]).arg(&from).arg(&debug);
-        step(&format!("keep the symbols of {file}"), &mut keep)?;
-        let link: OsString =
-            iter::once(OsString::from("--add-gnu-debuglink=")).chain([debug.into()]).collect();
-        let stripped = dist.stage.join(file);
-        let mut strip = Command::new("objcopy");
-        strip.arg("--strip-unneeded").arg(link).arg(&from).arg(&stripped);
-        step(&format!("strip {file}"), &mut strip)?;
+        Ok(Self { processor, folder: folder.to_path_buf() })
     }
-    dist.compress(&dist.stage, &name, &name)?;
-    fs::remove_dir_all(&symbols).map_err(|error| cannot(&symbols, &error))
+
+    /// Builds them for old systems. Zig has the old C library's symbols, and compiles C for any processor.
+    pub(super) fn build(processor: Processor) -> Result<Self, Failure> {
+        packages::install(packages::ETCD)?;
+        add_rust_target(&processor.triple())?;
+        let mut path = OsString::from(python_folder().join("bin"));
+        path.push(":");
+        path.push(env::var_os("PATH").unwrap_or_default());
+        let mut build = cargo(&["zigbuild", "--release", "--locked"]);
+        build.args(["--target", &format!("{}.{GLIBC}", processor.triple())]).args(FEATURES);
+        for package in ["strongroom", "strongroom-pkcs11", "strongroom-openssl", "strongroom-jce"] {
+            build.args(["--package", package]);
+        }
+        // For the archive of symbols.
+        build.env("CARGO_PROFILE_RELEASE_DEBUG", "1");
+        build.arg("--target-dir").arg(build_folder());
+        step(&format!("build for old systems with {}", processor.name), build.env("PATH", path))?;
+        let folder = release_folder(processor);
+        write(&folder.join(COMMIT), &commit())?;
+        Self::of(&folder)
+    }
+
+    /// Returns whether this commit was built for a processor, so that [`Self::build`] has little or nothing to compile.
+    pub(super) fn are_built(processor: Processor) -> bool {
+        fs::read_to_string(release_folder(processor).join(COMMIT)).is_ok_and(|built| built == commit())
+    }
+
+    /// Puts them into the packages without their symbols for debuggers, which get an archive of their own.
+    pub(super) fn strip(&self, stage: &Stage) -> Result<(), Failure> {
+        let name = format!("{}-debug", stage.archive_name());
+        let symbols = stage.subfolder(&name)?;
+        for file in FILES {
+            let from = self.folder.join(file);
+            let debug = symbols.join(format!("{file}.debug"));
+            let mut keep = self.processor.objcopy();
+            keep.args(["--only-keep-debug", "--compress-debug-sections=zlib"]).arg(&from).arg(&debug);
+            step(&format!("keep the symbols of {file}"), &mut keep)?;
+            let link: OsString =
+                iter::once(OsString::from("--add-gnu-debuglink=")).chain([debug.into()]).collect();
+            let mut strip = self.processor.objcopy();
+            strip.arg("--strip-unneeded").arg(link).arg(&from).arg(stage.folder.join(file));
+            step(&format!("strip {file}"), &mut strip)?;
+        }
+        stage.compress(&name)?;
+        fs::remove_dir_all(&symbols).map_err(|error| cannot(&symbols, &error))
+    }
+}
+
+/// Installs Rust's standard library for a target, unless the compiler has it.
+fn add_rust_target(triple: &str) -> Result<(), Failure> {
+    let mut rustc = Command::new(env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()));
+    if Path::new(output(rustc.args(["--print", "target-libdir", "--target", triple]))?.trim()).is_dir() {
+        return Ok(());
+    }
+    let mut rustup = Command::new("rustup");
+    step(&format!("install Rust for {triple}"), rustup.args(["target", "add", triple])).map_err(|failure| {
+        Failure::new(format!(
+            "{failure}\nRust has no standard library for {triple}: install it in the way that you installed Rust, or set RUSTC to a \
+             compiler that has it"
+        ))
+    })
+}
+
+/// Another linker makes cargo compile everything anew, so these builds have a folder of their own.
+fn build_folder() -> PathBuf {
+    target().join("dist-build")
+}
+
+fn release_folder(processor: Processor) -> PathBuf {
+    build_folder().join(processor.triple()).join("release")
+}
+
+/// Returns the current commit, or nothing outside of a repository.
+fn commit() -> String {
+    output(Command::new("git").args(["rev-parse", "HEAD"])).unwrap_or_default()
 }

@@ -1,16 +1,21 @@
-//! The container image: an archive for `docker load`, made without a container engine. Tools for images need rights that containers
-//! and CI services often lack.
+//! The container image: an archive for `docker load` and `podman load`, made without a container engine. Tools for images need rights
+//! that containers and CI services often lack.
+//!
+//! The archive has an image for each processor, and lists them twice. Podman picks its processor's image from `index.json` (OCI Image
+//! Format Specification, "Image Layout"). Docker reads `manifest.json`, where each image needs a tag of its own.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::{COMMAND, Dist, MODULE, cannot, copy, output, write};
+use super::binaries::{COMMAND, MODULE};
+use super::stage::Stage;
+use super::{Dist, cannot, copy, create_folder, write};
 use crate::packages::{DEBIAN, as_root};
-use crate::step::{Failure, announce, step};
+use crate::step::{Failure, announce, output, step};
 
 /// The user of the daemon in the image.
 const USER: u32 = 1000;
@@ -18,19 +23,78 @@ const USERS: &str = "root:x:0:0::/root:/\nstrongroom:x:1000:1000::/var/lib/stron
 const GROUPS: &str = "root:x:0:\nstrongroom:x:1000:\n";
 /// Makes the nodes reachable from outside the container.
 const CONFIG: &str = "[network]\naddresses = [\"0.0.0.0\"]\nport = 2223\n";
-/// The image's layers: the C library, and our files. No layer may have a path twice.
-const LAYERS: [&str; 2] = ["system.tar", "files.tar"];
-const SETTINGS: &str = "config.json";
+/// The media types of the image's parts.
+const INDEX: &str = "application/vnd.oci.image.index.v1+json";
+const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
+const SETTINGS: &str = "application/vnd.oci.image.config.v1+json";
+const LAYER: &str = "application/vnd.oci.image.layer.v1.tar+gzip";
+
+/// The folder that becomes the archive.
+struct Layout(PathBuf);
 
 /// Makes `strongroom-VERSION-image.tar`.
-pub(super) fn build(dist: &Dist, architecture: &str) -> Result<(), Failure> {
-    let [system, ours] = LAYERS.map(|layer| dist.stage.join(layer));
+pub(super) fn build(dist: &Dist, stages: &[Stage]) -> Result<(), Failure> {
+    let layout = Layout(dist.work.join("image"));
+    create_folder(layout.0.join("blobs/sha256"))?;
+    let name = format!("strongroom:{}", dist.version);
+    let (mut manifests, mut for_docker) = (Vec::new(), Vec::new());
+    for stage in stages {
+        let architecture = stage.processor.debian;
+        let archives = layers(stage)?;
+        let digests = archives.iter().map(|archive| digest(archive)).collect::<Result<Vec<_>, _>>()?;
+        output(Command::new("gzip").args(["--no-name", "--fast"]).args(&archives))?;
+        let layers = archives.iter().map(|archive| layout.add(LAYER, &archive.with_extension("tar.gz")));
+        let layers = layers.collect::<Result<Vec<_>, _>>()?;
+        let config = layout.add_json(SETTINGS, &settings(architecture, &digests))?;
+        let manifest =
+            json!({ "schemaVersion": 2, "mediaType": MANIFEST, "config": config, "layers": layers });
+        let mut manifest = layout.add_json(MANIFEST, &manifest)?;
+        manifest["platform"] = json!({ "architecture": architecture, "os": "linux" });
+        manifests.push(manifest);
+        let mut tags = vec![format!("{name}-{architecture}")];
+        if stages.len() == 1 || architecture == "amd64" {
+            tags.push(name.clone());
+        }
+        let layers: Vec<String> = layers.iter().map(path).collect();
+        for_docker.push(json!({ "Config": path(&config), "RepoTags": tags, "Layers": layers }));
+    }
+    let mut all = layout.add_json(INDEX, &index(&manifests))?;
+    all["annotations"] = json!({ "org.opencontainers.image.ref.name": name });
+    write(&layout.0.join("index.json"), &index(&[all]).to_string())?;
+    write(&layout.0.join("manifest.json"), &json!(for_docker).to_string())?;
+    // With the file `oci-layout`, new versions of Docker would read the index, and then not find the image by its short name.
+    let mut tar = Command::new("tar");
+    tar.args(["--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--create", "--file"]);
+    tar.arg(dist.folder.join(format!("strongroom-{}-image.tar", dist.version)));
+    output(tar.arg("--directory").arg(&layout.0).args(["manifest.json", "index.json", "blobs"])).map(drop)
+}
+
+impl Layout {
+    /// Moves a file into the image, and returns its descriptor.
+    fn add(&self, media_type: &str, file: &Path) -> Result<Value, Failure> {
+        let size = fs::metadata(file).map_err(|error| cannot(file, &error))?.len();
+        let descriptor = json!({ "mediaType": media_type, "digest": digest(file)?, "size": size });
+        fs::rename(file, self.0.join(path(&descriptor))).map_err(|error| cannot(file, &error))?;
+        Ok(descriptor)
+    }
+
+    fn add_json(&self, media_type: &str, content: &Value) -> Result<Value, Failure> {
+        let file = self.0.join("part.json");
+        write(&file, &content.to_string())?;
+        self.add(media_type, &file)
+    }
+}
+
+/// Makes the layers of a processor's image: the C library, and our files. No layer may have a path twice.
+fn layers(stage: &Stage) -> Result<[PathBuf; 2], Failure> {
+    let [system, ours] = ["system.tar", "files.tar"].map(|layer| stage.folder.join(layer));
     let mut fetch = as_root("mmdebstrap")?;
+    fetch.arg(format!("--architectures={}", stage.processor.debian));
     fetch.args(["--quiet", "--variant=extract", "--include=libc6,libgcc-s1", DEBIAN]);
     step("get the C library for the image", fetch.arg(&system))?;
-    announce("make the image");
-    let files = dist.folder("files")?;
-    add_files(dist, &files)?;
+    announce(&format!("make the image for {}", stage.processor.name));
+    let files = stage.subfolder("files")?;
+    add_files(stage, &files)?;
     for (action, owner, paths) in
         [("--create", 0, &["etc", "tmp", "usr"][..]), ("--append", USER, &["var/lib/strongroom"])]
     {
@@ -38,30 +102,20 @@ pub(super) fn build(dist: &Dist, architecture: &str) -> Result<(), Failure> {
         tar.args([action, &format!("--owner={owner}"), &format!("--group={owner}"), "--file"]).arg(&ours);
         output(tar.arg("--directory").arg(&files).args(paths))?;
     }
-    let digests = output(Command::new("sha256sum").current_dir(&dist.stage).args(LAYERS))?;
-    let digests = digests.lines().filter_map(|line| line.split(' ').next());
-    let digests: Vec<String> = digests.map(|digest| format!("sha256:{digest}")).collect();
-    write(&dist.stage.join(SETTINGS), &settings(architecture, &digests).to_string())?;
-    let tag = format!("strongroom:{}", dist.version);
-    let manifest = json!([{ "Config": SETTINGS, "RepoTags": [tag], "Layers": LAYERS }]);
-    write(&dist.stage.join("manifest.json"), &manifest.to_string())?;
-    let mut tar = Command::new("tar");
-    tar.arg("--create").arg("--file").arg(dist.folder.join(format!("strongroom-{}-image.tar", dist.version)));
-    output(tar.arg("--directory").arg(&dist.stage).args(["manifest.json", SETTINGS]).args(LAYERS)).map(drop)
+    Ok([system, ours])
 }
 
 /// Puts our files into a folder, as the image has them.
-fn add_files(dist: &Dist, folder: &Path) -> Result<(), Failure> {
+fn add_files(stage: &Stage, folder: &Path) -> Result<(), Failure> {
     for path in ["etc", "tmp", "usr/bin", "usr/lib", "var/lib/strongroom"] {
-        let path = folder.join(path);
-        fs::create_dir_all(&path).map_err(|error| cannot(&path, &error))?;
+        create_folder(folder.join(path))?;
     }
     write(&folder.join("etc/passwd"), USERS)?;
     write(&folder.join("etc/group"), GROUPS)?;
     write(&folder.join("var/lib/strongroom/config.toml"), CONFIG)?;
-    copy(&dist.stage.join(COMMAND), &folder.join("usr/bin").join(COMMAND))?;
-    copy(&dist.stage.join(MODULE), &folder.join("usr/lib").join(MODULE))?;
-    dist.add_libraries(&folder.join("usr"))?;
+    copy(&stage.folder.join(COMMAND), &folder.join("usr/bin").join(COMMAND))?;
+    copy(&stage.folder.join(MODULE), &folder.join("usr/lib").join(MODULE))?;
+    stage.add_libraries(&folder.join("usr"))?;
     for (path, mode) in [("tmp", 0o1777), ("var/lib/strongroom", 0o711)] {
         let path = folder.join(path);
         fs::set_permissions(&path, fs::Permissions::from_mode(mode))
@@ -71,7 +125,7 @@ fn add_files(dist: &Dist, folder: &Path) -> Result<(), Failure> {
 }
 
 /// The image's configuration (OCI Image Format Specification, "Image Configuration"), with Docker's health check.
-fn settings(architecture: &str, digests: &[String]) -> serde_json::Value {
+fn settings(architecture: &str, digests: &[String]) -> Value {
     const SECOND: u64 = 1_000_000_000;
     json!({
         "architecture": architecture,
@@ -90,4 +144,18 @@ fn settings(architecture: &str, digests: &[String]) -> serde_json::Value {
         },
         "rootfs": { "type": "layers", "diff_ids": digests },
     })
+}
+
+fn index(manifests: &[Value]) -> Value {
+    json!({ "schemaVersion": 2, "mediaType": INDEX, "manifests": manifests })
+}
+
+fn digest(file: &Path) -> Result<String, Failure> {
+    let line = output(Command::new("sha256sum").arg("--zero").arg(file))?;
+    Ok(format!("sha256:{}", line.split(' ').next().unwrap_or_default()))
+}
+
+/// Returns the place in the archive of what a descriptor describes.
+fn path(descriptor: &Value) -> String {
+    format!("blobs/{}", descriptor["digest"].as_str().unwrap_or_default().replace(':', "/"))
 }

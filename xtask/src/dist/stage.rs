@@ -1,0 +1,143 @@
+//! The packages of one processor.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use super::binaries::{Binaries, COMMAND, MODULE, OPENSSL};
+use super::processor::Processor;
+use super::{Dist, cannot, copy, create_folder, files, python_folder, read, write};
+use crate::step::{Failure, output, step};
+
+/// The Java provider in other packages. Its name has no version, so that links to it outlast an upgrade.
+const JAR: &str = "strongroom-jce.jar";
+
+/// The folder with the files that go into one processor's packages.
+pub(super) struct Stage<'a> {
+    dist: &'a Dist,
+    pub(super) processor: Processor,
+    pub(super) folder: PathBuf,
+}
+
+impl<'a> Stage<'a> {
+    /// Fills the folder with all but the Java provider, which needs the binaries of all processors.
+    pub(super) fn new(dist: &'a Dist, binaries: &Binaries) -> Result<Self, Failure> {
+        let processor = binaries.processor;
+        let stage = Self { dist, processor, folder: create_folder(dist.work.join(processor.name))? };
+        binaries.strip(&stage)?;
+        stage.texts()?;
+        Ok(stage)
+    }
+
+    /// Makes the packages, with this Java provider.
+    pub(super) fn pack(&self, jar: &Path) -> Result<(), Failure> {
+        copy(jar, &self.folder.join(JAR))?;
+        self.system_packages()?;
+        self.archive()?;
+        self.wheel()
+    }
+
+    /// Returns the name of the archive, without its ending.
+    pub(super) fn archive_name(&self) -> String {
+        format!("strongroom-{}-{}-linux", self.dist.version, self.processor.name)
+    }
+
+    /// Puts the manual pages, the completions and the files in `packaging/` beside the binaries.
+    fn texts(&self) -> Result<(), Failure> {
+        let command = self.folder.join(COMMAND);
+        let manuals = self.subfolder("man")?;
+        step("write the manual pages", self.processor.command(&command).arg("manuals").arg(&manuals))?;
+        let pages = files(&manuals)?;
+        step("compress them", Command::new("gzip").args(["--no-name", "--best"]).args(&pages))?;
+        let completions = self.subfolder("completions")?;
+        for (shell, file) in
+            [("bash", "strongroom.bash"), ("zsh", "_strongroom"), ("fish", "strongroom.fish")]
+        {
+            let script = output(self.processor.command(&command).args(["completions", shell]))?;
+            write(&completions.join(file), &script)?;
+        }
+        for file in files(Path::new("packaging"))?.iter().chain([&PathBuf::from("LICENSE")]) {
+            copy(file, &self.folder.join(file.file_name().unwrap_or_default()))?;
+        }
+        Ok(())
+    }
+
+    /// Makes the `.deb` and the `.rpm`.
+    fn system_packages(&self) -> Result<(), Failure> {
+        let file = self.folder.join("nfpm.yaml");
+        let text = read(&file)?
+            .replace("ARCH_TRIPLET", &self.processor.triplet())
+            .replace("arch: ARCH", &format!("arch: {}", self.processor.debian))
+            .replace("version: VERSION", &format!("version: {}", self.dist.version));
+        write(&file, &text)?;
+        for format in ["deb", "rpm"] {
+            let mut nfpm = Command::new(python_folder().join("bin/nfpm"));
+            nfpm.current_dir(&self.folder)
+                .args(["package", "--packager", format, "--target"])
+                .arg(&self.dist.folder);
+            step(&format!("make the .{format} for {}", self.processor.name), &mut nfpm)?;
+        }
+        Ok(())
+    }
+
+    fn archive(&self) -> Result<(), Failure> {
+        let name = self.archive_name();
+        let content = [
+            (COMMAND, "bin/strongroom"),
+            (MODULE, "lib/libstrongroom_pkcs11.so"),
+            ("README", "README"),
+            ("LICENSE", "LICENSE"),
+        ];
+        for (from, to) in content {
+            let to = self.folder.join(&name).join(to);
+            fs::create_dir_all(to.parent().unwrap_or(&to)).map_err(|error| cannot(&to, &error))?;
+            copy(&self.folder.join(from), &to)?;
+        }
+        self.add_libraries(&self.folder.join(&name))?;
+        self.compress(&name)
+    }
+
+    /// Makes `lib/strongroom` in a folder that has `bin/strongroom`, as the Debian package has it. `OPENSSL_ENGINES` and
+    /// `OPENSSL_MODULES` can name it.
+    pub(super) fn add_libraries(&self, prefix: &Path) -> Result<(), Failure> {
+        let folder = prefix.join("lib/strongroom");
+        fs::create_dir_all(&folder).map_err(|error| cannot(&folder, &error))?;
+        for file in [OPENSSL, JAR, "cloudhsm-links"] {
+            copy(&self.folder.join(file), &folder.join(file))?;
+        }
+        let link = folder.join("cloudhsm.so");
+        symlink(OPENSSL, &link).map_err(|error| cannot(&link, &error))
+    }
+
+    /// Packs a subfolder into an archive of that name.
+    pub(super) fn compress(&self, name: &str) -> Result<(), Failure> {
+        let mut tar = Command::new("tar");
+        tar.args([
+            "--sort=name",
+            "--owner=0",
+            "--group=0",
+            "--numeric-owner",
+            "--gzip",
+            "--create",
+            "--file",
+        ]);
+        tar.arg(self.dist.folder.join(format!("{name}.tar.gz")))
+            .arg("--directory")
+            .arg(&self.folder)
+            .arg(name);
+        step(&format!("make {name}.tar.gz"), &mut tar)
+    }
+
+    fn wheel(&self) -> Result<(), Failure> {
+        let mut pip = Command::new(python_folder().join("bin/python3"));
+        pip.args(["-m", "pip", "wheel", "--quiet", "--disable-pip-version-check", "--no-deps"]);
+        pip.args(["--no-build-isolation", "--wheel-dir"]).arg(&self.dist.folder).arg(".");
+        step("make the Python wheel", pip.env("STRONGROOM_BIN_DIR", &self.folder))
+    }
+
+    /// Makes a folder among the files of the packages.
+    pub(super) fn subfolder(&self, name: &str) -> Result<PathBuf, Failure> {
+        create_folder(self.folder.join(name))
+    }
+}

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 ///
 /// It has a page of memory that the kernel fills with zeros in children (`MADV_WIPEONFORK`, Linux 4.14). So a check
 /// costs a read instead of a system call, and works after any kind of fork. (A child of `vfork` shares the page, as
-/// it shares all memory.) On older kernels, the detector compares process ids.
+/// it shares all memory.) On older kernels, and under emulators that ignore all advice, it compares process ids.
 pub(crate) struct ForkDetector {
     mark: Option<&'static AtomicU8>,
     pid: u32,
@@ -29,12 +29,21 @@ impl ForkDetector {
             None => std::process::id() != self.pid,
         }
     }
+
+    /// Clears the mark in a child of `fork`, in case the system accepted the advice and didn't follow it.
+    pub(crate) fn note_fork(&self) {
+        // An earlier fork handler may have called the module. Then this is already the child's own detector.
+        if let Some(mark) = self.mark.filter(|_| std::process::id() != self.pid) {
+            mark.store(0, Ordering::Relaxed);
+        }
+    }
 }
 
 /// Maps a page that children see as zeros.
 fn wiped_page() -> Option<&'static AtomicU8> {
     // The kernel rounds this up to a page.
     const LEN: usize = 1;
+    const UNKNOWN_ADVICE: libc::c_int = -1;
     // SAFETY: asks for fresh memory; nothing that exists is touched.
     let page = unsafe {
         libc::mmap(
@@ -50,7 +59,9 @@ fn wiped_page() -> Option<&'static AtomicU8> {
         return None;
     }
     // SAFETY: the page was just mapped.
-    if unsafe { libc::madvise(page, LEN, libc::MADV_WIPEONFORK) } != 0 {
+    let accepts = |advice| unsafe { libc::madvise(page, LEN, advice) } == 0;
+    // Some emulators accept any advice and follow none.
+    if accepts(UNKNOWN_ADVICE) || !accepts(libc::MADV_WIPEONFORK) {
         // SAFETY: the page was just mapped, and there are no references to it.
         unsafe { libc::munmap(page, LEN) };
         return None;

@@ -330,6 +330,10 @@ extern "C" fn after_in_child() {
     // The parent's lock stays as it is, whichever thread holds it.
     // SAFETY: this is the only thread.
     std::mem::forget(unsafe { (*FORK_GUARD.0.get()).take() });
+    // SAFETY: a state is never freed.
+    if let Some(state) = unsafe { PROCESS_STATE.load(Ordering::Acquire).as_ref() } {
+        state.fork_detector.note_fork();
+    }
 }
 
 fn current(module: Option<&Arc<Module>>) -> Option<Arc<Current>> {

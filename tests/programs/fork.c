@@ -2,6 +2,13 @@
 
 #include "p11.h"
 
+#include <linux/filter.h>
+#include <linux/seccomp.h>
+#include <signal.h>
+#include <stddef.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/syscall.h>
 #include <time.h>
 
 static ulong session;
@@ -341,13 +348,60 @@ static void amid_operations(void)
     OK(C_Verify(session, digest, sizeof digest, signature, len));
 }
 
+/* Makes madvise succeed without effect for two kinds of advice, as some emulators do. */
+static void ignore_advice(int one, int other)
+{
+    struct sock_filter rules[] = {
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_madvise, 0, 4),
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, args[2])),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, one, 1, 0),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, other, 0, 1),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | 0),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
+    };
+    struct sock_fprog filter = { sizeof rules / sizeof *rules, rules };
+    if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) || prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter)) FAIL("no filter");
+}
+
+/* A child that took itself for its parent would hang, or end the parent's login. */
+static void log_out_soon(void)
+{
+    alarm(20);
+    works();
+    log_out();
+}
+
+static void unwiped(void)
+{
+    ignore_advice(MADV_WIPEONFORK, MADV_WIPEONFORK);
+    start();
+    in_child(log_out_soon);
+    works();
+}
+
+/* The system also accepts advice that doesn't exist, and the process forks without the handlers of the C library. */
+static void unwiped_clone(void)
+{
+    ignore_advice(MADV_WIPEONFORK, -1);
+    start();
+    pid_t child = syscall(SYS_clone, SIGCHLD, 0, 0, 0, 0);
+    if (child == 0) {
+        log_out_soon();
+        _exit(0);
+    }
+    wait_for(child);
+    works();
+}
+
 int main(int argc, char **argv)
 {
     static const struct scenario scenarios[] = {
         { "without", without }, { "with", with }, { "ending", ending }, { "uninitialized", uninitialized },
         { "grandchildren", grandchildren }, { "daemonized", daemonized }, { "busy", busy }, { "many", many },
         { "amid_operations", amid_operations }, { "restarted", restarted },
-        { "logged_out", logged_out }, { NULL, NULL },
+        { "logged_out", logged_out }, { "unwiped", unwiped }, { "unwiped_clone", unwiped_clone },
+        { NULL, NULL },
     };
     return play(scenarios, argc, argv);
 }

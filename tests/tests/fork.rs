@@ -69,6 +69,18 @@ fn an_operation_begun_before_a_fork_ends_in_the_parent() {
 }
 
 #[test]
+fn a_child_works_where_the_system_only_pretends_to_wipe_memory_in_a_fork() {
+    let (cluster, program) = cluster();
+    play(&cluster, &program, "unwiped");
+}
+
+#[test]
+fn a_child_of_clone_works_where_the_system_accepts_any_advice_about_memory() {
+    let (cluster, program) = cluster();
+    play(&cluster, &program, "unwiped_clone");
+}
+
+#[test]
 fn children_work_after_their_daemon_was_restarted() {
     let (mut cluster, program) = cluster();
     let mut client = prepare(&cluster, &program, "restarted");

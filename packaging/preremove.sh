@@ -1,11 +1,16 @@
 #!/bin/sh
+# dpkg runs this with `remove` for a removal, and RPM with 0.
 set -e
-# An upgrade restarts the daemon afterwards, so that applications wait for it only shortly.
-if [ "$1" = remove ]; then
+# An upgrade restarts the daemon in postinstall.sh, so that applications wait for it only shortly.
+if [ "$1" = remove ] || [ "$1" = 0 ]; then
     /usr/lib/strongroom/cloudhsm-links remove || echo "Some links for OpenSSL and Java remain." >&2
     if [ -d /run/systemd/system ]; then
-        systemctl disable --now strongroom
-    else
-        strongroom down --home /var/lib/strongroom > /dev/null
+        # A mask is the administrator's, and old versions of systemd would delete it.
+        if [ "$(systemctl is-enabled strongroom)" != masked ]; then
+            systemctl disable strongroom
+        fi
+        systemctl stop strongroom || true
     fi
+    # This also ends a daemon that runs outside the service.
+    said=$(strongroom down --home /var/lib/strongroom) || echo "Strongroom's daemon may still run: $said" >&2
 fi

@@ -1,14 +1,13 @@
 #!/bin/sh
 # upgrade.sh PACKAGE: installs a package over itself while NGINX serves with a key in the cluster.
-set -e
-cd "$(mktemp -d)"
-strongroom up --crypto-user app:1234-secret > up.json
-export PKCS11_MODULE_PATH=$(sed 's/.*"module":"\([^"]*\)".*/\1/' up.json)
-key='pkcs11:token=default;object=web;type=private?pin-value=app:1234-secret'
-pkcs11-tool --module "$PKCS11_MODULE_PATH" --login --pin app:1234-secret --keypairgen --key-type rsa:2048 --label web --id 01 \
-    > said 2>&1 || { cat said; exit 1; }
-openssl req -new -x509 -engine pkcs11 -keyform engine -key "$key" -subj /CN=localhost -days 30 -out web.pem 2> said ||
-    { cat said; exit 1; }
+# shellcheck source=tests/packages/common.sh
+. /tmp/common.sh
+
+PKCS11_MODULE_PATH=$(module)
+export PKCS11_MODULE_PATH
+key="pkcs11:token=default;object=web;type=private?pin-value=$pin"
+token --keypairgen --key-type rsa:2048 --label web --id 02
+openssl req -new -x509 -engine pkcs11 -keyform engine -key "$key" -subj /CN=localhost -days 30 -out web.pem
 cat > nginx.conf <<END
 worker_processes 2;
 pid $PWD/nginx.pid;
@@ -17,7 +16,7 @@ env PKCS11_MODULE_PATH;
 ssl_engine pkcs11;
 events {}
 http {
-    access_log off;
+    access_log $PWD/access.log;
     server {
         listen 127.0.0.1:8443 ssl;
         ssl_session_tickets off;
@@ -27,18 +26,26 @@ http {
     }
 }
 END
+
+wait_for_handshakes() {
+    wait_until "[ \$(wc -l < access.log) -gt $(($(wc -l < access.log) + 50)) ]"
+}
+
 nginx -c "$PWD/nginx.conf"
-ab -q -n 100000 -t 6 -c 4 https://127.0.0.1:8443/ > load 2>&1 &
-sleep 2
-before=$(cat /var/lib/strongroom/lock)
-dpkg --install "$1" > said 2>&1 || { cat said; exit 1; }
+ab -q -t 180 -n 100000 -c 4 https://127.0.0.1:8443/ > load 2>&1 &
+wait_for_handshakes
+before=$(daemon)
+install_package
 # The next command finds the new daemon, which has written its number by then.
-strongroom key list --filter attr.label=web > keys || { cat keys; exit 1; }
-after=$(cat /var/lib/strongroom/lock)
-wait $!
+strongroom key list --filter attr.label=web | grep '"total_key_count":2'
+test "$(daemon)" != "$before"
+check_daemon
+wait_for_handshakes
+# At this signal, ab prints its report and fails.
+kill -INT $!
+wait $! || true
+cat load error.log
+grep 'Failed requests: *0$' load
+grep 'handshake failed' load && exit 1
 nginx -s stop -c "$PWD/nginx.conf"
-cat load error.log keys
-test "$before" != "$after" || { echo "The daemon is still process $before."; exit 1; }
-grep --quiet 'Failed requests: *0$' load
-grep --quiet '"total_key_count":2' keys
-strongroom down > /dev/null
+wait_until '[ ! -e nginx.pid ]'

@@ -1,5 +1,6 @@
 //! The packages of `cargo xtask dist`, in Debian systems that have neither this checkout nor cargo.
 
+use std::env::consts::ARCH;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -21,9 +22,8 @@ impl System {
         let system = Self::empty();
         system.unpack(&target().join("debian.tar"), system.0.path());
         fs::copy(package, system.0.path().join("tmp").join(name(package))).expect("a copy of the package");
-        for script in ["try.sh", "upgrade.sh", "port.sh", "restore.sh", "openssl.sh", "java.sh", "beside.sh"]
-        {
-            fs::copy(folder().join(script), system.0.path().join("tmp").join(script)).expect("a script");
+        for script in fs::read_dir(folder()).expect("the scripts").flatten() {
+            fs::copy(script.path(), system.0.path().join("tmp").join(script.file_name())).expect("a script");
         }
         system
     }
@@ -45,6 +45,13 @@ impl System {
         enter.arg(self.0.path()).args(["/usr/bin/env", "-i", "LANG=C.UTF-8"]);
         enter.arg("PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin");
         run_with(enter.args(["HOME=/root", "sh", "-e", "-c", script]), b"", LIMIT).expect_success()
+    }
+
+    /// Boots its systemd, and runs lines of a shell in it.
+    #[track_caller]
+    fn boot(&self, script: &str) -> Finished {
+        run_with(as_root(folder().join("boot.sh")).arg(self.0.path()).arg(script), b"", LIMIT)
+            .expect_success()
     }
 }
 
@@ -76,13 +83,15 @@ fn name(path: &Path) -> String {
     path.file_name().expect("a name").to_string_lossy().into_owned()
 }
 
-/// The package whose name ends so.
+/// The package whose name ends so, unless it's for the other processor.
 #[track_caller]
 pub(crate) fn package(end: &str) -> PathBuf {
     let dist = target().join("dist");
     let files =
         fs::read_dir(&dist).expect("the packages; make them with `cargo xtask dist --binaries target/debug`");
-    let found = files.flatten().map(|entry| entry.path()).find(|path| name(path).ends_with(end));
+    let others = if ARCH == "aarch64" { ["x86_64", "amd64"] } else { ["aarch64", "arm64"] };
+    let is_wanted = |name: &str| name.ends_with(end) && !others.iter().any(|other| name.contains(other));
+    let found = files.flatten().map(|entry| entry.path()).find(|path| is_wanted(&name(path)));
     found.unwrap_or_else(|| panic!("{} has no package *{end}", dist.display()))
 }
 
@@ -100,7 +109,7 @@ fn the_debian_package_installs_works_and_goes() {
         "dpkg --install /tmp/{0} && /tmp/try.sh
          /tmp/openssl.sh
          /tmp/java.sh {1}
-         /tmp/port.sh && strongroom up > /dev/null && p11-kit list-modules && strongroom down
+         strongroom up > /dev/null && p11-kit list-modules && strongroom down
          ls -l /usr/share/man/man1/strongroom-up.1.gz /usr/share/bash-completion/completions/strongroom
          dpkg --purge strongroom && test ! -e /usr/bin/strongroom && test -e /var/lib/strongroom/root.key
          test -z \"$(find /opt /usr/lib -name '*cloudhsm*')\"
@@ -110,27 +119,53 @@ fn the_debian_package_installs_works_and_goes() {
     ));
     let said = said.output();
     assert!(said.contains("Verified OK") && said.contains("token: default"), "{said}");
-    assert!(said.contains("http://127.0.0.1:443"), "{said}");
     assert_eq!(said.matches("served by the engine").count(), 2, "{said}");
     assert!(said.contains("The other package is unchanged."), "{said}");
     assert!(said.contains("The keys are still in /var/lib/strongroom"), "{said}");
 }
 
 #[test]
-fn an_upgrade_of_the_debian_package_fails_no_handshake() {
+fn without_systemd_the_debian_package_upgrades_under_load_and_keeps_the_keys() {
     let package = package(".deb");
-    let system = System::with(&package);
-    system.run(&format!("dpkg --install /tmp/{0} && /tmp/upgrade.sh /tmp/{0}", name(&package)));
+    System::with(&package).run(&format!("/tmp/life.sh /tmp/{}", name(&package)));
 }
 
 #[test]
-fn root_restores_a_backup_for_the_packaged_service() {
-    let package = package(".deb");
+fn without_systemd_the_rpm_upgrades_under_load_and_keeps_the_keys() {
+    let package = package(".rpm");
+    let said = System::with(&package).run(&format!(
+        "/tmp/life.sh /tmp/{0}
+         rpm --query --package --queryformat '%{{FILEDIGESTALGO}} %{{PAYLOADCOMPRESSOR}}' /tmp/{0}",
+        name(&package)
+    ));
+    // FIPS mode needs SHA-256, which has the number 8, and Amazon Linux 2 doesn't read zstd.
+    assert!(said.stdout().ends_with("8 gzip"), "{}", said.report());
+}
+
+#[test]
+fn the_service_of_the_debian_package_runs_the_daemon_from_installation_to_removal() {
+    try_service(&package(".deb"), "/tmp/up.sh $package");
+}
+
+#[test]
+fn the_service_of_the_rpm_runs_the_daemon_from_installation_to_removal() {
+    try_service(&package(".rpm"), "");
+}
+
+/// Runs the scripts about the service in a real systemd. `more` has lines whose result doesn't depend on the format.
+#[track_caller]
+fn try_service(package: &Path, more: &str) {
     let [lost, damaged, store] = recoveries("/var/lib/strongroom");
     let quoted = [store, lost, damaged].map(|lines| format!("'{}'", lines.trim().replace('\'', r"'\''")));
-    let said =
-        System::with(&package).run(&format!("/tmp/restore.sh /tmp/{} {}", name(&package), quoted.join(" ")));
-    assert_eq!(said.stdout().matches("Verified OK").count(), 3, "{}", said.report());
+    System::with(package).boot(&format!(
+        "package=/tmp/{}
+         /tmp/life.sh $package
+         {more}
+         /tmp/restore.sh $package {}
+         /tmp/service.sh $package",
+        name(package),
+        quoted.join(" ")
+    ));
 }
 
 /// The page's lines, with tests that need the token.

@@ -52,6 +52,7 @@ pub(crate) const TESTS: &[&str] = &[
     "softhsm2",
     "sqlite3",
     "stunnel4",
+    "systemd-container",
     "util-linux",
     "valgrind",
 ];
@@ -65,7 +66,12 @@ const SYSTEM: &[&str] = &[
     "openssl",
     "p11-kit",
     "python3-venv",
+    "rpm",
+    "systemd",
 ];
+
+/// Deletes a third of that system's files, because each test unpacks it.
+const SLIM: &str = r#"--customize-hook=cd "$1"/usr/share && rm -rf doc/* locale/* man/*/* perl"#;
 
 /// What the tests use from PyPI.
 const PYTHON: &[&str] = &[
@@ -133,14 +139,17 @@ pub(crate) fn install(wanted: &[&str]) -> Result<(), Failure> {
 /// Makes `debian.tar` in the target directory: a Debian system like this one, with [`SYSTEM`].
 pub(crate) fn make_system() -> Result<(), Failure> {
     let archive = target().join("debian.tar");
-    if !archive.exists() {
-        let include = format!("--include={}", SYSTEM.join(","));
+    let include = format!("--include={}", SYSTEM.join(","));
+    // An archive from before a change of the list lacks packages.
+    let list = target().join("debian.txt");
+    if !archive.exists() || !fs::read_to_string(&list).is_ok_and(|listed| listed == include) {
         // Another name, so that an interrupted run leaves no archive that looks complete.
         let part = target().join("debian-part.tar");
         let mut make = as_root("mmdebstrap")?;
-        make.args(["--quiet", "--variant=minbase", &include, DEBIAN]).arg(&part);
+        make.args(["--quiet", "--variant=minbase", &include, SLIM, DEBIAN]).arg(&part);
         step("make a Debian system for the tests of packages", &mut make)?;
         fs::rename(&part, &archive)
+            .and_then(|()| fs::write(&list, include))
             .map_err(|error| Failure::new(format!("{} can't be renamed: {error}", part.display())))?;
     }
     announce(&format!("Debian system: {}", archive.display()));

@@ -7,9 +7,9 @@ use crate::daemon;
 use crate::failure::Failure;
 use crate::output::Output;
 
-/// Stops the daemon if one runs.
+/// Stops the daemon if one runs, and its service.
 pub(crate) fn run(option: &HomeOption) -> Result<Output, Failure> {
     let home = super::home(option);
-    let was_running = daemon::end(&home)?;
+    let was_running = daemon::end_with_service(&home)?;
     Ok(Output::Data(json!({"home": home.path(), "running": false, "was_running": was_running})))
 }

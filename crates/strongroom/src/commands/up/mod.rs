@@ -12,7 +12,7 @@ use std::thread;
 use std::time::Duration;
 
 use rustix::process::{Gid, Uid, geteuid};
-use rustix::thread::{set_thread_gid, set_thread_groups, set_thread_uid};
+use rustix::thread::{set_thread_gid, set_thread_groups, set_thread_res_uid};
 use serde_json::{Value, json};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
@@ -25,7 +25,7 @@ use strongroom_server::{Home, use_etcd};
 use super::explore::own_clusters;
 use super::fault::FaultPlanFile;
 use crate::args::{self, CryptoUser, NewCluster};
-use crate::daemon::{self, refused};
+use crate::daemon::{self, Service, refused};
 use crate::failure::{ErrorCode, Failure};
 use crate::output::{self, Output, Style};
 use crate::password::{self, blob};
@@ -72,7 +72,18 @@ fn start(arguments: &args::Up, home: &Home) -> Result<Value, Failure> {
         use_etcd(home, &arguments.certificates.settings(address))
             .map_err(|error| Failure::new(ErrorCode::Store, error.to_string()))?;
     }
-    daemon::start_for(home, arguments.aws, |status| bring_up(home, &module, &arguments.new, status))
+    let work = |status| {
+        // The service may have been starting already, or its unit may lack the options.
+        if Service::is_installed_for(home) {
+            check_aws(arguments.aws, &status, home)?;
+        }
+        bring_up(home, &module, &arguments.new, status)
+    };
+    // With --foreground, the caller manages the daemon.
+    if arguments.foreground {
+        return daemon::launch_for(home, arguments.aws, work);
+    }
+    daemon::start_for(home, arguments.aws, work)
 }
 
 /// Makes a running daemon put new clusters into etcd, if `--store` says so.
@@ -95,16 +106,19 @@ fn stay(home: &Home) -> Result<Output, Failure> {
     Ok(Output::Nothing)
 }
 
-/// Makes root act as the owner of the home directory. The Debian package has a user for it, who must own all files in it.
+/// Makes root act as the owner of the home directory. The packages have a user for it, who must own all files in it.
 pub(super) fn act_as_owner(home: &Home) -> Result<(), Failure> {
     let Some(owner) = fs::metadata(home.path()).ok().filter(|owner| owner.uid() != 0 && geteuid().is_root())
     else {
         return Ok(());
     };
+    let user = Uid::from_raw(owner.uid());
+    // Only root may start the service. Programs that this process runs don't inherit the saved id.
+    let saved = if Service::is_installed_for(home) { Uid::ROOT } else { user };
     // This process has no other thread yet.
     let acts = set_thread_groups(&[])
         .and_then(|()| set_thread_gid(Gid::from_raw(owner.gid())))
-        .and_then(|()| set_thread_uid(Uid::from_raw(owner.uid())));
+        .and_then(|()| set_thread_res_uid(user, user, saved));
     acts.map_err(|error| {
         let message = format!("root can't act as the owner of {}: {error}", home.path().display());
         Failure::new(ErrorCode::Home, message)

@@ -1,0 +1,216 @@
+//! Starts the daemon: as the packages' service, or as a child of this process.
+
+use std::env;
+use std::fs::{File, OpenOptions};
+use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::net::SocketAddr;
+use std::os::unix::fs::OpenOptionsExt;
+use std::process::{Child, Command, Stdio};
+use std::thread;
+use std::time::{Duration, Instant, SystemTime};
+
+use rustix::io::Errno;
+use rustix::process::test_kill_process;
+use serde_json::Value;
+use strongroom_server::Home;
+use strongroom_server::control::Status;
+
+use super::{Service, end_with_service, process_id, status};
+use crate::failure::{ErrorCode, Failure};
+
+/// The time limit for starting: the daemon first loads all clusters of the home directory.
+const START_LIMIT: Duration = Duration::from_secs(600);
+/// The time after which the command explains why it waits.
+const ANSWER_LIMIT: Duration = Duration::from_secs(5);
+/// The number of log lines in the message if the daemon left no other explanation.
+const SHOWN_LINES: usize = 5;
+/// The length of the part of a log that has these lines, in bytes.
+const LOG_END: i64 = 4096;
+/// The service's log, in messages.
+const JOURNAL: &str = "`journalctl --unit strongroom`";
+
+/// Whether the daemon serves the AWS APIs, and where, if not at the configured address.
+type AwsAddress = Option<Option<SocketAddr>>;
+
+/// How the wait for a daemon has ended.
+enum Waited {
+    Serves(Status),
+    /// It has ended, in the way that the text says.
+    Died(String),
+    TooLong,
+}
+
+/// Starts the daemon and does something with it. If that fails and there is no cluster to serve, the daemon is stopped.
+pub(crate) fn start_for<T>(
+    home: &Home,
+    aws: AwsAddress,
+    work: impl FnOnce(Status) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    match Service::of(home)? {
+        Some(service) => work(start_service(&service, home, aws)?).or_else(|failure| clean_up(home, failure)),
+        None => launch_for(home, aws, work),
+    }
+}
+
+/// Does what [`start_for`] does, but the daemon is always a child of this process.
+pub(crate) fn launch_for<T>(
+    home: &Home,
+    aws: AwsAddress,
+    work: impl FnOnce(Status) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    work(launch(home, aws, false)?.1).or_else(|failure| clean_up(home, failure))
+}
+
+/// Starts a daemon that deletes its home directory and ends when this process closes its standard input, or dies.
+pub(crate) fn start_temporary(home: &Home, aws: Option<SocketAddr>) -> Result<(Child, Status), Failure> {
+    launch(home, aws.map(Some), true)
+}
+
+/// Starts the daemon as a child of this process, and waits until it serves.
+pub(crate) fn launch(home: &Home, aws: AwsAddress, is_temporary: bool) -> Result<(Child, Status), Failure> {
+    home.prepare().map_err(Failure::from)?;
+    let path = home.log();
+    let failed =
+        |error| Failure::new(ErrorCode::File, format!("the log {} can't be opened: {error}", path.display()));
+    let log = OpenOptions::new().append(true).create(true).mode(0o600).open(&path).map_err(failed)?;
+    // A second file handle, because the daemon's writes move the position of the first.
+    let mut new_lines = File::open(&path).map_err(failed)?;
+    new_lines.seek(SeekFrom::End(0)).map_err(failed)?;
+    let mut child = spawn(home, aws, is_temporary, &log)?;
+
+    match wait(home, || child.try_wait().ok().flatten().map(|how| how.to_string()))? {
+        Waited::Serves(status) => Ok((child, status)),
+        Waited::Died(how) => Err(why_it_died(&rest_of(new_lines), &own_log(home), &how)),
+        Waited::TooLong => {
+            // Nobody else would stop a daemon that never serves.
+            let _ = child.kill();
+            let _ = child.wait();
+            Err(too_long(home, " and was stopped"))
+        }
+    }
+}
+
+/// Starts the service, and waits until its daemon serves.
+fn start_service(service: &Service, home: &Home, aws: AwsAddress) -> Result<Status, Failure> {
+    // A daemon that doesn't answer is starting, as after a reboot, or stopping.
+    match wait(home, || (!home.is_taken()).then(String::new))? {
+        Waited::Serves(status) => return Ok(status),
+        Waited::TooLong => return Err(too_long(home, "")),
+        Waited::Died(_) => {}
+    }
+    let since = SystemTime::now();
+    let options: Vec<String> = ["--background".to_owned()].into_iter().chain(aws_options(aws)).collect();
+    let pid = service.start(&options)?.map(process_id).transpose()?;
+    // Not `is_taken`, whose short lock could keep the daemon from taking the home directory.
+    let has_died = || pid.is_none_or(|pid| test_kill_process(pid) == Err(Errno::SRCH));
+    let failure = match wait(home, || has_died().then(String::new))? {
+        Waited::Serves(status) => return Ok(status),
+        Waited::Died(_) => why_it_died(&Service::journal(since), JOURNAL, "in the service strongroom"),
+        Waited::TooLong => too_long(home, ""),
+    };
+    service.give_up();
+    Err(failure)
+}
+
+/// Waits until a daemon serves. `died` says how it has ended, if it has.
+fn wait(home: &Home, mut died: impl FnMut() -> Option<String>) -> Result<Waited, Failure> {
+    let started = Instant::now();
+    let mut is_told = false;
+    let mut pause = Duration::from_millis(2);
+    while started.elapsed() < START_LIMIT {
+        // Checked before the request: a daemon that dies later can't have answered.
+        let died = died();
+        if let Some(status) = status(home)? {
+            return Ok(Waited::Serves(status));
+        }
+        if let Some(how) = died {
+            return Ok(Waited::Died(how));
+        }
+        if !is_told && started.elapsed() > ANSWER_LIMIT {
+            is_told = true;
+            // Standard error may be closed.
+            let _ = writeln!(io::stderr(), "the daemon still loads what is in {}", home.path().display());
+        }
+        thread::sleep(pause);
+        // `explore` starts a daemon for each run, so the pause stays a small part of the time so far.
+        pause = (started.elapsed() / 10).clamp(pause, Duration::from_millis(50));
+    }
+    Ok(Waited::TooLong)
+}
+
+/// Stops a daemon that has nothing to serve after a failure, and returns the failure.
+fn clean_up<T>(home: &Home, failure: Failure) -> Result<T, Failure> {
+    let failure = explained(home, failure);
+    // A damaged cluster can be restored while the daemon runs.
+    if status(home)?.is_some_and(|status| status.clusters.is_empty() && status.unserved.is_empty()) {
+        end_with_service(home)?;
+    }
+    Err(failure)
+}
+
+fn spawn(home: &Home, aws: AwsAddress, is_temporary: bool, log: &File) -> Result<Child, Failure> {
+    let outputs = log.try_clone().and_then(|out| Ok((out, log.try_clone()?)));
+    let program = env::current_exe();
+    let spawned = outputs.and_then(|(out, err)| {
+        Command::new(program?)
+            .args(["serve", "--background", "--home"])
+            .arg(home.path())
+            .args(aws_options(aws))
+            .args(is_temporary.then_some("--temporary"))
+            .env_remove("STRONGROOM_HOME")
+            .current_dir("/")
+            .stdin(if is_temporary { Stdio::piped() } else { Stdio::null() })
+            .stdout(out)
+            .stderr(err)
+            .spawn()
+    });
+    spawned.map_err(|error| Failure::new(ErrorCode::Daemon, format!("the daemon can't be started: {error}")))
+}
+
+fn aws_options(aws: AwsAddress) -> impl Iterator<Item = String> {
+    aws.map(|_| "--aws".to_owned()).into_iter().chain(aws.flatten().map(|address| address.to_string()))
+}
+
+/// Returns the reason of a failure: the end of the daemon, if it has died since this command started it.
+pub(crate) fn explained(home: &Home, failure: Failure) -> Failure {
+    if home.is_taken() || !failure.is(ErrorCode::Daemon) {
+        return failure;
+    }
+    let Ok(mut log) = File::open(home.log()) else { return failure };
+    // A longer log begins earlier than this command. The position stays at the start of a shorter one.
+    let _ = log.seek(SeekFrom::End(-LOG_END));
+    why_it_died(&rest_of(log), &own_log(home), "its last lines tell why")
+}
+
+/// Returns the failure that the daemon printed to its log, or else the last lines of the log.
+fn why_it_died(text: &str, log: &str, how: &str) -> Failure {
+    let sentence = text.lines().rev().find_map(|line| {
+        let printed: Value = serde_json::from_str(line).ok()?;
+        printed.get("data")?.as_str().map(str::to_string)
+    });
+    if let Some(sentence) = sentence {
+        return Failure::printed(sentence);
+    }
+    let lines: Vec<&str> = text.lines().collect();
+    let end = lines[lines.len().saturating_sub(SHOWN_LINES)..].join("\n");
+    Failure::new(ErrorCode::Daemon, format!("the daemon stopped ({how}). The end of {log}:\n{end}"))
+}
+
+fn too_long(home: &Home, consequence: &str) -> Failure {
+    let (limit, log) = (START_LIMIT.as_secs(), own_log(home));
+    Failure::new(
+        ErrorCode::Daemon,
+        format!("the daemon wasn't ready after {limit} seconds{consequence}: read {log}"),
+    )
+}
+
+fn own_log(home: &Home) -> String {
+    format!("its log {}", home.log().display())
+}
+
+fn rest_of(mut log: File) -> String {
+    let mut text = Vec::new();
+    // Without its log, the message has only the exit status.
+    let _ = log.read_to_end(&mut text);
+    String::from_utf8_lossy(&text).into_owned()
+}

@@ -35,33 +35,8 @@ struct Layout(PathBuf);
 /// Makes `strongroom-VERSION-image.tar`.
 pub(super) fn build(dist: &Dist, stages: &[Stage]) -> Result<(), Failure> {
     let layout = Layout(dist.work.join("image"));
-    create_folder(layout.0.join("blobs/sha256"))?;
-    let name = format!("strongroom:{}", dist.version);
-    let (mut manifests, mut for_docker) = (Vec::new(), Vec::new());
-    for stage in stages {
-        let architecture = stage.processor.debian;
-        let archives = layers(stage)?;
-        let digests = archives.iter().map(|archive| digest(archive)).collect::<Result<Vec<_>, _>>()?;
-        output(Command::new("gzip").args(["--no-name", "--fast"]).args(&archives))?;
-        let layers = archives.iter().map(|archive| layout.add(LAYER, &archive.with_extension("tar.gz")));
-        let layers = layers.collect::<Result<Vec<_>, _>>()?;
-        let config = layout.add_json(SETTINGS, &settings(architecture, &digests))?;
-        let manifest =
-            json!({ "schemaVersion": 2, "mediaType": MANIFEST, "config": config, "layers": layers });
-        let mut manifest = layout.add_json(MANIFEST, &manifest)?;
-        manifest["platform"] = json!({ "architecture": architecture, "os": "linux" });
-        manifests.push(manifest);
-        let mut tags = vec![format!("{name}-{architecture}")];
-        if stages.len() == 1 || architecture == "amd64" {
-            tags.push(name.clone());
-        }
-        let layers: Vec<String> = layers.iter().map(path).collect();
-        for_docker.push(json!({ "Config": path(&config), "RepoTags": tags, "Layers": layers }));
-    }
-    let mut all = layout.add_json(INDEX, &index(&manifests))?;
-    all["annotations"] = json!({ "org.opencontainers.image.ref.name": name });
-    write(&layout.0.join("index.json"), &index(&[all]).to_string())?;
-    write(&layout.0.join("manifest.json"), &json!(for_docker).to_string())?;
+    let images = stages.iter().map(|stage| Ok((stage.processor.debian, layers(stage)?)));
+    layout.fill(&format!("strongroom:{}", dist.version), &images.collect::<Result<Vec<_>, Failure>>()?)?;
     // With the file `oci-layout`, new versions of Docker would read the index, and then not find the image by its short name.
     let mut tar = Command::new("tar");
     tar.args(["--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--create", "--file"]);
@@ -70,6 +45,34 @@ pub(super) fn build(dist: &Dist, stages: &[Stage]) -> Result<(), Failure> {
 }
 
 impl Layout {
+    /// Writes the images, each of an architecture and its layers, and both lists of them.
+    fn fill(&self, name: &str, images: &[(&str, [PathBuf; 2])]) -> Result<(), Failure> {
+        create_folder(self.0.join("blobs/sha256"))?;
+        let (mut manifests, mut for_docker) = (Vec::new(), Vec::new());
+        for &(architecture, ref archives) in images {
+            let digests = archives.iter().map(|archive| digest(archive)).collect::<Result<Vec<_>, _>>()?;
+            output(Command::new("gzip").args(["--no-name", "--fast"]).args(archives))?;
+            let layers = archives.iter().map(|archive| self.add(LAYER, &archive.with_extension("tar.gz")));
+            let layers = layers.collect::<Result<Vec<_>, _>>()?;
+            let config = self.add_json(SETTINGS, &settings(architecture, &digests))?;
+            let manifest =
+                json!({ "schemaVersion": 2, "mediaType": MANIFEST, "config": config, "layers": layers });
+            let mut manifest = self.add_json(MANIFEST, &manifest)?;
+            manifest["platform"] = json!({ "architecture": architecture, "os": "linux" });
+            manifests.push(manifest);
+            let mut tags = vec![format!("{name}-{architecture}")];
+            if images.len() == 1 || architecture == "amd64" {
+                tags.push(name.to_owned());
+            }
+            let layers: Vec<String> = layers.iter().map(path).collect();
+            for_docker.push(json!({ "Config": path(&config), "RepoTags": tags, "Layers": layers }));
+        }
+        let mut all = self.add_json(INDEX, &index(&manifests))?;
+        all["annotations"] = json!({ "org.opencontainers.image.ref.name": name });
+        write(&self.0.join("index.json"), &index(&[all]).to_string())?;
+        write(&self.0.join("manifest.json"), &json!(for_docker).to_string())
+    }
+
     /// Moves a file into the image, and returns its descriptor.
     fn add(&self, media_type: &str, file: &Path) -> Result<Value, Failure> {
         let size = fs::metadata(file).map_err(|error| cannot(file, &error))?.len();
@@ -158,4 +161,37 @@ fn digest(file: &Path) -> Result<String, Failure> {
 /// Returns the place in the archive of what a descriptor describes.
 fn path(descriptor: &Value) -> String {
     format!("blobs/{}", descriptor["digest"].as_str().unwrap_or_default().replace(':', "/"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_lists_lead_to_the_image_of_each_processor() {
+        let folder =
+            create_folder(std::env::temp_dir().join(format!("xtask-image-{}", std::process::id()))).unwrap();
+        let images = ["amd64", "arm64"].map(|architecture| {
+            let layers = [1, 2].map(|number| folder.join(format!("{architecture}-{number}.tar")));
+            for layer in &layers {
+                write(layer, &layer.to_string_lossy()).unwrap();
+            }
+            (architecture, layers)
+        });
+        Layout(folder.clone()).fill("strongroom:1", &images).unwrap();
+        let read =
+            |name: &str| -> Value { serde_json::from_slice(&fs::read(folder.join(name)).unwrap()).unwrap() };
+        let index = read(&path(&read("index.json")["manifests"][0]));
+        let for_docker = read("manifest.json");
+        for (at, (architecture, _)) in images.iter().enumerate() {
+            let listed = &index["manifests"][at];
+            let config = path(&read(&path(listed))["config"]);
+            assert_eq!(listed["platform"]["architecture"], *architecture);
+            assert_eq!(read(&config)["architecture"], *architecture);
+            assert_eq!(for_docker[at]["Config"], config);
+        }
+        assert_eq!(for_docker[0]["RepoTags"], json!(["strongroom:1-amd64", "strongroom:1"]));
+        assert_eq!(for_docker[1]["RepoTags"], json!(["strongroom:1-arm64"]));
+        fs::remove_dir_all(&folder).unwrap();
+    }
 }

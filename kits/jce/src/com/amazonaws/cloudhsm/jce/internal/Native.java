@@ -42,6 +42,10 @@ final class Native {
                 firstCause = firstCause == null ? e.toString() : firstCause;
             }
         }
+        if (String.valueOf(firstCause).contains("GLIBC_")) {
+            throw new InternalException("this system's C library is too old for the provider (" + firstCause
+                    + "): use a system with glibc 2.17 or later, and the jar of Strongroom's packages");
+        }
         throw new InternalException("the provider can't load its native library from " + temporary + " (" + firstCause
                 + "): set -Djava.io.tmpdir to a folder that you can write to and that isn't mounted with noexec");
     }

@@ -42,9 +42,11 @@ clean_up() {
 trap clean_up EXIT
 trap 'exit 1' HUP INT TERM
 
-# The limit is below that of the test, which would kill this script before it has cleaned up. tmpfiles would empty /tmp.
+# The scripts are in /tmp, so it gets no file system of its own, and tmpfiles must not empty it. A lock file could remain.
+export SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1 SYSTEMD_NSPAWN_TMPFS_TMP=0 SYSTEMD_NSPAWN_LOCK=0
+# The limit is below that of the test, which would kill this script before it has cleaned up.
 # shellcheck disable=SC2016 # The inner shells expand these.
-SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1 SYSTEMD_NSPAWN_TMPFS_TMP=0 timeout --foreground --signal KILL 200 \
+timeout --foreground --signal KILL 200 \
     sh -ec 'echo $$ > "$0/cgroup.procs" && exec "$@"' "$group" \
     unshare --cgroup --mount --pid --fork --kill-child --mount-proc sh -ec '
         mount -t tmpfs tmpfs /run

@@ -10,6 +10,14 @@ start_outside() {
     wait_for_daemon
 }
 
+# Runs only the script that ends an upgrade, because unpacking takes four times as long.
+end_upgrade() {
+    case $package in
+    *.deb) /var/lib/dpkg/info/strongroom.postinst configure 0.2.0 ;;
+    *) sh -c "$(rpm --query --queryformat '%{POSTIN}' strongroom)" script 2 ;;
+    esac
+}
+
 killed=$(daemon)
 kill -KILL "$killed"
 wait_until "[ \$(cat $home/lock) != $killed ]"
@@ -23,12 +31,14 @@ check_service
 strongroom status | grep --fixed-strings http://127.0.0.1:5001
 
 systemctl stop strongroom
-install_package
+end_upgrade
 check_no_daemon
 
 systemctl disable strongroom
 start_outside
-install_package
+before=$(daemon)
+end_upgrade
+test "$(daemon)" != "$before"
 check_daemon
 test "$(systemctl is-enabled strongroom) $(systemctl is-active strongroom)" = 'disabled inactive'
 

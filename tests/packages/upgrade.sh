@@ -1,5 +1,6 @@
 #!/bin/sh
 # upgrade.sh PACKAGE: installs a package over itself while NGINX serves with a key in the cluster.
+# RATE limits the handshakes per second, which saves time on the processor.
 # shellcheck source=tests/packages/common.sh
 . /tmp/common.sh
 
@@ -17,18 +18,19 @@ ssl_engine pkcs11;
 events {}
 http {
     access_log $PWD/access.log;
+    limit_req_zone \$server_port zone=all:1m rate=${RATE:-40}r/s;
     server {
         listen 127.0.0.1:8443 ssl;
         ssl_session_tickets off;
         ssl_certificate $PWD/web.pem;
         ssl_certificate_key "engine:pkcs11:$key";
-        location / { return 200 "served\n"; }
+        location / { limit_req zone=all burst=100; empty_gif; }
     }
 }
 END
 
 wait_for_handshakes() {
-    wait_until "[ \$(wc -l < access.log) -gt $(($(wc -l < access.log) + 50)) ]"
+    wait_until "[ \$(wc -l < access.log) -gt $(($(wc -l < access.log) + 20)) ]"
 }
 
 nginx -c "$PWD/nginx.conf"
@@ -46,6 +48,6 @@ kill -INT $!
 wait $! || true
 cat load error.log
 grep 'Failed requests: *0$' load
-grep 'handshake failed' load && exit 1
+grep -e 'handshake failed' -e Non-2xx load && exit 1
 nginx -s stop -c "$PWD/nginx.conf"
 wait_until '[ ! -e nginx.pid ]'

@@ -125,9 +125,9 @@ fn the_debian_package_installs_works_and_goes() {
 }
 
 #[test]
-fn without_systemd_the_debian_package_upgrades_under_load_and_keeps_the_keys() {
+fn without_systemd_the_debian_package_upgrades_under_full_load_and_keeps_the_keys() {
     let package = package(".deb");
-    System::with(&package).run(&format!("/tmp/life.sh /tmp/{}", name(&package)));
+    System::with(&package).run(&format!("RATE=100000 /tmp/life.sh /tmp/{}", name(&package)));
 }
 
 #[test]

@@ -19,6 +19,7 @@ const ALONE: &[&str] = &[
     "failover::retries::a_node_that_hangs_is_given_up_after_the_time_that_the_file_allows",
     "several_machines::failures",
     "several_machines::figures",
+    "several_machines::logouts",
     "shared_memory::a_host_that_puts_its_own_descriptors_in_the_place_of_ours_keeps_them_and_calls_go_on",
     "strongroom-crypto contract",
     "strongroom-node sharing",

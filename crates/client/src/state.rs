@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use strongroom_model::{NodeId, ObjectInfo, ObjectLocation};
-use strongroom_wire::{ClusterInfo, Response};
+use strongroom_wire::{ClusterInfo, EarlierLogin, Response};
 
 use crate::config::{ClusterConfig, Endpoint};
 use crate::login::Login;
@@ -16,6 +16,8 @@ pub(crate) struct State {
     pub(crate) node_pools: Vec<Arc<NodePool>>,
     pub(crate) cluster: Option<Arc<ClusterInfo>>,
     pub(crate) login: Option<Login>,
+    /// What the next login tells the node.
+    pub(crate) earlier_login: EarlierLogin,
     /// The nodes on which each session has objects or multi-part operations.
     pub(crate) sessions: BTreeMap<u64, Vec<NodeId>>,
     /// The nodes on which the processes that this one was forked from had some.
@@ -31,6 +33,7 @@ impl State {
             node_pools: config.nodes.iter().map(node_pool).collect(),
             cluster: None,
             login: None,
+            earlier_login: EarlierLogin::None,
             sessions: BTreeMap::new(),
             inherited: BTreeSet::new(),
         }
@@ -42,6 +45,7 @@ impl State {
             node_pools: self.node_pools.iter().map(|node_pool| Arc::new(node_pool.in_child())).collect(),
             cluster: self.cluster.clone(),
             login: self.login.clone().map(|login| Login { inherited: true, ..login }),
+            earlier_login: EarlierLogin::None,
             sessions: BTreeMap::new(),
             inherited: self.used_nodes(),
         }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use common::{Act, Call, FakeNode, client, code, login, obedient, random, refused, sign, ticket};
 use strongroom_client::Route;
 use strongroom_model::{Blob, ReturnCode, Role};
-use strongroom_wire::{Readiness, Reply, Request, Response};
+use strongroom_wire::{EarlierLogin, Readiness, Reply, Request, Response};
 
 /// Returns the login that came with each request.
 fn attached(node: &FakeNode) -> Vec<Option<String>> {
@@ -73,6 +73,23 @@ fn after_a_logout_connections_have_no_login() {
     assert_eq!(client.identity(), None);
     client.call(Route::Any, 0, &random()).unwrap();
     assert_eq!(attached(&node)[5], some(""));
+}
+
+#[test]
+fn a_login_tells_the_node_what_became_of_the_last_one() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("0");
+    let node = FakeNode::start(&path, 0, obedient);
+    let client = client(&[&path]);
+    let told = || {
+        client.login(0, login()).unwrap();
+        node.seen().pop().unwrap().envelope.extras.unwrap_or_default().earlier_login
+    };
+    assert_eq!(told(), EarlierLogin::None);
+    client.logout().unwrap();
+    assert_eq!(told(), EarlierLogin::Ended);
+    client.forget();
+    assert_eq!(told(), EarlierLogin::MayHold);
 }
 
 #[test]

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use strongroom_model::{Error, Handle, ReturnCode, Role, UserName};
-use strongroom_node::state::{Change, ClusterHandle, CommitError, Expect, RecordKey, Revision};
+use strongroom_node::state::{
+    Admission, Change, ClusterHandle, CommitError, Expect, RecordKey, Revision, TicketOrigin,
+};
 use strongroom_wire::Member;
 
 use crate::commit_coordinator::CommitCoordinator;
@@ -112,6 +114,18 @@ impl ClusterHandle for NodeClusterHandle {
 
     fn settle(&self, revision: Revision) {
         self.coordinator.settle(revision);
+    }
+
+    fn machine(&self) -> Option<[u8; 16]> {
+        self.coordinator.store().shared().map(|shared| shared.daemon().0)
+    }
+
+    fn admit(&self, origin: &TicketOrigin, admission: &mut Admission) -> bool {
+        self.coordinator.admit(&self.link, origin, admission)
+    }
+
+    fn settle_logout(&self, revision: Revision, origin: &TicketOrigin) {
+        self.coordinator.settle_logout(revision, origin);
     }
 
     fn must_not_be_stale(&self, keys: &[RecordKey]) -> Result<(), Error> {

@@ -40,6 +40,8 @@ const ATTEMPTS: usize = 200;
 pub(crate) struct CommitCoordinator {
     cluster: String,
     store: RwLock<Arc<dyn Store>>,
+    /// Counts the stores that the cluster has had, from 1.
+    pub(crate) store_number: AtomicU64,
     /// Whether other daemons use the store, too.
     pub(crate) is_shared: AtomicBool,
     pub(crate) sealer: RecordSealer,
@@ -62,6 +64,8 @@ pub(crate) struct CommitCoordinator {
     pub(crate) connected: AtomicUsize,
     /// The last revision that every node has, on all machines. Nodes that may not answer don't count.
     pub(crate) settled: AtomicU64,
+    /// The last revision that may have changed something other than logouts. Written before `master`.
+    pub(crate) last_change: AtomicU64,
     /// The epoch of the list of nodes.
     epoch: AtomicU64,
     pub(crate) handle_allocator: Mutex<HandleAllocator>,
@@ -104,6 +108,7 @@ impl CommitCoordinator {
             cluster: parts.cluster,
             is_shared: AtomicBool::new(parts.store.shared().is_some()),
             store: RwLock::new(parts.store),
+            store_number: AtomicU64::new(1),
             sealer: parts.sealer,
             clock: parts.clock,
             transport: parts.transport,
@@ -121,6 +126,7 @@ impl CommitCoordinator {
             addresses: RwLock::new(Box::new(|node| Member { node, socket: String::new(), address: None })),
             connected: AtomicUsize::new(0),
             settled: AtomicU64::new(revision),
+            last_change: AtomicU64::new(revision),
             epoch: AtomicU64::new(0),
             handle_allocator: Mutex::default(),
             other_machines: OtherMachines::default(),
@@ -140,6 +146,7 @@ impl CommitCoordinator {
     /// Replaces the store by a copy of it. The caller holds `leader_state`.
     pub(crate) fn replace_store(&self, store: &Arc<dyn Store>) {
         *self.store.write() = Arc::clone(store);
+        self.store_number.fetch_add(1, Ordering::AcqRel);
         self.other_machines.forget();
         self.is_shared.store(store.shared().is_some(), Ordering::Release);
     }
@@ -233,14 +240,23 @@ impl CommitCoordinator {
     }
 
     fn submit(&self, draft: Draft) -> CommitResult {
-        let store = self.store();
+        let (store, is_only_logout) = (self.store(), draft.is_only_logout());
         let revision = self.queue.submit(draft, store.batch_limit(), |drafts| self.carry_out(drafts))?;
-        self.settle(revision);
+        // The node knows the ticket, and calls `settle_logout`.
+        if !is_only_logout {
+            self.settle(revision);
+        }
         Ok(revision)
     }
 
-    /// Waits until all nodes that may answer have a revision.
+    /// Waits until all nodes that may answer have a revision. On other machines, they may lack the logouts at its end.
     pub(crate) fn settle(&self, revision: Revision) {
+        let last = if self.is_shared() { self.last_change.load(Ordering::Acquire) } else { revision };
+        self.settle_everywhere(revision.min(last));
+    }
+
+    /// Waits until all nodes that may answer have a revision.
+    pub(crate) fn settle_everywhere(&self, revision: Revision) {
         if self.settled.load(Ordering::Acquire) >= revision {
             return;
         }
@@ -309,6 +325,9 @@ impl CommitCoordinator {
 
     /// Applies durable changes to the committed state, and sends them to the nodes.
     pub(crate) fn apply(&self, leader_state: &mut LeaderState, sealed: Sealed) {
+        if !sealed.has_only_logouts() {
+            self.last_change.store(sealed.to, Ordering::Release);
+        }
         leader_state.fingerprint = sealed.fingerprint;
         let update = Update { base: Some(sealed.base), to: sealed.to, writes: sealed.writes };
         {

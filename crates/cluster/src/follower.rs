@@ -259,6 +259,7 @@ impl CommitCoordinator {
             tracing::info!("cluster {}: loaded all changes up to revision {revision}", self.cluster());
             leader_state.fingerprint = fingerprint;
             leader_state.history = History::new(revision);
+            self.last_change.store(revision, Ordering::Release);
             *self.master.write() = Replica::load(revision, records);
             *self.stale_records.write() = stale_records;
             *self.registers.write() = registers;

@@ -22,6 +22,7 @@ mod history;
 mod key_cipher;
 mod keys;
 mod load;
+mod logouts;
 mod members;
 mod meta;
 mod moving;

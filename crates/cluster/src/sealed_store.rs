@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use strongroom_crypto::seal::SealingKey;
-use strongroom_store::etcd::{DaemonId, OtherDaemon};
+use strongroom_store::etcd::{DaemonId, Guest, OtherDaemon, ProgramId};
 use strongroom_store::{BatchLimit, Commit, News, Revision, SharedStore, Snapshot, Store, StoreError, Write};
 
 use crate::record_sealer::{Fingerprint, RecordSealer};
@@ -218,6 +218,14 @@ impl SharedStore for SealedStore {
 
     fn settle(&self, revision: Revision) {
         self.inner().settle(revision);
+    }
+
+    fn admit(&self, program: ProgramId) -> Result<Guest, StoreError> {
+        self.inner().admit(program)
+    }
+
+    fn settle_logout(&self, revision: Revision, program: ProgramId, issuer: DaemonId) {
+        self.inner().settle_logout(revision, program, issuer);
     }
 
     fn others(&self) -> Vec<OtherDaemon> {

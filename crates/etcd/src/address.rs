@@ -1,7 +1,7 @@
 //! The address of etcd, as users write it.
 
 use std::fmt;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::str::FromStr;
 
 /// The port of etcd for clients.
@@ -62,6 +62,16 @@ impl fmt::Display for EtcdAddress {
 }
 
 impl EtcdAddress {
+    /// Returns the members, those with an IP address of this machine first. Calls then don't wait for another machine that has died.
+    pub(crate) fn nearest_first(&self) -> Vec<&String> {
+        // Binding sends nothing, and works only with an own address.
+        let is_own =
+            |member: &str| member.parse::<SocketAddr>().is_ok_and(|at| UdpSocket::bind((at.ip(), 0)).is_ok());
+        let mut members: Vec<_> = self.members.iter().collect();
+        members.sort_by_cached_key(|member| !is_own(member));
+        members
+    }
+
     /// Returns a member that isn't on this machine's loopback interface, if there is one.
     pub(crate) fn remote_member(&self) -> Option<&str> {
         let is_local = |member: &&String| {
@@ -97,6 +107,12 @@ fn member(text: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_member_on_this_machine_gets_the_calls_first() {
+        let address: EtcdAddress = "etcd://one.test,two.test,127.0.0.1".parse().unwrap();
+        assert_eq!(address.nearest_first(), ["127.0.0.1:2379", "one.test:2379", "two.test:2379"]);
+    }
 
     #[test]
     fn addresses_are_read_as_people_write_them() {

@@ -93,7 +93,8 @@ impl Connection {
             let endpoint = [format!("{scheme}://{member}")];
             runtime.block_on(Client::connect(endpoint, Some(options.clone()))).map_err(|error| failed(&error))
         };
-        let members = Arc::new(address.members.iter().map(connect).collect::<Result<Vec<_>, _>>()?);
+        let members =
+            Arc::new(address.nearest_first().into_iter().map(connect).collect::<Result<Vec<_>, _>>()?);
         let connection = Self { members, present: Arc::default(), changed: watch::Sender::new(0), runtime };
         connection.check_versions(address)?;
         Ok(connection)

@@ -13,7 +13,7 @@ use crate::quorum::VerifiedApprovals;
 use crate::request_table::{RequestProperties, RequiredState};
 use crate::rules::{Allowed, all_allowed};
 use crate::staleness::RequestStaleness;
-use crate::state::Revision;
+use crate::state::{Admission, Revision};
 use crate::ticket::Principal;
 use crate::users::ConnectionId;
 
@@ -23,6 +23,8 @@ pub struct Connection {
     process_group: Arc<ProcessGroup>,
     hello: Hello,
     principal: Option<Principal>,
+    /// Of the principal's ticket.
+    admission: Admission,
     connection_id: ConnectionId,
     /// Of the present request.
     pub(crate) staleness: RequestStaleness,
@@ -38,6 +40,7 @@ impl Connection {
             process_group,
             hello,
             principal: None,
+            admission: Admission::default(),
             connection_id,
             staleness: RequestStaleness::default(),
             approvals: VerifiedApprovals::default(),
@@ -66,7 +69,7 @@ impl Connection {
                 self.principal.is_none()
             }
         };
-        let connected = self.node.is_connected();
+        let connected = self.node.is_connected() && self.is_admitted();
         let (revision, valid) = {
             let replica = self.node.replica.read();
             let profile_settings = ProfileSettings { library: extras.library, ..replica.profile_settings() };
@@ -86,6 +89,7 @@ impl Connection {
                 }
                 Some(_) => {}
                 None => {
+                    self.principal.iter().for_each(|principal| self.node.settle_logout(principal));
                     detached = true;
                     self.speak_for(None);
                 }
@@ -135,9 +139,16 @@ impl Connection {
         }
     }
 
+    /// Returns whether the node can't miss a logout of the connection's ticket.
+    fn is_admitted(&mut self) -> bool {
+        let Some(principal) = &self.principal else { return true };
+        self.node.cluster_handle.admit(&principal.origin(), &mut self.admission)
+    }
+
     fn speak_for(&mut self, principal: Option<Principal>) {
         self.node.auth.present.set(&self.connection_id, principal.as_ref());
         self.principal = principal;
+        self.admission = Admission::default();
     }
 
     /// Answers a login with a ticket.
@@ -212,12 +223,13 @@ impl Connection {
         request: Request,
     ) -> Result<Response> {
         let caller = self.caller(session, extras);
-        if properties.state == RequiredState::WholeCluster {
-            caller.must_serve_cluster_state()?;
-        }
         if matches!(request, Request::Logout) {
+            // Its answer reveals no change of other clients, so it needn't wait for theirs.
+            caller.must_serve_single_records()?;
             // Also if the login has ended already, since the next login may be that of a new user with the same name.
             self.process_group.log_out(self.hello.instance);
+        } else if properties.state == RequiredState::WholeCluster {
+            caller.must_serve_cluster_state()?;
         }
         properties.permission.check(caller.principal, caller.profile)?;
         caller.check_terms_allowed(&request)?;

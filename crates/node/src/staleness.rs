@@ -11,7 +11,7 @@ use strongroom_wire::Readiness;
 
 use crate::access::Caller;
 use crate::node::Node;
-use crate::state::{RecordKey, Revision};
+use crate::state::{Admission, RecordKey, Revision, TicketOrigin};
 use crate::ticket::Principal;
 
 /// Whether a node can use the cluster's state for one request.
@@ -73,6 +73,22 @@ impl Caller<'_> {
         }
         self.staleness.refused.set(true);
         Err(self.node.disconnected("serves only session objects"))
+    }
+
+    /// Checks that the node has all logouts of the caller's processes, also those that didn't wait for this machine.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::must_serve_cluster_state`].
+    pub(crate) fn must_have_logouts(&self) -> Result<()> {
+        let origin = TicketOrigin { process_group: self.hello.process_group, machine: None };
+        let has_them =
+            self.staleness.connected && self.node.cluster_handle.admit(&origin, &mut Admission::default());
+        if has_them || self.profile == Profile::CloudHsm {
+            return Ok(());
+        }
+        self.staleness.refused.set(true);
+        Err(self.node.disconnected("can't check the login"))
     }
 
     /// Marks a failed commit for another node, if this one is disconnected. Nothing was changed, so another can do it.

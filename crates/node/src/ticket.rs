@@ -5,7 +5,7 @@ use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{Blob, Error, Result, ReturnCode, Role, UserName, limits};
 use strongroom_wire::{Hello, InstanceId, Ticket};
 
-use crate::state::{Replica, Revision};
+use crate::state::{Replica, Revision, TicketOrigin};
 
 /// The user of a connection, as the ticket states it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -22,6 +22,9 @@ pub(crate) struct Principal {
     revision: Revision,
     /// In seconds since 1970.
     expires: u64,
+    /// See [`TicketOrigin::machine`]. It follows the other members, where earlier versions ignore it.
+    #[serde(skip)]
+    machine: Option<[u8; 16]>,
 }
 
 impl Principal {
@@ -32,6 +35,7 @@ impl Principal {
         role: Role,
         user: &UserName,
         now: u64,
+        machine: Option<[u8; 16]>,
     ) -> Option<Self> {
         Some(Self {
             role,
@@ -41,12 +45,15 @@ impl Principal {
             process_group: hello.process_group,
             revision: replica.revision(),
             expires: now + limits::TICKET_SECONDS,
+            machine,
         })
     }
 
     /// Returns the login with a new expiry, for a process of the same group; `None` if it's no longer valid.
     pub(crate) fn renewed(&self, replica: &Replica, hello: &Hello, now: u64) -> Option<Self> {
-        self.is_valid(replica).then(|| Self::new(replica, hello, self.role, &self.user, now)).flatten()
+        self.is_valid(replica)
+            .then(|| Self::new(replica, hello, self.role, &self.user, now, self.machine))
+            .flatten()
     }
 
     /// Returns whether the login has expired.
@@ -62,8 +69,17 @@ impl Principal {
     /// Returns the version of the user's record; `None` if the login isn't valid any more.
     pub(crate) fn version(&self, replica: &Replica) -> Option<Revision> {
         let user = replica.user(self.role, &self.user).filter(|user| user.value.epoch == self.epoch)?;
-        let is_valid = replica.revoked_at(self.instance).is_none_or(|revoked| self.revision >= revoked);
-        is_valid.then_some(user.version)
+        self.logout(replica).is_none().then_some(user.version)
+    }
+
+    /// Returns the revision of the logout that has ended the login.
+    pub(crate) fn logout(&self, replica: &Replica) -> Option<Revision> {
+        replica.revoked_at(self.instance).filter(|revoked| self.revision < *revoked)
+    }
+
+    /// Returns where the ticket comes from.
+    pub(crate) fn origin(&self) -> TicketOrigin {
+        TicketOrigin { process_group: self.process_group, machine: self.machine }
     }
 
     /// Returns the role and the name of the user.
@@ -78,7 +94,8 @@ impl Principal {
 
     /// Creates a ticket for the login.
     pub(crate) fn ticket(&self, tickets: &SealingKey) -> Result<Ticket> {
-        let body = postcard::to_allocvec(self).map_err(|_| ReturnCode::HOST_MEMORY)?;
+        let mut body = postcard::to_allocvec(self).map_err(|_| ReturnCode::HOST_MEMORY)?;
+        body.extend(self.machine.iter().flatten());
         Ok(Ticket { expires: self.expires, sealed: Blob::from(tickets.seal(CONTEXT, &body)) })
     }
 
@@ -91,7 +108,8 @@ impl Principal {
         let refused =
             |why| Error::new(ReturnCode::USER_NOT_LOGGED_IN, format!("the ticket {why}: log in again"));
         let body = tickets.open(CONTEXT, &ticket.sealed).map_err(|_| refused("is another cluster's"))?;
-        let principal: Self = postcard::from_bytes(&body).map_err(|_| refused("can't be read"))?;
+        let (principal, rest) = postcard::take_from_bytes(&body).map_err(|_| refused("can't be read"))?;
+        let principal = Self { machine: rest.first_chunk().copied(), ..principal };
         if principal.process_group != hello.process_group {
             return Err(refused("was issued to another client"));
         }
@@ -103,3 +121,24 @@ impl Principal {
 }
 
 const CONTEXT: &[u8] = b"strongroom ticket";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn daemons_of_an_earlier_version_read_these_tickets_and_these_read_theirs() {
+        type Earlier = (Role, UserName, u64, InstanceId, InstanceId, Revision, u64);
+        let (key, id) = (SealingKey::generate(), InstanceId([1; 16]));
+        let read = |ticket: &Ticket| Principal::of(ticket, &key, &Hello::new(id), 0).unwrap();
+        let earlier: Earlier = (Role::CryptoUser, "app".parse().unwrap(), 2, id, id, 3, 4);
+        let sealed = Blob::from(key.seal(CONTEXT, &postcard::to_allocvec(&earlier).unwrap()));
+        let principal = read(&Ticket { expires: 4, sealed });
+        assert_eq!((principal.revision, principal.machine), (3, None));
+
+        let ticket = Principal { machine: Some([5; 16]), ..principal }.ticket(&key).unwrap();
+        assert_eq!(read(&ticket).machine, Some([5; 16]));
+        let body = key.open(CONTEXT, &ticket.sealed).unwrap();
+        assert_eq!(postcard::from_bytes::<Earlier>(&body).unwrap(), earlier);
+    }
+}

@@ -37,8 +37,8 @@ pub use message::{
     Ticket, Welcome,
 };
 pub use quorum::{
-    Approval, ChallengeKind, Extras, OwnKey, Ownership, QuorumSettings, QuorumTokenInfo, Signature,
-    SignedChallenge,
+    Approval, ChallengeKind, EarlierLogin, Extras, OwnKey, Ownership, QuorumSettings, QuorumTokenInfo,
+    Signature, SignedChallenge,
 };
 pub use reply::{Answer, Found, MechanismEntry, Readiness, Reply, Response, TrustAnchorInfo, UserInfo};
 pub use request::{Login, Operation, Request, StreamKind};

@@ -15,6 +15,20 @@ pub struct Extras {
     pub is_rehearsal: bool,
     /// The library whose rules apply under `cloudhsm`. A client may name any, as it could with a real HSM.
     pub library: Library,
+    /// For a login: what became of the last one of this process.
+    pub earlier_login: EarlierLogin,
+}
+
+/// The state of a process's last login.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum EarlierLogin {
+    /// There was none.
+    #[default]
+    None,
+    /// A node has confirmed its logout.
+    Ended,
+    /// Nodes may still accept its ticket.
+    MayHold,
 }
 
 impl Extras {
@@ -25,7 +39,7 @@ impl Extras {
 
     /// Reports whether the additions change nothing about sending the request twice.
     pub fn allow_repetition(&self) -> bool {
-        *self == Self { library: self.library, ..Self::default() }
+        *self == Self { library: self.library, earlier_login: self.earlier_login, ..Self::default() }
     }
 }
 

@@ -4,4 +4,4 @@
 mod death;
 mod flood;
 mod garbage;
-mod wire;
+pub(crate) mod wire;

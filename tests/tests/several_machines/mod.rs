@@ -4,6 +4,7 @@ mod damage;
 mod failures;
 mod figures;
 mod history;
+mod logouts;
 mod moves;
 mod place;
 mod refusals;

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use strongroom_model::{Blob, Result, ReturnCode, Role, UserName};
-use strongroom_wire::{Login, Request, Response, SignedChallenge, Ticket};
+use strongroom_wire::{EarlierLogin, Extras, Login, Request, Response, SignedChallenge, Ticket};
 
 use super::{NEVER, unexpected};
 use crate::choice::Route;
@@ -44,7 +44,9 @@ impl Client {
     }
 
     fn log_in(&self, session: u64, role: Role, user: Option<UserName>, request: &Request) -> Result<()> {
-        match self.send(request, SendOptions { session, ..SendOptions::default() })?.response {
+        let extras = Extras { earlier_login: self.state.read().earlier_login, ..Extras::default() };
+        let options = SendOptions { session, extras: Some(&extras), ..SendOptions::default() };
+        match self.send(request, options)?.response {
             Response::Ticket(ticket) => {
                 self.state.write(|state| self.adopt(state, role, user, ticket));
                 Ok(())
@@ -102,8 +104,16 @@ impl Client {
             Some(login) => login.inherited,
             None => return Err(ReturnCode::USER_NOT_LOGGED_IN.into()),
         };
-        if !inherited && let Err(error) = self.send(&Request::Logout, PROBE) {
-            self.log.say(Level::Warn, format_args!("no node could be told about the logout: {error}"));
+        match (!inherited).then(|| self.send(&Request::Logout, PROBE)) {
+            Some(Ok(_)) => self.state.write(|state| {
+                if state.login.as_ref().is_some_and(|login| login.generation == generation) {
+                    state.earlier_login = EarlierLogin::Ended;
+                }
+            }),
+            Some(Err(error)) => {
+                self.log.say(Level::Warn, format_args!("no node could be told about the logout: {error}"));
+            }
+            None => {}
         }
         self.forget_login(generation);
         Ok(())
@@ -137,6 +147,7 @@ impl Client {
         let generation = self.generations.fetch_add(1, Ordering::Relaxed) + 1;
         self.renew_at.store(login::renewal(&ticket, self.now_ms()), Ordering::Release);
         state.login = Some(login::Login { generation, role, user, ticket, inherited: false });
+        state.earlier_login = EarlierLogin::MayHold;
         self.generation.store(generation, Ordering::Release);
     }
 

@@ -7,7 +7,8 @@ use strongroom_model::{NodeId, Role, UserName};
 use strongroom_node::state::{RecordKey, Revision};
 use strongroom_node::{Connection, Node};
 use strongroom_wire::{
-    Attach, Availability, Envelope, Extras, Hello, InstanceId, Readiness, Reply, Request, Response, Ticket,
+    Attach, Availability, EarlierLogin, Envelope, Extras, Hello, InstanceId, Readiness, Reply, Request,
+    Response, Ticket,
 };
 
 use super::expected_access::ExpectedOperation;
@@ -41,6 +42,10 @@ pub(super) struct Client {
     pub(super) hello: Hello,
     pub(super) connections: BTreeMap<NodeId, Conn>,
     pub(super) login: Option<Login>,
+    /// What its next login tells the node.
+    pub(super) earlier_login: EarlierLogin,
+    /// The revision of its last acknowledged logout.
+    pub(super) logged_out: Revision,
 }
 
 /// A connection of a client.
@@ -98,7 +103,13 @@ impl Client {
     pub(super) fn new(number: u8, availability: Availability) -> Self {
         let id = InstanceId([number; 16]);
         let hello = Hello { availability, ..Hello::new(id) };
-        Self { hello, connections: BTreeMap::new(), login: None }
+        Self {
+            hello,
+            connections: BTreeMap::new(),
+            login: None,
+            earlier_login: EarlierLogin::None,
+            logged_out: 0,
+        }
     }
 
     pub(super) fn instance(&self) -> InstanceId {
@@ -117,9 +128,11 @@ impl World {
     ) -> Result<Answer, String> {
         let (healthy, connected_count, now) =
             (self.is_healthy(node.id()), self.connected_count(), self.now());
-        let view = View::of(node);
+        let mut view = View::of(node);
         let late = self.is_silent(node.id()).then(|| View::late(&self.before.content, node));
         let connected = self.is_connected(node.id());
+        // Before it serves another machine's ticket, a daemon catches up, or fails to ask etcd.
+        let is_unsure = self.several.is_some() && (self.is_stale() || !self.disk.is_calm());
         let attaches = self.rng.chance(900);
         let session = self.session;
         let client = &mut self.clients[client];
@@ -152,25 +165,52 @@ impl World {
                 || coordinator
                     .is_some_and(|coordinator| coordinator.first_stale_record(node.id(), &[key]).is_some())
         };
-        let who = conn.speaks_for.clone().filter(|login| login.holds(instance, &view));
-        let in_doubt = who.is_none() && conn.speaks_for.as_ref().is_some_and(missed);
-        if !in_doubt {
-            conn.speaks_for = who.clone();
-        }
+        let in_doubt = conn.speaks_for.as_ref().is_some_and(missed);
+        let only_reads = request.is_idempotent();
         let envelope = Envelope { attach, session, extras: extras.map(Box::new), request };
         let reply = conn.connection.handle(envelope);
-        if reply.detached != (claimed && who.is_none() && !in_doubt) {
+        if is_unsure && only_reads && reply.revision != view.revision {
+            let state = self.disk.at(reply.revision).ok_or("the answer has a revision that never was")?;
+            view = View::late(&*self.library.content(&state)?, node);
+        }
+        let holds_in =
+            |view: &View| conn.speaks_for.as_ref().is_some_and(|login| login.holds(instance, view));
+        let holds = holds_in(&view);
+        let holds_later = late.as_ref().filter(|_| is_unsure && !only_reads).map_or(holds, holds_in);
+        let is_right = if is_unsure && conn.speaks_for.is_some() {
+            !reply.detached || connected && !(holds && holds_later)
+        } else {
+            reply.detached == (claimed && !holds && !in_doubt)
+        };
+        if !is_right {
             return Err(format!("the node says detached: {}, which is wrong", reply.detached));
         }
         if reply.detached {
-            client.login = None;
+            (client.login, conn.speaks_for) = (None, None);
         }
+        let who = conn.speaks_for.clone().filter(|_| holds || holds_later);
         let healthy = healthy && self.is_healthy(node.id());
         if healthy && reply.readiness != Readiness::Ready {
             return Err(format!("a node that has everything calls itself {:?}", reply.readiness));
         }
         let connected_count = connected_count.min(self.connected_count());
         Ok(Answer { node: Arc::clone(node), view, late, who, reply, healthy, connected_count })
+    }
+
+    /// Shows the ticket of a login that has just ended to all nodes, as a client does that has kept a copy. Only a node that calls
+    /// itself stale may accept it.
+    pub(super) fn show_ended_ticket(&self, client: usize, login: &Login) -> Result<(), String> {
+        for node in self.daemons().flat_map(|(cluster, _)| cluster.nodes()) {
+            let connected = node.connect(&self.clients[client].hello);
+            let (mut connection, _) = connected.map_err(|error| format!("no connection: {error}"))?;
+            let attach = Some(Attach::Ticket(login.ticket.clone()));
+            let reply =
+                connection.handle(Envelope { attach, session: 0, extras: None, request: Request::Renew });
+            if reply.result.is_ok() && reply.readiness != Readiness::Stale {
+                return Err(format!("node {} accepts a ticket after its logout", node.id().0));
+            }
+        }
+        Ok(())
     }
 
     /// Closes all connections to a node.

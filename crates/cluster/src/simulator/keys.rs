@@ -85,7 +85,7 @@ impl World {
         let instance = self.clients[client].instance();
         let owner = who.map(|login| login.user).ok_or("nobody made a key")?;
         // A disconnected node may later get an earlier logout, which ends the client's objects there.
-        let doomed = !self.is_connected(here);
+        let doomed = !self.is_connected(here) || self.is_stale();
         let session = self.session;
         self.session_keys.push(SessionKey { handle, node: here, instance, session, owner, doomed });
         Ok(action)

@@ -11,7 +11,7 @@
 //! - a session key exists only on its node, for its program, until the logout;
 //! - each node has the records that the store had at the node's revision, except those that are recorded as stale;
 //! - only nodes with all changes count as connected, and in the key availability check;
-//! - no daemon answers from a state before an acknowledged change;
+//! - no daemon answers from a state before an acknowledged change, or accepts a ticket after its logout;
 //! - no node allowed an operation that a small, independent table forbids (`expected_access.rs`), and connected nodes carried out
 //!   what it allows if the store accepts commits;
 //! - no counter of wrong passwords decreased, except by a correct or new password, or with its user or node;

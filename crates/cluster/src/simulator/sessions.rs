@@ -4,10 +4,12 @@ use std::sync::Arc;
 
 use strongroom_model::{Handle, NodeId, UserName};
 use strongroom_node::Node;
+use strongroom_node::state::Replica;
 use strongroom_wire::{InstanceId, Request};
 
 use super::action::Action;
 use super::world::World;
+use crate::Cluster;
 
 /// A session key.
 #[derive(Clone, Debug)]
@@ -39,7 +41,10 @@ impl World {
     /// Records a logout. It ends the client's keys on nodes that know of it, and possibly on others. A failed logout may have
     /// ended the keys on that node.
     pub(super) fn end_session_keys(&mut self, instance: InstanceId, here: NodeId, done: bool) {
-        let mut know: Vec<_> = self.members().into_iter().filter(|node| self.is_connected(*node)).collect();
+        // A logout doesn't wait for a machine where the client has no login any more.
+        let has_all = |cluster: &Cluster| cluster.coordinator.read(Replica::revision) == self.disk.state().0;
+        let knows = |node: &NodeId| self.is_connected(*node) && self.cluster_of(*node).is_some_and(has_all);
+        let mut know: Vec<_> = self.members().into_iter().filter(knows).collect();
         know.push(here);
         self.session_keys.retain_mut(|key| {
             let concerned = key.instance == instance && (done || key.node == here);

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use strongroom_model::{Blob, Profile, ReturnCode, Role, Service, UserName};
 use strongroom_node::Node;
 use strongroom_node::state::{Change, Expect, Policy, Record, RecordKey, User};
-use strongroom_wire::{Login as Credentials, Request, Response};
+use strongroom_wire::{EarlierLogin, Extras, Login as Credentials, Readiness, Request, Response};
 
 use super::action::Action;
 use super::client::{Answer, Login};
@@ -70,7 +70,12 @@ impl World {
         // Wrong passwords that a disconnected node has counted aren't in its state yet.
         let uncommitted = node.uncommitted_failures(role, &user);
         let request = Request::Login(Credentials { role, user: Some(user.clone()), password });
-        let answer = self.ask(client, node, None, request)?;
+        // A client may conceal a login that still holds. Its logout then doesn't wait for all machines, as most don't.
+        let earlier_login = match self.clients[client].earlier_login {
+            EarlierLogin::MayHold if self.rng.chance(800) => EarlierLogin::Ended,
+            earlier_login => earlier_login,
+        };
+        let answer = self.ask(client, node, Some(Extras { earlier_login, ..Extras::default() }), request)?;
         let expected_operation = ExpectedOperation::LogIn { node: node.id(), role, user: &user, right };
         let counts = answer.view.count(node.id(), role, &user) > 0;
         self.judge(
@@ -87,6 +92,7 @@ impl World {
         let action = Action::new(if right { "login" } else { "wrong password" }, what);
         let (word, ok, healthy) = (answer.word(), answer.is_ok(), answer.healthy);
         let was_late = answer.late.is_some();
+        let was_sent_on = self.several.is_some() && answer.reply.readiness == Readiness::Disconnected;
         let locked = answer.reply.result.as_ref().is_err_and(|error| error.code == ReturnCode::PIN_LOCKED);
         let counted = Effect::Counted(place, role, user.clone());
         let action = action.ended(word, self.outcome(true));
@@ -97,10 +103,15 @@ impl World {
                 Some(_) if !right && !locked && healthy => action.must([counted]),
                 // The password was right until a change that the node didn't have.
                 Some(_) if right && was_late => action.may([counted, Effect::Reset(place, role, user)]),
+                // The node checks the password before it asks etcd for the client's logouts.
+                Some(_) if right && was_sent_on => action.may([counted, Effect::Reset(place, role, user)]),
                 _ => action.may([counted]),
             });
         };
         let epoch = view.user(role, &user).map(|user| user.epoch).ok_or("who logged in isn't there")?;
+        if view.revision < self.clients[client].logged_out && self.profile != Profile::CloudHsm {
+            return Err("the last logout voids the new ticket".to_owned());
+        }
         self.next_login += 1;
         let login = Login {
             number: self.next_login,
@@ -114,7 +125,7 @@ impl World {
         if let Some(conn) = speaker.connections.get_mut(&node.id()) {
             conn.speaks_for = Some(login.clone());
         }
-        speaker.login = Some(login);
+        (speaker.login, speaker.earlier_login) = (Some(login), EarlierLogin::MayHold);
         let reset = Effect::Reset(place, role, user);
         Ok(if ok && counts && healthy { action.must([reset]) } else { action.may([reset]) })
     }
@@ -128,10 +139,12 @@ impl World {
         self.end_session_keys(instance, node.id(), answer.is_ok());
         if answer.is_ok() {
             let speaker = &mut self.clients[client];
-            speaker.login = None;
+            (speaker.login, speaker.earlier_login) = (None, EarlierLogin::Ended);
+            speaker.logged_out = self.disk.state().0;
             if let Some(conn) = speaker.connections.get_mut(&node.id()) {
                 conn.speaks_for = None;
             }
+            answer.who.iter().try_for_each(|login| self.show_ended_ticket(client, login))?;
         }
         Ok(action.must([Effect::LoggedOut(instance)]))
     }

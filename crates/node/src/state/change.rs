@@ -2,7 +2,7 @@
 
 use strongroom_model::{Error, Handle, Role, UserName};
 
-use super::{CommitConstraint, Record, RecordKey};
+use super::{Admission, CommitConstraint, Record, RecordKey, TicketOrigin};
 
 /// The number of a committed change. A record's version is the revision that last wrote it.
 pub type Revision = u64;
@@ -103,7 +103,7 @@ pub enum CommitError {
 /// A node's connection to its cluster.
 pub trait ClusterHandle: Send + Sync {
     /// Makes a change durable and applies it to all connected nodes, this one included, before it returns. Must not be called
-    /// with a lock on the node's replica.
+    /// with a lock on the node's replica. For a logout, only [`Self::settle_logout`] waits for other machines.
     ///
     /// # Errors
     ///
@@ -137,8 +137,23 @@ pub trait ClusterHandle: Send + Sync {
     }
 
     /// Waits until all nodes that may answer have a revision. An answer that reveals it must not be sent earlier, or else a client
-    /// could see a change on one node, and then its absence on another.
+    /// could see a change on one node, and then its absence on another. Other machines may still lack logouts.
     fn settle(&self, _revision: Revision) {}
+
+    /// Returns the id of this machine, if the cluster can have several.
+    fn machine(&self) -> Option<[u8; 16]> {
+        None
+    }
+
+    /// Makes sure that this node has the earlier logouts of a ticket, and that later ones wait for it. Returns false if that fails:
+    /// then the node counts as disconnected. Called for each request with a login, and slow only with a new `admission`. Must not
+    /// be called with a lock on the node's replica.
+    fn admit(&self, _origin: &TicketOrigin, _admission: &mut Admission) -> bool {
+        true
+    }
+
+    /// Waits until all nodes that may serve a ticket have the revision of its logout; [`Revision::MAX`] stands for the last one.
+    fn settle_logout(&self, _revision: Revision, _origin: &TicketOrigin) {}
 
     /// Checks that none of these records of users and policy is stale on this node.
     ///

@@ -1,5 +1,6 @@
 //! The cluster's state: records, changes, and the replica that each node has.
 
+mod admission;
 mod change;
 mod commit_constraint;
 mod identity;
@@ -9,6 +10,7 @@ mod replica;
 mod stored;
 mod update;
 
+pub use admission::{Admission, TicketOrigin};
 pub use change::{Change, ClusterHandle, CommitError, Committed, Expect, Revision, Write};
 pub use commit_constraint::{CommitConstraint, Counted, Pending};
 pub use identity::{ClientTrust, Identity, TrustAnchor};

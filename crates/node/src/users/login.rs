@@ -4,13 +4,13 @@ use strongroom_crypto::{ApproverKey, password};
 use strongroom_model::{
     AttributeType as A, Error, Handle, Profile, Result, ReturnCode, Role, UserName, limits,
 };
-use strongroom_wire::{ChallengeKind, Login, Response, SignedChallenge};
+use strongroom_wire::{ChallengeKind, EarlierLogin, Login, Response, SignedChallenge};
 
 use super::login_throttle::LoginAttempt;
 use crate::access::Caller;
 use crate::key_access::KeyRole;
-use crate::node::PasswordLimits;
-use crate::state::{Change, Expect, Record, RecordKey, Replica, Revocation, User};
+use crate::node::{Node, PasswordLimits};
+use crate::state::{Change, Expect, Record, RecordKey, Replica, Revision, Revocation, User};
 use crate::ticket::Principal;
 
 impl Caller<'_> {
@@ -31,24 +31,25 @@ impl Caller<'_> {
     /// Returns the caller with a new expiry, for a new ticket.
     pub(crate) fn renew(&self) -> Result<Principal> {
         let principal = self.principal.ok_or(ReturnCode::USER_NOT_LOGGED_IN)?;
-        let replica = self.node.replica.read();
-        // The login may have ended since the node checked it.
-        principal
-            .renewed(&replica, self.hello, self.node.clock.now())
-            .ok_or_else(|| ReturnCode::USER_NOT_LOGGED_IN.into())
+        let renewed = principal.renewed(&self.node.replica.read(), self.hello, self.node.clock.now());
+        renewed.ok_or_else(|| {
+            // The login has ended since the node checked it.
+            self.node.settle_logout(principal);
+            ReturnCode::USER_NOT_LOGGED_IN.into()
+        })
     }
 
     pub(crate) fn logout(&self) -> Result<()> {
-        if self.principal.is_none() {
-            return Err(ReturnCode::USER_NOT_LOGGED_IN.into());
-        }
+        let principal = self.principal.ok_or(ReturnCode::USER_NOT_LOGGED_IN)?;
         let instance = self.session.instance;
         let expires = self.node.clock.now() + limits::TICKET_SECONDS;
         self.commit(|replica| {
             let record = Record::Revocation(Revocation { expires });
             let change = Change::of(RecordKey::Revocation(instance), Expect::Anything, Some(record));
             Ok((change.without_tokens(replica, |token| token.instance == instance), ()))
-        })
+        })?;
+        self.node.cluster_handle.settle_logout(Revision::MAX, &principal.origin());
+        Ok(())
     }
 
     /// Returns the user who logs in: the one that the PIN names, else the first officer or the default crypto user.
@@ -271,10 +272,27 @@ impl Caller<'_> {
     }
 
     fn principal_of(&self, role: Role, name: &UserName, epoch: u64) -> Result<Principal> {
+        let earlier = self.extras.earlier_login;
+        if earlier != EarlierLogin::None {
+            // A ticket with a revision before the last logout would be void on all other machines.
+            self.must_have_logouts()?;
+        }
+        // The logout also ends the earlier ticket, which may come from any machine.
+        let machine = self.node.cluster_handle.machine().filter(|_| earlier != EarlierLogin::MayHold);
         let now = self.node.clock.now();
-        Principal::new(&self.node.replica.read(), self.hello, role, name, now)
+        Principal::new(&self.node.replica.read(), self.hello, role, name, now, machine)
             .filter(|principal| principal.epoch() == epoch)
             .ok_or_else(|| incorrect(role, name))
+    }
+}
+
+impl Node {
+    /// If a logout has ended a login, waits until no node serves its ticket any more. Only then may an answer reveal the logout.
+    pub(crate) fn settle_logout(&self, principal: &Principal) {
+        let logout = principal.logout(&self.replica.read());
+        if let Some(revision) = logout {
+            self.cluster_handle.settle_logout(revision, &principal.origin());
+        }
     }
 }
 

@@ -11,6 +11,7 @@ use crate::StoreError;
 const RECORD: u8 = b'r';
 const PART: u8 = b'p';
 const DAEMON: u8 = b'd';
+const GUESTS: u8 = b'g';
 
 /// Hides the keys of records.
 pub trait KeyCipher: Send + Sync {
@@ -35,6 +36,8 @@ pub(super) struct Keys {
     pub(super) own: Vec<u8>,
     /// The states of all daemons.
     pub(super) daemons: Vec<u8>,
+    /// The lists of all daemons' guests.
+    pub(super) all_guests: Vec<u8>,
     /// The parts of this daemon's large commits.
     pub(super) own_parts: Vec<u8>,
     /// Whether etcd lacks something that a daemon has acknowledged: see [`Loss`].
@@ -80,6 +83,7 @@ impl Keys {
             fence: key(b'f', &own.0),
             own: key(DAEMON, &own.0),
             daemons: key(DAEMON, &[]),
+            all_guests: key(GUESTS, &[]),
             own_parts: key(PART, &own.0),
             loss: key(b'x', &[]),
         }
@@ -95,6 +99,10 @@ impl Keys {
 
     pub(super) fn daemon(&self, id: DaemonId) -> Vec<u8> {
         [&self.daemons[..], &id.0].concat()
+    }
+
+    pub(super) fn guests(&self, id: DaemonId) -> Vec<u8> {
+        [&self.all_guests[..], &id.0].concat()
     }
 
     pub(super) fn kind<'a>(&self, key: &'a [u8]) -> Kind<'a> {

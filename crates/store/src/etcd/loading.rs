@@ -54,6 +54,7 @@ impl EtcdStore {
             Operation::Put(self.keys.fence.clone(), encode(&fence)),
             // The others needn't wait for this daemon yet, but it waits for them.
             Operation::Put(self.keys.own.clone(), encode(&self.presence(0, true))),
+            self.put_guests([]),
         ];
         if acknowledged.is_none() {
             // Daemons that still know of lost changes no longer stop the others.
@@ -62,6 +63,7 @@ impl EtcdStore {
         then.push(Operation::Get(self.keys.loss.clone()));
         let transaction = Transaction { then, ..Transaction::default() };
         let answer = self.client.transact(&transaction).map_err(|error| Self::unreachable(&error))?;
+        self.guests.begin(answer.revision);
         let mut inner = self.state.lock();
         inner.loss = answer.record(&self.keys.loss).map_or(0, |record| record.changed);
         inner.newest = answer.revision;

@@ -2,8 +2,10 @@
 //!
 //! - A commit is one transaction. It succeeds only if no other commit came between (`commits.rs`).
 //! - A watch reports the commits of other daemons (`state.rs`).
-//! - A commit returns when each daemon has it, or can't answer from an older state any more (`others.rs`). To that end, each
-//!   daemon asks etcd every second whether it has everything. If it gets no answer for [`CURRENT_FOR`], its nodes stop answering.
+//! - A commit returns when each daemon has it, or can't answer from an older state any more (`settling.rs`). To that end, each
+//!   daemon asks etcd every second whether it has everything. If it gets no answer for [`CURRENT_FOR`], its nodes stop answering
+//!   (`others.rs`).
+//! - A logout waits only for the daemons that may serve its ticket (`guests.rs`).
 //!
 //! `docs/several-machines.md` has the limits of etcd that this respects.
 
@@ -11,11 +13,13 @@ mod acknowledged;
 mod client;
 mod commits;
 mod discarding;
+mod guests;
 mod keys;
 mod large_commits;
 mod loading;
 mod memory_etcd;
 mod others;
+mod settling;
 mod state;
 
 use std::fmt;
@@ -29,6 +33,8 @@ pub use self::client::{
     Answer, EtcdClient, EtcdError, EtcdEvent, EtcdRecord, EtcdRevision, Operation, Signal, Transaction,
     Watch, Watcher,
 };
+use self::guests::GuestList;
+pub use self::guests::{Guest, ProgramId};
 pub use self::keys::KeyCipher;
 use self::keys::Keys;
 pub use self::memory_etcd::{EtcdContent, MemoryEtcd, MemoryMemo, PlainKeys};
@@ -97,6 +103,17 @@ pub trait SharedStore: Send + Sync {
 
     /// Waits until every other daemon has a revision, or doesn't answer from an older state any more.
     fn settle(&self, revision: Revision);
+
+    /// Makes the logouts of a program wait for this daemon. To be called before it serves a ticket that another daemon has issued.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::Etcd`] if etcd doesn't answer.
+    fn admit(&self, program: ProgramId) -> Result<Guest, StoreError>;
+
+    /// As [`Self::settle`], for a revision with the logout of a program whose ticket `issuer` has issued. It doesn't wait long for
+    /// other daemons that haven't admitted the program.
+    fn settle_logout(&self, revision: Revision, program: ProgramId, issuer: DaemonId);
 
     /// Returns the other daemons.
     fn others(&self) -> Vec<OtherDaemon>;
@@ -174,6 +191,7 @@ pub struct EtcdStore {
     /// Distinguishes this start of the daemon from others.
     start: [u8; 16],
     state: Arc<State>,
+    guests: GuestList,
     watch: Mutex<Option<Watch>>,
     memo: Mutex<Box<dyn Memo>>,
     /// Locked while one thread commits or loads, because the steps of both rely on each other.
@@ -199,6 +217,7 @@ impl EtcdStore {
             machine,
             place,
             start: rand::random(),
+            guests: GuestList::default(),
             watch: Mutex::default(),
             memo: Mutex::new(memo),
             turn: Mutex::default(),

@@ -2,10 +2,7 @@
 //!
 //! Every second, a daemon asks etcd for the last revision. If its nodes have that, they may answer for [`CURRENT_FOR`], counted
 //! from the question. So after a commit, an old answer is possible for that time at most. The committing daemon waits until the
-//! others have told that they have the commit, or for that time.
-//!
-//! A daemon that doesn't tell in time is marked as *out*. Its questions then don't count until it has told what it has. So after
-//! the same time, later commits needn't wait for it.
+//! others have told that they have the commit, or for that time (`settling.rs`).
 
 use std::time::Duration;
 
@@ -15,7 +12,9 @@ use super::client::*;
 use super::keys::{Loss, decode, encode};
 use super::loading::{LOSS_ELSEWHERE, REMEDY};
 use super::state::{Inner, Seen};
-use super::{Acknowledged, CURRENT_FOR, Commit, DaemonId, EtcdStore, News, OtherDaemon, SharedStore};
+use super::{
+    Acknowledged, CURRENT_FOR, Commit, DaemonId, EtcdStore, Guest, News, OtherDaemon, ProgramId, SharedStore,
+};
 use crate::{Revision, StoreError, Write};
 
 /// How often a daemon asks etcd for the last revision.
@@ -24,8 +23,6 @@ const ASK_EVERY: Duration = Duration::from_secs(1);
 pub(super) const WRITE_EVERY: Duration = Duration::from_secs(5);
 /// After how long without a new presence another daemon counts as dead, also if no commit has waited for it.
 const DEAD_AFTER: Duration = WRITE_EVERY.saturating_mul(3);
-/// How long a commit waits for another daemon before it marks it as out.
-const PATIENCE: Duration = Duration::from_secs(1);
 /// How long clocks may count a second differently, summed up over [`CURRENT_FOR`].
 const DRIFT: Duration = Duration::from_millis(250);
 /// The time after which a daemon that was asked last certainly doesn't answer any more.
@@ -183,42 +180,6 @@ impl EtcdStore {
         }
         inner.is_full = is_full;
     }
-
-    /// Marks daemons as out.
-    fn mark_out(&self, silent: Vec<(DaemonId, EtcdRevision, Presence)>) {
-        for (id, changed, presence) in silent {
-            let key = self.keys.daemon(id);
-            let transaction = Transaction {
-                when: vec![(key.clone(), changed)],
-                then: vec![
-                    Operation::Put(key, encode(&Presence { is_out: true, ..presence })),
-                    Operation::GetAll(self.keys.daemons.clone()),
-                ],
-                // It may have told meanwhile, and this daemon's watch is slow.
-                otherwise: vec![Operation::GetAll(self.keys.daemons.clone())],
-            };
-            // Without an answer, the commit waits as long as the daemon may answer.
-            let Ok(answer) = self.client.transact(&transaction) else { continue };
-            if answer.succeeded {
-                tracing::warn!(
-                    "daemon {id} doesn't tell whether it has the last changes: commits no longer wait for it"
-                );
-            }
-            let now = self.client.now();
-            self.state.note_daemons(&mut self.state.lock(), &answer.records, now);
-        }
-    }
-}
-
-impl Inner {
-    /// Returns the daemons that may answer from a state before this revision.
-    fn missing(&self, revision: Revision, now: Duration) -> impl Iterator<Item = (&DaemonId, &Seen)> {
-        self.others.iter().filter(move |(_, Seen { presence, out_since, .. })| {
-            let is_silent =
-                presence.is_starting || out_since.is_some_and(|since| now >= since + SILENT_AFTER);
-            presence.applied < revision && !is_silent
-        })
-    }
 }
 
 impl SharedStore for EtcdStore {
@@ -343,6 +304,7 @@ impl SharedStore for EtcdStore {
                     self.note_acknowledged(&answer, applied);
                 }
                 self.note_answer(&answer, now, applied, known);
+                self.mark_unawaited();
             }
             Err(error) => tracing::debug!("etcd: {error}"),
         }
@@ -392,30 +354,15 @@ impl SharedStore for EtcdStore {
     }
 
     fn settle(&self, revision: Revision) {
-        let committed = self.client.now();
-        let mut has_marked = false;
-        loop {
-            let seen = self.state.signal.count();
-            let now = self.client.now();
-            let (silent, out_since): (Vec<_>, Vec<_>) = {
-                let inner = self.state.lock();
-                let missing = inner.missing(revision, now);
-                missing.map(|(id, seen)| ((*id, seen.changed, seen.presence.clone()), seen.out_since)).unzip()
-            };
-            if silent.is_empty() || now >= committed + SILENT_AFTER {
-                return;
-            }
-            if !has_marked && now >= committed + PATIENCE {
-                has_marked = true;
-                self.mark_out(silent.into_iter().filter(|(.., presence)| !presence.is_out).collect());
-                continue;
-            }
-            let next = committed + if has_marked { SILENT_AFTER } else { PATIENCE };
-            // No signal comes when a daemon that is out has certainly stopped answering.
-            let next =
-                out_since.into_iter().flatten().fold(next, |next, since| next.min(since + SILENT_AFTER));
-            self.client.rest(&self.state.signal, seen, next.saturating_sub(now));
-        }
+        self.settle_without(&[], revision, self.client.now());
+    }
+
+    fn admit(&self, program: ProgramId) -> Result<Guest, StoreError> {
+        self.add_guest(program)
+    }
+
+    fn settle_logout(&self, revision: Revision, program: ProgramId, issuer: DaemonId) {
+        self.settle_for_program(revision, program, issuer);
     }
 
     fn others(&self) -> Vec<OtherDaemon> {
@@ -446,7 +393,10 @@ impl SharedStore for EtcdStore {
         drop(inner);
         let transaction = Transaction {
             when: vec![(self.keys.own.clone(), known)],
-            then: vec![Operation::Delete(self.keys.own.clone())],
+            then: vec![
+                Operation::Delete(self.keys.own.clone()),
+                Operation::Delete(self.keys.guests(self.daemon)),
+            ],
             ..Transaction::default()
         };
         // Without an answer, the others wait for this daemon once.

@@ -71,6 +71,8 @@ pub(super) struct Inner {
     pub(super) retry: Duration,
     /// Since when etcd's answers are older than earlier ones.
     pub(super) older_since: Option<Duration>,
+    /// A logout that didn't wait for all daemons, and when those that still lack it are marked as out.
+    pub(super) unawaited: Option<(Revision, Duration)>,
     /// Whether etcd is full, so that no daemon can write its presence.
     pub(super) is_full: bool,
 }

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 /// it shares all memory.) On older kernels, and under emulators that ignore all advice, it compares process ids.
 pub(crate) struct ForkDetector {
     mark: Option<&'static AtomicU8>,
-    pid: u32,
+    pid: libc::c_long,
 }
 
 impl ForkDetector {
@@ -19,24 +19,30 @@ impl ForkDetector {
         if let Some(mark) = mark {
             mark.store(1, Ordering::Relaxed);
         }
-        Self { mark, pid: std::process::id() }
+        Self { mark, pid: process_id() }
     }
 
     /// Reports whether this process is a forked child of the one that created the detector.
     pub(crate) fn is_forked_child(&self) -> bool {
         match self.mark {
             Some(mark) => mark.load(Ordering::Relaxed) == 0,
-            None => std::process::id() != self.pid,
+            None => process_id() != self.pid,
         }
     }
 
     /// Clears the mark in a child of `fork`, in case the system accepted the advice and didn't follow it.
     pub(crate) fn note_fork(&self) {
         // An earlier fork handler may have called the module. Then this is already the child's own detector.
-        if let Some(mark) = self.mark.filter(|_| std::process::id() != self.pid) {
+        if let Some(mark) = self.mark.filter(|_| process_id() != self.pid) {
             mark.store(0, Ordering::Relaxed);
         }
     }
+}
+
+/// Asks the kernel for the id of this process. Before version 2.25, glibc gives a child of `clone` its parent's id.
+fn process_id() -> libc::c_long {
+    // SAFETY: this call has no arguments and no effect.
+    unsafe { libc::syscall(libc::SYS_getpid) }
 }
 
 /// Maps a page that children see as zeros.
@@ -93,7 +99,7 @@ mod tests {
         let fork_detector = ForkDetector::new();
         assert!(!fork_detector.is_forked_child());
         assert!(in_child(|| fork_detector.is_forked_child()));
-        let by_pid = ForkDetector { mark: None, pid: std::process::id() };
+        let by_pid = ForkDetector { mark: None, pid: process_id() };
         assert!(!by_pid.is_forked_child());
         assert!(in_child(|| by_pid.is_forked_child()));
     }

@@ -16,6 +16,8 @@ const ROUNDS: usize = 15;
 const SLICE: Duration = Duration::from_millis(400);
 /// Among how many keys the searches are.
 const CROWD: usize = 1000;
+/// Numbers of threads, and the least ratio for each.
+const AS_FAST: [(usize, f64); 2] = [(1, 1.0), (16, 1.0)];
 
 fn main() -> ExitCode {
     let wanted: Vec<String> = std::env::args().skip(1).filter(|word| !word.starts_with('-')).collect();
@@ -49,7 +51,7 @@ fn main() -> ExitCode {
         table.keyed(
             "HMAC-SHA256 64 B",
             token,
-            &[(1, 0.0), (16, 0.0)],
+            &AS_FAST,
             |s| s.generic(token, "h"),
             |s, key| {
                 s.sign(CKM_SHA256_HMAC, key, &[1; 64], &mut [0; 32]);
@@ -58,15 +60,23 @@ fn main() -> ExitCode {
         table.keyed(
             "AES-GCM 1 KiB",
             token,
-            &[(1, 0.0), (16, 0.0)],
+            &AS_FAST,
             |s| s.aes(token, "a"),
             |s, key| {
                 s.encrypt_gcm(key, &[1; 1024], &mut [0; 1040]);
             },
         );
+        table.keyed(
+            "AES-CBC 16 KiB",
+            token,
+            &AS_FAST,
+            |s| s.aes(token, "c"),
+            |s, key| {
+                s.encrypt_cbc(key, &[1; 16 << 10], &mut [0; 16 << 10]);
+            },
+        );
     }
-    let as_fast = [(1, 1.0), (16, 1.0)];
-    table.keyed("AES-GCM 1 MiB", false, &as_fast, |s| s.aes(false, "b"), {
+    table.keyed("AES-GCM 1 MiB", false, &AS_FAST, |s| s.aes(false, "b"), {
         let data = vec![1; 1 << 20];
         move |s, key| {
             s.encrypt_gcm(key, &data, &mut vec![0; (1 << 20) + 16]);
@@ -75,11 +85,11 @@ fn main() -> ExitCode {
     table.keyed(
         "ECDH P-256",
         false,
-        &as_fast,
+        &AS_FAST,
         |s| s.p256_for_ecdh(false, "d"),
         |s, key| s.destroy(s.ecdh(key)),
     );
-    for (threads, bound) in as_fast {
+    for (threads, bound) in AS_FAST {
         table.plain("random 32 B", threads, bound, |s| s.random(&mut [0; 32]));
         table.plain("SHA-256 1 KiB", threads, bound, |s| s.sha256(&[1; 1024]));
         table
@@ -161,14 +171,9 @@ impl<'a> Table<'a> {
 
     fn row(&mut self, name: &str, threads: usize, bound: f64, rates: Rates) {
         let Rates { ours, theirs } = rates;
-        let verdict = match bound {
-            0.0 => String::new(),
-            bound if rates.ratio() >= bound => format!("{bound}"),
-            bound => {
-                self.missed += 1;
-                format!("{bound} MISSED")
-            }
-        };
+        let is_missed = rates.ratio() < bound;
+        self.missed += usize::from(is_missed);
+        let verdict = format!("{bound}{}", if is_missed { " MISSED" } else { "" });
         println!("| {name} | {threads} | {ours:.0} | {theirs:.0} | {:.2} | {verdict} |", rates.ratio());
     }
 

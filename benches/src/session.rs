@@ -95,11 +95,7 @@ impl<'a> Session<'a> {
             ulPublicDataLen: point.len() as u64,
             pPublicData: point.as_mut_ptr(),
         };
-        let mut mechanism = CK_MECHANISM {
-            mechanism: CKM_ECDH1_DERIVE,
-            pParameter: (&raw mut params).cast(),
-            ulParameterLen: size_of::<CK_ECDH1_DERIVE_PARAMS>() as u64,
-        };
+        let mut mechanism = with_params(CKM_ECDH1_DERIVE, &mut params);
         let mut template = [
             value(CKA_CLASS, &CKO_SECRET_KEY),
             value(CKA_KEY_TYPE, &CKK_GENERIC_SECRET),
@@ -146,11 +142,15 @@ impl<'a> Session<'a> {
             ulAADLen: 0,
             ulTagBits: 128,
         };
-        let mut mechanism = CK_MECHANISM {
-            mechanism: CKM_AES_GCM,
-            pParameter: (&raw mut params).cast(),
-            ulParameterLen: size_of::<CK_GCM_PARAMS>() as u64,
-        };
+        self.encrypt(with_params(CKM_AES_GCM, &mut params), key, data, out)
+    }
+
+    /// AES-CBC without padding.
+    pub fn encrypt_cbc(&self, key: Key, data: &[u8], out: &mut [u8]) -> usize {
+        self.encrypt(with_params(CKM_AES_CBC, &mut [7u8; 16]), key, data, out)
+    }
+
+    fn encrypt(&self, mut mechanism: CK_MECHANISM, key: Key, data: &[u8], out: &mut [u8]) -> usize {
         let mut len = out.len() as u64;
         call!(self, C_EncryptInit(&raw mut mechanism, key.private));
         call!(self, C_Encrypt(data.as_ptr().cast_mut(), data.len() as u64, out.as_mut_ptr(), &raw mut len));
@@ -247,6 +247,14 @@ impl Drop for Session<'_> {
 
 fn plain(mechanism: CK_MECHANISM_TYPE) -> CK_MECHANISM {
     CK_MECHANISM { mechanism, pParameter: ptr::null_mut(), ulParameterLen: 0 }
+}
+
+fn with_params<T>(mechanism: CK_MECHANISM_TYPE, params: &mut T) -> CK_MECHANISM {
+    CK_MECHANISM {
+        mechanism,
+        pParameter: ptr::from_mut(params).cast(),
+        ulParameterLen: size_of::<T>() as u64,
+    }
 }
 
 fn flag(attribute: CK_ATTRIBUTE_TYPE) -> CK_ATTRIBUTE {

@@ -6,8 +6,8 @@
 //! - this client has no other request in flight: with two, the cores stay awake anyway, and polling would take them
 //!   from the node;
 //! - there is a second core, and no other thread wants this one. The caller yields between two polls. If another
-//!   thread takes the core, the caller sleeps, and if that happens again soon, the next callers sleep at once, too. A
-//!   single gap may be a pause of a virtual machine;
+//!   thread takes the core, the caller sleeps, and if that happens to many calls, the next callers sleep at once, too.
+//!   Interrupts and pauses of a virtual machine cause gaps as well, but in few calls;
 //! - the answer comes in time. The client learns that for each kind of request: after a timeout it sleeps at once for
 //!   the next request of that kind, then for the next two, four, up to [`MAX_SKIPPED`]. One success resets that. So
 //!   it doesn't spin for RSA.
@@ -31,12 +31,17 @@ const MAX_SKIPPED: u32 = 256;
 /// core back only after a full time slice, but a thread that sleeps is woken at once.
 const GAP: Duration = Duration::from_micros(3);
 /// A longer gap means that another program used a full time slice.
-const TIME_SLICE: Duration = Duration::from_micros(100);
-/// A short gap counts only if there was another within this many requests of the kind.
-const WATCHED_REQUESTS: u32 = 16;
+const TIME_SLICE: Duration = Duration::from_micros(500);
+/// A short gap adds this to a score, and each request that spins subtracts 1. So the score grows if more than a
+/// quarter of the requests have a gap.
+const GAP_SCORE: u32 = 4;
+/// At this score, the gaps count as caused by other threads.
+const MAX_SCORE: u32 = 16;
 /// How many requests of a kind sleep at once after that. A success doesn't reset this: with more clients than cores, some of
 /// them succeed at the cost of the others.
 const SKIPPED_AFTER_GAPS: u32 = 64;
+/// How many do so if a full time slice follows other gaps. It lasts as long as hundreds of requests.
+const SKIPPED_AFTER_SLICES: u32 = 4096;
 /// Batching begins at this many requests in flight for each core. `batching.rs` says why.
 const BATCHED_PER_CORE: usize = 2;
 
@@ -63,8 +68,8 @@ struct Kind {
     skip: AtomicU32,
     /// How many will do so after the next timeout.
     penalty: AtomicU32,
-    /// In how many more requests a gap counts as the second.
-    watched: AtomicU32,
+    /// The score of recent gaps, up to [`MAX_SCORE`].
+    gaps: AtomicU32,
 }
 
 /// A value that every request writes. It has cache lines of its own, so that writing it doesn't slow down readers of
@@ -102,7 +107,7 @@ impl Wait {
     }
 
     /// Returns the number of cores. With two, a node can work while the caller spins.
-    fn cores(&self) -> usize {
+    pub(crate) fn cores(&self) -> usize {
         let mut cores = self.cores.load(Ordering::Relaxed);
         if cores == 0 {
             cores = std::thread::available_parallelism().map_or(1, usize::from);
@@ -146,14 +151,14 @@ impl Drop for InFlight<'_> {
 
 impl Kind {
     const fn new() -> Self {
-        Self { skip: AtomicU32::new(0), penalty: AtomicU32::new(1), watched: AtomicU32::new(0) }
+        Self { skip: AtomicU32::new(0), penalty: AtomicU32::new(1), gaps: AtomicU32::new(0) }
     }
 
     fn is_due(&self) -> bool {
         if count_down(&self.skip) {
             return false;
         }
-        count_down(&self.watched);
+        count_down(&self.gaps);
         true
     }
 
@@ -166,8 +171,12 @@ impl Kind {
 
     /// Records that another thread took the core.
     fn note_gap(&self, full_time_slice: bool) {
-        let again = self.watched.swap(WATCHED_REQUESTS, Ordering::Relaxed) > 0;
-        if full_time_slice || again {
+        let before = self.gaps.load(Ordering::Relaxed);
+        let score = if full_time_slice { MAX_SCORE } else { (before + GAP_SCORE).min(MAX_SCORE) };
+        self.gaps.store(score, Ordering::Relaxed);
+        if full_time_slice && before > GAP_SCORE {
+            self.skip.store(SKIPPED_AFTER_SLICES, Ordering::Relaxed);
+        } else if score == MAX_SCORE {
             self.skip.store(SKIPPED_AFTER_GAPS, Ordering::Relaxed);
         }
     }

@@ -29,15 +29,19 @@ const MAX_SKIPPED: u32 = 256;
 /// A gap between two polls that shows that another thread used the core. A thread that yields gets its core back only after the
 /// scheduler's time slice, while a sleeping thread is woken at once.
 const INTERRUPTED: Duration = Duration::from_micros(40);
-/// After such a gap, no thread busy-waits for this multiple of its length.
+/// A longer gap shows that the other thread had a full time slice. Shorter ones are mostly the kernel's own work.
+const TIME_SLICE: Duration = Duration::from_micros(500);
+/// For each such gap, the threads owe a rest from busy-waiting, which is this multiple of its length.
 const REST: u32 = 32;
+/// They rest only while they owe more than this. An idle virtual machine has such gaps, too, but few.
+const TOLERATED: Duration = Duration::from_millis(64);
 
 /// The state that all connections share to find out whether one is alone.
 #[derive(Debug)]
 pub(crate) struct Activity {
     spare_core: bool,
     next: AtomicU64,
-    /// Until then no thread busy-waits.
+    /// The end of the rest that the threads owe.
     rests: Mutex<Option<Instant>>,
     counters: ActivityCounters,
 }
@@ -75,12 +79,15 @@ impl Activity {
     }
 
     fn is_quiet(&self, now: Instant) -> bool {
-        self.rests.lock().is_none_or(|until| now >= until)
+        self.rests.lock().is_none_or(|until| now + TOLERATED >= until)
     }
 
     /// Records that another thread used the core for the length of `gap`.
     fn interrupted(&self, now: Instant, gap: Duration) {
-        *self.rests.lock() = Some(now + gap * REST);
+        if gap >= TIME_SLICE {
+            let mut rests = self.rests.lock();
+            *rests = Some(rests.map_or(now, |until| until.max(now)) + gap * REST);
+        }
     }
 }
 
@@ -236,7 +243,10 @@ mod tests {
         assert!(!two.is_due(), "many callers share the connection");
 
         let now = Instant::now();
-        activity.interrupted(now, Duration::from_millis(3));
+        (0..1000).for_each(|_| activity.interrupted(now, INTERRUPTED));
+        activity.interrupted(now, Duration::from_millis(1));
+        assert!(activity.is_quiet(now), "short gaps and a single long one happen on an idle machine");
+        activity.interrupted(now, Duration::from_millis(2));
         assert!(!activity.is_quiet(now) && activity.is_quiet(now + Duration::from_millis(100)));
 
         let single = Activity::with_cores(1);

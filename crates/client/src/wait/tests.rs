@@ -67,13 +67,17 @@ fn spinning_pauses_when_other_threads_take_the_core_repeatedly() {
             assert_eq!(in_flight.answer(&mut ours, &Request::Info).read(&mut [0; 9]).unwrap(), 1);
         });
     };
-    let watched = || kind.watched.load(Ordering::Relaxed) == WATCHED_REQUESTS;
-    call_with_a_gap(&watched);
-    for _ in 0..WATCHED_REQUESTS {
-        assert!(kind.is_due(), "a single gap doesn't count");
+    let score = || kind.gaps.load(Ordering::Relaxed);
+    call_with_a_gap(&|| score() == GAP_SCORE);
+    for _ in 0..100 {
+        assert!((0..GAP_SCORE).all(|_| kind.is_due()), "gaps in a quarter of the calls don't count");
+        kind.note_gap(false);
     }
-    call_with_a_gap(&watched);
-    assert!(kind.is_due());
+    for _ in 0..3 {
+        let before = score();
+        call_with_a_gap(&|| score() > before);
+        assert_eq!(kind.skip.load(Ordering::Relaxed), 0);
+    }
     let rests = || kind.skip.load(Ordering::Relaxed) == SKIPPED_AFTER_GAPS;
     call_with_a_gap(&rests);
     assert!(!kind.is_due());
@@ -81,6 +85,9 @@ fn spinning_pauses_when_other_threads_take_the_core_repeatedly() {
     let other = Kind::new();
     other.note_gap(true);
     assert!(!other.is_due(), "a full time slice counts at once");
+    assert_eq!((0..).take_while(|_| !other.is_due()).count() + 1, SKIPPED_AFTER_GAPS as usize);
+    other.note_gap(true);
+    assert_eq!(other.skip.load(Ordering::Relaxed), SKIPPED_AFTER_SLICES, "a second one counts far more");
 }
 
 #[test]

@@ -271,6 +271,11 @@ impl Attributes {
         Self(Vec::new())
     }
 
+    /// Creates an empty set with room for so many attributes.
+    pub fn with_capacity(capacity: usize) -> Self {
+        Self(Vec::with_capacity(capacity))
+    }
+
     /// Returns the value of an attribute.
     pub fn get(&self, attribute: AttributeType) -> Option<&Value> {
         self.position(attribute).ok().map(|at| &self.0[at].1)
@@ -298,6 +303,11 @@ impl Attributes {
     /// Removes an attribute. Returns its value.
     pub fn remove(&mut self, attribute: AttributeType) -> Option<Value> {
         self.position(attribute).ok().map(|at| self.0.remove(at).1)
+    }
+
+    /// Removes the attributes that `is_wanted` selects, and returns them.
+    pub fn extract(&mut self, is_wanted: impl Fn(AttributeType) -> bool) -> Self {
+        Self(self.0.extract_if(.., |(attribute, _)| is_wanted(*attribute)).collect())
     }
 
     /// Returns whether the set has an attribute.

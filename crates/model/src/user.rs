@@ -24,14 +24,21 @@ pub enum Role {
     Appliance,
 }
 
-impl fmt::Display for Role {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
+impl Role {
+    /// Returns the name that cloudhsm-cli has for it.
+    pub const fn name(self) -> &'static str {
+        match self {
             Self::Admin => "admin",
             Self::CryptoUser => "crypto-user",
             Self::UnactivatedAdmin => "unactivated-admin",
             Self::Appliance => "internal(APPLIANCE_USER)",
-        })
+        }
+    }
+}
+
+impl fmt::Display for Role {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
     }
 }
 

@@ -44,15 +44,13 @@ impl StoredObject {
         let class = class_of(&attributes)?;
         let id = hex(&random::bytes::<16>());
         attributes.set(A::UNIQUE_ID, id.as_bytes());
-        let (secret, open): (Vec<_>, Vec<_>) =
-            attributes.into_iter().partition(|(attribute, _)| rules::is_secret(*attribute, class));
-        let key_material = KeyMaterial::seal(masking, id.as_bytes(), secret.into_iter().collect());
+        let secrets = attributes.extract(|attribute| rules::is_secret(attribute, class));
+        let key_material = KeyMaterial::seal(masking, id.as_bytes(), secrets);
         let ready = OnceLock::new();
         if let Some(key) = key {
             let _ = ready.set(Arc::new(key));
         }
-        let (terms, attributes) = (KeyTerms::default(), open.into_iter().collect());
-        let object = Self { owner, terms, attributes, key_material, ready };
+        let object = Self { owner, terms: KeyTerms::default(), attributes, key_material, ready };
         if object.size() > limits::MAX_OBJECT { Err(too_large()) } else { Ok(object) }
     }
 

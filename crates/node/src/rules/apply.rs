@@ -68,8 +68,9 @@ pub(crate) fn build(
         }
     }
     let unowned = is_unowned_session_object(subject, template);
-    let mut attributes = Attributes::new();
-    for (attribute, cell) in cells(profile_settings, class, key, origin) {
+    let cells = cells(profile_settings, class, key, origin);
+    let mut attributes = Attributes::with_capacity(cells.len());
+    for (attribute, cell) in cells {
         let stated = material.get(attribute).or_else(|| template.get(attribute));
         let default = || match attribute {
             A::PRIVATE if unowned => Some(Value::Bool(false)),

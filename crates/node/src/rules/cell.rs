@@ -140,7 +140,7 @@ pub(super) fn cells(
     class: ObjectClass,
     key: Option<KeyType>,
     origin: Origin,
-) -> impl Iterator<Item = (AttributeType, Cell)> {
+) -> impl ExactSizeIterator<Item = (AttributeType, Cell)> {
     rules(class, key).map(move |rule| (rule.attribute, of_rule(profile_settings, rule, class, key, origin)))
 }
 

@@ -1,6 +1,8 @@
 //! The table of attributes (PKCS#11 3.2 section 4). Some attributes can only change in one direction, because of known attacks
 //! (docs/attacks.md).
 
+use std::sync::OnceLock;
+
 use strongroom_model::{AttributeType, KeyType, ObjectClass};
 
 use super::apply::Origin;
@@ -113,7 +115,7 @@ pub enum Kind {
     Dh,
     /// Diffie-Hellman of X9.42.
     X942Dh,
-    /// Secret keys of any type.
+    /// Secret keys of any type. This must be the last kind.
     Secret,
 }
 
@@ -325,15 +327,25 @@ pub(crate) fn rule(
     class: ObjectClass,
     key: Option<KeyType>,
 ) -> Option<&'static Rule> {
-    // Compares the attribute first: nodes look up each attribute of each template several times.
-    let kind = key.map(Kind::of);
-    RULES.iter().find(|rule| rule.attribute == attribute && rule.applies_to(class, kind))
+    rules(class, key).find(|rule| rule.attribute == attribute)
 }
 
-/// Returns all rows for objects of a class and key type.
-pub(crate) fn rules(class: ObjectClass, key: Option<KeyType>) -> impl Iterator<Item = &'static Rule> {
+/// Returns all rows for objects of a class and key type. They are selected once, since a node goes through them several
+/// times for each new object.
+pub(crate) fn rules(
+    class: ObjectClass,
+    key: Option<KeyType>,
+) -> impl ExactSizeIterator<Item = &'static Rule> {
+    /// One for each kind, and one for objects without a key type.
+    const KINDS: usize = Kind::Secret as usize + 2;
+    static SELECTED: [[OnceLock<Vec<&Rule>>; KINDS]; ALL.len()] =
+        [const { [const { OnceLock::new() }; KINDS] }; ALL.len()];
     let kind = key.map(Kind::of);
-    RULES.iter().filter(move |rule| rule.applies_to(class, kind))
+    let selected = &SELECTED[class as usize][kind.map_or(0, |kind| kind as usize + 1)];
+    selected
+        .get_or_init(|| RULES.iter().filter(|rule| rule.applies_to(class, kind)).collect())
+        .iter()
+        .copied()
 }
 
 /// Returns whether an attribute is secret key material in objects of a class.

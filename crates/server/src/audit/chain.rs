@@ -10,6 +10,7 @@ use strongroom_crypto::{digest, mac};
 pub(super) use strongroom_model::hex;
 use strongroom_model::{Blob, Hash as Function};
 
+use super::line::{Description, RecordPosition};
 use super::record::Record;
 
 /// The SHA-256 of a line without its end.
@@ -54,8 +55,8 @@ impl ChainKey {
     }
 
     /// Returns the line of a record, without its end.
-    pub(super) fn seal(&self, record: &Record) -> Vec<u8> {
-        self.close(RECORD, record)
+    pub(super) fn seal(&self, description: &Description, position: &RecordPosition<'_>) -> Vec<u8> {
+        self.close(RECORD, |line| description.write_record(position, line))
     }
 
     /// Reads the line of a record. Returns `None` if it wasn't written with this key.
@@ -65,12 +66,15 @@ impl ChainKey {
 
     /// Returns the line of a head, with its end.
     pub(super) fn seal_head(&self, head: &Head) -> Vec<u8> {
-        let line = HeadLine {
+        let content = HeadLine {
             hsm: head.hsm.clone(),
             head: format!("{:#018x}", head.sequence.unwrap_or(NONE)),
             hash: hex(&head.hash),
         };
-        let mut line = self.close(HEAD, &line);
+        let mut line = self.close(HEAD, |line| {
+            serde_json::to_writer(&mut *line, &content).expect("strings can be written as JSON");
+            line.pop();
+        });
         line.push(b'\n');
         line
     }
@@ -83,12 +87,11 @@ impl ChainKey {
         Some(Head { hsm, sequence: (sequence != NONE).then_some(sequence), hash: unhex(&hash)? })
     }
 
-    fn close(&self, domain: &[u8], content: &impl Serialize) -> Vec<u8> {
-        let mut line = Vec::with_capacity(1024);
+    /// Returns a line with its MAC. `write` appends a JSON object without the brace that closes it.
+    fn close(&self, domain: &[u8], write: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
+        let mut line = Vec::with_capacity(1000);
         line.extend_from_slice(domain);
-        serde_json::to_writer(&mut line, content).expect("strings and numbers can be written as JSON");
-        // The brace that closes the object comes back behind the MAC.
-        line.pop();
+        write(&mut line);
         let code = hex(&mac::hmac(Function::Sha256, &self.0, &[&line]));
         line.drain(..domain.len());
         line.extend_from_slice(MAC_FIELD.as_bytes());
@@ -139,6 +142,9 @@ pub(super) fn unhex(text: &str) -> Option<Hash> {
 
 #[cfg(test)]
 mod tests {
+    use strongroom_model::{Role, UserName};
+    use strongroom_node::audit::{Event, HsmReturn, opcode};
+
     use super::*;
 
     #[test]
@@ -196,9 +202,24 @@ mod tests {
     #[test]
     fn lines_are_written_as_they_always_were() {
         let key = ChainKey::of(&SealingKey::from_bytes(Blob::from(ROOT)).unwrap());
-        for line in [USER, KEY] {
+        let app = (Role::CryptoUser, "app".parse::<UserName>().unwrap());
+        let login = Event {
+            opcode: opcode::LOGIN,
+            session: 16_793_602,
+            actor: Some(app.clone()),
+            outcome: HsmReturn::SUCCESS,
+            keys: None,
+            user: Some((app.0, Some(app.1))),
+            note: None,
+        };
+        let pair =
+            Event { opcode: opcode::GENERATE_KEY_PAIR, keys: Some((2, 1)), user: None, ..login.clone() };
+        for (line, event) in [(USER, login), (KEY, pair)] {
             let record = key.open(line.as_bytes()).unwrap();
-            assert_eq!(String::from_utf8(key.seal(&record)).unwrap(), line);
+            let Record { time_usecs, sequence, reboot_counter, .. } = record;
+            let (hsm, previous) = (&record.hsm, &unhex(&record.previous).unwrap());
+            let position = RecordPosition { hsm, time_usecs, sequence, reboot_counter, previous };
+            assert_eq!(String::from_utf8(key.seal(&Description::of(&event), &position)).unwrap(), line);
         }
         let head = key.open_head(LAST.as_bytes()).unwrap();
         assert_eq!(String::from_utf8(key.seal_head(&head)).unwrap(), format!("{LAST}\n"));

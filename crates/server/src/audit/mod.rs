@@ -8,6 +8,7 @@
 mod chain;
 mod files;
 mod flaw;
+mod line;
 mod logs;
 mod record;
 mod settler;

@@ -1,17 +1,12 @@
 //! The records of a stream.
 
 use serde::{Deserialize, Serialize};
-use strongroom_crypto::digest;
-use strongroom_model::{Hash as Function, Role, UserName};
-use strongroom_node::audit::{Event, user_type};
-
-use super::chain::{self, Hash};
 
 /// An event with the fields of AWS CloudHSM's audit logs, in their order.
 ///
 /// A new member changes the format, even as an `Option`. Because of `deny_unknown_fields`, earlier versions can't read a record
 /// that has it, and report the log as changed. `docs/audit-log.md` promises that all versions read the format, so put further
-/// information into `note`.
+/// information into `note`. `line.rs` writes these members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Record {
@@ -61,48 +56,7 @@ pub struct Record {
     pub previous: String,
 }
 
-/// CloudHSM's version of the fields.
-const VERSION: &str = "1.0";
-
-/// The position of a record in its stream.
-pub(super) struct RecordPosition<'a> {
-    pub(super) hsm: &'a str,
-    pub(super) time_usecs: u64,
-    pub(super) sequence: u64,
-    pub(super) reboot_counter: u64,
-    pub(super) previous: &'a Hash,
-}
-
 impl Record {
-    pub(super) fn new(event: &Event, place: &RecordPosition<'_>) -> Self {
-        let command = event.opcode.command.label();
-        let log = event.opcode.log.label();
-        let user = event.user.as_ref();
-        Self {
-            hsm: place.hsm.to_owned(),
-            time_usecs: place.time_usecs,
-            version: VERSION.to_owned(),
-            sequence: place.sequence,
-            reboot_counter: place.reboot_counter,
-            command_type: format!("{} ({:#x})", command.0, command.1),
-            opcode: format!("{} ({:#x})", event.opcode.name, event.opcode.number),
-            user_id: event.actor.as_ref().map(|(role, name)| user_id(*role, name)),
-            session_user: event.actor.as_ref().map(|(role, name)| format!("{role}:{name}")),
-            session_handle: event.session,
-            response: format!("{}:{}", event.outcome.code, event.outcome.text),
-            log_type: format!("{} ({})", log.0, log.1),
-            user_name: user.map(|(_, name)| name.as_ref().map_or_else(String::new, UserName::to_string)),
-            user_type: user.map(|(role, _)| {
-                let (name, number) = user_type(*role);
-                format!("{name} ({number})")
-            }),
-            secret_key_handle: event.keys.map(|keys| keys.0),
-            public_key_handle: event.keys.map(|keys| keys.1),
-            note: event.note.clone(),
-            previous: chain::hex(place.previous),
-        }
-    }
-
     /// Returns the name of the opcode, without its number.
     pub fn opcode_name(&self) -> &str {
         self.opcode.split(' ').next().unwrap_or_default()
@@ -114,20 +68,4 @@ pub fn stored(line: &str) -> Option<Record> {
     let mut fields: serde_json::Map<String, serde_json::Value> = serde_json::from_str(line).ok()?;
     fields.remove("mac")?;
     serde_json::from_value(fields.into()).ok()
-}
-
-/// Derives the number of a user. CloudHSM counts users when they are created, but these nodes would have to agree on a
-/// count.
-fn user_id(role: Role, name: &UserName) -> u32 {
-    match (role, name.as_str()) {
-        (Role::Admin | Role::UnactivatedAdmin, "admin") => 1,
-        (Role::Appliance, _) => 2,
-        _ => {
-            let digest = digest::digest(
-                Function::Sha256,
-                &[role.to_string().as_bytes(), b"/", name.as_str().as_bytes()],
-            );
-            3 + (u32::from_be_bytes([0, digest[0], digest[1], digest[2]]))
-        }
-    }
 }

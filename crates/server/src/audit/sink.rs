@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use rustix::fs::{FallocateFlags, fallocate};
@@ -15,7 +15,7 @@ use strongroom_node::audit::{AuditSink, Event, log_damaged};
 
 use super::chain::{ChainKey, Hash, Head, START, hash, hex};
 use super::files::{self, HEAD};
-use super::record::{Record, RecordPosition};
+use super::line::{Description, RecordPosition};
 use super::settler::Settler;
 use super::verify::{Anchor, Checker};
 use super::{MAX_FILE, MAX_FILES, MAX_GROUP, MAX_PENDING};
@@ -38,6 +38,8 @@ pub(crate) struct FileSink {
     /// Writes the head later. If this is `None`, each group of records writes it.
     settler: Option<Arc<Settler>>,
     disk_space: Arc<DiskSpace>,
+    /// True if all events are written and the file has reserved space, so that a request needn't lock the state to check.
+    is_ready: AtomicBool,
     state: Mutex<State>,
 }
 
@@ -58,7 +60,7 @@ struct State {
     /// The number of records since the head.
     behind: usize,
     /// The events that couldn't be written yet, with their times.
-    pending: Vec<(u64, Event)>,
+    pending: Vec<(u64, Description)>,
     /// The number of events that didn't fit into `pending`.
     lost: u64,
 }
@@ -131,6 +133,7 @@ impl FileSink {
             clock,
             settler: None,
             disk_space: Arc::default(),
+            is_ready: AtomicBool::new(false),
             state: Mutex::new(state),
         };
         if damage.is_none() {
@@ -184,7 +187,7 @@ impl FileSink {
                 self.write_head(state)?;
             }
             let (mut lines, mut next, mut previous) = (Vec::new(), state.next, state.previous);
-            for (time_usecs, event) in &state.pending[..count] {
+            for (time_usecs, description) in &state.pending[..count] {
                 let place = RecordPosition {
                     hsm: &self.hsm,
                     time_usecs: *time_usecs,
@@ -192,10 +195,14 @@ impl FileSink {
                     reboot_counter: self.reboot_counter.load(Ordering::Relaxed),
                     previous: &previous,
                 };
-                let line = self.key.seal(&Record::new(event, &place));
+                let line = self.key.seal(description, &place);
                 previous = hash(&line);
                 next += 1;
-                lines.extend_from_slice(&line);
+                if lines.is_empty() {
+                    lines = line;
+                } else {
+                    lines.extend_from_slice(&line);
+                }
                 lines.push(b'\n');
             }
             state.append(&lines)?;
@@ -213,12 +220,12 @@ impl FileSink {
         Ok(())
     }
 
-    /// Lets a settler write the head.
     /// Names the disk, which a fault plan can make full.
     pub(crate) fn on(self, disk_space: &Arc<DiskSpace>) -> Self {
         Self { disk_space: Arc::clone(disk_space), ..self }
     }
 
+    /// Lets a settler write the head.
     pub(crate) fn settled_by(self, settler: &Arc<Settler>) -> Self {
         Self { settler: Some(Arc::clone(settler)), ..self }
     }
@@ -277,6 +284,9 @@ impl AuditSink for FileSink {
         if self.disk_space.is_full_for_audit.load(Ordering::Relaxed) {
             return Err(self.refusal(&io::ErrorKind::StorageFull.into()));
         }
+        if self.is_ready.load(Ordering::Relaxed) {
+            return Ok(());
+        }
         let mut state = self.state.lock();
         let mut make_ready = || {
             self.flush(&mut state)?;
@@ -285,24 +295,30 @@ impl AuditSink for FileSink {
             }
             state.reserve()
         };
-        make_ready().map_err(|error| self.refusal(&error))
+        make_ready().map_err(|error| self.refusal(&error))?;
+        self.is_ready.store(true, Ordering::Relaxed);
+        Ok(())
     }
 
     fn write(&self, events: &[Event]) -> Result<()> {
         let now = (self.clock)();
+        let descriptions: Vec<_> = events.iter().map(Description::of).collect();
         let mut state = self.state.lock();
         let room = MAX_PENDING.saturating_sub(state.pending.len()).min(events.len());
-        state.pending.extend(events[..room].iter().map(|event| (now, event.clone())));
+        state.pending.extend(descriptions.into_iter().take(room).map(|description| (now, description)));
         state.lost += (events.len() - room) as u64;
         let written = self.flush(&mut state).and_then(|()| {
             let lost = std::mem::take(&mut state.lost);
             if lost > 0 {
                 let note =
                     format!("{lost} events weren't kept, since the log couldn't be written for too long");
-                state.pending.push((now, log_damaged(note)));
+                state.pending.push((now, Description::of(&log_damaged(note))));
             }
             self.flush(&mut state)
         });
+        if written.is_err() || state.len >= MAX_FILE || !state.has_margin() {
+            self.is_ready.store(false, Ordering::Relaxed);
+        }
         written.map_err(|error| {
             let Error { code, message, .. } = self.refusal(&error);
             Error::new(code, format!("this was done, but isn't in the audit log yet: {message}"))
@@ -326,9 +342,13 @@ impl State {
         Err(written.err().unwrap_or_else(|| io::ErrorKind::StorageFull.into()))
     }
 
+    const fn has_margin(&self) -> bool {
+        self.len + MARGIN <= self.reserved
+    }
+
     /// Reserves space in the file for the next records.
     fn reserve(&mut self) -> io::Result<()> {
-        if self.len + MARGIN <= self.reserved {
+        if self.has_margin() {
             return Ok(());
         }
         match fallocate(&self.file, FallocateFlags::KEEP_SIZE, self.len, 2 * MARGIN) {

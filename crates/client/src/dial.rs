@@ -124,7 +124,7 @@ fn connect_tcp(host: &str, port: u16, within: Duration) -> io::Result<(Stream, O
 fn denied() -> io::Error {
     let message = format!(
         "permission denied for user {}: the user needs access to every directory above the socket (chmod o+x) \
-         and to the socket itself",
+         and to the socket itself; if SELinux denies it, connect over TLS instead (docs/install.md)",
         rustix::process::geteuid().as_raw()
     );
     io::Error::new(io::ErrorKind::PermissionDenied, message)

@@ -12,7 +12,7 @@ use strongroom_client::{Client, NodeResponse, Route, SendOptions};
 use strongroom_model::{
     AttributeType, Attributes, Blob, Error, Handle, NodeId, Profile, Quirk, Result, ReturnCode, Role,
 };
-use strongroom_wire::{Request, Response};
+use strongroom_wire::{Destination, Request, Response};
 
 use crate::abi::Dest;
 use crate::module::Module;
@@ -129,6 +129,21 @@ impl Session {
     ///
     /// Those of [`Client::send`].
     pub(crate) fn send(&self, route: Route, request: &Request, long_data: &[u8]) -> Result<NodeResponse> {
+        self.send_into(route, request, long_data, None)
+    }
+
+    /// Sends a request as [`Self::send`] does. `destination` is as in [`SendOptions`].
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Client::send`].
+    pub(crate) fn send_into(
+        &self,
+        route: Route,
+        request: &Request,
+        long_data: &[u8],
+        destination: Option<&Destination<'_>>,
+    ) -> Result<NodeResponse> {
         if request.leaves_session_state() {
             self.has_node_state.store(true, Ordering::SeqCst);
         }
@@ -136,6 +151,7 @@ impl Session {
             route: self.authenticated_route(request).unwrap_or(route),
             session: self.handle,
             long_data,
+            destination,
             ..SendOptions::default()
         };
         let request = &*self.slot.for_cluster(request)?;

@@ -8,9 +8,13 @@ use std::os::fd::{FromRawFd, OwnedFd, RawFd};
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 
+use cryptoki_sys::{
+    CKA_DECRYPT, CKA_ENCRYPT, CKA_VALUE, CKK_AES, CKO_SECRET_KEY, CKR_ENCRYPTED_DATA_INVALID,
+};
+use strongroom_model::{MechanismType, Params};
 use strongroom_testkit::Cluster;
 use strongroom_tests::alone;
-use strongroom_tests::raw::{Raw, Session};
+use strongroom_tests::raw::{Mechanism, Raw, Session, Template};
 
 /// What the memory is called.
 const NAME: &str = "memfd:strongroom";
@@ -56,6 +60,47 @@ fn messages_go_by_memory_unless_the_configuration_says_no() {
         raw.initialize().expect("C_Initialize");
         sign_a_few(raw.logged_in(&cluster));
         assert_eq!(mappings(), 0);
+    });
+}
+
+/// The first message of a length has no room in the data area yet, the second one has. The longest goes in parts.
+#[test]
+fn long_data_of_more_threads_than_cores_gives_each_its_own_result() {
+    const KEY: [u8; 32] = [5; 32];
+    const IV: [u8; 12] = [6; 12];
+    alone(|| {
+        let cluster = Cluster::start();
+        let raw = Raw::start(&cluster);
+        let template = Template::key(CKO_SECRET_KEY, CKK_AES).bytes(CKA_VALUE, KEY);
+        let key = raw.logged_in(&cluster).create(&template.may(&[CKA_ENCRYPT, CKA_DECRYPT])).expect("a key");
+        let check = |session: Session<'_>, data: &[u8]| {
+            let gcm = Mechanism::gcm(&IV, &[], 128);
+            let params = Params::Gcm { iv: IV.into(), aad: [].into(), tag_bits: 128 };
+            let spec = MechanismType::AES_GCM.spec().expect("a known mechanism");
+            let mut expected =
+                strongroom_crypto::aes::encrypt(&KEY, spec, &params, data).expect("AES-GCM").to_vec();
+            for _ in 0..2 {
+                session.encrypt_init(&gcm, key).expect("C_EncryptInit");
+                assert!(session.encrypt(data).expect("C_Encrypt") == expected, "{} bytes", data.len());
+                session.decrypt_init(&gcm, key).expect("C_DecryptInit");
+                assert!(session.decrypt(&expected).expect("C_Decrypt") == data, "{} bytes", data.len());
+            }
+            expected[0] ^= 1;
+            session.decrypt_init(&gcm, key).expect("C_DecryptInit");
+            assert_eq!(session.decrypt(&expected).err(), Some(CKR_ENCRYPTED_DATA_INVALID));
+        };
+        std::thread::scope(|scope| {
+            for thread in 1..=6u8 {
+                let (raw, check) = (&raw, &check);
+                scope.spawn(move || {
+                    let longest = if thread == 1 { (4 << 20) + 5 } else { 150_000 };
+                    let session = raw.open().expect("C_OpenSession");
+                    for len in [8175, 8176, 8191, 8192, 16_384, 65_270, 65_536, 140_001, longest, 9000] {
+                        check(session, &[thread, 1, 2, 3, 4, 5, 6].repeat(len / 7 + 1)[..len]);
+                    }
+                });
+            }
+        });
     });
 }
 

@@ -7,8 +7,9 @@ use std::time::{Duration, Instant};
 
 use rustix::io::Errno;
 use rustix::net::{RecvFlags, recv};
+use strongroom_model::Blob;
 use strongroom_tls::{ClientTls, HandshakeError, Session};
-use strongroom_wire::{SharedMemoryChannel, Stream, WakePolicy};
+use strongroom_wire::{Destination, SharedMemoryChannel, Stream, WakePolicy};
 
 use crate::descriptor::Guarded;
 
@@ -174,6 +175,22 @@ impl Channel {
                 tls.write_all(&self.stream, second)
             }
         }
+    }
+
+    /// Reports whether so many bytes fit into the data area of the shared memory.
+    pub(crate) fn has_data_room(&self, len: usize) -> bool {
+        self.memory_channel.as_ref().is_some_and(|memory_channel| len <= memory_channel.data_room())
+    }
+
+    /// Writes a frame, and data for which [`Self::has_data_room`] is true.
+    pub(crate) fn write_with_data(&mut self, frame: &[u8], data: &[u8]) -> io::Result<()> {
+        let memory_channel = self.memory_channel.as_mut().ok_or(io::ErrorKind::Unsupported)?;
+        memory_channel.write_with_data(ours(&self.stream), frame, data)
+    }
+
+    /// Returns the data that came with the last frame in the data area, as [`SharedMemoryChannel::take_data`].
+    pub(crate) fn take_data(&mut self, destination: Option<&Destination<'_>>) -> io::Result<Option<Blob>> {
+        self.memory_channel.as_mut().map_or(Ok(None), |memory_channel| memory_channel.take_data(destination))
     }
 
     /// Returns a reader that waits until `end` at most.

@@ -9,6 +9,7 @@ use std::time::Instant;
 use strongroom_model::{Error, NodeId, Result, ReturnCode};
 use strongroom_wire::{ClusterInfo, InstanceId, Request, Response};
 
+use crate::bulk::BulkRequests;
 use crate::choice;
 pub use crate::choice::Route;
 use crate::config::ClusterConfig;
@@ -55,6 +56,7 @@ pub struct Client {
     /// True if [`Self::probe_patiently`] has timed out since the last connection.
     pub(crate) missed: AtomicBool,
     pub(crate) wait: Wait,
+    pub(crate) bulk_requests: BulkRequests,
     pub(crate) watch: Watch,
     created: Instant,
 }
@@ -93,6 +95,7 @@ impl Client {
             established: AtomicBool::new(false),
             missed: AtomicBool::new(false),
             wait: Wait::new(config.spin_us, config.call_timeout()),
+            bulk_requests: BulkRequests::default(),
             watch,
             created: Instant::now(),
             config,

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 use strongroom_model::{Error, NodeId, ReturnCode, limits, wipe};
 use strongroom_wire::{
-    Attach, Extras, Frames, Hello, Numbered, Rejection, Reply, Request, Welcome, decode, encode,
-    encode_before_data,
+    Attach, Destination, Extras, Frames, Hello, Numbered, Rejection, Reply, Request, Response, Welcome,
+    decode, encode, encode_before_data, fill_last_data,
 };
 
 use crate::batching::Batch;
@@ -55,12 +55,22 @@ pub(crate) struct Outgoing<'a> {
     /// As [`SendOptions::long_data`](crate::SendOptions::long_data).
     #[serde(skip)]
     pub(crate) long_data: &'a [u8],
+    /// As [`SendOptions::destination`](crate::SendOptions::destination).
+    #[serde(skip)]
+    pub(crate) destination: Option<&'a Destination<'a>>,
+}
+
+impl<'a> Outgoing<'a> {
+    /// Creates a message with nothing but a request.
+    pub(crate) const fn plain(session: u64, request: &'a Request) -> Self {
+        Self { attach: None, session, extras: None, request, long_data: &[], destination: None }
+    }
 }
 
 /// Encodes a request for a connection whose node knows the client's login.
 pub(crate) fn frame(session: u64, request: &Request) -> io::Result<Vec<u8>> {
     let mut frame = Vec::with_capacity(FRAME_CAPACITY);
-    let message = Outgoing { attach: None, session, extras: None, request, long_data: &[] };
+    let message = Outgoing::plain(session, request);
     // The batch's leader sets the number.
     encode(&Numbered::new(0, message), &mut frame)?;
     Ok(frame)
@@ -159,16 +169,15 @@ impl Conn {
         }
         self.channel.set_wake_policy(|| in_flight.wake_policy());
         let mut number = self.number.wrapping_add(1);
-        let request = message.request;
         if message.long_data.is_empty() {
             self.send(Numbered::new(number, message), batch)?;
         } else {
             self.send_long(Numbered::new(number, message))?;
         }
-        let reply = self.receive(number, request, in_flight, batch.is_empty())?;
+        let reply = self.receive(number, &message, in_flight, batch.is_empty())?;
         while !batch.is_empty() {
             number = number.wrapping_add(1);
-            match self.receive(number, request, in_flight, false) {
+            match self.receive(number, &message, in_flight, false) {
                 Ok(reply) => batch.answer(reply),
                 Err(failure) => {
                     self.broken = true;
@@ -183,16 +192,16 @@ impl Conn {
     fn receive(
         &mut self,
         number: u32,
-        request: &Request,
+        message: &Outgoing<'_>,
         in_flight: &InFlight<'_>,
         single: bool,
     ) -> Result<Reply, Failure> {
-        let mut answer = in_flight.answer(&mut self.channel, request);
+        let mut answer = in_flight.answer(&mut self.channel, message.request);
         match self.frames.next(&mut answer, limits::MAX_FRAME) {
             Ok(Some(body)) => {
                 let reply = decode::<Numbered<Reply>>(body);
                 self.frames.wipe();
-                match reply {
+                match reply.and_then(|reply| self.add_data(reply, message.destination)) {
                     Ok(reply) if reply.number() == number => Ok(reply.message),
                     Ok(reply) => Err(Failure::OutcomeUnknown(wrong_number(number, reply.number()))),
                     Err(error) => Err(Failure::Fatal(malformed(self.node, &error))),
@@ -220,12 +229,29 @@ impl Conn {
         }
     }
 
+    /// Puts the data from the data area into its reply.
+    fn add_data(
+        &mut self,
+        mut reply: Numbered<Reply>,
+        destination: Option<&Destination<'_>>,
+    ) -> io::Result<Numbered<Reply>> {
+        if let Some(data) = self.channel.take_data(destination)? {
+            fill_last_data(reply.message.result.as_mut().ok().and_then(Response::last_data), data)?;
+        }
+        Ok(reply)
+    }
+
     /// Sends a request with long data, which never is in a batch. The node can't carry it out before it has all data.
     fn send_long(&mut self, message: Numbered<Outgoing<'_>>) -> Result<(), Failure> {
         let data = message.message.long_data;
-        encode_before_data(&message, data.len(), &mut self.out).map_err(too_large)?;
+        let sent = if self.channel.has_data_room(data.len()) {
+            encode(&message, &mut self.out).map_err(too_large)?;
+            self.channel.write_with_data(&self.out, data)
+        } else {
+            encode_before_data(&message, data.len(), &mut self.out).map_err(too_large)?;
+            self.channel.write_both(&self.out, data)
+        };
         self.number = message.number();
-        let sent = self.channel.write_both(&self.out, data);
         self.wipe();
         sent.map_err(|error| Failure::NotSent(write_error(error)))
     }
@@ -345,10 +371,8 @@ mod tests {
                 let (mut ours, mut theirs) = (Vec::new(), Vec::new());
                 let outgoing = Outgoing {
                     attach: attach.as_ref(),
-                    session: 9,
                     extras: extras.as_ref(),
-                    request: &request,
-                    long_data: &[],
+                    ..Outgoing::plain(9, &request)
                 };
                 encode(&Numbered::new(7, outgoing), &mut ours).unwrap();
                 let (attach, extras) = (attach.clone(), extras.map(Box::new));

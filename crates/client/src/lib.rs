@@ -13,6 +13,7 @@ extern crate self as strongroom_client;
 
 mod announce;
 mod batching;
+mod bulk;
 mod call;
 mod call_start;
 mod channel;

@@ -12,7 +12,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use strongroom_model::{NodeId, Result};
-use strongroom_wire::{Extras, Request, Response};
+use strongroom_wire::{Destination, Extras, Request, Response};
 
 use crate::choice::{self, Route};
 use crate::client::{Client, unexpected};
@@ -40,6 +40,8 @@ pub struct SendOptions<'a> {
     /// The data of a request that ends with it ([`Request::last_data`]) and has none itself. The client sends it from
     /// where it is, which pays for [`strongroom_wire::LONG`] data.
     pub long_data: &'a [u8],
+    /// The memory for the data of the answer to such a request. The client may leave it unused.
+    pub destination: Option<&'a Destination<'a>>,
 }
 
 /// The time that [`Client::send`] waits if no node can be reached.
@@ -71,6 +73,7 @@ struct PendingRequest<'a> {
     extras: Option<&'a Extras>,
     request: &'a Request,
     long_data: &'a [u8],
+    destination: Option<&'a Destination<'a>>,
     in_flight: InFlight<'a>,
 }
 
@@ -98,10 +101,10 @@ impl Client {
 
     /// Sends a request to one node after another until one answers.
     fn try_nodes(&self, request: &Request, options: &SendOptions<'_>) -> Result<NodeResponse> {
-        let SendOptions { route, session, extras, patience, long_data } = *options;
+        let SendOptions { route, session, extras, patience, long_data, destination } = *options;
         let extras = extras.filter(|extras| !extras.is_empty());
         let (only, in_flight) = (route.only(), self.wait.begin());
-        let pending = PendingRequest { only, session, extras, request, long_data, in_flight };
+        let pending = PendingRequest { only, session, extras, request, long_data, destination, in_flight };
         let patience = match patience {
             Patience::Reconnect => Some(Duration::from_millis(self.config.reconnect_ms)),
             Patience::TryOnce => Some(Duration::ZERO),

@@ -65,6 +65,8 @@ pub const MAX_CONNECTIONS: usize = 4096;
 /// The most connections of a daemon that share memory with their clients, at most 128 KiB each. Further ones use only their
 /// socket.
 pub const MAX_MAILBOXES: usize = 1024;
+/// The shared memory for long data that those connections can have in addition, all together, in bytes.
+pub const MAX_DATA_AREAS: usize = 256 * 1024 * 1024;
 /// The most concurrent TLS handshakes with one node. A new one ends the oldest.
 pub const MAX_HANDSHAKES: usize = 128;
 /// The memory of a daemon for messages, in bytes. Buffers of up to [`FREE_BUFFERS`] don't count.

@@ -8,7 +8,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::{Errno, retry_on_intr};
 use rustix::net::{RecvFlags, recv};
 use strongroom_tls::Session;
-use strongroom_wire::Stream;
+use strongroom_wire::{LONG, Request, Stream, fill_last_data};
 
 use crate::conversation::WRITE_TIMEOUT;
 use crate::shared_memory::PooledChannel;
@@ -143,6 +143,30 @@ impl<'a> Channel<'a> {
             }
             None => self.stream.write_both(first, second),
         }
+    }
+
+    /// Puts the data from the data area into the request that came with it. Gives a user who sends long data room there.
+    pub(crate) fn add_data(&self, request: &mut Request, speaks_for_user: bool) -> io::Result<()> {
+        let Some(memory_channel) = self.memory_channel.get() else { return Ok(()) };
+        let mut memory_channel = memory_channel.borrow_mut();
+        if let Some(data) = memory_channel.take_data(None)? {
+            fill_last_data(request.last_data(), data)?;
+        }
+        if let Some(data) = request.last_data().filter(|data| speaks_for_user && data.len() >= LONG) {
+            memory_channel.make_data_room(data.len());
+        }
+        Ok(())
+    }
+
+    /// Returns whether the next reply can have so many bytes in the data area.
+    pub(crate) fn has_data_room(&self, len: usize) -> bool {
+        self.memory_channel.get().is_some_and(|memory_channel| len <= memory_channel.borrow().data_room())
+    }
+
+    /// Sends a frame, and data for which [`Self::has_data_room`] is true.
+    pub(crate) fn write_with_data(&self, frame: &[u8], data: &[u8]) -> io::Result<()> {
+        let memory_channel = self.memory_channel.get().ok_or(io::ErrorKind::Unsupported)?;
+        memory_channel.borrow_mut().write_with_data(|| Some(self.stream), frame, data)
     }
 
     /// Sends the end of a TLS connection. On a socket, closing it is enough.

@@ -2,20 +2,22 @@
 
 mod announcement;
 mod interception;
+mod long_data;
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use strongroom_model::{Blob, Error, ReturnCode, limits, wipe};
+use strongroom_model::{Error, ReturnCode, limits, wipe};
 use strongroom_node::{Connection, Node};
 use strongroom_wire::{
-    ClusterInfo, Envelope, Frames, Hello, InstanceId, LONG, Numbered, Readiness, Rejection, Reply, Response,
-    Welcome, decode, encode, encode_before_data,
+    ClusterInfo, Envelope, Frames, Hello, InstanceId, Numbered, Readiness, Rejection, Reply, Response,
+    Welcome, decode, encode,
 };
 
 use self::interception::Delayed;
+use self::long_data::LongData;
 use crate::budget::Share;
 use crate::channel::Channel;
 use crate::connections::ConnectionGuard;
@@ -75,7 +77,7 @@ pub(crate) fn converse(
         in_flight: None,
         frames: Frames::new(),
         out: Vec::new(),
-        long_data: Blob::new(),
+        long_data: None,
         delayed: Vec::new(),
         share: budget.join(),
     };
@@ -102,7 +104,7 @@ struct Conversation<'a> {
     /// Replies that aren't sent yet.
     out: Vec<u8>,
     /// The data at the end of the last one, if it's long.
-    long_data: Blob,
+    long_data: Option<LongData>,
     /// The requests among them that are counted when they are sent.
     delayed: Vec<Delayed>,
     /// The buffers' share of the daemon's memory for messages.
@@ -161,7 +163,7 @@ impl Conversation<'_> {
             }
             let Some(request) = self.next_request(connection.speaks_for_user())? else { return Ok(()) };
             let is_observers = is_observers(&request.message);
-            let is_full = self.out.len() > MAX_DUE || !self.long_data.is_empty();
+            let is_full = self.out.len() > MAX_DUE || self.long_data.is_some();
             if is_full || is_observers || !request.message.request.may_be_batched() {
                 self.flush()?;
             }
@@ -198,13 +200,15 @@ impl Conversation<'_> {
             Some(_) => self.reader.goes_on(),
             None => self.in_flight = Some(self.reader.begin()),
         }
-        let request = decode(body);
+        let request = decode::<Numbered<Envelope>>(body);
         self.frames.wipe();
         // After its socket is closed, a client assumes that the node begins no further request.
         if self.guard.is_severed() {
             return Err(Ended::Broken);
         }
-        Ok(Some(request?))
+        let mut request = request?;
+        self.channel.add_data(&mut request.message.request, speaks_for_user)?;
+        Ok(Some(request))
     }
 
     /// Lets the node carry out a request, and adds its reply to the unsent ones. Returns the reply's code.
@@ -225,14 +229,8 @@ impl Conversation<'_> {
             self.prepare_for_remote(&mut answer.message);
         }
         let code = answer.message.result.as_ref().err().map_or(ReturnCode::OK, |error| error.code);
-        let data = answer.message.result.as_mut().ok().and_then(Response::last_data);
-        let long_data = data.filter(|data| data.len() >= LONG).map(std::mem::take).unwrap_or_default();
-        let encoded = match long_data.len() {
-            0 => encode(&answer, &mut self.out),
-            len => encode_before_data(&answer, len, &mut self.out),
-        };
-        match encoded {
-            Ok(()) => self.long_data = long_data,
+        match long_data::encode(&mut answer, self.channel, &mut self.out) {
+            Ok(long_data) => self.long_data = long_data,
             Err(_) => encode(&Numbered { number, message: too_long(&answer.message) }, &mut self.out)?,
         }
         Ok(code)
@@ -268,14 +266,14 @@ impl Conversation<'_> {
             self.discard();
             return Err(io::ErrorKind::BrokenPipe.into());
         }
-        send_all(self.channel, &mut self.out, &std::mem::take(&mut self.long_data))
+        send_all(self.channel, &mut self.out, self.long_data.take())
     }
 
     /// Forgets the unsent replies.
     fn discard(&mut self) {
         wipe(&mut self.out);
         self.out.clear();
-        self.long_data = Blob::new();
+        self.long_data = None;
     }
 }
 
@@ -284,12 +282,15 @@ pub(crate) fn reject(channel: &Channel<'_>, why: &Error) {
     let mut out = Vec::new();
     // The client may have closed the connection itself.
     let _ = encode(&Err::<Welcome, _>(Rejection::from(why.clone())), &mut out)
-        .and_then(|()| send_all(channel, &mut out, &[]));
+        .and_then(|()| send_all(channel, &mut out, None));
 }
 
 /// Sends what is in the buffer, and then `long_data`. Wipes the buffer.
-fn send_all(channel: &Channel<'_>, out: &mut Vec<u8>, long_data: &[u8]) -> io::Result<()> {
-    let sent = if long_data.is_empty() { channel.write_all(out) } else { channel.write_both(out, long_data) };
+fn send_all(channel: &Channel<'_>, out: &mut Vec<u8>, long_data: Option<LongData>) -> io::Result<()> {
+    let sent = match long_data {
+        None => channel.write_all(out),
+        Some(long_data) => long_data.send_after(out, channel),
+    };
     wipe(out);
     out.clear();
     if out.capacity() > limits::MAX_KEPT_BUFFER {

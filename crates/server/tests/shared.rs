@@ -6,10 +6,11 @@ use std::io::{self, Read, Write};
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
-use common::{Client, LONG, TestHome, hello_with, wait_until};
+use common::{Client, LONG, PASSWORD, TestHome, hello_with, wait_until};
+use strongroom_model::{Blob, Role};
 use strongroom_wire::{
-    CAPACITY, Envelope, Frames, Numbered, Rejection, Reply, Request, Response, SharedMemoryChannel, Stream,
-    Welcome, decode, encode,
+    CAPACITY, Envelope, Frames, Login, Numbered, Rejection, Reply, Request, Response, SharedMemoryChannel,
+    Stream, Welcome, decode, encode,
 };
 
 /// A client that is connected by its socket.
@@ -27,20 +28,15 @@ impl Sharing {
     }
 
     fn post(&mut self, requests: &[Request]) -> io::Result<()> {
-        let mut parcel = Vec::new();
-        for (number, request) in (1..).zip(requests) {
-            let envelope = Envelope { attach: None, session: 1, extras: None, request: request.clone() };
-            encode(&Numbered::new(number, envelope), &mut parcel).unwrap();
-        }
-        self.post_bytes(&parcel)
+        self.post_bytes(&frames_of(requests))
     }
 
     fn post_bytes(&mut self, parcel: &[u8]) -> io::Result<()> {
         self.memory_channel.write_all(|| Some(&self.socket), parcel)
     }
 
-    /// Returns the lengths of the next answers.
-    fn lens(&mut self, count: usize) -> io::Result<Vec<usize>> {
+    /// Returns the results of the next requests.
+    fn results(&mut self, count: usize) -> io::Result<Vec<strongroom_model::Result<Response>>> {
         let mut frames = Frames::new();
         (0..count)
             .map(|_| {
@@ -48,17 +44,37 @@ impl Sharing {
                     frames.next(&mut Answers(self), usize::MAX)?.ok_or(io::ErrorKind::UnexpectedEof)?;
                 let reply = decode::<Numbered<Reply>>(body)?;
                 frames.wipe();
-                match reply.message.result {
-                    Ok(Response::Bytes(bytes)) => Ok(bytes.len()),
-                    other => panic!("{other:?}"),
-                }
+                Ok(reply.message.result)
             })
             .collect()
+    }
+
+    /// Returns the lengths of the next answers.
+    fn lens(&mut self, count: usize) -> io::Result<Vec<usize>> {
+        let len = |result| match result {
+            Ok(Response::Bytes(bytes)) => bytes.len(),
+            other => panic!("{other:?}"),
+        };
+        Ok(self.results(count)?.into_iter().map(len).collect())
+    }
+
+    fn ask(&mut self, request: Request) -> strongroom_model::Result<Response> {
+        self.post(&[request]).unwrap();
+        self.results(1).unwrap().remove(0)
     }
 
     fn is_served(&mut self) -> bool {
         self.post(&[Request::Random { len: 8 }]).is_ok() && self.lens(1).is_ok_and(|lens| lens == [8])
     }
+}
+
+fn frames_of(requests: &[Request]) -> Vec<u8> {
+    let mut frames = Vec::new();
+    for (number, request) in (1..).zip(requests) {
+        let envelope = Envelope { attach: None, session: 1, extras: None, request: request.clone() };
+        encode(&Numbered::new(number, envelope), &mut frames).unwrap();
+    }
+    frames
 }
 
 struct Answers<'a>(&'a mut Sharing);
@@ -143,13 +159,32 @@ fn garbage_in_memory_costs_only_its_sender_the_connection() {
         let scribble: Vec<u8> =
             (0..160u8).map(|at| at.wrapping_mul(31).wrapping_add(seed).wrapping_mul(seed | 1)).collect();
         std::os::unix::fs::FileExt::write_all_at(&memory, &scribble, 0).unwrap();
-        std::os::unix::fs::FileExt::write_all_at(&memory, &scribble, memory.metadata().unwrap().len() / 2)
-            .unwrap();
+        std::os::unix::fs::FileExt::write_all_at(&memory, &scribble, 256 + CAPACITY as u64).unwrap();
         SharedMemoryChannel::open(memory.into()).unwrap().hang_up();
         assert!(good.is_served());
     }
     wait_until("the bad ones are gone", || daemon.status().clusters[0].nodes[0].connections == 1);
     assert!(good.is_served());
+}
+
+#[test]
+fn only_users_get_a_data_area_and_data_without_a_place_ends_the_connection() {
+    let home = TestHome::new();
+    let _daemon = home.start();
+    let update = |len| Request::Update { stream: 1, data: Blob::zeroed(len) };
+    for without_place in [Request::Random { len: 8 }, update(1)] {
+        let mut client = Sharing::connect(&home, 1);
+        client.ask(update(20_000)).unwrap_err();
+        assert_eq!(client.memory_channel.data_room(), 0);
+        let login = Login { role: Role::CryptoUser, user: None, password: Blob::from(PASSWORD) };
+        client.ask(Request::Login(login)).unwrap();
+        client.ask(update(20_000)).unwrap_err();
+        assert!((20_000..30_000).contains(&client.memory_channel.data_room()));
+        let frame = frames_of(&[without_place]);
+        client.memory_channel.write_with_data(|| Some(&client.socket), &frame, b"data").unwrap();
+        assert_eq!(client.results(1).unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
+    }
+    assert!(Sharing::connect(&home, 2).is_served());
 }
 
 #[test]

@@ -32,6 +32,7 @@ const OPTIONS: SendOptions<'static> = SendOptions {
     extras: None,
     patience: Patience::Reconnect,
     long_data: &[],
+    destination: None,
 };
 /// The time limit for the answer of each node.
 const ANSWER_LIMIT: Duration = Duration::from_secs(8);

@@ -31,7 +31,7 @@ pub use calls::{
     Question, TemplateValue,
 };
 pub use frame::{Frames, append, decode, encode, encode_before_data, encode_secret, renumber};
-pub use long::LONG;
+pub use long::{LONG, fill_last_data};
 pub use message::{
     Attach, Availability, ClusterInfo, Envelope, Hello, InstanceId, Member, Numbered, PROTOCOL, Rejection,
     Ticket, Welcome,
@@ -43,6 +43,7 @@ pub use quorum::{
 pub use reply::{Answer, Found, MechanismEntry, Readiness, Reply, Response, TrustAnchorInfo, UserInfo};
 pub use request::{Login, Operation, Request, StreamKind};
 pub use request_properties::{Properties, SessionState, Work};
-pub use shared_memory::{CAPACITY, SharedMemoryChannel, WakePolicy};
+pub use shared_memory::{CAPACITY, DATA_CAPACITY, Destination, SharedMemoryChannel, WakePolicy};
 pub use stream::{CONNECT_LIMIT, Stream, apart_from_standard};
+pub use vm_memory::VolatileSlice;
 pub use watch_page::{HAS_PLAN, IS_RECORDED, NEXT_PLAN, WATCH_FILE, WatchPage};

@@ -1,18 +1,19 @@
 //! Long data, which is sent from where it is instead of being copied into a frame.
 //!
 //! The messages with long data end with it. So a frame consists of what [`encode_before_data`] returns, and then the
-//! data. The reader gets the same bytes as from [`encode`](crate::encode).
+//! data. The reader gets the same bytes as from [`encode`](crate::encode). With shared memory, the data can go through the data
+//! area instead, and the reader puts it into the message.
 //!
 //! [`encode_before_data`]: crate::encode_before_data
 
+use std::io;
+
 use strongroom_model::Blob;
 
-use crate::{CAPACITY, Request, Response};
+use crate::{Request, Response};
 
-/// The least length of long data, in bytes. It's too long for the shared memory.
-pub const LONG: usize = 64 * 1024;
-
-const _: () = assert!(LONG > CAPACITY);
+/// The least length of long data, in bytes. Shorter data costs little to copy, and can be sent in a batch.
+pub const LONG: usize = 8 * 1024;
 
 impl Request {
     /// Returns the data of a request that ends with it.
@@ -35,6 +36,22 @@ impl Response {
             _ => None,
         }
     }
+}
+
+/// Puts the data from the data area into the empty blob at the end of its message.
+///
+/// # Errors
+///
+/// `InvalidData` if the message doesn't end with an empty blob.
+pub fn fill_last_data(last_data: Option<&mut Blob>, data: Blob) -> io::Result<()> {
+    let Some(empty) = last_data.filter(|blob| blob.is_empty()) else {
+        return Err(io::Error::new(
+            io::ErrorKind::InvalidData,
+            "data came with a message that has no place for it",
+        ));
+    };
+    *empty = data;
+    Ok(())
 }
 
 #[cfg(test)]

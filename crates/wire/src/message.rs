@@ -13,7 +13,7 @@ use crate::request::Request;
 /// The version of the protocol. A node rejects a [`Hello`] with another version.
 ///
 /// Raise it with each change to a message: encoded messages have no names or numbers of their fields.
-pub const PROTOCOL: u16 = 12;
+pub const PROTOCOL: u16 = 13;
 
 /// The random identifier of a client instance: a process that loaded the module, or a forked child of it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

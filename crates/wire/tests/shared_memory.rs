@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
-use strongroom_wire::{CAPACITY, SharedMemoryChannel, Stream, WakePolicy};
+use strongroom_wire::{CAPACITY, DATA_CAPACITY, Destination, SharedMemoryChannel, Stream, WakePolicy};
 use vm_memory::{FileOffset, MmapRegion, VolatileMemory};
 
 const LIMIT: Option<Duration> = Some(Duration::from_secs(10));
@@ -80,9 +80,20 @@ fn word(memory: &MmapRegion, at: usize) -> &AtomicU32 {
 const POSTED: usize = 0;
 const LEN: usize = 4;
 const WAKE_POLICY: usize = 12;
+const DATA_LEN: usize = 16;
 const READER: usize = 128;
 const SLEEPS_ON_FUTEX: u32 = 1;
 const SLEEPS_ON_SOCKET: u32 = 2;
+
+/// Reports whether the memory has only zeros, except in the control words of both buffers.
+fn is_wiped(memory: &MmapRegion) -> bool {
+    let mut left = vec![0u8; memory.size()];
+    memory.as_volatile_slice().copy_to(&mut left);
+    for buffer in [0, 256 + CAPACITY] {
+        left[buffer..buffer + 256].fill(0);
+    }
+    left == vec![0; memory.size()]
+}
 
 fn some(len: usize) -> Vec<u8> {
     (0..len).map(|at| (at % 251) as u8 + 1).collect()
@@ -102,14 +113,65 @@ fn messages_of_all_lengths_pass_both_ways_and_are_wiped() {
             assert!(node.read_exact(len) == bytes, "{len}");
             node.write(&bytes).unwrap();
         });
-        let memory = Arc::clone(&node.memory);
-        let mut left = vec![0u8; memory.size()];
-        memory.as_volatile_slice().copy_to(&mut left);
-        for buffer in left.chunks(memory.size() / 2).map(|half| &half[256..]) {
-            assert_eq!(buffer.iter().position(|byte| *byte != 0), None, "of {len}");
-        }
+        assert!(is_wiped(&node.memory), "of {len}");
     }
     assert!(client.try_read(&mut [0; 9]).unwrap().is_none() && node.try_read(&mut [0; 9]).unwrap().is_none());
+}
+
+#[test]
+fn data_passes_both_ways_in_the_data_area_and_is_wiped() {
+    let (mut node, mut client) = ends();
+    assert_eq!(client.memory_channel.data_room(), 0);
+    node.memory_channel.allow_data(usize::MAX);
+    assert_eq!(client.memory_channel.data_room(), DATA_CAPACITY);
+    let pass = |from: &mut End, to: &mut End, data: &[u8]| {
+        assert_eq!(from.memory_channel.data_room(), DATA_CAPACITY);
+        from.memory_channel.write_with_data(|| Some(&from.socket), b"frame", data).unwrap();
+        assert_eq!(to.read_exact(5), b"frame");
+        assert!(*to.memory_channel.take_data(None).unwrap().unwrap() == *data);
+        assert!(to.memory_channel.take_data(None).unwrap().is_none());
+    };
+    for (request, answer) in [(1, 8193), (8192, 8191), (DATA_CAPACITY, 100_000)] {
+        assert_eq!(node.memory_channel.data_room(), 0, "the area is the client's until it sends data");
+        pass(&mut client, &mut node, &some(request));
+        pass(&mut node, &mut client, &some(answer));
+        assert!(is_wiped(&node.memory), "of {request} and {answer}");
+    }
+    pass(&mut client, &mut node, &some(9000));
+    node.write(b"error").unwrap();
+    assert_eq!(client.read_exact(5), b"error");
+    assert!(is_wiped(&node.memory), "an answer without data wipes the request's");
+
+    for (room, filled) in [(8999, 0), (9000, 9000), (9001, 9000)] {
+        pass(&mut client, &mut node, &some(10_000));
+        node.memory_channel.write_with_data(|| Some(&node.socket), b"frame", &some(9000)).unwrap();
+        client.read_exact(5);
+        let mut buffer = vec![0; room];
+        let destination = Destination::new(buffer.as_mut_slice().into());
+        let rest = client.memory_channel.take_data(Some(&destination)).unwrap().unwrap();
+        assert_eq!(destination.filled(), filled);
+        assert!([&buffer[..filled], &rest].concat() == some(9000) && is_wiped(&node.memory));
+        assert!(buffer[filled..].iter().all(|byte| *byte == 0));
+    }
+
+    client.write(b"next").unwrap();
+    assert_eq!(node.read_exact(4), b"next");
+    assert!(node.memory_channel.take_data(None).unwrap().is_none());
+}
+
+#[test]
+fn more_data_than_the_node_allows_is_refused() {
+    for (allowed, len) in
+        [(0, 1), (10_000, 10_001), (usize::MAX, DATA_CAPACITY as u32 + 1), (usize::MAX, u32::MAX)]
+    {
+        let (mut node, client) = ends();
+        node.memory_channel.allow_data(allowed);
+        for (at, value) in [(LEN, 5), (DATA_LEN, len), (POSTED, 1)] {
+            word(&client.memory, at).store(value, Ordering::Relaxed);
+        }
+        assert_eq!(node.read(&mut [0; 9]).unwrap_err().kind(), io::ErrorKind::InvalidData, "{len}");
+        assert!(node.memory_channel.take_data(None).unwrap().is_none());
+    }
 }
 
 /// A process may close a descriptor and go on writing to its number, which the memory has now.

@@ -3,6 +3,7 @@
 
 use cryptoki_sys::{CK_BYTE, CK_ULONG};
 use strongroom_model::{Blob, Result, ReturnCode};
+use strongroom_wire::{DATA_CAPACITY, Destination, VolatileSlice};
 
 use super::input::{In, bad};
 
@@ -70,6 +71,34 @@ impl Out {
         // SAFETY: capacity() has checked that it isn't null.
         unsafe { self.len.write_unaligned(size as CK_ULONG) };
         result
+    }
+
+    /// Returns the buffer as the destination of an answer. Returns `None` if there is no buffer, or if it overlaps the
+    /// input, which the module may need again.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Self::capacity`].
+    pub(crate) fn destination(&self, input: &[u8]) -> Result<Option<Destination<'_>>> {
+        let Some(capacity) = self.capacity()? else { return Ok(None) };
+        // An application may state more than any buffer can have.
+        let len = usize::try_from(capacity).unwrap_or(usize::MAX).min(DATA_CAPACITY);
+        let (start, input) = (self.start.addr(), input.as_ptr_range());
+        if start < input.end.addr() && input.start.addr() < start.saturating_add(len) {
+            return Ok(None);
+        }
+        // SAFETY: the constructor's caller guarantees that `len` bytes are writable, and no reference points to them.
+        Ok(Some(Destination::new(unsafe { VolatileSlice::new(self.start, len) })))
+    }
+
+    /// Writes the number of bytes that [`Self::destination`] has received. Returns false if there are none.
+    pub(crate) fn accept(&self, destination: &Destination<'_>) -> bool {
+        let is_filled = destination.filled() > 0 && !self.is_absent();
+        if is_filled {
+            // SAFETY: not null, so guaranteed by the constructor's caller.
+            unsafe { self.len.write_unaligned(destination.filled() as CK_ULONG) };
+        }
+        is_filled
     }
 
     /// Writes the bytes and their number, or only the number if the application asks for that.

@@ -5,7 +5,7 @@
 //! buffer is too small, and doesn't decrypt it twice.
 
 use strongroom_model::{Algorithm, Blob, Error, Handle, MechanismType, Result, ReturnCode};
-use strongroom_wire::{Request, StreamKind};
+use strongroom_wire::{Destination, LONG, Request, StreamKind};
 
 use super::hsm_iv::IvWriteback;
 use super::keyed::Keyed;
@@ -87,7 +87,16 @@ impl Ciphering {
         if (out.is_query()? || size.exact) && !out.size(size.max)? {
             return Ok(After::GoesOn);
         }
-        let result = self.run(nodes, data)?;
+        let result = if (LONG..=CHUNK).contains(&data.len()) && self.iv_writeback.is_none() {
+            let destination = out.destination(data)?;
+            let result = self.one_shot(nodes, Blob::new(), data, destination.as_ref())?;
+            if destination.is_some_and(|destination| out.accept(&destination)) {
+                return Ok(After::Over);
+            }
+            result
+        } else {
+            self.run(nodes, data)?
+        };
         if out.capacity()?.is_some_and(|room| room < result.len() as u64) {
             self.state = State::Done { of: Some(Blob::from(data)), result };
             return self.deliver(out);
@@ -100,7 +109,7 @@ impl Ciphering {
     pub(super) fn run(&mut self, nodes: &dyn Nodes, data: &[u8]) -> Result<Blob> {
         if data.len() <= CHUNK {
             let (data, long_data) = split(data);
-            return self.one_shot(nodes, data, long_data);
+            return self.one_shot(nodes, data, long_data, None);
         }
         let mechanism = self.keyed.mechanism.clone();
         let (stream, mut result) = self.open(nodes, Blob::new(), data)?;
@@ -172,9 +181,9 @@ impl Ciphering {
     /// Ends the message and returns the rest of the output.
     pub(super) fn finish(&mut self, nodes: &dyn Nodes) -> Result<Blob> {
         match std::mem::replace(&mut self.state, State::Over) {
-            State::Held(held) => self.one_shot(nodes, held, &[]),
+            State::Held(held) => self.one_shot(nodes, held, &[], None),
             State::Streaming { stream, .. } => stream.finish(nodes, Blob::new()),
-            _ => self.one_shot(nodes, Blob::new(), &[]),
+            _ => self.one_shot(nodes, Blob::new(), &[], None),
         }
     }
 
@@ -205,14 +214,20 @@ impl Ciphering {
 
     /// Encrypts or decrypts a message with one request. Keeps the mechanism: if the buffer is too small, the
     /// application may come back with another message.
-    fn one_shot(&mut self, nodes: &dyn Nodes, data: Blob, long_data: &[u8]) -> Result<Blob> {
+    fn one_shot(
+        &mut self,
+        nodes: &dyn Nodes,
+        data: Blob,
+        long_data: &[u8],
+        destination: Option<&Destination<'_>>,
+    ) -> Result<Blob> {
         let route = Route::Of(self.keyed.key.handle);
         let operation = self.keyed.operation(data);
         let request = match self.direction {
             Direction::Encrypt => Request::Encrypt(operation),
             Direction::Decrypt => Request::Decrypt(operation),
         };
-        let response = nodes.send(route, &request, long_data).map(|answer| answer.response);
+        let response = nodes.send_into(route, &request, long_data, destination).map(|answer| answer.response);
         if let Request::Encrypt(operation) | Request::Decrypt(operation) = request {
             self.keyed.mechanism = operation.mechanism;
         }

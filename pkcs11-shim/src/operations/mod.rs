@@ -33,7 +33,7 @@ use std::sync::Arc;
 use cryptoki_sys::{CK_FLAGS, CK_MECHANISM};
 use strongroom_client::{NodeResponse, Route};
 use strongroom_model::{Attributes, Handle, MechanismType, ObjectInfo, Profile, Quirk, Result, ReturnCode};
-use strongroom_wire::{MechanismEntry, Request, Response};
+use strongroom_wire::{Destination, MechanismEntry, Request, Response};
 
 use crate::abi::Src;
 use crate::params::{self, ParamOutputs, Parsed};
@@ -200,6 +200,17 @@ pub(crate) trait Nodes {
     /// Sends a request to a node. `long_data` is its data if the request has none itself ([`stream::split`]).
     fn send(&self, route: Route, request: &Request, long_data: &[u8]) -> Result<NodeResponse>;
 
+    /// Sends a request as [`Self::send`] does. The data of the answer may go to `destination` instead.
+    fn send_into(
+        &self,
+        route: Route,
+        request: &Request,
+        long_data: &[u8],
+        _destination: Option<&Destination<'_>>,
+    ) -> Result<NodeResponse> {
+        self.send(route, request, long_data)
+    }
+
     /// Sends a request to a node, for callers that don't need to know which one.
     fn call(&self, route: Route, request: &Request) -> Result<Response> {
         self.send(route, request, &[]).map(|answer| answer.response)
@@ -365,5 +376,15 @@ impl Nodes for Session {
 
     fn send(&self, route: Route, request: &Request, long_data: &[u8]) -> Result<NodeResponse> {
         Session::send(self, route, request, long_data)
+    }
+
+    fn send_into(
+        &self,
+        route: Route,
+        request: &Request,
+        long_data: &[u8],
+        destination: Option<&Destination<'_>>,
+    ) -> Result<NodeResponse> {
+        Session::send_into(self, route, request, long_data, destination)
     }
 }

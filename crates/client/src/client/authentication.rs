@@ -19,8 +19,14 @@ const OFFICER: &str = "admin";
 /// The pause after a renewal that failed, in milliseconds.
 const RENEWAL_PAUSE_MS: u64 = 1000;
 /// For requests that aren't worth waiting for.
-const PROBE: SendOptions<'static> =
-    SendOptions { route: Route::Any, session: 0, extras: None, patience: Patience::Probe, long_data: &[] };
+const PROBE: SendOptions<'static> = SendOptions {
+    route: Route::Any,
+    session: 0,
+    extras: None,
+    patience: Patience::Probe,
+    long_data: &[],
+    destination: None,
+};
 
 impl Client {
     /// Logs in. The client keeps the ticket and shows it to each node that it uses.

@@ -27,15 +27,15 @@ impl Client {
         pending: &PendingRequest<'_>,
         batch: &mut Batch<'_>,
     ) -> Result<Reply, Failure> {
-        let PendingRequest { session, extras, request, long_data, in_flight, .. } = pending;
+        let PendingRequest { session, extras, request, long_data, destination, ref in_flight, .. } = *pending;
         let mut logged_in_again = false;
         let reply = loop {
             let (generation, attach) = self.attach(&conn);
             let message =
-                Outgoing { attach: attach.as_ref(), session: *session, extras: *extras, request, long_data };
+                Outgoing { attach: attach.as_ref(), session, extras, request, long_data, destination };
             let result = conn.exchange(message, in_flight, batch);
             if matches!(result, Err(Failure::OutcomeUnknown(_))) && request.leaves_session_state() {
-                self.state.write(|state| state.note(*session, conn.node));
+                self.state.write(|state| state.note(session, conn.node));
             }
             let reply = match result {
                 Err(failure) if failure.is_timeout() => {
@@ -83,7 +83,7 @@ impl Client {
             conn.speaks_for = UNKNOWN;
         }
         if request.leaves_session_state() && reply.result.as_ref().is_ok_and(left_on_node) {
-            self.state.write(|state| state.note(*session, conn.node));
+            self.state.write(|state| state.note(session, conn.node));
         }
         let knows_nodes =
             reply.epoch <= self.epoch.load(Ordering::Acquire) || matches!(request, Request::Info);
@@ -157,9 +157,7 @@ impl Client {
         if before >= epoch {
             return true;
         }
-        let request = &Request::Info;
-        let message = Outgoing { attach: None, session: 0, extras: None, request, long_data: &[] };
-        let answer = conn.exchange(message, in_flight, &mut Batch::empty());
+        let answer = conn.exchange(Outgoing::plain(0, &Request::Info), in_flight, &mut Batch::empty());
         if let Ok(Reply { result: Ok(Response::Cluster(info)), .. }) = answer {
             self.learn(info);
             self.epoch.fetch_max(epoch, Ordering::AcqRel);

@@ -10,8 +10,10 @@ use strongroom_wire::{Hello, PROTOCOL, Reply};
 
 use super::PendingRequest;
 use crate::batching::Batch;
+use crate::bulk::BULK;
 use crate::channel::Channel;
 use crate::client::Client;
+use crate::config::Endpoint;
 use crate::conn::{Conn, at_once, frame};
 use crate::delivery_error::Named;
 use crate::log::Level;
@@ -26,6 +28,9 @@ impl Client {
         pending: &PendingRequest<'_>,
         may_batch: bool,
     ) -> Result<Option<Reply>, Failure> {
+        let is_bulk =
+            pending.long_data.len() >= BULK && matches!(node_pool.address.endpoint(), Endpoint::Unix(_));
+        let _bulk_request = is_bulk.then(|| self.bulk_requests.begin(self.wait.cores()));
         let send = |batch: &mut Batch<'_>| self.send_with_batch(node_pool, pending, batch);
         if may_batch {
             node_pool.batcher.send(pending.only, || frame(pending.session, pending.request), send)

@@ -1,4 +1,4 @@
-//! The layout of the shared memory: two buffers, each with its control words; and sleeping on such a word.
+//! The layout of the shared memory: two buffers, each with its control words, then the data area; and sleeping on such a word.
 
 use std::fs::File;
 use std::io;
@@ -11,17 +11,24 @@ use std::time::Duration;
 use rustix::event::Timespec;
 use rustix::fs::{MemfdFlags, SealFlags, fcntl_add_seals, ftruncate, memfd_create};
 use rustix::thread::futex;
-use vm_memory::{FileOffset, MmapRegion, VolatileMemory};
+use strongroom_model::Blob;
+use vm_memory::{FileOffset, MmapRegion, VolatileMemory, VolatileSlice, WriteVolatile};
 
 /// The size of a buffer with its control words.
 const BUFFER: usize = 64 * 1024;
 /// The offset of the message in its buffer. The control words are before it; those of each end have their own cache lines.
 const MESSAGE: usize = 256;
-/// Overwrites messages that were read.
-const ZEROS: [u8; 256] = [0; 256];
+/// The offset of the data area.
+const DATA: usize = 2 * BUFFER;
+/// The size of the memory. Only the pages that were used take memory.
+const SIZE: usize = DATA + DATA_CAPACITY;
+/// Overwrites what was read. Reading and wiping take turns in pieces of this size, so that their cache misses overlap.
+static ZEROS: [u8; 1024] = [0; 1024];
 
 /// The longest message that fits into the shared memory, in bytes.
 pub const CAPACITY: usize = BUFFER - MESSAGE;
+/// The size of the data area, in bytes: the longest part that the module sends, and what a cipher adds to it.
+pub const DATA_CAPACITY: usize = 4 * 1024 * 1024 + BUFFER;
 
 /// The control words of a buffer; the values are their offsets.
 #[derive(Clone, Copy)]
@@ -34,6 +41,10 @@ pub(super) enum Word {
     WantsRoom = 8,
     /// The [`WakePolicy`](super::WakePolicy). The writer sets it.
     WakePolicy = 12,
+    /// The length of the last message's data in the data area. The writer sets it.
+    DataLen = 16,
+    /// How much of the data area the client may use. The node sets it in its own buffer.
+    DataRoom = 20,
     /// The reader's state: awake, or where it sleeps. The reader sets it. A writer that wakes it resets it.
     Reader = 128,
     /// The number of messages that the reader has begun to read. The reader sets it.
@@ -43,7 +54,7 @@ pub(super) enum Word {
 }
 
 /// One of the two buffers; the value is its offset.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct BufferOffset(usize);
 
 /// The client writes to this one.
@@ -62,7 +73,7 @@ impl Memory {
     /// Creates memory whose size can't change.
     pub(super) fn create() -> io::Result<Self> {
         let file = memfd_create(c"strongroom", MemfdFlags::CLOEXEC | MemfdFlags::ALLOW_SEALING)?;
-        ftruncate(&file, 2 * BUFFER as u64)?;
+        ftruncate(&file, SIZE as u64)?;
         // If a client could shrink it, the daemon would be killed by SIGBUS at its next access.
         fcntl_add_seals(&file, SealFlags::SHRINK | SealFlags::GROW)?;
         Self::open(file)
@@ -78,7 +89,7 @@ impl Memory {
     /// Maps memory that the other end has created.
     pub(super) fn open(file: OwnedFd) -> io::Result<Self> {
         let file = Arc::new(File::from(file));
-        let region = MmapRegion::from_file(FileOffset::from_arc(Arc::clone(&file), 0), 2 * BUFFER);
+        let region = MmapRegion::from_file(FileOffset::from_arc(Arc::clone(&file), 0), SIZE);
         Ok(Self { region: region.map_err(io::Error::other)?, file })
     }
 
@@ -88,23 +99,59 @@ impl Memory {
             .expect("control words are aligned, and within the memory")
     }
 
-    /// Writes a message of at most [`CAPACITY`] bytes.
-    pub(super) fn put(&self, to: BufferOffset, message: &[u8]) -> io::Result<()> {
-        let slice = self.region.get_slice(to.0 + MESSAGE, message.len()).map_err(io::Error::other)?;
-        slice.copy_from(message);
+    /// Writes a message of at most [`CAPACITY`] bytes, which consists of two parts.
+    pub(super) fn put(&self, to: BufferOffset, [first, second]: [&[u8]; 2]) -> io::Result<()> {
+        self.slice(to.0 + MESSAGE, first.len())?.copy_from(first);
+        if !second.is_empty() {
+            self.slice(to.0 + MESSAGE + first.len(), second.len())?.copy_from(second);
+        }
         Ok(())
     }
 
     /// Reads a part of a message, as long as the buffer, and wipes it.
     pub(super) fn take(&self, from: BufferOffset, part: Range<usize>, buffer: &mut [u8]) -> io::Result<()> {
-        let slice =
-            self.region.get_slice(from.0 + MESSAGE + part.start, part.len()).map_err(io::Error::other)?;
-        slice.copy_to(buffer);
-        for start in (0..part.len()).step_by(ZEROS.len()) {
+        for (at, piece) in part.step_by(ZEROS.len()).zip(buffer.chunks_mut(ZEROS.len())) {
+            let slice = self.slice(from.0 + MESSAGE + at, piece.len())?;
+            slice.copy_to(piece);
             // Copies as many bytes as the shorter of both has.
-            slice.offset(start).map_err(io::Error::other)?.copy_from(&ZEROS);
+            slice.copy_from(&ZEROS);
         }
         Ok(())
+    }
+
+    /// Writes at most [`DATA_CAPACITY`] bytes to the data area.
+    pub(super) fn put_data(&self, data: &[u8]) -> io::Result<()> {
+        self.slice(DATA, data.len())?.copy_from(data);
+        Ok(())
+    }
+
+    /// Returns a copy of the beginning of the data area.
+    pub(super) fn copy_data(&self, len: usize) -> io::Result<Blob> {
+        let mut data = Vec::with_capacity(len);
+        data.write_all_volatile(&self.slice(DATA, len)?).map_err(io::Error::other)?;
+        Ok(Blob::from(data))
+    }
+
+    /// Moves the beginning of the data area to other memory, and wipes it.
+    pub(super) fn move_data(&self, len: usize, to: VolatileSlice<'_>) -> io::Result<()> {
+        for at in (0..len).step_by(ZEROS.len()) {
+            let piece = self.slice(DATA + at, ZEROS.len().min(len - at))?;
+            piece.copy_to_volatile_slice(to.offset(at).map_err(io::Error::other)?);
+            piece.copy_from(&ZEROS);
+        }
+        Ok(())
+    }
+
+    /// Wipes a part of the data area.
+    pub(super) fn wipe_data(&self, part: Range<usize>) -> io::Result<()> {
+        for at in part.clone().step_by(ZEROS.len()) {
+            self.slice(DATA + at, ZEROS.len().min(part.end - at))?.copy_from(&ZEROS);
+        }
+        Ok(())
+    }
+
+    fn slice(&self, at: usize, len: usize) -> io::Result<VolatileSlice<'_>> {
+        self.region.get_slice(at, len).map_err(io::Error::other)
     }
 }
 

@@ -3,7 +3,8 @@
 //! The memory has one buffer for each direction. What one end writes at once, requests or answers, is a *message*.
 //! The writer copies it into the buffer, increments [`Word::Posted`], and wakes the reader if it sleeps. The reader
 //! copies the message out, wipes it, and frees the buffer. If a message is longer than [`CAPACITY`], the buffer has
-//! only its length, and the content goes through the socket, which has larger buffers.
+//! only its length, and the content goes through the socket, which has larger buffers. Long data at the end of a message
+//! can go through a third part of the memory (`data_area.rs`).
 //!
 //! The client decides how both ends sleep ([`WakePolicy`]), which affects their speed.
 //!
@@ -16,6 +17,7 @@
 //! copies data before using it, and waits no longer than for a socket. The memory can't shrink, so reading it can't
 //! fail.
 
+mod data_area;
 mod memory;
 mod wake_policy;
 
@@ -28,8 +30,10 @@ use std::time::{Duration, Instant};
 use rustix::io::Errno;
 use rustix::net::{RecvFlags, recv};
 
-pub use memory::CAPACITY;
+use data_area::DataArea;
+pub use data_area::Destination;
 use memory::{ANSWERS, BufferOffset, Memory, REQUESTS, Word, sleep_on, wake};
+pub use memory::{CAPACITY, DATA_CAPACITY};
 pub use wake_policy::WakePolicy;
 
 use crate::Stream;
@@ -65,6 +69,7 @@ pub struct SharedMemoryChannel {
     unread: Range<usize>,
     /// The number of unread bytes that come through the socket.
     by_socket: usize,
+    data_area: DataArea,
     wake_policy: WakePolicy,
     /// How long the other end may take to read.
     write_timeout: Option<Duration>,
@@ -102,6 +107,7 @@ impl SharedMemoryChannel {
             posted: 0,
             unread: 0..0,
             by_socket: 0,
+            data_area: DataArea::default(),
             wake_policy: WakePolicy::default(),
             write_timeout: None,
             closed: false,
@@ -174,13 +180,14 @@ impl SharedMemoryChannel {
             (false, false) => return Ok(Incoming::Nothing),
             (false, true) => {}
         }
-        let [posted, len, wake_policy] = [Word::Posted, Word::Len, Word::WakePolicy]
+        let [posted, len, data_len, wake_policy] = [Word::Posted, Word::Len, Word::DataLen, Word::WakePolicy]
             .map(|word| self.memory.word(self.inbox, word).load(Ordering::Acquire));
         self.received = self.received.wrapping_add(1);
         self.wake_policy = WakePolicy::of_word(wake_policy);
         let by_socket = len & BY_SOCKET != 0;
         let size = (len & !BY_SOCKET) as usize;
-        if posted != self.received || size == 0 || (!by_socket && size > CAPACITY) {
+        let fits = (by_socket || size <= CAPACITY) && self.expect_data(data_len as usize);
+        if posted != self.received || size == 0 || !fits {
             let message = "the message in the shared memory is malformed";
             return Err(io::Error::new(io::ErrorKind::InvalidData, message));
         }
@@ -266,19 +273,10 @@ impl SharedMemoryChannel {
     /// read a message that wasn't sent, and those of `send(2)`. [`Self::was_taken`] then reports whether it has begun
     /// to read this message.
     pub fn write_all<'s>(&mut self, socket: impl Fn() -> Option<&'s Stream>, bytes: &[u8]) -> io::Result<()> {
-        if bytes.len() > CAPACITY {
-            return self.write_both(socket, bytes, &[]);
-        }
-        if bytes.is_empty() {
-            return Ok(());
-        }
-        let socket = || socket().ok_or(io::ErrorKind::BrokenPipe);
-        self.wait_for_room(socket)?;
-        self.memory.put(self.outbox, bytes)?;
-        self.post(socket, bytes.len() as u32)
+        self.write(socket, [bytes, &[]], &[])
     }
 
-    /// Sends a message that consists of two parts, through the socket.
+    /// Sends a message that consists of two parts.
     ///
     /// # Errors
     ///
@@ -289,10 +287,28 @@ impl SharedMemoryChannel {
         first: &[u8],
         second: &[u8],
     ) -> io::Result<()> {
+        self.write(socket, [first, second], &[])
+    }
+
+    /// Sends a message that consists of two parts, and its data for the data area.
+    fn write<'s>(
+        &mut self,
+        socket: impl Fn() -> Option<&'s Stream>,
+        [first, second]: [&[u8]; 2],
+        data: &[u8],
+    ) -> io::Result<()> {
         let socket = || socket().ok_or(io::ErrorKind::BrokenPipe);
-        let len = u32::try_from(first.len() + second.len()).ok().filter(|len| (1..BY_SOCKET).contains(len));
-        let Some(len) = len else { return Err(io::ErrorKind::InvalidInput.into()) };
+        let len = match u32::try_from(first.len() + second.len()) {
+            Ok(0) => return Ok(()),
+            Ok(len @ ..BY_SOCKET) => len,
+            _ => return Err(io::ErrorKind::InvalidInput.into()),
+        };
         self.wait_for_room(socket)?;
+        self.put_data(data)?;
+        if len as usize <= CAPACITY {
+            self.memory.put(self.outbox, [first, second])?;
+            return self.post(socket, len);
+        }
         self.post(socket, len | BY_SOCKET)?;
         socket()?.write_both(first, second)
     }

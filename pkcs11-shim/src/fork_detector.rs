@@ -39,7 +39,7 @@ impl ForkDetector {
     }
 }
 
-/// Asks the kernel for the id of this process. Before version 2.25, glibc gives a child of `clone` its parent's id.
+/// Asks the kernel for the id of this process. A C library may cache it, and `clone` doesn't clear such a cache.
 fn process_id() -> libc::c_long {
     // SAFETY: this call has no arguments and no effect.
     unsafe { libc::syscall(libc::SYS_getpid) }

@@ -8,10 +8,8 @@ use std::os::fd::{FromRawFd, OwnedFd, RawFd};
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 
-use cryptoki_sys::{
-    CKA_DECRYPT, CKA_ENCRYPT, CKA_VALUE, CKK_AES, CKO_SECRET_KEY, CKR_ENCRYPTED_DATA_INVALID,
-};
-use strongroom_model::{MechanismType, Params};
+use cryptoki_sys::{CKA_DECRYPT, CKA_ENCRYPT, CKA_VALUE, CKK_AES, CKO_SECRET_KEY};
+use strongroom_model::{MechanismType, Params, ReturnCode};
 use strongroom_testkit::Cluster;
 use strongroom_tests::alone;
 use strongroom_tests::raw::{Mechanism, Raw, Session, Template};
@@ -87,7 +85,7 @@ fn long_data_of_more_threads_than_cores_gives_each_its_own_result() {
             }
             expected[0] ^= 1;
             session.decrypt_init(&gcm, key).expect("C_DecryptInit");
-            assert_eq!(session.decrypt(&expected).err(), Some(CKR_ENCRYPTED_DATA_INVALID));
+            assert_eq!(session.decrypt(&expected).err(), Some(ReturnCode::ENCRYPTED_DATA_INVALID));
         };
         std::thread::scope(|scope| {
             for thread in 1..=6u8 {

@@ -1,19 +1,21 @@
 //! One connection to a node.
 
+mod introduction;
+
 use std::io::{self, Write};
-use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use strongroom_model::{Error, NodeId, ReturnCode, limits, wipe};
 use strongroom_wire::{
-    Attach, Destination, Extras, Frames, Hello, Numbered, Rejection, Reply, Request, Response, Welcome,
-    decode, encode, encode_before_data, fill_last_data,
+    Attach, Destination, Extras, Frames, Numbered, Reply, Request, Response, decode, encode,
+    encode_before_data, fill_last_data,
 };
 
 use crate::batching::Batch;
 use crate::channel::Channel;
 use crate::resend::Failure;
 use crate::wait::InFlight;
+pub(crate) use introduction::{HELLO_TIMEOUT, at_once};
 
 /// The number of a login in this process. Each connection has the number of the login that the node knows.
 pub(crate) type Generation = u64;
@@ -22,8 +24,6 @@ pub(crate) const NOBODY: Generation = 0;
 /// An unknown login: the next request must bring the ticket.
 pub(crate) const UNKNOWN: Generation = u64::MAX;
 
-/// How long a node may take to answer a [`Hello`].
-pub(crate) const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 /// The capacity for a batched request, enough for nearly all.
 const FRAME_CAPACITY: usize = 1000;
 
@@ -77,63 +77,6 @@ pub(crate) fn frame(session: u64, request: &Request) -> io::Result<Vec<u8>> {
 }
 
 impl Conn {
-    /// Introduces the client on a new connection. `limit` is the longest time for which the node may leave a message unread.
-    ///
-    /// # Errors
-    ///
-    /// [`Failure::NotSent`]; [`Failure::Disconnected`] with the node's error if it rejects the client.
-    pub(crate) fn open(
-        channel: Channel,
-        hello: &Hello,
-        limit: Option<Duration>,
-    ) -> Result<(Self, Welcome), Failure> {
-        Self::introduce(channel, hello, limit).map_err(Failure::NotSent)?.map_err(Failure::Disconnected)
-    }
-
-    fn introduce(
-        mut channel: Channel,
-        hello: &Hello,
-        limit: Option<Duration>,
-    ) -> io::Result<Result<(Self, Welcome), Error>> {
-        let end = Instant::now() + at_once(limit);
-        channel.stream().set_write_timeout(limit)?;
-        let (mut frames, mut out) = (Frames::new(), Vec::new());
-        encode(hello, &mut out)?;
-        // A node with too many connections sends an error and closes the connection without reading.
-        match channel.write_all(&out) {
-            Err(error) if !is_closed(&error) => return Err(closed_at_once(error)),
-            _ => out.clear(),
-        }
-        let body = match frames.next(&mut channel.until(end), limits::MAX_FRAME) {
-            Ok(Some(body)) => body,
-            Ok(None) => return Err(rejection()),
-            Err(error) if error.kind() == io::ErrorKind::TimedOut => return Err(no_answer()),
-            Err(error) => return Err(closed_at_once(error)),
-        };
-        let answer: Result<Welcome, Rejection> = decode(body)?;
-        let answer = answer.map_err(Error::from);
-        frames.wipe();
-        if answer.as_ref().is_ok_and(|welcome| welcome.memory_channel) {
-            channel.share(limit).map_err(closed_at_once)?;
-        }
-        Ok(answer.map(|welcome| {
-            let node = welcome.node;
-            (
-                Self {
-                    channel: Box::new(channel),
-                    frames,
-                    out,
-                    number: 0,
-                    node,
-                    speaks_for: NOBODY,
-                    core: 0,
-                    broken: false,
-                },
-                welcome,
-            )
-        }))
-    }
-
     /// Reports whether the application has left the descriptor alone. Callers check that before each use. They
     /// needn't check whether the node is still there, since writing to a closed Unix socket fails.
     pub(crate) fn is_ours(&self) -> bool {
@@ -324,34 +267,6 @@ fn write_error(error: io::Error) -> io::Error {
         }
         _ => error,
     }
-}
-
-/// Returns how long a node may take for something that it does immediately.
-pub(crate) fn at_once(limit: Option<Duration>) -> Duration {
-    limit.map_or(HELLO_TIMEOUT, |limit| limit.min(HELLO_TIMEOUT))
-}
-
-/// Explains a closed connection. A node that rejects a client closes it before or after reading the [`Hello`].
-fn closed_at_once(error: io::Error) -> io::Error {
-    if is_closed(&error) { rejection() } else { error }
-}
-
-fn is_closed(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset)
-}
-
-fn rejection() -> io::Error {
-    io::Error::new(
-        io::ErrorKind::ConnectionRefused,
-        "the node closed the connection at once: it has too many connections, or module and daemon have different versions",
-    )
-}
-
-fn no_answer() -> io::Error {
-    io::Error::new(
-        io::ErrorKind::TimedOut,
-        "the node accepts connections but doesn't answer; it may be stopped",
-    )
 }
 
 #[cfg(test)]

@@ -291,6 +291,22 @@ mod tests {
     }
 
     #[test]
+    fn a_buffer_is_a_destination_only_apart_from_the_input() {
+        let mut memory = [0u8; 30];
+        let start = memory.as_mut_ptr();
+        for (at, is_apart) in [(0, true), (1, false), (10, false), (19, false), (20, true)] {
+            let mut len = 10;
+            // SAFETY: both ranges are within `memory`, and nothing is written to them.
+            let (out, input) = unsafe {
+                (Out::new(start.add(at), &raw mut len), std::slice::from_raw_parts(start.add(10), 10))
+            };
+            let destination = out.destination(input).unwrap();
+            assert_eq!(destination.is_some(), is_apart, "at {at}");
+            assert!(!destination.is_some_and(|unfilled| out.accept(&unfilled)));
+        }
+    }
+
+    #[test]
     fn output_takes_two_calls() {
         let mut room = [0u8; 64];
         let len = misaligned::<CK_ULONG>(&mut room);

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use parking_lot::{Mutex, RwLock};
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{Error, Handle, Limits, NodeId, Profile, Result, ReturnCode, Role, limits};
-use strongroom_wire::{ClusterInfo, Hello, InstanceId, PROTOCOL, Welcome};
+use strongroom_wire::{ClusterInfo, Hello, InstanceId, PREVIOUS_PROTOCOL, PROTOCOL, Welcome};
 
 use crate::audit::{self, AuditSink, Beginning, Journal};
 use crate::connection::Connection;
@@ -125,7 +125,7 @@ impl Node {
     /// `CKR_DEVICE_ERROR` if the client has another version of the protocol, `CKR_DEVICE_MEMORY` if the profile allows no more
     /// clients at the same time.
     pub fn connect(self: &Arc<Self>, hello: &Hello) -> Result<(Connection, Welcome)> {
-        if hello.protocol != PROTOCOL {
+        if hello.protocol != PROTOCOL && hello.protocol != PREVIOUS_PROTOCOL {
             let older = if hello.protocol < PROTOCOL { "module or command" } else { "daemon" };
             return Err(Error::new(
                 ReturnCode::DEVICE_ERROR,

@@ -12,8 +12,8 @@ use std::time::Duration;
 use strongroom_model::{Error, ReturnCode, limits, wipe};
 use strongroom_node::{Connection, Node};
 use strongroom_wire::{
-    ClusterInfo, Envelope, Frames, Hello, InstanceId, Numbered, Readiness, Rejection, Reply, Response,
-    Welcome, decode, encode,
+    ClusterInfo, Envelope, Frames, Hello, InstanceId, Numbered, PROTOCOL, Readiness, Rejection, Reply,
+    Response, Welcome, decode, decode_request, encode,
 };
 
 use self::interception::Delayed;
@@ -73,6 +73,7 @@ pub(crate) fn converse(
         interceptor,
         recorder,
         instance: InstanceId([0; 16]),
+        protocol: PROTOCOL,
         reader: Reader::new(channel, activity.join()),
         in_flight: None,
         frames: Frames::new(),
@@ -97,6 +98,8 @@ struct Conversation<'a> {
     recorder: &'a Recorder,
     /// The client.
     instance: InstanceId,
+    /// The version that the client speaks.
+    protocol: u16,
     reader: Reader<'a>,
     /// Exists while the node carries out requests.
     in_flight: Option<InFlight<'a>>,
@@ -117,7 +120,7 @@ impl Conversation<'_> {
         self.reader.expect_message(HELLO_TIMEOUT);
         let Some(body) = self.frames.next(&mut self.reader, MAX_HELLO)? else { return Ok(None) };
         let hello: Hello = decode(body)?;
-        self.instance = hello.instance;
+        (self.instance, self.protocol) = (hello.instance, hello.protocol);
         self.frames.wipe();
         let (connection, mut welcome) = match self.node.connect(&hello) {
             Ok(connected) => connected,
@@ -200,7 +203,7 @@ impl Conversation<'_> {
             Some(_) => self.reader.goes_on(),
             None => self.in_flight = Some(self.reader.begin()),
         }
-        let request = decode::<Numbered<Envelope>>(body);
+        let request = decode_request(self.protocol, body);
         self.frames.wipe();
         // After its socket is closed, a client assumes that the node begins no further request.
         if self.guard.is_severed() {

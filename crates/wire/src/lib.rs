@@ -17,6 +17,7 @@ mod frame;
 mod handles;
 mod long;
 mod message;
+mod previous;
 mod quorum;
 mod reply;
 mod request;
@@ -36,6 +37,7 @@ pub use message::{
     Attach, Availability, ClusterInfo, Envelope, Hello, InstanceId, Member, Numbered, PROTOCOL, Rejection,
     Ticket, Welcome,
 };
+pub use previous::{PREVIOUS_PROTOCOL, decode_request};
 pub use quorum::{
     Approval, ChallengeKind, EarlierLogin, Extras, OwnKey, Ownership, QuorumSettings, QuorumTokenInfo,
     Signature, SignedChallenge,

@@ -10,7 +10,7 @@ use strongroom_model::{
 use crate::quorum::Extras;
 use crate::request::Request;
 
-/// The version of the protocol. A node rejects a [`Hello`] with another version.
+/// The version of the protocol. A node rejects a [`Hello`] with another version, except the previous one (`previous.rs`).
 ///
 /// Raise it with each change to a message: encoded messages have no names or numbers of their fields.
 pub const PROTOCOL: u16 = 13;

@@ -1,0 +1,77 @@
+//! Reads the requests of clients with the previous protocol, so that running applications outlast an upgrade of the daemon.
+//!
+//! Their [`Extras`] lack the last member, and they never use the data area. All other messages are the same.
+
+use std::io;
+
+use serde::Deserialize;
+use strongroom_model::{KeyTerms, Library, at_most, limits};
+
+use crate::{Approval, Attach, EarlierLogin, Envelope, Extras, Numbered, Request, decode};
+
+/// The version before [`PROTOCOL`](crate::PROTOCOL), which nodes accept, too.
+pub const PREVIOUS_PROTOCOL: u16 = 12;
+
+#[derive(Deserialize)]
+struct PreviousEnvelope {
+    attach: Option<Attach>,
+    session: u64,
+    extras: Option<PreviousExtras>,
+    request: Request,
+}
+
+#[derive(Deserialize)]
+struct PreviousExtras {
+    #[serde(deserialize_with = "at_most::<{ limits::MAX_APPROVALS_SENT }, _, _>")]
+    approvals: Vec<Approval>,
+    terms: KeyTerms,
+    is_rehearsal: bool,
+    library: Library,
+}
+
+/// Decodes the request of a client that has named this protocol in its [`Hello`](crate::Hello).
+///
+/// # Errors
+///
+/// As [`decode`].
+pub fn decode_request(protocol: u16, body: &[u8]) -> io::Result<Numbered<Envelope>> {
+    if protocol != PREVIOUS_PROTOCOL {
+        return decode(body);
+    }
+    let Numbered { number, message: PreviousEnvelope { attach, session, extras, request } } = decode(body)?;
+    let mut extras = extras.map(|PreviousExtras { approvals, terms, is_rehearsal, library }| {
+        Box::new(Extras { approvals, terms, is_rehearsal, library, ..Extras::default() })
+    });
+    // Such a client doesn't tell what became of its last login, so its logout must wait for all machines.
+    if matches!(request, Request::Login(_) | Request::LoginWithKey { .. }) {
+        extras.get_or_insert_default().earlier_login = EarlierLogin::MayHold;
+    }
+    Ok(Numbered { number, message: Envelope { attach, session, extras, request } })
+}
+
+#[cfg(test)]
+mod tests {
+    use strongroom_model::{Blob, Role};
+
+    use super::*;
+    use crate::{Login, encode_secret};
+
+    #[test]
+    fn a_previous_request_keeps_its_extras_and_its_login_may_have_an_earlier_one() {
+        let terms = KeyTerms { manage_quorum: 2, ..KeyTerms::default() };
+        let read = |extras: Option<(Vec<Approval>, KeyTerms, bool, Library)>, request: Request| {
+            let body = encode_secret(&Numbered::new(7, (None::<Attach>, 9u64, extras, request))).unwrap();
+            let Envelope { session, extras, .. } = decode_request(PREVIOUS_PROTOCOL, &body).unwrap().message;
+            assert_eq!(session, 9);
+            extras.map(|extras| *extras)
+        };
+        assert_eq!(read(None, Request::Info), None);
+        let extras = read(Some((Vec::new(), terms.clone(), true, Library::Jce)), Request::Info);
+        assert_eq!(
+            extras,
+            Some(Extras { terms, is_rehearsal: true, library: Library::Jce, ..Extras::default() })
+        );
+        let login = Login { role: Role::CryptoUser, user: None, password: Blob::from(*b"password") };
+        assert_eq!(read(None, Request::Login(login)).unwrap().earlier_login, EarlierLogin::MayHold);
+    }
+}

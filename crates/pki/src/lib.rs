@@ -1,0 +1,1 @@
+//! Certificates, CRLs and OCSP answers by the rules of AWS Private CA.

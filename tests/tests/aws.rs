@@ -5,4 +5,5 @@ mod control_plane;
 mod kms;
 mod lifecycle;
 mod machines;
+mod private_ca;
 mod step_by_step;

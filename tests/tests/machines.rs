@@ -3,6 +3,7 @@
 use std::env;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use aws_sdk_kms::primitives::Blob;
 use aws_sdk_kms::types::{ConnectionStateType, OriginType};
 use rustix::process::Signal;
 use serde_json::Value;
-use strongroom_testkit::{free_port, run, run_any, run_with, strongroom, wait_until};
+use strongroom_testkit::{bin_dir, free_port, python, run, run_any, run_with, strongroom, wait_until};
 use strongroom_tests::etcd::Member;
 use strongroom_tests::installation::{PATIENCE, Site, install};
 use strongroom_tests::{alone, alone_with_own_network};
@@ -23,6 +24,7 @@ const PORT: u16 = 5556;
 
 /// The clients of a machine's APIs.
 struct Apis {
+    endpoint: String,
     cloudhsm: aws_sdk_cloudhsmv2::Client,
     kms: aws_sdk_kms::Client,
 }
@@ -48,6 +50,7 @@ impl Apis {
             .credentials_provider(credentials())
             .http_client(http());
         Self {
+            endpoint: endpoint.to_owned(),
             cloudhsm: aws_sdk_cloudhsmv2::Client::from_conf(cloudhsm.build()),
             kms: aws_sdk_kms::Client::from_conf(kms.build()),
         }
@@ -94,6 +97,7 @@ fn the_apis_are_the_same_on_all_machines_and_one_can_die() {
         let cluster = wait_for(use_cloudhsm(&sites, &apis));
         let (key, sealed) = wait_for(use_kms(&apis));
         wait_for(use_key_store(&sites, &apis, &cluster));
+        use_private_ca(&apis);
 
         sites[0].signal_daemon(Signal::KILL);
         wait_for(async {
@@ -105,6 +109,7 @@ fn the_apis_are_the_same_on_all_machines_and_one_can_die() {
             let found = apis[1].cluster(&cluster).await;
             assert_eq!(found.hsms().len(), 2, "{found:?}");
         });
+        use_private_ca(&apis[1..]);
     });
 }
 
@@ -173,6 +178,16 @@ async fn use_kms(apis: &[Apis]) -> (String, Blob) {
     assert!(refused.expect_err("a refusal").into_service_error().is_disabled_exception());
     apis[1].kms.enable_key().key_id(&key).send().await.expect("a change");
     (key, sealed)
+}
+
+/// Issues and revokes certificates with calls to different machines. The first use creates the authority.
+#[track_caller]
+fn use_private_ca(apis: &[Apis]) {
+    let mut command = Command::new(python());
+    command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("python/private_ca/on_machines.py"));
+    command.arg(env::temp_dir().join("authority.json")).args(apis.iter().map(|api| &api.endpoint));
+    command.env("STRONGROOM_BIN_DIR", bin_dir()).env("PYTHONDONTWRITEBYTECODE", "1");
+    run_with(&mut command, b"", PATIENCE).expect_success();
 }
 
 /// Uses the cluster as a key store of KMS. One of the machines has no HSM of it.
@@ -278,6 +293,7 @@ fn an_installation_that_uses_the_apis_moves_to_etcd_and_back() {
             let sealed = api.kms.encrypt().key_id(key).plaintext(text()).send().await.expect("a ciphertext");
             sealed.ciphertext_blob().expect("a ciphertext").clone()
         });
+        use_private_ca(&[api]);
         run(&mut command("a", &["up", "--store", &store]));
         let refused = run_any(&mut command("a", &["invite"])).expect_failure();
         assert!(
@@ -286,8 +302,7 @@ fn an_installation_that_uses_the_apis_moves_to_etcd_and_back() {
             refused.report()
         );
         run(&mut command("a", &["down"]));
-        drop(api);
-        start("a", &[]);
+        let first = start("a", &[]);
         let invitation = run(&mut command("a", &["invite"])).stdout();
         run_with(&mut command("b", &["join", "-"]), invitation.as_bytes(), PATIENCE).expect_success();
         run(&mut command("b", &["down"]));
@@ -298,7 +313,9 @@ fn an_installation_that_uses_the_apis_moves_to_etcd_and_back() {
                 assert_eq!(opened.plaintext(), Some(&text()));
             });
         };
-        opens(&start("b", &[]));
+        let second = start("b", &[]);
+        opens(&second);
+        use_private_ca(&[first, second]);
         let refused = run_any(&mut command("a", &["store", "move", "--to", "home", "--cluster", "aws-kms"]));
         let refused = refused.expect_failure().report();
         assert!(
@@ -310,13 +327,17 @@ fn an_installation_that_uses_the_apis_moves_to_etcd_and_back() {
         // Back again, and without etcd. `strongroom up` has created a cluster on the other machine, too.
         run(&mut command("b", &["store", "move", "--to", "home"]));
         run(&mut command("b", &["down"]));
-        run(&mut command("a", &["node", "remove", "2", "--cluster", "aws-kms"]));
-        run(&mut command("a", &["store", "move", "--to", "home", "--cluster", "aws-kms"]));
+        for cluster in ["aws-kms", "aws-private-ca"] {
+            run(&mut command("a", &["node", "remove", "2", "--cluster", cluster]));
+            run(&mut command("a", &["store", "move", "--to", "home", "--cluster", cluster]));
+        }
         run(&mut command("a", &["down"]));
         opens(&start("a", &[]));
         etcd.kill();
         run(&mut command("a", &["down"]));
-        opens(&start("a", &[]));
+        let last = start("a", &[]);
+        opens(&last);
+        use_private_ca(&[last]);
         run(&mut command("a", &["down"]));
     });
 }

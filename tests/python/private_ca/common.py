@@ -3,6 +3,7 @@
 To run the tests of a file: STRONGROOM_BIN_DIR=target/debug target/python/bin/python3 tests/python/private_ca/states.py
 """
 
+import copy
 import os
 import socket
 import subprocess
@@ -28,6 +29,8 @@ OWNER = "111111111111"
 # The tests run in the Python environment of the target directory. Debian's OpenSSL lacks ML-DSA.
 OPENSSL = Path(sys.prefix).parent / "openssl/3.5/bin/openssl"
 REVOCATION = {"CrlConfiguration": {"Enabled": True, "S3BucketName": "crls"}, "OcspConfiguration": {"Enabled": True}}
+# Any operation can raise these.
+OUTSIDE_THE_MODEL = ["ValidationException", "AccessDeniedException", "InternalFailure"]
 # The settings of whoever runs the tests mustn't lead a client elsewhere.
 SETTINGS = {
     "AWS_EC2_METADATA_DISABLED": "true",
@@ -71,11 +74,16 @@ class Service(Daemon):
 
         wait_until(listens, log.read_text)
 
-    def client(self, account=OWNER, region="us-east-1", service="acm-pca", secret="unused", **config):
-        """Returns a client that doesn't repeat calls, unless `config` has `retries`."""
-        config = Config(**{"retries": {"total_max_attempts": 1}} | config)
-        keys = {"aws_access_key_id": account, "aws_secret_access_key": secret}
-        return boto3.client(service, region, endpoint_url=self.endpoint, config=config, **keys)
+    def client(self, *arguments, **more):
+        return client(self.endpoint, *arguments, **more)
+
+    def move_clock(self, by):
+        """Sets how far the clock is ahead, as in `+3d`. An authority must exist."""
+        self.strongroom("fault", "load", self.file(f'[[fault]]\nclock = "{by}"\n'), "--cluster", CLUSTER)
+
+    def objects(self):
+        """Returns the number of objects in the cluster of the authorities."""
+        return sum(found["objects"] for found in self.strongroom("status")["clusters"] if found["name"] == CLUSTER)
 
 
 class Authority:
@@ -86,14 +94,29 @@ class Authority:
         configuration = {"KeyAlgorithm": key, "SigningAlgorithm": signing, "Subject": {"CommonName": name}}
         request = {"CertificateAuthorityType": kind, "CertificateAuthorityConfiguration": configuration} | more
         self.arn = pca.create_certificate_authority(**request)["CertificateAuthorityArn"]
-        self.id = self.arn.rpartition("/")[2]
         # The PEM texts that `install` has imported.
         self.pem = self.chain = None
+
+    @classmethod
+    def existing(cls, pca, arn):
+        """Returns an authority that another program has created and activated."""
+        found = cls.__new__(cls)
+        found.pca, found.arn = pca, arn
+        found.signing = found.describe()["CertificateAuthorityConfiguration"]["SigningAlgorithm"]
+        texts = found.call("get_certificate_authority_certificate")
+        found.pem, found.chain = texts["Certificate"], texts.get("CertificateChain")
+        return found
 
     def call(self, operation, **members):
         """Calls an operation on the authority, as in `call("list_tags")`."""
         name = "ResourceArn" if operation.endswith("_policy") else "CertificateAuthorityArn"
         return getattr(self.pca, operation)(**{name: self.arn} | members)
+
+    def through(self, pca):
+        """Returns the same authority for another client."""
+        same = copy.copy(self)
+        same.pca = pca
+        return same
 
     def describe(self):
         return self.call("describe_certificate_authority")["CertificateAuthority"]
@@ -119,8 +142,19 @@ class Authority:
         self.pem, self.chain = pem, chain
         return self
 
+    def set_status(self, status):
+        self.call("update_certificate_authority", Status=status)
+
+    def report(self, form="JSON", bucket="reports"):
+        members = {"S3BucketName": bucket, "AuditReportResponseFormat": form}
+        return self.call("create_certificate_authority_audit_report", **members)
+
     def revoke(self, issued, reason="KEY_COMPROMISE"):
         self.call("revoke_certificate", CertificateSerial=issued.serial, RevocationReason=reason)
+
+    @property
+    def id(self):
+        return self.arn.rpartition("/")[2]
 
     @property
     def certificate(self):
@@ -169,7 +203,17 @@ class Case(unittest.TestCase):
         error = raised.exception.response["Error"]
         self.assertEqual(error["Code"], name, error)
         self.assertIn(part.lower(), error["Message"].lower())
+        model, operation = self.pca.meta.service_model, raised.exception.operation_name
+        if operation in model.operation_names and name not in OUTSIDE_THE_MODEL:
+            self.assertIn(name, [shape.name for shape in model.operation_model(operation).error_shapes])
         return raised.exception.response
+
+
+def client(endpoint, account=OWNER, region="us-east-1", service="acm-pca", secret="unused", **config):
+    """Returns a client that doesn't repeat calls, unless `config` has `retries`."""
+    config = Config(**{"retries": {"total_max_attempts": 1}} | config)
+    keys = {"aws_access_key_id": account, "aws_secret_access_key": secret}
+    return boto3.client(service, region, endpoint_url=endpoint, config=config, **keys)
 
 
 def root(pca, name="Root", days=3650, **more):

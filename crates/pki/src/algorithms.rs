@@ -1,0 +1,232 @@
+//! The algorithms of authorities' keys and signatures.
+
+use der::Any;
+use strongroom_aws::choices;
+use strongroom_model::{AttributeType, Attributes, Hash, Mechanism, MechanismType, Params};
+
+use crate::asn1::{Algorithm, PssParameters};
+use crate::oid::{self, Oid};
+use crate::{Refusal, Result};
+
+choices! {
+    /// The type and size of an authority's key.
+    KeyAlgorithm {
+        /// RSA with 2048 bits.
+        Rsa2048 = "RSA_2048",
+        /// RSA with 3072 bits.
+        Rsa3072 = "RSA_3072",
+        /// RSA with 4096 bits.
+        Rsa4096 = "RSA_4096",
+        /// The curve P-256.
+        P256 = "EC_prime256v1",
+        /// The curve P-384.
+        P384 = "EC_secp384r1",
+        /// The curve P-521.
+        P521 = "EC_secp521r1",
+        /// ML-DSA-44.
+        MlDsa44 = "ML_DSA_44",
+        /// ML-DSA-65.
+        MlDsa65 = "ML_DSA_65",
+        /// ML-DSA-87.
+        MlDsa87 = "ML_DSA_87",
+        /// SM2, which AWS has only in China, and clusters lack.
+        Sm2 = "SM2",
+    }
+
+    /// The algorithm of a signature.
+    SigningAlgorithm {
+        /// ECDSA with SHA-256.
+        Sha256WithEcdsa = "SHA256WITHECDSA",
+        /// ECDSA with SHA-384.
+        Sha384WithEcdsa = "SHA384WITHECDSA",
+        /// ECDSA with SHA-512.
+        Sha512WithEcdsa = "SHA512WITHECDSA",
+        /// PKCS #1 v1.5 with SHA-256.
+        Sha256WithRsa = "SHA256WITHRSA",
+        /// PKCS #1 v1.5 with SHA-384.
+        Sha384WithRsa = "SHA384WITHRSA",
+        /// PKCS #1 v1.5 with SHA-512.
+        Sha512WithRsa = "SHA512WITHRSA",
+        /// PSS with SHA-256.
+        Sha256WithRsaPss = "SHA256WITHRSA_PSS",
+        /// PSS with SHA-384.
+        Sha384WithRsaPss = "SHA384WITHRSA_PSS",
+        /// PSS with SHA-512.
+        Sha512WithRsaPss = "SHA512WITHRSA_PSS",
+        /// SM2 with SM3.
+        Sm3WithSm2 = "SM3WITHSM2",
+        /// ML-DSA-44.
+        MlDsa44 = "ML_DSA_44",
+        /// ML-DSA-65.
+        MlDsa65 = "ML_DSA_65",
+        /// ML-DSA-87.
+        MlDsa87 = "ML_DSA_87",
+    }
+}
+
+/// A family of signature algorithms that sign a digest.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scheme {
+    Pkcs1,
+    Pss,
+    Ecdsa,
+    Dsa,
+}
+
+/// The algorithms that sign a digest (RFC 3279, RFC 4055, RFC 5758). AWS documents no least strength for CSRs and imported chains, so
+/// those can have SHA-1.
+pub(crate) const DIGESTING: [(Oid, Scheme, Hash, MechanismType); 18] = {
+    use Hash::{Sha1, Sha224, Sha256, Sha384, Sha512};
+    use MechanismType as M;
+    use Scheme::{Dsa, Ecdsa, Pkcs1, Pss};
+    [
+        (oid::known!("1.2.840.113549.1.1.5"), Pkcs1, Sha1, M::SHA1_RSA_PKCS),
+        (oid::known!("1.2.840.113549.1.1.14"), Pkcs1, Sha224, M::SHA224_RSA_PKCS),
+        (oid::known!("1.2.840.113549.1.1.11"), Pkcs1, Sha256, M::SHA256_RSA_PKCS),
+        (oid::known!("1.2.840.113549.1.1.12"), Pkcs1, Sha384, M::SHA384_RSA_PKCS),
+        (oid::known!("1.2.840.113549.1.1.13"), Pkcs1, Sha512, M::SHA512_RSA_PKCS),
+        (oid::PSS, Pss, Sha1, M::SHA1_RSA_PKCS_PSS),
+        (oid::PSS, Pss, Sha224, M::SHA224_RSA_PKCS_PSS),
+        (oid::PSS, Pss, Sha256, M::SHA256_RSA_PKCS_PSS),
+        (oid::PSS, Pss, Sha384, M::SHA384_RSA_PKCS_PSS),
+        (oid::PSS, Pss, Sha512, M::SHA512_RSA_PKCS_PSS),
+        (oid::known!("1.2.840.10045.4.1"), Ecdsa, Sha1, M::ECDSA_SHA1),
+        (oid::known!("1.2.840.10045.4.3.1"), Ecdsa, Sha224, M::ECDSA_SHA224),
+        (oid::known!("1.2.840.10045.4.3.2"), Ecdsa, Sha256, M::ECDSA_SHA256),
+        (oid::known!("1.2.840.10045.4.3.3"), Ecdsa, Sha384, M::ECDSA_SHA384),
+        (oid::known!("1.2.840.10045.4.3.4"), Ecdsa, Sha512, M::ECDSA_SHA512),
+        (oid::known!("1.2.840.10040.4.3"), Dsa, Sha1, M::DSA_SHA1),
+        (oid::known!("2.16.840.1.101.3.4.3.1"), Dsa, Sha224, M::DSA_SHA224),
+        (oid::known!("2.16.840.1.101.3.4.3.2"), Dsa, Sha256, M::DSA_SHA256),
+    ]
+};
+
+/// The hashes in the parameters of PSS and in OCSP requests (RFC 4055 section 2.1).
+const HASHES: [(Oid, Hash); 5] = [
+    (oid::known!("1.3.14.3.2.26"), Hash::Sha1),
+    (oid::known!("2.16.840.1.101.3.4.2.4"), Hash::Sha224),
+    (oid::known!("2.16.840.1.101.3.4.2.1"), Hash::Sha256),
+    (oid::known!("2.16.840.1.101.3.4.2.2"), Hash::Sha384),
+    (oid::known!("2.16.840.1.101.3.4.2.3"), Hash::Sha512),
+];
+
+/// Returns the hash that an object identifier names.
+pub(crate) fn hash_named(oid: &Oid) -> Option<Hash> {
+    HASHES.iter().find(|(known, _)| known == oid).map(|(_, hash)| *hash)
+}
+
+impl KeyAlgorithm {
+    /// Returns the mechanism that generates such a key pair, and the attributes of its public key. Returns `None` for SM2.
+    pub fn generation(self) -> Option<(Mechanism, Attributes)> {
+        use AttributeType as A;
+        let rsa = |bits: u64| {
+            let size = Attributes::new().with(A::MODULUS_BITS, bits);
+            (MechanismType::RSA_PKCS_KEY_PAIR_GEN, size.with(A::PUBLIC_EXPONENT, &[1, 0, 1][..]))
+        };
+        let ec = |curve: &[u8]| (MechanismType::EC_KEY_PAIR_GEN, Attributes::new().with(A::EC_PARAMS, curve));
+        let ml_dsa =
+            |set: u64| (MechanismType::ML_DSA_KEY_PAIR_GEN, Attributes::new().with(A::PARAMETER_SET, set));
+        let (mechanism, attributes) = match self {
+            Self::Rsa2048 => rsa(2048),
+            Self::Rsa3072 => rsa(3072),
+            Self::Rsa4096 => rsa(4096),
+            Self::P256 => ec(&[0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07]),
+            Self::P384 => ec(&[0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x22]),
+            Self::P521 => ec(&[0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x23]),
+            Self::MlDsa44 => ml_dsa(1),
+            Self::MlDsa65 => ml_dsa(2),
+            Self::MlDsa87 => ml_dsa(3),
+            Self::Sm2 => return None,
+        };
+        Some((Mechanism::plain(mechanism), attributes))
+    }
+
+    /// Checks that such a key can sign with the algorithm in a member.
+    pub(crate) fn check_signs(self, algorithm: SigningAlgorithm, member: &str) -> Result<()> {
+        use SigningAlgorithm as S;
+        let suitable: &[S] = match self {
+            Self::Rsa2048 | Self::Rsa3072 | Self::Rsa4096 => &[
+                S::Sha256WithRsa,
+                S::Sha384WithRsa,
+                S::Sha512WithRsa,
+                S::Sha256WithRsaPss,
+                S::Sha384WithRsaPss,
+                S::Sha512WithRsaPss,
+            ],
+            Self::P256 | Self::P384 | Self::P521 => {
+                &[S::Sha256WithEcdsa, S::Sha384WithEcdsa, S::Sha512WithEcdsa]
+            }
+            Self::MlDsa44 => &[S::MlDsa44],
+            Self::MlDsa65 => &[S::MlDsa65],
+            Self::MlDsa87 => &[S::MlDsa87],
+            Self::Sm2 => &[S::Sm3WithSm2],
+        };
+        if suitable.contains(&algorithm) {
+            return Ok(());
+        }
+        let names: Vec<_> = suitable.iter().map(|known| known.as_str()).collect();
+        Err(Refusal::InvalidArgs(format!(
+            "{member} {algorithm} doesn't suit the authority's key, which is {self}: use {}.",
+            names.join(" or ")
+        )))
+    }
+}
+
+/// How a cluster signs with an algorithm, and how the signed object names it.
+#[derive(Debug)]
+pub(crate) struct Signing {
+    pub(crate) identifier: Algorithm,
+    pub(crate) mechanism: Mechanism,
+    /// `None` for ML-DSA.
+    pub(crate) digest: Option<(Scheme, Hash)>,
+}
+
+impl SigningAlgorithm {
+    pub(crate) fn signing(self) -> Result<Signing> {
+        match self {
+            Self::Sha256WithEcdsa => Signing::digesting(Scheme::Ecdsa, Hash::Sha256),
+            Self::Sha384WithEcdsa => Signing::digesting(Scheme::Ecdsa, Hash::Sha384),
+            Self::Sha512WithEcdsa => Signing::digesting(Scheme::Ecdsa, Hash::Sha512),
+            Self::Sha256WithRsa => Signing::digesting(Scheme::Pkcs1, Hash::Sha256),
+            Self::Sha384WithRsa => Signing::digesting(Scheme::Pkcs1, Hash::Sha384),
+            Self::Sha512WithRsa => Signing::digesting(Scheme::Pkcs1, Hash::Sha512),
+            Self::Sha256WithRsaPss => Signing::digesting(Scheme::Pss, Hash::Sha256),
+            Self::Sha384WithRsaPss => Signing::digesting(Scheme::Pss, Hash::Sha384),
+            Self::Sha512WithRsaPss => Signing::digesting(Scheme::Pss, Hash::Sha512),
+            Self::MlDsa44 => Ok(Signing::ml_dsa(oid::known!("2.16.840.1.101.3.4.3.17"))),
+            Self::MlDsa65 => Ok(Signing::ml_dsa(oid::known!("2.16.840.1.101.3.4.3.18"))),
+            Self::MlDsa87 => Ok(Signing::ml_dsa(oid::known!("2.16.840.1.101.3.4.3.19"))),
+            Self::Sm3WithSm2 => Err(Refusal::InvalidArgs(format!(
+                "SigningAlgorithm {self} isn't supported: use an authority with an RSA, EC or ML-DSA key."
+            ))),
+        }
+    }
+}
+
+impl Signing {
+    fn digesting(scheme: Scheme, hash: Hash) -> Result<Self> {
+        let row = DIGESTING.into_iter().find(|row| (row.1, row.2) == (scheme, hash));
+        let (oid, _, _, kind) = row.expect("the table has each signing algorithm");
+        let (parameters, mechanism) = match scheme {
+            Scheme::Pkcs1 => (Some(Any::null()), Mechanism::plain(kind)),
+            Scheme::Ecdsa | Scheme::Dsa => (None, Mechanism::plain(kind)),
+            Scheme::Pss => {
+                let salt = hash.len() as u32;
+                let (oid, _) = HASHES.into_iter().find(|row| row.1 == hash).expect("the table has each hash");
+                let named = Algorithm { oid, parameters: Some(Any::null()) };
+                let mask = Algorithm { oid: oid::MGF1, parameters: Some(Any::encode_from(&named)?) };
+                let parameters =
+                    PssParameters { hash: Some(named), mask: Some(mask), salt: Some(salt), trailer: None };
+                let params = Params::Pss { hash, mgf: hash, salt };
+                (Some(Any::encode_from(&parameters)?), Mechanism { kind, params })
+            }
+        };
+        Ok(Self { identifier: Algorithm { oid, parameters }, mechanism, digest: Some((scheme, hash)) })
+    }
+
+    /// The identifiers are those of RFC 9881.
+    fn ml_dsa(oid: Oid) -> Self {
+        let mechanism = Mechanism::plain(MechanismType::STRONGROOM_ML_DSA_EXTERNAL_MU);
+        Self { identifier: Algorithm { oid, parameters: None }, mechanism, digest: None }
+    }
+}

@@ -1,0 +1,177 @@
+//! Object identifiers.
+//!
+//! The type of the crate `der` holds arcs of 32 bits only, and no identifier below 2.999. Certificates also have those, and UUIDs
+//! below 2.25.
+
+use std::borrow::Cow;
+use std::fmt;
+
+use der::{DecodeValue, EncodeValue, FixedTag, Header, Length, Reader, Tag, Writer};
+use strongroom_aws::shown;
+
+use crate::{Refusal, Result};
+
+/// The longest identifier, in bytes. Printing one takes quadratic time.
+const MAX_OID: usize = 128;
+
+/// An object identifier, as the content of its encoding.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(crate) struct Oid(pub(crate) Cow<'static, [u8]>);
+
+/// Creates a constant identifier from its text.
+macro_rules! known {
+    ($text:literal) => {{
+        const PARSED: &der::asn1::ObjectIdentifier = &der::asn1::ObjectIdentifier::new_unwrap($text);
+        $crate::oid::Oid(std::borrow::Cow::Borrowed(PARSED.as_bytes()))
+    }};
+}
+pub(crate) use known;
+
+// Algorithms (RFC 4055).
+pub(crate) const RSA: Oid = known!("1.2.840.113549.1.1.1");
+pub(crate) const MGF1: Oid = known!("1.2.840.113549.1.1.8");
+pub(crate) const PSS: Oid = known!("1.2.840.113549.1.1.10");
+
+// Attributes (RFC 2985, RFC 4519).
+pub(crate) const EMAIL_ADDRESS: Oid = known!("1.2.840.113549.1.9.1");
+pub(crate) const EXTENSION_REQUEST: Oid = known!("1.2.840.113549.1.9.14");
+pub(crate) const DOMAIN_COMPONENT: Oid = known!("0.9.2342.19200300.100.1.25");
+pub(crate) const COMMON_NAME: Oid = known!("2.5.4.3");
+pub(crate) const SERIAL_NUMBER: Oid = known!("2.5.4.5");
+pub(crate) const COUNTRY: Oid = known!("2.5.4.6");
+pub(crate) const LOCALITY: Oid = known!("2.5.4.7");
+pub(crate) const STATE: Oid = known!("2.5.4.8");
+pub(crate) const ORGANIZATION: Oid = known!("2.5.4.10");
+pub(crate) const UNIT: Oid = known!("2.5.4.11");
+pub(crate) const QUALIFIER: Oid = known!("2.5.4.46");
+
+// Extensions (RFC 5280 sections 4.2, 5.2 and 5.3).
+pub(crate) const DIRECTORY_ATTRIBUTES: Oid = known!("2.5.29.9");
+pub(crate) const SUBJECT_KEY_ID: Oid = known!("2.5.29.14");
+pub(crate) const KEY_USAGE: Oid = known!("2.5.29.15");
+pub(crate) const ALTERNATIVE_NAMES: Oid = known!("2.5.29.17");
+pub(crate) const ISSUER_NAMES: Oid = known!("2.5.29.18");
+pub(crate) const BASIC_CONSTRAINTS: Oid = known!("2.5.29.19");
+pub(crate) const CRL_NUMBER: Oid = known!("2.5.29.20");
+pub(crate) const REASON: Oid = known!("2.5.29.21");
+pub(crate) const ISSUING_POINT: Oid = known!("2.5.29.28");
+pub(crate) const NAME_CONSTRAINTS: Oid = known!("2.5.29.30");
+pub(crate) const DISTRIBUTION_POINTS: Oid = known!("2.5.29.31");
+pub(crate) const POLICIES: Oid = known!("2.5.29.32");
+pub(crate) const POLICY_MAPPINGS: Oid = known!("2.5.29.33");
+pub(crate) const AUTHORITY_KEY_ID: Oid = known!("2.5.29.35");
+pub(crate) const EXTENDED_KEY_USAGE: Oid = known!("2.5.29.37");
+pub(crate) const INHIBIT_ANY_POLICY: Oid = known!("2.5.29.54");
+pub(crate) const AUTHORITY_ACCESS: Oid = known!("1.3.6.1.5.5.7.1.1");
+pub(crate) const SUBJECT_ACCESS: Oid = known!("1.3.6.1.5.5.7.1.11");
+
+impl Oid {
+    /// Reads the dotted text in a member.
+    pub(crate) fn read(text: &str, member: &str) -> Result<Self> {
+        Self::parse(text).ok_or_else(|| {
+            Refusal::InvalidArgs(format!(
+                "{member} must be an object identifier without leading zeros, such as 1.3.6.1.4.1.32473.1, and is {}.",
+                shown(text)
+            ))
+        })
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        let is_number = |arc: &str| {
+            arc == "0"
+                || (!arc.is_empty() && !arc.starts_with('0') && arc.bytes().all(|byte| byte.is_ascii_digit()))
+        };
+        if text.len() > MAX_OID || !text.split('.').all(is_number) {
+            return None;
+        }
+        let mut arcs = text.split('.');
+        let (first, second) = (arcs.next()?.parse::<u8>().ok()?, arcs.next()?.parse::<u8>().ok()?);
+        if first > 2 || second > 39 {
+            return None;
+        }
+        let mut bytes = vec![40 * first + second];
+        for arc in arcs {
+            let digits = rebased(arc.bytes().map(|digit| digit - b'0'), 10, 128);
+            let (last, leading) = digits.split_last()?;
+            bytes.extend(leading.iter().map(|digit| digit | 0x80).chain([*last]));
+        }
+        Some(Self(bytes.into()))
+    }
+
+    fn arcs(&self) -> impl Iterator<Item = &[u8]> {
+        self.0.split_inclusive(|byte| *byte < 0x80)
+    }
+}
+
+impl FixedTag for Oid {
+    const TAG: Tag = Tag::ObjectIdentifier;
+}
+
+impl<'a> DecodeValue<'a> for Oid {
+    type Error = der::Error;
+
+    fn decode_value<R: Reader<'a>>(reader: &mut R, header: Header) -> der::Result<Self> {
+        let oid = Self(reader.read_slice(header.length())?.to_vec().into());
+        let is_whole = oid.0.len() <= MAX_OID && oid.0.last().is_some_and(|last| *last < 0x80);
+        // With leading zeros, an extension would have two identifiers, and could pass the template under the second.
+        if !is_whole || oid.arcs().any(|arc| arc.starts_with(&[0x80])) {
+            return Err(reader.error(Self::TAG.value_error()));
+        }
+        Ok(oid)
+    }
+}
+
+impl EncodeValue for Oid {
+    fn value_len(&self) -> der::Result<Length> {
+        self.0.len().try_into()
+    }
+
+    fn encode_value(&self, writer: &mut impl Writer) -> der::Result<()> {
+        writer.write(&self.0)
+    }
+}
+
+impl fmt::Display for Oid {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (index, arc) in self.arcs().enumerate() {
+            let number = decimal(arc.iter().map(|byte| byte & 0x7f), 128);
+            // The first number holds two arcs (X.690 section 8.19.4).
+            match number.parse::<u128>() {
+                Ok(both @ ..80) if index == 0 => write!(out, "{}.{}", both / 40, both % 40)?,
+                Ok(both) if index == 0 => write!(out, "2.{}", both - 80)?,
+                _ => write!(out, ".{number}")?,
+            }
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Debug for Oid {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, out)
+    }
+}
+
+/// Returns the decimal text of a number with digits in a base of at most 256.
+pub(crate) fn decimal(digits: impl Iterator<Item = u8>, base: u32) -> String {
+    rebased(digits, base, 10).into_iter().map(|digit| char::from(b'0' + digit)).collect()
+}
+
+/// Converts a number of any length to another base. Both begin with the highest digit.
+fn rebased(digits: impl Iterator<Item = u8>, from: u32, to: u32) -> Vec<u8> {
+    let mut result = vec![0];
+    for digit in digits {
+        let mut carry = u32::from(digit);
+        for place in &mut result {
+            carry += u32::from(*place) * from;
+            *place = (carry % to) as u8;
+            carry /= to;
+        }
+        while carry > 0 {
+            result.push((carry % to) as u8);
+            carry /= to;
+        }
+    }
+    result.reverse();
+    result
+}

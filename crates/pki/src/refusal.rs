@@ -1,0 +1,54 @@
+//! The errors of this crate.
+
+use strongroom_aws::Exception;
+use thiserror::Error;
+
+/// The result of this crate's functions.
+pub type Result<T, E = Refusal> = std::result::Result<T, E>;
+
+/// Why a call failed, by the exception that AWS has for it. The message names the member of the request.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+pub enum Refusal {
+    /// A CSR is damaged or contradicts itself.
+    #[error("{0}")]
+    MalformedCsr(String),
+    /// An imported certificate is damaged, or has an extension that an authority can't obey.
+    #[error("{0}")]
+    MalformedCertificate(String),
+    /// An imported certificate doesn't belong to the authority or to its chain.
+    #[error("{0}")]
+    CertificateMismatch(String),
+    /// A member has a value that can't be used.
+    #[error("{0}")]
+    InvalidArgs(String),
+    /// The members don't suit the type of the authority.
+    #[error("{0}")]
+    InvalidRequest(String),
+    /// A certificate breaks a limit on its validity, path length or names.
+    #[error("{0}")]
+    Validation(String),
+    /// The fault isn't the client's.
+    #[error("{0}")]
+    Internal(String),
+}
+
+impl From<Refusal> for Exception {
+    fn from(refusal: Refusal) -> Self {
+        match refusal {
+            Refusal::MalformedCsr(why) => Self::new(400, "MalformedCSRException", why),
+            Refusal::MalformedCertificate(why) => Self::new(400, "MalformedCertificateException", why),
+            Refusal::CertificateMismatch(why) => Self::new(400, "CertificateMismatchException", why),
+            Refusal::InvalidArgs(why) => Self::new(400, "InvalidArgsException", why),
+            Refusal::InvalidRequest(why) => Self::new(400, "InvalidRequestException", why),
+            Refusal::Validation(why) => Self::new(400, "ValidationException", why),
+            Refusal::Internal(why) => Self::new(500, "InternalFailure", why),
+        }
+    }
+}
+
+/// For encoding only: the readers of a client's data name the member instead.
+impl From<der::Error> for Refusal {
+    fn from(error: der::Error) -> Self {
+        Self::Internal(format!("Strongroom can't encode the result ({error}). Report this as a bug."))
+    }
+}

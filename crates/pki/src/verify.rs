@@ -1,0 +1,100 @@
+//! Verifies the signatures of CSRs and imported certificates.
+
+use der::Encode;
+use strongroom_crypto::x509::ecdsa_numbers;
+use strongroom_crypto::{Input, Key, from_public_key_info, verify};
+use strongroom_model::{AttributeType, Hash, KeyType, Mechanism, MechanismType, ObjectClass, Params};
+
+use crate::algorithms::{DIGESTING, Scheme, hash_named};
+use crate::asn1::{Algorithm, KeyInfo, PssParameters, Signed};
+use crate::oid;
+
+/// Why a signature isn't accepted.
+#[derive(Debug)]
+pub(crate) enum Unverified {
+    /// The key or the algorithm is unknown or damaged. The text continues a sentence that begins with the name of the signed object.
+    Unsupported(String),
+    /// Another key has signed, or the content has changed.
+    Wrong,
+}
+
+/// Checks that a key has signed an object.
+pub(crate) fn check(signed: &Signed<'_>, signer: &KeyInfo) -> Result<(), Unverified> {
+    let (key_type, attributes) = from_public_key_info(&for_any_use(signer)).map_err(unusable)?;
+    let key = Key::from_attributes(ObjectClass::PublicKey, key_type, &attributes).map_err(unusable)?;
+    let (scheme, mechanism) = mechanism(&signed.algorithm).ok_or_else(|| {
+        Unverified::Unsupported(format!(
+            "is signed with the algorithm {}, or with parameters, that Strongroom doesn't accept: sign it with RSA or ECDSA and \
+             SHA-256, with EdDSA or with ML-DSA",
+            signed.algorithm.oid
+        ))
+    })?;
+    let signature = signed.signature.as_bytes().ok_or(Unverified::Wrong)?;
+    let numbers = |bits| ecdsa_numbers(signature, bits).map(|numbers| numbers.to_vec());
+    let signature = match (scheme, &key) {
+        (Some(Scheme::Ecdsa), Key::EcPublic(key)) => numbers(key.curve().bits),
+        (Some(Scheme::Dsa), _) => {
+            attributes.bytes(AttributeType::SUBPRIME).and_then(|order| numbers(8 * order.len() as u32))
+        }
+        (Some(Scheme::Pkcs1 | Scheme::Pss), _) if key_type == KeyType::Rsa => Some(signature.to_vec()),
+        (None, _) if signed.algorithm.oid == signer.algorithm.oid => Some(signature.to_vec()),
+        _ => None,
+    };
+    let (Some(signature), Ok(content)) = (signature, signed.content.to_der()) else {
+        return Err(Unverified::Wrong);
+    };
+    verify(&key, &mechanism, Input::Message(&content), &signature).map_err(|_| Unverified::Wrong)
+}
+
+/// Encodes a key. An RSA key that is only for PSS (RFC 4055 section 1.2) becomes an ordinary one.
+fn for_any_use(key: &KeyInfo) -> Vec<u8> {
+    let encoded = if key.algorithm.oid == oid::PSS {
+        KeyInfo { algorithm: Algorithm { oid: oid::RSA, parameters: None }, key: key.key.clone() }.to_der()
+    } else {
+        key.to_der()
+    };
+    encoded.unwrap_or_default()
+}
+
+/// Returns the mechanism of an algorithm, and its scheme if it signs a digest.
+fn mechanism(algorithm: &Algorithm) -> Option<(Option<Scheme>, Mechanism)> {
+    if algorithm.oid == oid::PSS {
+        return Some((Some(Scheme::Pss), pss(&algorithm.parameters.as_ref()?.decode_as().ok()?)?));
+    }
+    if !algorithm.is_plain() {
+        return None;
+    }
+    if let Some((_, scheme, _, kind)) = DIGESTING.into_iter().find(|row| row.0 == algorithm.oid) {
+        return Some((Some(scheme), Mechanism::plain(kind)));
+    }
+    // 1.3.101.N (RFC 8410), and 2.16.840.1.101.3.4.3.N (RFC 9881, RFC 9909).
+    let kind = match *algorithm.oid.0 {
+        [0x2b, 101, 112 | 113] => MechanismType::EDDSA,
+        [0x60, 0x86, 0x48, 1, 101, 3, 4, 3, 17..=19] => MechanismType::ML_DSA,
+        [0x60, 0x86, 0x48, 1, 101, 3, 4, 3, 20..=31] => MechanismType::SLH_DSA,
+        _ => return None,
+    };
+    Some((None, Mechanism::plain(kind)))
+}
+
+/// The defaults are those of RFC 4055 section 3.1.
+fn pss(parameters: &PssParameters) -> Option<Mechanism> {
+    let hash = parameters.hash.as_ref().map_or(Some(Hash::Sha1), |hash| hash_named(&hash.oid))?;
+    let mgf = match &parameters.mask {
+        None => Hash::Sha1,
+        Some(mask) if mask.oid == oid::MGF1 => {
+            hash_named(&mask.parameters.as_ref()?.decode_as::<Algorithm>().ok()?.oid)?
+        }
+        Some(_) => return None,
+    };
+    let (.., kind) = DIGESTING.into_iter().find(|row| (row.1, row.2) == (Scheme::Pss, hash))?;
+    let params = Params::Pss { hash, mgf, salt: parameters.salt.unwrap_or(20) };
+    parameters.trailer.is_none_or(|trailer| trailer == 1).then_some(Mechanism { kind, params })
+}
+
+fn unusable(error: strongroom_model::Error) -> Unverified {
+    Unverified::Unsupported(format!(
+        "is signed by a key that Strongroom can't use ({}): use an RSA, EC, EdDSA or ML-DSA key",
+        error.message
+    ))
+}

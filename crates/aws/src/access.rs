@@ -10,8 +10,7 @@ use crate::config::{ApiConfig, Credential};
 use crate::expected_signature::signature;
 use crate::parameters::Parameters;
 use crate::scope::Authorization;
-use crate::sts;
-use crate::{AccountId, Api, Caller, Exception, Identity, Region, Timestamp};
+use crate::{AccountId, Api, Caller, Exception, Identity, Region, Timestamp, s3, sts};
 
 /// The greatest difference between a request's time and the daemon's, in seconds.
 const MAX_SKEW: i64 = 300;
@@ -151,7 +150,7 @@ fn scope<'a>(
             api.scope
         )));
     }
-    if api.scope != sts::SCOPE && call.query.is_some_and(|query| !query.is_empty()) {
+    if ![sts::SCOPE, s3::SCOPE].contains(&api.scope) && call.query.is_some_and(|query| !query.is_empty()) {
         return Err(invalid("The request has a query; no call of this API has one."));
     }
     for name in ["host", "x-amz-date", "x-amz-target", "x-amz-security-token"] {

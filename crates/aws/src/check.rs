@@ -4,6 +4,7 @@ use base64ct::{Base64, Encoding};
 use serde_json::{Map, Value};
 use zeroize::Zeroizing;
 
+use crate::protocol::bytes_as_text;
 use crate::{MAX_FILTER_VALUES, MAX_FILTERS, Member, Shape, Text, shown};
 
 /// The greatest number of problems in one response.
@@ -57,6 +58,9 @@ fn value(shape: &Shape, value: &mut Value, path: &str, problems: &mut Problems) 
 }
 
 fn single_value(shape: &Shape, value: &mut Value) -> Option<String> {
+    if let Shape::Bytes(..) = shape {
+        bytes_as_text(value);
+    }
     let text = value.as_str();
     match shape {
         Shape::Text(like) => match text {
@@ -83,8 +87,9 @@ fn single_value(shape: &Shape, value: &mut Value) -> Option<String> {
                 _ => Some(format!("must be a text of digits, a number from {least} to {most}")),
             }
         }
-        Shape::Number(least, most) => match value.as_i64() {
-            Some(number) if (i64::from(*least)..=i64::from(*most)).contains(&number) => None,
+        Shape::Number(least, most) => single_value(&Shape::Long(i64::from(*least), i64::from(*most)), value),
+        Shape::Long(least, most) => match value.as_i64() {
+            Some(number) if (*least..=*most).contains(&number) => None,
             _ => Some(format!("must be a whole number from {least} to {most}")),
         },
         Shape::Time => match value.as_f64() {

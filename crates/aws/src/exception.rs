@@ -14,6 +14,16 @@ pub struct Exception {
     pub message: String,
 }
 
+/// Defines functions that create exceptions with the status 400.
+#[macro_export]
+macro_rules! exceptions {
+    ($($function:ident = $name:literal;)+) => {
+        $(pub(crate) fn $function(message: impl Into<String>) -> $crate::Exception {
+            $crate::Exception::new(400, $name, message)
+        })+
+    };
+}
+
 impl Exception {
     /// Creates an exception.
     pub fn new(status: u16, name: &'static str, message: impl Into<String>) -> Self {

@@ -34,6 +34,14 @@ impl Front {
         Self { access, responses: ResponseCache::default(), services }
     }
 
+    /// Returns the response to a request for a file of a service; `None` if it's a call of an operation.
+    pub(crate) fn fetch(&self, call: &Call<'_>) -> Option<strongroom_http::Answer> {
+        if ["x-amz-target", "smithy-protocol"].iter().any(|name| call.headers.contains_key(*name)) {
+            return None;
+        }
+        self.services.iter().find_map(|service| service.fetch(call, &self.access))
+    }
+
     /// Handles a call. Blocks until the operation has returned.
     pub(crate) fn answer(&self, call: &Call<'_>, request_id: &str) -> Answer {
         let protocol = Protocol::of(call.path, call.query, call.headers);
@@ -102,8 +110,12 @@ pub(crate) fn refused(protocol: Protocol, api: &Api, exception: &Exception, requ
 
 /// Generates a request id, a random UUID.
 pub fn request_id() -> String {
-    let random = rand::rng().random::<u128>();
-    let uuid = (random & !(0xf << 76) & !(0x3 << 62)) | (0x4 << 76) | (0x2 << 62);
+    uuid(rand::rng().random())
+}
+
+/// Returns the UUID of version 4 that has these bits, apart from the six that name its version and variant.
+pub fn uuid(bits: u128) -> String {
+    let uuid = (bits & !(0xf << 76) & !(0x3 << 62)) | (0x4 << 76) | (0x2 << 62);
     let hex = format!("{uuid:032x}");
     format!("{}-{}-{}-{}-{}", &hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..])
 }

@@ -40,12 +40,18 @@ impl Parameters {
     }
 }
 
+/// Decodes a name or a value, in which a plus sign stands for a space.
 fn decoded(text: &[u8]) -> String {
+    percent_decoded(&text.iter().map(|byte| if *byte == b'+' { b' ' } else { *byte }).collect::<Vec<_>>())
+}
+
+/// Decodes the escapes in a part of a URL, such as `%2F`. Bytes that aren't UTF-8 are replaced.
+pub fn percent_decoded(text: &[u8]) -> String {
     let mut bytes = Vec::with_capacity(text.len());
     let mut at = 0;
     while let Some(byte) = text.get(at) {
         let escaped = text.get(at + 1..at + 3).filter(|_| *byte == b'%').and_then(from_hex);
-        bytes.push(escaped.unwrap_or(if *byte == b'+' { b' ' } else { *byte }));
+        bytes.push(escaped.unwrap_or(*byte));
         at += if escaped.is_some() { 3 } else { 1 };
     }
     String::from_utf8_lossy(&bytes).into_owned()

@@ -2,6 +2,7 @@
 //! <https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_grammar.html>).
 
 mod condition;
+mod global;
 mod pattern;
 mod principal;
 
@@ -10,6 +11,7 @@ use serde_json::Value;
 
 use crate::{Caller, Region};
 use condition::Condition;
+pub use global::GlobalFacts;
 pub use pattern::matches;
 pub use principal::Principal;
 
@@ -180,6 +182,16 @@ impl Policy {
                 || statement.principals.is_nothing()
         };
         self.statements.iter().filter(lacks).map(|statement| statement.name.as_str())
+    }
+
+    /// Returns the patterns of the actions that statements allow. A `NotAction` counts as `*`.
+    pub fn allowed_actions(&self) -> impl Iterator<Item = &str> {
+        self.statements.iter().filter(|statement| statement.allows).flat_map(|statement| {
+            match &statement.actions {
+                Selection::These(actions) => actions.iter().map(String::as_str).collect(),
+                Selection::AllBut(_) => vec!["*"],
+            }
+        })
     }
 
     /// Returns whether the policy allows something.

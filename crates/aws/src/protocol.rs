@@ -2,11 +2,12 @@
 
 use std::borrow::Cow;
 
+use base64ct::{Base64, Encoding};
 use ciborium::Value as Cbor;
 use hyper::HeaderMap;
 use hyper::header::CONTENT_TYPE;
 use serde::Serialize;
-use serde_json::{Map, Number, Value};
+use serde_json::{Map, Number, Value, json};
 use strongroom_http::Call;
 
 use crate::parameters::Parameters;
@@ -29,7 +30,7 @@ pub(crate) const SMITHY: &str = "rpc-v2-cbor";
 const FORM: &str = "application/x-www-form-urlencoded";
 /// The parameter with the name of the operation.
 const ACTION: &str = "Action";
-/// The greatest depth of a document. Those of the APIs have a depth of five.
+/// The greatest depth of a document. Those of the APIs have a depth of eight.
 const MAX_DEPTH: usize = 32;
 
 impl Protocol {
@@ -132,7 +133,7 @@ fn action<'a>(call: &Call<'_>) -> Result<Cow<'a, str>, Exception> {
     let named = |text: &[u8]| Parameters::read(text).get(ACTION).map(|action| Cow::Owned(action.to_owned()));
     let action = named(call.query.unwrap_or_default().as_bytes()).or_else(|| named(call.body));
     action.ok_or_else(|| {
-        let message = "The request has no Action, as calls of STS have, nor a header X-Amz-Target, as calls of KMS and CloudHSM have.";
+        let message = "The request has no Action, as calls of STS have, nor a header X-Amz-Target, as calls of the other APIs have.";
         Exception::new(400, "MissingAction", message)
     })
 }
@@ -200,14 +201,14 @@ fn cbor_fault(error: &ciborium::de::Error<std::io::Error>) -> String {
     }
 }
 
-/// Converts CBOR into JSON. No member of a request accepts bytes, so they become a value that no member accepts.
+/// Converts CBOR into JSON. Bytes become a list that no member accepts, until [`bytes_as_text`] converts it.
 fn plain(value: Cbor) -> Result<Value, Exception> {
     Ok(match value {
         Cbor::Bool(yes) => Value::Bool(yes),
         Cbor::Integer(number) => whole(i128::from(number)),
         Cbor::Float(number) => Number::from_f64(number).map_or(Value::Array(Vec::new()), Value::Number),
         Cbor::Text(text) => Value::String(text),
-        Cbor::Bytes(_) => Value::Array(vec![Value::Array(Vec::new())]),
+        Cbor::Bytes(bytes) => json!([[Base64::encode_string(&bytes)]]),
         Cbor::Tag(_, inner) => plain(*inner)?,
         Cbor::Array(items) => Value::Array(items.into_iter().map(plain).collect::<Result<_, _>>()?),
         Cbor::Map(members) => {
@@ -219,6 +220,13 @@ fn plain(value: Cbor) -> Result<Value, Exception> {
         }
         _ => Value::Null,
     })
+}
+
+/// Converts bytes of CBOR into the text that they are in JSON.
+pub(crate) fn bytes_as_text(value: &mut Value) {
+    if let Some(text @ Value::String(_)) = value.pointer_mut("/0/0") {
+        *value = text.take();
+    }
 }
 
 fn whole(number: i128) -> Value {

@@ -43,6 +43,20 @@ impl Region {
         let other = PARTITIONS.iter().find(|(start, _)| self.0.starts_with(start));
         other.map_or("aws", |(_, partition)| partition)
     }
+
+    /// Checks that it's one of the configured regions, if there are any.
+    ///
+    /// # Errors
+    ///
+    /// The message for the caller.
+    pub fn check_among(&self, regions: &[Self]) -> Result<(), String> {
+        if regions.is_empty() || regions.contains(self) {
+            return Ok(());
+        }
+        Err(format!(
+            "The region {self} isn't one of those in the section [aws] of the daemon's configuration."
+        ))
+    }
 }
 
 impl FromStr for Region {

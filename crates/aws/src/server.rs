@@ -76,8 +76,10 @@ impl ApiServer {
 
 impl Handler for Front {
     fn answer(&self, call: &Call<'_>) -> strongroom_http::Answer {
-        let id = request_id();
-        response(self.answer(call, &id), id)
+        self.fetch(call).unwrap_or_else(|| {
+            let id = request_id();
+            response(self.answer(call, &id), id)
+        })
     }
 
     fn fail(&self, path: &str, headers: &HeaderMap, failure: Failure) -> strongroom_http::Answer {

@@ -1,8 +1,10 @@
 //! The interface between the server and one API.
 
+use serde::de::DeserializeOwned;
 use serde_json::Value;
+use strongroom_http::{Answer, Call};
 
-use crate::{Caller, Exception, Member, Protocol, check, shown};
+use crate::{Access, Caller, Exception, Member, Protocol, check, shown};
 
 /// The names of an API.
 #[derive(Debug)]
@@ -37,6 +39,15 @@ impl Api {
     /// Returns the exception for a failure of Strongroom. Clients retry.
     pub fn internal(&self, message: impl Into<String>) -> Exception {
         Exception::new(500, self.internal, message)
+    }
+
+    /// Decodes a checked input.
+    ///
+    /// # Errors
+    ///
+    /// The exception for a request that the model doesn't allow.
+    pub fn read<T: DeserializeOwned>(&self, input: &Value) -> Result<T, Exception> {
+        T::deserialize(input).map_err(|error| self.invalid(format!("The request can't be read: {error}.")))
     }
 }
 
@@ -93,4 +104,10 @@ pub trait Service: Send + Sync {
 
     /// Reports a call that failed before [`Self::perform`].
     fn refused(&self, _caller: &Caller, _operation: Operation, _exception: &Exception) {}
+
+    /// Answers a request that isn't a call of an operation, such as one for a CRL; `None` if the service has nothing at its path.
+    /// Nobody has checked who sent it.
+    fn fetch(&self, _call: &Call<'_>, _access: &Access) -> Option<Answer> {
+        None
+    }
 }

@@ -15,6 +15,8 @@ pub enum Shape {
     TextOfNumber(u32, u32),
     /// An integer between two limits.
     Number(u32, u32),
+    /// An integer between two limits that may need 64 bits.
+    Long(i64, i64),
     /// A point in time, in seconds since 1970.
     Time,
     /// `true` or `false`.

@@ -22,6 +22,19 @@ pub struct Text {
 /// The greatest length of texts without a limit in the model, in characters.
 pub const MAX_TEXT: usize = 20_000;
 
+/// Defines constraints on texts, and a test that their patterns compile.
+#[macro_export]
+macro_rules! texts {
+    ($($(#[$doc:meta])* $name:ident = $text:expr;)+) => {
+        $($(#[$doc])* pub(crate) static $name: $crate::Text = $text;)+
+
+        #[test]
+        fn patterns_of_texts_compile() {
+            $($name.compiled();)+
+        }
+    };
+}
+
 impl Text {
     /// Creates a constraint. `like` describes the pattern for error messages.
     pub const fn new(min: usize, max: usize, pattern: Option<&'static str>, like: &'static str) -> Self {
@@ -54,13 +67,20 @@ impl Text {
         if length > self.max {
             return Some(format!("must have at most {} characters, but has {length}", self.max));
         }
+        (!self.compiled()?.is_match(text)).then(|| format!("must be {}", self.like))
+    }
+
+    /// Returns the compiled pattern, if there is one.
+    ///
+    /// # Panics
+    ///
+    /// If it's invalid. The patterns are constants, and a test compiles each of them.
+    pub fn compiled(&self) -> Option<&Regex> {
         let pattern = self.pattern?;
-        // The patterns are constants, and a test compiles each of them.
-        let regex = self.compiled.get_or_init(|| {
+        Some(self.compiled.get_or_init(|| {
             Regex::new(&format!("^(?:{pattern})$"))
                 .unwrap_or_else(|error| panic!("pattern {pattern}: {error}"))
-        });
-        (!regex.is_match(text)).then(|| format!("must be {}", self.like))
+        }))
     }
 }
 

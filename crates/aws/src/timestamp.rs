@@ -22,6 +22,11 @@ impl Timestamp {
         Self(millis)
     }
 
+    /// Creates a time from seconds since 1970.
+    pub const fn from_seconds(seconds: i64) -> Self {
+        Self(0).plus_seconds(seconds)
+    }
+
     /// Returns the milliseconds since 1970.
     pub const fn millis(self) -> i64 {
         self.0
@@ -30,6 +35,11 @@ impl Timestamp {
     /// Returns the time `seconds` later.
     pub const fn plus_seconds(self, seconds: i64) -> Self {
         Self(self.0.saturating_add(seconds.saturating_mul(1000)))
+    }
+
+    /// Returns the whole seconds since 1970.
+    pub const fn whole_seconds(self) -> i64 {
+        self.0 / 1000
     }
 
     /// Returns the seconds since 1970.

@@ -26,7 +26,7 @@ pub(crate) fn error(exception: &Exception, request_id: &str) -> Vec<u8> {
 }
 
 /// Returns the name that an exception has in this protocol. Clients look for some of them, such as that for expired credentials.
-fn code(name: &'static str) -> &'static str {
+pub(crate) fn code(name: &'static str) -> &'static str {
     match name {
         "IncompleteSignatureException" => "IncompleteSignature",
         "InvalidSignatureException" => "SignatureDoesNotMatch",
@@ -37,7 +37,7 @@ fn code(name: &'static str) -> &'static str {
     }
 }
 
-fn element(name: &str, text: &str) -> String {
+pub(crate) fn element(name: &str, text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in text.chars() {
         match character {

@@ -1,15 +1,6 @@
 //! The constraints of the API's model on texts: lengths and patterns, in one table.
 
-use strongroom_aws::{MAX_TEXT, Text};
-
-macro_rules! texts {
-    ($($(#[$doc:meta])* $name:ident = $text:expr;)+) => {
-        $($(#[$doc])* pub(crate) static $name: Text = $text;)+
-
-        #[cfg(test)]
-        const ALL: &[&Text] = &[$(&$name,)+];
-    };
-}
+use strongroom_aws::{MAX_TEXT, Text, texts};
 
 texts! {
     CLUSTER_ID = Text::like("cluster-[2-7a-zA-Z]{11,16}", "cluster- and 11 to 16 of the characters 2-7, a-z and A-Z");
@@ -57,12 +48,8 @@ const TAG_CHARACTERS: &str = "([\\p{L}\\p{Z}\\p{N}_.:/=+\\-@]*)";
 mod tests {
     use super::*;
 
-    /// Each pattern compiles, and each is of the whole text.
     #[test]
-    fn patterns() {
-        for text in ALL {
-            let _ = text.fault("x");
-        }
+    fn patterns_are_of_the_whole_text() {
         assert_eq!(CLUSTER_ID.fault("cluster-abcdefg2345"), None);
         for bad in [
             "cluster-abcdefg2345\n",

@@ -5,6 +5,7 @@ use rsa::pkcs8::spki::SubjectPublicKeyInfoRef;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_aws::Exception;
+use strongroom_crypto_user::unexpected;
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, KeyType, Mechanism, MechanismType, ObjectClass, Params,
     Result as HsmResult,
@@ -14,7 +15,6 @@ use strongroom_wire::{Request, Response};
 use crate::access::{Facts, Found};
 use crate::call::Call;
 use crate::encryption::{check_use, current};
-use crate::hsm::unexpected;
 use crate::identifiers::Names;
 use crate::key_state::StateRule;
 use crate::recipient::{Recipient, add_secret};
@@ -184,8 +184,7 @@ impl Kms {
     /// Returns the public key, as SubjectPublicKeyInfo in DER.
     pub(crate) fn public_key(&self, found: &Found) -> Result<Blob, Exception> {
         let (hsm, key) = (self.hsm_of(found)?, self.key_name(found, current(found)?));
-        let public = hsm.find(&key).and_then(|handle| hsm.attribute(handle, A::PUBLIC_HALF));
-        public.map_err(|error| self.failed(found, error))
+        hsm.public_key(&key).map_err(|error| self.failed(found, error))
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use strongroom_aws::Exception;
 use strongroom_client::Route;
+use strongroom_crypto_user::{Hsm, KeyName, is_missing, is_unreachable};
 use strongroom_model::{
     AttributeType as A, Blob, Error, ObjectClass, Result as HsmResult, ReturnCode, UserName,
 };
@@ -13,11 +14,11 @@ use strongroom_wire::Request;
 use crate::access::Found;
 use crate::call::Call;
 use crate::clusters::{CustomerCluster, KMS_USER};
-use crate::hsm::{Hsm, KeyName, is_missing, is_unreachable, random_hex};
 use crate::import::names;
 use crate::records::{Backing, ConnectionError, ConnectionState, Core, KeyPlace, KeyStore};
 use crate::state::Entry;
 use crate::stores::SECRET;
+use crate::values::random_hex;
 use crate::{Kms, errors};
 
 /// How long other machines may need to notice a change of a key store and log out.
@@ -305,23 +306,14 @@ fn failure(error: &Error) -> ConnectionError {
 fn generate(hsm: &Hsm, key: &KeyName, core: &Core) -> HsmResult<()> {
     let (mechanism, attributes) = core.spec.generation();
     let (own, other) = core.spec.usage_attributes(core.usage);
-    let template = |class, usages: &[A]| {
-        let template = key.as_class(class).attributes().with(A::TOKEN, true);
-        usages.iter().fold(template, |template, usage| template.with(*usage, true))
-    };
-    let request = if core.spec.is_asymmetric() {
-        let mut public = template(ObjectClass::PublicKey, own);
-        attributes.into_iter().for_each(|(attribute, value)| drop(public.set(attribute, value)));
-        let private =
-            template(ObjectClass::PrivateKey, other).with(A::SENSITIVE, true).with(A::EXTRACTABLE, false);
-        Request::GeneratePair { mechanism, public, private }
-    } else {
-        let mut template = template(ObjectClass::SecretKey, own)
-            .with(A::KEY_TYPE, core.spec.key_type().to_ck())
-            .with(A::SENSITIVE, true)
-            .with(A::EXTRACTABLE, false);
-        attributes.into_iter().for_each(|(attribute, value)| drop(template.set(attribute, value)));
-        Request::GenerateKey { mechanism, template }
-    };
-    hsm.send(Route::Any, &request).map(drop)
+    if core.spec.is_asymmetric() {
+        return hsm.generate_pair(key, mechanism, attributes, own, other);
+    }
+    let mut template = key
+        .template(ObjectClass::SecretKey, own)
+        .with(A::KEY_TYPE, core.spec.key_type().to_ck())
+        .with(A::SENSITIVE, true)
+        .with(A::EXTRACTABLE, false);
+    attributes.into_iter().for_each(|(attribute, value)| drop(template.set(attribute, value)));
+    hsm.send(Route::Any, &Request::GenerateKey { mechanism, template }).map(drop)
 }

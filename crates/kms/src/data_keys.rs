@@ -4,6 +4,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_aws::Exception;
 use strongroom_client::Route;
+use strongroom_crypto_user::{Hsm, bytes, unexpected};
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, KeyType, Mechanism, MechanismType, ObjectClass, ObjectInfo,
     Result as HsmResult,
@@ -13,7 +14,6 @@ use strongroom_wire::{Operation, Request, Response};
 use crate::access::Context;
 use crate::call::Call;
 use crate::encryption::{SYMMETRIC, facts};
-use crate::hsm::{Hsm, bytes, unexpected};
 use crate::recipient::{Recipient, add_secret};
 use crate::specs::{Family, KeySpec};
 use crate::values::base64;

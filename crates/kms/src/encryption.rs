@@ -5,13 +5,13 @@ mod opening;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_aws::Exception;
+use strongroom_crypto_user::{KeyName, bytes};
 use strongroom_model::{Blob, ObjectClass};
 use strongroom_wire::{Operation, Request};
 
 use crate::access::{Context, Facts, Found};
 use crate::call::Call;
 use crate::ciphertext;
-use crate::hsm::{self, KeyName};
 use crate::identifiers::Names;
 use crate::key_state::StateRule;
 use crate::recipient::{Recipient, add_secret};
@@ -175,7 +175,7 @@ impl Kms {
         if algorithm != SYMMETRIC {
             let make =
                 |key| Request::Encrypt(Operation { key, mechanism: oaep(algorithm), data: data.clone() });
-            let sealed = hsm.with_key(&key.as_class(ObjectClass::PublicKey), make).and_then(hsm::bytes);
+            let sealed = hsm.with_key(&key.as_class(ObjectClass::PublicKey), make).and_then(bytes);
             return Ok((sealed.map_err(failed)?.to_vec(), None));
         }
         let aad = ciphertext::additional_data(&material.id, &found.core.id, context);

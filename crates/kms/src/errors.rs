@@ -1,15 +1,6 @@
 //! The exceptions of the API.
 
-use strongroom_aws::Exception;
-
-/// Defines functions that create exceptions.
-macro_rules! exceptions {
-    ($($function:ident = $name:literal;)+) => {
-        $(pub(crate) fn $function(message: impl Into<String>) -> Exception {
-            Exception::new(400, $name, message)
-        })+
-    };
-}
+use strongroom_aws::{Exception, exceptions};
 
 exceptions! {
     access_denied = "AccessDeniedException";

@@ -8,14 +8,13 @@ use strongroom_aws::Exception;
 
 use crate::access::Found;
 use crate::call::Call;
-use crate::hsm::random_hex;
 use crate::identifiers::Names;
 use crate::key_state::{KeyState, StateRule};
 use crate::records::{Core, Deletion, KeyPlace, KeyRecord, Material};
 use crate::specs::{KeyOrigin, KeySpec, KeyUsage};
 use crate::state::{Entry, State};
 use crate::tags::{TagInput, read_tags};
-use crate::values::{Paging, time};
+use crate::values::{Paging, random_hex, time};
 use crate::{Kms, errors};
 
 /// The greatest number of keys of an account in a region.

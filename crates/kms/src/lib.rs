@@ -2,7 +2,7 @@
 //!
 //! [`Kms`] is a service of the AWS API. `model.rs` has the inputs of its operations, and `service.rs` the table of them. Each
 //! operation is a method in the file of its subject. `access.rs` finds the key that a call names, and decides whether the caller may
-//! use it. `hsm.rs` is the client of a cluster, `ciphertext.rs` the format of ciphertexts.
+//! use it. `connections.rs` reaches the clusters, and `ciphertext.rs` has the format of ciphertexts.
 
 #![forbid(unsafe_code)]
 
@@ -19,7 +19,6 @@ mod encryption;
 mod errors;
 mod external;
 mod grants;
-mod hsm;
 mod identifiers;
 mod import;
 mod key_state;
@@ -52,10 +51,10 @@ use std::sync::Arc;
 use parking_lot::{Condvar, Mutex};
 use strongroom_aws::{Clock, Exception, Region, Timestamp};
 use strongroom_crypto::seal::SealingKey;
+use strongroom_crypto_user::Hsm;
 use strongroom_store::{Records, RecordsError, Store};
 
 use connections::Connection;
-use hsm::Hsm;
 use proxy::Proxies;
 use records::KeyPlace;
 use state::State;
@@ -169,12 +168,7 @@ impl Kms {
     }
 
     fn check_region(&self, region: &Region) -> Result<(), Exception> {
-        if self.config.regions.is_empty() || self.config.regions.contains(region) {
-            return Ok(());
-        }
-        Err(errors::validation(format!(
-            "The region {region} isn't one of those in the section [aws] of the daemon's configuration."
-        )))
+        region.check_among(&self.config.regions).map_err(errors::validation)
     }
 
     /// Returns the end of a state that begins now.

@@ -1,18 +1,9 @@
 //! The inputs of all operations in the API's published model: members, types and limits, in one table
 //! (<https://github.com/boto/botocore>, botocore/data/kms/2014-11-01/service-2.json).
 
-use strongroom_aws::{Member, Shape, Text, optional, required};
+use strongroom_aws::{Member, Shape, Text, optional, required, texts};
 
 use crate::specs::{KeyOrigin, KeySpec, KeyUsage};
-
-macro_rules! texts {
-    ($($name:ident = $text:expr;)+) => {
-        $(static $name: Text = $text;)+
-
-        #[cfg(test)]
-        const ALL: &[&Text] = &[$(&$name,)+];
-    };
-}
 
 texts! {
     KEY_ID = Text::new(1, 2048, None, "");
@@ -386,12 +377,8 @@ pub(crate) static VERIFY_MAC: &[Member] = &[
 mod tests {
     use super::*;
 
-    /// Each pattern compiles, and is of the whole text.
     #[test]
-    fn patterns() {
-        for text in ALL {
-            let _ = text.fault("x");
-        }
+    fn patterns_are_of_the_whole_text() {
         assert!(POLICY.fault("{\"a\":\n\t\"é\"}").is_none() && POLICY.fault("\u{100}").is_some());
         assert!(XKS_PATH.fault("/a/kms/xks/v1").is_none() && XKS_PATH.fault("/kms/xks/v1x").is_some());
     }

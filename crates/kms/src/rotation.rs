@@ -6,14 +6,13 @@ use strongroom_aws::{Exception, Timestamp};
 
 use crate::access::{Facts, Found};
 use crate::call::Call;
-use crate::hsm::random_hex;
 use crate::identifiers::Names;
 use crate::key_state::StateRule;
 use crate::keys::{OneKey, core_of, is_primary};
 use crate::records::{Core, Material, Rotation, RotationType};
 use crate::specs::{KeyOrigin, KeySpec};
 use crate::state::Entry;
-use crate::values::{Paging, time};
+use crate::values::{Paging, random_hex, time};
 use crate::{Kms, errors};
 
 /// The usual time between rotations, in days.

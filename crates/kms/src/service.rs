@@ -1,6 +1,5 @@
 //! The API as a service of the server: the table of operations, and the record of each call.
 
-use serde::de::DeserializeOwned;
 use serde_json::Value;
 use strongroom_aws::{Api, Caller, Exception, Operation, Protocol, Service};
 
@@ -30,7 +29,7 @@ macro_rules! operations {
 
         fn perform(kms: &Kms, call: &Call<'_>) -> Result<Value, Exception> {
             match call.operation {
-                $(stringify!($name) => kms.$method(call, read(call.input)?),)+
+                $(stringify!($name) => kms.$method(call, API.read(call.input)?),)+
                 _ => Err(errors::internal("There is no such operation.")),
             }
         }
@@ -94,11 +93,6 @@ operations! {
     UpdatePrimaryRegion update_primary_region UPDATE_PRIMARY_REGION true,
     Verify verify VERIFY false,
     VerifyMac verify_mac VERIFY_MAC false,
-}
-
-/// Decodes a checked input.
-fn read<T: DeserializeOwned>(input: &Value) -> Result<T, Exception> {
-    T::deserialize(input).map_err(|error| errors::validation(format!("The request can't be read: {error}.")))
 }
 
 impl Service for Kms {

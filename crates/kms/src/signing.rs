@@ -10,7 +10,6 @@ use strongroom_wire::{Operation, Request};
 use crate::access::{Facts, Found};
 use crate::call::Call;
 use crate::encryption::{check_use, current};
-use crate::hsm::bytes;
 use crate::identifiers::Names;
 use crate::key_state::StateRule;
 use crate::specs::{Family, KeyUsage, Signing, signing};
@@ -123,11 +122,8 @@ impl Kms {
         message: &Blob,
     ) -> Result<Blob, Exception> {
         let key = self.key_name(found, current(found)?);
-        let make = |key| Request::Sign {
-            operation: Operation { key, mechanism: signing.mechanism.clone(), data: message.clone() },
-            digested,
-        };
-        self.hsm_of(found)?.with_key(&key, make).and_then(bytes).map_err(|error| self.failed(found, error))
+        let signed = self.hsm_of(found)?.sign(&key, &signing.mechanism, message, digested);
+        signed.map_err(|error| self.failed(found, error))
     }
 
     fn verify_with(

@@ -4,17 +4,13 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use strongroom_aws::Exception;
 use strongroom_aws::policy::Policy;
+use strongroom_aws::stored::{decode, encode};
 use strongroom_store::{RecordSet, RecordsError, Write};
 
 use crate::records::{Alias, AliasPlace, Core, Grant, KeyPlace, KeyRecord, KeyStore, WrappingKey};
 use crate::{Kms, errors};
-
-/// The first byte of each stored value: the version of the format.
-const FORMAT: u8 = 1;
 
 /// The records in memory.
 #[derive(Default)]
@@ -61,13 +57,9 @@ impl Kms {
     /// machine was faster, `plan` decides again.
     pub(crate) fn change<T>(
         &self,
-        mut plan: impl FnMut(&State) -> Result<(Vec<Entry>, T), Exception>,
+        plan: impl FnMut(&State) -> Result<(Vec<Entry>, T), Exception>,
     ) -> Result<T, Exception> {
-        let changed = self.records.change(|records| match plan(records) {
-            Ok((entries, result)) => records.commit(entries).map(|()| Ok(result)),
-            Err(refusal) => Ok(Err(refusal)),
-        });
-        changed.flatten().map_err(unwritten)?
+        self.records.change_once(plan).map_err(unwritten)?
     }
 }
 
@@ -243,17 +235,6 @@ fn shortened(id: String) -> Vec<u8> {
 fn digest(id: &str) -> Vec<u8> {
     use sha2::{Digest, Sha256};
     strongroom_model::hex(&Sha256::digest(id)).into_bytes()
-}
-
-fn encode(record: &impl Serialize) -> Vec<u8> {
-    let mut value = vec![FORMAT];
-    serde_json::to_writer(&mut value, record).expect("the keys of all maps in records are text");
-    value
-}
-
-fn decode<T: DeserializeOwned>(value: &[u8]) -> Option<T> {
-    let (&FORMAT, json) = value.split_first()? else { return None };
-    serde_json::from_slice(json).ok()
 }
 
 #[cfg(test)]

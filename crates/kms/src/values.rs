@@ -1,12 +1,11 @@
 //! Values of requests and answers.
 
-use base64ct::{Base64, Base64UrlUnpadded, Encoding};
+use base64ct::{Base64, Encoding};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
-use sha2::{Digest, Sha256};
-use strongroom_aws::{Exception, Timestamp};
-use strongroom_model::Blob;
+use strongroom_aws::{Exception, Timestamp, marker};
+use strongroom_model::{Blob, hex};
 use zeroize::Zeroize;
 
 use crate::errors;
@@ -58,8 +57,6 @@ pub(crate) struct Paging {
     marker: Option<String>,
 }
 
-const DIGEST: usize = 8;
-
 impl Paging {
     /// Returns the answer with a page of a list.
     ///
@@ -72,8 +69,8 @@ impl Paging {
         default: usize,
         items: impl FnOnce(Option<&str>) -> I,
     ) -> Result<Value, Exception> {
-        let after = self.marker.as_deref().map(|marker| {
-            open(list, marker).ok_or_else(|| {
+        let after = self.marker.as_deref().map(|given| {
+            marker::read(list, given).ok_or_else(|| {
                 errors::invalid_marker(
                     "The Marker belongs to another request: use NextMarker of the previous page.",
                 )
@@ -84,7 +81,7 @@ impl Paging {
         let mut page: Vec<_> = items(after.as_deref()).take(limit + 1).collect();
         let is_truncated = page.len() > limit;
         page.truncate(limit);
-        let last = page.last().map(|(key, _)| seal(list, key)).filter(|_| is_truncated);
+        let last = page.last().map(|(key, _)| marker::after(list, key)).filter(|_| is_truncated);
         let mut answer = serde_json::Map::new();
         answer.insert(name.to_owned(), page.into_iter().map(|(_, item)| item).collect());
         answer.insert("Truncated".to_owned(), is_truncated.into());
@@ -95,18 +92,9 @@ impl Paging {
     }
 }
 
-fn digest(list: &str, key: &str) -> [u8; DIGEST] {
-    let digest = Sha256::new().chain_update(list).chain_update([0]).chain_update(key).finalize();
-    std::array::from_fn(|index| digest[index])
-}
-
-fn seal(list: &str, key: &str) -> String {
-    Base64UrlUnpadded::encode_string(&[&digest(list, key)[..], key.as_bytes()].concat())
-}
-
-fn open(list: &str, marker: &str) -> Option<String> {
-    let bytes = Base64UrlUnpadded::decode_vec(marker).ok()?;
-    let (found, key) = bytes.split_first_chunk::<DIGEST>()?;
-    let key = String::from_utf8(key.to_vec()).ok()?;
-    (*found == digest(list, &key)).then_some(key)
+/// Generates an identifier with so many hexadecimal digits.
+pub(crate) fn random_hex(digits: usize) -> String {
+    let mut text = hex(&strongroom_crypto::random::blob(digits.div_ceil(2)));
+    text.truncate(digits);
+    text
 }

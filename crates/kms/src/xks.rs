@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use strongroom_aws::{Access, Api, ApiConfig, Caller, request_id};
 use strongroom_client::ClusterConfig;
+use strongroom_crypto_user::{Hsm, KeyName, is_missing, is_unreachable};
 use strongroom_http::{Answer, Call, Failure, Handler, HeaderMap};
 use strongroom_model::{AttributeType as A, Blob, Error, KeyType, ObjectClass, ReturnCode, UserName};
 
-use crate::hsm::{Hsm, KeyName, is_missing, is_unreachable};
 use crate::values::Bytes;
 
 /// The path of the API's first version, after the configured prefix.

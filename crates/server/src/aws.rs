@@ -1,33 +1,31 @@
-//! The AWS API in the daemon: its configuration, its records, its server, and the thread that makes and removes nodes.
+//! The AWS APIs in the daemon: their records, their server, and the threads that work for them.
+
+mod config;
 
 use std::io;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
-use serde::Deserialize;
-use serde::de::{Deserializer, Error as _};
-use strongroom_aws::{ApiConfig, ApiServer, Service, StartError};
-use strongroom_control_plane::resources::{ResourceConfig, ResourceManager, SystemClock};
-use strongroom_kms::{Kms, KmsConfig, ProxyAddress};
+use strongroom_aws::{ApiServer, Clock, Service, StartError, Timestamp};
+use strongroom_control_plane::resources::{ResourceManager, SystemClock};
+use strongroom_crypto_user::Hsm;
+use strongroom_kms::{Kms, KmsConfig};
+use strongroom_private_ca::{PrivateCa, PrivateCaConfig};
 use strongroom_store::{RecordsError, SledStore, Store, StoreError, StoreFollower};
-use toml::{Table, Value};
 
 use crate::data_plane::RealPlane;
-use crate::kms::{KmsClock, KmsClusters};
-use crate::machines::{KMS, MANAGED};
+use crate::kms::KmsClusters;
+use crate::machines::{KMS, MANAGED, PRIVATE_CA};
+use crate::service_clusters::ServiceCluster;
 use crate::{Daemon, Home, ServeError, https};
+pub(crate) use config::AwsConfig;
+use config::XksProxy;
 
 /// How long the daemon's end waits for a node that is being made or removed.
 const GRACE: Duration = Duration::from_secs(10);
-
-/// The member of `[aws]` that configures KMS.
-const OF_KMS: &str = "xks_proxies";
-/// The members of `[aws]` that configure [`ResourceConfig`]. The others configure [`ApiConfig`].
-const OF_RESOURCES: [&str; 5] =
-    ["transition_delay_seconds", "hsms_per_account", "clusters_per_account", "limit_error", "regions"];
 
 /// Why the AWS APIs can't be served.
 #[derive(Debug, thiserror::Error)]
@@ -44,69 +42,29 @@ pub enum AwsError {
     Thread(#[from] io::Error),
 }
 
-/// `[aws]` in the daemon's configuration.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct AwsConfig {
-    pub(crate) api: ApiConfig,
-    pub(crate) resources: ResourceConfig,
-    pub(crate) xks_proxies: Vec<XksProxy>,
-}
-
-/// A proxy of external key stores that KMS may call.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct XksProxy {
-    /// The host name in the key store's `XksProxyUriEndpoint`.
-    host: String,
-    /// The address at which it listens, such as `127.0.0.1:8443`.
-    address: SocketAddr,
-    /// The certificates of the authorities that can certify it, in PEM. By default, those that the system trusts.
-    ca_file: Option<PathBuf>,
-    /// The time limit for each call.
-    #[serde(default = "xks_timeout")]
-    timeout_ms: u64,
-}
-
-/// The time limit of AWS.
-fn xks_timeout() -> u64 {
-    250
-}
-
-impl XksProxy {
-    fn read(&self) -> Result<ProxyAddress, https::CaFileError> {
-        let tls = https::tls(self.ca_file.as_deref(), "aws.xks_proxies.ca_file")?;
-        let time_limit = Duration::from_millis(self.timeout_ms);
-        Ok(ProxyAddress { host: self.host.clone(), address: self.address, tls, time_limit })
-    }
-}
-
-impl<'de> Deserialize<'de> for AwsConfig {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let mut all = Table::deserialize(from)?;
-        let xks_proxies = all.remove(OF_KMS).unwrap_or_else(|| Value::Array(Vec::new()));
-        let (resources, api): (Table, Table) =
-            all.into_iter().partition(|(name, _)| OF_RESOURCES.contains(&name.as_str()));
-        Ok(Self {
-            api: Value::Table(api).try_into().map_err(D::Error::custom)?,
-            resources: Value::Table(resources).try_into().map_err(D::Error::custom)?,
-            xks_proxies: xks_proxies.try_into().map_err(D::Error::custom)?,
-        })
-    }
-}
-
-/// The AWS API of a daemon. Its clusters and backups are kept up to date even if the configuration doesn't enable the API.
+/// The AWS APIs of a daemon. Their clusters and backups are kept up to date even if the configuration doesn't enable the APIs.
 pub(crate) struct Aws {
     /// The threads that follow other machines.
     followers: Vec<StoreFollower>,
     resources: Arc<ResourceManager>,
-    kms: Option<Arc<Kms>>,
-    server: Option<ApiServer>,
-    /// Disconnected when the thread of [`ResourceManager::run`] has ended.
-    worker: Receiver<()>,
+    served: Option<Served>,
+    /// Disconnected when the threads of [`work`] have ended.
+    workers: Receiver<()>,
 }
 
+/// What exists only if the configuration enables the APIs.
+struct Served {
+    server: ApiServer,
+    kms: Arc<Kms>,
+    private_ca: Arc<PrivateCa>,
+}
+
+/// The clock of KMS and Private CA. Fault plans move it with that of the HSMs, so that tests needn't wait for deletions, rotations and
+/// the end of certificates.
+struct MovedClock(Arc<Daemon>);
+
 impl Aws {
-    /// Opens the API's records if they exist or the API is configured, and starts the server if it's configured.
+    /// Opens the APIs' records if they exist or the APIs are configured, and starts the server if it's configured.
     pub(crate) fn start(
         home: &Home,
         daemon: &Arc<Daemon>,
@@ -120,8 +78,10 @@ impl Aws {
         if let Some(stores) = &stores {
             // Other machines use the records and the clusters together.
             daemon.share_managed().map_err(ServeError::Etcd)?;
-            if config.is_none() && home.kms().exists() {
-                stores.records_from(KMS, &home.kms())?;
+            for (name, path) in [(KMS, home.kms()), (PRIVATE_CA, home.private_ca())] {
+                if config.is_none() && path.exists() {
+                    stores.records_from(name, &path)?;
+                }
             }
         }
         let store = open_records(daemon, MANAGED, &path)?;
@@ -131,68 +91,77 @@ impl Aws {
             .map_err(|error| ServeError::aws(&path, error))?;
         let resources = Arc::new(resources);
         let followed = Arc::clone(&resources);
-        let catch_up = move || followed.catch_up();
-        let mut followers =
-            vec![StoreFollower::start(&store, catch_up).map_err(|error| ServeError::aws(&path, error))?];
-        let (running, worker) = channel();
-        let (mut kms, mut server) = (None, None);
+        let follower = StoreFollower::start(&store, move || followed.catch_up());
+        let mut followers = Vec::from_iter(follower.map_err(|error| ServeError::aws(&path, error))?);
+        let (running, workers) = channel();
+        let mut served = None;
         if let Some(config) = config {
-            let (opened, follower) = open_kms(home, daemon, &resources, &config)?;
-            followers.push(follower);
-            let cloudhsm = Arc::<ResourceManager>::clone(&resources);
-            let services: Vec<Arc<dyn Service>> = vec![cloudhsm, Arc::<Kms>::clone(&opened)];
-            let started =
+            let (kms, of_kms) = open_kms(home, daemon, &resources, &config)?;
+            let (private_ca, of_private_ca) = open_private_ca(home, daemon, &config)?;
+            followers.extend(of_kms.into_iter().chain(of_private_ca));
+            let services: Vec<Arc<dyn Service>> = vec![resources.clone(), kms.clone(), private_ca.clone()];
+            let server =
                 ApiServer::start(config.api, services).map_err(|error| ServeError::aws(&path, error))?;
-            tracing::info!("serving the AWS APIs of CloudHSM and KMS at http://{}", started.local_addr());
-            let (of_kms, running) = (Arc::clone(&opened), running.clone());
-            let run = move || {
-                let _running = running;
-                of_kms.run();
-            };
-            std::thread::Builder::new()
-                .name("kms".to_owned())
-                .spawn(run)
+            private_ca.listens_at(server.local_addr());
+            tracing::info!(
+                "serving the AWS APIs of CloudHSM, KMS and Private CA at http://{}",
+                server.local_addr()
+            );
+            work("kms", &kms, Kms::run, &running)
+                .and_then(|()| work("private-ca", &private_ca, PrivateCa::run, &running))
                 .map_err(|error| ServeError::aws(&path, error))?;
-            (kms, server) = (Some(opened), Some(started));
+            served = Some(Served { server, kms, private_ca });
         }
-        let manager = Arc::clone(&resources);
-        let run = move || {
-            let _running = running;
-            manager.run();
-        };
-        std::thread::Builder::new()
-            .name("aws-hsms".to_owned())
-            .spawn(run)
+        work("aws-hsms", &resources, ResourceManager::run, &running)
             .map_err(|error| ServeError::aws(&path, error))?;
-        Ok(Some(Self {
-            followers: followers.into_iter().flatten().collect(),
-            resources,
-            kms,
-            server,
-            worker,
-        }))
+        Ok(Some(Self { followers, resources, served, workers }))
     }
 
-    /// Returns the address of the API.
+    /// Returns the address of the APIs.
     pub(crate) fn address(&self) -> Option<SocketAddr> {
-        self.server.as_ref().map(ApiServer::local_addr)
+        self.served.as_ref().map(|served| served.server.local_addr())
     }
 }
 
 impl Drop for Aws {
-    /// Stops the server, then the worker. What the worker can't finish in time is repeated after the next start.
+    /// Stops the server, then the workers. What they can't finish in time is repeated after the next start.
     fn drop(&mut self) {
-        self.server = None;
+        let services = self.served.take().map(|Served { server, kms, private_ca }| {
+            server.stop();
+            (kms, private_ca)
+        });
         self.resources.close();
-        if let Some(kms) = &self.kms {
+        if let Some((kms, private_ca)) = &services {
             kms.close();
+            private_ca.close();
         }
-        if self.worker.recv_timeout(GRACE) == Err(RecvTimeoutError::Timeout) {
+        if self.workers.recv_timeout(GRACE) == Err(RecvTimeoutError::Timeout) {
             tracing::warn!("an HSM is still being created or deleted: the next start continues with it");
         }
         // Until here, other machines leave the HSMs of this one to it.
         self.followers.clear();
     }
+}
+
+impl Clock for MovedClock {
+    fn now(&self) -> Timestamp {
+        Timestamp::now().plus_seconds(self.0.hsm_clock().moved_by())
+    }
+}
+
+/// Starts the thread that does a service's own work. It holds `running` until it ends.
+fn work<T: Send + Sync + 'static>(
+    name: &str,
+    service: &Arc<T>,
+    run: fn(&T),
+    running: &Sender<()>,
+) -> io::Result<()> {
+    let (service, running) = (Arc::clone(service), running.clone());
+    let run = move || {
+        let _running = running;
+        run(&service);
+    };
+    std::thread::Builder::new().name(name.to_owned()).spawn(run).map(drop)
 }
 
 /// Opens records of the API: in etcd if the clusters are there, else in the home directory.
@@ -240,7 +209,7 @@ fn open_kms(
         trail: home.trail(),
     };
     let clusters = Arc::new(KmsClusters::new(daemon, resources));
-    let clock = Arc::new(KmsClock(Arc::clone(daemon)));
+    let clock = Arc::new(MovedClock(Arc::clone(daemon)));
     let kms = Kms::open(Arc::clone(&store), clusters, clock, daemon.kms_key(), kms_config);
     let kms = Arc::new(kms.map_err(|error| ServeError::aws(&path, error))?);
     let followed = Arc::clone(&kms);
@@ -249,25 +218,28 @@ fn open_kms(
     Ok((kms, follower))
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn read(text: &str) -> Result<AwsConfig, String> {
-        toml::from_str(text).map_err(|error| error.to_string())
-    }
-
-    #[test]
-    fn each_member_goes_where_it_belongs() {
-        let config = read(
-            "listen = \"127.0.0.1:0\"\ntransition_delay_seconds = 2\nregions = [\"us-east-1\"]\nlimit_error = \"service\"\n",
-        )
-        .unwrap();
-        assert_eq!(config.api.listen.port(), 0);
-        assert_eq!((config.resources.transition_delay_seconds, config.resources.hsms_per_account), (2, 6));
-        assert_eq!(config.resources.regions.len(), 1);
-        assert_eq!(read("").unwrap(), AwsConfig::default());
-        assert!(read("regions = [\"mars\"]").unwrap_err().contains("region"));
-        assert!(read("listne = \"127.0.0.1:0\"").unwrap_err().contains("listne"));
-    }
+/// Opens Private CA, and makes it follow other machines.
+fn open_private_ca(
+    home: &Home,
+    daemon: &Arc<Daemon>,
+    config: &AwsConfig,
+) -> Result<(Arc<PrivateCa>, Option<StoreFollower>), ServeError> {
+    let path = home.private_ca();
+    let store = open_records(daemon, PRIVATE_CA, &path)?;
+    let config = PrivateCaConfig {
+        regions: config.resources.regions.clone(),
+        transition_delay_seconds: config.resources.transition_delay_seconds,
+        revocation_url: config.revocation_url.clone(),
+    };
+    let (clock, daemon) = (Arc::new(MovedClock(Arc::clone(daemon))), Arc::clone(daemon));
+    let connect = Box::new(move || {
+        let (cluster, password) = (ServiceCluster::PRIVATE_CA, daemon.private_ca_password());
+        let config = cluster.open(&daemon, &password).map_err(|error| error.to_string())?;
+        Ok(Hsm::new(config, cluster.user(), password))
+    });
+    let opened = PrivateCa::open(Arc::clone(&store), connect, clock, config);
+    let opened = Arc::new(opened.map_err(|error| ServeError::aws(&path, error))?);
+    let followed = Arc::clone(&opened);
+    let follower = StoreFollower::start(&store, move || followed.catch_up());
+    Ok((opened, follower.map_err(|error| ServeError::aws(&path, error))?))
 }

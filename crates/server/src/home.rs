@@ -136,6 +136,16 @@ impl Home {
         self.0.join("kms")
     }
 
+    /// The records of Private CA.
+    pub fn private_ca(&self) -> PathBuf {
+        self.0.join("private-ca")
+    }
+
+    /// Returns whether the records of any AWS API are here, and not in etcd.
+    pub(crate) fn has_aws_records(&self) -> bool {
+        [self.aws(), self.kms(), self.private_ca()].iter().any(|path| path.exists())
+    }
+
     /// The records of the calls of KMS, in the form of AWS CloudTrail.
     pub fn trail(&self) -> PathBuf {
         self.0.join("cloudtrail.jsonl")

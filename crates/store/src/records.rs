@@ -163,6 +163,21 @@ impl<S: RecordSet> Records<S> {
         Ok(result)
     }
 
+    /// Changes records as [`Self::change`] does, by one commit of the entries that `plan` returns with its result.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Self::change`] and [`Attempt::commit`]. A refusal by `plan` is the inner error.
+    pub fn change_once<T, E>(
+        &self,
+        mut plan: impl FnMut(&S) -> Result<(Vec<S::Entry>, T), E>,
+    ) -> Result<Result<T, E>, S::Error> {
+        self.change(|records| match plan(records) {
+            Ok((entries, result)) => records.commit(entries).map(|()| Ok(result)),
+            Err(refusal) => Ok(Err(refusal)),
+        })?
+    }
+
     /// Changes records as [`Self::change`] does, but doesn't wait for other daemons. The thread of a
     /// [`StoreFollower`](crate::StoreFollower) must use this, because they wait for that thread.
     ///

@@ -4,7 +4,7 @@
 use std::fs;
 
 use strongroom_server::control::{ClusterStatus, NodeStatus};
-use strongroom_server::{Home, KMS_CLUSTER};
+use strongroom_server::{Home, is_of_service};
 use toml::{Table, Value};
 
 use crate::failure::{ErrorCode, Failure};
@@ -139,9 +139,9 @@ fn servers(cluster: &ClusterStatus) -> Vec<Value> {
     others.filter_map(address).collect()
 }
 
-/// Returns whether a cluster gets a slot. KMS's own gets one only if a command names it.
+/// Returns whether a cluster gets a slot. That of KMS or Private CA gets one only if a command names it.
 fn is_for_applications(cluster: &ClusterStatus, wanted: Option<&str>) -> bool {
-    cluster.name != KMS_CLUSTER || wanted == Some(KMS_CLUSTER)
+    !is_of_service(&cluster.name) || wanted == Some(&cluster.name)
 }
 
 fn is_named(table: &Value, name: &str) -> bool {

@@ -1,5 +1,7 @@
 //! AWS Private CA by real clients. The tests are in `tests/python/private_ca`.
 
+mod keys;
+
 /// Runs the tests of a file in `tests/python/private_ca`.
 #[track_caller]
 fn pass(file: &str) {

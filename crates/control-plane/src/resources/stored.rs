@@ -3,16 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use strongroom_aws::Exception;
+use strongroom_aws::stored::{decode, encode};
 use strongroom_store::{RecordSet, RecordsError, Write};
 
 use super::DataPlane;
 use super::records::{BackupNotes, ClusterRecord};
 use crate::errors;
 
-const FORMAT: u8 = 1;
 const CLUSTER_KEY: u8 = b'c';
 const BACKUP_KEY: u8 = b'b';
 
@@ -106,18 +104,6 @@ fn read(write: &Write) -> Option<Entry> {
         (BACKUP_KEY, None) => Entry::NoBackup(id),
         _ => return None,
     })
-}
-
-fn encode(record: &impl Serialize) -> Vec<u8> {
-    let mut value = vec![FORMAT];
-    serde_json::to_writer(&mut value, record).expect("the maps of a record have texts as keys");
-    value
-}
-
-/// Decodes a record; `None` if it isn't one, or has another format.
-fn decode<T: DeserializeOwned>(value: &[u8]) -> Option<T> {
-    let (&FORMAT, json) = value.split_first()? else { return None };
-    serde_json::from_slice(json).ok()
 }
 
 #[cfg(test)]

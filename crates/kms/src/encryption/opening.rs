@@ -1,6 +1,7 @@
 //! Finds the key that encrypted a ciphertext, and decrypts.
 
 use strongroom_aws::Exception;
+use strongroom_crypto_user::bytes;
 use strongroom_model::{Blob, Error, ObjectClass, ReturnCode};
 use strongroom_wire::{Operation, Request};
 
@@ -15,7 +16,7 @@ use crate::records::{KeyPlace, Material};
 use crate::specs::{KeyUsage, oaep};
 use crate::state::State;
 use crate::values::Bytes;
-use crate::{Kms, errors, hsm};
+use crate::{Kms, errors};
 
 /// What is to be decrypted.
 pub(super) struct Source<'a> {
@@ -115,7 +116,7 @@ impl Kms {
             let make = |key| {
                 Request::Decrypt(Operation { key, mechanism: oaep(&opener.algorithm), data: blob.clone() })
             };
-            return hsm.with_key(&key, make).and_then(hsm::bytes).map_err(failed);
+            return hsm.with_key(&key, make).and_then(bytes).map_err(failed);
         };
         let parsed = Ciphertext::read(blob).ok_or_else(not_ours)?;
         let aad = ciphertext::additional_data(&material.id, &found.core.id, source.context);

@@ -13,12 +13,11 @@ use strongroom_aws::{Exception, Region, shown};
 
 use crate::access::{Facts, denied};
 use crate::call::Call;
-use crate::hsm::random_hex;
 use crate::identifiers::{Names, resolve};
 use crate::key_state::StateRule;
 use crate::records::{Grant, GrantConstraints, KeyPlace};
 use crate::state::Entry;
-use crate::values::{Paging, time};
+use crate::values::{Paging, random_hex, time};
 use crate::{Kms, errors};
 
 use permission::is_same_principal;

@@ -11,17 +11,17 @@ use std::sync::Arc;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_aws::{Exception, Timestamp};
+use strongroom_crypto_user::KeyName;
 use strongroom_model::{Blob, ObjectClass, ReturnCode};
 
 use crate::access::Found;
 use crate::call::Call;
-use crate::hsm::{KeyName, random_hex};
 use crate::key_state::StateRule;
 use crate::keys::core_of;
 use crate::records::{Core, KeyPlace, WrappingKey};
 use crate::specs::KeyOrigin;
 use crate::state::Entry;
-use crate::values::{Bytes, base64, time};
+use crate::values::{Bytes, base64, random_hex, time};
 use crate::{Kms, errors};
 
 use rules::{check_members, check_wrapping, has_material, validity, with_import};

@@ -2,6 +2,7 @@
 
 use sha2::{Digest, Sha256};
 use strongroom_client::Route;
+use strongroom_crypto_user::{Hsm, KeyName, bytes, unexpected};
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, Error, Handle, Hash, Mechanism, MechanismType, ObjectClass, Params,
     Result as HsmResult, ReturnCode, hex,
@@ -9,9 +10,9 @@ use strongroom_model::{
 use strongroom_wire::{Operation, Request, Response};
 
 use crate::access::Found;
-use crate::hsm::{Hsm, KeyName, bytes, random_hex, unexpected};
 use crate::records::WrappingKey;
 use crate::specs::{Family, KeySpec, oaep};
+use crate::values::random_hex;
 
 pub(crate) fn wrapping_name(key: &WrappingKey) -> KeyName {
     KeyName { class: ObjectClass::PrivateKey, label: format!("import/{}", key.key.id), id: key.id.clone() }

@@ -9,10 +9,9 @@ use strongroom_aws::{Exception, Secret};
 use strongroom_model::Blob;
 
 use crate::call::Call;
-use crate::hsm::random_hex;
 use crate::records::{Backing, ConnectionState, KeyStore, ProxyRecord};
 use crate::state::{Entry, State};
-use crate::values::{Paging, time};
+use crate::values::{Paging, random_hex, time};
 use crate::{Kms, errors};
 
 /// The greatest number of custom key stores of an account in a region.

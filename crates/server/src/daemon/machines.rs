@@ -23,7 +23,7 @@ use crate::machines::{
     MachinesError, Messages, SharedStores, forget_acknowledged, leave_at_next_start, own_address,
 };
 use crate::root_key::RootKeys;
-use crate::{Home, Invited, KMS_CLUSTER, ServeError, StoreSettings};
+use crate::{Home, Invited, ServeError, StoreSettings, is_of_service};
 
 /// How long opening a cluster isn't tried again after it failed, or while another machine creates it.
 const RETRY: Duration = Duration::from_secs(5);
@@ -235,7 +235,7 @@ impl Daemon {
     ///
     /// [`DaemonError`] if the clusters aren't in etcd, or it doesn't answer.
     pub fn invite(&self) -> Result<Invited, DaemonError> {
-        if self.home.aws().exists() || self.home.kms().exists() {
+        if self.home.has_aws_records() {
             return Err(DaemonError::RecordsNotShared(self.home.path().to_owned()));
         }
         // The new machine gets its certificates, too.
@@ -284,7 +284,7 @@ impl Daemon {
 
     fn move_home(&self, service: &ClusterService, stores: &SharedStores) -> Result<(), MoveError> {
         let name = service.cluster().name();
-        if (is_managed(name) || name == KMS_CLUSTER) && service.cluster().has_other_machines() {
+        if (is_managed(name) || is_of_service(name)) && service.cluster().has_other_machines() {
             return Err(MoveError::UsedByOthers);
         }
         ending::make_way(&self.home, name).map_err(MoveError::LeftOver)?;
@@ -302,7 +302,7 @@ impl Daemon {
     pub(crate) fn share_managed(&self) -> Result<(), MachinesError> {
         for service in self.clusters.all() {
             let name = service.cluster().name();
-            if !service.cluster().is_shared() && (is_managed(name) || name == KMS_CLUSTER) {
+            if !service.cluster().is_shared() && (is_managed(name) || is_of_service(name)) {
                 self.move_store(name, true).map_err(|error| MachinesError::Managed(Box::new(error)))?;
             }
         }

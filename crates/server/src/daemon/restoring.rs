@@ -228,7 +228,7 @@ impl Daemon {
 
     /// Returns whether etcd or the AWS APIs need the root keys.
     pub(super) fn is_shared_or_aws(&self) -> bool {
-        self.stores().is_some() || self.home.aws().exists() || self.home.kms().exists()
+        self.stores().is_some() || self.home.has_aws_records()
     }
 
     /// Replaces the root keys of a home directory that needs none. What was made under the former ones is moved away with them.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use strongroom_crypto::seal::SealingKey;
+use strongroom_model::{Blob, hex};
 
 use super::{Daemon, DaemonError};
 use crate::Home;
@@ -101,6 +102,11 @@ impl Daemon {
     /// Returns the key that seals the secrets of KMS.
     pub(crate) fn kms_key(&self) -> SealingKey {
         self.keys().root.derive("kms")
+    }
+
+    /// Returns the password of Private CA in its cluster. It's the same on all machines, and after a restore of that cluster.
+    pub(crate) fn private_ca_password(&self) -> Blob {
+        Blob::from(hex(&self.keys().root.derive("private-ca").to_bytes()[..16]).into_bytes())
     }
 
     pub(crate) fn backups_of(&self, cluster: &str) -> Vec<BackupInfo> {

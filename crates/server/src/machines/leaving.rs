@@ -7,7 +7,7 @@ use strongroom_crypto::seal::SealingKey;
 use strongroom_store::SledStore;
 use strongroom_store::etcd::{Operation, Transaction};
 
-use super::records::{KMS, MANAGED, copy_missing};
+use super::records::{KMS, MANAGED, PRIVATE_CA, copy_missing};
 use super::{MachinesError, SharedStores};
 use crate::files::FileError;
 use crate::{Home, ServeError};
@@ -31,7 +31,7 @@ pub(crate) fn leave(home: &Home, root: &SealingKey) -> Result<(), ServeError> {
     if let Some(stores) = SharedStores::open(home, root)?
         && stores.look()?.clusters.is_empty()
     {
-        for (name, path) in [(MANAGED, home.aws()), (KMS, home.kms())] {
+        for (name, path) in [(MANAGED, home.aws()), (KMS, home.kms()), (PRIVATE_CA, home.private_ca())] {
             let failed = |error| MachinesError::Records { name, error };
             let store = stores.records(name).map_err(failed)?;
             if !store.load().map_err(failed)?.records.is_empty() {

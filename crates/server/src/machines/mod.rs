@@ -16,6 +16,6 @@ pub(crate) use error::MachinesError;
 pub use invitation::Invited;
 pub use joining::{JoinError, join};
 pub(crate) use leaving::{leave, leave_at_next_start};
-pub(crate) use records::{KMS, MANAGED, forget_acknowledged};
+pub(crate) use records::{KMS, MANAGED, PRIVATE_CA, forget_acknowledged};
 pub use settings::StoreSettings;
 pub(crate) use stores::{Messages, SharedStores, own_address};

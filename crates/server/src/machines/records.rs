@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use strongroom_cluster::SealedStore;
 use strongroom_store::etcd::AcknowledgedFile;
-use strongroom_store::{SledStore, Store, StoreError, Write};
+use strongroom_store::{MAX_COMMIT, SledStore, Store, StoreError, Write};
 
 use super::{MachinesError, SharedStores};
 use crate::{Home, ServeError};
@@ -17,8 +17,12 @@ use crate::{Home, ServeError};
 pub(crate) const MANAGED: &str = "cloudhsm";
 /// The records of KMS.
 pub(crate) const KMS: &str = "kms";
+/// The records of Private CA.
+pub(crate) const PRIVATE_CA: &str = "private-ca";
 /// The extension of the files that say what this daemon has acknowledged.
 const MEMO: &str = "records";
+/// The size of the records at which a copy begins another commit, in bytes. All certificates of Private CA may not fit into one.
+const COPIED_AT_ONCE: usize = MAX_COMMIT / 4;
 
 impl SharedStores {
     /// Opens the records with a name.
@@ -51,10 +55,16 @@ pub(super) fn copy_missing(from: &dyn Store, to: &dyn Store) -> Result<usize, St
     // All records have random ids, so equal keys mean the same.
     let is_missing = |key: &Vec<u8>| present.records.binary_search_by(|(known, _)| known.cmp(key)).is_err();
     let missing = from.records.into_iter().filter(|(key, _)| is_missing(key));
-    let writes: Vec<_> = missing.map(|(key, value)| Write { key, value: Some(value) }).collect();
-    let count = writes.len();
-    if count > 0 {
-        to.commit(present.revision, &[writes])?;
+    let mut missing = missing.peekable();
+    let (mut revision, mut count) = (present.revision, 0);
+    while missing.peek().is_some() {
+        let (mut writes, mut size) = (Vec::new(), 0);
+        while let Some((key, value)) = missing.next_if(|_| size < COPIED_AT_ONCE) {
+            size += key.len() + value.len();
+            writes.push(Write { key, value: Some(value) });
+        }
+        count += writes.len();
+        revision = to.commit(revision, &[writes])?;
     }
     Ok(count)
 }
@@ -87,7 +97,7 @@ pub(crate) fn forget_acknowledged(home: &Home) -> Result<(), ServeError> {
 
 #[cfg(test)]
 mod tests {
-    use strongroom_store::MemoryStore;
+    use strongroom_store::{MAX_VALUE, MemoryStore};
 
     use super::*;
 
@@ -108,5 +118,17 @@ mod tests {
         remove(&local).unwrap();
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
         remove(&local).unwrap();
+    }
+
+    #[test]
+    fn more_records_move_than_one_commit_can_have() {
+        let (from, to) = (MemoryStore::new(), MemoryStore::new());
+        let count = MAX_COMMIT / MAX_VALUE + 1;
+        for number in 0..count {
+            let write = Write { key: number.to_string().into_bytes(), value: Some(vec![0; MAX_VALUE]) };
+            from.commit(number as u64, &[vec![write]]).unwrap();
+        }
+        assert_eq!(copy_missing(&from, &to).unwrap(), count);
+        assert!(to.load().unwrap().records == from.load().unwrap().records);
     }
 }

@@ -98,7 +98,7 @@ pub(crate) struct Explore {
     pub(crate) human: bool,
     #[command(flatten, next_help_heading = "Options of the cluster")]
     pub(crate) new: NewCluster,
-    /// Also serve the AWS APIs of CloudHSM and KMS, at a free port
+    /// Also serve AWS CloudHSM, KMS and Private CA, at a free port
     #[arg(long, help_heading = TESTS)]
     pub(crate) aws: bool,
     /// Let OpenSSL find the engine and provider cloudhsm, and their PIN

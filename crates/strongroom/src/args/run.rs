@@ -44,7 +44,7 @@ framework in any language can have clusters that never outlive it.";
 pub(crate) struct Run {
     #[command(flatten)]
     pub(crate) new: NewCluster,
-    /// Also serve the AWS APIs of CloudHSM and KMS, at a free port by default
+    /// Also serve AWS CloudHSM, KMS and Private CA, at a free port by default
     #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = "127.0.0.1:0")]
     pub(crate) aws: Option<SocketAddr>,
     /// Let OpenSSL find the engine and provider cloudhsm, and their PIN

@@ -21,7 +21,7 @@ Examples:
   strongroom up --listen
       also accepts clients over TLS; configure them with `strongroom configure`
   strongroom up --aws
-      also serves the AWS APIs of CloudHSM and KMS: at http://127.0.0.1:5556, or where config.toml says
+      also serves the AWS APIs of CloudHSM, KMS and Private CA: at http://127.0.0.1:5556, or where config.toml says
   strongroom up --store etcd://10.0.0.1,10.0.0.2,10.0.0.3 --store-ca ca.pem
       a cluster that other machines serve, too, after `strongroom join` (docs/several-machines.md)
   strongroom up --faults plan.toml --capacity hsm1.medium --console

@@ -4,7 +4,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::json;
 use strongroom_server::control::{ControlRequest, ControlResponse, Status, call};
-use strongroom_server::{Home, KMS_CLUSTER, accept_older, is_managed, join as join_installation};
+use strongroom_server::{Home, accept_older, is_managed, is_of_service, join as join_installation};
 
 use super::{node, status, up};
 use crate::args::{HomeOption, Join, MoveStore, StoreCommand};
@@ -49,7 +49,7 @@ pub(crate) fn join(arguments: &Join) -> Result<Output, Failure> {
         .map_err(|error| Failure::new(ErrorCode::Store, error.to_string()))?;
     let _alone = secrets::lock(&home)?;
     daemon::start_for(&home, None, |status| {
-        let is_own = |name: &str| name != KMS_CLUSTER && !is_managed(name);
+        let is_own = |name: &str| !is_of_service(name) && !is_managed(name);
         for cluster in status.clusters.iter().filter(|cluster| is_own(&cluster.name)) {
             for _ in 0..arguments.nodes {
                 let request = ControlRequest::AddNode { cluster: cluster.name.clone() };
@@ -69,7 +69,7 @@ pub(crate) fn join(arguments: &Join) -> Result<Output, Failure> {
 
 /// Writes the clusters to client.toml.
 fn enter(home: &Home, status: &Status) -> Result<(), Failure> {
-    match status.clusters.iter().find(|cluster| cluster.name != KMS_CLUSTER) {
+    match status.clusters.iter().find(|cluster| !is_of_service(&cluster.name)) {
         Some(first) => client_config::update(home, &status.clusters, &first.name).map(drop),
         None => Ok(()),
     }

@@ -50,6 +50,7 @@ impl AwsClient {
             ("AWS_DEFAULT_REGION", older),
             ("AWS_EC2_METADATA_DISABLED", "true".to_owned()),
             ("AWS_ENDPOINT_URL", present("AWS_ENDPOINT_URL").unwrap_or_else(|| endpoint.to_owned())),
+            ("AWS_ENDPOINT_URL_ACM_PCA", endpoint.to_owned()),
             ("AWS_ENDPOINT_URL_CLOUDHSM_V2", endpoint.to_owned()),
             ("AWS_ENDPOINT_URL_KMS", endpoint.to_owned()),
             ("AWS_ENDPOINT_URL_STS", endpoint.to_owned()),

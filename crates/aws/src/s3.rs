@@ -1,0 +1,104 @@
+//! S3's operations `GetObject` and `HeadObject`, for the files that other services write into buckets on AWS.
+
+use std::ops::Range;
+use std::time::{Duration, UNIX_EPOCH};
+
+use strongroom_http::{Answer, Call};
+
+use crate::xml::{code, element};
+use crate::{Api, Exception, Timestamp};
+
+/// The names of the API.
+pub static API: Api = Api {
+    name: "s3",
+    target: "AmazonS3",
+    scope: SCOPE,
+    cbor_namespace: None,
+    invalid: "InvalidRequest",
+    denied: "AccessDenied",
+    internal: "InternalError",
+};
+
+/// The name in the scope of signatures.
+pub(crate) const SCOPE: &str = "s3";
+
+/// An object in a bucket.
+#[derive(Clone, Copy, Debug)]
+pub struct Object<'a> {
+    /// Its bytes.
+    pub content: &'a [u8],
+    /// Its media type.
+    pub content_type: &'static str,
+    /// A text that changes with its bytes.
+    pub version: &'a str,
+    /// When it was written.
+    pub modified: Timestamp,
+}
+
+impl Object<'_> {
+    /// Returns the response with the object, or with the part that the header `Range` asks for. The server omits the body for `HEAD`.
+    pub fn answer(&self, call: &Call<'_>) -> Answer {
+        let len = self.content.len();
+        let modified =
+            UNIX_EPOCH + Duration::from_secs(u64::try_from(self.modified.whole_seconds()).unwrap_or(0));
+        let mut headers = vec![
+            ("accept-ranges", "bytes".to_owned()),
+            ("content-type", self.content_type.to_owned()),
+            ("etag", format!("\"{}\"", self.version)),
+            ("last-modified", httpdate::fmt_http_date(modified)),
+            ("x-content-type-options", "nosniff".to_owned()),
+        ];
+        let asked = call.headers.get("range").and_then(|header| range(header.to_str().ok()?, len));
+        let Some(asked) = asked else { return Answer { status: 200, headers, body: self.content.to_vec() } };
+        if asked.is_empty() {
+            let message = format!("The header Range asks for no part of the object, which has {len} bytes.");
+            return refusal(&Exception::new(416, "InvalidRange", message));
+        }
+        headers.push(("content-range", format!("bytes {}-{}/{len}", asked.start, asked.end - 1)));
+        Answer { status: 206, headers, body: self.content[asked].to_vec() }
+    }
+}
+
+/// Returns the response for a call that failed.
+pub fn refusal(exception: &Exception) -> Answer {
+    let parts = [element("Code", code(exception.name)), element("Message", &exception.message)].concat();
+    Answer {
+        status: if exception.name == API.denied { 403 } else { exception.status },
+        headers: vec![("content-type", "application/xml".to_owned())],
+        body: format!("<Error>{parts}</Error>").into_bytes(),
+    }
+}
+
+/// Returns the bytes that a header `Range` asks for (RFC 9110 section 14.1.2); `None` if a server ignores it.
+fn range(header: &str, len: usize) -> Option<Range<usize>> {
+    let (first, last) = header.strip_prefix("bytes=")?.split_once('-')?;
+    let number = |text: &str| text.parse::<usize>().ok();
+    Some(match (first, last) {
+        ("", suffix) => len.saturating_sub(number(suffix)?)..len,
+        (first, "") => number(first)?..len,
+        (first, last) => number(first)?..number(last)?.saturating_add(1).min(len),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ranges_end_with_the_object() {
+        for (header, expected) in [
+            ("bytes=0-3", Some(0..4)),
+            ("bytes=8-", Some(8..10)),
+            ("bytes=8-18446744073709551615", Some(8..10)),
+            ("bytes=-3", Some(7..10)),
+            ("bytes=-30", Some(0..10)),
+            ("bytes=0-1,4-5", None),
+            ("lines=0-1", None),
+        ] {
+            assert_eq!(range(header, 10), expected, "{header}");
+        }
+        for header in ["bytes=10-", "bytes=20-30", "bytes=5-2", "bytes=-0"] {
+            assert!(range(header, 10).is_some_and(|range| range.is_empty()), "{header}");
+        }
+    }
+}

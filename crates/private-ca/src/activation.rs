@@ -1,0 +1,67 @@
+//! An authority's own CSR and certificate.
+
+use std::sync::Arc;
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+use strongroom_aws::Exception;
+use strongroom_pki::Chain;
+
+use crate::access::{Call, OnlyArn};
+use crate::records::Bytes;
+use crate::state::Entry;
+use crate::status::{Rule, Status};
+use crate::{PrivateCa, errors};
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct ImportInput {
+    certificate: Bytes,
+    certificate_chain: Option<Bytes>,
+}
+
+impl PrivateCa {
+    pub(crate) fn get_csr(&self, call: &Call<'_>, _: OnlyArn) -> Result<Value, Exception> {
+        let found = self.find(call, Rule::NOT_DELETED)?;
+        match &found.record().key {
+            _ if found.status == Status::Creating => {
+                Err(errors::in_progress("The authority's key isn't ready. Repeat the call."))
+            }
+            Some(key) => Ok(json!({"Csr": key.csr})),
+            None => Err(errors::request_failed(format!(
+                "The authority has no key, because clusters don't have {}: create one with another KeyAlgorithm.",
+                found.record().configuration.key_algorithm
+            ))),
+        }
+    }
+
+    pub(crate) fn import_certificate(&self, call: &Call<'_>, input: ImportInput) -> Result<Value, Exception> {
+        let found = self.find(call, Rule::WITH_KEY)?;
+        let issuer = found.issuer(None);
+        let above = input.certificate_chain.as_ref().map(|chain| &chain.0[..]);
+        let now = call.now.whole_seconds();
+        let chain =
+            Arc::new(Chain::import(&input.certificate.0, above, issuer.kind, issuer.public_key_info, now)?);
+        self.change(|state| {
+            let found = self.find_in(state, call, Rule::WITH_KEY)?;
+            let mut record = found.record().clone();
+            let number = record.import.map_or(0, |last| last + 1);
+            record.import = Some(number);
+            if !Rule::IN_USE.allows(found.status) {
+                record.changed = call.now;
+            }
+            let import = Entry::Import(record.id.clone(), number, Some(Arc::clone(&chain)));
+            Ok((vec![import, Entry::authority(record)], json!({})))
+        })
+    }
+
+    pub(crate) fn get_authority_certificate(&self, call: &Call<'_>, _: OnlyArn) -> Result<Value, Exception> {
+        let found = self.find(call, Rule::WITH_CERTIFICATE)?;
+        let chain = found.chain.expect("these states have a certificate");
+        let mut answer = json!({"Certificate": chain.certificate_text()});
+        if let Some(above) = chain.chain_text() {
+            answer["CertificateChain"] = above.into();
+        }
+        Ok(answer)
+    }
+}

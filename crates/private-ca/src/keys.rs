@@ -1,0 +1,111 @@
+//! The authorities' keys, which are in a cluster of their own.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use strongroom_aws::Exception;
+use strongroom_crypto::x509::{PemKind, to_pem};
+use strongroom_crypto_user::{Hsm, KeyName, is_missing, is_unreachable};
+use strongroom_model::{AttributeType as A, Blob, Error, ObjectClass};
+use strongroom_pki::{Configuration, ToSign, Unsigned};
+
+use crate::arn::AuthorityArn;
+use crate::errors;
+use crate::model::MAX_PEM;
+use crate::records::{Bytes, PublicKey};
+
+/// The name of the cluster with the keys.
+pub const CA_CLUSTER: &str = "aws-private-ca";
+/// The crypto user who owns the keys.
+pub const CA_USER: &str = "causer";
+
+/// Returns a connection to the cluster, or why there is none. It creates the cluster if that doesn't exist.
+pub type Connect = Box<dyn Fn() -> Result<Hsm, String> + Send + Sync>;
+
+/// The keys. The label of each is the ARN of its authority.
+pub(crate) struct Keys {
+    connect: Connect,
+    hsm: Mutex<Option<Arc<Hsm>>>,
+}
+
+impl Keys {
+    pub(crate) fn new(connect: Connect) -> Self {
+        Self { connect, hsm: Mutex::default() }
+    }
+
+    /// Generates the key of a new authority, and its CSR. Returns `None` if clusters don't have the algorithm.
+    pub(crate) fn generate(
+        &self,
+        arn: &AuthorityArn,
+        configuration: &Configuration,
+    ) -> Result<Option<PublicKey>, Exception> {
+        let Some((mechanism, size)) = configuration.key_algorithm.generation() else { return Ok(None) };
+        self.with(arn, |hsm, key| hsm.generate_pair(key, mechanism, size, &[A::VERIFY], &[A::SIGN]))?;
+        self.request(arn, configuration).map(Some).inspect_err(|_| self.discard(arn))
+    }
+
+    fn request(&self, arn: &AuthorityArn, configuration: &Configuration) -> Result<PublicKey, Exception> {
+        let info = self.with(arn, Hsm::public_key)?.to_vec();
+        let csr = to_pem(PemKind::Request, &self.sign(arn, configuration.request(&info)?)?);
+        if csr.len() > MAX_PEM {
+            return Err(errors::invalid_args(format!(
+                "CertificateAuthorityConfiguration gives a CSR of {} bytes, and IssueCertificate accepts {MAX_PEM}: shorten Subject or CsrExtensions.",
+                csr.len()
+            )));
+        }
+        Ok(PublicKey { info: Bytes(info), csr })
+    }
+
+    /// Signs something with an authority's key, and returns its DER.
+    pub(crate) fn sign(&self, arn: &AuthorityArn, unsigned: Unsigned) -> Result<Vec<u8>, Exception> {
+        let ToSign { mechanism, data, digested } = unsigned.to_sign();
+        let signature = self.with(arn, |hsm, key| hsm.sign(key, &mechanism, &Blob::from(data), digested))?;
+        Ok(unsigned.finish(&signature)?)
+    }
+
+    /// Deletes an authority's key, if it exists.
+    pub(crate) fn delete(&self, arn: &AuthorityArn) -> Result<(), Exception> {
+        self.with(arn, Hsm::delete)
+    }
+
+    /// Deletes the key of an authority that wasn't created after all. If that fails, the key stays without a use.
+    pub(crate) fn discard(&self, arn: &AuthorityArn) {
+        if self.delete(arn).is_err() {
+            tracing::warn!("the unused key {arn} stays in cluster {CA_CLUSTER}");
+        }
+    }
+
+    fn with<T>(
+        &self,
+        arn: &AuthorityArn,
+        call: impl FnOnce(&Hsm, &KeyName) -> Result<T, Error>,
+    ) -> Result<T, Exception> {
+        let key = KeyName { class: ObjectClass::PrivateKey, label: arn.to_string(), id: String::new() };
+        call(&*self.hsm()?, &key).map_err(|error| failed(arn, &error))
+    }
+
+    fn hsm(&self) -> Result<Arc<Hsm>, Exception> {
+        let mut known = self.hsm.lock();
+        if let Some(hsm) = &*known {
+            return Ok(Arc::clone(hsm));
+        }
+        let unusable =
+            |problem| errors::internal(format!("The cluster {CA_CLUSTER} can't be used: {problem}."));
+        Ok(Arc::clone(known.insert(Arc::new((self.connect)().map_err(unusable)?))))
+    }
+}
+
+fn failed(arn: &AuthorityArn, error: &Error) -> Exception {
+    tracing::warn!("a call of Private CA to its cluster failed: {error}");
+    if is_missing(error) {
+        errors::request_failed(format!(
+            "The key of {arn} isn't in the cluster {CA_CLUSTER} any more: restore a backup of the cluster that has it."
+        ))
+    } else if is_unreachable(error) {
+        errors::internal(format!(
+            "The HSMs of the cluster {CA_CLUSTER} don't answer. Repeat the call. If the cluster was removed, restore a backup of it."
+        ))
+    } else {
+        errors::internal(format!("The cluster {CA_CLUSTER} refused: {error}."))
+    }
+}

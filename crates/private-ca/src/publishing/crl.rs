@@ -1,0 +1,93 @@
+//! Answers requests for CRLs.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use strongroom_aws::{Exception, Timestamp, s3};
+use strongroom_http::{Answer, Call};
+use strongroom_pki::Crl;
+
+use super::Unanswered;
+use super::cache::{Basis, Signed};
+use crate::PrivateCa;
+use crate::access::Found;
+use crate::state::State;
+use crate::status::Rule;
+
+/// How much earlier than its signature a CRL is valid, in seconds, for clients whose clocks are late.
+const BACKDATED: i64 = 3600;
+/// How long a request waits for other CRLs that are being made.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// The CRL that a request names.
+struct Named {
+    found: Found,
+    /// The authority's id, and the URL of the partition.
+    key: (String, Option<String>),
+    basis: Basis,
+}
+
+impl PrivateCa {
+    /// Answers as S3 does, because AWS's CRLs are in a bucket.
+    pub(super) fn answer_crl(&self, request: &Call<'_>, path: &str) -> Answer {
+        match self.crl(path) {
+            Ok(crl) => {
+                let (version, content_type) = (format!("crl-{}", crl.made.millis()), "application/pkix-crl");
+                s3::Object { content: &crl.der, content_type, version: &version, modified: crl.made }
+                    .answer(request)
+            }
+            Err(Unanswered::Unknown) => {
+                s3::refusal(&Exception::new(404, "NoSuchKey", "There is no such CRL."))
+            }
+            Err(Unanswered::Unavailable) => {
+                s3::refusal(&Exception::new(503, "ServiceUnavailable", "The CRL isn't available. Ask again."))
+            }
+        }
+    }
+
+    fn crl(&self, path: &str) -> Result<Arc<Signed>, Unanswered> {
+        self.check_current().map_err(|_| Unanswered::Unavailable)?;
+        let (crls, now) = (&self.published.crls, self.clock.now());
+        let named = self.named_crl(&self.records.read(), path, now).ok_or(Unanswered::Unknown)?;
+        if let Some(crl) = crls.get(&named.key, named.basis, now) {
+            return Ok(crl);
+        }
+        let _making = self.published.making.try_lock_for(PATIENCE).ok_or(Unanswered::Unavailable)?;
+        let (state, now) = (self.records.read(), self.clock.now());
+        let Named { found, key, basis } = self.named_crl(&state, path, now).ok_or(Unanswered::Unknown)?;
+        if let Some(crl) = crls.get(&key, basis, now) {
+            return Ok(crl);
+        }
+        let (issued, partition, seconds) = (state.issued(&key.0), &key.1, now.whole_seconds());
+        let revoked: Vec<_> = (issued.revoked.iter())
+            .filter_map(|serial| issued.certificates.get(serial))
+            .filter(|certificate| partition.is_none() || certificate.partition == *partition)
+            // An expired certificate is in one more CRL (RFC 5280 section 3.3).
+            .filter(|certificate| seconds <= certificate.not_after + basis.life)
+            .filter_map(|certificate| certificate.revoked())
+            .collect();
+        drop(state);
+        let crl = Crl {
+            number: now.millis().unsigned_abs(),
+            this_update: seconds - BACKDATED,
+            next_update: seconds + basis.life,
+            partition_url: partition.as_deref(),
+            revoked: &revoked,
+        };
+        let der = self.sign_published(&found, found.issuer(found.chain.as_deref()).crl(&crl))?;
+        Ok(crls.put(key, Signed { der, made: now, basis }))
+    }
+
+    /// Returns the CRL at a path that ends with `AUTHORITY.crl` or `AUTHORITY/PARTITION.crl`.
+    fn named_crl(&self, state: &State, path: &str, now: Timestamp) -> Option<Named> {
+        let mut parts = path.rsplit('/');
+        let (file, folder) = (parts.next()?, parts.next()?);
+        let partition = state.issued(folder).partitions.get(file).cloned();
+        let id = if partition.is_some() { folder } else { file.strip_suffix(".crl")? };
+        let found = self.lookup(state, id, now).filter(|found| Rule::IN_USE.allows(found.status))?;
+        let record = found.record();
+        let (import, life) = (record.import, record.revocation.crl_life()?);
+        let basis = Basis { import, revocations: state.issued(id).revoked.len(), life };
+        Some(Named { found, key: (id.to_owned(), partition), basis })
+    }
+}

@@ -1,0 +1,79 @@
+//! Answers requests of OCSP, in its profile for many clients (RFC 5019): one certificate for each request, and no nonce.
+
+use std::sync::Arc;
+
+use base64ct::{Base64, Encoding};
+use strongroom_http::{Answer, Call};
+use strongroom_pki::{OcspFailure, OcspRequest};
+
+use super::Unanswered;
+use super::cache::{Basis, Signed};
+use crate::PrivateCa;
+use crate::status::Rule;
+
+/// How long an answer is valid, in seconds.
+const LIFE: i64 = 3600;
+/// How many places in a path are tried as the start of a request.
+const MAX_STARTS: usize = 4;
+
+impl PrivateCa {
+    /// Returns `None` if the request isn't one of OCSP.
+    pub(super) fn answer_ocsp(&self, request: &Call<'_>, path: &str) -> Option<Answer> {
+        let kind = request.headers.get("content-type").map(|kind| kind.as_bytes().to_ascii_lowercase());
+        let is_meant = path.starts_with("/ocsp/")
+            || kind.is_some_and(|kind| kind.starts_with(b"application/ocsp-request"));
+        let question = match request.method {
+            "POST" if is_meant => OcspRequest::read(request.body),
+            "GET" | "HEAD" => in_path(path),
+            _ => return None,
+        };
+        let body = match question.map(|question| self.ocsp(question)) {
+            Some(Ok(signed)) => signed.der.clone(),
+            Some(Err(Unanswered::Unknown)) => OcspFailure::Unauthorized.der(),
+            Some(Err(Unanswered::Unavailable)) => OcspFailure::TryLater.der(),
+            None if is_meant => OcspFailure::MalformedRequest.der(),
+            None => return None,
+        };
+        Some(Answer {
+            status: 200,
+            headers: vec![("content-type", "application/ocsp-response".to_owned())],
+            body,
+        })
+    }
+
+    fn ocsp(&self, question: OcspRequest) -> Result<Arc<Signed>, Unanswered> {
+        self.check_current().map_err(|_| Unanswered::Unavailable)?;
+        let now = self.clock.now();
+        let named = || {
+            let state = self.records.read();
+            let id = state.key_hashes.get(question.issuer_key_hash())?;
+            let found = self.lookup(&state, id, now)?;
+            let certificate = Arc::clone(state.issued(id).certificates.get(&question.serial()?)?);
+            // The authority's present certificate can have another subject than the one that issued this.
+            let chain = state.chain(id, certificate.import).filter(|chain| question.names_issuer(chain))?;
+            (Rule::IN_USE.allows(found.status) && found.record().revocation.has_ocsp()).then_some((
+                found,
+                certificate,
+                chain,
+            ))
+        };
+        let (found, certificate, chain) = named().ok_or(Unanswered::Unknown)?;
+        let revoked = certificate.revoked();
+        let basis =
+            Basis { import: certificate.import, revocations: usize::from(revoked.is_some()), life: LIFE };
+        if let Some(signed) = self.published.ocsp.get(&question, basis, now) {
+            return Ok(signed);
+        }
+        let seconds = now.whole_seconds();
+        let unsigned = found.issuer(Some(&chain)).ocsp(&question, revoked, seconds, seconds + LIFE, seconds);
+        let der = self.sign_published(&found, unsigned)?;
+        Ok(self.published.ocsp.put(question, Signed { der, made: now, basis }))
+    }
+}
+
+/// Returns the request at the end of a path, in Base64 (RFC 6960 appendix A.1). Some clients don't escape its slashes, so it can
+/// begin after any slash. DER's first byte makes it begin with `M`.
+fn in_path(path: &str) -> Option<OcspRequest> {
+    let mut starts = path.match_indices("/M").take(MAX_STARTS);
+    starts.find_map(|(at, _)| OcspRequest::read(&Base64::decode_vec(&path[at + 1..]).ok()?))
+}

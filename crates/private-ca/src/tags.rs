@@ -1,0 +1,77 @@
+//! Tags of authorities.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use strongroom_aws::{Exception, shown};
+
+use crate::access::Call;
+use crate::model::MAX_TAGS;
+use crate::paging::{Page, Paging};
+use crate::status::Rule;
+use crate::{PrivateCa, errors};
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Tag {
+    key: String,
+    value: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct TaggingInput {
+    tags: Vec<Tag>,
+}
+
+impl PrivateCa {
+    pub(crate) fn tag_authority(&self, call: &Call<'_>, input: TaggingInput) -> Result<Value, Exception> {
+        self.edit(call, Rule::NOT_DELETED, |_, record| add_tags(&mut record.tags, &input.tags))
+    }
+
+    pub(crate) fn untag_authority(&self, call: &Call<'_>, input: TaggingInput) -> Result<Value, Exception> {
+        self.edit(call, Rule::NOT_DELETED, |_, record| {
+            record.tags.retain(|key, value| {
+                !input
+                    .tags
+                    .iter()
+                    .any(|tag| tag.key == *key && tag.value.as_ref().is_none_or(|named| named == value))
+            });
+            Ok(())
+        })
+    }
+
+    pub(crate) fn list_tags(&self, call: &Call<'_>, paging: Paging) -> Result<Page<Tag>, Exception> {
+        let tags = self.find(call, Rule::NOT_DELETED)?.record().tags.clone();
+        paging.page(
+            call,
+            "Tags",
+            tags.into_iter().map(|(key, value)| (key.clone(), Tag { key, value: Some(value) })),
+        )
+    }
+}
+
+/// Adds the tags of a request to those of an authority.
+pub(crate) fn add_tags(tags: &mut BTreeMap<String, String>, new: &[Tag]) -> Result<(), Exception> {
+    let mut seen = BTreeSet::new();
+    for Tag { key, value } in new {
+        if key.to_ascii_lowercase().starts_with("aws:") {
+            return Err(errors::invalid_tag(format!(
+                "Tags has the key {}, and only AWS uses aws:.",
+                shown(key)
+            )));
+        }
+        if !seen.insert(key) {
+            return Err(errors::invalid_tag(format!("Tags has the key {} twice: remove one.", shown(key))));
+        }
+        tags.insert(key.clone(), value.clone().unwrap_or_default());
+    }
+    if tags.len() > MAX_TAGS {
+        return Err(errors::too_many_tags(format!(
+            "With Tags the authority would have {} tags, and it can have {MAX_TAGS}: remove some.",
+            tags.len()
+        )));
+    }
+    Ok(())
+}

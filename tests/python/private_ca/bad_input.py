@@ -113,8 +113,8 @@ class BadInput(Case):
         self.refuse_orders("InvalidArgsException", "Csr", [own], self.root)
 
     def test_a_path_length_must_be_below_that_of_the_issuer(self):
-        self.refuse_orders("InvalidArgsException", "path length", [{"template": SUBORDINATE}])
-        self.refuse_orders("InvalidArgsException", "path length", [{"template": SUBORDINATE[:-1] + "1"}], self.middle)
+        self.refuse_orders("ValidationException", "path length", [{"template": SUBORDINATE}])
+        self.refuse_orders("ValidationException", "path length", [{"template": SUBORDINATE[:-1] + "1"}], self.middle)
 
     def test_wrong_passthrough_is_refused(self):
         custom = {"ObjectIdentifier": "1.3.6.1.4.1.32473.1", "Value": "BQA="}
@@ -140,14 +140,15 @@ class BadInput(Case):
         for issuer in (limited, subordinate(limited)):
             issuer.issue(csr("www.example.test"))
             for name in ("www.other.test", "anexample.test", "a.secret.example.test"):
-                self.refuse_orders("InvalidArgsException", name, [{"request": csr(name)}], issuer)
+                self.refuse_orders("ValidationException", name, [{"request": csr(name)}], issuer)
 
     def test_a_wrong_import_is_refused_and_changes_nothing(self):
         made, top, middle = Authority(self.pca, "SUBORDINATE", "New"), self.root.pem, self.middle.pem
         own = self.middle.issue(made.csr(), SUBORDINATE)
-        good, chain, malformed = own.pem, own.chain, "MalformedCertificateException"
+        good, chain = own.pem, own.chain
+        malformed, mismatch = "MalformedCertificateException", "CertificateMismatchException"
         for exception, member, certificate, above in [
-            ("CertificateMismatchException", "Certificate", self.issuer.pem, chain),
+            (mismatch, "Certificate", self.issuer.pem, chain),
             (malformed, "Certificate", "nonsense", chain),
             (malformed, "Certificate", good[:200] + good[265:], chain),
             (malformed, "Certificate", made.csr(), chain),
@@ -156,31 +157,30 @@ class BadInput(Case):
             (malformed, "CertificateChain", good, "nonsense"),
             (malformed, "CertificateChain", good, f"{middle}\nThe root:\n{top}"),
             (malformed, "CertificateChain", good, f"{chain}\nRegards"),
-            (malformed, "CertificateChain", good, f"{top}\n{middle}"),
-            (malformed, "CertificateChain", good, top),
-            (malformed, "CertificateChain", good, middle),
-            (malformed, "CertificateChain", good, f"{middle}\n{root(self.pca).pem}"),
+            (mismatch, "CertificateChain", good, f"{top}\n{middle}"),
+            (mismatch, "CertificateChain", good, top),
+            (mismatch, "CertificateChain", good, middle),
+            (mismatch, "CertificateChain", good, f"{middle}\n{root(self.pca).pem}"),
             ("InvalidRequestException", "CertificateChain", good, None),
-            (malformed, "Certificate", self.middle.issue(made.csr()).pem, chain),
+            ("ValidationException", "Certificate", self.middle.issue(made.csr()).pem, chain),
         ]:
             with self.subTest(member, certificate=certificate[:30], chain=above and len(above)):
                 self.refused(exception, member, made.install, certificate, above)
         self.assertEqual(made.describe()["Status"], "PENDING_CERTIFICATE")
-        self.refused("CertificateMismatchException", "Certificate", self.issuer.install, good, chain)
+        self.refused(mismatch, "Certificate", self.issuer.install, good, chain)
         self.issuer.issue().certificate.verify_directly_issued_by(self.issuer.certificate)
 
     def test_a_certificate_of_an_outside_root_must_suit_an_authority(self):
         made, outsider = Authority(self.pca, "SUBORDINATE", "New"), Outsider()
         unknown = raw_extension("1.3.6.1.4.1.32473.1", b"\5\0")
-        for part, certificate in [
-            ("BasicConstraints", outsider.certify(made, (AUTHORITY, False))),
-            ("1.3.6.1.4.1.32473.1", outsider.certify(made, (AUTHORITY, True), (unknown, True))),
+        for exception, part, certificate in [
+            ("ValidationException", "BasicConstraints", outsider.certify(made, (AUTHORITY, False))),
+            ("ValidationException", "expired", outsider.certify(made, days=(-9, -1))),
+            ("MalformedCertificateException", "32473.1", outsider.certify(made, (AUTHORITY, True), (unknown, True))),
         ]:
-            self.refused("MalformedCertificateException", part, made.install, certificate, outsider.pem)
-        expired = outsider.certify(made, days=(-9, -1))
-        self.refused("InvalidRequestException", "expired", made.install, expired, outsider.pem)
+            self.refused(exception, part, made.install, certificate, outsider.pem)
         last = Outsider((x509.BasicConstraints(ca=True, path_length=0), True))
-        self.refused("MalformedCertificateException", "path length", made.install, last.certify(made), last.pem)
+        self.refused("ValidationException", "path length", made.install, last.certify(made), last.pem)
 
     def test_an_import_keeps_its_text_and_the_name_that_an_outside_root_has_chosen(self):
         made, outsider = Authority(self.pca, "SUBORDINATE", "New"), Outsider()
@@ -207,19 +207,17 @@ class BadInput(Case):
             ]:
                 with self.subTest(value):
                     wrong = {"RevocationConfiguration": {part: value}}
-                    self.refused("InvalidArgsException", member, Authority, self.pca, **wrong)
-                    self.refused(
-                        "InvalidArgsException", member, self.root.call, "update_certificate_authority", **wrong
-                    )
+                    self.refused("ValidationException", member, Authority, self.pca, **wrong)
+                    self.refused("ValidationException", member, self.root.call, "update_certificate_authority", **wrong)
 
     def test_an_arn_must_name_a_resource_of_this_authority_and_region(self):
         leaf, arn, describe = self.issuer.issue(), self.issuer.arn, self.pca.describe_certificate_authority
         for wrong in (leaf.arn, template_arn(SUBORDINATE), arn.rpartition("/")[0]):
             self.refused("InvalidArnException", "CertificateAuthorityArn", describe, CertificateAuthorityArn=wrong)
-        for unknown in (arn[:-12] + "0" * 12, arn.replace("us-east-1", "eu-west-1")):
-            self.refused("ResourceNotFoundException", unknown, describe, CertificateAuthorityArn=unknown)
+        for part, unknown in [("0" * 12, arn[:-12] + "0" * 12), ("eu-west-1", arn.replace("us-east-1", "eu-west-1"))]:
+            self.refused("ResourceNotFoundException", part, describe, CertificateAuthorityArn=unknown)
         elsewhere = self.issuer.through(self.service.client(region="eu-west-1"))
-        self.refused("ResourceNotFoundException", arn, elsewhere.describe)
+        self.refused("ResourceNotFoundException", "us-east-1", elsewhere.describe)
         for exception, authority, certificate in [
             ("InvalidArnException", self.issuer, arn),
             ("InvalidArnException", self.root, leaf.arn),

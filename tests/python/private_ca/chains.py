@@ -35,7 +35,8 @@ FAMILIES = [f"{leaf}Certificate" for leaf in LEAVES] + SUBORDINATES
 BLANKS = ["EndEntityCertificate", "EndEntityCertificate_CriticalBasicConstraints", *SUBORDINATES]
 TEMPLATES = [family + variant for family in FAMILIES for variant in ["", *PASSTHROUGHS]]
 TEMPLATES += [f"Blank{family}{variant}" for family in BLANKS for variant in PASSTHROUGHS]
-TEMPLATES += ["RootCACertificate", "RootCACertificate_APIPassthrough"]
+TEMPLATES += ["RootCACertificate", "RootCACertificate_APIPassthrough", "BlankRootCACertificate_APIPassthrough"]
+TEMPLATES += [f"BlankRootCACertificate_PathLen{length}_APIPassthrough" for length in range(4)]
 
 
 class Chains(Case):
@@ -101,11 +102,11 @@ class Chains(Case):
 
     def test_each_template_issues(self):
         """The tests of `crates/pki` look at each extension."""
-        self.assertEqual(len(set(TEMPLATES)), 56)
+        self.assertEqual(len(set(TEMPLATES)), 61)
         request, own, passthrough = csr(), self.root.csr(), {"Subject": {"CommonName": "from the API"}}
         for template in TEMPLATES:
             with self.subTest(template):
-                is_root = template.startswith("Root")
+                is_root = "Root" in template
                 issued = self.root.issue(own if is_root else request, template, ApiPassthrough=passthrough)
                 constraints = issued.extension(x509.BasicConstraints)
                 length = template.partition("PathLen")[2][:1]

@@ -99,13 +99,13 @@ class Outages(Case):
         shutil.rmtree(self.service.home / "clusters" / CLUSTER)
         (self.service.home / "clusters" / f"{CLUSTER}.witness").unlink()
         self.service.start()
-        self.refused("InternalFailure", "backup", self.issuer.order)
+        self.refused("RequestFailedException", "backup", self.issuer.order)
         self.service.strongroom("backup", "restore", "--id", backup, "--name", CLUSTER, "--replace")
         self.check_that_it_issues(self.issuer)
         self.assertEqual(serials(crl(leaf.crl_url, self.issuer)), numbers(leaf))
         # New keys can get the handles of the lost ones.
         self.check_that_it_issues(root(self.pca))
-        self.refused("InternalFailure", "backup", younger.order)
+        self.refused("RequestFailedException", "backup", younger.order)
 
 
 if __name__ == "__main__":

@@ -137,7 +137,7 @@ class Sharing(Case):
         again = {"Principal": ACM, "SourceAccount": OWNER, "Actions": actions[:1]}
         self.refused("PermissionAlreadyExistsException", ACM, call, "create_permission", **again)
         other = again | {"Principal": "s3.amazonaws.com"}
-        self.refused("ValidationException", "Principal", call, "create_permission", **other)
+        self.refused("InvalidRequestException", "Principal", call, "create_permission", **other)
         call("delete_permission", Principal=ACM, SourceAccount=OWNER)
         self.assertEqual(call("list_permissions")["Permissions"], [])
 

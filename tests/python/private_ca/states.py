@@ -67,7 +67,8 @@ class Subject:
         failing = {"key": "SM2", "signing": "SM3WITHSM2"} if state == "FAILED" else {}
         self.authority = made = Authority(pca, **failing)
         self.csr, self.pem = csr(), "a certificate"
-        self.certificate, self.report = f"{made.arn}/certificate/{'1' * 32}", str(uuid.uuid4())
+        self.serial, self.report = "1" * 32, str(uuid.uuid4())
+        self.certificate = f"{made.arn}/certificate/{self.serial}"
         if state in ("CREATING", "FAILED"):
             return
         self.csr = made.csr()
@@ -76,7 +77,7 @@ class Subject:
         if state == "PENDING_CERTIFICATE":
             return
         made.install(self.pem)
-        self.certificate, self.report = made.order(days=10)["CertificateArn"], made.report()["AuditReportId"]
+        self.serial, self.report = made.issue(days=10).serial, made.report()["AuditReportId"]
         if state == "EXPIRED":
             made.install(made.issue(self.csr, "RootCACertificate", 1).pem)
         if state in ("DISABLED", "DELETED"):
@@ -86,7 +87,7 @@ class Subject:
 
     def do(self, operation):
         made, call = self.authority, self.authority.call
-        serial, tags, acm = self.certificate.rpartition("/")[2], [{"Key": "a", "Value": "b"}], "acm.amazonaws.com"
+        serial, tags, acm = self.serial, [{"Key": "a", "Value": "b"}], "acm.amazonaws.com"
         statement = {"Effect": "Allow", "Principal": {"AWS": OWNER}, "Action": "acm-pca:ListTags", "Resource": made.arn}
         policy = json.dumps({"Version": "2012-10-17", "Statement": [statement]})
         return {

@@ -38,7 +38,7 @@ class TimePasses(Case):
         self.skip(days=4)
         self.assertEqual([one.describe()["Status"] for one in (active, disabled)], ["EXPIRED"] * 2)
         self.assertEqual((fetch(leaf.crl_url).status, status(leaf, active)), (404, UNAUTHORIZED))
-        self.refused("InvalidRequestException", "expired", active.install, active.pem)
+        self.refused("ValidationException", "expired", active.install, active.pem)
         active.install(active.issue(active.csr(), "RootCACertificate", 100).pem)
         disabled.install(renewed.pem)
         self.assertEqual([one.describe()["Status"] for one in (active, disabled)], ["ACTIVE", "DISABLED"])

@@ -29,6 +29,7 @@ pub(crate) const TESTS: &[&str] = &[
     "gnutls-bin",
     "golang-github-miekg-pkcs11-dev",
     "golang-go",
+    "golang-golang-x-crypto-dev",
     "haproxy",
     "iproute2",
     "jq",

@@ -1,6 +1,8 @@
 //! AWS Private CA by real clients. The tests are in `tests/python/private_ca`.
 
+mod clients;
 mod keys;
+mod page;
 
 /// Runs the tests of a file in `tests/python/private_ca`.
 #[track_caller]

@@ -1,0 +1,89 @@
+"""Terraform applies tests/terraform/private_ca.tf with versions 5 and 6 of its provider for AWS.
+
+This takes too long for CI, where like_terraform.py makes the provider's calls. The first run installs 2.5 GB from
+conda-forge in target/terraform:
+
+    cargo xtask tools && cargo build
+    STRONGROOM_BIN_DIR=target/debug target/python/bin/python3 tests/python/private_ca/with_terraform.py
+"""
+
+import json
+import shutil
+import subprocess
+import sys
+import urllib.request
+from pathlib import Path
+
+from common import LIMIT, Case, csr, main
+from cryptography import x509
+
+WORKSPACE = Path(__file__).resolve().parents[3]
+# The tests run in the Python environment of the target directory.
+TARGET = Path(sys.prefix).parent
+TERRAFORM = "1.15.5"
+
+
+def installed(package, release):
+    """Returns the folder of a package of conda-forge, and installs it if it's missing."""
+    folder = TARGET / "terraform" / f"{package}-{release}"
+    if not any(folder.glob("conda-meta/*.json")):
+        shutil.rmtree(folder, ignore_errors=True)
+        line = [TARGET / "rattler/bin/python3", WORKSPACE / "xtask/install_from_conda.py", package, release, folder]
+        subprocess.run(line, check=True, timeout=1800)
+    return folder
+
+
+class Provider6(Case):
+    release = "6.46.0"
+    # The provider has to wait for authorities and certificates, as on AWS.
+    settings = "transition_delay_seconds = 1\n"
+
+    def setUp(self):
+        self.program = installed("terraform", TERRAFORM) / "bin/terraform"
+        mirror = installed("terraform-provider-aws", self.release) / "plugins"
+        settings = f'provider_installation {{\n  filesystem_mirror {{ path = "{mirror}" }}\n}}\n'
+        self.env = self.service.env | {
+            "TF_CLI_CONFIG_FILE": str(self.service.file(settings)),
+            "TF_CLI_ARGS": "-no-color",
+            "TF_INPUT": "0",
+            "TF_VAR_endpoint": self.service.endpoint,
+            # Terraform would ask its makers for newer versions.
+            "CHECKPOINT_DISABLE": "1",
+            # Each start of the provider takes half as long if it collects less garbage.
+            "GOGC": "400",
+        }
+        shutil.copy(WORKSPACE / "tests/terraform/private_ca.tf", self.service.root)
+        self.service.file(csr(), "server.csr")
+
+    def terraform(self, *arguments):
+        return self.service.run(self.program, *arguments, env=self.env, limit=600).stdout.decode()
+
+    def test_it_applies_plans_no_changes_updates_and_destroys(self):
+        self.terraform("init")
+        self.assertIn("9 added, 0 changed, 0 destroyed", self.terraform("apply", "-auto-approve"))
+        self.assertIn("No changes.", self.terraform("plan", "-detailed-exitcode"))
+        outputs = {name: output["value"] for name, output in json.loads(self.terraform("output", "-json")).items()}
+        leaf, chain = self.service.file(outputs["certificate"]), self.service.file(outputs["chain"])
+        check = ["-verify_hostname", "shop.example", "-crl_download", "-crl_check"]
+        self.service.run("openssl", "verify", "-CAfile", chain, *check, leaf)
+
+        cname = f"localhost:{self.service.port}"
+        self.env["TF_VAR_crl"] = json.dumps({"days": 2, "cname": cname})
+        self.assertIn("0 added, 1 changed, 0 destroyed", self.terraform("apply", "-auto-approve"))
+        self.assertIn("No changes.", self.terraform("plan", "-detailed-exitcode"))
+        url = f"http://{cname}/crl/{outputs['authority'].rpartition('/')[2]}.crl"
+        with urllib.request.urlopen(url, timeout=LIMIT) as answer:
+            crl = x509.load_der_x509_crl(answer.read())
+        self.assertEqual((crl.next_update_utc - crl.last_update_utc).days, 2)
+
+        self.assertIn("9 destroyed", self.terraform("destroy", "-auto-approve"))
+        authorities = self.pca.list_certificate_authorities()["CertificateAuthorities"]
+        self.assertEqual([authority["Status"] for authority in authorities], ["DELETED"] * 2)
+
+
+class Provider5(Provider6):
+    release = "5.100.0"
+
+
+if __name__ == "__main__":
+    main()

@@ -70,15 +70,14 @@ pub(crate) enum Scheme {
     Pkcs1,
     Pss,
     Ecdsa,
-    Dsa,
 }
 
 /// The algorithms that sign a digest (RFC 3279, RFC 4055, RFC 5758). AWS documents no least strength for CSRs and imported chains, so
-/// those can have SHA-1.
-pub(crate) const DIGESTING: [(Oid, Scheme, Hash, MechanismType); 18] = {
+/// those can have SHA-1. DSA is missing, because the check of one key would take a tenth of a second.
+pub(crate) const DIGESTING: [(Oid, Scheme, Hash, MechanismType); 15] = {
     use Hash::{Sha1, Sha224, Sha256, Sha384, Sha512};
     use MechanismType as M;
-    use Scheme::{Dsa, Ecdsa, Pkcs1, Pss};
+    use Scheme::{Ecdsa, Pkcs1, Pss};
     [
         (oid::known!("1.2.840.113549.1.1.5"), Pkcs1, Sha1, M::SHA1_RSA_PKCS),
         (oid::known!("1.2.840.113549.1.1.14"), Pkcs1, Sha224, M::SHA224_RSA_PKCS),
@@ -95,9 +94,6 @@ pub(crate) const DIGESTING: [(Oid, Scheme, Hash, MechanismType); 18] = {
         (oid::known!("1.2.840.10045.4.3.2"), Ecdsa, Sha256, M::ECDSA_SHA256),
         (oid::known!("1.2.840.10045.4.3.3"), Ecdsa, Sha384, M::ECDSA_SHA384),
         (oid::known!("1.2.840.10045.4.3.4"), Ecdsa, Sha512, M::ECDSA_SHA512),
-        (oid::known!("1.2.840.10040.4.3"), Dsa, Sha1, M::DSA_SHA1),
-        (oid::known!("2.16.840.1.101.3.4.3.1"), Dsa, Sha224, M::DSA_SHA224),
-        (oid::known!("2.16.840.1.101.3.4.3.2"), Dsa, Sha256, M::DSA_SHA256),
     ]
 };
 
@@ -209,7 +205,7 @@ impl Signing {
         let (oid, _, _, kind) = row.expect("the table has each signing algorithm");
         let (parameters, mechanism) = match scheme {
             Scheme::Pkcs1 => (Some(Any::null()), Mechanism::plain(kind)),
-            Scheme::Ecdsa | Scheme::Dsa => (None, Mechanism::plain(kind)),
+            Scheme::Ecdsa => (None, Mechanism::plain(kind)),
             Scheme::Pss => {
                 let salt = hash.len() as u32;
                 let (oid, _) = HASHES.into_iter().find(|row| row.1 == hash).expect("the table has each hash");

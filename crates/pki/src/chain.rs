@@ -60,14 +60,12 @@ impl Chain {
     pub fn restore(certificate: &str, chain: Option<&str>) -> Result<Self> {
         let chain = chain.filter(|chain| !chain.trim_matches(is_blank).is_empty());
         let mut all = certificates(certificate, "Certificate")?;
-        if all.len() != 1 {
-            return Err(malformed(
-                "Certificate",
-                &format!(
-                    "must be one PEM block, and has {}: give the authority's certificate alone, and those above it as CertificateChain",
-                    all.len()
-                ),
-            ));
+        if all.is_empty() {
+            return Err(malformed("Certificate", "is empty: give the authority's certificate in PEM"));
+        }
+        if all.len() > 1 {
+            let why = "has several PEM blocks: give the authority's certificate alone, and the others as CertificateChain";
+            return Err(malformed("Certificate", why));
         }
         all.extend(certificates(chain.unwrap_or_default(), "CertificateChain")?);
         if all.len() > 1 + MAX_PARENTS {

@@ -27,7 +27,8 @@ macro_rules! known {
 }
 pub(crate) use known;
 
-// Algorithms (RFC 4055).
+// Algorithms (RFC 3279, RFC 4055).
+pub(crate) const EC: Oid = known!("1.2.840.10045.2.1");
 pub(crate) const RSA: Oid = known!("1.2.840.113549.1.1.1");
 pub(crate) const MGF1: Oid = known!("1.2.840.113549.1.1.8");
 pub(crate) const PSS: Oid = known!("1.2.840.113549.1.1.10");

@@ -102,8 +102,8 @@ impl Template {
         let name = arn.strip_prefix(&prefix(partition)).and_then(|rest| rest.strip_suffix("/V1"));
         let Some(name) = name else {
             return Err(Refusal::InvalidArgs(format!(
-                "TemplateArn must be like {}, and is {}.",
-                Self::default().arn(partition),
+                "TemplateArn must begin with {} and end with /V1, and is {}.",
+                prefix(partition),
                 shown(arn)
             )));
         };

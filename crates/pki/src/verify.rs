@@ -3,7 +3,7 @@
 use der::Encode;
 use strongroom_crypto::x509::ecdsa_numbers;
 use strongroom_crypto::{Input, Key, from_public_key_info, verify};
-use strongroom_model::{AttributeType, Hash, KeyType, Mechanism, MechanismType, ObjectClass, Params};
+use strongroom_model::{Hash, Mechanism, MechanismType, ObjectClass, Params};
 
 use crate::algorithms::{DIGESTING, Scheme, hash_named};
 use crate::asn1::{Algorithm, KeyInfo, PssParameters, Signed};
@@ -20,29 +20,29 @@ pub(crate) enum Unverified {
 
 /// Checks that a key has signed an object.
 pub(crate) fn check(signed: &Signed<'_>, signer: &KeyInfo) -> Result<(), Unverified> {
-    let (key_type, attributes) = from_public_key_info(&for_any_use(signer)).map_err(unusable)?;
-    let key = Key::from_attributes(ObjectClass::PublicKey, key_type, &attributes).map_err(unusable)?;
     let (scheme, mechanism) = mechanism(&signed.algorithm).ok_or_else(|| {
         Unverified::Unsupported(format!(
-            "is signed with the algorithm {}, or with parameters, that Strongroom doesn't accept: sign it with RSA or ECDSA and \
+            "is signed with an algorithm that Strongroom doesn't accept ({}): sign it with RSA or ECDSA and \
              SHA-256, with EdDSA or with ML-DSA",
             signed.algorithm.oid
         ))
     })?;
-    let signature = signed.signature.as_bytes().ok_or(Unverified::Wrong)?;
-    let numbers = |bits| ecdsa_numbers(signature, bits).map(|numbers| numbers.to_vec());
-    let signature = match (scheme, &key) {
-        (Some(Scheme::Ecdsa), Key::EcPublic(key)) => numbers(key.curve().bits),
-        (Some(Scheme::Dsa), _) => {
-            attributes.bytes(AttributeType::SUBPRIME).and_then(|order| numbers(8 * order.len() as u32))
-        }
-        (Some(Scheme::Pkcs1 | Scheme::Pss), _) if key_type == KeyType::Rsa => Some(signature.to_vec()),
-        (None, _) if signed.algorithm.oid == signer.algorithm.oid => Some(signature.to_vec()),
-        _ => None,
+    // This comes first, because the checks of some other keys take long.
+    let key_algorithm = &signer.algorithm.oid;
+    let suits_key = match scheme {
+        Some(Scheme::Pkcs1) => *key_algorithm == oid::RSA,
+        Some(Scheme::Pss) => [oid::RSA, oid::PSS].contains(key_algorithm),
+        Some(Scheme::Ecdsa) => *key_algorithm == oid::EC,
+        None => *key_algorithm == signed.algorithm.oid,
     };
-    let (Some(signature), Ok(content)) = (signature, signed.content.to_der()) else {
-        return Err(Unverified::Wrong);
+    let signature = signed.signature.as_bytes().filter(|_| suits_key).ok_or(Unverified::Wrong)?;
+    let (key_type, attributes) = from_public_key_info(&for_any_use(signer)).map_err(unusable)?;
+    let key = Key::from_attributes(ObjectClass::PublicKey, key_type, &attributes).map_err(unusable)?;
+    let signature = match &key {
+        Key::EcPublic(key) => ecdsa_numbers(signature, key.curve().bits).ok_or(Unverified::Wrong)?.to_vec(),
+        _ => signature.to_vec(),
     };
+    let content = signed.content.to_der().map_err(|_| Unverified::Wrong)?;
     verify(&key, &mechanism, Input::Message(&content), &signature).map_err(|_| Unverified::Wrong)
 }
 

@@ -43,6 +43,14 @@ class Reports(Reported):
     def read(self, key, **more):
         return self.s3.get_object(Bucket="reports", Key=key, **more)["Body"].read()
 
+    def test_a_bucket_can_have_the_name_of_another_path(self):
+        order = {"S3BucketName": "ocsp", "AuditReportResponseFormat": "JSON"}
+        key = self.root.call("create_certificate_authority_audit_report", **order)["S3Key"]
+        self.assertTrue(json.load(self.s3.get_object(Bucket="ocsp", Key=key)["Body"]))
+
+    def test_other_operations_of_s3_say_what_is_served(self):
+        self.refused("NotImplemented", "GetObject", self.s3.create_bucket, Bucket="reports")
+
     def test_the_aws_cli_copies_a_report_with_each_certificate_once(self):
         self.assertEqual(self.key, f"audit-report/{self.root.id}/{self.report['AuditReportId']}.json")
         entries = json.loads(self.copy(self.key))
@@ -104,6 +112,11 @@ class Reports(Reported):
         self.assertEqual(fetch(f"{self.service.endpoint}/reports/{self.key}").status, 403)
         self.refused("NoSuchKey", "", self.s3.get_object, Bucket="others", Key=self.key)
         self.refused("NoSuchKey", "", self.read, self.key.replace(".json", ".csv"))
+
+    def test_a_bucket_can_have_the_name_of_another_path(self):
+        for bucket in ("ocsp", "crl", "audit-report"):
+            found = self.s3.get_object(Bucket=bucket, Key=self.root.report(bucket=bucket)["S3Key"])
+            self.assertEqual(found["Body"].read(), self.read(self.key), bucket)
 
     def test_an_authority_keeps_its_latest_hundred_reports(self):
         made = root(self.pca)

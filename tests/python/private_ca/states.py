@@ -154,6 +154,10 @@ class States(Table):
             self.check(state, subjects)
         self.assertEqual(prepared["FAILED"][None].authority.describe()["FailureReason"], "UNSUPPORTED_ALGORITHM")
 
+    def test_a_root_without_a_certificate_learns_which_template_it_needs(self):
+        made = Authority(self.pca)
+        self.refused("InvalidStateException", "RootCACertificate/V1", made.order, made.csr())
+
     def test_an_update_can_only_enable_and_disable(self):
         made = root(self.pca)
         for state in set(STATES) - {"ACTIVE", "DISABLED"}:

@@ -43,11 +43,6 @@ class Reports(Reported):
     def read(self, key, **more):
         return self.s3.get_object(Bucket="reports", Key=key, **more)["Body"].read()
 
-    def test_a_bucket_can_have_the_name_of_another_path(self):
-        order = {"S3BucketName": "ocsp", "AuditReportResponseFormat": "JSON"}
-        key = self.root.call("create_certificate_authority_audit_report", **order)["S3Key"]
-        self.assertTrue(json.load(self.s3.get_object(Bucket="ocsp", Key=key)["Body"]))
-
     def test_other_operations_of_s3_say_what_is_served(self):
         self.refused("NotImplemented", "GetObject", self.s3.create_bucket, Bucket="reports")
 

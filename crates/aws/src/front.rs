@@ -9,7 +9,7 @@ use strongroom_http::{Call, HeaderMap};
 use crate::access::Access;
 use crate::idempotency::{Attempt, ResponseCache};
 use crate::sts::Sts;
-use crate::{Api, Caller, Exception, Operation, Protocol, Service};
+use crate::{Api, Caller, Exception, Operation, Protocol, Service, s3};
 
 /// A response.
 #[derive(Debug, Clone)]
@@ -39,7 +39,10 @@ impl Front {
         if ["x-amz-target", "smithy-protocol"].iter().any(|name| call.headers.contains_key(*name)) {
             return None;
         }
-        self.services.iter().find_map(|service| service.fetch(call, &self.access))
+        self.services
+            .iter()
+            .find_map(|service| service.fetch(call, &self.access))
+            .or_else(|| s3::refuse_other(call))
     }
 
     /// Handles a call. Blocks until the operation has returned.

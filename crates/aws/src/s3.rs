@@ -5,6 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use strongroom_http::{Answer, Call};
 
+use crate::scope::Authorization;
 use crate::xml::{code, element};
 use crate::{Api, Exception, Timestamp};
 
@@ -61,12 +62,23 @@ impl Object<'_> {
 
 /// Returns the response for a call that failed.
 pub fn refusal(exception: &Exception) -> Answer {
-    let parts = [element("Code", code(exception.name)), element("Message", &exception.message)].concat();
+    let code = match exception.name {
+        "UnrecognizedClientException" => "InvalidAccessKeyId",
+        other => code(other),
+    };
+    let parts = [element("Code", code), element("Message", &exception.message)].concat();
     Answer {
         status: if exception.name == API.denied { 403 } else { exception.status },
         headers: vec![("content-type", "application/xml".to_owned())],
         body: format!("<Error>{parts}</Error>").into_bytes(),
     }
+}
+
+/// Returns the refusal of another operation of S3; `None` if the request isn't signed for S3.
+pub(crate) fn refuse_other(call: &Call<'_>) -> Option<Answer> {
+    let signed = Authorization::parse(call.headers.get("authorization")?.to_str().ok()?).ok()?;
+    let message = "The daemon has no buckets. Of S3 it only serves GetObject and HeadObject, for the audit reports and CRLs of Private CA.";
+    (signed.service == SCOPE).then(|| refusal(&Exception::new(501, "NotImplemented", message)))
 }
 
 /// Returns the bytes that a header `Range` asks for (RFC 9110 section 14.1.2); `None` if a server ignores it.

@@ -75,6 +75,8 @@ impl Hsm {
     /// Logs in.
     pub fn log_in(&self) -> Result<()> {
         let password = self.password.lock();
+        // A restore ends the login, and the restored cluster gives the handles of lost keys to new ones.
+        self.handles.write().clear();
         self.client.login(SESSION, self.login(password.clone()))
     }
 
@@ -121,26 +123,30 @@ impl Hsm {
 
     /// Sends a request. Logs in before if necessary.
     pub fn send(&self, route: Route, request: &Request) -> Result<Response> {
-        let options = SendOptions { route, session: SESSION, ..SendOptions::default() };
         if self.client.identity().is_none() {
             self.log_in()?;
         }
-        match self.client.send(request, options) {
+        match self.send_once(route, request) {
             Err(error) if error.code == ReturnCode::USER_NOT_LOGGED_IN => {
                 self.log_in()?;
-                self.client.send(request, options).map(|answer| answer.response)
+                self.send_once(route, request)
             }
-            answer => answer.map(|answer| answer.response),
+            answer => answer,
         }
+    }
+
+    fn send_once(&self, route: Route, request: &Request) -> Result<Response> {
+        let options = SendOptions { route, session: SESSION, ..SendOptions::default() };
+        self.client.send(request, options).map(|answer| answer.response)
     }
 
     /// Sends the request that `make` returns for a key's handle.
     pub fn with_key(&self, key: &KeyName, make: impl Fn(Handle) -> Request) -> Result<Response> {
         let known = self.handles.read().get(key).copied();
         if let Some(handle) = known {
-            match self.send(Route::Of(handle), &make(handle)) {
+            match self.send_once(Route::Of(handle), &make(handle)) {
                 // The cluster may have been replaced by one from a backup.
-                Err(error) if is_missing(&error) => {}
+                Err(error) if is_missing(&error) || error.code == ReturnCode::USER_NOT_LOGGED_IN => {}
                 answer => return answer,
             }
         }
@@ -157,12 +163,18 @@ impl Hsm {
     /// Finds a key, and returns its properties.
     pub fn describe(&self, key: &KeyName) -> Result<ObjectInfo> {
         let request = Request::Find { template: key.attributes(), after: None, limit: 1 };
-        match self.send(Route::Any, &request)? {
-            Response::Found(found) => found.objects.into_iter().next().ok_or_else(|| {
-                Error::new(ReturnCode::KEY_HANDLE_INVALID, format!("the cluster has no key {}", key.label))
-            }),
+        let search = || match self.send(Route::Any, &request)? {
+            Response::Found(found) => Ok(found.objects.into_iter().next()),
             _ => Err(unexpected()),
-        }
+        };
+        // If the login has just ended, the first search finds no private key, and the second logs in.
+        let found = match search()? {
+            None => search()?,
+            found => found,
+        };
+        found.ok_or_else(|| {
+            Error::new(ReturnCode::KEY_HANDLE_INVALID, format!("the cluster has no key {}", key.label))
+        })
     }
 
     /// Deletes a key and its other half, if they exist.

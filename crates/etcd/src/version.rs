@@ -1,24 +1,21 @@
-//! The versions of etcd that can be trusted with keys, by its changelogs (<https://github.com/etcd-io/etcd/tree/main/CHANGELOG>).
+//! The versions of etcd that Strongroom supports, and those that it recommends.
 
 /// The versions that are recommended instead of others.
 const BETTER: &str = "use etcd 3.5.36, 3.6.17 or later";
 
-/// Checks a version.
+/// Checks a version. Returns a warning if it isn't recommended.
 ///
 /// # Errors
 ///
-/// A message, if members of this version can end up with different data.
+/// A message, if it isn't supported.
 pub(crate) fn check(version: &str) -> Result<Option<String>, String> {
     let mut numbers = version.split(['.', '-', '+']).map(|part| part.parse::<u32>().unwrap_or(0));
     let mut next = || numbers.next().unwrap_or(0);
     let known = |problem: &str| format!("etcd {version} {problem}: {BETTER}");
     match (next(), next(), next()) {
-        (..3, ..) | (3, ..4, _) => Err(known("is too old")),
-        (3, 4, _) => Ok(Some(known(
-            "can lose events and return old data, and gets no more corrections. Don't keep keys in it that matter",
-        ))),
-        (3, 5, ..6) => Err(known("can end up with different data on its members after a crash")),
-        (3, 5, ..36) | (3, 6, ..17) | (3, 7, ..4) => Ok(Some(known("has known faults"))),
+        (..3, ..) | (3, ..4, _) | (3, 5, ..6) => Err(known("isn't supported")),
+        (3, 4, _) => Ok(Some(known("is supported only for tests. Don't keep keys in it that matter"))),
+        (3, 5, ..36) | (3, 6, ..17) | (3, 7, ..4) => Ok(Some(known("is older than Strongroom recommends"))),
         _ => Ok(None),
     }
 }
@@ -28,7 +25,7 @@ mod tests {
     use super::check;
 
     #[test]
-    fn versions_with_faults_are_named() {
+    fn old_versions_are_refused_or_get_a_warning() {
         for refused in ["2.3.8", "3.3.27", "3.5.0", "3.5.5", ""] {
             assert!(check(refused).is_err(), "{refused}");
         }

@@ -13,6 +13,9 @@ use crate::state::Entry;
 use crate::status::{Rule, Status};
 use crate::{PrivateCa, errors};
 
+/// The greatest length of `CertificateChain`, in bytes. Its record must fit into the store.
+const MAX_CHAIN: usize = 192 * 1024;
+
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct ImportInput {
@@ -39,6 +42,11 @@ impl PrivateCa {
         let found = self.find(call, Rule::WITH_KEY)?;
         let issuer = found.issuer(None);
         let above = input.certificate_chain.as_ref().map(|chain| &chain.0[..]);
+        if let Some(len) = above.map(<[u8]>::len).filter(|len| *len > MAX_CHAIN) {
+            return Err(errors::validation(format!(
+                "CertificateChain has {len} bytes, and Strongroom accepts {MAX_CHAIN}: give only the certificates from the issuer to the root."
+            )));
+        }
         let now = call.now.whole_seconds();
         let chain =
             Arc::new(Chain::import(&input.certificate.0, above, issuer.kind, issuer.public_key_info, now)?);

@@ -69,7 +69,7 @@ impl PrivateCa {
         });
         // After a failure of the store the record may exist, so its key stays.
         let created = created?;
-        if record.key.is_some() && created != Ok(record.arn()) {
+        if record.key.is_some() && created != Ok(record.arn()) && self.keys.delete(&record.arn()).is_err() {
             self.keys.discard(&record.arn());
         }
         created.map(answer)

@@ -19,6 +19,9 @@ pub const CA_CLUSTER: &str = "aws-private-ca";
 /// The crypto user who owns the keys.
 pub const CA_USER: &str = "causer";
 
+/// How many unused keys wait for their deletion. Further ones stay in the cluster.
+const MAX_UNUSED: usize = 1000;
+
 /// Returns a connection to the cluster, or why there is none. It creates the cluster if that doesn't exist.
 pub type Connect = Box<dyn Fn() -> Result<Hsm, String> + Send + Sync>;
 
@@ -26,11 +29,13 @@ pub type Connect = Box<dyn Fn() -> Result<Hsm, String> + Send + Sync>;
 pub(crate) struct Keys {
     connect: Connect,
     hsm: Mutex<Option<Arc<Hsm>>>,
+    /// The authorities that weren't created after all, and may have a key.
+    unused: Mutex<Vec<AuthorityArn>>,
 }
 
 impl Keys {
     pub(crate) fn new(connect: Connect) -> Self {
-        Self { connect, hsm: Mutex::default() }
+        Self { connect, hsm: Mutex::default(), unused: Mutex::default() }
     }
 
     /// Generates the key of a new authority, and its CSR. Returns `None` if clusters don't have the algorithm.
@@ -40,8 +45,11 @@ impl Keys {
         configuration: &Configuration,
     ) -> Result<Option<PublicKey>, Exception> {
         let Some((mechanism, size)) = configuration.key_algorithm.generation() else { return Ok(None) };
-        self.with(arn, |hsm, key| hsm.generate_pair(key, mechanism, size, &[A::VERIFY], &[A::SIGN]))?;
-        self.request(arn, configuration).map(Some).inspect_err(|_| self.discard(arn))
+        // The key can exist after an error, too: the cluster's answer may be lost.
+        self.with(arn, |hsm, key| hsm.generate_pair(key, mechanism, size, &[A::VERIFY], &[A::SIGN]))
+            .and_then(|()| self.request(arn, configuration))
+            .map(Some)
+            .inspect_err(|_| self.discard(arn))
     }
 
     fn request(&self, arn: &AuthorityArn, configuration: &Configuration) -> Result<PublicKey, Exception> {
@@ -68,11 +76,18 @@ impl Keys {
         self.with(arn, Hsm::delete)
     }
 
-    /// Deletes the key of an authority that wasn't created after all. If that fails, the key stays without a use.
+    /// Notes that an authority wasn't created after all, for [`Self::delete_unused`].
     pub(crate) fn discard(&self, arn: &AuthorityArn) {
-        if self.delete(arn).is_err() {
-            tracing::warn!("the unused key {arn} stays in cluster {CA_CLUSTER}");
+        let mut unused = self.unused.lock();
+        if unused.len() < MAX_UNUSED {
+            unused.push(arn.clone());
         }
+    }
+
+    /// Deletes one key that no authority has. Returns whether there was one to try.
+    pub(crate) fn delete_unused(&self) -> Result<bool, Exception> {
+        let Some(arn) = self.unused.lock().pop() else { return Ok(false) };
+        self.delete(&arn).map(|()| true).inspect_err(|_| self.discard(&arn))
     }
 
     fn with<T>(

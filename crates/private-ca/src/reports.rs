@@ -101,8 +101,9 @@ impl PrivateCa {
         access: &Access,
     ) -> Option<Answer> {
         let path = percent_decoded(request.path.as_bytes());
-        let (in_path, key) =
-            path.split_at(path.rfind(FOLDER).filter(|_| matches!(request.method, "GET" | "HEAD"))?);
+        // The path of a CRL can have any folder.
+        let is_meant = matches!(request.method, "GET" | "HEAD") && !path.ends_with(".crl");
+        let (in_path, key) = path.split_at(path.rfind(FOLDER).filter(|_| is_meant)?);
         let host = request.headers.get("host").and_then(|host| host.to_str().ok()).unwrap_or_default();
         let is_bucket = |bucket: &str| match in_path.trim_matches('/') {
             "" => host.strip_prefix(bucket).is_some_and(|rest| rest.starts_with('.')),

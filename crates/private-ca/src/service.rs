@@ -94,6 +94,6 @@ impl Service for PrivateCa {
     }
 
     fn fetch(&self, request: &strongroom_http::Call<'_>, access: &Access) -> Option<Answer> {
-        self.publish(request).or_else(|| self.fetch_report(request, access))
+        self.fetch_report(request, access).or_else(|| self.publish(request))
     }
 }

@@ -57,7 +57,7 @@ impl Rule {
     };
     pub(crate) const ISSUE: Self = Self {
         states: &[Active],
-        otherwise: "The certificate authority is not in a valid state for issuing certificates. It must be ACTIVE: import its certificate, or enable it.",
+        otherwise: "The certificate authority is not in a valid state for issuing certificates. It must be ACTIVE: import its certificate, or enable it. A root orders its own certificate with the template RootCACertificate/V1.",
     };
     /// A root needs its own certificate to become active.
     pub(crate) const ISSUE_OWN: Self = Self { states: &[PendingCertificate, Active, Expired], ..Self::ISSUE };

@@ -1,4 +1,4 @@
-//! What Private CA does by itself: it removes the keys and the records of authorities that can't be restored any more.
+//! What Private CA does by itself: it removes unused keys, and the authorities that can't be restored any more.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::state::{Entry, State};
 /// How often [`PrivateCa::run`] looks for something to do.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// How long it waits after a failure.
-const AFTER_FAILURE: Duration = Duration::from_secs(10);
+const AFTER_FAILURE: Duration = Duration::from_secs(5);
 /// The greatest number of records that one commit deletes. Calls wait for each commit.
 const AT_ONCE: usize = 1000;
 
@@ -41,7 +41,9 @@ impl PrivateCa {
                 Ok(true) => Duration::ZERO,
                 Ok(false) => LOOK_EVERY,
                 Err(error) => {
-                    tracing::error!("Private CA can't remove a deleted authority, and tries again: {error}");
+                    tracing::error!(
+                        "Private CA can't remove what no authority needs, and tries again: {error}"
+                    );
                     AFTER_FAILURE
                 }
             };
@@ -56,6 +58,9 @@ impl PrivateCa {
 
     /// Does one step of a removal. Returns whether there was one to do.
     fn step(&self) -> Result<bool, Exception> {
+        if self.keys.delete_unused()? {
+            return Ok(true);
+        }
         if self.check_current().is_err() || !self.records.leads() {
             return Ok(false);
         }

@@ -1,9 +1,11 @@
 """The keys are in a cluster: its nodes stop, the daemon crashes, and a backup replaces the cluster."""
 
+import contextlib
 import json
 import shutil
 
-from common import CLUSTER, REVOCATION, Authority, Case, main, root, subordinate
+from botocore.exceptions import ClientError
+from common import CLUSTER, REVOCATION, Authority, Case, main, root, subordinate, wait_until
 from cryptography.x509.ocsp import OCSPResponseStatus
 from plain_http import GOOD, REVOKED, crl, fetch, numbers, serials, status
 
@@ -40,6 +42,19 @@ class Outages(Case):
                 self.check_that_it_issues(self.issuer)
             finally:
                 self.nodes("start", node)
+
+    def test_lost_answers_leave_no_key_without_an_authority(self):
+        expected = self.service.objects()
+        for node in (0, 1):
+            self.service.strongroom("fault", "node", "drop", node, 60, "--cluster", CLUSTER)
+        try:
+            for _ in range(8):
+                with contextlib.suppress(ClientError):
+                    Authority(self.pca)
+                    expected += 2
+        finally:
+            self.nodes("clear", 0, 1)
+        wait_until(lambda: self.service.objects() == expected, lambda: f"{self.service.objects()}, not {expected}")
 
     def test_without_nodes_issuing_fails_in_a_way_that_sdks_repeat(self):
         issuer = self.issuer

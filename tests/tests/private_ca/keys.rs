@@ -1,4 +1,4 @@
-//! What somebody with the password of Private CA can do with an authority's key.
+//! The keys of authorities, as a client with the password of Private CA sees them.
 
 use std::fs;
 use std::process::Command;
@@ -7,13 +7,17 @@ use serde_json::{Value, json};
 use strongroom_client::{ClusterConfig, Endpoint, Route};
 use strongroom_crypto::seal::SealingKey;
 use strongroom_crypto_user::{Hsm, KeyName};
-use strongroom_model::{AttributeType as A, Attributes, Blob, NodeId, ObjectClass, ReturnCode, hex};
+use strongroom_model::{
+    AttributeType as A, Attributes, Blob, Mechanism, MechanismType, NodeId, ObjectClass, ReturnCode, hex,
+};
 use strongroom_server::Home;
 use strongroom_testkit::run;
 use strongroom_tests::program;
 use strongroom_wire::{Answer, Request, Response};
 
 use crate::control_plane::service::Service;
+
+const CLUSTER: &str = "aws-private-ca";
 
 #[test]
 fn even_its_crypto_user_cant_export_a_key() {
@@ -25,7 +29,7 @@ fn even_its_crypto_user_cant_export_a_key() {
     ] {
         let label = create(&service, algorithm, signing);
         let hsm = log_in(&Home::new(service.home()));
-        let handle = hsm.find(&KeyName { class: ObjectClass::PrivateKey, label, id: String::new() }).unwrap();
+        let handle = hsm.find(&key(label)).unwrap();
         let send = |request| hsm.send(Route::Of(handle), &request);
 
         let types = vec![secret, A::NEVER_EXTRACTABLE, A::ALWAYS_SENSITIVE];
@@ -45,6 +49,33 @@ fn even_its_crypto_user_cant_export_a_key() {
     }
 }
 
+#[test]
+fn after_a_restore_no_other_key_signs_for_a_lost_one() {
+    let mut service = Service::start();
+    let home = Home::new(service.home());
+    let create = |service: &Service| key(create(service, "EC_prime256v1", "SHA256WITHECDSA"));
+    let kept = create(&service);
+    let backup = service.strongroom(&["backup", "create", "--cluster", CLUSTER]);
+    let (lost, hsm) = (create(&service), log_in(&home));
+    let sign = |key| hsm.sign(key, &Mechanism::plain(MechanismType::ECDSA_SHA256), &Blob::new(), false);
+    assert!(sign(&kept).is_ok() && sign(&lost).is_ok());
+    let handle = hsm.find(&lost).unwrap();
+
+    fs::remove_dir_all(home.cluster(CLUSTER)).unwrap();
+    fs::remove_file(home.cluster(CLUSTER).with_extension("witness")).unwrap();
+    service.crash();
+    service.strongroom(&["backup", "restore", "--id", backup["id"].as_str().unwrap(), "--name", CLUSTER]);
+    let newer = create(&service);
+
+    assert!(sign(&kept).is_ok());
+    assert_eq!(hsm.find(&newer).unwrap(), handle);
+    assert_eq!(sign(&lost).unwrap_err().code, ReturnCode::KEY_HANDLE_INVALID);
+}
+
+fn key(label: String) -> KeyName {
+    KeyName { class: ObjectClass::PrivateKey, label, id: String::new() }
+}
+
 /// Creates an authority, and returns its ARN.
 fn create(service: &Service, algorithm: &str, signing: &str) -> String {
     let configuration =
@@ -62,6 +93,6 @@ fn create(service: &Service, algorithm: &str, signing: &str) -> String {
 fn log_in(home: &Home) -> Hsm {
     let root = SealingKey::from_bytes(Blob::from(fs::read(home.root_key()).unwrap())).unwrap();
     let password = Blob::from(hex(&root.derive("private-ca").to_bytes()[..16]).into_bytes());
-    let node = Endpoint::Unix(home.socket("aws-private-ca", NodeId(1)));
-    Hsm::new(ClusterConfig::new("aws-private-ca", vec![node]), "causer".parse().unwrap(), password)
+    let node = Endpoint::Unix(home.socket(CLUSTER, NodeId(1)));
+    Hsm::new(ClusterConfig::new(CLUSTER, vec![node]), "causer".parse().unwrap(), password)
 }

@@ -28,8 +28,19 @@ pub(crate) struct Job {
     pub(crate) name: String,
     /// The process.
     pub(crate) command: Command,
-    /// Whether nothing else may run meanwhile, because it measures time.
-    pub(crate) alone: bool,
+    /// What may run at the same time.
+    pub(crate) kind: Kind,
+}
+
+/// How a job shares the machine. Jobs start in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Kind {
+    /// It has the lowest priority and doesn't count for [`AT_ONCE`], so it uses the time in which the others wait.
+    Background,
+    /// It's one of [`AT_ONCE`].
+    Ordinary,
+    /// Nothing else may run meanwhile, because it measures time.
+    Alone,
 }
 
 /// How many tests passed and failed.
@@ -44,7 +55,8 @@ struct Running {
     child: Child,
     log: PathBuf,
     began: Instant,
-    alone: bool,
+    deadline: Instant,
+    kind: Kind,
 }
 
 struct Ended {
@@ -54,19 +66,25 @@ struct Ended {
 }
 
 /// Runs all jobs, those that need the machine alone at the end, and fails if a test does.
-pub(crate) fn run(jobs: Vec<Job>) -> Result<(), Failure> {
+pub(crate) fn run(mut jobs: Vec<Job>) -> Result<(), Failure> {
     announce("tests");
     let began = Instant::now();
     let logs = target().join("test-logs");
     fs::create_dir_all(&logs)
         .map_err(|error| Failure::new(format!("{} can't be made: {error}", logs.display())))?;
 
-    let (alone, together): (Vec<Job>, Vec<Job>) = jobs.into_iter().partition(|job| job.alone);
-    let mut waiting: VecDeque<Job> = together.into_iter().chain(alone).collect();
+    jobs.sort_by_key(|job| job.kind);
+    let mut waiting = VecDeque::from(jobs);
     let (mut running, mut ended) = (Vec::<Running>::new(), Vec::new());
     while !(waiting.is_empty() && running.is_empty()) {
-        while waiting.front().is_some_and(|next| has_room(&running, next.alone)) {
+        while waiting.front().is_some_and(|next| has_room(running.iter().map(|job| job.kind), next.kind)) {
             running.extend(waiting.pop_front().map(|job| start(job, &logs)).transpose()?);
+        }
+        // A job in the background may get no time before the ordinary ones have ended.
+        if running.iter().any(|job| job.kind == Kind::Ordinary) {
+            for job in running.iter_mut().filter(|job| job.kind == Kind::Background) {
+                job.deadline = Instant::now() + LIMIT;
+            }
         }
         for place in (0..running.len()).rev() {
             if let Some(outcome) = outcome(&mut running[place])? {
@@ -79,9 +97,13 @@ pub(crate) fn run(jobs: Vec<Job>) -> Result<(), Failure> {
     conclude(ended)
 }
 
-fn has_room(running: &[Running], alone: bool) -> bool {
-    let most = if alone || running.iter().any(|job| job.alone) { 1 } else { AT_ONCE };
-    running.len() < most
+/// Returns whether a job can start beside those that run, which are of its kind or an earlier one.
+fn has_room(mut running: impl Iterator<Item = Kind>, next: Kind) -> bool {
+    match next {
+        Kind::Background => true,
+        Kind::Ordinary => running.filter(|kind| *kind == Kind::Ordinary).count() < AT_ONCE,
+        Kind::Alone => running.next().is_none(),
+    }
 }
 
 fn start(mut job: Job, logs: &Path) -> Result<Running, Failure> {
@@ -91,7 +113,8 @@ fn start(mut job: Job, logs: &Path) -> Result<Running, Failure> {
     let file = File::create(&log).map_err(cannot)?;
     job.command.stdin(Stdio::null()).stdout(file.try_clone().map_err(cannot)?).stderr(file);
     let child = job.command.spawn().map_err(cannot)?;
-    Ok(Running { name: job.name, child, log, began: Instant::now(), alone: job.alone })
+    let began = Instant::now();
+    Ok(Running { name: job.name, child, log, began, deadline: began + LIMIT, kind: job.kind })
 }
 
 /// How a process ended; `None` while it runs and may.
@@ -100,7 +123,7 @@ fn outcome(job: &mut Running) -> Result<Option<Result<ExitStatus, String>>, Fail
     if let Some(status) = job.child.try_wait().map_err(lost)? {
         return Ok(Some(Ok(status)));
     }
-    if job.began.elapsed() < LIMIT {
+    if Instant::now() < job.deadline {
         return Ok(None);
     }
     kill_with_descendants(job.child.id());
@@ -179,7 +202,17 @@ fn kill_with_descendants(process: u32) {
 
 #[cfg(test)]
 mod tests {
-    use super::{Count, count};
+    use super::{AT_ONCE, Count, Kind, count, has_room};
+
+    #[test]
+    fn a_job_in_the_background_takes_no_place_but_delays_those_that_run_alone() {
+        let beside = |ordinary| [Kind::Background].into_iter().chain(vec![Kind::Ordinary; ordinary]);
+        assert!(has_room(beside(AT_ONCE - 1), Kind::Ordinary));
+        assert!(!has_room(beside(AT_ONCE), Kind::Ordinary));
+        assert!(!has_room(beside(0), Kind::Alone));
+        assert!(!has_room([Kind::Alone].into_iter(), Kind::Alone));
+        assert!(has_room([].into_iter(), Kind::Alone));
+    }
 
     #[test]
     fn results_of_several_harnesses_are_added() {

@@ -5,7 +5,7 @@ use std::thread;
 
 use crate::compile::{FEATURES, TestProgram, compile, with_lints};
 use crate::packages;
-use crate::runner::{self, Job};
+use crate::runner::{self, Job, Kind};
 use crate::selection::{self, END_TO_END, Selection};
 use crate::step::{Failure, cargo, output, step};
 use crate::{conda, dist, lint, suites, target};
@@ -25,6 +25,10 @@ const ALONE: &[&str] = &[
     "strongroom-node sharing",
     "threads::c_finalize_while_others_are_in_calls_ends_their_sessions_and_nothing_else",
 ];
+
+/// Long tests that only compute, and pass however long they wait for a core. They use the time in which the others wait.
+const BACKGROUND: &[&str] =
+    &["strongroom-cluster simulator", "strongroom-crypto quantum", "strongroom-crypto strongroom_crypto"];
 
 /// Installs what most tests need.
 fn tools() -> Result<(), Failure> {
@@ -66,9 +70,10 @@ pub(crate) fn run() -> Result<(), Failure> {
     });
     packages?;
     let jobs = jobs(&programs, "")?;
-    if let Some(unknown) = ALONE.iter().find(|name| !jobs.iter().any(|job| job.name.starts_with(*name))) {
+    let mut listed = ALONE.iter().chain(BACKGROUND);
+    if let Some(unknown) = listed.find(|name| !jobs.iter().any(|job| job.name.starts_with(*name))) {
         return Err(Failure::new(format!(
-            "no test is called {unknown}, which xtask/src/test.rs lists in ALONE"
+            "no test is called {unknown}, which xtask/src/test.rs lists in ALONE or BACKGROUND"
         )));
     }
     runner::run(jobs)?;
@@ -123,16 +128,29 @@ fn jobs(programs: &[TestProgram], name: &str) -> Result<Vec<Job>, Failure> {
 }
 
 fn job(name: String, program: &TestProgram, arguments: &[&str]) -> Job {
-    let alone = ALONE.iter().any(|beginning| name.starts_with(beginning));
-    let mut command = program.command();
+    let is_in = |list: &[&str]| list.iter().any(|beginning| name.starts_with(beginning));
+    let (kind, mut command) = if is_in(BACKGROUND) {
+        (Kind::Background, program.command_with_low_priority())
+    } else {
+        (if is_in(ALONE) { Kind::Alone } else { Kind::Ordinary }, program.command())
+    };
     command.args(arguments);
-    Job { name, command, alone }
+    Job { name, command, kind }
 }
 
 impl TestProgram {
     /// The program as cargo would run it.
     fn command(&self) -> Command {
-        let mut command = Command::new(&self.path);
+        self.in_its_folder(Command::new(&self.path))
+    }
+
+    fn command_with_low_priority(&self) -> Command {
+        let mut nice = Command::new("nice");
+        nice.args(["-n", "19"]).arg(&self.path);
+        self.in_its_folder(nice)
+    }
+
+    fn in_its_folder(&self, mut command: Command) -> Command {
         command.current_dir(&self.folder).env("CARGO_MANIFEST_DIR", &self.folder);
         command
     }

@@ -15,21 +15,22 @@ use crate::target;
 /// What the tests of python-pkcs11 import beyond what our tests do.
 const PARAMETERIZED: &str = "parameterized==0.9.0";
 
-/// Fetches all suites, and builds those in Rust.
-pub(crate) fn install() -> Result<(), Failure> {
-    let folder = target().join("suites");
-    fs::create_dir_all(&folder).map_err(|error| cannot(&folder, &error))?;
-    once(&folder.join("python-pkcs11"), PYTHON_PKCS11, install_python_pkcs11)?;
+/// Fetches the suite in Python.
+pub(crate) fn install_python() -> Result<(), Failure> {
+    once(&target().join("suites/python-pkcs11"), PYTHON_PKCS11, install_python_pkcs11)
+}
+
+/// Builds the suite in Rust. It waits while cargo builds something else in the target directory.
+pub(crate) fn install_rust() -> Result<(), Failure> {
     let manifest = manifest_of_cryptoki()?;
-    once(&folder.join("cryptoki"), &manifest.to_string_lossy(), |folder| {
+    once(&target().join("suites/cryptoki"), &manifest.to_string_lossy(), |folder| {
         install_cryptoki(folder, &manifest)
-    })?;
-    announce(&format!("test suites: {}", folder.display()));
-    Ok(())
+    })
 }
 
 /// Fills a folder, unless it was filled from the same source.
 fn once(folder: &Path, source: &str, fill: impl FnOnce(&Path) -> Result<(), Failure>) -> Result<(), Failure> {
+    announce(&format!("test suite: {}", folder.display()));
     let mark = folder.join("source");
     if fs::read_to_string(&mark).is_ok_and(|filled| filled == source) {
         return Ok(());
@@ -73,7 +74,8 @@ fn install_cryptoki(folder: &Path, manifest: &Path) -> Result<(), Failure> {
     let text = fs::read_to_string(&manifest).map_err(|error| cannot(&manifest, &error))?;
     fs::write(&manifest, text + "\n[workspace]\n").map_err(|error| cannot(&manifest, &error))?;
     let mut build = cargo(&["build", "--test", "*", "--manifest-path"]);
-    build.arg(&manifest).arg("--target-dir").arg(target()).env("CARGO_INCREMENTAL", "0");
+    build.arg(&manifest).arg("--target-dir").arg(target());
+    build.envs([("CARGO_INCREMENTAL", "0"), ("CARGO_PROFILE_DEV_DEBUG", "0")]);
     for program in test_programs(&mut build)? {
         let copy = folder.join(&program.name);
         fs::copy(&program.path, &copy).map_err(|error| cannot(&copy, &error))?;

@@ -44,7 +44,8 @@ fn tools() -> Result<(), Failure> {
 /// Installs what all tests need.
 pub(crate) fn all_tools() -> Result<(), Failure> {
     tools()?;
-    suites::install()
+    suites::install_python()?;
+    suites::install_rust()
 }
 
 /// Checks, builds and tests the workspace. Only a failure of an example in the documentation lets the tests run.
@@ -55,20 +56,25 @@ pub(crate) fn run() -> Result<(), Failure> {
     packages::install(packages::ETCD)?;
     // Downloads and compilers hardly delay each other.
     let (tools, programs) = thread::scope(|scope| {
-        let tools = scope.spawn(|| tools().and_then(|()| lint::run()));
+        let tools = scope.spawn(|| {
+            tools()?;
+            lint::run()?;
+            suites::install_python()?;
+            dist::install_packers()
+        });
         let programs = compile(&[&["--workspace", "--all-targets"], FEATURES].concat());
         (tools.join().expect("installing doesn't panic"), programs)
     });
     tools?;
     let programs = programs?;
-    suites::install()?;
     // Packing keeps one core busy.
-    let (packages, examples) = thread::scope(|scope| {
+    let (packages, suites, examples) = thread::scope(|scope| {
         let packages = scope.spawn(|| dist::of_binaries(&target().join("debug")));
-        let examples = examples();
-        (packages.join().expect("packing doesn't panic"), examples)
+        let (suites, examples) = (suites::install_rust(), examples());
+        (packages.join().expect("packing doesn't panic"), suites, examples)
     });
     packages?;
+    suites?;
     let jobs = jobs(&programs, "")?;
     let mut listed = ALONE.iter().chain(BACKGROUND);
     if let Some(unknown) = listed.find(|name| !jobs.iter().any(|job| job.name.starts_with(*name))) {

@@ -300,6 +300,8 @@ http {{
     access_log {folder}/access.log handshakes;
     keepalive_timeout 0;
     ssl_protocols TLSv1.2 TLSv1.3;
+    # On P-384, which some systems prefer, the key exchange would take most of a test's time.
+    ssl_ecdh_curve prime256v1;
     ssl_session_cache off;
     ssl_session_tickets off;
 {servers}

@@ -6,6 +6,7 @@ use std::env;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::thread;
 use std::time::Duration;
 
 use strongroom_testkit::{run_any, run_with, strongroom};
@@ -100,8 +101,11 @@ impl Drop for EndDaemons<'_> {
     fn drop(&mut self) {
         let Ok(folders) = fs::read_dir(self.0) else { return };
         let homes = folders.flatten().map(|entry| entry.path().join("h"));
-        for home in homes.filter(|home| home.join("lock").is_file()) {
-            run_any(Command::new(strongroom()).args(["down", "--home"]).arg(home));
-        }
+        // All at once, because a daemon whose etcd has gone takes seconds.
+        thread::scope(|scope| {
+            for home in homes.filter(|home| home.join("lock").is_file()) {
+                scope.spawn(|| run_any(Command::new(strongroom()).args(["down", "--home"]).arg(home)));
+            }
+        });
     }
 }

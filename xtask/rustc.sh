@@ -30,6 +30,10 @@ case " $* " in
     [ "$CARGO_PKG_NAME" = strongroom-crypto ] || set -- "$@" -C opt-level=0
     clippy-driver "$@"
     ;;
+*" --cfg test "*)
+    # A benchmark, which this build doesn't run.
+    clippy-driver "$@" -C opt-level=0
+    ;;
 */src/lib.rs\ * | */src/main.rs\ *)
     clippy-driver "$@"
     check_documentation "$@"

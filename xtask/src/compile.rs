@@ -29,7 +29,9 @@ pub(crate) const FEATURES: &[&str] = &["--features", "strongroom/etcd"];
 /// Compiles what cargo's arguments select, and returns the programs that hold tests. Warnings fail it.
 pub(crate) fn compile(selection: &[&str]) -> Result<Vec<TestProgram>, Failure> {
     announce("build and lint");
-    test_programs(with_lints(cargo(&["build"]).args(selection)))
+    // With large pages, the allocator of rustc causes fewer page faults, which are slow in virtual machines.
+    let large_pages = "thp:always,metadata_thp:always";
+    test_programs(with_lints(cargo(&["build"]).args(selection).env("MALLOC_CONF", large_pages)))
 }
 
 /// Runs a `cargo build`, and returns the programs that hold tests. Warnings fail it.

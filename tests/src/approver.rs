@@ -29,7 +29,8 @@ impl Approver {
     pub fn new(folder: &Path, name: &str) -> Self {
         let private = folder.join(format!("{name}.pem"));
         let public = folder.join(format!("{name}.pub"));
-        run(openssl().args(["genrsa", "-out"]).arg(&private).arg("2048"));
+        // OpenSSL finds three primes in a quarter of the time of two. The public key and the signatures don't show it.
+        run(openssl().args(["genrsa", "-primes", "3", "-out"]).arg(&private).arg("2048"));
         run(openssl().args(["rsa", "-pubout", "-in"]).arg(&private).arg("-out").arg(&public));
         Self { name: name.into(), private, public }
     }

@@ -121,7 +121,9 @@ fn classes() -> PathBuf {
     let done = classes.join("done");
     if !done.is_file() {
         let compiler = crate::program("javac", PACKAGE);
-        run(Command::new(compiler).args(["-Xlint:all", "-Werror", "-d"]).arg(&classes).args(files));
+        let mut compiler = Command::new(compiler);
+        compiler.args(["-J-XX:TieredStopAtLevel=1", "-J-XX:+UseSerialGC"]);
+        run(compiler.args(["-Xlint:all", "-Werror", "-d"]).arg(&classes).args(files));
         File::create(done).expect("a file");
     }
     classes

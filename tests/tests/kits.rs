@@ -87,7 +87,13 @@ fn rust_with_the_testkit() {
     fs::copy(kits().with_file_name("Cargo.lock"), sample.path().join("Cargo.lock")).expect("a copy");
     let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     // A test of this workspace finds its binaries beside itself.
-    let variables = [("STRONGROOM_BIN_DIR", bin_dir()), ("CARGO_TARGET_DIR", target().join("kits"))];
+    let variables = [
+        ("STRONGROOM_BIN_DIR", bin_dir()),
+        ("CARGO_TARGET_DIR", target().join("kits")),
+        // Nobody debugs or edits this copy.
+        ("CARGO_PROFILE_DEV_DEBUG", "0".into()),
+        ("CARGO_INCREMENTAL", "0".into()),
+    ];
     run_in(
         sample.path(),
         Command::new(&cargo).args(["test", "--quiet", "--offline"]).envs(variables.clone()),

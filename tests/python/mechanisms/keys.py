@@ -24,15 +24,17 @@ CURVES = {
 def rsa_key(bits):
     """A new key; the largest, which would take half a minute to make, of primes that everybody knows."""
     if bits == 8192:
-        return rsa_of(groups.modp_4096(), groups.ffdhe_4096())
+        # OpenSSL would test these primes for seconds.
+        return rsa_of(groups.modp_4096(), groups.ffdhe_4096(), validate=False)
     return rsa.generate_private_key(65537, bits)
 
 
-def rsa_of(p, q, e=65537):
+def rsa_of(p, q, e=65537, validate=True):
     """The key of two primes."""
     d = pow(e, -1, (p - 1) * (q - 1))
     parts = (rsa.rsa_crt_dmp1(d, p), rsa.rsa_crt_dmq1(d, q), rsa.rsa_crt_iqmp(p, q))
-    return rsa.RSAPrivateNumbers(p, q, d, *parts, rsa.RSAPublicNumbers(e, p * q)).private_key()
+    numbers = rsa.RSAPrivateNumbers(p, q, d, *parts, rsa.RSAPublicNumbers(e, p * q))
+    return numbers.private_key(unsafe_skip_rsa_key_validation=not validate)
 
 
 def size(key):

@@ -30,6 +30,9 @@ const ALONE: &[&str] = &[
 const BACKGROUND: &[&str] =
     &["strongroom-cluster simulator", "strongroom-crypto quantum", "strongroom-crypto strongroom_crypto"];
 
+/// Long tests that would start last by their names. They start first, so that the other cores don't wait for them at the end.
+const FIRST: &[&str] = &["wycheproof::"];
+
 /// Installs what most tests need.
 fn tools() -> Result<(), Failure> {
     packages::install(packages::ETCD)?;
@@ -76,11 +79,9 @@ pub(crate) fn run() -> Result<(), Failure> {
     packages?;
     suites?;
     let jobs = jobs(&programs, "")?;
-    let mut listed = ALONE.iter().chain(BACKGROUND);
+    let mut listed = ALONE.iter().chain(BACKGROUND).chain(FIRST);
     if let Some(unknown) = listed.find(|name| !jobs.iter().any(|job| job.name.starts_with(*name))) {
-        return Err(Failure::new(format!(
-            "no test is called {unknown}, which xtask/src/test.rs lists in ALONE or BACKGROUND"
-        )));
+        return Err(Failure::new(format!("no test is called {unknown}, which xtask/src/test.rs lists")));
     }
     runner::run(jobs)?;
     // A broken example must not hide what the tests find.
@@ -130,6 +131,7 @@ fn jobs(programs: &[TestProgram], name: &str) -> Result<Vec<Job>, Failure> {
         let wanted = tests.filter(|test| program.name == name || test.starts_with(name));
         jobs.extend(wanted.map(|test| job(test.to_owned(), program, &[test, "--exact"])));
     }
+    jobs.sort_by_key(|job| !FIRST.iter().any(|beginning| job.name.starts_with(beginning)));
     Ok(jobs)
 }
 

@@ -21,7 +21,7 @@ const CONFIGURATION: [(&str, &str); 11] = [
     ("cloudhsm-pkcs11.cfg", "crates/client/src/config/logging.rs"),
     ("config.toml", "crates/aws/src/config.rs"),
     ("config.toml", "crates/control-plane/src/resources/config.rs"),
-    ("config.toml", "crates/server/src/aws.rs"),
+    ("config.toml", "crates/server/src/aws/config.rs"),
     ("config.toml", "crates/server/src/backups/bucket/mod.rs"),
     ("config.toml", "crates/server/src/backups/policy.rs"),
     ("config.toml", "crates/server/src/config.rs"),

@@ -4,7 +4,6 @@ use base64ct::{Base64, Encoding};
 use serde_json::{Map, Value};
 use zeroize::Zeroizing;
 
-use crate::protocol::bytes_as_text;
 use crate::{MAX_FILTER_VALUES, MAX_FILTERS, Member, Shape, Text, shown};
 
 /// The greatest number of problems in one response.
@@ -58,9 +57,6 @@ fn value(shape: &Shape, value: &mut Value, path: &str, problems: &mut Problems) 
 }
 
 fn single_value(shape: &Shape, value: &mut Value) -> Option<String> {
-    if let Shape::Bytes(..) = shape {
-        bytes_as_text(value);
-    }
     let text = value.as_str();
     match shape {
         Shape::Text(like) => match text {

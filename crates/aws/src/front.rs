@@ -78,7 +78,7 @@ impl Front {
         let name = protocol.operation(call, api)?;
         let operation = service.operation(&name).ok_or_else(|| service.unknown(&name))?;
         let input = operation
-            .check(api, protocol.read(call.body)?)
+            .check(api, protocol.read_input(call.body, operation.input)?)
             .inspect_err(|exception| service.refused(&caller, operation, exception))?;
         let attempt = operation.changes.then(|| Attempt::of(call, &caller, operation.name)).flatten();
         self.responses.once(attempt, || perform(service, operation, &caller, input, protocol))

@@ -7,11 +7,11 @@ use ciborium::Value as Cbor;
 use hyper::HeaderMap;
 use hyper::header::CONTENT_TYPE;
 use serde::Serialize;
-use serde_json::{Map, Number, Value, json};
+use serde_json::{Map, Number, Value};
 use strongroom_http::Call;
 
 use crate::parameters::Parameters;
-use crate::{Api, Exception, xml};
+use crate::{Api, Exception, Member, Shape, xml};
 
 /// A wire protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -80,13 +80,18 @@ impl Protocol {
     ///
     /// The exception for a body that isn't of this protocol.
     pub fn read(self, body: &[u8]) -> Result<Value, Exception> {
+        self.read_input(body, &[])
+    }
+
+    /// Decodes the input of an operation. Those of its members that are bytes become Base64, as JSON has them.
+    pub(crate) fn read_input(self, body: &[u8], members: &[Member]) -> Result<Value, Exception> {
         if body.is_empty() {
             return Ok(Value::Object(Map::new()));
         }
         let document = match self {
             Self::Json => serde_json::from_slice(body)
                 .map_err(|error| Exception::unreadable(format!("The body is not JSON: {error}.")))?,
-            Self::Cbor => read_cbor(body)?,
+            Self::Cbor => read_cbor(body, members)?,
             Self::Query => Value::from_iter(Parameters::read(body).into_pairs()),
         };
         match document {
@@ -182,12 +187,23 @@ fn cbor_target<'a>(call: &Call<'a>, api: &Api) -> Result<&'a str, Exception> {
     }
 }
 
-fn read_cbor(body: &[u8]) -> Result<Value, Exception> {
+fn read_cbor(body: &[u8], members: &[Member]) -> Result<Value, Exception> {
     let mut rest = body;
-    let value: Cbor = ciborium::de::from_reader_with_recursion_limit(&mut rest, MAX_DEPTH)
+    let mut value: Cbor = ciborium::de::from_reader_with_recursion_limit(&mut rest, MAX_DEPTH)
         .map_err(|error| Exception::unreadable(format!("The body is not CBOR: {}.", cbor_fault(&error))))?;
     if !rest.is_empty() {
         return Err(Exception::unreadable("The body goes on after its one CBOR map."));
+    }
+    // No API with CBOR has bytes in a nested member.
+    let takes_bytes = |name: &Cbor| {
+        members
+            .iter()
+            .any(|member| matches!(member.shape, Shape::Bytes(..)) && name.as_text() == Some(member.name))
+    };
+    for (name, content) in value.as_map_mut().into_iter().flatten() {
+        if let Some(bytes) = content.as_bytes().filter(|_| takes_bytes(name)) {
+            *content = Cbor::Text(Base64::encode_string(bytes));
+        }
     }
     plain(value)
 }
@@ -201,14 +217,14 @@ fn cbor_fault(error: &ciborium::de::Error<std::io::Error>) -> String {
     }
 }
 
-/// Converts CBOR into JSON. Bytes become a list that no member accepts, until [`bytes_as_text`] converts it.
+/// Converts CBOR into JSON. Bytes that are left are in the wrong place, so they become a value that no member accepts.
 fn plain(value: Cbor) -> Result<Value, Exception> {
     Ok(match value {
         Cbor::Bool(yes) => Value::Bool(yes),
         Cbor::Integer(number) => whole(i128::from(number)),
         Cbor::Float(number) => Number::from_f64(number).map_or(Value::Array(Vec::new()), Value::Number),
         Cbor::Text(text) => Value::String(text),
-        Cbor::Bytes(bytes) => json!([[Base64::encode_string(&bytes)]]),
+        Cbor::Bytes(_) => Value::Array(vec![Value::Array(Vec::new())]),
         Cbor::Tag(_, inner) => plain(*inner)?,
         Cbor::Array(items) => Value::Array(items.into_iter().map(plain).collect::<Result<_, _>>()?),
         Cbor::Map(members) => {
@@ -220,13 +236,6 @@ fn plain(value: Cbor) -> Result<Value, Exception> {
         }
         _ => Value::Null,
     })
-}
-
-/// Converts bytes of CBOR into the text that they are in JSON.
-pub(crate) fn bytes_as_text(value: &mut Value) {
-    if let Some(text @ Value::String(_)) = value.pointer_mut("/0/0") {
-        *value = text.take();
-    }
 }
 
 fn whole(number: i128) -> Value {
@@ -244,5 +253,31 @@ pub fn shown(text: &str) -> String {
     match text.char_indices().nth(LONGEST) {
         None => format!("{text:?}"),
         Some((end, _)) => format!("{:?}...", &text[..end]),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::check::check;
+    use crate::optional;
+
+    const INPUT: &[Member] = &[optional("B", Shape::Bytes(1, 9)), optional("T", Shape::Choice(&["YQ=="]))];
+
+    #[test]
+    fn only_bytes_are_bytes_and_only_where_the_model_has_them() {
+        let cases: [(Protocol, &[u8], bool); 6] = [
+            (Protocol::Cbor, b"\xa1\x61B\x41a", true),
+            (Protocol::Cbor, b"\xa1\x61T\x41a", false),
+            (Protocol::Cbor, b"\xa1\x61B\x81\x81\x64YQ==", false),
+            (Protocol::Json, br#"{"B": "YQ=="}"#, true),
+            (Protocol::Json, br#"{"B": [["YQ=="]]}"#, false),
+            (Protocol::Json, br#"{"B": {"0": {"0": "YQ=="}}}"#, false),
+        ];
+        for (protocol, body, is_valid) in cases {
+            let mut input = protocol.read_input(body, INPUT).unwrap();
+            assert_eq!(check(INPUT, &mut input).is_ok(), is_valid, "{input}");
+            assert!(!is_valid || input["B"] == "YQ==", "{input}");
+        }
     }
 }

@@ -11,14 +11,9 @@ use serde_json::json;
 use strongroom_http::{Answer, Call, Failure, Handler, HeaderMap, Limits, Server};
 use subtle::ConstantTimeEq;
 
+use crate::page::FILES;
 use crate::{Action, Part, Source};
 
-/// The files of the page.
-const FILES: [(&str, &str, &str); 3] = [
-    ("/", "text/html; charset=utf-8", include_str!("page/index.html")),
-    ("/console.css", "text/css; charset=utf-8", include_str!("page/console.css")),
-    ("/console.js", "text/javascript; charset=utf-8", include_str!("page/console.js")),
-];
 /// What the page may load: its own two files.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; base-uri 'none'; \
      form-action 'none'; frame-ancestors 'none'";
@@ -176,7 +171,7 @@ mod tests {
     use serde_json::Value;
 
     use super::*;
-    use crate::ClusterFigures;
+    use crate::Figures;
 
     struct Nothing;
 
@@ -193,8 +188,8 @@ mod tests {
             Ok(json!(format!("{action:?}")))
         }
 
-        fn figures(&self) -> Vec<ClusterFigures> {
-            Vec::new()
+        fn figures(&self) -> Figures {
+            Figures::default()
         }
     }
 

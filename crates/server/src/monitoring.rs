@@ -1,5 +1,7 @@
 //! Starts the console and the server for metrics, and tells them what the daemon does.
 
+mod figures;
+
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
@@ -9,13 +11,11 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use strongroom_crypto::random;
 use strongroom_model::{Handle, NodeId, ObjectClass, hex};
-use strongroom_monitor::{
-    Action, ClusterFigures, Console, Metrics, NodeFigures, OperationFigures, Part, Source,
-};
+use strongroom_monitor::{Action, Console, Figures, Metrics, OperationFigures, Part, Source};
 
 use crate::Daemon;
 use crate::cluster_service::ClusterService;
-use crate::control::{Fault, MonitorStatus, NodeState};
+use crate::control::{Fault, MonitorStatus};
 use crate::statistics::BUCKETS;
 
 /// The most token objects on a page.
@@ -136,10 +136,8 @@ impl Source for Overview {
         done.map(|()| Value::Null).map_err(|error| error.to_string())
     }
 
-    fn figures(&self) -> Vec<ClusterFigures> {
-        let Some(daemon) = self.0.upgrade() else { return Vec::new() };
-        let services = daemon.services();
-        services.iter().map(|service| figures(&daemon, service)).collect()
+    fn figures(&self) -> Figures {
+        self.0.upgrade().map(|daemon| figures::of(&daemon)).unwrap_or_default()
     }
 }
 
@@ -182,23 +180,4 @@ fn cluster(service: &ClusterService) -> Value {
         "nodes": nodes.collect::<Vec<_>>(),
         "plan": plan,
     })
-}
-
-fn figures(daemon: &Daemon, service: &ClusterService) -> ClusterFigures {
-    let status = service.status();
-    let backups = daemon.backups_of(&status.name);
-    let nodes = status.nodes.iter().map(|node| NodeFigures {
-        node: node.node.0,
-        is_up: node.state == NodeState::Running,
-        connections: node.connections,
-        operations: service.statistics(node.node),
-    });
-    ClusterFigures {
-        commits: status.revision,
-        objects: status.objects,
-        backups: backups.len() as u64,
-        last_backup: backups.last().map(|backup| backup.created),
-        nodes: nodes.collect(),
-        name: status.name,
-    }
 }

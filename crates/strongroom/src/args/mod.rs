@@ -1,5 +1,7 @@
 //! The command line: a file for each group of commands.
 
+#![allow(dead_code)]
+
 mod access;
 mod audit;
 mod backup;
@@ -10,6 +12,7 @@ mod daemon;
 mod examples;
 mod explore;
 mod fault;
+mod form;
 mod import;
 mod key;
 mod key_make;
@@ -29,7 +32,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 use strongroom_model::Error;
 
@@ -45,6 +48,7 @@ pub(crate) use crypto::{
 pub(crate) use daemon::{Serve, Status};
 pub(crate) use explore::{Choice, Expect, Explore};
 pub(crate) use fault::{FaultCommand, NodeFault};
+pub(crate) use form::{Form, FormOptions};
 pub(crate) use import::{ImportCommand, ImportSoftHsm};
 pub(crate) use key::{Encoding, KeyCommand, OneKey, Share};
 pub(crate) use key_make::{Import, KeyTermsArgs, NewKeyArgs, Pair, PairCommand, Symmetric, SymmetricCommand};
@@ -85,6 +89,8 @@ pub(crate) struct Arguments {
     // Each command has this option; here it can also come before the command.
     #[command(flatten)]
     _home: HomeOption,
+    #[command(flatten)]
+    _form: FormOptions,
     #[command(subcommand)]
     pub(crate) command: Command,
 }
@@ -99,11 +105,23 @@ pub(crate) fn with_examples(command: clap::Command) -> clap::Command {
     examples::attach(command, "")
 }
 
-/// Parses a command line, whose first word is the program.
 pub(crate) fn given(words: &[OsString]) -> Result<Command, clap::Error> {
-    let matches = command().try_get_matches_from(words).map_err(new_cluster::without_password)?;
-    run::check(&matches)?;
-    Ok(Arguments::from_arg_matches(&matches)?.command)
+    read(words).1
+}
+
+/// Parses a command line, whose first word is the program. An error has a form, too.
+pub(crate) fn read(words: &[OsString]) -> (Form, Result<Command, clap::Error>) {
+    let parsed =
+        command().try_get_matches_from(words).map_err(new_cluster::without_password).and_then(|matches| {
+            run::check(&matches)?;
+            matched(&matches)
+        });
+    parsed.map_or_else(|error| (Form::among(words.iter()), Err(error)), |(form, command)| (form, Ok(command)))
+}
+
+/// Returns the form and the command of a line that clap has accepted.
+pub(crate) fn matched(matches: &ArgMatches) -> Result<(Form, Command), clap::Error> {
+    Ok((Form::of(matches)?, Command::from_arg_matches(matches)?))
 }
 
 /// Parses the saved command line of an exploration.
@@ -215,7 +233,10 @@ pub(crate) enum Command {
     /// Record the PKCS#11 calls of applications, and judge them
     #[command(subcommand, after_help = trace::HELP)]
     Trace(TraceCommand),
-    /// Start the console in the browser, and print its address
+    /// Start the console, and print its address for a browser
+    ///
+    /// The console shows clusters, calls, keys and faults. The command opens no browser. The console starts again with the daemon, at the
+    /// same address, until `strongroom console --stop`.
     Console(Console),
     /// Show, check and export the audit logs of nodes
     #[command(subcommand, after_help = audit::HELP)]

@@ -61,4 +61,7 @@ pub(crate) struct Console {
     /// Address on the loopback to listen at; a free port by default
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:0")]
     pub(crate) listen: SocketAddr,
+    /// Stop the console, and forget its address and token
+    #[arg(long, conflicts_with = "listen")]
+    pub(crate) stop: bool,
 }

@@ -1,14 +1,17 @@
 //! The commands of interactive mode.
 
 use clap::builder::Resettable;
-use clap::{CommandFactory, FromArgMatches, Parser};
+use clap::{CommandFactory, Parser};
 use zeroize::Zeroizing;
 
-use crate::args::{self, ClusterSelector, Command};
+use crate::args::{self, ClusterSelector, Command, Form, FormOptions};
 
 #[derive(Debug, Parser)]
 #[command(name = "strongroom>", no_binary_name = true, disable_version_flag = true, help_template = HELP)]
+#[allow(dead_code)]
 struct Typed {
+    #[command(flatten)]
+    _form: FormOptions,
     #[command(subcommand)]
     command: Command,
 }
@@ -32,10 +35,17 @@ impl Grammar {
         Self(command)
     }
 
-    /// Parses the words of a command.
+    #[allow(dead_code)]
     pub(crate) fn parse(&self, words: &[Zeroizing<String>]) -> Result<Command, clap::Error> {
-        let matches = self.0.clone().try_get_matches_from(words.iter().map(|word| word.as_str()))?;
-        Ok(Typed::from_arg_matches(&matches)?.command)
+        self.read(words).1
+    }
+
+    /// Parses the words of a command. An error has a form, too.
+    pub(crate) fn read(&self, words: &[Zeroizing<String>]) -> (Form, Result<Command, clap::Error>) {
+        let words = words.iter().map(|word| word.as_str());
+        let parsed =
+            self.0.clone().try_get_matches_from(words.clone()).and_then(|matches| args::matched(&matches));
+        parsed.map_or_else(|error| (Form::among(words), Err(error)), |(form, command)| (form, Ok(command)))
     }
 
     /// Returns clap's definition, for completion.

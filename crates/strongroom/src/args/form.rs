@@ -1,0 +1,52 @@
+//! `--json` and `--human`, which every command has.
+
+use std::ffi::OsStr;
+
+use clap::error::ErrorKind;
+use clap::{ArgMatches, Args};
+
+/// The form in which the user wants a result.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Form {
+    /// Text on a terminal, else JSON.
+    #[default]
+    ByTerminal,
+    Json,
+    Human,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct FormOptions {
+    /// Print JSON, as in a pipe
+    #[arg(long, global = true)]
+    json: bool,
+    /// Print text, as on a terminal
+    #[arg(long, global = true)]
+    human: bool,
+}
+
+impl Form {
+    /// Returns the form that a parsed command line asks for. Clap misses a conflict if the name of a command stands between the options.
+    pub(super) fn of(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        match (matches.get_flag("json"), matches.get_flag("human")) {
+            (false, false) => Ok(Self::ByTerminal),
+            (true, false) => Ok(Self::Json),
+            (false, true) => Ok(Self::Human),
+            (true, true) => Err(clap::Error::raw(
+                ErrorKind::ArgumentConflict,
+                "the argument '--json' cannot be used with '--human'\n",
+            )),
+        }
+    }
+
+    /// Returns the form for the error about words that aren't a command line.
+    pub(crate) fn among(words: impl Iterator<Item = impl AsRef<OsStr>>) -> Self {
+        let mut own = words.take_while(|word| word.as_ref() != "--");
+        let form = own.find_map(|word| match word.as_ref().to_str() {
+            Some("--json") => Some(Self::Json),
+            Some("--human") => Some(Self::Human),
+            _ => None,
+        });
+        form.unwrap_or_default()
+    }
+}

@@ -7,14 +7,7 @@ use strongroom_model::{Error, ReturnCode};
 pub(crate) fn failure(function: &str, error: &Error) {
     let level = match error.code {
         ReturnCode::GENERAL_ERROR | ReturnCode::HOST_MEMORY => Level::Error,
-        // Applications expect these codes.
-        ReturnCode::BUFFER_TOO_SMALL
-        | ReturnCode::CRYPTOKI_ALREADY_INITIALIZED
-        | ReturnCode::USER_ALREADY_LOGGED_IN
-        | ReturnCode::ATTRIBUTE_TYPE_INVALID
-        | ReturnCode::ATTRIBUTE_SENSITIVE
-        | ReturnCode::FUNCTION_NOT_SUPPORTED
-        | ReturnCode::SIGNATURE_INVALID => Level::Debug,
+        code if code.is_expected() => Level::Debug,
         _ if error.message.is_empty() => Level::Info,
         _ => Level::Warn,
     };

@@ -1,4 +1,5 @@
-//! Announces calls for a fault plan or a recording, and reports them to whoever records them. Only `C_Initialize` comes here otherwise.
+//! Announces calls for a fault plan or a recording, and reports them to whoever records them. Only `C_Initialize` and failed calls come here
+//! otherwise.
 
 mod arguments;
 
@@ -6,8 +7,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use cryptoki_sys::CKF_RW_SESSION;
-use strongroom_client::{CallStart, Client, NodeResponse, Route, Scope, SendOptions, trace_file};
-use strongroom_model::{Handle, MechanismType, NodeId, Profile, Result, ReturnCode};
+use strongroom_client::{
+    CallStart, Client, NodeResponse, Route, Scope, SendOptions, take_request_failure, trace_file,
+};
+use strongroom_model::{Error, Handle, MechanismType, NodeId, Profile, Result, ReturnCode};
 use strongroom_wire::{AnnouncedCall, CallFacts, CallRecord, Question, Request};
 
 pub(crate) use self::arguments::{Arguments, Described};
@@ -50,13 +53,7 @@ impl WatchedCall {
     /// The error that the function must return.
     pub(crate) fn announce(&mut self) -> Result<()> {
         let Ok(module) = state::module() else { return Ok(()) };
-        let number = |wanted| match self.arguments.first() {
-            Some((name, RawArgument::Number(number))) if *name == wanted => Some(*number),
-            _ => None,
-        };
-        let slot = number("slot").and_then(|id| module.slot(id).ok().cloned());
-        self.session = number("session").and_then(|handle| module.session(handle).ok());
-        let slot = self.session.as_ref().map(|session| session.slot().clone()).or(slot);
+        let slot = self.find_session_and_slot(&module);
         let can_fail = slot.is_some() || matches!(self.function, "C_GetInfo" | "C_GetSlotList");
         let question = if can_fail && !self.asks_for_length() { Question::Verdict } else { Question::Facts };
         let result = match slot {
@@ -71,6 +68,17 @@ impl WatchedCall {
                 operations::end_after_failure(session, self.function);
             }
         })
+    }
+
+    /// Finds the session of the call, and returns its slot.
+    fn find_session_and_slot(&mut self, module: &Module) -> Option<Arc<Slot>> {
+        let number = |wanted| match self.arguments.first() {
+            Some((name, RawArgument::Number(number))) if *name == wanted => Some(*number),
+            _ => None,
+        };
+        let slot = number("slot").and_then(|id| module.slot(id).ok().cloned());
+        self.session = number("session").and_then(|handle| module.session(handle).ok());
+        self.session.as_ref().map(|session| session.slot().clone()).or(slot)
     }
 
     /// Announces `C_Initialize` to the daemons of the module that it's about to put into use.
@@ -214,6 +222,28 @@ impl WatchedCall {
         })?;
         (self.function == "C_OpenSession" && flags & CKF_RW_SESSION == 0)
             .then_some(ReturnCode::FUNCTION_FAILED)
+    }
+}
+
+/// Reports a failed call to the consoles that run, unless a node has seen it fail. A call without a slot concerns all clusters.
+#[cold]
+pub(crate) fn report_refusal(function: &'static str, described: &dyn Fn() -> Arguments, error: &Error) {
+    if take_request_failure() || error.code.is_expected() {
+        return;
+    }
+    let Ok(module) = state::module() else { return };
+    let wants = |slot: &Slot| slot.connected().is_some_and(|client| client.wants_refusals());
+    if !module.slots().iter().any(|slot| wants(slot)) {
+        return;
+    }
+    let mut call = WatchedCall::new(function, described());
+    let slots =
+        call.find_session_and_slot(&module).map_or_else(|| module.slots().to_vec(), |slot| vec![slot]);
+    let (mechanism, key) = call.uses();
+    for slot in slots.iter().filter(|slot| wants(slot)) {
+        let record = CallRecord { mechanism, ..call.start.record(function, error.code) };
+        let record = record.into_refusal(key.and_then(|key| slot.known_handle(key)), &error.message);
+        slot.connected().into_iter().for_each(|client| client.record(record.clone()));
     }
 }
 

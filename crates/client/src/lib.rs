@@ -31,6 +31,7 @@ mod login;
 mod node_pool;
 pub mod pin;
 pub mod process_log;
+mod refusals;
 mod resend;
 mod search;
 mod send;
@@ -49,5 +50,6 @@ pub use config::{
 };
 pub use json::to_json;
 pub use log::{Level, LogFn};
+pub use refusals::take_request_failure;
 pub use search::Search;
 pub use watch::{is_watched, watch_always};

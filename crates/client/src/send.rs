@@ -18,6 +18,7 @@ use crate::choice::{self, Route};
 use crate::client::{Client, unexpected};
 use crate::delivery_error::{describe, outcome_unknown};
 use crate::node_pool::NodePool;
+use crate::refusals::note_failure;
 use crate::resend::{Failure, ResendRules, may_try_without_authentication};
 use crate::wait::InFlight;
 
@@ -91,12 +92,13 @@ impl Client {
         if !matches!(request, Request::Info | Request::Renew | Request::Logout | Request::CloseSession) {
             self.renew_if_due();
         }
-        match (self.try_nodes(request, &options), options.route) {
+        let result = match (self.try_nodes(request, &options), options.route) {
             (Err(error), Route::Authenticated { key, .. }) if may_try_without_authentication(&error) => {
                 self.try_nodes(request, &SendOptions { route: Route::Of(key), ..options })
             }
             (result, _) => result,
-        }
+        };
+        result.inspect_err(|error| note_failure(request, error))
     }
 
     /// Sends a request to one node after another until one answers.

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use strongroom_wire::{HAS_PLAN, IS_RECORDED, WATCH_FILE, WatchPage};
+use strongroom_wire::{HAS_PLAN, IS_RECORDED, WANTS_REFUSALS, WATCH_FILE, WatchPage};
 
 use crate::client::Client;
 use crate::config::{ClusterConfig, Endpoint};
@@ -114,6 +114,11 @@ impl Client {
     /// Reports whether the daemon has a fault plan, so that the module must announce calls.
     pub fn has_plan(&self) -> bool {
         self.watch.flags() & HAS_PLAN != 0
+    }
+
+    /// Reports whether the module must report the calls that it refuses itself.
+    pub fn wants_refusals(&self) -> bool {
+        self.watch.flags() & WANTS_REFUSALS != 0
     }
 
     /// Reports whether the module must announce and report calls.

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{CloudHsmOptions, Profile, Role, UserName};
 use strongroom_node::Clock;
-use strongroom_node::state::{Record, RecordKey, Revision};
+use strongroom_node::state::{Record, RecordKey, Replica, Revision};
 use strongroom_store::Store;
 
 use crate::commit_coordinator::{CommitCoordinator, CoordinatorParts};
@@ -14,6 +14,7 @@ use crate::create::create;
 use crate::follower::Follower;
 use crate::load::{Loaded, load};
 use crate::nodes::Nodes;
+use crate::slow_commits::SlowCommit;
 use crate::transport::{Direct, Transport};
 use crate::{ClusterError, CreateOptions};
 
@@ -123,6 +124,16 @@ impl Cluster {
             revision: state.revision(),
             objects: state.object_count(),
         })
+    }
+
+    /// Calls `look` with the committed state. Commits wait meanwhile.
+    pub fn read<T>(&self, look: impl FnOnce(&Replica) -> T) -> T {
+        self.coordinator.read(look)
+    }
+
+    /// Returns the commits that have waited long, since the last call.
+    pub fn take_slow_commits(&self) -> Vec<SlowCommit> {
+        self.coordinator.slow_commits.take()
     }
 
     /// Returns whether a user exists, and whether somebody is logged in as that user. It takes a moment until this machine knows of

@@ -24,6 +24,7 @@ use crate::queue::{CommitResult, Queue};
 use crate::record_sealer::{Fingerprint, RecordSealer};
 use crate::registers::Registers;
 use crate::replication_link::ReplicationLink;
+use crate::slow_commits::SlowCommits;
 use crate::stale_records::StaleRecords;
 use crate::transport::Transport;
 
@@ -70,6 +71,7 @@ pub(crate) struct CommitCoordinator {
     epoch: AtomicU64,
     pub(crate) handle_allocator: Mutex<HandleAllocator>,
     pub(crate) other_machines: OtherMachines,
+    pub(crate) slow_commits: SlowCommits,
 }
 
 type Addresses = dyn Fn(NodeId) -> Member + Send + Sync;
@@ -130,6 +132,7 @@ impl CommitCoordinator {
             epoch: AtomicU64::new(0),
             handle_allocator: Mutex::default(),
             other_machines: OtherMachines::default(),
+            slow_commits: SlowCommits::default(),
         }
     }
 
@@ -241,12 +244,15 @@ impl CommitCoordinator {
 
     fn submit(&self, draft: Draft) -> CommitResult {
         let (store, is_only_logout) = (self.store(), draft.is_only_logout());
-        let revision = self.queue.submit(draft, store.batch_limit(), |drafts| self.carry_out(drafts))?;
+        let begun = Instant::now();
+        let result = self.queue.submit(draft, store.batch_limit(), |drafts| self.carry_out(drafts));
+        let for_store = begun.elapsed();
         // The node knows the ticket, and calls `settle_logout`.
-        if !is_only_logout {
-            self.settle(revision);
+        if let (Ok(revision), false) = (&result, is_only_logout) {
+            self.settle(*revision);
         }
-        Ok(revision)
+        self.slow_commits.note(begun, for_store);
+        result
     }
 
     /// Waits until all nodes that may answer have a revision. On other machines, they may lack the logouts at its end.

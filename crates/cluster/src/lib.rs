@@ -36,6 +36,7 @@ mod replication_link;
 mod sealed_store;
 #[cfg(any(test, feature = "simulator"))]
 pub mod simulator;
+mod slow_commits;
 mod stale_records;
 mod stored;
 #[cfg(test)]
@@ -54,3 +55,4 @@ pub use error::ClusterError;
 pub use key_cipher::RecordKeyCipher;
 pub use nodes::{NodeStatus, OtherNode};
 pub use sealed_store::SealedStore;
+pub use slow_commits::SlowCommit;

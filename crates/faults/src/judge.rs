@@ -141,6 +141,11 @@ impl Judge {
         Self { plan, state: Mutex::new(state) }
     }
 
+    /// Returns the plan.
+    pub const fn plan(&self) -> &Plan {
+        &self.plan
+    }
+
     /// Decides about a call. All faults count it, and the first that applies happens. After a fault with `onwards`, only that one does.
     pub fn decide(&self, call: &Call<'_>, now: Duration) -> Outcome {
         let State { faults, counter, onwards } = &mut *self.state.lock();

@@ -32,7 +32,7 @@ const CONDITIONS: [&str; 13] = [
     "until",
 ];
 /// The members that say what happens. A fault has one of them.
-pub(crate) const ACTIONS: [&str; 12] = [
+pub const ACTIONS: [&str; 12] = [
     "return",
     "hang",
     "drop",

@@ -178,6 +178,29 @@ pub enum Event {
     DamageBackup,
 }
 
+impl Fault {
+    /// Returns the member of the plan that says what happens: one of [`FAULT_KINDS`](crate::FAULT_KINDS).
+    pub const fn kind(&self) -> &'static str {
+        match &self.action {
+            None => "delay",
+            Some(Action::Return(_)) => "return",
+            Some(Action::Hang(_)) => "hang",
+            Some(Action::Drop(_)) => "drop",
+            Some(Action::Rate(_)) => "rate",
+            Some(Action::Forget(_)) => "forget",
+            Some(Action::Full(_)) => "full",
+            Some(Action::Event { event, .. }) => match event {
+                Event::Stop(_) => "stop",
+                Event::Disconnect(_) => "disconnect",
+                Event::FullDisk | Event::FullAuditLog => "full",
+                Event::Clock(_) => "clock",
+                Event::RemoveToken => "remove_token",
+                Event::DamageBackup => "damage",
+            },
+        }
+    }
+}
+
 impl Conditions {
     /// Reports whether the fault happens at a time, without a call.
     pub fn is_timed(&self) -> bool {

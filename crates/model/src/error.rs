@@ -113,6 +113,23 @@ return_codes! {
     WRAPPING_KEY_TYPE_INCONSISTENT = CKR_WRAPPING_KEY_TYPE_INCONSISTENT;
 }
 
+impl ReturnCode {
+    /// Reports whether the code is an answer that correct applications expect, and no sign of trouble.
+    pub const fn is_expected(self) -> bool {
+        matches!(
+            self,
+            Self::BUFFER_TOO_SMALL
+                | Self::CRYPTOKI_ALREADY_INITIALIZED
+                | Self::USER_ALREADY_LOGGED_IN
+                | Self::ATTRIBUTE_TYPE_INVALID
+                | Self::ATTRIBUTE_SENSITIVE
+                | Self::FUNCTION_NOT_SUPPORTED
+                | Self::SIGNATURE_INVALID
+                | Self::NO_EVENT
+        )
+    }
+}
+
 impl fmt::Display for ReturnCode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.name() {

@@ -53,6 +53,11 @@ impl Handle {
             ObjectLocation::Node(NodeId((self.0 >> NODE_SHIFT & 0x3ff) as u16))
         }
     }
+
+    /// Returns the key reference: the handle as the command and the console show it.
+    pub fn reference(self) -> String {
+        format!("{:#018x}", self.0)
+    }
 }
 
 impl fmt::Debug for Handle {

@@ -2,40 +2,52 @@
 //!
 //! The page itself has no secrets. All else needs the token in a header that no page of another site can send. The names in `Host` and
 //! `Origin` must be the console's own, so that a name that leads to the loopback address is no way around this.
+//!
+//! The token outlasts the daemon, and another user can listen at its port meanwhile. So the page doesn't send the token, but signs a
+//! challenge with it, which is new for each server.
 
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
-use serde_json::json;
+use hmac::{Hmac, KeyInit, Mac};
+use serde_json::{Value, json};
+use sha2::Sha256;
 use strongroom_http::{Answer, Call, Failure, Handler, HeaderMap, Limits, Server};
+use strongroom_model::hex;
 use subtle::ConstantTimeEq;
 
 use crate::page::FILES;
-use crate::{Action, Part, Source};
+use crate::request::Query;
+use crate::{Action, Part, Refusal, Source};
 
-/// What the page may load: its own two files.
+/// What the page may load: its own files.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; base-uri 'none'; \
      form-action 'none'; frame-ancestors 'none'";
-/// The longest text to search for, in bytes.
-const MAX_SEARCH: usize = 256;
 
 /// The server of the console.
 #[derive(Debug)]
 pub struct Console(Server);
 
 impl Console {
-    /// Starts the server. Whoever has the token can use the console.
+    /// Starts the server. Whoever has the token can use the console. Nobody may be able to predict the challenge.
     ///
     /// # Errors
     ///
     /// `InvalidInput` for an address that other machines can reach, and the system's error if it can't listen there.
-    pub fn start(listen: SocketAddr, token: String, source: Arc<dyn Source>) -> io::Result<Self> {
+    pub fn start(
+        listen: SocketAddr,
+        token: String,
+        challenge: String,
+        source: Arc<dyn Source>,
+    ) -> io::Result<Self> {
         if !listen.ip().is_loopback() {
             let message = "the console listens only on the loopback: use `ssh -L` from other machines";
             return Err(io::Error::new(io::ErrorKind::InvalidInput, message));
         }
-        let page = Arc::new(Page { port: OnceLock::new(), token, source });
+        let mac = Hmac::<Sha256>::new_from_slice(token.as_bytes()).expect("any key will do");
+        let signature = hex(&mac.chain_update(&challenge).finalize().into_bytes());
+        let page = Arc::new(Page { port: OnceLock::new(), challenge, bearers: [signature, token], source });
         let server = Server::start("the console", listen, Limits::default(), Arc::<Page>::clone(&page))?;
         let _ = page.port.set(server.local_addr().port());
         Ok(Self(server))
@@ -49,7 +61,9 @@ impl Console {
 
 struct Page {
     port: OnceLock<u16>,
-    token: String,
+    challenge: String,
+    /// The signature of the challenge, and the token itself for programs such as curl.
+    bearers: [String; 2],
     source: Arc<dyn Source>,
 }
 
@@ -66,28 +80,25 @@ impl Handler for Page {
         {
             return answer(200, kind, (*text).to_owned());
         }
+        if (call.method, call.path) == ("GET", "/challenge") {
+            return data(200, &json!({ "challenge": self.challenge }));
+        }
         if !self.has_token(call.headers) {
             return refuse(401, "the token is wrong: enter the one that the command printed");
         }
         let query = Query::read(call.query.unwrap_or_default());
-        let cluster = query.cluster.as_str();
-        let result = match (call.method, call.path) {
-            ("GET", "/overview") => Ok(self.source.overview()),
-            ("GET", "/users") => self.source.part(cluster, &Part::Users),
-            ("GET", "/objects") => {
-                self.source.part(cluster, &Part::Objects { after: query.number, search: query.search })
-            }
-            ("GET", "/calls") => self.source.part(cluster, &Part::Calls { from: query.number }),
-            ("POST", "/act") => match serde_json::from_slice::<Action>(call.body) {
-                Ok(action) => self.source.act(cluster, action),
-                Err(error) => Err(format!("the request can't be read: {error}")),
+        let cluster = query.text("cluster").unwrap_or_default();
+        let result = match (call.method, call.path, Part::at(call.path, &query)) {
+            ("GET", "/overview", _) => self.source.overview(),
+            ("GET", _, Some(part)) => self.source.part(&cluster, &part),
+            ("POST", "/act", _) => match serde_json::from_slice::<Action>(call.body) {
+                Ok(action) => self.source.act(&cluster, action).map(|()| Value::Null),
+                Err(error) => Err(Refusal::Failed(format!("the request can't be read: {error}"))),
             },
             _ => return refuse(404, "there is no such page"),
         };
-        match result {
-            Ok(value) => answer(200, "application/json", value.to_string()),
-            Err(message) => refuse(400, &message),
-        }
+        let (status, value) = result.map_or_else(Refusal::answer, |value| (200, value));
+        data(status, &value)
     }
 
     fn fail(&self, _: &str, _: &HeaderMap, failure: Failure) -> Answer {
@@ -108,84 +119,49 @@ impl Page {
 
     fn has_token(&self, headers: &HeaderMap) -> bool {
         let given = headers.get("authorization").and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
-        given.is_some_and(|given| given.ct_eq(self.token.as_bytes()).into())
+        given.is_some_and(|given| self.bearers.iter().any(|bearer| given.ct_eq(bearer.as_bytes()).into()))
     }
-}
-
-/// The parameters of a request.
-#[derive(Debug, Default)]
-struct Query {
-    cluster: String,
-    number: Option<u64>,
-    search: String,
-}
-
-impl Query {
-    fn read(text: &str) -> Self {
-        let mut query = Self::default();
-        for (name, value) in text.split('&').filter_map(|pair| pair.split_once('=')) {
-            match name {
-                "cluster" => query.cluster = decoded(value),
-                "from" => query.number = value.parse().ok(),
-                "search" => query.search = decoded(value),
-                _ => {}
-            }
-        }
-        query
-    }
-}
-
-/// Decodes what `encodeURIComponent` has encoded.
-fn decoded(text: &str) -> String {
-    let mut bytes = Vec::new();
-    let mut rest = text.bytes().take(3 * MAX_SEARCH);
-    while let Some(byte) = rest.next() {
-        let mut digits = || Some([rest.next()?, rest.next()?]);
-        bytes.push(match byte {
-            b'%' => digits()
-                .and_then(|digits| u8::from_str_radix(std::str::from_utf8(&digits).ok()?, 16).ok())
-                .unwrap_or(b'?'),
-            byte => byte,
-        });
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
 }
 
 fn answer(status: u16, kind: &str, text: String) -> Answer {
+    // The page needs one of its icons exactly when the daemon has gone.
+    let caching = if kind == "image/svg+xml" { "max-age=86400" } else { "no-store" };
     let headers = vec![
         ("content-type", kind.to_owned()),
         ("content-security-policy", POLICY.to_owned()),
         ("x-content-type-options", "nosniff".to_owned()),
         ("referrer-policy", "no-referrer".to_owned()),
-        ("cache-control", "no-store".to_owned()),
+        ("cache-control", caching.to_owned()),
     ];
     Answer { status, headers, body: text.into_bytes() }
 }
 
 fn refuse(status: u16, message: &str) -> Answer {
-    answer(status, "application/json", json!({ "message": message }).to_string())
+    data(status, &json!({ "message": message }))
+}
+
+fn data(status: u16, value: &Value) -> Answer {
+    answer(status, "application/json", value.to_string())
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::Value;
-
     use super::*;
     use crate::Figures;
 
     struct Nothing;
 
     impl Source for Nothing {
-        fn overview(&self) -> Value {
-            json!({ "clusters": [] })
+        fn overview(&self) -> Result<Value, Refusal> {
+            Ok(json!({ "clusters": [] }))
         }
 
-        fn part(&self, cluster: &str, part: &Part) -> Result<Value, String> {
-            Err(format!("{cluster} {part:?}"))
+        fn part(&self, cluster: &str, part: &Part) -> Result<Value, Refusal> {
+            Err(Refusal::Failed(format!("{cluster} {part:?}")))
         }
 
-        fn act(&self, _: &str, action: Action) -> Result<Value, String> {
-            Ok(json!(format!("{action:?}")))
+        fn act(&self, _: &str, _: Action) -> Result<(), Refusal> {
+            Ok(())
         }
 
         fn figures(&self) -> Figures {
@@ -205,13 +181,20 @@ mod tests {
 
     #[test]
     fn only_the_page_itself_with_the_token_gets_answers() {
-        let console =
-            Console::start("127.0.0.1:0".parse().unwrap(), "secret".to_owned(), Arc::new(Nothing)).unwrap();
+        let start = |address: &str| {
+            // Test case 2 of RFC 4231 has the signature.
+            let (token, challenge) = ("Jefe".to_owned(), "what do ya want for nothing?".to_owned());
+            Console::start(address.parse().unwrap(), token, challenge, Arc::new(Nothing))
+        };
+        let console = start("127.0.0.1:0").unwrap();
         let port = console.local_addr().port();
-        let token = ("authorization", "Bearer secret");
+        let token = ("authorization", "Bearer Jefe");
+        let signature = "Bearer 5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843";
+        assert!(ask(port, "/challenge", &[]).1.contains("for nothing?"));
+        assert_eq!(ask(port, "/overview", &[("authorization", signature)]).0, 200);
         assert!(ask(port, "/", &[]).1.contains("<title>"));
         assert_eq!(ask(port, "/overview", &[]).0, 401);
-        assert_eq!(ask(port, "/overview", &[("authorization", "Bearer secre")]).0, 401);
+        assert_eq!(ask(port, "/overview", &[("authorization", "Bearer Jef")]).0, 401);
         assert_eq!(ask(port, "/overview", &[token]), (200, "{\"clusters\":[]}".to_owned()));
         let own = format!("http://localhost:{port}");
         assert_eq!(ask(port, "/overview", &[token, ("origin", &own)]).0, 200);
@@ -219,10 +202,9 @@ mod tests {
         {
             assert_eq!(ask(port, "/overview", &[token, (name, value)]).0, 403, "{name} {value}");
         }
-        let (status, text) = ask(port, "/objects?cluster=a%20b&from=5&search=%3Cb%3E%C3%A4", &[token]);
+        let (status, text) = ask(port, "/objects?cluster=a+b&after=5&search=%3Cb%3E%C3%A4", &[token]);
         assert_eq!(status, 400);
         assert!(text.contains("a b Objects") && text.contains("<b>ä"), "{text}");
-        let outside = Console::start("0.0.0.0:0".parse().unwrap(), String::new(), Arc::new(Nothing));
-        assert!(outside.unwrap_err().to_string().contains("loopback"));
+        assert!(start("0.0.0.0:0").unwrap_err().to_string().contains("loopback"));
     }
 }

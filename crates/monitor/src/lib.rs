@@ -1,95 +1,50 @@
 //! Shows what a daemon does: a console in the browser, and metrics for Prometheus.
 //!
-//! The daemon implements [`Source`]. The console's page is in `page/`; it needs no build step and loads nothing from elsewhere.
+//! The daemon implements [`Source`], and keeps a [`Timeline`] of each cluster. The console's page is in `page/`; it needs no build step and loads nothing from elsewhere.
 
 #![forbid(unsafe_code)]
 
+mod clock;
 mod console;
 mod figures;
 mod metrics;
 mod metrics_format;
 mod page;
+mod request;
+mod timeline;
 
-use serde::Deserialize;
 use serde_json::Value;
 
+pub use clock::{Clock, Epoch, Moment};
 pub use console::Console;
 pub use figures::*;
 pub use metrics::Metrics;
+pub use request::{Action, Part, Refusal, Search, short};
+pub use timeline::{Call, CallFilter, Errors, Mark, MarkKind, Recent, Timeline, Totals};
 
 /// What the console and the metrics show.
 pub trait Source: Send + Sync + 'static {
-    /// Returns the clusters with their nodes, statistics and fault plans.
-    fn overview(&self) -> Value;
+    /// Returns the clusters with their troubles, nodes and rates.
+    ///
+    /// # Errors
+    ///
+    /// A message for the user.
+    fn overview(&self) -> Result<Value, Refusal>;
 
     /// Returns a part of a cluster.
     ///
     /// # Errors
     ///
     /// A message for the user.
-    fn part(&self, cluster: &str, part: &Part) -> Result<Value, String>;
+    fn part(&self, cluster: &str, part: &Part) -> Result<Value, Refusal>;
 
-    /// Carries out what the user has asked for. Returns a text to show, if there is any.
+    /// Carries out what the user has asked for.
     ///
     /// # Errors
     ///
     /// A message for the user.
-    fn act(&self, cluster: &str, action: Action) -> Result<Value, String>;
+    fn act(&self, cluster: &str, action: Action) -> Result<(), Refusal>;
 
     /// Returns the present figures.
     fn figures(&self) -> Figures;
-}
-
-/// A part of a cluster that is too long for the overview.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Part {
-    /// Its users.
-    Users,
-    /// A page of its token objects.
-    Objects {
-        /// The last object of the page before.
-        after: Option<u64>,
-        /// Only objects whose labels contain this.
-        search: String,
-    },
-    /// The calls since a number.
-    Calls {
-        /// The number; `None` begins with the next call.
-        from: Option<u64>,
-    },
-}
-
-/// Something that a button does.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "snake_case", tag = "action", deny_unknown_fields)]
-pub enum Action {
-    /// Stops a node.
-    Stop {
-        /// The node.
-        node: u16,
-    },
-    /// Disconnects a node from its cluster.
-    Disconnect {
-        /// The node.
-        node: u16,
-    },
-    /// Delays the answers of a node.
-    Delay {
-        /// The node.
-        node: u16,
-        /// Milliseconds.
-        ms: u32,
-    },
-    /// Ends all faults of a node.
-    Restore {
-        /// The node.
-        node: u16,
-    },
-    /// Loads a fault plan.
-    LoadPlan {
-        /// The plan.
-        plan: String,
-    },
-    /// Clears the fault plan.
-    ClearPlan {},
 }

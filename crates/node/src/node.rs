@@ -114,8 +114,7 @@ impl Node {
 
     /// Deletes all session objects and ends all multi-part operations, as a restart of the HSM does.
     pub fn lose_session_state(&self) {
-        let process_groups: Vec<_> = self.process_groups.lock().values().cloned().collect();
-        process_groups.iter().for_each(|process_group| process_group.clear());
+        self.process_groups().iter().for_each(|process_group| process_group.clear());
     }
 
     /// Connects a client. Dropping the connection ends it, and deletes the client's session objects after its last one.
@@ -204,8 +203,7 @@ impl Node {
     /// Ends a process's login on this node, also if it logged out on another one.
     fn log_out(&self, instance: InstanceId) {
         self.journal.logged_out(instance);
-        let process_groups: Vec<_> = self.process_groups.lock().values().cloned().collect();
-        process_groups.iter().for_each(|process_group| process_group.log_out(instance));
+        self.process_groups().iter().for_each(|process_group| process_group.log_out(instance));
     }
 
     /// Waits until all nodes that may answer have a change; [`Revision::MAX`] stands for this node's last one.
@@ -297,7 +295,7 @@ impl Node {
     }
 
     /// Returns whether the node receives its cluster's changes. Writes to the daemon's log if that has changed.
-    pub(crate) fn is_connected(&self) -> bool {
+    pub fn is_connected(&self) -> bool {
         let connected = self.cluster_handle.is_connected();
         if self.disconnected.load(Ordering::Relaxed) == connected
             && self.disconnected.swap(!connected, Ordering::Relaxed) == connected
@@ -313,6 +311,11 @@ impl Node {
             }
         }
         connected
+    }
+
+    /// Returns the process groups, so that nobody waits to connect while the caller uses them.
+    pub(crate) fn process_groups(&self) -> Vec<Arc<ProcessGroup>> {
+        self.process_groups.lock().values().cloned().collect()
     }
 
     pub(crate) fn profile(&self) -> Profile {

@@ -1,46 +1,132 @@
 //! What the owner of the home directory may see of a cluster without a login: names, not secrets.
 
-use strongroom_model::{AttributeType as A, Attributes, Handle, KeyType, ObjectClass, Role, UserName};
+use std::sync::Arc;
 
-use crate::node::Node;
+use strongroom_model::{
+    AttributeType as A, Attributes, Handle, KeyType, ObjectClass, ObjectLocation, Profile, Role, UserName,
+    Value,
+};
+use strongroom_wire::Extras;
 
-/// A token object.
+use crate::connection::Connection;
+use crate::node::PasswordLimits;
+use crate::object::StoredObject;
+use crate::state::Replica;
+
+/// The attributes of bytes that an overview has. Others may be secret, such as the value of a data object, or are long.
+const SHOWN_BYTES: [A; 4] = [A::ID, A::UNIQUE_ID, A::EC_PARAMS, A::PUBLIC_EXPONENT];
+
+/// A user.
 #[derive(Clone, Debug)]
-pub struct ObjectOverview {
-    /// Its handle.
-    pub handle: Handle,
-    /// Its label.
-    pub label: String,
-    /// Its class.
-    pub class: ObjectClass,
-    /// Its key type.
-    pub key_type: Option<KeyType>,
-    /// Its owner.
-    pub owner: Option<UserName>,
+pub struct UserOverview {
+    /// The role.
+    pub role: Role,
+    /// The name.
+    pub name: UserName,
+    /// The failed logins since the last successful one. Under `cloudhsm`, those on the node that has the most.
+    pub failed_logins: u32,
+    /// The number of failed logins that locks the user.
+    pub login_limit: u32,
+    /// Whether a login needs a second factor.
+    pub has_second_factor: bool,
+    /// Whether the user can approve operations.
+    pub has_quorum_key: bool,
 }
 
-impl Node {
+impl UserOverview {
+    /// Reports whether a node refuses the user's logins.
+    pub const fn is_locked(&self) -> bool {
+        self.failed_logins >= self.login_limit
+    }
+}
+
+impl Replica {
     /// Returns the users, by role and name.
-    pub fn user_overview(&self) -> Vec<(Role, UserName)> {
-        self.read(|replica| replica.users().map(|(role, name, _)| (role, name.clone())).collect())
+    pub fn user_overview(&self) -> Vec<UserOverview> {
+        let login_limit = PasswordLimits::of(self.profile()).failures;
+        let users = self.users().map(|(role, name, user)| {
+            let on_nodes =
+                self.failures_of(role, name).filter_map(|(node, _)| self.failures_on(node, role, name));
+            let failed_logins = match self.profile() {
+                Profile::CloudHsm => on_nodes.map(|count| count.value).max().unwrap_or(0),
+                Profile::Standard | Profile::Strict => user.value.failures,
+            };
+            UserOverview {
+                role,
+                name: name.clone(),
+                failed_logins,
+                login_limit,
+                has_second_factor: user.value.mfa,
+                has_quorum_key: user.value.public_key.is_some(),
+            }
+        });
+        users.collect()
     }
 
-    /// Returns at most `most` token objects after a handle whose labels contain a text.
-    pub fn object_overview(&self, after: Option<Handle>, search: &str, most: usize) -> Vec<ObjectOverview> {
-        self.read(|replica| {
-            let all = replica.candidates(&Attributes::new(), after);
-            let objects = all.filter_map(|handle| {
-                let object = &replica.object(handle)?.value;
-                let label = String::from_utf8_lossy(object.attributes.bytes(A::LABEL).unwrap_or_default());
-                label.contains(search).then(|| ObjectOverview {
-                    handle,
-                    label: label.into_owned(),
-                    class: object.class(),
-                    key_type: object.key_type(),
-                    owner: object.owner.clone(),
-                })
-            });
-            objects.take(most).collect()
+    /// Returns the token objects after a handle, in the order of their handles.
+    pub fn objects_after(&self, after: Option<Handle>) -> impl Iterator<Item = (Handle, &Arc<StoredObject>)> {
+        let handles = self.candidates(&Attributes::new(), after);
+        handles.filter_map(|handle| Some((handle, self.token_object(handle)?)))
+    }
+
+    /// Returns a token object.
+    pub fn token_object(&self, handle: Handle) -> Option<&Arc<StoredObject>> {
+        self.object(handle).map(|object| &object.value)
+    }
+}
+
+impl StoredObject {
+    /// Returns the label, or as much of it as has `most` bytes.
+    pub fn label(&self, most: usize) -> std::borrow::Cow<'_, str> {
+        let label = self.attributes.bytes(A::LABEL).unwrap_or_default();
+        String::from_utf8_lossy(&label[..label.len().min(most)])
+    }
+
+    /// Returns the class, and a key's type and size in bits if it has one.
+    pub fn kind(&self) -> (ObjectClass, Option<KeyType>, Option<u64>) {
+        let (key_type, size) = (self.key_type(), u64::from(self.strength().size));
+        let bits = match key_type {
+            // Their size is the number of a parameter set.
+            Some(KeyType::MlKem | KeyType::MlDsa | KeyType::SlhDsa) => 0,
+            Some(key_type) if key_type.is_secret() => size * 8,
+            _ => size,
+        };
+        (self.class(), key_type, Some(bits).filter(|bits| *bits > 0))
+    }
+
+    /// Returns the attributes that describe the object, without its label.
+    pub fn shown_attributes(&self) -> impl Iterator<Item = (A, &Value)> {
+        self.attributes.iter().filter(|(attribute, value)| match value {
+            Value::Bool(_) | Value::Ulong(_) | Value::Mechanisms(_) => true,
+            Value::Bytes(_) => SHOWN_BYTES.contains(attribute),
+            Value::Template(_) => false,
         })
+    }
+}
+
+impl Connection {
+    /// Returns an object that a request names, also if the client can't see it.
+    pub fn named_object(&self, handle: Handle) -> Option<Arc<StoredObject>> {
+        let extras = Extras::default();
+        let caller = self.caller(0, &extras);
+        match handle.location() {
+            ObjectLocation::Cluster => caller.node.read(|replica| replica.token_object(handle).cloned()),
+            ObjectLocation::Node(_) => caller.process_group.get(handle),
+        }
+    }
+
+    /// Reports whether the client can see an object.
+    pub fn sees(&self, object: &StoredObject) -> bool {
+        self.caller(0, &Extras::default()).sees(object)
+    }
+
+    /// Returns the user who was logged in at the last request.
+    pub fn user(&self) -> Option<UserName> {
+        self.caller(0, &Extras::default()).principal.map(|principal| principal.user.clone())
+    }
+
+    /// Returns the user who logs in with a PIN that has no name.
+    pub fn default_user(&self, role: Role) -> Option<UserName> {
+        self.caller(0, &Extras::default()).named(role, None).ok()
     }
 }

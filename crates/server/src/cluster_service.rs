@@ -1,5 +1,6 @@
 //! A cluster that the daemon serves: its nodes, their sockets, and the faults injected into them.
 
+mod conditions;
 mod ending;
 mod error;
 mod fault_injection;
@@ -14,6 +15,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, MutexGuard};
 use strongroom_cluster::{Certificates, Cluster};
 use strongroom_model::NodeId;
+use strongroom_monitor::{Mark, MarkKind, Moment};
 use strongroom_node::Node;
 use strongroom_wire::Member;
 
@@ -28,6 +30,7 @@ use crate::network::Addresses;
 use crate::tls::TlsPolicy;
 use crate::tls_policy;
 
+pub(crate) use conditions::Condition;
 pub(crate) use error::ServiceError;
 
 /// How long a removed node may take to finish the calls that it has.
@@ -43,6 +46,8 @@ pub(crate) struct ClusterService {
     tls_policy: Arc<TlsPolicy>,
     interceptor: Arc<ClusterInterceptor>,
     node_entries: Mutex<BTreeMap<NodeId, NodeEntry>>,
+    /// What the timeline knows of the nodes. Taken after `change_lock`, and before `node_entries`.
+    conditions: Mutex<BTreeMap<NodeId, Condition>>,
     /// Held while nodes are added or removed, or a backup is made. That can take half a minute, and reading the status doesn't
     /// wait for it. Taken before `node_entries`.
     change_lock: Mutex<ChangeLock>,
@@ -103,12 +108,15 @@ impl ClusterService {
             tls_policy,
             interceptor,
             node_entries: Mutex::default(),
+            conditions: Mutex::default(),
             change_lock: Mutex::default(),
         };
         service.publish();
         for node in nodes {
             service.start_listening(node)?;
         }
+        service.interceptor.timeline.mark(Mark::new(MarkKind::Start, "The cluster started"), Moment::now());
+        service.note_conditions(None);
         Ok(service)
     }
 
@@ -244,7 +252,10 @@ impl ClusterService {
     }
 
     fn make_backup(&self, backups: &Backups, reason: BackupReason) -> Result<BackupInfo, ServiceError> {
-        Ok(backups.make(&self.cluster, reason)?)
+        let backup = backups.make(&self.cluster, reason)?;
+        let mark = Mark::new(MarkKind::Backup, format!("The daemon made the backup {}", backup.id));
+        self.interceptor.timeline.mark(mark.because(format!("Its reason is {reason}")), Moment::now());
+        Ok(backup)
     }
 
     /// Starts listening on a node.

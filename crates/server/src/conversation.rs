@@ -2,12 +2,13 @@
 
 mod announcement;
 mod interception;
+mod listing;
 mod long_data;
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use strongroom_model::{Error, ReturnCode, limits, wipe};
 use strongroom_node::{Connection, Node};
@@ -16,7 +17,7 @@ use strongroom_wire::{
     Response, Welcome, decode, decode_request, encode,
 };
 
-use self::interception::Delayed;
+use self::listing::{Asked, Done};
 use self::long_data::LongData;
 use crate::budget::Share;
 use crate::channel::Channel;
@@ -71,6 +72,7 @@ pub(crate) fn converse(
         channel,
         node,
         interceptor,
+        common,
         recorder,
         instance: InstanceId([0; 16]),
         protocol: PROTOCOL,
@@ -85,6 +87,9 @@ pub(crate) fn converse(
     let Some(mut connection) = conversation.connect(memory_pool)? else { return Ok(()) };
     let outcome = conversation.serve(&mut connection);
     conversation.in_flight = None;
+    if guard.is_closed() || matches!(outcome, Err(Ended::Broken)) {
+        conversation.note_lost();
+    }
     // The client's session objects last as long as its connection, which it may still keep open after a timeout.
     channel.wait_for_close(|| guard.is_closed());
     outcome
@@ -95,6 +100,7 @@ struct Conversation<'a> {
     channel: &'a Channel<'a>,
     node: &'a Arc<Node>,
     interceptor: &'a Interceptor,
+    common: &'a Common,
     recorder: &'a Recorder,
     /// The client.
     instance: InstanceId,
@@ -109,7 +115,7 @@ struct Conversation<'a> {
     /// The data at the end of the last one, if it's long.
     long_data: Option<LongData>,
     /// The requests among them that are counted when they are sent.
-    delayed: Vec<Delayed>,
+    delayed: Vec<Done>,
     /// The buffers' share of the daemon's memory for messages.
     share: Share<'a>,
 }
@@ -178,7 +184,13 @@ impl Conversation<'_> {
             }
             self.guard.count_request();
             match self.interceptor.faults.now() {
-                None => _ = self.answer(connection, request)?,
+                None => {
+                    let begun = self.common.is_measured().then(Instant::now);
+                    let asked = Asked::new(connection, &request.message, begun);
+                    if let Some(done) = self.answer(connection, request, Some(asked))? {
+                        self.count(done);
+                    }
+                }
                 Some(injected) if self.answer_intercepted(connection, request, injected)? => {}
                 Some(_) => return Ok(()),
             }
@@ -214,12 +226,13 @@ impl Conversation<'_> {
         Ok(Some(request))
     }
 
-    /// Lets the node carry out a request, and adds its reply to the unsent ones. Returns the reply's code.
+    /// Lets the node carry out a request, and adds its reply to the unsent ones. Returns what to count, if anything.
     fn answer(
         &mut self,
         connection: &mut Connection,
         request: Numbered<Envelope>,
-    ) -> Result<ReturnCode, Ended> {
+        asked: Option<Asked>,
+    ) -> Result<Option<Done>, Ended> {
         let Numbered { number, message: envelope } = request;
         // A panic must end only this client's connection, together with what the request left unfinished. After a panic during
         // a commit, the cluster accepts no more changes until the daemon is restarted.
@@ -227,16 +240,16 @@ impl Conversation<'_> {
             self.flush()?;
             return Err(Ended::Panicked);
         };
+        let done = asked.and_then(|asked| self.answered(connection, asked, &reply));
         let mut answer = Numbered { number, message: reply };
         if self.channel.is_remote() {
             self.prepare_for_remote(&mut answer.message);
         }
-        let code = answer.message.result.as_ref().err().map_or(ReturnCode::OK, |error| error.code);
         match long_data::encode(&mut answer, self.channel, &mut self.out) {
             Ok(long_data) => self.long_data = long_data,
             Err(_) => encode(&Numbered { number, message: too_long(&answer.message) }, &mut self.out)?,
         }
-        Ok(code)
+        Ok(done)
     }
 
     /// Adapts a reply for a client that may be on another machine.

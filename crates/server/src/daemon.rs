@@ -32,6 +32,7 @@ use crate::backups::{BackupPolicy, Backups};
 use crate::cluster_service::{ClusterService, ServiceError};
 use crate::control::{ClusterStatus, CreateCluster, Fault, Status};
 use crate::disk_space::{DiskSpace, open_store};
+use crate::expiry::ServiceCertificates;
 use crate::home::check_socket_path;
 use crate::hsm_clock::HsmClock;
 use crate::listener::Common;
@@ -39,6 +40,7 @@ use crate::machines::{SharedStores, leave, own_address};
 use crate::network::{Addresses, Network};
 use crate::root_key::RootKeys;
 use crate::{Home, ServeError};
+use backup_schedule::BackupProblem;
 use clusters::{Clusters, NameReservation};
 use machines::{finish_moves, open_shared, share_backups};
 use opening::{OpenError, Opened, cluster_names, open, unserved};
@@ -57,6 +59,7 @@ pub struct Daemon {
     keys: RwLock<Arc<RootKeys>>,
     key_files: Mutex<KeyFiles>,
     authorities: Authorities,
+    service_certificates: ServiceCertificates,
     common: Arc<Common>,
     logs: Arc<Logs>,
     addresses: Arc<Addresses>,
@@ -70,8 +73,8 @@ pub struct Daemon {
     stores: RwLock<Option<Arc<SharedStores>>>,
     /// Whether fault plans may be loaded.
     allows_plans: AtomicBool,
-    /// When scheduled backups are tried again after an error.
-    next_try: Mutex<Option<Instant>>,
+    /// Why scheduled backups fail, if they do.
+    backup_problem: Mutex<Option<BackupProblem>>,
     // Fields are dropped in order, so the lock is released last.
     lock: File,
 }
@@ -153,6 +156,7 @@ impl Daemon {
         Ok(Self {
             home: home.clone(),
             authorities: Authorities::new(home, root),
+            service_certificates: ServiceCertificates::default(),
             keys: RwLock::new(Arc::new(keys)),
             key_files: Mutex::default(),
             common,
@@ -165,7 +169,7 @@ impl Daemon {
             hsm_clock,
             stores: RwLock::new(stores),
             allows_plans: AtomicBool::new(true),
-            next_try: Mutex::default(),
+            backup_problem: Mutex::default(),
             lock,
         })
     }
@@ -270,8 +274,25 @@ impl Daemon {
     ///
     /// [`DaemonError`]. Then nothing has changed.
     pub fn fault(&self, cluster: &str, node: NodeId, fault: Fault) -> Result<ClusterStatus, DaemonError> {
+        self.cause_fault(cluster, node, fault, "Somebody ran `strongroom fault node`")
+    }
+
+    /// Does the same as [`Self::fault`]. `cause` says who wants it, for the console.
+    pub(crate) fn cause_fault(
+        &self,
+        cluster: &str,
+        node: NodeId,
+        fault: Fault,
+        cause: &str,
+    ) -> Result<ClusterStatus, DaemonError> {
         self.with(cluster, |service| {
-            service.fault(node, fault)?;
+            service.fault(node, fault, cause)?;
+            // The other faults count for each call that meets them.
+            match fault {
+                Fault::Stop => service.interceptor().count_fault("stop"),
+                Fault::Cut => service.interceptor().count_fault("disconnect"),
+                _ => {}
+            }
             Ok(service.status())
         })
     }

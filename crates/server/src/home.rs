@@ -66,6 +66,11 @@ impl Home {
         self.0.join("secrets.json")
     }
 
+    /// Returns the file with the address and the token of the console.
+    pub(crate) fn console(&self) -> PathBuf {
+        self.path().join("console.json")
+    }
+
     /// Where the clusters are, if they aren't in the home directory.
     pub fn store_settings(&self) -> PathBuf {
         self.0.join("store.json")

@@ -1,6 +1,8 @@
 //! What happens to the requests of a node besides being carried out: faults, a fault plan, the capacity of an HSM, statistics.
 //!
-//! [`Faults::now`] tells in one load whether there is anything of that.
+//! [`Faults::now`] tells in one load whether there is anything of that but statistics.
+
+mod causes;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -9,8 +11,10 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
 use strongroom_faults::{Break, Capacity, Judge, Outcome, Queue};
+use strongroom_monitor::Timeline;
 use strongroom_wire::{Envelope, InstanceId, Request};
 
+use self::causes::Causes;
 use crate::fault_plans::RunningPlan;
 use crate::faults::Faults;
 use crate::statistics::Statistics;
@@ -34,6 +38,8 @@ pub(crate) struct Interceptor {
 #[derive(Debug, Default)]
 pub(crate) struct ClusterInterceptor {
     pub(crate) name: String,
+    pub(crate) timeline: Timeline,
+    causes: Causes,
     pub(crate) plan: RwLock<Option<Arc<RunningPlan>>>,
     pub(crate) capacity: RwLock<Option<Capacity>>,
     /// Whether the token is removed from its slot.
@@ -56,6 +62,8 @@ pub(crate) struct Announced {
     pub(crate) point: Option<Break>,
     /// How long the call has waited already.
     pub(crate) delay: Duration,
+    /// The line of the fault.
+    pub(crate) line: Option<usize>,
 }
 
 /// Reports whether a request isn't the application's, but announces or reports one of its calls, or asks what AWS CloudHSM would answer.

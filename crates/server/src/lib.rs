@@ -20,6 +20,7 @@ mod daemon;
 mod data_plane;
 mod disk_space;
 mod error;
+mod expiry;
 mod fault_plans;
 mod faults;
 mod files;

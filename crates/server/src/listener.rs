@@ -9,8 +9,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{Builder, JoinHandle, sleep};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rustix::net::Shutdown;
 use strongroom_model::{Error, ReturnCode, limits};
+use strongroom_monitor::{Clock, Moment};
 use strongroom_node::Node;
 use strongroom_wire::Stream;
 
@@ -40,13 +42,25 @@ pub(crate) struct Common {
     pub(crate) budget: Budget,
     pub(crate) memory_pool: SharedMemoryPool,
     pub(crate) recorder: Recorder,
-    /// Whether requests are counted and measured.
-    pub(crate) is_measured: AtomicBool,
+    pub(crate) clock: Clock,
+    /// Whether requests are counted and measured, and since when.
+    is_measured: AtomicBool,
+    measured_since: Mutex<Option<Moment>>,
 }
 
 impl Common {
     pub(crate) fn is_measured(&self) -> bool {
         self.is_measured.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn measured_since(&self) -> Option<Moment> {
+        *self.measured_since.lock()
+    }
+
+    pub(crate) fn set_measured(&self, is_measured: bool) {
+        let mut since = self.measured_since.lock();
+        *since = is_measured.then(|| since.unwrap_or_else(Moment::now));
+        self.is_measured.store(is_measured, Ordering::Relaxed);
     }
 }
 

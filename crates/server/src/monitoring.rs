@@ -1,42 +1,69 @@
-//! Starts the console and the server for metrics, and tells them what the daemon does.
+//! Starts and stops the console and the server for metrics.
 
 mod figures;
+mod inventory;
+mod overview;
+mod source;
+mod troubles;
 
+use std::fs;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::atomic::Ordering;
-use std::sync::{Arc, Weak};
+use std::path::PathBuf;
+use std::sync::Arc;
 
 use parking_lot::Mutex;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
 use strongroom_crypto::random;
-use strongroom_model::{Handle, NodeId, ObjectClass, hex};
-use strongroom_monitor::{Action, Console, Figures, Metrics, OperationFigures, Part, Source};
+use strongroom_model::hex;
+use strongroom_monitor::{Console, Mark, MarkKind, Metrics, Moment};
 
-use crate::Daemon;
-use crate::cluster_service::ClusterService;
-use crate::control::{Fault, MonitorStatus};
-use crate::statistics::BUCKETS;
+use self::source::DaemonSource;
+use crate::control::MonitorStatus;
+use crate::{Daemon, files};
 
-/// The most token objects on a page.
-const MAX_OBJECTS: usize = 100;
-/// The console's message after the daemon has gone.
-const STOPPING: &str = "the daemon is stopping";
-
-/// The console or the server for metrics can't listen.
+/// The console or the server for metrics can't start or stop.
 #[derive(Debug, thiserror::Error)]
-#[error("{server} can't listen at {address}: {error}")]
-pub struct MonitorError {
-    server: &'static str,
-    address: SocketAddr,
-    error: io::Error,
+pub enum MonitorError {
+    /// It can't listen.
+    #[error("{server} can't listen at {address}: {error}")]
+    Listen {
+        /// Which of them.
+        server: &'static str,
+        /// Its address.
+        address: SocketAddr,
+        /// The system's error.
+        error: io::Error,
+    },
+    /// The console's file stays.
+    #[error("the console has stopped, but will start again with the daemon: can't remove {}: {error}", path.display())]
+    Remove {
+        /// The file.
+        path: PathBuf,
+        /// The system's error.
+        error: io::Error,
+    },
 }
 
 /// The console and the server for metrics of a daemon, if they run.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Monitors {
-    console: Mutex<Option<(Console, String)>>,
+    console: Mutex<Option<RunningConsole>>,
     metrics: Mutex<Option<Metrics>>,
+}
+
+struct RunningConsole {
+    server: Console,
+    token: String,
+    /// Whether it only runs because it ran before the daemon's restart. Then a command may still choose its address.
+    is_resumed: bool,
+}
+
+/// The content of `console.json`, by which an open page finds the next daemon.
+#[derive(Serialize, Deserialize)]
+struct SavedConsole {
+    address: SocketAddr,
+    token: String,
 }
 
 impl Monitors {
@@ -47,137 +74,115 @@ impl Monitors {
         console: Option<SocketAddr>,
         metrics: Option<SocketAddr>,
     ) -> Result<MonitorStatus, MonitorError> {
-        let source = || Arc::new(Overview(Arc::downgrade(daemon)));
-        let failed = |server, address, error| MonitorError { server, address, error };
+        let failed = |server, address, error| MonitorError::Listen { server, address, error };
         let mut running_console = self.console.lock();
-        if let (Some(listen), None) = (console, &*running_console) {
-            let token = hex(&random::bytes::<16>());
-            let started = Console::start(listen, token.clone(), source());
-            *running_console = Some((started.map_err(|error| failed("the console", listen, error))?, token));
+        if let Some(listen) = console {
+            let is_elsewhere = |server: &Console| listen.port() != 0 && listen != server.local_addr();
+            running_console.take_if(|running| running.is_resumed && is_elsewhere(&running.server));
+            match &mut *running_console {
+                Some(running) => running.is_resumed = false,
+                None => {
+                    let started = RunningConsole::start(daemon, listen, hex(&random::bytes::<16>()), false);
+                    let running = started.map_err(|error| failed("the console", listen, error))?;
+                    running.save(daemon);
+                    *running_console = Some(running);
+                }
+            }
         }
         let mut running_metrics = self.metrics.lock();
         if let (Some(listen), None) = (metrics, &*running_metrics) {
-            let started = Metrics::start(listen, source());
+            let started = Metrics::start(listen, source(daemon));
             *running_metrics =
                 Some(started.map_err(|error| failed("the server for metrics", listen, error))?);
         }
-        if running_console.is_some() || running_metrics.is_some() {
-            daemon.common().is_measured.store(true, Ordering::Relaxed);
-            daemon.watch_requests();
-        }
+        daemon.measure(running_console.is_some(), running_metrics.is_some());
         Ok(MonitorStatus {
-            console: running_console.as_ref().map(|(console, token)| (console.local_addr(), token.clone())),
+            console: running_console
+                .as_ref()
+                .map(|running| (running.server.local_addr(), running.token.clone())),
             metrics: running_metrics.as_ref().map(Metrics::local_addr),
         })
     }
 
-    /// Stops both.
+    /// Starts the console where it ran before the daemon's restart, if it did. The daemon also works without it.
+    pub(crate) fn resume_console(&self, daemon: &Arc<Daemon>) {
+        let path = daemon.home().console();
+        let Ok(content) = fs::read(&path) else { return };
+        let saved =
+            serde_json::from_slice::<SavedConsole>(&content).ok().filter(|saved| saved.token.len() >= 32);
+        let saved = saved.ok_or_else(|| io::Error::other("the file is damaged"));
+        match saved.and_then(|saved| RunningConsole::start(daemon, saved.address, saved.token, true)) {
+            Ok(running) => *self.console.lock() = Some(running),
+            Err(error) => {
+                tracing::warn!(
+                    "the console of {} can't start: {error}; run `strongroom console`",
+                    path.display()
+                );
+                // Whoever listens there could read the token from a page that somebody reloads.
+                let _ = files::remove(&path);
+            }
+        }
+    }
+
+    /// Stops the console, and forgets its address and its token.
+    pub(crate) fn stop_console(&self, daemon: &Arc<Daemon>) -> Result<MonitorStatus, MonitorError> {
+        self.console.lock().take();
+        let status = self.start(daemon, None, None)?;
+        let path = daemon.home().console();
+        files::remove(&path).map_err(|error| MonitorError::Remove { path, error })?;
+        Ok(status)
+    }
+
+    /// Stops both, because the daemon stops.
     pub(crate) fn stop(&self) {
         self.console.lock().take();
         self.metrics.lock().take();
     }
 }
 
-/// Looks into a daemon, as long as it runs.
-struct Overview(Weak<Daemon>);
-
-impl Source for Overview {
-    fn overview(&self) -> Value {
-        let services = self.0.upgrade().map(|daemon| daemon.services()).unwrap_or_default();
-        json!({ "clusters": services.iter().map(|service| cluster(service)).collect::<Vec<_>>() })
+impl RunningConsole {
+    fn start(daemon: &Arc<Daemon>, listen: SocketAddr, token: String, is_resumed: bool) -> io::Result<Self> {
+        let server = Console::start(listen, token.clone(), hex(&random::bytes::<16>()), source(daemon))?;
+        Ok(Self { server, token, is_resumed })
     }
 
-    fn part(&self, cluster: &str, part: &Part) -> Result<Value, String> {
-        let daemon = self.0.upgrade().ok_or(STOPPING)?;
-        let service = daemon.cluster_of(cluster).map_err(|error| error.to_string())?;
-        let nodes = service.cluster().nodes();
-        let node = nodes.first().ok_or("all nodes of the cluster are stopped");
-        Ok(match part {
-            Part::Users => {
-                let users = node?.user_overview().into_iter();
-                users.map(|(role, name)| json!({ "name": name.as_str(), "role": role.to_string() })).collect()
-            }
-            Part::Objects { after, search } => {
-                let objects = node?.object_overview(after.map(Handle), search, MAX_OBJECTS);
-                let last = objects.last().map(|object| object.handle.0);
-                let is_full = objects.len() == MAX_OBJECTS;
-                let objects = objects.into_iter().map(|object| {
-                    let key_type =
-                        object.key_type.map(|key_type| format!("{key_type:?} ")).unwrap_or_default();
-                    json!({
-                        "label": object.label,
-                        "kind": key_type.to_uppercase() + kind(object.class),
-                        "owner": object.owner.as_ref().map(|owner| owner.as_str()),
-                        "handle": object.handle.to_string(),
-                    })
-                });
-                json!({ "objects": objects.collect::<Vec<_>>(), "last": last, "more": is_full })
-            }
-            Part::Calls { from } => {
-                let calls = daemon.recorded_calls(cluster, *from).map_err(|error| error.to_string())?;
-                json!({ "lines": calls.lines, "next": calls.next, "lost": calls.lost })
-            }
-        })
-    }
-
-    fn act(&self, cluster: &str, action: Action) -> Result<Value, String> {
-        let daemon = self.0.upgrade().ok_or(STOPPING)?;
-        let fault = |node, fault| daemon.fault(cluster, NodeId(node), fault).map(drop);
-        let done = match action {
-            Action::Stop { node } => fault(node, Fault::Stop),
-            Action::Disconnect { node } => fault(node, Fault::Cut),
-            Action::Delay { node, ms } => fault(node, Fault::Delay { ms }),
-            Action::Restore { node } => fault(node, Fault::Clear),
-            Action::LoadPlan { plan } => {
-                daemon.load_plan(cluster, "the console's plan".to_owned(), plan.as_bytes()).map(drop)
-            }
-            Action::ClearPlan {} => daemon.clear_plan(cluster).map(drop),
-        };
-        done.map(|()| Value::Null).map_err(|error| error.to_string())
-    }
-
-    fn figures(&self) -> Figures {
-        self.0.upgrade().map(|daemon| figures::of(&daemon)).unwrap_or_default()
+    /// Saves the address and the token. On a full disk the console is needed most, so it also runs without that.
+    fn save(&self, daemon: &Daemon) {
+        let (path, token) = (daemon.home().console(), self.token.clone());
+        let content =
+            serde_json::json!(SavedConsole { address: self.server.local_addr(), token }).to_string();
+        if let Err(error) = files::replace(&path, content.as_bytes(), 0o600) {
+            tracing::warn!(
+                "the console won't start again with the daemon: can't write {}: {error}",
+                path.display()
+            );
+        }
     }
 }
 
-fn kind(class: ObjectClass) -> &'static str {
-    match class {
-        ObjectClass::PublicKey => "public key",
-        ObjectClass::PrivateKey => "private key",
-        ObjectClass::SecretKey => "secret key",
-        ObjectClass::Certificate => "certificate",
-        ObjectClass::Data => "data",
-        _ => "object",
-    }
+fn source(daemon: &Arc<Daemon>) -> Arc<DaemonSource> {
+    Arc::new(DaemonSource(Arc::downgrade(daemon)))
 }
 
-/// Describes a cluster for the console.
-fn cluster(service: &ClusterService) -> Value {
-    let (status, plan) = (service.status(), service.plan_status());
-    let nodes = status.nodes.iter().map(|node| {
-        let operations = service.statistics(node.node);
-        let sum = |count: fn(&OperationFigures) -> u64| operations.values().map(count).sum::<u64>();
-        let bucket = |at: usize| operations.values().map(|operation| operation.buckets[at].1).sum::<u64>();
-        let buckets: Vec<_> =
-            BUCKETS.iter().enumerate().map(|(at, micros)| (*micros as f64 / 1e6, bucket(at))).collect();
-        json!({
-            "node": node.node.0,
-            "state": node.state.to_string(),
-            "faults": node.faults,
-            "connections": node.connections,
-            "requests": sum(|operation| operation.requests),
-            "errors": sum(|operation| operation.errors),
-            "buckets": buckets,
-        })
-    });
-    json!({
-        "name": status.name,
-        "profile": status.profile.to_string(),
-        "capacity": service.capacity().map(|hsm_type| hsm_type.to_string()),
-        "revision": status.revision,
-        "objects": status.objects,
-        "nodes": nodes.collect::<Vec<_>>(),
-        "plan": plan,
-    })
+impl Daemon {
+    /// Measures all calls if the console or the metrics need that.
+    fn measure(&self, has_console: bool, has_metrics: bool) {
+        self.common().set_measured(has_console || has_metrics);
+        self.common().recorder.set_wants_refusals(has_console);
+    }
+
+    /// Marks what has happened without a request: to the clock, to nodes and to commits. The daemon calls this each second.
+    pub(crate) fn keep_timelines(&self) {
+        let jump = self.common().clock.follow();
+        for service in self.services() {
+            service.follow();
+            if let Some(seconds) = jump {
+                let mark = Mark::new(MarkKind::Clock, format!("The system's clock jumped by {seconds:+} s"));
+                service
+                    .interceptor()
+                    .timeline
+                    .mark(mark.because("All earlier times moved with it"), Moment::now());
+            }
+        }
+    }
 }

@@ -1,4 +1,4 @@
-//! Keeps the latest calls that modules report, for the console and for `strongroom trace record`.
+//! Keeps the latest calls that modules report, for `strongroom trace record`.
 //!
 //! Nobody has to end a recording: it ends when nobody has asked for calls for some seconds.
 
@@ -8,7 +8,9 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use strongroom_wire::{CallLine, CallRecord, HAS_PLAN, IS_RECORDED, NEXT_PLAN, WATCH_FILE, WatchPage};
+use strongroom_wire::{
+    CallLine, CallRecord, HAS_PLAN, IS_RECORDED, NEXT_PLAN, WANTS_REFUSALS, WATCH_FILE, WatchPage,
+};
 
 use crate::{Home, ServeError};
 
@@ -72,6 +74,19 @@ impl Recorder {
         self.set(HAS_PLAN, has_plan);
     }
 
+    /// Tells modules whether to report the calls that they refuse themselves.
+    pub(crate) fn set_wants_refusals(&self, wants: bool) {
+        self.set(WANTS_REFUSALS, wants);
+    }
+
+    pub(crate) fn wants_refusals(&self) -> bool {
+        self.has(WANTS_REFUSALS)
+    }
+
+    fn has(&self, flag: u32) -> bool {
+        self.page.get().is_some_and(|page| page.flags().load(Ordering::Relaxed) & flag != 0)
+    }
+
     fn set(&self, flag: u32, on: bool) {
         let page = self.page();
         if on {
@@ -87,7 +102,7 @@ impl Recorder {
 
     /// Reports whether calls are recorded.
     pub(crate) fn is_on(&self) -> bool {
-        self.page.get().is_some_and(|page| page.flags().load(Ordering::Relaxed) & IS_RECORDED != 0)
+        self.has(IS_RECORDED)
     }
 
     /// Adds a call.

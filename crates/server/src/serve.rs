@@ -71,6 +71,7 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     let address = aws.as_ref().and_then(Aws::address);
     let xks = config.xks.map(|xks| xks.start(&daemon)).transpose()?;
     let monitors = Arc::<Monitors>::default();
+    monitors.resume_console(&daemon);
     let metrics = config.metrics.map(|metrics| metrics.listen);
     monitors.start(&daemon, None, metrics).map_err(|error| ServeError::Config {
         file: options.config.clone().unwrap_or_else(|| home.config()),
@@ -84,8 +85,11 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     };
     let control = Control::start(&home, Arc::new(commands))?;
     tracing::info!("serving {}", home.path().display());
-    keep_backups(&daemon)
+    // Backups have their own thread, because a bucket's service can be slow. One that is being written when the process ends is
+    // complete or doesn't exist.
+    each_second("backups", &daemon, Daemon::keep_backups)
         .and_then(|()| follow_machines(&daemon))
+        .and_then(|()| each_second("timelines", &daemon, Daemon::keep_timelines))
         .and_then(|()| watch_home(&daemon, end))
         .map_err(|error| ServeError::io("start a thread for", home.path(), error))?;
     // This fails only if the control socket has gone, which ends the daemon as well.
@@ -175,6 +179,13 @@ impl Handler for Commands {
             ControlRequest::Monitor { console, metrics } => {
                 Ok(ControlResponse::Monitor(self.monitors.start(&self.daemon, console, metrics)?))
             }
+            ControlRequest::StopConsole => {
+                Ok(ControlResponse::Monitor(self.monitors.stop_console(&self.daemon)?))
+            }
+            ControlRequest::Troubles => Ok(ControlResponse::Troubles(self.daemon.troubles())),
+            ControlRequest::Keys { cluster, by_label, begins } => {
+                self.daemon.keys_beginning(&cluster, by_label, &begins).map(ControlResponse::Objects)
+            }
             ControlRequest::UseEtcd(settings) => {
                 self.daemon.use_etcd(&settings)?;
                 self.handle(ControlRequest::Status)
@@ -240,14 +251,13 @@ fn follow_machines(daemon: &Arc<Daemon>) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Makes and expires backups until the process ends. This has its own thread, because a bucket's service can be slow. A backup
-/// that is being written when the process ends is complete or doesn't exist.
-fn keep_backups(daemon: &Arc<Daemon>) -> std::io::Result<()> {
+/// Does some work in a thread of its own, until the process ends.
+fn each_second(name: &str, daemon: &Arc<Daemon>, work: fn(&Daemon)) -> std::io::Result<()> {
     let daemon = Arc::clone(daemon);
-    std::thread::Builder::new().name("backups".to_owned()).spawn(move || {
+    std::thread::Builder::new().name(name.to_owned()).spawn(move || {
         loop {
             std::thread::sleep(LOOK_EVERY);
-            daemon.keep_backups();
+            work(&daemon);
         }
     })?;
     Ok(())

@@ -90,6 +90,31 @@ pub struct CallRecord {
     pub facts: CallFacts,
 }
 
+/// The argument that makes a record the report of a refusal. No function has one of this name.
+const REFUSAL: &str = "refusal";
+
+impl CallRecord {
+    /// Makes this the report of a call that the module has refused itself. That's no part of a recording. It's a record nevertheless,
+    /// because a node of an older version, on another machine, would close the connection after an unknown request.
+    #[must_use]
+    pub fn into_refusal(self, key: Option<Handle>, message: &str) -> Self {
+        let message = (REFUSAL.to_owned(), Argument::Text(message.chars().take(MAX_TEXT).collect()));
+        let key = key.map(|key| ("key".to_owned(), Argument::Number(key.0)));
+        Self { arguments: [message].into_iter().chain(key).collect(), ..self }
+    }
+
+    /// Returns the key and the message, if this is the report of a refusal.
+    pub fn refusal(&self) -> Option<(Option<Handle>, &str)> {
+        match self.arguments.as_slice() {
+            [(name, Argument::Text(message))] if name == REFUSAL => Some((None, message)),
+            [(name, Argument::Text(message)), (_, Argument::Number(key))] if name == REFUSAL => {
+                Some((Some(Handle(*key)), message))
+            }
+            _ => None,
+        }
+    }
+}
+
 /// An argument of a call.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Argument {

@@ -22,6 +22,7 @@ mod quorum;
 mod reply;
 mod request;
 mod request_properties;
+mod request_subject;
 mod shared_memory;
 mod stream;
 mod watch_page;
@@ -45,7 +46,8 @@ pub use quorum::{
 pub use reply::{Answer, Found, MechanismEntry, Readiness, Reply, Response, TrustAnchorInfo, UserInfo};
 pub use request::{Login, Operation, Request, StreamKind};
 pub use request_properties::{Properties, SessionState, Work};
+pub use request_subject::Subject;
 pub use shared_memory::{CAPACITY, DATA_CAPACITY, Destination, SharedMemoryChannel, WakePolicy};
 pub use stream::{CONNECT_LIMIT, Stream, apart_from_standard};
 pub use vm_memory::VolatileSlice;
-pub use watch_page::{HAS_PLAN, IS_RECORDED, NEXT_PLAN, WATCH_FILE, WatchPage};
+pub use watch_page::{HAS_PLAN, IS_RECORDED, NEXT_PLAN, WANTS_REFUSALS, WATCH_FILE, WatchPage};

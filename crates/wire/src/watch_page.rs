@@ -27,6 +27,8 @@ pub const WATCH_FILE: &str = "watch";
 pub const HAS_PLAN: u32 = 1;
 /// Calls are recorded: clients report them ([`Request::Record`](crate::Request::Record)).
 pub const IS_RECORDED: u32 = 2;
+/// The console runs: the module reports the calls that it refuses itself ([`CallRecord::refusal`](crate::CallRecord::refusal)).
+pub const WANTS_REFUSALS: u32 = 4;
 
 /// Added to the flags with each plan, so that clients notice a new one.
 pub const NEXT_PLAN: u32 = 1 << 8;
@@ -73,7 +75,7 @@ impl WatchPage {
         Ok(Self { region: region.map_err(io::Error::other)?, id })
     }
 
-    /// Returns the flags: [`HAS_PLAN`], [`IS_RECORDED`], and from [`NEXT_PLAN`] on the number of plans so far.
+    /// Returns the flags: [`HAS_PLAN`], [`IS_RECORDED`], [`WANTS_REFUSALS`], and from [`NEXT_PLAN`] on the number of plans so far.
     pub fn flags(&self) -> &AtomicU32 {
         self.region.get_atomic_ref(0).expect("the page has a first word")
     }

@@ -18,7 +18,7 @@ use strongroom_model::{Error, Result, ReturnCode};
 use crate::log::{self, Level};
 use crate::module::Module;
 use crate::state;
-use crate::watched::{Arguments, WatchedCall};
+use crate::watched::{Arguments, WatchedCall, report_refusal};
 
 pub(crate) use input::{Block, In, Src, string_after};
 pub(crate) use output::{Dest, List, Out, OutBuffer};
@@ -63,7 +63,7 @@ pub(crate) use entry_points;
 pub(crate) fn beyond(
     name: &'static str,
     session: CK_SESSION_HANDLE,
-    described: impl FnOnce() -> Arguments,
+    described: impl Fn() -> Arguments,
     body: impl FnOnce(&Module) -> Result<()>,
 ) -> CK_RV {
     with(name, described, |module| {
@@ -77,7 +77,7 @@ pub(crate) fn beyond(
 /// Runs the body of an entry point that can be the first to use a cluster.
 pub(crate) fn early(
     name: &'static str,
-    described: impl FnOnce() -> Arguments,
+    described: impl Fn() -> Arguments,
     body: impl FnOnce(&Module) -> Result<()>,
 ) -> CK_RV {
     observe(|| state::module().iter().for_each(|module| module.look_for_daemons()));
@@ -87,7 +87,7 @@ pub(crate) fn early(
 /// Runs the body of `C_Initialize`. Only the body learns whether a daemon or the user wants to know about calls.
 pub(crate) fn initializing(
     name: &'static str,
-    described: impl FnOnce() -> Arguments,
+    described: impl Fn() -> Arguments,
     body: impl FnOnce(&mut dyn FnMut(&Module) -> Result<()>) -> Result<()>,
 ) -> CK_RV {
     let mut call = WatchedCall::new(name, described());
@@ -102,7 +102,7 @@ pub(crate) fn initializing(
 /// Runs the body of an entry point that works after `C_Initialize`.
 pub(crate) fn with(
     name: &'static str,
-    described: impl FnOnce() -> Arguments,
+    described: impl Fn() -> Arguments,
     body: impl FnOnce(&Module) -> Result<()>,
 ) -> CK_RV {
     bare(name, described, || body(&*state::module()?))
@@ -111,15 +111,18 @@ pub(crate) fn with(
 /// Runs the body of an entry point that works before `C_Initialize`.
 pub(crate) fn bare(
     name: &'static str,
-    described: impl FnOnce() -> Arguments,
+    described: impl Fn() -> Arguments,
     body: impl FnOnce() -> Result<()>,
 ) -> CK_RV {
+    let report = |error: &Error| observe(|| report_refusal(name, &described, error));
     if !strongroom_client::is_watched() {
-        return run(name, body).0;
+        return run(name, || body().inspect_err(report)).0;
     }
     let mut call = WatchedCall::new(name, described());
-    let code = run(name, || call.announce().and_then(|()| body()));
+    let code = run(name, || call.announce().and_then(|()| body().inspect_err(report)));
     observe(|| call.end(code));
+    // What a recording has asked was no part of the call.
+    strongroom_client::take_request_failure();
     code.0
 }
 

@@ -53,7 +53,7 @@ impl Caller<'_> {
     }
 
     /// Returns the user who logs in: the one that the PIN names, else the first officer or the default crypto user.
-    pub(super) fn named(&self, role: Role, user: Option<&UserName>) -> Result<UserName> {
+    pub(crate) fn named(&self, role: Role, user: Option<&UserName>) -> Result<UserName> {
         if matches!(role, Role::UnactivatedAdmin | Role::Appliance) {
             return Err(Error::new(
                 ReturnCode::USER_TYPE_INVALID,

@@ -5,15 +5,24 @@ use std::collections::BTreeMap;
 use strongroom_model::{HsmType, NodeId};
 use strongroom_monitor::OperationFigures;
 
+use super::conditions::{DISCONNECTED, STOPPED};
 use super::{ClusterService, NodeEntry, ServiceError};
 use crate::control::{Fault, FaultPlanStatus};
 use crate::faults::{InjectedFaults, MAX_DELAY_MS};
 use crate::interceptor::{ClusterInterceptor, Interceptor};
 
 impl ClusterService {
-    /// Injects a fault into a node, or ends one.
-    pub(crate) fn fault(&self, id: NodeId, fault: Fault) -> Result<(), ServiceError> {
+    /// Injects a fault into a node, or ends one. `cause` says who wants that, for the console.
+    pub(crate) fn fault(&self, id: NodeId, fault: Fault, cause: &str) -> Result<(), ServiceError> {
         let _turn = self.change_lock()?;
+        // What has happened before has another cause.
+        self.note_conditions(None);
+        let injected = self.inject(id, fault);
+        self.note_conditions(Some(cause));
+        injected
+    }
+
+    fn inject(&self, id: NodeId, fault: Fault) -> Result<(), ServiceError> {
         let name = self.name_of(id);
         if !self.has(id) {
             return Err(self.no_such(id));
@@ -132,8 +141,7 @@ impl ClusterService {
     }
 
     pub(super) fn watch_requests_of(&self, interceptor: &Interceptor) {
-        let is_watched =
-            self.interceptor.is_active() || self.common.recorder.is_on() || self.common.is_measured();
+        let is_watched = self.interceptor.is_active() || self.common.recorder.is_on();
         interceptor.faults.change(|injected| injected.is_watched = is_watched);
     }
 
@@ -142,6 +150,25 @@ impl ClusterService {
         let node_entries = self.node_entries.lock();
         let statistics = node_entries.get(&id).map(|node_entry| node_entry.interceptor.statistics.read());
         statistics.unwrap_or_default()
+    }
+
+    /// Returns how often faults of each kind have happened.
+    pub(crate) fn faults_happened(&self) -> BTreeMap<&'static str, u64> {
+        self.interceptor.faults_happened()
+    }
+
+    /// Returns the number of faults that its nodes and its plan have.
+    pub(crate) fn active_faults(&self) -> u64 {
+        let of_nodes: usize =
+            self.node_entries.lock().values().map(|entry| entry.faults_in_words().len()).sum();
+        let of_plan = self.interceptor.plan.read().as_ref().map_or(0, |plan| plan.judge.plan().faults.len());
+        (of_nodes + of_plan) as u64
+    }
+
+    /// Returns by how many milliseconds a node delays its answers.
+    pub(crate) fn delay_ms(&self, id: NodeId) -> u32 {
+        let injected = self.node_entries.lock().get(&id).and_then(|entry| entry.interceptor.faults.now());
+        injected.map_or(0, |injected| injected.delay_ms)
     }
 
     /// Returns the type of HSM whose capacity each node has; `None` without a limit.
@@ -177,8 +204,8 @@ impl ClusterService {
 impl NodeEntry {
     /// Describes the node's faults. Each text continues a sentence that begins with "it".
     pub(super) fn faults_in_words(&self) -> Vec<String> {
-        let stopped = self.running.is_none().then(|| "is stopped".to_owned());
-        let disconnected = self.is_disconnected.then(|| "is disconnected from its cluster".to_owned());
+        let stopped = self.running.is_none().then(|| STOPPED.to_owned());
+        let disconnected = self.is_disconnected.then(|| DISCONNECTED.to_owned());
         let injected = self.interceptor.faults.now().map(InjectedFaults::describe).unwrap_or_default();
         stopped.into_iter().chain(disconnected).chain(injected).collect()
     }

@@ -9,6 +9,7 @@ use strongroom_model::{Blob, CloudHsmOptions, HsmType, NodeId, Profile, UserName
 
 use super::backup::{BackupCommand, BackupInfo, Restored, UnservedCluster, VerifiedBackup};
 use super::fault_plan::{FaultPlanCommand, FaultPlanStatus, MonitorStatus, ObjectSummary, RecordedCalls};
+use super::trouble::ClusterTroubles;
 use crate::audit::AuditHead;
 use crate::{DaemonError, Invited, StoreSettings};
 
@@ -117,6 +118,20 @@ pub enum ControlRequest {
         /// The cluster's name.
         cluster: String,
     },
+    /// Returns some token keys of all users, for completion: [`ControlResponse::Objects`]. They are sorted by label, or else by
+    /// handle. The last of them is the last of all that fit, so they have the same beginning in common as all that fit.
+    Keys {
+        /// The cluster's name.
+        cluster: String,
+        /// Whether `begins` is about labels. Otherwise it's about key references.
+        by_label: bool,
+        /// What the keys begin with.
+        begins: String,
+    },
+    /// Returns what is wrong with each cluster: [`ControlResponse::Troubles`].
+    Troubles,
+    /// Stops the console, and forgets its address and its token: [`ControlResponse::Monitor`].
+    StopConsole,
 }
 
 /// A fault to inject into a node, for testing applications. All faults end when the daemon stops.
@@ -226,6 +241,8 @@ pub enum ControlResponse {
     },
     /// The token objects of a cluster, by handle.
     Objects(Vec<ObjectSummary>),
+    /// The troubles of all clusters, those with the worst first.
+    Troubles(Vec<ClusterTroubles>),
 }
 
 /// The status of a daemon.

@@ -7,6 +7,7 @@ mod client;
 mod fault_plan;
 mod message;
 mod server;
+mod trouble;
 
 pub use backup::{
     BackupCommand, BackupInfo, BackupOrigin, BackupReason, BackupSource, BackupState, KeyCopies, Restored,
@@ -21,3 +22,4 @@ pub use message::{
     NodeStatus, Refusal, Status,
 };
 pub(crate) use server::{Control, Handler};
+pub use trouble::{About, ClusterTroubles, Severity, Trouble};

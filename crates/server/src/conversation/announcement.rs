@@ -4,13 +4,16 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use strongroom_faults::{Call, Forgotten, Judge, MODULE_FUNCTIONS, Outcome, Verdict, can_fail};
-use strongroom_model::{Error, ReturnCode};
+use strongroom_model::{Error, Handle, ReturnCode};
+use strongroom_monitor::Call as Listed;
 use strongroom_node::Connection;
 use strongroom_wire::{
-    CallFacts, CallVerdict, Envelope, Judgement, Numbered, Question, Reply, Request, Response, encode,
+    AnnouncedCall, CallFacts, CallVerdict, Envelope, Judgement, Numbered, Question, Reply, Request, Response,
+    encode,
 };
 
-use super::interception::LOST;
+use super::interception::{GAVE_UP, LOST};
+use super::listing::named;
 use super::{Conversation, Ended, busy};
 use crate::fault_plans::RunningPlan;
 use crate::interceptor::Announced;
@@ -42,7 +45,7 @@ impl Conversation<'_> {
                 process: self.instance.0,
                 session,
             };
-            let answer = match self.judge(connection, &call, announced.question) {
+            let answer = match self.judge(connection, &call, &announced) {
                 Some(judgement) => self.reply(Ok(Response::Verdict(Box::new(judgement)))),
                 None => busy(self.node),
             };
@@ -52,18 +55,32 @@ impl Conversation<'_> {
     }
 
     /// Answers a question about a call. Returns `None` if the node is busy.
-    fn judge(&self, connection: &Connection, call: &Call<'_>, question: Question) -> Option<Judgement> {
+    fn judge(
+        &self,
+        connection: &Connection,
+        call: &Call<'_>,
+        announced: &AnnouncedCall,
+    ) -> Option<Judgement> {
         let cluster = &self.interceptor.cluster;
         let plan = cluster.plan.read().clone();
         let plan = plan.as_deref();
         let session = (self.instance, call.session);
-        let (numbers, line, verdict) = match question {
+        let (numbers, line, verdict) = match announced.question {
             Question::Verdict if can_fail(call.function) => {
                 let outcome = self.with_judge(plan, |judge, now| judge.decide(call, now));
                 if let (Verdict::Busy, Some(line)) = (&outcome.verdict, outcome.line) {
                     cluster.note_throttled(session, line);
                     if self.removed_token(call).is_none() {
-                        self.count_failure(call, ReturnCode::FUNCTION_FAILED, Duration::ZERO);
+                        self.note_happened(plan, Some(line));
+                        let error = busy(self.node).result.err()?;
+                        self.count_failure(
+                            connection,
+                            call,
+                            announced.key,
+                            &error,
+                            Some(line),
+                            Duration::ZERO,
+                        );
                         return None;
                     }
                 }
@@ -73,7 +90,7 @@ impl Conversation<'_> {
                 let (line, verdict) = match is_lengthy.then(|| cluster.keep_waiting(self.instance, &outcome))
                 {
                     Some(Some(number)) => (outcome.line, CallVerdict::Waits(number)),
-                    _ => self.carry_out(connection, plan, call, outcome),
+                    _ => self.carry_out(connection, plan, call, announced.key, outcome),
                 };
                 (numbers, line.or(throttled), verdict)
             }
@@ -83,7 +100,7 @@ impl Conversation<'_> {
             }
             Question::Rest(number) => {
                 let (line, verdict) = match cluster.take_waiting(self.instance, number) {
-                    Some(outcome) => self.carry_out(connection, plan, call, outcome),
+                    Some(outcome) => self.carry_out(connection, plan, call, announced.key, outcome),
                     None => (None, CallVerdict::Begins),
                 };
                 (Default::default(), line, verdict)
@@ -114,9 +131,14 @@ impl Conversation<'_> {
         connection: &Connection,
         plan: Option<&RunningPlan>,
         call: &Call<'_>,
+        key: Option<Handle>,
         outcome: Outcome,
     ) -> (Option<usize>, CallVerdict) {
         let Some(plan) = plan else { return (None, CallVerdict::Begins) };
+        // The plan notes its events itself.
+        if !matches!(outcome.verdict, Verdict::Event(_)) {
+            self.note_happened(Some(plan), outcome.line);
+        }
         let begun = waits(&outcome).then(Instant::now);
         let has_gone = || self.guard.is_closed() || self.channel.has_given_up();
         if !outcome.delay.is_zero() {
@@ -140,15 +162,16 @@ impl Conversation<'_> {
         // The plan may have removed the token just now.
         let failure = self.removed_token(call).or(failure);
         let delay = begun.map_or(Duration::ZERO, |begun| begun.elapsed());
-        let code = failure.as_ref().map(|error| error.code);
+        let gave_up = || self.channel.has_given_up().then(|| Error::new(LOST, GAVE_UP));
         // A call that goes on is counted with its request.
-        match code.or_else(|| self.channel.has_given_up().then_some(LOST)) {
-            Some(code) => self.count_failure(call, code, delay),
+        match failure.clone().or_else(gave_up) {
+            Some(error) => self.count_failure(connection, call, key, &error, line, delay),
             // These send no request, and that of a later call must not get their fault.
             None if matches!(call.function, "C_Initialize" | "C_GetInfo") => {}
-            None => {
-                self.interceptor.cluster.announce((self.instance, call.session), Announced { point, delay })
-            }
+            None => self
+                .interceptor
+                .cluster
+                .announce((self.instance, call.session), Announced { point, delay, line }),
         }
         (line, failure.map_or(CallVerdict::Begins, CallVerdict::Fails))
     }
@@ -163,10 +186,27 @@ impl Conversation<'_> {
         })
     }
 
+    fn note_happened(&self, plan: Option<&RunningPlan>, line: Option<usize>) {
+        if let Some(fault) = plan.zip(line).and_then(|(plan, line)| plan.fault_in(line)) {
+            self.interceptor.cluster.note_happened(fault);
+        }
+    }
+
     /// Counts a call that fails at its announcement, and so sends no request.
-    fn count_failure(&self, call: &Call<'_>, code: ReturnCode, delay: Duration) {
+    fn count_failure(
+        &self,
+        connection: &Connection,
+        call: &Call<'_>,
+        handle: Option<Handle>,
+        error: &Error,
+        fault: Option<usize>,
+        delay: Duration,
+    ) {
         self.guard.count_request();
-        self.interceptor.statistics.count(work_of(call.function), code, delay);
+        self.interceptor.statistics.count(work_of(call.function), error.code, delay);
+        let listed =
+            Listed { handle, fault, mechanism: call.mechanism, ..named(call.function, Some(call.node)) };
+        self.list_failure(connection, listed, error, Some(delay));
         self.interceptor.cluster.announce((self.instance, call.session), Announced::default());
     }
 }

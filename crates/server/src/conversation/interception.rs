@@ -1,4 +1,4 @@
-//! Answers requests of a node that has faults, a fault plan or a limited capacity, or whose requests are counted.
+//! Answers requests of a node that has faults, a fault plan or a limited capacity.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -8,19 +8,14 @@ use strongroom_model::{AttributeType, Error, KeyType, ReturnCode};
 use strongroom_node::Connection;
 use strongroom_wire::{Envelope, Numbered, Readiness, Reply, Request, Response, Work, encode};
 
+use super::listing::Asked;
 use super::{Conversation, Ended, busy};
 use crate::faults::{InjectedFaults, RequestFault};
 
 /// What the application gets if an answer is lost, unless the module can repeat the request.
 pub(super) const LOST: ReturnCode = ReturnCode::DEVICE_ERROR;
-
-/// A request that was carried out, and whose answer a fault delays.
-#[derive(Debug)]
-pub(super) struct Delayed {
-    work: Work,
-    code: ReturnCode,
-    begun: Instant,
-}
+/// Why an answer is lost that took too long.
+pub(super) const GAVE_UP: &str = "the client gave up before the node answered";
 
 impl Conversation<'_> {
     /// Answers a request. Returns false if the client gave up while the node hung.
@@ -30,27 +25,44 @@ impl Conversation<'_> {
         mut request: Numbered<Envelope>,
         injected: InjectedFaults,
     ) -> Result<bool, Ended> {
-        let announced = self.interceptor.cluster.take_announced((self.instance, request.message.session));
+        let cluster = &*self.interceptor.cluster;
+        let announced = cluster.take_announced((self.instance, request.message.session));
         // What a fault plan delays is a part of the call, too.
         let now = Instant::now();
-        let begun = now.checked_sub(announced.delay).unwrap_or(now);
-        let work = request.message.request.properties().work;
+        let mut asked =
+            Asked::new(connection, &request.message, Some(now.checked_sub(announced.delay).unwrap_or(now)));
+        asked.fault = announced.line;
+        if injected.hangs {
+            cluster.count_fault("hang");
+        }
         self.interceptor.faults.hang(|| self.guard.is_closed());
         // After a timeout the client may have done something else, which this request must not undo.
         if self.channel.has_given_up() {
             if injected.hangs {
-                self.interceptor.statistics.count(work, LOST, begun.elapsed());
+                self.note_lost();
+                self.count(self.ended(connection, asked, Some(&Error::new(LOST, GAVE_UP))));
             }
             return Ok(false);
         }
         let request_fault = match announced.point {
             Some(Break::Before) => RequestFault::LostBefore,
             Some(Break::After) => RequestFault::LostAfter,
-            None => injected.request_fault(),
+            None => {
+                let fault = injected.request_fault();
+                match fault {
+                    RequestFault::None => {}
+                    RequestFault::Busy => cluster.count_fault("rate"),
+                    RequestFault::LostBefore | RequestFault::LostAfter => cluster.count_fault("drop"),
+                }
+                fault
+            }
+        };
+        let lost = |when| {
+            Error::new(LOST, format!("a fault broke the connection {when} the node carried out the call"))
         };
         let refusal = match request_fault {
             RequestFault::LostBefore => {
-                self.interceptor.statistics.count(work, LOST, begun.elapsed());
+                self.count(self.ended(connection, asked, Some(&lost("before"))));
                 return Err(Ended::Broken);
             }
             RequestFault::Busy => Some(busy(self.node)),
@@ -58,30 +70,34 @@ impl Conversation<'_> {
                 .token_removed(&request.message.request)
                 .or_else(|| self.wait_for_hsm(connection, &mut request)),
         };
-        let code = match refusal {
+        let if_lost = (request_fault == RequestFault::LostAfter).then(|| asked.clone());
+        let done = match refusal {
             Some(refusal) => {
-                let code = refusal.result.as_ref().err().map_or(ReturnCode::OK, |error| error.code);
+                let done = self.ended(connection, asked, refusal.result.as_ref().err());
                 encode(&Numbered { number: request.number, message: refusal }, &mut self.out)?;
-                code
+                Some(done)
             }
-            None => self.answer(connection, request)?,
+            None => self.answer(connection, request, Some(asked))?,
         };
-        if request_fault == RequestFault::LostAfter {
-            self.interceptor.statistics.count(work, LOST, begun.elapsed());
+        if let Some(asked) = if_lost {
+            self.count(self.ended(connection, asked, Some(&lost("after"))));
             self.discard();
             return Err(Ended::Broken);
         }
         match injected.delay_ms {
-            0 => self.interceptor.statistics.count(work, code, begun.elapsed()),
-            _ => self.delayed.push(Delayed { work, code, begun }),
+            0 => done.into_iter().for_each(|done| self.count(done)),
+            _ => {
+                cluster.count_fault("delay");
+                self.delayed.extend(done);
+            }
         }
         Ok(true)
     }
 
     /// Counts the requests whose answers a fault has delayed until now.
     pub(super) fn count_delayed(&mut self) {
-        for Delayed { work, code, begun } in self.delayed.drain(..) {
-            self.interceptor.statistics.count(work, code, begun.elapsed());
+        for done in std::mem::take(&mut self.delayed) {
+            self.count(done);
         }
     }
 
@@ -92,16 +108,22 @@ impl Conversation<'_> {
         connection: &mut Connection,
         request: Numbered<Envelope>,
     ) -> Result<bool, Ended> {
+        let mut refusal = None;
         match &request.message.request {
             Request::Announce(_) => {
                 self.answer_announcement(connection, request)?;
                 self.send()?;
                 return Ok(!self.channel.has_given_up());
             }
+            Request::Record(record) if record.refusal().is_some() => refusal = Some(record.clone()),
             Request::Record(record) => self.recorder.add(&self.interceptor.cluster.name, record),
             _ => {}
         }
-        self.answer(connection, request)?;
+        self.answer(connection, request, None)?;
+        // Only now the connection knows the user, if the request has brought the ticket.
+        if let Some(record) = refusal {
+            self.list_refusal(connection, &record);
+        }
         self.send()?;
         Ok(true)
     }

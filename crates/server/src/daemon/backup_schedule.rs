@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use strongroom_cluster::RestoreOptions;
+use strongroom_monitor::Moment;
 use strongroom_node::Clock;
 
 use super::{Daemon, DaemonError, SystemClock};
@@ -12,6 +13,14 @@ use crate::root_key::RootKeys;
 
 /// The delay before scheduled backups are tried again after an error.
 const RETRY_BACKUPS: Duration = Duration::from_secs(60);
+
+/// Why scheduled backups fail.
+#[derive(Debug)]
+pub(super) struct BackupProblem {
+    message: String,
+    since: Moment,
+    next_try: Instant,
+}
 
 impl Daemon {
     /// Carries out a request about backups.
@@ -52,13 +61,21 @@ impl Daemon {
     pub fn keep_backups(&self) {
         // Backups need the keys, too. Commands that need the files report the error.
         let _ = self.follow_key_files(false);
-        if self.next_try.lock().is_some_and(|next| Instant::now() < next) {
+        if self.backup_problem.lock().as_ref().is_some_and(|problem| Instant::now() < problem.next_try) {
             return;
         }
-        if let Err(problem) = self.try_to_keep_backups(SystemClock.now()) {
-            *self.next_try.lock() = Some(Instant::now() + RETRY_BACKUPS);
+        let outcome = self.try_to_keep_backups(SystemClock.now());
+        let mut known = self.backup_problem.lock();
+        *known = outcome.err().map(|problem| {
             tracing::warn!("backups: {problem}; retrying in {} s", RETRY_BACKUPS.as_secs());
-        }
+            let since = known.as_ref().map_or_else(Moment::now, |known| known.since);
+            BackupProblem { message: problem.to_string(), since, next_try: Instant::now() + RETRY_BACKUPS }
+        });
+    }
+
+    /// Returns since when scheduled backups fail, and why.
+    pub(crate) fn backup_problem(&self) -> Option<(Moment, String)> {
+        self.backup_problem.lock().as_ref().map(|problem| (problem.since, problem.message.clone()))
     }
 
     /// Does everything that it can, and returns the first error.

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use strongroom_crypto::seal::SealingKey;
-use strongroom_model::{Blob, hex};
+use strongroom_model::{Blob, Handle, hex};
+use strongroom_node::StoredObject;
 
 use super::{Daemon, DaemonError};
 use crate::Home;
 use crate::cluster_service::ClusterService;
-use crate::control::{BackupInfo, ObjectSummary, RecordedCalls};
+use crate::control::{BackupInfo, ObjectSummary, RecordedCalls, UnservedCluster};
 use crate::disk_space::DiskSpace;
 use crate::fault_plans::PlanError;
 use crate::hsm_clock::HsmClock;
@@ -20,6 +21,10 @@ use crate::listener::Common;
 const MAX_CALLS: usize = 10_000;
 /// The most characters of a label in a list of objects.
 const MAX_LABEL: usize = 256;
+/// Enough bytes for one character more.
+const LABEL_BYTES: usize = 4 * (MAX_LABEL + 1);
+/// The most keys that completion offers.
+const MAX_KEYS: usize = 200;
 
 impl Daemon {
     /// Sets whether fault plans may be loaded, and the capacity of nodes limited. At first they may.
@@ -54,13 +59,40 @@ impl Daemon {
         // A disconnected node may have missed changes.
         let newest = nodes.iter().max_by_key(|node| node.revision());
         let newest = newest.ok_or_else(|| PlanError::NoNode { cluster: cluster.to_owned() })?;
-        let summaries =
-            newest.object_overview(None, "", usize::MAX).into_iter().map(|object| ObjectSummary {
-                handle: object.handle.0,
-                class: object.class,
-                label: object.label.chars().take(MAX_LABEL).collect(),
-            });
-        Ok(summaries.collect())
+        Ok(newest.read(|state| {
+            state.objects_after(None).map(|(handle, object)| summary(handle, object)).collect()
+        }))
+    }
+
+    /// Returns the first token keys whose labels or references begin with a text, and the last one.
+    ///
+    /// # Errors
+    ///
+    /// [`DaemonError`] if there is no such cluster.
+    pub fn keys_beginning(
+        &self,
+        cluster: &str,
+        by_label: bool,
+        begins: &str,
+    ) -> Result<Vec<ObjectSummary>, DaemonError> {
+        let fits = |(handle, object): &(Handle, &Arc<StoredObject>)| {
+            let label = object.label(LABEL_BYTES);
+            // Nobody could use a label that was cut.
+            let fits_label = || label.starts_with(begins) && label.chars().nth(MAX_LABEL).is_none();
+            object.kind().1.is_some()
+                && if by_label { fits_label() } else { handle.reference().starts_with(begins) }
+        };
+        let mut keys: Vec<_> = self.clusters.get(cluster)?.cluster().read(|state| {
+            state.objects_after(None).filter(fits).map(|(handle, object)| summary(handle, object)).collect()
+        });
+        if by_label {
+            keys.sort_unstable_by(|one, other| one.label.cmp(&other.label));
+            keys.dedup_by(|one, other| one.label == other.label);
+        }
+        if keys.len() > MAX_KEYS {
+            keys.drain(MAX_KEYS - 1..keys.len() - 1);
+        }
+        Ok(keys)
     }
 
     /// Ends the recording if nobody wants it any more.
@@ -81,6 +113,10 @@ impl Daemon {
 
     pub(crate) fn services(&self) -> Vec<Arc<ClusterService>> {
         self.clusters.all()
+    }
+
+    pub(crate) fn unserved(&self) -> Vec<UnservedCluster> {
+        self.clusters.unserved()
     }
 
     pub(crate) fn common(&self) -> &Common {
@@ -113,9 +149,19 @@ impl Daemon {
         self.backups.list(Some(cluster))
     }
 
+    /// Returns the seconds between scheduled backups; 0 if there are none.
+    pub(crate) fn backup_interval(&self) -> u64 {
+        self.backups.interval()
+    }
+
     /// Returns the file of a cluster's newest backup.
     pub(crate) fn newest_image(&self, cluster: &str) -> Option<PathBuf> {
         let newest = self.backups.list(Some(cluster)).pop()?;
         Some(self.home.backups().join(newest.id).with_extension("image"))
     }
+}
+
+fn summary(handle: Handle, object: &StoredObject) -> ObjectSummary {
+    let label = object.label(LABEL_BYTES).chars().take(MAX_LABEL).collect();
+    ObjectSummary { handle: handle.0, class: object.kind().0, label }
 }

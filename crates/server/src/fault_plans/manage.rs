@@ -5,8 +5,9 @@ use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use strongroom_faults::{Capacity, Event, Inventory, Nodes, Plan};
+use strongroom_faults::{Capacity, DueEvent, Event, Inventory, Nodes, Plan};
 use strongroom_model::HsmType;
+use strongroom_monitor::{Mark, MarkKind, Moment};
 
 use super::{EventError, PlanError, RunningPlan};
 use crate::cluster_service::{ClusterService, ServiceError};
@@ -26,6 +27,38 @@ impl Daemon {
         source: String,
         text: &[u8],
     ) -> Result<FaultPlanStatus, DaemonError> {
+        let plan = self.check_plan(cluster, text)?;
+        let service = self.cluster_of(cluster)?;
+        self.clear_plan(cluster)?;
+        let (daemon, of) = (Arc::downgrade(self), Arc::downgrade(&service));
+        let act = move |plan: &RunningPlan, due: &DueEvent, begins| {
+            // Without them, both are stopping.
+            let (Some(daemon), Some(service)) = (daemon.upgrade(), of.upgrade()) else { return Ok(()) };
+            let cause = if begins { plan.cause_of(due) } else { "The plan's fault has ended".to_owned() };
+            daemon.act(&service, &due.event, begins, &cause)?;
+            if begins {
+                service.interceptor().note_happened(plan.fault_of(due));
+            }
+            Ok(())
+        };
+        let text = strongroom_text::decode(text).map(|text| text.to_string()).unwrap_or_default();
+        let running = RunningPlan::start(plan, source, text, Box::new(act)).map_err(PlanError::NoThread)?;
+        let mark = Mark::new(MarkKind::Plan, "A fault plan was loaded");
+        let mark = mark.because(format!("It comes from {}", running.origin()));
+        service.interceptor().timeline.mark(mark, running.loaded());
+        let other = service.interceptor().plan.write().replace(running);
+        // Somebody may have loaded another plan since.
+        if let Some(other) = other {
+            other.end();
+        }
+        self.common().recorder.count_plan();
+        self.watch_requests();
+        tracing::warn!("cluster {cluster} has a fault plan");
+        Ok(service.plan_status())
+    }
+
+    /// Reads a plan, and checks that it fits a cluster.
+    pub(crate) fn check_plan(&self, cluster: &str, text: &[u8]) -> Result<Plan, DaemonError> {
         self.check_allows_plans()?;
         let plan = Plan::parse(text).map_err(PlanError::Invalid)?;
         let service = self.cluster_of(cluster)?;
@@ -36,23 +69,7 @@ impl Daemon {
             uses_disk: !service.cluster().is_shared(),
         };
         plan.check(&inventory).map_err(PlanError::Invalid)?;
-        self.clear_plan(cluster)?;
-        let (daemon, of) = (Arc::downgrade(self), Arc::downgrade(&service));
-        let act = move |event: &Event, begins| match (daemon.upgrade(), of.upgrade()) {
-            (Some(daemon), Some(service)) => daemon.act(&service, event, begins),
-            // Both are stopping.
-            _ => Ok(()),
-        };
-        let running = RunningPlan::start(plan, source, Box::new(act)).map_err(PlanError::NoThread)?;
-        let other = service.interceptor().plan.write().replace(running);
-        // Somebody may have loaded another plan since.
-        if let Some(other) = other {
-            other.end();
-        }
-        self.common().recorder.count_plan();
-        self.watch_requests();
-        tracing::warn!("cluster {cluster} has a fault plan");
-        Ok(service.plan_status())
+        Ok(plan)
     }
 
     /// Returns the state of a cluster's fault plan.
@@ -73,6 +90,8 @@ impl Daemon {
         let service = self.cluster_of(cluster)?;
         let ended = service.interceptor().plan.write().take();
         if let Some(ended) = ended {
+            let mark = Mark::new(MarkKind::Plan, "The fault plan was cleared");
+            service.interceptor().timeline.mark(mark, Moment::now());
             ended.end();
             self.watch_requests();
         }
@@ -106,11 +125,19 @@ impl Daemon {
     }
 
     /// Begins or ends an event.
-    fn act(&self, service: &ClusterService, event: &Event, begins: bool) -> Result<(), EventError> {
+    fn act(
+        &self,
+        service: &ClusterService,
+        event: &Event,
+        begins: bool,
+        cause: &str,
+    ) -> Result<(), EventError> {
         match event {
-            Event::Stop(nodes) => inject(service, nodes, if begins { Fault::Stop } else { Fault::Start })?,
+            Event::Stop(nodes) => {
+                inject(service, nodes, if begins { Fault::Stop } else { Fault::Start }, cause)?
+            }
             Event::Disconnect(nodes) => {
-                inject(service, nodes, if begins { Fault::Cut } else { Fault::Heal })?
+                inject(service, nodes, if begins { Fault::Cut } else { Fault::Heal }, cause)?
             }
             // The cluster may have moved to etcd since the plan was loaded.
             Event::FullDisk if begins && service.cluster().is_shared() => {
@@ -145,11 +172,11 @@ impl Daemon {
 }
 
 /// Injects a fault into nodes. Returns the first error after it has tried all, so that a removed node doesn't keep others stopped.
-fn inject(service: &ClusterService, nodes: &Nodes, fault: Fault) -> Result<(), ServiceError> {
+fn inject(service: &ClusterService, nodes: &Nodes, fault: Fault, cause: &str) -> Result<(), ServiceError> {
     let nodes = match nodes {
         Nodes::All => service.node_ids(),
         Nodes::Listed(nodes) => nodes.clone(),
     };
-    let results: Vec<_> = nodes.into_iter().map(|node| service.fault(node, fault)).collect();
+    let results: Vec<_> = nodes.into_iter().map(|node| service.fault(node, fault, cause)).collect();
     results.into_iter().collect()
 }

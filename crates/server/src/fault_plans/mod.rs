@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
-use strongroom_faults::{DueEvent, Event, Judge, Plan, Problem};
+use strongroom_faults::{DueEvent, Event, Fault, Judge, Plan, Problem};
+use strongroom_monitor::{Moment, short};
 
 use crate::cluster_service::ServiceError;
 use crate::files::FileError;
@@ -16,8 +17,11 @@ use crate::files::FileError;
 /// How often a thread that a plan delays checks whether its connection was closed.
 const LOOK: Duration = Duration::from_millis(20);
 
+/// The source of a plan that the console has loaded.
+pub(crate) const CONSOLE_PLAN: &str = "the console's plan";
+
 /// Begins or ends an event. Ending one that has ended does nothing.
-type Act = Box<dyn Fn(&Event, bool) -> Result<(), EventError> + Send + Sync>;
+type Act = Box<dyn Fn(&RunningPlan, &DueEvent, bool) -> Result<(), EventError> + Send + Sync>;
 
 /// Why a plan can't be loaded, or its effects can't be shown.
 #[derive(Debug, thiserror::Error)]
@@ -54,6 +58,7 @@ enum EventError {
 pub(crate) struct RunningPlan {
     pub(crate) judge: Judge,
     pub(crate) source: String,
+    pub(crate) text: String,
     loaded: Instant,
     act: Act,
     state: Mutex<State>,
@@ -63,8 +68,8 @@ pub(crate) struct RunningPlan {
 #[derive(Debug, Default)]
 struct State {
     is_ended: bool,
-    /// The events that last, with their ends.
-    lasting: Vec<(Event, Option<Duration>)>,
+    /// The events that last, with their beginnings and ends.
+    lasting: Vec<(DueEvent, Moment, Option<Duration>)>,
 }
 
 impl fmt::Debug for RunningPlan {
@@ -75,10 +80,11 @@ impl fmt::Debug for RunningPlan {
 
 impl RunningPlan {
     /// Starts a plan, and the thread for its events.
-    fn start(plan: Plan, source: String, act: Act) -> io::Result<Arc<Self>> {
+    fn start(plan: Plan, source: String, text: String, act: Act) -> io::Result<Arc<Self>> {
         let running = Arc::new(Self {
             judge: Judge::new(plan),
             source,
+            text,
             loaded: Instant::now(),
             act,
             state: Mutex::default(),
@@ -96,6 +102,39 @@ impl RunningPlan {
         self.loaded.elapsed()
     }
 
+    /// Returns when the plan was loaded.
+    pub(crate) fn loaded(&self) -> Moment {
+        Moment::of(self.loaded)
+    }
+
+    /// Returns where the plan comes from, for a sentence.
+    pub(crate) fn origin(&self) -> String {
+        match self.source.as_str() {
+            "-" => "standard input".to_owned(),
+            CONSOLE_PLAN => "the console".to_owned(),
+            file => short(file),
+        }
+    }
+
+    /// Returns the fault that begins in a line.
+    pub(crate) fn fault_in(&self, line: usize) -> Option<&Fault> {
+        self.judge.plan().faults.iter().find(|fault| fault.line == line)
+    }
+
+    /// Returns the events that last, with their beginnings and causes.
+    pub(crate) fn lasting(&self) -> Vec<(Event, Moment, String)> {
+        let state = self.state.lock();
+        state.lasting.iter().map(|(due, begun, _)| (due.event.clone(), *begun, self.cause_of(due))).collect()
+    }
+
+    fn fault_of(&self, due: &DueEvent) -> &Fault {
+        &self.judge.plan().faults[due.fault]
+    }
+
+    fn cause_of(&self, due: &DueEvent) -> String {
+        format!("Line {} of the fault plan from {} says so", self.fault_of(due).line, self.origin())
+    }
+
     /// Causes events at their times until the plan ends.
     fn run(&self) {
         loop {
@@ -105,7 +144,7 @@ impl RunningPlan {
             if state.is_ended {
                 return;
             }
-            let ends = state.lasting.iter().filter_map(|(_, end)| *end);
+            let ends = state.lasting.iter().filter_map(|(.., end)| *end);
             match ends.chain(self.judge.next_due()).min() {
                 Some(next) => _ = self.changed.wait_for(&mut state, next.saturating_sub(self.now())),
                 None => self.changed.wait(&mut state),
@@ -119,17 +158,17 @@ impl RunningPlan {
 
     fn end_due(&self) {
         let now = self.now();
-        let is_due = |(_, end): &mut (Event, Option<Duration>)| end.is_some_and(|end| end <= now);
+        let is_due = |(.., end): &mut (DueEvent, Moment, Option<Duration>)| end.is_some_and(|end| end <= now);
         let due: Vec<_> = self.state.lock().lasting.extract_if(.., is_due).collect();
-        due.into_iter().for_each(|(event, _)| self.finish(&event));
+        due.into_iter().for_each(|(due, ..)| self.finish(&due));
     }
 
     /// Causes an event, and returns when it has happened. Returns false if it's impossible.
     pub(crate) fn cause(&self, due: &DueEvent) -> bool {
         let DueEvent { event, lasts, .. } = due;
-        if let Err(problem) = (self.act)(event, true) {
+        if let Err(problem) = (self.act)(self, due, true) {
             // It may have happened in part.
-            let _ = (self.act)(event, false);
+            let _ = (self.act)(self, due, false);
             if self.judge.note_impossible(due, problem.to_string(), self.now()) {
                 tracing::error!("fault plan {}: {event:?} is impossible: {problem}", self.source);
             }
@@ -140,17 +179,17 @@ impl RunningPlan {
         // Another thread may have cleared the plan since.
         if state.is_ended {
             drop(state);
-            self.finish(event);
+            self.finish(due);
             return true;
         }
-        state.lasting.push((event.clone(), lasts.map(|lasts| self.now() + lasts)));
+        state.lasting.push((due.clone(), Moment::now(), lasts.map(|lasts| self.now() + lasts)));
         self.changed.notify_all();
         true
     }
 
-    fn finish(&self, event: &Event) {
-        if let Err(problem) = (self.act)(event, false) {
-            tracing::error!("fault plan {}: {event:?} can't be ended: {problem}", self.source);
+    fn finish(&self, due: &DueEvent) {
+        if let Err(problem) = (self.act)(self, due, false) {
+            tracing::error!("fault plan {}: {:?} can't be ended: {problem}", self.source, due.event);
         }
     }
 
@@ -162,7 +201,7 @@ impl RunningPlan {
             std::mem::take(&mut state.lasting)
         };
         self.changed.notify_all();
-        lasting.into_iter().for_each(|(event, _)| self.finish(&event));
+        lasting.into_iter().for_each(|(due, ..)| self.finish(&due));
     }
 
     /// Blocks for a time, until the plan ends or `has_ended` returns true.

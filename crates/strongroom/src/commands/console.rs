@@ -9,16 +9,24 @@ use strongroom_server::control::{ControlError, ControlRequest, ControlResponse, 
 use crate::args::{self, METRICS_ADDRESS};
 use crate::daemon::{self, refused};
 use crate::failure::{ErrorCode, Failure};
-use crate::output::Output;
+use crate::output::{Output, say};
 
 /// A free port on the loopback.
 pub(super) const ANY: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
-/// Starts the console, unless it runs, and returns its address.
+/// Starts the console, unless it runs, and returns its address. Or stops it.
 pub(crate) fn run(arguments: &args::Console) -> Result<Output, Failure> {
     let home = super::home(&arguments.home);
-    let status = start(&home, Some(arguments.listen), None)?;
-    Ok(Output::Data(json!({ "url": url(&status) })))
+    if arguments.stop {
+        call(home.path(), ControlRequest::StopConsole).map_err(refused(ErrorCode::Daemon))?;
+        return Ok(
+            say("The console is stopped, and its token is no longer valid.").with(json!({ "url": null }))
+        );
+    }
+    let url = url(&start(&home, Some(arguments.listen), None)?);
+    let text =
+        say("The console runs. Open this address in a browser:").copyable(url.as_str().unwrap_or_default());
+    Ok(text.with(json!({ "url": url })))
 }
 
 /// Starts the console and the server for metrics, as far as they are wanted. Each has one address until the daemon ends.

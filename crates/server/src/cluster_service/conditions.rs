@@ -1,0 +1,118 @@
+//! Follows the condition of each node, and marks its changes in the timeline.
+
+use std::collections::BTreeMap;
+
+use strongroom_model::NodeId;
+use strongroom_monitor::{Mark, MarkKind, Moment};
+
+use super::ClusterService;
+use crate::control::{NodeState, NodeStatus};
+
+/// The condition of a node.
+#[derive(Clone, Debug)]
+pub(crate) struct Condition {
+    pub(crate) state: NodeState,
+    /// Its other faults. Each text continues a sentence that begins with the node.
+    pub(crate) faults: Vec<String>,
+    /// When it got into this condition; `None` if it has had it since the cluster started.
+    pub(crate) since: Option<Moment>,
+    /// A sentence that says why.
+    pub(crate) cause: Option<String>,
+}
+
+impl ClusterService {
+    /// Returns the condition of each node, also of those on other machines.
+    pub(crate) fn conditions(&self) -> BTreeMap<NodeId, Condition> {
+        // A change that is under way notes its own cause.
+        if let Some(_turn) = self.change_lock.try_lock() {
+            self.note_conditions(None);
+        }
+        self.conditions.lock().clone()
+    }
+
+    /// Marks what has happened to nodes and commits, unless somebody has done that.
+    pub(crate) fn follow(&self) {
+        self.conditions();
+        self.interceptor.forget_lost(Moment::now());
+        for commit in self.cluster.take_slow_commits() {
+            let seconds = (commit.for_store + commit.for_nodes).as_secs_f64();
+            // Few different texts, so that the marks of a slow disk are joined.
+            let at_least = [0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 30.0].into_iter().rfind(|least| *least <= seconds);
+            let text = format!("A commit waited for more than {} s", at_least.unwrap_or(0.0));
+            let cause = match (commit.for_nodes > commit.for_store, self.cluster.is_shared()) {
+                (true, true) => "Another machine didn't confirm it in time",
+                (false, true) => "etcd was slow",
+                (_, false) => "The disk was slow, or many commits were before it",
+            };
+            let mark = Mark::new(MarkKind::Commit, text).because(cause);
+            self.interceptor.timeline.mark_again(mark, Moment::of(commit.begun));
+        }
+    }
+
+    /// Compares the nodes with what is known of them. `cause` says who has just changed them.
+    pub(super) fn note_conditions(&self, cause: Option<&str>) {
+        let mut known = self.conditions.lock();
+        let (now, is_first) = (Moment::now(), known.is_empty());
+        let mark = |node: NodeId, kind, what: &str, cause: Option<String>| {
+            let mark = Mark { kind, text: format!("Node {} {what}", node.0), cause, node: Some(node) };
+            self.interceptor.timeline.mark(mark, now);
+        };
+        let mut before = std::mem::take(&mut *known);
+        for status in self.node_statuses() {
+            let (node, present) = (status.node, self.condition_of(status, cause));
+            let condition = match before.remove(&node) {
+                Some(old) if (old.state, &old.faults) == (present.state, &present.faults) => old,
+                Some(old) => {
+                    for (kind, what) in changes(&old, &present) {
+                        mark(node, kind, &what, present.cause.clone());
+                    }
+                    Condition { since: Some(now), ..present }
+                }
+                None if is_first => present,
+                None => {
+                    mark(node, MarkKind::Start, "was added", None);
+                    Condition { since: Some(now), ..present }
+                }
+            };
+            known.insert(node, condition);
+        }
+        before.into_keys().for_each(|node| mark(node, MarkKind::Stop, "was removed", None));
+    }
+
+    fn condition_of(&self, status: NodeStatus, cause: Option<&str>) -> Condition {
+        let NodeStatus { node, mut state, mut faults, machine, .. } = status;
+        faults.retain(|fault| fault != STOPPED && fault != DISCONNECTED);
+        let mut cause = cause.map(str::to_owned);
+        if let Some(machine) = machine {
+            cause = (state != NodeState::Running)
+                .then(|| format!("Its machine {machine} has stopped it, or doesn't reach etcd"));
+        } else if state == NodeState::Running
+            && self.cluster.is_shared()
+            && self.cluster.nodes().iter().any(|own| own.id() == node && !own.is_connected())
+        {
+            state = NodeState::Disconnected;
+            cause = Some("This machine doesn't reach etcd".to_owned());
+        }
+        Condition { state, faults, since: None, cause }
+    }
+}
+
+/// How a node's status says that it's stopped, or disconnected.
+pub(super) const STOPPED: &str = "is stopped";
+pub(super) const DISCONNECTED: &str = "is disconnected from its cluster";
+
+/// Describes what has happened to a node. Each text continues a sentence that begins with it.
+fn changes(old: &Condition, new: &Condition) -> Vec<(MarkKind, String)> {
+    let of_state = match (old.state, new.state) {
+        (old, new) if old == new => None,
+        (_, NodeState::Stopped) => Some((MarkKind::Stop, "stopped")),
+        (NodeState::Stopped, _) => Some((MarkKind::Recovery, "started")),
+        (_, NodeState::Disconnected) => Some((MarkKind::Stop, "was disconnected")),
+        (_, NodeState::Running) => Some((MarkKind::Recovery, "was reconnected")),
+    };
+    let of_faults = (old.faults != new.faults).then(|| match new.faults.as_slice() {
+        [] => (MarkKind::Recovery, "answers normally again".to_owned()),
+        faults => (MarkKind::Fault, faults.join(", and ")),
+    });
+    of_state.map(|(kind, what)| (kind, what.to_owned())).into_iter().chain(of_faults).collect()
+}

@@ -1,0 +1,204 @@
+//! Adds calls to the cluster's timeline: all of them while the daemon measures, and otherwise those that fail.
+
+use std::time::{Duration, Instant};
+
+use strongroom_model::{Error, Handle, Library, MechanismType, NodeId, ReturnCode, Role, UserName};
+use strongroom_monitor::{Call, Moment, short};
+use strongroom_node::Connection;
+use strongroom_wire::{CallRecord, Envelope, Readiness, Reply, Request, Response, Work};
+
+use super::Conversation;
+
+/// More bytes of a label than a list shows.
+const LABEL_BYTES: usize = 1024;
+/// The most characters of a function's name.
+const MAX_FUNCTION: usize = 40;
+
+/// What the timeline needs of a request, which the node consumes.
+#[derive(Clone, Debug)]
+pub(super) struct Asked {
+    function: &'static str,
+    handle: Option<Handle>,
+    mechanism: Option<MechanismType>,
+    work: Work,
+    is_auxiliary: bool,
+    /// Whether the module looks a key up for one of its functions.
+    is_lookup: bool,
+    /// The user who tries to log in: by name, or as the default user of a role.
+    login: Option<Result<UserName, Role>>,
+    /// The label of an object that the request is about to destroy.
+    doomed: Option<String>,
+    /// When the call began, if the daemon measures it.
+    pub(super) begun: Option<Instant>,
+    /// The line of the plan whose fault has happened to it.
+    pub(super) fault: Option<usize>,
+}
+
+/// A call that has been carried out or refused.
+#[derive(Debug)]
+pub(super) struct Done {
+    work: Work,
+    code: ReturnCode,
+    begun: Option<Instant>,
+    /// `None` if the timeline doesn't list it.
+    call: Option<Call>,
+}
+
+impl Asked {
+    pub(super) fn new(connection: &Connection, envelope: &Envelope, begun: Option<Instant>) -> Self {
+        let request = &envelope.request;
+        let (subject, properties) = (request.subject(), request.properties());
+        let (mut login, mut doomed, mut is_lookup) = (subject.login.cloned().map(Ok), None, false);
+        match request {
+            Request::Login(given) if login.is_none() => login = Some(Err(given.role)),
+            Request::Destroy { handle } => doomed = label(connection, *handle),
+            Request::Object { .. } => {
+                is_lookup = envelope.extras.as_ref().is_none_or(|extras| extras.library == Library::Pkcs11);
+            }
+            _ => {}
+        }
+        Self {
+            function: subject.function,
+            handle: subject.handle,
+            mechanism: properties.mechanism,
+            work: properties.work,
+            is_auxiliary: subject.is_auxiliary,
+            is_lookup,
+            login,
+            doomed,
+            begun,
+            fault: None,
+        }
+    }
+}
+
+impl Conversation<'_> {
+    /// Describes a request by its reply. Returns `None` if nobody needs to know of it.
+    pub(super) fn answered(&self, connection: &Connection, mut asked: Asked, reply: &Reply) -> Option<Done> {
+        if let (Some(handle), Some(label), Ok(_)) = (asked.handle, &asked.doomed, &reply.result) {
+            self.interceptor.cluster.note_destroyed(handle, label.clone(), connection.user());
+        }
+        if asked.begun.is_none() && reply.result.is_ok() {
+            return None;
+        }
+        match reply.readiness {
+            Readiness::Disconnected => self.note_lost(),
+            Readiness::Busy => {}
+            _ => {
+                self.interceptor.cluster.note_served(self.instance, self.node.id());
+                // The module reports the function that needed the key, with the code that the application gets.
+                let code = ReturnCode::OBJECT_HANDLE_INVALID;
+                let is_missing =
+                    asked.is_lookup && reply.result.as_ref().is_err_and(|error| error.code == code);
+                if is_missing && self.recorder.wants_refusals() && !self.channel.is_remote() {
+                    return Some(Done { work: asked.work, code, begun: asked.begun, call: None });
+                }
+            }
+        }
+        let created = reply.result.as_ref().ok().and_then(|response| Response::objects(response).last());
+        asked.handle = asked.handle.or(created.map(|object| object.handle));
+        Some(self.ended(connection, asked, reply.result.as_ref().err()))
+    }
+
+    /// Describes a request that has ended.
+    pub(super) fn ended(&self, connection: &Connection, asked: Asked, error: Option<&Error>) -> Done {
+        let Asked { function, handle, mechanism, work, is_auxiliary, login, doomed, begun, fault, .. } =
+            asked;
+        let call = (error.is_some() || fault.is_some() || !is_auxiliary).then(|| {
+            let user = match login {
+                Some(login) => login.map_or_else(|role| connection.default_user(role), Some),
+                None => connection.user(),
+            };
+            let user = user.map(|user| user.as_str().to_owned());
+            let call = Call {
+                handle,
+                mechanism,
+                fault,
+                user,
+                key: doomed,
+                ..Call::of(function, Some(self.node.id()))
+            };
+            self.explained(connection, call, error)
+        });
+        Done { work, code: error.map_or(ReturnCode::OK, |error| error.code), begun, call }
+    }
+
+    /// Counts a call, and lists it.
+    pub(super) fn count(&self, Done { work, code, begun, call }: Done) {
+        let now = Instant::now();
+        let took = begun.map(|begun| now.saturating_duration_since(begun));
+        if let Some(took) = took {
+            self.interceptor.statistics.count(work, code, took);
+        }
+        if let Some(call) = call {
+            self.list(call, now, took);
+        }
+    }
+
+    /// Lists a call that has failed without a request.
+    pub(super) fn list_failure(
+        &self,
+        connection: &Connection,
+        call: Call,
+        error: &Error,
+        took: Option<Duration>,
+    ) {
+        let user = connection.user().map(|user| user.as_str().to_owned());
+        self.list(self.explained(connection, Call { user, ..call }, Some(error)), Instant::now(), took);
+    }
+
+    /// Lists a call that the module has refused itself.
+    pub(super) fn list_refusal(&self, connection: &Connection, record: &CallRecord) {
+        let Some((handle, message)) = record.refusal() else { return };
+        let call = Call { handle, mechanism: record.mechanism, ..named(&record.function, None) };
+        self.list_failure(connection, call, &Error::new(record.result, message), None);
+    }
+
+    /// Notes that the client can't use this node any more, or has lost a request on it.
+    pub(super) fn note_lost(&self) {
+        if self.common.is_measured() {
+            self.interceptor.cluster.note_lost(self.instance, self.node.id());
+        }
+    }
+
+    fn list(&self, call: Call, now: Instant, took: Option<Duration>) {
+        if call.is_error() || self.common.is_measured() {
+            self.interceptor.cluster.timeline.add(call, Moment::of(now), took);
+        }
+    }
+
+    /// Adds the key's label and the error to a call. Its operator also learns why a handle is invalid, which clients mustn't.
+    fn explained(&self, connection: &Connection, mut call: Call, error: Option<&Error>) -> Call {
+        let object = call.handle.and_then(|handle| connection.named_object(handle));
+        call.key = call.key.or_else(|| object.as_ref().map(|object| short(&object.label(LABEL_BYTES))));
+        let Some(error) = error else { return call };
+        call.result = error.code;
+        call.message = Some(short(&error.message)).filter(|message| !message.is_empty());
+        let is_invalid =
+            matches!(error.code, ReturnCode::KEY_HANDLE_INVALID | ReturnCode::OBJECT_HANDLE_INVALID);
+        let Some(handle) = call.handle.filter(|_| is_invalid && call.fault.is_none()) else { return call };
+        match (object, self.interceptor.cluster.destroyed(handle)) {
+            (Some(object), _) if connection.sees(&object) => {}
+            (Some(_), _) if call.user.is_none() => call.message = Some("nobody is logged in".to_owned()),
+            (Some(_), _) => {
+                call.message =
+                    Some("the user doesn't own the key, and it isn't shared with this user".to_owned());
+            }
+            (None, Some((label, user))) => {
+                let user = user.as_ref().map_or("a client", UserName::as_str);
+                (call.key, call.message) = (Some(label), Some(format!("{user} has deleted the key")));
+            }
+            (None, None) => _ = call.message.get_or_insert_with(|| "the node has no such key".to_owned()),
+        }
+        call
+    }
+}
+
+/// Returns a call whose function a client has named.
+pub(super) fn named(function: &str, node: Option<NodeId>) -> Call {
+    Call::of(function.chars().take(MAX_FUNCTION).collect::<String>(), node)
+}
+
+fn label(connection: &Connection, handle: Handle) -> Option<String> {
+    connection.named_object(handle).map(|object| short(&object.label(LABEL_BYTES)))
+}

@@ -1,0 +1,86 @@
+//! Describes all clusters for the console's first lines.
+
+use serde_json::{Value, json};
+use strongroom_monitor::{Moment, Totals};
+
+use crate::Daemon;
+use crate::cluster_service::ClusterService;
+use crate::control::{About, ClusterTroubles, Trouble};
+
+pub(super) fn of(daemon: &Daemon) -> Value {
+    let (common, now) = (daemon.common(), Moment::now());
+    let epoch = common.clock.epoch();
+    let clusters: Vec<_> = daemon.troubles().iter().map(|troubles| cluster(daemon, troubles, now)).collect();
+    json!({
+        "now": epoch.time(now),
+        "started": epoch.time(Moment::default()),
+        "measured_since": common.measured_since().map(|since| epoch.time(since)),
+        "version": env!("CARGO_PKG_VERSION"),
+        "home": daemon.home().path().to_string_lossy(),
+        "allows_plans": daemon.check_allows_plans().is_ok(),
+        "clusters": clusters,
+    })
+}
+
+fn cluster(daemon: &Daemon, troubles: &ClusterTroubles, now: Moment) -> Value {
+    let mut described = match daemon.cluster_of(&troubles.name) {
+        Ok(service) => served(daemon, &service, now),
+        Err(_) => {
+            let unserved =
+                json!({ "is_served": false, "objects": 0, "revision": 0, "faults": 0, "nodes": [] });
+            with_rates(unserved, None, 1)
+        }
+    };
+    described["name"] = troubles.name.as_str().into();
+    described["health"] = troubles.severity().map_or("good".into(), |severity| json!(severity));
+    described["troubles"] = troubles.troubles.iter().map(trouble).collect();
+    described
+}
+
+fn served(daemon: &Daemon, service: &ClusterService, now: Moment) -> Value {
+    let (status, conditions, common) = (service.status(), service.conditions(), daemon.common());
+    let recent = service.interceptor().timeline.recent(common.measured_since().unwrap_or(now), now);
+    let nodes = status.nodes.iter().filter_map(|node| {
+        let condition = conditions.get(&node.node)?;
+        let described = json!({
+            "node": node.node.0,
+            "state": condition.state.to_string(),
+            "faults": condition.faults,
+            "delay_ms": service.delay_ms(node.node),
+            "since": condition.since.map(|since| common.clock.epoch().time(since)),
+            "machine": node.machine,
+            "connections": node.connections,
+        });
+        Some(with_rates(described, recent.nodes.get(&node.node), recent.seconds))
+    });
+    let described = json!({
+        "is_served": true,
+        "profile": status.profile.to_string(),
+        "capacity": service.capacity().map(|hsm_type| hsm_type.to_string()),
+        "objects": status.objects,
+        "revision": status.revision,
+        "faults": service.active_faults(),
+        "last_backup": daemon.backups_of(&status.name).last().map(|backup| backup.created.saturating_mul(1000)),
+        "nodes": nodes.collect::<Vec<_>>(),
+    });
+    with_rates(described, Some(&recent.all), recent.seconds)
+}
+
+fn with_rates(mut described: Value, totals: Option<&Totals>, seconds: u64) -> Value {
+    let rate = |count: Option<u64>| Value::from(count.unwrap_or(0) as f64 / seconds as f64);
+    described["calls"] = rate(totals.map(|totals| totals.calls));
+    described["errors"] = rate(totals.map(Totals::errors));
+    described["p99"] = totals.and_then(|totals| totals.percentile(0.99)).into();
+    described
+}
+
+fn trouble(Trouble { severity, text, cause, since_ms, about }: &Trouble) -> Value {
+    let about = match about {
+        About::Cluster => json!({}),
+        About::Node(node) => json!({ "node": node.0 }),
+        About::Result(code) => json!({ "result": code.to_string() }),
+        About::User { name, role } => json!({ "user": name, "role": role }),
+        About::Plan => json!({ "plan": true }),
+    };
+    json!({ "severity": severity, "text": text, "cause": cause, "since": since_ms, "about": about })
+}

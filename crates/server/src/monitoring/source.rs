@@ -1,0 +1,89 @@
+//! Answers the console and the server for metrics.
+
+use std::sync::{Arc, Weak};
+
+use serde_json::{Value, json};
+use strongroom_model::NodeId;
+use strongroom_monitor::{Action, Figures, Moment, Part, Refusal, Source, short};
+
+use super::{figures, inventory, overview};
+use crate::cluster_service::ClusterService;
+use crate::control::Fault;
+use crate::fault_plans::{CONSOLE_PLAN, PlanError};
+use crate::{Daemon, DaemonError};
+
+/// Looks into a daemon, as long as it runs.
+pub(super) struct DaemonSource(pub(super) Weak<Daemon>);
+
+impl DaemonSource {
+    fn daemon(&self) -> Result<Arc<Daemon>, Refusal> {
+        self.0.upgrade().ok_or_else(|| Refusal::Failed("the daemon is stopping".to_owned()))
+    }
+}
+
+impl Source for DaemonSource {
+    fn overview(&self) -> Result<Value, Refusal> {
+        Ok(overview::of(&*self.daemon()?))
+    }
+
+    fn part(&self, cluster: &str, part: &Part) -> Result<Value, Refusal> {
+        let daemon = self.daemon()?;
+        let service = daemon.cluster_of(cluster).map_err(|error| Refusal::Missing(error.to_string()))?;
+        let (timeline, common) = (&service.interceptor().timeline, daemon.common());
+        let (epoch, now) = (common.clock.epoch(), Moment::now());
+        Ok(match part {
+            Part::Timeline { seconds } => timeline.plots(*seconds, common.measured_since(), epoch, now),
+            Part::Calls(filter) => timeline.list(filter, epoch, now),
+            Part::Objects { search, user, after, limit } => {
+                inventory::objects(service.cluster(), search, user.as_deref(), *after, *limit)
+            }
+            Part::Object(handle) => inventory::object(service.cluster(), *handle)?,
+            Part::Users => inventory::users(service.cluster()),
+            Part::Plan => plan(&daemon, &service),
+        })
+    }
+
+    fn act(&self, cluster: &str, action: Action) -> Result<(), Refusal> {
+        let daemon = self.daemon()?;
+        let fault = |node, fault| {
+            daemon.cause_fault(cluster, NodeId(node), fault, "Somebody did that in the console").map(drop)
+        };
+        let done = match action {
+            Action::Stop { node } => fault(node, Fault::Stop),
+            Action::Start { node } => fault(node, Fault::Start),
+            Action::Disconnect { node } => fault(node, Fault::Cut),
+            Action::Reconnect { node } => fault(node, Fault::Heal),
+            Action::Delay { node, ms } => fault(node, Fault::Delay { ms }),
+            Action::Clear { node } => fault(node, Fault::Clear),
+            Action::LoadPlan { plan } => {
+                daemon.load_plan(cluster, CONSOLE_PLAN.to_owned(), plan.as_bytes()).map(drop)
+            }
+            Action::CheckPlan { plan } => daemon.check_plan(cluster, plan.as_bytes()).map(drop),
+            Action::ClearPlan {} => daemon.clear_plan(cluster).map(drop),
+        };
+        done.map_err(|error| match error {
+            DaemonError::Plan(PlanError::Invalid(problem)) => Refusal::Mistake {
+                message: problem.message,
+                line: problem.place.line,
+                column: problem.place.column,
+            },
+            error => Refusal::Failed(error.to_string()),
+        })
+    }
+
+    fn figures(&self) -> Figures {
+        self.0.upgrade().map(|daemon| figures::of(&daemon)).unwrap_or_default()
+    }
+}
+
+fn plan(daemon: &Daemon, service: &ClusterService) -> Value {
+    let plan = service.interceptor().plan.read().clone();
+    let plan = plan.as_deref();
+    json!({
+        "source": plan.map(|plan| short(&plan.origin())),
+        "text": plan.map(|plan| &plan.text),
+        "loaded": plan.map(|plan| daemon.common().clock.epoch().time(plan.loaded())),
+        "faults": plan.map(|plan| plan.judge.status()).unwrap_or_default(),
+        "problems": plan.map(|plan| plan.judge.problems()).unwrap_or_default(),
+    })
+}

@@ -126,6 +126,17 @@ pub(crate) fn name(attribute: AttributeType) -> &'static str {
     KNOWN.iter().find(|(_, known, _)| *known == attribute).map_or("other", |(name, _, _)| name)
 }
 
+/// Returns the values that an attribute can have, if they have names.
+pub(crate) fn choices(name: &str) -> Vec<&'static str> {
+    match KNOWN.iter().find(|(known, _, _)| *known == name).map(|(_, _, form)| form) {
+        Some(Form::Bool) => vec!["true", "false"],
+        Some(Form::Class) => CLASSES.map(|(name, _)| name).into(),
+        Some(Form::KeyType) => KEY_TYPES.map(|(name, _)| name).into(),
+        Some(Form::Curve) => CURVES.map(|(name, _)| name).into(),
+        _ => Vec::new(),
+    }
+}
+
 /// Parses the name and the value of an attribute.
 pub(crate) fn parse(name: &str, value: &str) -> Result<(AttributeType, Value), Failure> {
     let Some((_, attribute, form)) = KNOWN.iter().find(|(known, _, _)| *known == name) else {

@@ -6,6 +6,7 @@ mod args;
 mod attributes;
 mod client_config;
 mod commands;
+mod completion;
 mod daemon;
 mod failure;
 mod files;
@@ -28,8 +29,9 @@ use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 
+use args::Form;
 use commands::Tool;
-use output::{Output, Style};
+use output::{Output, Printer};
 use session::SessionManager;
 
 fn main() -> ExitCode {
@@ -42,8 +44,14 @@ fn main() -> ExitCode {
             words.splice(..1, ["strongroom", "configure"].map(OsString::from));
         }
     }
-    let outcome = match args::given(&words) {
-        Ok(command) => commands::run(&SessionManager::of_one_command(), command),
+    let (form, parsed) = args::read(&words);
+    // AWS's tools have no text for terminals.
+    let printer = Printer::new(if Tool::invoked().is_some() { Form::Json } else { form });
+    let success = match parsed {
+        Ok(command) => match commands::run(&SessionManager::of_one_command(), command, printer) {
+            Ok(Output::Exit(code)) => return ExitCode::from(code),
+            outcome => printer.print(outcome),
+        },
         // The user asked for this text, so it isn't JSON.
         Err(error) if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) => {
             error.exit()
@@ -53,11 +61,8 @@ fn main() -> ExitCode {
             let names =
                 args::names_in(&args::command(), words.iter().skip(1).filter_map(|word| word.to_str()));
             let help = ["strongroom", &names, "--help"].join(" ").replace("  ", " ");
-            Err(output::usage_error(&error.to_string(), &help))
+            printer.refuse(&error, &help)
         }
     };
-    if let Ok(Output::Exit(code)) = outcome {
-        return ExitCode::from(code);
-    }
-    if output::print(outcome, Style::Line) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if success { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

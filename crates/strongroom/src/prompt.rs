@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use crate::failure::{ErrorCode, Failure};
 use crate::input;
 
-/// Asks for a line of standard input. The question goes to standard error, because standard output has only JSON.
+/// Asks for a line of standard input. The question goes to standard error, because standard output has only results.
 pub(crate) fn ask(question: &str) -> Result<String, Failure> {
     let mut output = io::stderr();
     // Standard error may be closed.

@@ -145,7 +145,7 @@ pub(crate) fn key(session: &Session, key: &ObjectInfo) -> Result<Json, Failure> 
         ObjectLocation::Node(_) => "session",
     };
     Ok(json!({
-        "key-reference": reference(key.handle),
+        "key-reference": key.handle.reference(),
         "key-info": {
             "key-owners": users(|ownership| ownership.owner.as_slice()),
             "shared-users": users(|ownership| &ownership.terms.share_with),
@@ -217,11 +217,6 @@ fn key_view(
 fn lacks(error: &Error) -> bool {
     is_unreachable(error)
         || matches!(error.code, ReturnCode::OBJECT_HANDLE_INVALID | ReturnCode::KEY_HANDLE_INVALID)
-}
-
-/// Formats a key's handle as cloudhsm-cli does.
-pub(crate) fn reference(handle: Handle) -> String {
-    format!("{:#018x}", handle.0)
 }
 
 #[cfg(test)]

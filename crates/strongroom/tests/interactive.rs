@@ -137,13 +137,13 @@ fn at_a_terminal_lines_are_completed_and_passwords_are_kept_nowhere() {
     let cluster = Cluster::builder().crypto_user("alice", "alices-secret").start();
     let mut terminal = Terminal::start(&cluster);
     terminal.wait_for("strongroom> ");
-    terminal.type_in("clu\ths\t\r");
+    terminal.type_in("clu\ths\t --json\r");
     assert!(terminal.wait_for("fips-state").contains("\"error_code\": 0"));
     terminal.wait_for("strongroom> ");
     // Nobody but `up` knows alice's password, so that she logs in unasked; another user is asked.
     terminal
         .type_in("user create --username bob --role crypto-user --password bobs-secret --login-role admin\r");
-    terminal.wait_for("\"bob\"");
+    terminal.wait_for("Created the crypto user bob.");
     terminal.wait_for("strongroom> ");
     let login = "login --username bob --role crypto-user\r";
     terminal.type_in(login);
@@ -155,7 +155,7 @@ fn at_a_terminal_lines_are_completed_and_passwords_are_kept_nowhere() {
     terminal.type_in(login);
     terminal.wait_for("Enter password: ");
     terminal.type_in("bobs-secret\r");
-    let shown = terminal.wait_for("\"username\": \"bob\"");
+    let shown = terminal.wait_for("Logged in to cluster default as the crypto user bob.");
     assert!(!shown.contains("bobs-secret"), "the password was shown: {shown}");
     terminal.wait_for("strongroom> ");
     // The line before the last is the first one, since the one with a password isn't kept, and of the same lines one is.

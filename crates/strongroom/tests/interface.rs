@@ -1,7 +1,9 @@
-//! The members of the command's JSON, compared with `tests/released/interface-output.txt`.
+//! The members of the command's JSON, compared with `tests/released/interface-output.txt`, and its text on a terminal.
 
 #[path = "common/released.rs"]
 mod released;
+#[path = "interface/terminal.rs"]
+mod terminal;
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -142,7 +142,10 @@ fn help_teaches_and_tables_are_for_people() {
     }
     for arguments in [["node", "list"].as_slice(), &["node", "add"], &["fault", "node", "delay", "0", "1"]] {
         let table = run(&mut cluster.strongroom(&[arguments, &["--human"]].concat())).stdout();
-        assert!(table.starts_with("NODE  STATE    REVISION  CONNECTIONS  REQUESTS  FAULTS"), "{table}");
-        assert!(table.lines().next().is_some_and(|line| line.ends_with("SOCKET")), "{table}");
+        // A sentence tells a change before the table.
+        let heading =
+            table.lines().nth(if arguments.ends_with(&["list"]) { 0 } else { 2 }).unwrap_or_default();
+        let columns = ["NODE", "STATE", "FAULTS", "CONNECTIONS", "REQUESTS", "REVISION", "SOCKET"];
+        assert_eq!(heading.split_whitespace().collect::<Vec<_>>(), columns, "{table}");
     }
 }

@@ -1,22 +1,26 @@
 //! `strongroom backup ...`.
 
+mod text;
+
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Seek};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
+use strongroom_explore::report::count;
 use strongroom_server::Home;
 use strongroom_server::control::{
     BackupCommand as Ask, BackupInfo, BackupSource, ControlError, ControlRequest, ControlResponse, KeyCopies,
     Restored, VerifiedBackup, call,
 };
 
+use self::text::{content, deleted, table};
 use super::{node, up};
 use crate::args::{BackupCommand, BackupImage};
 use crate::daemon::{self, refused};
 use crate::failure::{ErrorCode, Failure};
-use crate::output::{Output, table, time};
+use crate::output::{Output, say};
 use crate::{client_config, files, module_path, secrets};
 
 /// Creates, lists, checks, changes and restores backups.
@@ -25,21 +29,32 @@ pub(crate) fn run(command: &BackupCommand) -> Result<Output, Failure> {
         BackupCommand::Create(selection) => {
             let (home, cluster) = node::cluster_of(selection)?;
             let made = one(&home, Ask::Create { cluster })?;
-            Ok(if selection.human { show(&[made]) } else { Output::Data(json(&made)) })
+            let text = say(format!("Created {} of cluster {}.", made.id, made.cluster));
+            Ok(text.fields(content(made.created, made.users, made.objects)).with(json(&made)))
         }
-        BackupCommand::List { home, cluster, human } => list(&super::home(home), cluster.clone(), *human),
+        BackupCommand::List { home, cluster } => list(&super::home(home), cluster.clone()),
         BackupCommand::Verify { home, selection } => verify(&super::home(home), selection),
         BackupCommand::Copy { of, to } => {
             let home = super::home(&of.home);
             match to {
                 Some(to) => export(&home, &of.id, to),
-                None => changed(&home, Ask::Copy { id: of.id.clone(), to: None }),
+                None => changed(&home, Ask::Copy { id: of.id.clone(), to: None }, |copy| {
+                    format!("Copied {} to {}.", of.id, copy.id)
+                }),
             }
         }
-        BackupCommand::Delete(of) => changed(&super::home(&of.home), Ask::Delete { id: of.id.clone() }),
-        BackupCommand::Undelete(of) => changed(&super::home(&of.home), Ask::Undelete { id: of.id.clone() }),
+        BackupCommand::Delete(of) => {
+            changed(&super::home(&of.home), Ask::Delete { id: of.id.clone() }, deleted)
+        }
+        BackupCommand::Undelete(of) => {
+            changed(&super::home(&of.home), Ask::Undelete { id: of.id.clone() }, |_| {
+                format!("Undeleted {}.", of.id)
+            })
+        }
         BackupCommand::Keep { of, no_longer } => {
-            changed(&super::home(&of.home), Ask::Keep { id: of.id.clone(), forever: !no_longer })
+            let effect = if *no_longer { "expires as other backups do" } else { "never expires" };
+            let ask = Ask::Keep { id: of.id.clone(), forever: !no_longer };
+            changed(&super::home(&of.home), ask, |_| format!("From now on, {} {effect}.", of.id))
         }
         BackupCommand::Restore { home, selection, name, nodes, replace } => {
             let options = Restore { name, nodes: *nodes, replace: *replace };
@@ -48,13 +63,12 @@ pub(crate) fn run(command: &BackupCommand) -> Result<Output, Failure> {
     }
 }
 
-fn list(home: &Home, cluster: Option<String>, human: bool) -> Result<Output, Failure> {
+fn list(home: &Home, cluster: Option<String>) -> Result<Output, Failure> {
     match call(home.path(), ControlRequest::Backup(Ask::List { cluster }))
         .map_err(refused(ErrorCode::Backup))?
     {
-        ControlResponse::Backups(all) if human => Ok(show(&all)),
         ControlResponse::Backups(all) => {
-            Ok(Output::Data(json!({ "backups": all.iter().map(json).collect::<Vec<_>>() })))
+            Ok(table(&all).with(json!({ "backups": all.iter().map(json).collect::<Vec<_>>() })))
         }
         _ => Err(daemon::unexpected()),
     }
@@ -67,7 +81,8 @@ fn verify(home: &Home, selection: &BackupImage) -> Result<Output, Failure> {
     let request = Ask::Verify { source, keys: given.keys };
     match call(home.path(), ControlRequest::Backup(request)).map_err(refused(ErrorCode::Backup))? {
         ControlResponse::Verified(VerifiedBackup { id, serial, created, users, objects }) => {
-            Ok(Output::Data(json!({
+            let text = say(format!("Verified {id}: every byte is what was written."));
+            Ok(text.fields(content(created, users, objects)).with(json!({
                 "message": "Every byte of the backup is what was written",
                 "id": id,
                 "cluster-serial": serial,
@@ -117,8 +132,21 @@ fn restore(home: &Home, selection: &BackupImage, options: &Restore<'_>) -> Resul
     let restored = if is_running { restore() } else { daemon::start_for(home, None, |_| restore()) }?;
     let cluster = &restored.cluster;
     let slot = client_config::update(home, std::slice::from_ref(cluster), options.name)?;
-    Ok(Output::Data(json!({
-        "message": message(home, &restored),
+    let message = message(home, &restored);
+    let (nodes, objects) = (count(cluster.nodes.len(), "node"), count(cluster.objects as usize, "object"));
+    let text = say(format!("Restored cluster {} with {nodes} and {objects}. {message}.", cluster.name))
+        .fields([
+            ("token label", cluster.label.clone()),
+            ("slot", slot.to_string()),
+            ("module", module.display().to_string()),
+            ("config", home.client_config().display().to_string()),
+            (
+                "set_aside",
+                restored.set_aside.as_ref().map(|path| path.display().to_string()).unwrap_or_default(),
+            ),
+        ]);
+    Ok(text.with(json!({
+        "message": message,
         "cluster": cluster.name,
         "label": cluster.label,
         "slot": slot,
@@ -160,8 +188,9 @@ fn message(home: &Home, restored: &Restored) -> String {
     message
 }
 
-fn changed(home: &Home, ask: Ask) -> Result<Output, Failure> {
-    Ok(Output::Data(json(&one(home, ask)?)))
+fn changed(home: &Home, ask: Ask, sentence: impl Fn(&BackupInfo) -> String) -> Result<Output, Failure> {
+    let info = one(home, ask)?;
+    Ok(say(sentence(&info)).with(json(&info)))
 }
 
 fn one(home: &Home, ask: Ask) -> Result<BackupInfo, Failure> {
@@ -258,7 +287,7 @@ fn export(home: &Home, id: &str, to: &Path) -> Result<Output, Failure> {
         written.map(|()| copy).map_err(|error| unusable(to, "written", &error))
     };
     let copy = write().inspect_err(|_| drop(fs::remove_file(to)))?;
-    Ok(Output::Data(json!({ "id": copy.id, "file": absolute(to)? })))
+    Ok(say(format!("Copied {id} to {}.", to.display())).with(json!({ "id": copy.id, "file": absolute(to)? })))
 }
 
 /// Locks a home directory, in which a daemon must run.
@@ -293,24 +322,4 @@ fn json(info: &BackupInfo) -> Value {
         "users": info.users,
         "objects": info.objects,
     })
-}
-
-fn show(all: &[BackupInfo]) -> Output {
-    let row = |info: &BackupInfo| {
-        vec![
-            info.id.clone(),
-            info.cluster.clone(),
-            match info.delete_at {
-                Some(at) => format!("goes at {}", time(at)),
-                None if info.never_expires || info.source.is_some() => "kept".to_owned(),
-                None => "ready".to_owned(),
-            },
-            time(info.created),
-            info.reason.to_string(),
-            info.users.to_string(),
-            info.objects.to_string(),
-        ]
-    };
-    let rows: Vec<_> = all.iter().map(row).collect();
-    Output::Text(table(&["id", "cluster", "state", "created", "reason", "users", "objects"], &rows))
 }

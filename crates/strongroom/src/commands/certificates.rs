@@ -12,7 +12,7 @@ use crate::daemon::{self, refused};
 use crate::failure::{ErrorCode, Failure};
 use crate::files;
 use crate::key_file::KeyFile;
-use crate::output::Output;
+use crate::output::{Output, Text, say};
 
 /// Returns the certificates of a cluster, and writes them into a directory if one is given.
 pub(crate) fn show(selector: &ClusterSelector, save: Option<&Path>) -> Result<Output, Failure> {
@@ -21,6 +21,7 @@ pub(crate) fn show(selector: &ClusterSelector, save: Option<&Path>) -> Result<Ou
         call(home.path(), ControlRequest::Certificates { cluster }).map_err(refused(ErrorCode::Cluster))?,
     )?;
     let parts = parts(&found);
+    let mut text = Text::new();
     if let Some(folder) = save {
         fs::create_dir_all(folder).map_err(|error| {
             Failure::new(
@@ -34,22 +35,32 @@ pub(crate) fn show(selector: &ClusterSelector, save: Option<&Path>) -> Result<Ou
         for (_, file, pem) in &parts {
             files::replace(&folder.join(file), 0o644, pem.as_bytes())?;
         }
+        let written = parts.iter().map(|(_, file, _)| format!("  {file}\n")).collect::<String>();
+        text = text.say(format!("Wrote these files to {}:", folder.display())).copyable(written);
+    } else {
+        for (_, file, pem) in &parts {
+            text = text.gap().say(format!("{file}:")).copyable(pem);
+        }
+    }
+    if parts.is_empty() {
+        text = say("The cluster has no certificates.");
     }
     let shown: Map<String, Value> =
         parts.into_iter().map(|(name, _, pem)| (name.to_owned(), Value::from(pem))).collect();
-    Ok(Output::Data(Value::Object(shown)))
+    Ok(text.with(Value::Object(shown)))
 }
 
 /// Installs the certificate that the customer's CA has signed.
 pub(crate) fn initialize(arguments: &Initialize) -> Result<Output, Failure> {
     let (home, cluster) = select(&arguments.selector.home, arguments.selector.cluster.as_deref())?;
+    let text = say(format!("Initialized cluster {cluster}. Next, run `strongroom cluster activate`."));
     let request = ControlRequest::Initialize {
         cluster,
         signed_cert: KeyFile::read(&arguments.signed_cert)?.certificate()?.to_pem(),
         trust_anchor: KeyFile::read(&arguments.trust_anchor)?.certificate()?.to_pem(),
     };
     certificates(call(home.path(), request).map_err(refused(ErrorCode::Cluster))?)?;
-    Ok(Output::Data(json!({"message": "Cluster initialization successful"})))
+    Ok(text.with(json!({"message": "Cluster initialization successful"})))
 }
 
 fn certificates(response: ControlResponse) -> Result<ClusterCertificates, Failure> {

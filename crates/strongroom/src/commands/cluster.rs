@@ -7,7 +7,8 @@ use strongroom_wire::{ClusterInfo, Extras, Request, Response};
 use super::{certificates, mtls};
 use crate::args::{ClusterCommand, ClusterSelector};
 use crate::failure::Failure;
-use crate::output::{Output, table};
+use crate::output::Column::{Extra, Whole};
+use crate::output::{Output, Row, Text, plain, say};
 use crate::password::{self, PasswordArg, blob};
 use crate::session::SessionManager;
 use crate::views;
@@ -19,7 +20,7 @@ pub(crate) fn run(sessions: &SessionManager, command: &ClusterCommand) -> Result
         ClusterCommand::Certificates { selector, save } => certificates::show(selector, save.as_deref()),
         ClusterCommand::Initialize(arguments) => certificates::initialize(arguments),
         ClusterCommand::Mtls(command) => mtls::run(sessions, command),
-        ClusterCommand::HsmInfo { selector, human } => hsm_info(sessions, selector, *human),
+        ClusterCommand::HsmInfo { selector } => hsm_info(sessions, selector),
     }
 }
 
@@ -31,10 +32,11 @@ fn activate(
     let session = sessions.anonymous(selector)?;
     let password = password::new("the password of the officer admin", password)?;
     session.done(&Extras::default(), &Request::Activate { password: blob(&password) })?;
-    Ok(Output::Data("Cluster activation successful".into()))
+    let text = say(format!("Activated cluster {}. The officer admin can log in now.", session.cluster()));
+    Ok(text.with("Cluster activation successful".into()))
 }
 
-fn hsm_info(sessions: &SessionManager, selector: &ClusterSelector, human: bool) -> Result<Output, Failure> {
+fn hsm_info(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, Failure> {
     let session = sessions.anonymous(selector)?;
     let answers = views::ask_all(&session, &Request::Info, |response| match response {
         Response::Cluster(info) => Some(info),
@@ -42,14 +44,18 @@ fn hsm_info(sessions: &SessionManager, selector: &ClusterSelector, human: bool) 
     })?;
     let hsms: Vec<Value> =
         answers.iter().filter_map(|(node, info)| Some(described(*node, info.as_ref()?))).collect();
-    if human {
-        let columns = ["serial-number", "vendor", "model", "firmware-id", "fips-state"];
-        let text = |hsm: &Value, name: &str| hsm[name].as_str().unwrap_or_default().to_string();
-        let rows: Vec<Vec<String>> =
-            hsms.iter().map(|hsm| columns.map(|name| text(hsm, name)).to_vec()).collect();
-        return Ok(Output::Text(table(&columns, &rows)));
+    let row = |hsm: &Value| {
+        let [serial, vendor, model, firmware] =
+            ["serial-number", "vendor", "model", "firmware-id"].map(|name| plain(&hsm[name]));
+        Row::new(&[&serial, &firmware, &"non-FIPS", &vendor, &model])
+    };
+    let columns =
+        [Whole("serial-number"), Whole("firmware-id"), Extra("fips-state"), Extra("vendor"), Extra("model")];
+    let mut text = Text::new().table(&columns, hsms.iter().map(row));
+    for (node, _) in answers.iter().filter(|(_, info)| info.is_none()) {
+        text = text.warn(format!("Node {} doesn't answer.", node.0));
     }
-    Ok(Output::Data(json!({"hsms": hsms})))
+    Ok(text.with(json!({"hsms": hsms})))
 }
 
 /// Describes a node. It's software without a FIPS 140 validation, and says so.

@@ -16,10 +16,9 @@ use crate::args::{
 };
 use crate::attributes::Filter;
 use crate::failure::{ErrorCode, Failure};
-use crate::output::Output;
+use crate::output::{Output, say};
 use crate::session::{SessionManager, unexpected};
 use crate::tokens::{from_base64, meanings, read_approvals, to_base64};
-use crate::views::reference;
 
 /// Signs data and verifies signatures. The output is that of cloudhsm-cli.
 pub(crate) fn run(sessions: &SessionManager, command: &CryptoCommand) -> Result<Output, Failure> {
@@ -110,7 +109,9 @@ fn signed(
     let Response::Bytes(signature) = session.call_with(Some(key), &extras, &request)? else {
         return Err(unexpected());
     };
-    Ok(Output::Data(json!({"key-reference": reference(key), "signature": to_base64(&signature)})))
+    let (key, signature) = (key.reference(), to_base64(&signature));
+    let text = say(format!("Signed with the key {key}. The signature in base64:")).copyable(&signature);
+    Ok(text.with(json!({"key-reference": key, "signature": signature})))
 }
 
 fn verify(
@@ -169,7 +170,8 @@ fn verified(
             let request = Request::Verify { operation: operation.clone(), digested, signature };
             match session.try_call_about(key, &request) {
                 Ok(Response::Done) => {
-                    return Ok(Output::Data(json!({"message": "Signature verified successfully"})));
+                    let text = say(format!("The signature is valid for the key {}.", key.reference()));
+                    return Ok(text.with(json!({"message": "Signature verified successfully"})));
                 }
                 Ok(_) => return Err(unexpected()),
                 Err(Error {
@@ -212,7 +214,7 @@ fn usable(key: ObjectInfo, mechanism: &Mechanism) -> Result<Handle, Failure> {
             ErrorCode::Key,
             format!(
                 "the key {} isn't an Ed25519 key: add attr.curve=ed25519 to the filter",
-                reference(key.handle)
+                key.handle.reference()
             ),
         ));
     }

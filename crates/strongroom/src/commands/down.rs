@@ -5,11 +5,15 @@ use serde_json::json;
 use crate::args::HomeOption;
 use crate::daemon;
 use crate::failure::Failure;
-use crate::output::Output;
+use crate::output::{Output, say};
 
 /// Stops the daemon if one runs, and its service.
 pub(crate) fn run(option: &HomeOption) -> Result<Output, Failure> {
     let home = super::home(option);
     let was_running = daemon::end_with_service(&home)?;
-    Ok(Output::Data(json!({"home": home.path(), "running": false, "was_running": was_running})))
+    let text = match was_running {
+        true => say(format!("Stopped the daemon. Its clusters and keys stay in {}.", home.path().display())),
+        false => say(format!("No daemon runs in {}.", home.path().display())),
+    };
+    Ok(text.with(json!({"home": home.path(), "running": false, "was_running": was_running})))
 }

@@ -4,6 +4,7 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use serde_json::json;
+use strongroom_explore::report::{count, duration};
 use strongroom_faults::{Inventory, MAX_PLAN, Plan, Problem};
 use strongroom_model::NodeId;
 use strongroom_server::Home;
@@ -16,21 +17,40 @@ use crate::args::{FaultCommand, NodeArgs, NodeFault};
 use crate::daemon::{self, refused};
 use crate::failure::{ErrorCode, Failure};
 use crate::files;
-use crate::output::{Output, table, visible};
+use crate::output::Column::{Extra, Prose, Whole};
+use crate::output::{Output, Row, Text, say};
 
 /// Injects or ends a fault of a node, or manages the fault plan.
 pub(crate) fn run(command: &FaultCommand) -> Result<Output, Failure> {
-    let (selection, request) = match command {
-        FaultCommand::Node(fault) => return node(fault),
+    match command {
+        FaultCommand::Node(fault) => node(fault),
         FaultCommand::Load { file, selection } => {
             let (home, cluster) = cluster_of(selection)?;
-            return Ok(describe(&FaultPlanFile::read(file)?.load(&home, &cluster)?, selection.human));
+            let status = FaultPlanFile::read(file)?.load(&home, &cluster)?;
+            let faults = count(status.faults.len(), "fault");
+            Ok(describe(say(format!("Loaded a plan with {faults} for cluster {cluster}.")), &status))
         }
-        FaultCommand::List(selection) => (selection, FaultPlanCommand::Status),
-        FaultCommand::Clear(selection) => (selection, FaultPlanCommand::Clear),
-    };
-    let (home, cluster) = cluster_of(selection)?;
-    Ok(describe(&send(&home, &cluster, request)?, selection.human))
+        FaultCommand::List(selection) => {
+            let (home, cluster) = cluster_of(selection)?;
+            let status = send(&home, &cluster, FaultPlanCommand::Status)?;
+            let sentence = match status.source.as_deref() {
+                None => {
+                    format!("Cluster {cluster} has no fault plan. `strongroom fault load FILE` loads one.")
+                }
+                Some(source) => format!(
+                    "Cluster {cluster} has a fault plan from {}, loaded {} ago.",
+                    if source == "-" { "standard input" } else { source },
+                    duration((status.age_ms / 1000) as f64)
+                ),
+            };
+            Ok(describe(say(sentence), &status))
+        }
+        FaultCommand::Clear(selection) => {
+            let (home, cluster) = cluster_of(selection)?;
+            let status = send(&home, &cluster, FaultPlanCommand::Clear)?;
+            Ok(describe(say(format!("Cluster {cluster} has no fault plan now.")), &status))
+        }
+    }
 }
 
 /// A fault plan without mistakes.
@@ -97,52 +117,42 @@ pub(super) fn send(
     }
 }
 
-fn describe(status: &FaultPlanStatus, human: bool) -> Output {
-    if !human {
-        return Output::Data(json!(status));
+/// Describes the faults of a plan, below a text.
+fn describe(mut text: Text, status: &FaultPlanStatus) -> Output {
+    if !status.faults.is_empty() {
+        let faults = status.faults.iter();
+        let rows = faults.map(|fault| Row::new(&[&fault.line, &fault.text, &fault.happened, &fault.matched]));
+        text = text.gap().table(&[Whole("line"), Prose("fault"), Whole("happened"), Extra("calls")], rows);
     }
-    let Some(source) = &status.source else { return Output::Text("There is no fault plan.\n".to_owned()) };
-    let rows: Vec<_> = status
-        .faults
-        .iter()
-        .map(|fault| {
-            vec![
-                fault.line.to_string(),
-                fault.text.clone(),
-                fault.matched.to_string(),
-                fault.happened.to_string(),
-            ]
-        })
-        .collect();
-    let source = if source == "-" { "Standard input".to_owned() } else { visible(source) };
-    let age = status.age_ms / 1000;
-    let table = table(&["line", "fault", "calls", "happened"], &rows);
-    let problems: String = status.problems.iter().map(|problem| format!("\n{problem}\n")).collect();
-    Output::Text(format!("{source}, loaded {age} s ago\n\n{table}{problems}"))
+    status.problems.iter().fold(text, |text, problem| text.gap().warn(problem)).with(json!(status))
 }
 
 /// Injects or ends a fault of a node, and returns the state of the cluster's nodes.
 fn node(fault: &NodeFault) -> Result<Output, Failure> {
-    let (of, fault) = translate(fault);
+    let (of, fault, done) = translate(fault);
     let (home, cluster) = cluster_of(&of.selection)?;
     match call(home.path(), ControlRequest::Fault { cluster, node: NodeId(of.node), fault })
         .map_err(refused(ErrorCode::Node))?
     {
-        ControlResponse::Cluster(cluster) => Ok(show(&cluster, of.selection.human)),
+        ControlResponse::Cluster(cluster) => {
+            Ok(show(say(format!("{done} node {} of cluster {}.", of.node, cluster.name)), &cluster))
+        }
         _ => Err(daemon::unexpected()),
     }
 }
 
-fn translate(fault: &NodeFault) -> (&NodeArgs, Fault) {
+/// Returns the node, the request, and the words with which the sentence about it begins.
+fn translate(fault: &NodeFault) -> (&NodeArgs, Fault, &'static str) {
+    const CHANGED: &str = "Changed the faults of";
     match fault {
-        NodeFault::Stop(of) => (of, Fault::Stop),
-        NodeFault::Start(of) => (of, Fault::Start),
-        NodeFault::Cut(of) => (of, Fault::Cut),
-        NodeFault::Heal(of) => (of, Fault::Heal),
-        NodeFault::Delay { node, ms } => (node, Fault::Delay { ms: *ms }),
-        NodeFault::Drop { node, percent } => (node, Fault::Drop { percent: *percent }),
-        NodeFault::Throttle { node, percent } => (node, Fault::Throttle { percent: *percent }),
-        NodeFault::Hang(of) => (of, Fault::Hang),
-        NodeFault::Clear(of) => (of, Fault::Clear),
+        NodeFault::Stop(of) => (of, Fault::Stop, "Stopped"),
+        NodeFault::Start(of) => (of, Fault::Start, "Started"),
+        NodeFault::Cut(of) => (of, Fault::Cut, "Disconnected"),
+        NodeFault::Heal(of) => (of, Fault::Heal, "Reconnected"),
+        NodeFault::Delay { node, ms } => (node, Fault::Delay { ms: *ms }, CHANGED),
+        NodeFault::Drop { node, percent } => (node, Fault::Drop { percent: *percent }, CHANGED),
+        NodeFault::Throttle { node, percent } => (node, Fault::Throttle { percent: *percent }, CHANGED),
+        NodeFault::Hang(of) => (of, Fault::Hang, CHANGED),
+        NodeFault::Clear(of) => (of, Fault::Clear, "Ended all faults of"),
     }
 }

@@ -1,23 +1,21 @@
 //! `strongroom interactive`.
 
-use std::io::{self, IsTerminal};
-
 use clap::error::ErrorKind;
 use zeroize::Zeroizing;
 
-use crate::args::{self, Command, Interactive};
+use crate::args::{self, Command, Form, Interactive};
 use crate::failure::{ErrorCode, Failure};
-use crate::output::{self, Output, Style};
+use crate::output::{Output, Printer};
 use crate::password;
 use crate::session::SessionManager;
 use crate::shell::{Grammar, Lines, split};
 
-/// Runs one command for each line, until `quit` or the end of the input. Lines that begin with # are comments.
-pub(crate) fn run(arguments: &Interactive) -> Result<Output, Failure> {
+/// Runs one command for each line, until `quit` or the end of the input. Lines that begin with # are comments. A line
+/// without `--json` and `--human` has the form `usual`.
+pub(crate) fn run(arguments: &Interactive, usual: Form) -> Result<Output, Failure> {
     let grammar = Grammar::new(&arguments.selector);
     let mut lines = Lines::new(&grammar)?;
     let sessions = SessionManager::of_many_commands();
-    let style = if lines.are_typed() && io::stdout().is_terminal() { Style::Pretty } else { Style::Line };
     let mut success = true;
     while let Some(line) = lines.next()? {
         if line.trim().is_empty() || line.trim_start().starts_with('#') {
@@ -28,31 +26,28 @@ pub(crate) fn run(arguments: &Interactive) -> Result<Output, Failure> {
         if !lines.are_typed() && words.as_ref().is_ok_and(|words| takes_password(words)) {
             password::set_next(Some(password::next_line()?));
         }
-        let outcome = match words.and_then(|words| command(&grammar, &words)) {
-            Ok(Some(Command::Quit)) => break,
-            Ok(Some(command)) => carry_out(&sessions, command),
-            Ok(None) => Ok(Output::Nothing),
-            Err(failure) => Err(failure),
+        let words = words.map(|words| (grammar.read(&words), words));
+        let form = words.as_ref().map_or(Form::ByTerminal, |((form, _), _)| *form);
+        let printer =
+            Printer::of_line(if form == Form::ByTerminal { usual } else { form }, lines.are_typed());
+        success &= match words {
+            Ok(((_, Ok(Command::Quit)), _)) => break,
+            Ok(((_, Ok(command)), _)) => printer.print(carry_out(&sessions, command, printer)),
+            Ok(((_, Err(error)), words)) => explain(&grammar, &words, &error, printer),
+            Err(failure) => printer.print(Err(failure)),
         };
         password::set_next(None);
-        success &= output::print(outcome, style);
     }
     Ok(Output::Ended { success })
 }
 
-/// Parses the command of a line. Returns `None` if the line asked for help, after printing it.
-fn command(grammar: &Grammar, words: &[Zeroizing<String>]) -> Result<Option<Command>, Failure> {
-    match grammar.parse(words) {
-        Ok(command) => Ok(Some(command)),
-        Err(error) if is_help(error.kind()) => {
-            output::print(Ok(Output::Text(error.render().to_string())), Style::Line);
-            Ok(None)
-        }
-        Err(error) => {
-            let names = args::names_in(grammar.tree(), words.iter().map(|word| word.as_str()));
-            Err(output::usage_error(&error.to_string(), ["help", &names].join(" ").trim_end()))
-        }
+/// Prints the help that a line has asked for, and returns true. Else it prints why the line isn't a command.
+fn explain(grammar: &Grammar, words: &[Zeroizing<String>], error: &clap::Error, printer: Printer) -> bool {
+    if is_help(error.kind()) {
+        return printer.print(Ok(Output::Text(error.render().to_string())));
     }
+    let names = args::names_in(grammar.tree(), words.iter().map(|word| word.as_str()));
+    printer.refuse(error, ["help", &names].join(" ").trim_end())
 }
 
 /// Returns true if the next line is a password.
@@ -65,7 +60,7 @@ const fn is_help(kind: ErrorKind) -> bool {
     matches!(kind, ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand)
 }
 
-fn carry_out(sessions: &SessionManager, command: Command) -> Result<Output, Failure> {
+fn carry_out(sessions: &SessionManager, command: Command, printer: Printer) -> Result<Output, Failure> {
     let name = match &command {
         Command::Up(_) => "up",
         Command::Run(_) => "run",
@@ -74,7 +69,7 @@ fn carry_out(sessions: &SessionManager, command: Command) -> Result<Output, Fail
         Command::Serve(_) => "serve",
         Command::Import(_) => "import",
         Command::Interactive(_) => "interactive",
-        _ => return super::run(sessions, command),
+        _ => return super::run(sessions, command, printer),
     };
     Err(Failure::new(
         ErrorCode::Interactive,

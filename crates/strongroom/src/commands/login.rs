@@ -4,9 +4,10 @@ use serde_json::json;
 use strongroom_wire::ChallengeKind;
 
 use super::second_factor;
+use super::user::named;
 use crate::args::{ClusterSelector, Login, SecondFactor};
 use crate::failure::{ErrorCode, Failure};
-use crate::output::Output;
+use crate::output::{Output, say};
 use crate::password;
 use crate::secrets::Secrets;
 use crate::session::{Session, SessionManager};
@@ -46,7 +47,14 @@ pub(crate) fn login(sessions: &SessionManager, arguments: &Login) -> Result<Outp
         true => session.refused(error, *role, username),
         false => error.into(),
     })?;
-    Ok(Output::Data(json!({"username": username.as_str(), "role": role.to_string()})))
+    let (user, cluster) = (named(*role, username), session.cluster());
+    let text = match sessions.is_interactive() {
+        true => say(format!("Logged in to cluster {cluster} as {user}.")),
+        false => say(format!(
+            "Cluster {cluster} accepts {user}. The login ends with this command: `strongroom interactive` keeps one."
+        )),
+    };
+    Ok(text.with(json!({"username": username.as_str(), "role": role.to_string()})))
 }
 
 /// Logs out.
@@ -54,7 +62,7 @@ pub(crate) fn logout(sessions: &SessionManager, selector: &ClusterSelector) -> R
     let session = sessions.anonymous(selector)?;
     session.require_login()?;
     session.log_out()?;
-    Ok(Output::Data("Logout successful".into()))
+    Ok(say(format!("Logged out of cluster {}.", session.cluster())).with("Logout successful".into()))
 }
 
 /// Returns the saved password of a user that `up` created.

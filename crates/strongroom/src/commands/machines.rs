@@ -3,6 +3,7 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::json;
+use strongroom_explore::report::{count, duration};
 use strongroom_server::control::{ControlRequest, ControlResponse, Status, call};
 use strongroom_server::{Home, accept_older, is_managed, is_of_service, join as join_installation};
 
@@ -10,7 +11,7 @@ use super::{node, status, up};
 use crate::args::{HomeOption, Join, MoveStore, StoreCommand};
 use crate::daemon::{self, refused};
 use crate::failure::{ErrorCode, Failure};
-use crate::output::Output;
+use crate::output::{Output, say};
 use crate::{client_config, module_path, secrets};
 
 /// The word for the home directory as a place of clusters.
@@ -24,7 +25,11 @@ pub(crate) fn invite(option: &HomeOption) -> Result<Output, Failure> {
             let text = String::from_utf8_lossy(&invited.invitation).into_owned();
             let expires = UNIX_EPOCH + Duration::from_secs(invited.expires);
             let seconds = expires.elapsed().map_or_else(|early| early.duration().as_secs(), |_| 0);
-            Ok(Output::Data(json!({ "invitation": text, "valid_seconds": seconds })))
+            let sentence = format!(
+                "Give this invitation to `strongroom join` on the other machine within {}, and keep it secret:",
+                duration(seconds as f64)
+            );
+            Ok(say(sentence).copyable(&text).with(json!({ "invitation": text, "valid_seconds": seconds })))
         }
         _ => Err(daemon::unexpected()),
     }
@@ -58,7 +63,13 @@ pub(crate) fn join(arguments: &Join) -> Result<Output, Failure> {
         }
         let status = daemon::status(&home)?.ok_or_else(daemon::unexpected)?;
         enter(&home, &status)?;
-        Ok(Output::Data(json!({
+        let text =
+            say(format!("This machine has joined, and serves {}.", count(status.clusters.len(), "cluster")))
+                .fields([
+                    ("module", module.display().to_string()),
+                    ("config", home.client_config().display().to_string()),
+                ]);
+        Ok(text.with(json!({
             "home": home.path(),
             "module": module,
             "config": home.client_config(),
@@ -84,7 +95,8 @@ pub(crate) fn store(command: &StoreCommand) -> Result<Output, Failure> {
             up::act_as_owner(&home)?;
             accept_older(&home, &cluster).map_err(Failure::from)?;
             let message = format!("the next start accepts the state that etcd has of cluster {cluster}");
-            Ok(Output::Data(json!({ "cluster": cluster, "message": message })))
+            let text = say(format!("The next start accepts the state that etcd has of cluster {cluster}."));
+            Ok(text.with(json!({ "cluster": cluster, "message": message })))
         }
     }
 }
@@ -101,7 +113,9 @@ fn move_store(arguments: &MoveStore) -> Result<Output, Failure> {
         ControlResponse::Cluster(cluster) => {
             let _alone = secrets::lock(&home)?;
             client_config::update(&home, std::slice::from_ref(&cluster), &cluster.name)?;
-            Ok(Output::Data(status::cluster(&cluster)))
+            let place = if to_etcd { "etcd" } else { "the home directory" };
+            Ok(say(format!("The state of cluster {} is in {place} now.", cluster.name))
+                .with(status::cluster(&cluster)))
         }
         _ => Err(daemon::unexpected()),
     }

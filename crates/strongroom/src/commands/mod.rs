@@ -34,31 +34,31 @@ pub(crate) use configure::Tool;
 
 use crate::args::{Command, HomeOption};
 use crate::failure::Failure;
-use crate::output::Output;
+use crate::output::{Output, Printer};
 use crate::session::SessionManager;
 
-/// Runs a command.
-pub(crate) fn run(sessions: &SessionManager, command: Command) -> Result<Output, Failure> {
+/// Runs a command. Those that print while they run, or whose work depends on the form, get the printer.
+pub(crate) fn run(sessions: &SessionManager, command: Command, printer: Printer) -> Result<Output, Failure> {
     match command {
-        Command::Up(arguments) => up::run(&arguments),
+        Command::Up(arguments) => up::run(&arguments, printer),
         Command::Run(arguments) if arguments.supervise => {
             explore::supervisor::serve();
             Ok(Output::Nothing)
         }
-        Command::Explore(arguments) => Ok(explore::run(*arguments)),
-        Command::Run(arguments) => Ok(run::run(&arguments)),
+        Command::Explore(arguments) => Ok(explore::run(*arguments, printer)),
+        Command::Run(arguments) => Ok(run::run(&arguments, printer)),
         Command::Down(option) => down::run(&option),
-        Command::Status(arguments) => status::run(&arguments),
+        Command::Status(arguments) => status::run(&arguments, printer),
         Command::Serve(arguments) => serve::run(arguments),
         Command::User(command) => user::run(sessions, &command),
-        Command::Key(command) => key::run(sessions, &command),
+        Command::Key(command) => key::run(sessions, &command, printer),
         Command::Crypto(command) => crypto::run(sessions, &command),
         Command::Quorum(command) => quorum::run(sessions, &command),
         Command::Cluster(command) => cluster::run(sessions, &command),
         Command::Configure(arguments) => configure::run(&arguments),
         Command::Login(arguments) => login::login(sessions, &arguments),
         Command::Logout(selector) => login::logout(sessions, &selector),
-        Command::Interactive(arguments) => interactive::run(&arguments),
+        Command::Interactive(arguments) => interactive::run(&arguments, printer.form),
         Command::Quit => Ok(Output::Nothing),
         Command::Completions { shell } => Ok(completions::run(shell)),
         Command::Manuals { folder } => manuals::run(&folder),
@@ -67,9 +67,9 @@ pub(crate) fn run(sessions: &SessionManager, command: Command) -> Result<Output,
         Command::Join(arguments) => machines::join(&arguments),
         Command::Store(command) => machines::store(&command),
         Command::Fault(command) => fault::run(&command),
-        Command::Trace(command) => trace::run(&command),
+        Command::Trace(command) => trace::run(&command, printer),
         Command::Console(arguments) => console::run(&arguments),
-        Command::Audit(command) => audit::run(&command),
+        Command::Audit(command) => audit::run(&command, printer),
         Command::Backup(command) => backup::run(&command),
         Command::Import(command) => import::run(&command),
     }

@@ -5,18 +5,19 @@ use std::path::Path;
 
 use pem_rfc7468::LineEnding;
 use serde_json::{Value, json};
-use strongroom_model::{Blob, Role};
+use strongroom_model::{Blob, MtlsEnforcement, Role};
 use strongroom_wire::{Extras, Request, Response, TrustAnchorInfo};
 
 use crate::args::{Access, ApprovalOption, ClusterSelector, MtlsCommand};
 use crate::failure::Failure;
 use crate::key_file::KeyFile;
-use crate::output::Output;
+use crate::output::{Output, Text, plain, say};
 use crate::session::{Session, SessionManager, unexpected};
 use crate::tokens::read_approvals;
 use crate::views::{self, coverage};
 
 const LABEL: &str = "CERTIFICATE";
+const NOT_EVERYWHERE: &str = "A node lacks this trust anchor or doesn't answer: run `strongroom status`.";
 
 /// Manages which clients the cluster accepts.
 pub(crate) fn run(sessions: &SessionManager, command: &MtlsCommand) -> Result<Output, Failure> {
@@ -29,23 +30,25 @@ pub(crate) fn run(sessions: &SessionManager, command: &MtlsCommand) -> Result<Ou
             let (session, extras) = officer(sessions, access, approval)?;
             session.done(&extras, &Request::DeregisterTrustAnchor { reference })?;
             let message = format!("Trust anchor with reference {reference:#04x} deregistered successfully");
-            Ok(Output::Data(json!({"message": message})))
+            Ok(say(format!("Deregistered the trust anchor {reference:#04x}."))
+                .with(json!({"message": message})))
         }
         MtlsCommand::ListTrustAnchors { selector } => list(sessions, selector),
         MtlsCommand::SetEnforcement { access, level, approval } => {
             let (session, extras) = officer(sessions, access, approval)?;
             session.done(&extras, &Request::SetMtlsEnforcement { level: *level })?;
             let name = match level {
-                strongroom_model::MtlsEnforcement::None => "None",
-                strongroom_model::MtlsEnforcement::Cluster => "Cluster",
+                MtlsEnforcement::None => "None",
+                MtlsEnforcement::Cluster => "Cluster",
             };
-            Ok(Output::Data(json!({"message": format!("Mtls enforcement level set to {name} successfully")})))
+            Ok(enforced(*level)
+                .with(json!({"message": format!("Mtls enforcement level set to {name} successfully")})))
         }
         MtlsCommand::GetEnforcement { access } => {
             let session = sessions.login(access, Role::Admin)?;
             match session.call(&Request::MtlsEnforcement)? {
                 Response::MtlsEnforcement(level) => {
-                    Ok(Output::Data(json!({"mtls-enforcement-level": level.to_string()})))
+                    Ok(enforced(level).with(json!({"mtls-enforcement-level": level.to_string()})))
                 }
                 _ => Err(unexpected()),
             }
@@ -68,14 +71,36 @@ fn register(
     let added = added.into_iter().next().ok_or_else(unexpected)?;
     let anchors = seen(&session)?;
     let everywhere = anchors.get(&added.reference).is_some_and(|(_, everywhere)| *everywhere);
-    Ok(Output::Data(json!({"trust_anchor": shown(&added, everywhere)})))
+    let text = say(format!("Registered the trust anchor {:#04x}.", added.reference));
+    let text = if everywhere { text } else { text.warn(NOT_EVERYWHERE) };
+    Ok(text.with(json!({"trust_anchor": shown(&added, everywhere)})))
 }
 
 fn list(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, Failure> {
     let session = sessions.anonymous(selector)?;
     let anchors: Vec<Value> =
         seen(&session)?.values().map(|(anchor, everywhere)| shown(anchor, *everywhere)).collect();
-    Ok(Output::Data(json!({"trust_anchors": anchors})))
+    let mut text = if anchors.is_empty() { say("The cluster has no trust anchors.") } else { Text::new() };
+    for anchor in &anchors {
+        text = text.gap().say(format!("Trust anchor {}:", plain(&anchor["certificate-reference"])));
+        text = text.copyable(plain(&anchor["certificate"]));
+        if anchor["cluster-coverage"] == views::INCONSISTENT {
+            text = text.warn(NOT_EVERYWHERE);
+        }
+    }
+    Ok(text.with(json!({"trust_anchors": anchors})))
+}
+
+/// Says what a level of enforcement means.
+fn enforced(level: MtlsEnforcement) -> Text {
+    say(match level {
+        MtlsEnforcement::None => {
+            "The level of enforcement is none: clients need no certificate from a trust anchor."
+        }
+        MtlsEnforcement::Cluster => {
+            "The level of enforcement is cluster: clients need a certificate from a trust anchor."
+        }
+    })
 }
 
 fn officer(

@@ -5,13 +5,14 @@ use strongroom_client::Config;
 use strongroom_model::NodeId;
 use strongroom_server::Home;
 use strongroom_server::control::{
-    ClusterStatus, ControlError, ControlRequest, ControlResponse, NodeStatus, call,
+    ClusterStatus, ControlError, ControlRequest, ControlResponse, NodeState, NodeStatus, call,
 };
 
 use crate::args::{ClusterArgs, HomeOption, NodeArgs, NodeCommand};
 use crate::daemon::{self, refused};
 use crate::failure::{ErrorCode, Failure};
-use crate::output::{Output, table};
+use crate::output::Column::{Extra, Label, Prose, Whole};
+use crate::output::{Output, Row, Text, say};
 use crate::{client_config, secrets};
 
 /// Lists, adds and removes nodes.
@@ -34,7 +35,7 @@ fn list(selection: &ClusterArgs) -> Result<Output, Failure> {
             format!("the daemon has no cluster {name}: run `strongroom status`"),
         )
     })?;
-    Ok(show(&cluster, selection.human))
+    Ok(show(Text::new(), &cluster))
 }
 
 fn add(selection: &ClusterArgs) -> Result<Output, Failure> {
@@ -44,7 +45,8 @@ fn add(selection: &ClusterArgs) -> Result<Output, Failure> {
             enter(&home, &cluster)?;
             let added = cluster.nodes.iter().find(|status| status.node == node);
             let added = added.ok_or_else(daemon::unexpected)?;
-            Ok(if selection.human { show(&cluster, true) } else { Output::Data(json(added)) })
+            let text = say(format!("Added node {} to cluster {}.", node.0, cluster.name));
+            Ok(table(text.gap(), &cluster).with(json(added)))
         }
         _ => Err(daemon::unexpected()),
     }
@@ -56,7 +58,7 @@ fn remove(of: &NodeArgs) -> Result<Output, Failure> {
     match call(home.path(), ControlRequest::RemoveNode { cluster, node }).map_err(refused(ErrorCode::Node))? {
         ControlResponse::Cluster(cluster) => {
             enter(&home, &cluster)?;
-            Ok(show(&cluster, of.selection.human))
+            Ok(show(say(format!("Removed node {} from cluster {}.", node.0, cluster.name)), &cluster))
         }
         _ => Err(daemon::unexpected()),
     }
@@ -86,12 +88,9 @@ pub(super) fn select(home: &HomeOption, cluster: Option<&str>) -> Result<(Home, 
     Ok((home, first.name))
 }
 
-/// Describes the nodes of a cluster.
-pub(super) fn show(cluster: &ClusterStatus, human: bool) -> Output {
-    if human {
-        return Output::Text(human_table(cluster));
-    }
-    Output::Data(json!({
+/// Describes the nodes of a cluster, below a text.
+pub(super) fn show(text: Text, cluster: &ClusterStatus) -> Output {
+    table(text.gap(), cluster).with(json!({
         "cluster": cluster.name,
         "revision": cluster.revision,
         "nodes": cluster.nodes.iter().map(json).collect::<Vec<_>>(),
@@ -121,34 +120,34 @@ pub(super) fn json(node: &NodeStatus) -> Value {
     })
 }
 
-/// Returns a table with a line for each node.
-pub(super) fn human_table(cluster: &ClusterStatus) -> String {
+/// Adds a table with a line for each node.
+pub(super) fn table(text: Text, cluster: &ClusterStatus) -> Text {
+    let is_spread = cluster.nodes.iter().any(|node| node.machine.is_some());
+    let mut columns = vec![Whole("node"), Whole("state"), Prose("faults")];
+    columns.extend(is_spread.then_some(Label("machine")));
+    columns.extend(["connections", "requests", "revision", "socket"].map(Extra));
     let row = |node: &NodeStatus| {
-        if let Some(machine) = &node.machine {
-            let address = node.address.map(|address| format!(" ({address})")).unwrap_or_default();
-            let unknown = || "-".to_owned();
-            let place = format!("on {machine}{address}");
-            return vec![
-                node.node.0.to_string(),
-                node.state.to_string(),
-                unknown(),
-                unknown(),
-                unknown(),
-                unknown(),
-                place,
-            ];
-        }
-        vec![
-            node.node.0.to_string(),
-            node.state.to_string(),
-            node.revision.to_string(),
-            node.connections.to_string(),
-            node.requests.to_string(),
-            if node.faults.is_empty() { "-".to_owned() } else { node.faults.join(", ") },
+        let mut cells = vec![node.node.0.to_string(), node.state.to_string(), faults(node)];
+        cells.extend(is_spread.then(|| node.machine.clone().unwrap_or_else(|| "this one".to_owned())));
+        // Only its own machine knows the figures of a node.
+        let figure = |number: u64| if node.machine.is_none() { number.to_string() } else { String::new() };
+        cells.extend([node.connections, node.requests, node.revision].map(figure));
+        cells.push(match node.machine {
+            Some(_) => node.address.map(|address| address.to_string()).unwrap_or_default(),
             // All are in one folder of the home directory, and their whole paths would make the table too wide.
-            node.socket.file_name().unwrap_or_default().display().to_string(),
-        ]
+            None => node.socket.file_name().unwrap_or_default().display().to_string(),
+        });
+        Row::of(cells).in_trouble(!faults(node).is_empty())
     };
-    let rows: Vec<_> = cluster.nodes.iter().map(row).collect();
-    table(&["node", "state", "revision", "connections", "requests", "faults", "socket"], &rows)
+    text.table(&columns, cluster.nodes.iter().map(row))
+}
+
+/// Returns what is wrong with a node, in words that continue "it". They are empty if nothing is.
+pub(super) fn faults(node: &NodeStatus) -> String {
+    match (node.faults.as_slice(), node.state) {
+        // Another machine doesn't tell the faults of its nodes.
+        ([], NodeState::Stopped | NodeState::Disconnected) => "doesn't get the cluster's changes".to_owned(),
+        ([], NodeState::Running) if node.stale_records > 0 => "has outdated users or policies".to_owned(),
+        (faults, _) => faults.join(", "),
+    }
 }

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use serde_json::{Value, json};
+use strongroom_explore::report::{count, duration};
 use strongroom_model::{Role, Service};
 use strongroom_wire::{ChallengeKind, Extras, QuorumSettings, QuorumTokenInfo, Request, Response};
 
@@ -11,7 +12,8 @@ use super::second_factor::challenges;
 use crate::args::{Access, ClusterSelector, Purpose, QuorumCommand, Scope, TokenSignCommand};
 use crate::attributes::Filter;
 use crate::failure::{ErrorCode, Failure};
-use crate::output::{Output, table};
+use crate::output::Column::{Extra, Label, Whole};
+use crate::output::{Output, Row, Text, plain, say};
 use crate::session::{Session, SessionManager, unexpected};
 use crate::tokens::{Form, read_approvals, write_challenges, write_token};
 use crate::views::{self, INCONSISTENT, Views, coverage};
@@ -25,27 +27,30 @@ pub(crate) fn run(
         TokenSignCommand::Generate { access, service, token, filter } => {
             generate(sessions, access, *service, token, filter)
         }
-        TokenSignCommand::List { access, human } => list(sessions, access, *human),
+        TokenSignCommand::List { access } => list(sessions, access),
         TokenSignCommand::Delete { access, scope } => {
             let session = sessions.login(access, Role::Admin)?;
             let all = *scope == Scope::All;
             session.done(&Extras::default(), &Request::DeleteQuorumTokens { all })?;
-            Ok(Output::Data("Deletion of quorum token(s) successful".into()))
+            let text = say(if all { "Deleted all quorum tokens." } else { "Deleted your quorum tokens." });
+            Ok(text.with("Deletion of quorum token(s) successful".into()))
         }
-        TokenSignCommand::ListQuorumValues { selector, human } => list_values(sessions, selector, *human),
-        TokenSignCommand::ListTimeouts { selector, human } => list_timeouts(sessions, selector, *human),
+        TokenSignCommand::ListQuorumValues { selector } => list_values(sessions, selector),
+        TokenSignCommand::ListTimeouts { selector } => list_timeouts(sessions, selector),
         TokenSignCommand::SetQuorumValue { access, service, value, approval } => {
             let approvals = read_approvals([&approval.approval])?;
             let session = sessions.login(access, Role::Admin)?;
             let extras = Extras { approvals, ..Extras::default() };
             session.done(&extras, &Request::SetQuorumValue { service: *service, value: *value })?;
-            Ok(Output::Data("Set quorum value successful".into()))
+            let text =
+                say(format!("The service {service} needs {} now.", count(usize::from(*value), "approval")));
+            Ok(text.with("Set quorum value successful".into()))
         }
         TokenSignCommand::SetTimeout { access, generated, approved } => {
             let session = sessions.login(access, Role::Admin)?;
             let request = Request::SetQuorumTimeouts { generated: *generated, approved: *approved };
             session.done(&Extras::default(), &request)?;
-            Ok(Output::Data("Set token timeout successful".into()))
+            Ok(say("Set the timeouts of quorum tokens.").with("Set token timeout successful".into()))
         }
     }
 }
@@ -87,7 +92,11 @@ fn generate(
             ask_for_token(&session, service, token, filter)?;
         }
     }
-    Ok(Output::Data(json!({"path": token})))
+    let next = match purpose {
+        Purpose::Registration => "Sign it with the key that you want to register.",
+        Purpose::Service(_) => "The approvers add their signatures to it.",
+    };
+    Ok(say(format!("Wrote the token to {}. {next}", token.display())).with(json!({"path": token})))
 }
 
 fn ask_for_token(
@@ -118,34 +127,27 @@ fn ask_for_token(
     write_token(token, &data, key.map(|key| (service, key)))
 }
 
-fn list(sessions: &SessionManager, access: &Access, human: bool) -> Result<Output, Failure> {
+fn list(sessions: &SessionManager, access: &Access) -> Result<Output, Failure> {
     let session = sessions.login(access, Role::Admin)?;
     let answers = views::ask_all(&session, &Request::ListQuorumTokens, |response| match response {
         Response::QuorumTokens(tokens) => Some(tokens),
         _ => None,
     })?;
     let tokens = merged(&answers);
-    if human {
-        let rows: Vec<Vec<String>> = tokens
-            .iter()
-            .map(|(token, coverage)| {
-                vec![
-                    token.user.to_string(),
-                    token.service.to_string(),
-                    token.key.map(views::reference).unwrap_or_default(),
-                    token.required.to_string(),
-                    token.approvals.to_string(),
-                    token.seconds_left.to_string(),
-                    (*coverage).to_string(),
-                ]
-            })
-            .collect();
-        let heading =
-            ["username", "service", "key-reference", "required", "approvals", "seconds", "coverage"];
-        return Ok(Output::Text(table(&heading, &rows)));
-    }
+    let row = |(token, coverage): &(QuorumTokenInfo, &str)| {
+        let approvals = format!("{} of {}", token.approvals, token.required);
+        let key = token.key.map(|key| key.reference()).unwrap_or_default();
+        Row::new(&[&token.user, &token.service, &approvals, &duration(token.seconds_left as f64), &key])
+            .in_trouble(*coverage == INCONSISTENT)
+            .noted(
+                (*coverage == INCONSISTENT).then(|| "a node lacks this token or doesn't answer".to_owned()),
+            )
+    };
+    let columns =
+        [Label("username"), Whole("service"), Whole("approvals"), Whole("time left"), Extra("key-reference")];
+    let text = Text::new().list(&columns, tokens.iter().map(row), "There are no quorum tokens.");
     let described: Vec<Value> = tokens.iter().map(|(token, coverage)| described(token, coverage)).collect();
-    Ok(Output::Data(json!({"tokens": described})))
+    Ok(text.with(json!({"tokens": described})))
 }
 
 /// Merges the tokens of all nodes. Tokens have no name, so two of a user for the same service count as one if their ages differ
@@ -176,7 +178,7 @@ fn described(token: &QuorumTokenInfo, coverage: &str) -> Value {
         "cluster-coverage": coverage,
     });
     if let Some(key) = token.key {
-        described["key-reference"] = views::reference(key).into();
+        described["key-reference"] = key.reference().into();
     }
     described
 }
@@ -201,11 +203,7 @@ fn agreed(settings: &[QuorumSettings], of: fn(&QuorumSettings) -> u32) -> Value 
     if settings.iter().all(|one| of(one) == first) { json!(first) } else { json!(INCONSISTENT) }
 }
 
-fn list_values(
-    sessions: &SessionManager,
-    selector: &ClusterSelector,
-    human: bool,
-) -> Result<Output, Failure> {
+fn list_values(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, Failure> {
     let settings = settings(sessions, selector)?;
     let mut values = json!({
         "user": agreed(&settings, |settings| settings.user.into()),
@@ -216,33 +214,22 @@ fn list_values(
     if cluster != 1 {
         values["cluster"] = cluster;
     }
-    Ok(shown(values, human, "service", "approvals"))
+    Ok(shown(values, "service", "approvals"))
 }
 
-fn list_timeouts(
-    sessions: &SessionManager,
-    selector: &ClusterSelector,
-    human: bool,
-) -> Result<Output, Failure> {
+fn list_timeouts(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, Failure> {
     let settings = settings(sessions, selector)?;
     let values = json!({
         "generated": agreed(&settings, |settings| settings.generated),
         "approved": agreed(&settings, |settings| settings.approved),
     });
-    Ok(shown(values, human, "timeout", "seconds"))
+    Ok(shown(values, "timeout", "seconds"))
 }
 
-fn shown(values: Value, human: bool, name: &str, value: &str) -> Output {
-    if !human {
-        return Output::Data(values);
-    }
-    let rows: Vec<Vec<String>> = values
-        .as_object()
-        .into_iter()
-        .flatten()
-        .map(|(name, value)| {
-            vec![name.clone(), value.as_str().map_or_else(|| value.to_string(), str::to_string)]
-        })
-        .collect();
-    Output::Text(table(&[name, value], &rows))
+/// Returns settings with their table, whose columns have these headings.
+fn shown(values: Value, name: &'static str, value: &'static str) -> Output {
+    let row =
+        |(name, value): (&String, &Value)| Row::new(&[name, &plain(value)]).in_trouble(value == INCONSISTENT);
+    let rows = values.as_object().into_iter().flatten().map(row);
+    Text::new().table(&[Whole(name), Whole(value)], rows).with(values)
 }

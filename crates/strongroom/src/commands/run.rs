@@ -6,7 +6,7 @@ pub(super) mod openssl;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::Permissions;
-use std::io::{self, ErrorKind, IsTerminal, Write};
+use std::io::{self, ErrorKind, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::ExitStatusExt;
@@ -28,7 +28,7 @@ use tempfile::TempDir;
 
 use super::{console, up};
 use crate::failure::{ErrorCode, Failure};
-use crate::output::{self, Output, Style};
+use crate::output::{Output, Printer};
 use crate::secrets::Secrets;
 use crate::{args, client_config, daemon, module_path};
 use aws_client::AwsClient;
@@ -48,13 +48,13 @@ const LONGEST_FOLDER: usize = 46;
 const END_LIMIT: Duration = Duration::from_secs(10);
 
 /// Runs the command with a cluster of its own. Failures go to standard error, because standard output is the command's.
-pub(crate) fn run(arguments: &args::Run) -> Output {
+pub(crate) fn run(arguments: &args::Run, printer: Printer) -> Output {
     let outcome = TemporaryCluster::start(arguments).map(|cluster| match arguments.command.split_first() {
         Some((program, rest)) => cluster.run(program, rest),
-        None => cluster.hold(),
+        None => cluster.hold(printer),
     });
     Output::Exit(outcome.unwrap_or_else(|failure| match arguments.command.is_empty() {
-        true => u8::from(!output::print(Err(failure), Style::Line)),
+        true => u8::from(!printer.print(Err(failure))),
         false => complain(&failure.to_string(), NO_CLUSTER),
     }))
 }
@@ -160,18 +160,10 @@ impl TemporaryCluster {
     }
 
     /// Says how to use the cluster, and keeps it until standard input ends.
-    fn hold(mut self) -> u8 {
-        let is_read = io::stdout().is_terminal();
-        let said = match is_read {
-            true => Output::Text(
-                up::text::describe(&self.described) + "\nCtrl-D or Ctrl-C removes the cluster.\n",
-            ),
-            false => {
-                self.described["environment"] = json!(self.environment);
-                Output::Data(self.described.take())
-            }
-        };
-        if !output::print(Ok(said), Style::Line) {
+    fn hold(mut self, printer: Printer) -> u8 {
+        let text = up::text::describe(&self.described).gap().say("Ctrl-D or Ctrl-C removes the cluster.");
+        self.described["environment"] = json!(self.environment);
+        if !printer.print(Ok(text.with(self.described.take()))) {
             return 1;
         }
         // An error also means that nobody writes there any more.

@@ -1,17 +1,24 @@
 //! `strongroom status`.
 
+mod text;
+
 use serde_json::{Value, json};
 use strongroom_model::{CloudHsmOptions, Profile, Quirk};
-use strongroom_server::control::{ClusterStatus, Status, UnservedCluster};
+use strongroom_server::Home;
+use strongroom_server::control::{
+    About, ClusterStatus, ClusterTroubles, ControlRequest, ControlResponse, NodeState, NodeStatus, Severity,
+    Status, Trouble, UnservedCluster, call,
+};
 
 use super::node;
 use crate::args;
 use crate::daemon;
 use crate::failure::{ErrorCode, Failure};
-use crate::output::Output;
+use crate::files::quoted;
+use crate::output::{Output, Printer, Text};
 
 /// Shows the daemon and its clusters. With `--check`, it's a failure if no daemon runs, or if a cluster can't be served.
-pub(crate) fn run(arguments: &args::Status) -> Result<Output, Failure> {
+pub(crate) fn run(arguments: &args::Status, printer: Printer) -> Result<Output, Failure> {
     let home = super::home(&arguments.home);
     let status = daemon::status(&home)?;
     if let Some(cluster) =
@@ -19,19 +26,41 @@ pub(crate) fn run(arguments: &args::Status) -> Result<Output, Failure> {
     {
         return Err(Failure::new(ErrorCode::Cluster, cluster.problem.as_str()));
     }
-    Ok(match (status, arguments.human) {
-        (Some(status), true) => Output::Text(human(&status)),
-        (Some(status), false) => Output::Data(json(&status)),
-        (None, _) if arguments.check => {
+    Ok(match status {
+        Some(status) if printer.is_text() => text::describe(&status, &troubles(&home, &status)).alone(),
+        Some(status) => Text::new().with(json(&status)),
+        None if arguments.check => {
             let message = format!("no daemon runs in {}: run `strongroom up`", home.path().display());
             return Err(Failure::new(ErrorCode::NoDaemon, message));
         }
-        (None, true) => Output::Text(format!(
-            "No daemon runs in {0}. Start one with: strongroom up --home {0}\n",
-            home.path().display()
-        )),
-        (None, false) => Output::Data(json!({"running": false, "home": home.path()})),
+        None => Text::new()
+            .warn(format!("No daemon runs in {}. Start one with:", home.path().display()))
+            .copyable(format!("  strongroom up --home {}", quoted(home.path())))
+            .with(json!({"running": false, "home": home.path()})),
     })
+}
+
+/// Returns the troubles of all clusters, the worst first. An older daemon doesn't know the request, but its status tells some.
+fn troubles(home: &Home, status: &Status) -> Vec<ClusterTroubles> {
+    if let Ok(ControlResponse::Troubles(troubles)) = call(home.path(), ControlRequest::Troubles) {
+        return troubles;
+    }
+    let trouble =
+        |severity, text, cause| Trouble { severity, text, cause, since_ms: None, about: About::Cluster };
+    let of_node = |node: &NodeStatus| {
+        let severity = if node.state == NodeState::Running { Severity::Warning } else { Severity::Bad };
+        let faults = Some(node::faults(node)).filter(|faults| !faults.is_empty())?;
+        Some(trouble(severity, format!("Node {} {faults}", node.node.0), None))
+    };
+    let unserved = status.unserved.iter().map(|UnservedCluster { name, problem }| {
+        let text = "The daemon can't serve the cluster".to_owned();
+        (name, vec![trouble(Severity::Bad, text, Some(problem.clone()))])
+    });
+    let served = status
+        .clusters
+        .iter()
+        .map(|cluster| (&cluster.name, cluster.nodes.iter().filter_map(of_node).collect()));
+    unserved.chain(served).map(|(name, troubles)| ClusterTroubles { name: name.clone(), troubles }).collect()
 }
 
 fn json(status: &Status) -> Value {
@@ -87,30 +116,4 @@ pub(super) fn cloudhsm_options(cluster: &ClusterStatus) -> Value {
         "mode": mode.to_string(),
         "quirks": quirks.map(|quirk| quirk.word()).collect::<Vec<_>>(),
     })
-}
-
-fn human(status: &Status) -> String {
-    let mut text =
-        format!("strongroom {}, process {}, in {}\n", status.version, status.pid, status.home.display());
-    if let Some(address) = status.aws {
-        text += &format!("AWS CloudHSM API: http://{address}\n");
-    }
-    if let Some(etcd) = &status.etcd {
-        text += &format!("clusters in {etcd}\n");
-    }
-    for cluster in &status.unserved {
-        text += &format!("\nError: {}\n", cluster.problem);
-    }
-    for cluster in &status.clusters {
-        text += &format!(
-            "\nCluster {} ({}{}): {} objects, revision {}\n",
-            cluster.name,
-            cluster.profile,
-            if cluster.initialized { "" } else { ", not initialized" },
-            cluster.objects,
-            cluster.revision
-        );
-        text += &node::human_table(cluster);
-    }
-    text
 }

@@ -44,7 +44,7 @@ pub(crate) fn write_token(path: &Path, data: &[u8], about: Option<(Service, Hand
     let file = File {
         version: VERSION.into(),
         service: about.map(|(service, _)| service.to_string()),
-        key_reference: about.map(|(_, key)| reference(key)),
+        key_reference: about.map(|(_, key)| key.reference()),
         approval_data: to_base64(data),
         token: to_base64(&digest(Hash::Sha256, &[data])),
         signatures: Vec::new(),
@@ -137,13 +137,9 @@ fn check_subject(path: &Path, file: &File, data: &[u8]) -> Result<(), Failure> {
         return Err(edited("service"));
     }
     match &file.key_reference {
-        Some(stated) if *stated != reference(Handle(number(8, 16))) => Err(edited("key_reference")),
+        Some(stated) if *stated != Handle(number(8, 16)).reference() => Err(edited("key_reference")),
         _ => Ok(()),
     }
-}
-
-fn reference(key: Handle) -> String {
-    format!("{:#018x}", key.0)
 }
 
 #[cfg(test)]

@@ -13,28 +13,25 @@ use strongroom_client::Config;
 use strongroom_model::NodeId;
 use strongroom_server::{Home, audit};
 
-use crate::args::{AuditCommand, AuditLogs};
+use crate::args::{AuditCommand, AuditFormat, AuditLogs, Form};
 use crate::failure::{ErrorCode, Failure};
 use crate::files;
-use crate::output::Output;
+use crate::output::{Output, Printer, say};
 
 /// Shows, checks and exports audit logs.
-pub(crate) fn run(command: &AuditCommand) -> Result<Output, Failure> {
+pub(crate) fn run(command: &AuditCommand, printer: Printer) -> Result<Output, Failure> {
     match command {
-        AuditCommand::Show { logs, from, format, human, follow } => {
+        AuditCommand::Show { logs, from, format, follow } => {
             let location = LogLocation::of(logs)?;
-            if *human {
-                show::table(&location, *from)
-            } else {
-                show::lines(&location, *from, *format, *follow)
+            match format.or((printer.form == Form::Json).then_some(AuditFormat::Json)) {
+                None if printer.is_text() && !follow => show::table(&location, *from),
+                format => show::lines(&location, *from, format.unwrap_or(AuditFormat::Text), *follow),
             }
         }
-        AuditCommand::Verify { logs, from, file: Some(file), human, .. } => {
-            verify::export(&super::home(&logs.home), file, *from, *human)
+        AuditCommand::Verify { logs, from, file: Some(file), .. } => {
+            verify::export(&super::home(&logs.home), file, *from)
         }
-        AuditCommand::Verify { logs, from, since, human, .. } => {
-            verify::logs(logs, *from, since.as_deref(), *human)
-        }
+        AuditCommand::Verify { logs, from, since, .. } => verify::logs(logs, *from, since.as_deref()),
         AuditCommand::Export { logs, to } => export(&LogLocation::of(logs)?, to.as_deref()),
     }
 }
@@ -141,5 +138,8 @@ fn export(location: &LogLocation, to: Option<&Path>) -> Result<Output, Failure> 
         files::replace(&path, 0o600, &stream.export())?;
         written.push(path);
     }
-    Ok(Output::Data(json!({"cluster": location.cluster, "files": written})))
+    let paths: String = written.iter().map(|path| format!("  {}\n", path.display())).collect();
+    Ok(say(format!("Exported the audit logs of cluster {} to:", location.cluster))
+        .copyable(paths)
+        .with(json!({"cluster": location.cluster, "files": written})))
 }

@@ -4,16 +4,20 @@ use std::io::{self, Write};
 use std::thread;
 use std::time::Duration;
 
+use strongroom_explore::report::count;
 use strongroom_model::NodeId;
 use strongroom_server::audit::{Record, Tail, stored};
 
 use super::{LogLocation, form};
 use crate::args::AuditFormat;
 use crate::failure::{ErrorCode, Failure};
-use crate::output::{self, Output};
+use crate::output::Column::{Extra, Label, Whole};
+use crate::output::{self, Output, Row, Text};
 
 /// The time between two searches for new records.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The cells from which a terminal gets years, roles and whole responses in the table.
+const WIDE: usize = 160;
 
 /// Prints records while it reads them.
 pub(super) fn lines(
@@ -55,21 +59,56 @@ pub(super) fn lines(
     }
 }
 
-/// Returns a table with a line for each record.
+/// Returns a table with a line for each record. The newest are last.
 pub(super) fn table(location: &LogLocation, from: u64) -> Result<Output, Failure> {
-    let mut rows = Vec::new();
+    let text = Text::new();
+    let is_brief = text.width().is_some_and(|width| width < WIDE);
+    let (mut rows, mut damaged) = (Vec::new(), 0);
     for (node, mut tail) in tails(location)? {
+        // The records of a node keep their order, even if the clock was set back.
+        let mut latest = 0;
         loop {
             let lines = next(&mut tail)?;
             if lines.is_empty() {
                 break;
             }
-            let records = lines.iter().filter_map(|line| stored(&String::from_utf8_lossy(line)));
-            rows.extend(records.filter(|record| record.sequence >= from).map(|record| row(node, &record)));
+            for record in lines.iter().map(|line| stored(&String::from_utf8_lossy(line))) {
+                damaged += usize::from(record.is_none());
+                let Some(record) = record.filter(|record| record.sequence >= from) else { continue };
+                latest = record.time_usecs.max(latest);
+                rows.push((latest, if is_brief { brief_row(node, &record) } else { row(node, &record) }));
+            }
         }
     }
-    let heading = ["time", "node", "seq", "opcode", "by", "about", "response"];
-    Ok(Output::Text(output::table(&heading, &rows)))
+    rows.sort_by_key(|(time, _)| *time);
+    let columns = match is_brief {
+        true => [
+            Whole("time (UTC)"),
+            Label("opcode"),
+            Whole("result"),
+            Label("by"),
+            Label("about"),
+            Whole("node"),
+            Extra("seq"),
+        ],
+        false => [
+            Whole("time"),
+            Whole("node"),
+            Whole("seq"),
+            Whole("opcode"),
+            Label("by"),
+            Label("about"),
+            Label("response"),
+        ],
+    };
+    let mut text = text.list(&columns, rows.into_iter().map(|(_, row)| row), "There are no such records.");
+    if damaged > 0 {
+        text = text.warn(format!(
+            "Left out {} without a record: run `strongroom audit verify`.",
+            count(damaged, "line")
+        ));
+    }
+    Ok(text.alone())
 }
 
 fn tails(location: &LogLocation) -> Result<Vec<(NodeId, Tail)>, Failure> {
@@ -113,20 +152,49 @@ fn render(
     text
 }
 
-fn row(node: NodeId, record: &Record) -> Vec<String> {
-    let user = record.user_name.clone();
+fn row(node: NodeId, record: &Record) -> Row {
+    let (time, sequence) = (output::time(record.time_usecs / 1_000_000), format!("{:#x}", record.sequence));
+    let by = record.session_user.as_deref().unwrap_or_default();
+    let about = [about(record), Vec::from_iter(record.note.clone())].concat().join(" ");
+    Row::new(&[&time, &node.0, &sequence, &record.opcode_name(), &by, &about, &response(record)])
+        .in_trouble(has_failed(record))
+}
+
+/// Returns a row for 80 cells. The response of a failure and the note are below it.
+fn brief_row(node: NodeId, record: &Record) -> Row {
+    let time = output::time(record.time_usecs / 1_000_000);
+    let time = time.split_once('-').map_or("", |(_year, rest)| rest);
+    let by = record.session_user.as_deref().unwrap_or_default();
+    let by = by.split_once(':').map_or(by, |(_role, name)| name);
+    let (opcode, has_failed) = (record.opcode_name().trim_start_matches("CN_"), has_failed(record));
+    let result = if has_failed { "failed" } else { "ok" };
+    let notes: Vec<String> =
+        has_failed.then(|| response(record)).into_iter().chain(record.note.clone()).collect();
+    Row::new(&[
+        &time,
+        &opcode,
+        &result,
+        &by,
+        &about(record).join(" "),
+        &node.0,
+        &format!("{:#x}", record.sequence),
+    ])
+    .in_trouble(has_failed)
+    .noted((!notes.is_empty()).then(|| notes.join("; ")))
+}
+
+/// Returns the user and the keys of a record.
+fn about(record: &Record) -> Vec<String> {
     let keys = [record.secret_key_handle, record.public_key_handle].into_iter().flatten();
     let keys = keys.filter(|handle| *handle != 0).map(|handle| format!("{handle:#x}"));
-    let about: Vec<String> = user.into_iter().chain(keys).chain(record.note.clone()).collect();
-    // The table is for people: the other forms have microseconds and the whole response.
-    let response = record.response.replacen("HSM Return: ", "", 1).replacen("HSM Error: ", "", 1);
-    vec![
-        output::time(record.time_usecs / 1_000_000),
-        node.0.to_string(),
-        format!("{:#x}", record.sequence),
-        record.opcode_name().to_owned(),
-        record.session_user.clone().unwrap_or_else(|| "-".to_owned()),
-        if about.is_empty() { "-".to_owned() } else { about.join(" ") },
-        response,
-    ]
+    record.user_name.clone().into_iter().chain(keys).collect()
+}
+
+/// Returns the response without the words that all have.
+fn response(record: &Record) -> String {
+    record.response.replacen("HSM Return: ", "", 1).replacen("HSM Error: ", "", 1)
+}
+
+fn has_failed(record: &Record) -> bool {
+    !record.response.starts_with("0:")
 }

@@ -14,18 +14,14 @@ use super::LogLocation;
 use crate::args::AuditLogs;
 use crate::daemon::{self, refused};
 use crate::failure::{ErrorCode, Failure};
-use crate::output::{Output, table};
+use crate::output::Column::{Extra, Label, Whole};
+use crate::output::{Output, Row, Text};
 
 /// The maximum number of problems in a message; a log can have one for each byte.
 const MAX_TOLD: usize = 20;
 
 /// Checks the logs of one cluster or of all in a home directory: against the daemon if it runs, and against an earlier export.
-pub(super) fn logs(
-    selection: &AuditLogs,
-    from: u64,
-    since: Option<&Path>,
-    human: bool,
-) -> Result<Output, Failure> {
+pub(super) fn logs(selection: &AuditLogs, from: u64, since: Option<&Path>) -> Result<Output, Failure> {
     let home = crate::commands::home(&selection.home);
     let key = key(&home)?;
     let mut earlier = match since {
@@ -63,7 +59,7 @@ pub(super) fn logs(
     complaints.extend(
         gone.map(|hsm| format!("the export has records of HSM {hsm}, whose log is missing or replaced")),
     );
-    tell(&checked, &complaints, heads.is_some(), human)
+    tell(&checked, &complaints, heads.is_some())
 }
 
 /// Returns where the logs of all clusters are: those in the home directory, and those that the daemon writes.
@@ -120,11 +116,11 @@ fn check(
 }
 
 /// Checks an export alone.
-pub(super) fn export(home: &Home, file: &Path, from: u64, human: bool) -> Result<Output, Failure> {
+pub(super) fn export(home: &Home, file: &Path, from: u64) -> Result<Output, Failure> {
     let reports = audit::verify_export(&key(home)?, &read(file)?, from, &BTreeMap::new());
     let complaint = complaint(&file.display().to_string(), &reports);
     let checked: Vec<_> = reports.into_iter().map(|report| Checked { cluster: None, report }).collect();
-    tell(&checked, complaint.as_slice(), false, human)
+    tell(&checked, complaint.as_slice(), false)
 }
 
 fn key(home: &Home) -> Result<ChainKey, Failure> {
@@ -197,12 +193,9 @@ fn complaint(what: &str, reports: &[Report]) -> Option<String> {
     Some(format!("the audit log of {what} isn't as it was written: {told}{rest}"))
 }
 
-fn tell(checked: &[Checked], complaints: &[String], by_daemon: bool, human: bool) -> Result<Output, Failure> {
+fn tell(checked: &[Checked], complaints: &[String], by_daemon: bool) -> Result<Output, Failure> {
     if !complaints.is_empty() {
         return Err(Failure::new(ErrorCode::Audit, complaints.join("; ")));
-    }
-    if human {
-        return Ok(Output::Text(text(checked, by_daemon)));
     }
     let streams: Vec<Value> = checked.iter().map(described).collect();
     let mut data = json!({"clean": true, "checked_with_daemon": by_daemon, "streams": streams});
@@ -210,27 +203,21 @@ fn tell(checked: &[Checked], complaints: &[String], by_daemon: bool, human: bool
     if !clusters.is_empty() {
         data["clusters"] = json!(clusters);
     }
-    Ok(Output::Data(data))
+    Ok(text(checked, by_daemon).with(data))
 }
 
-fn text(checked: &[Checked], by_daemon: bool) -> String {
-    let number =
-        |sequence: Option<u64>| sequence.map_or_else(|| "-".to_owned(), |number| format!("{number:#x}"));
+fn text(checked: &[Checked], by_daemon: bool) -> Text {
+    let number = |sequence: Option<u64>| sequence.map(|number| format!("{number:#x}")).unwrap_or_default();
     let row = |Checked { cluster, report }: &Checked| {
-        vec![
-            cluster.clone().unwrap_or_else(|| "-".to_owned()),
-            report.hsm.clone(),
-            report.records.to_string(),
-            number(report.first),
-            number(report.last.as_ref().map(|last| last.sequence)),
-        ]
+        let (first, last) = (number(report.first), number(report.last.as_ref().map(|last| last.sequence)));
+        Row::new(&[&cluster.as_deref().unwrap_or_default(), &report.hsm, &report.records, &first, &last])
     };
-    let rows: Vec<_> = checked.iter().map(row).collect();
+    let columns = [Label("cluster"), Whole("hsm"), Whole("records"), Extra("first"), Extra("last")];
     let found = match by_daemon {
         true => "No record is missing or changed.",
         false => "No record is missing or changed, as far as the files tell: no daemon has compared its own.",
     };
-    format!("{}{found}\n", table(&["cluster", "hsm", "records", "first", "last"], &rows))
+    Text::new().table(&columns, checked.iter().map(row)).say(found)
 }
 
 fn described(Checked { cluster, report }: &Checked) -> Value {

@@ -16,7 +16,7 @@ use strongroom_model::DEFAULT_PORT;
 
 use crate::args::{Configure, ConfigureCommand, Settings};
 use crate::failure::{ErrorCode, Failure};
-use crate::output::Output;
+use crate::output::{Output, say};
 use file::Document;
 use target::Target;
 pub(crate) use tool::Tool;
@@ -49,7 +49,8 @@ pub(crate) fn run(arguments: &Configure) -> Result<Output, Failure> {
             let mut document = target.read()?;
             document.remove(cluster_id)?;
             target.write(&mut document)?;
-            Ok(Output::Data(json!({ "config": target.path, "removed": cluster_id })))
+            let text = say(format!("Removed cluster {cluster_id} from {}.", target.path.display()));
+            Ok(text.with(json!({ "config": target.path, "removed": cluster_id })))
         }
     }
 }
@@ -79,13 +80,21 @@ fn change(settings: &Settings, adds: bool) -> Result<Output, Failure> {
         })
         .collect();
     let mut written = json!({ "config": target.path, "clusters": clusters });
+    let mut text = say(format!("Wrote {}.", target.path.display()));
+    for cluster in &config.clusters {
+        let nodes = cluster.nodes.iter().map(|node| ("node", node.to_string()));
+        let ca = cluster.tls.as_ref().map(|tls| ("CA", tls.files().ca.display().to_string()));
+        text = text.gap().say(format!("Cluster {}", cluster.name)).fields(nodes.chain(ca));
+    }
     if let Some(missing) = target.missing(&document) {
+        text = text.gap().warn(format!("But {missing}"));
         written["missing"] = missing.into();
     }
     if let Some(note) = settings.java.only_for_java().filter(|_| Tool::invoked().is_none()) {
+        text = text.gap().say(format!("Note: {note}"));
         written["note"] = note.into();
     }
-    Ok(Output::Data(written))
+    Ok(text.with(written))
 }
 
 /// Returns the change that the command line asks for.

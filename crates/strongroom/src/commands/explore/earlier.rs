@@ -53,7 +53,7 @@ impl Earlier {
             saved.filter(|(saved, ..)| !saved.command.is_empty()).ok_or_else(|| {
                 refuse(format!("{} doesn't say which command ran: give it after --", out.path.display()))
             })?;
-        let Explore { list, replay, failed, out, html, junit, json, human, .. } = given;
+        let Explore { list, replay, failed, out, html, junit, .. } = given;
         let arguments = Explore {
             budget: given.budget.or(saved.budget),
             jobs: given.jobs.or(saved.jobs),
@@ -68,8 +68,6 @@ impl Earlier {
             out,
             html,
             junit,
-            json,
-            human,
             ..saved
         };
         // Results from another machine are replayed in the present directory.

@@ -29,7 +29,7 @@ pub(super) struct Prepared {
 }
 
 /// Explores the command, lists the plans, or replays a finding.
-pub(super) fn run(context: &Context, earlier: Option<&Earlier>, is_text: bool) -> Result<Outcome, Failure> {
+pub(super) fn run(context: &Context, earlier: Option<&Earlier>) -> Result<Outcome, Failure> {
     let arguments = &context.arguments;
     supervisor::remove_abandoned();
     if earlier.is_none() && !arguments.list {
@@ -43,18 +43,12 @@ pub(super) fn run(context: &Context, earlier: Option<&Earlier>, is_text: bool) -
         let (subject, plan) = (&prepared.subjects[0], &prepared.plans[0]);
         context.progress.begin(0, &plan.name);
         let observed = trial::observe(context, &template, &mut jobs[0], subject.trial(context, Some(plan)))?;
-        return Ok(reporting::replay(
-            finding,
-            plan,
-            &observed,
-            &subject.judge(context, plan, &observed),
-            is_text,
-        ));
+        return Ok(reporting::replay(finding, plan, &observed, &subject.judge(context, plan, &observed)));
     }
     context.out.save_baseline(prepared.whole())?;
     let seconds = prepared.announce(context, jobs.len());
     if arguments.list {
-        return Ok(reporting::list(context, &prepared, seconds, is_text));
+        return Ok(reporting::list(context, &prepared, seconds));
     }
 
     let mut schedule = Schedule::new(context, &template, &prepared.subjects, &prepared.plans);
@@ -78,7 +72,7 @@ pub(super) fn run(context: &Context, earlier: Option<&Earlier>, is_text: bool) -
     let report = reporting::report(context, &prepared, results)?;
     started.unfinished.take_if(|_| report.complete);
     context.out.save_started(&started)?;
-    reporting::outcome(context, &report, is_text)
+    reporting::outcome(context, &report)
 }
 
 fn job_count(context: &Context) -> usize {

@@ -22,7 +22,7 @@ mod workdir;
 
 use std::env;
 use std::ffi::OsString;
-use std::io::{self, IsTerminal};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread;
@@ -37,7 +37,7 @@ use super::fault::FaultPlanFile;
 use super::run::BY_SIGNAL;
 use crate::args::Explore;
 use crate::failure::{ErrorCode, Failure};
-use crate::output::{self, Output, Style};
+use crate::output::{Output, Printer};
 use crate::{files, module_path};
 use earlier::Earlier;
 use out::Out;
@@ -77,9 +77,9 @@ struct Context {
 type Outcome = (Output, bool);
 
 /// Explores a command, and prints the report.
-pub(crate) fn run(arguments: Explore) -> Output {
-    let is_text = arguments.human || (io::stdout().is_terminal() && !arguments.json);
-    let (outcome, reason) = match start(arguments, is_text) {
+pub(crate) fn run(arguments: Explore, printer: Printer) -> Output {
+    let is_text = printer.is_text();
+    let (outcome, reason) = match start(arguments) {
         Ok(ended) => ended,
         Err(failure) => (Err(failure), None),
     };
@@ -90,17 +90,18 @@ pub(crate) fn run(arguments: Explore) -> Output {
         (Err(_), _) => 1,
     };
     let is_printed = match outcome {
-        Err(failure) if is_text => {
+        // With `--human` in a pipe, the failure is the last line of the progress.
+        Err(failure) if is_text && !printer.has_text_errors() => {
             Progress::new().say("error", &failure.to_string());
             true
         }
-        outcome => output::print(outcome.map(|(output, _)| output), Style::Line),
+        outcome => printer.print(outcome.map(|(output, _)| output)),
     };
     Output::Exit(if is_printed { code } else { code.max(1) })
 }
 
 /// Runs the exploration beside a thread that ends it in time.
-fn start(arguments: Explore, is_text: bool) -> Result<(Result<Outcome, Failure>, Option<Reason>), Failure> {
+fn start(arguments: Explore) -> Result<(Result<Outcome, Failure>, Option<Reason>), Failure> {
     let (arguments, earlier) = Earlier::read(arguments)?;
     // Not SIGHUP, which `nohup` ignores. If it ends this process, the supervisors clean up.
     let signals = Signals::new([SIGINT, SIGTERM])
@@ -111,7 +112,7 @@ fn start(arguments: Explore, is_text: bool) -> Result<(Result<Outcome, Failure>,
         let context = &context;
         scope.spawn(move || context.watch(signals, &ended));
         let _running = running;
-        exploration::run(context, earlier.as_ref(), is_text)
+        exploration::run(context, earlier.as_ref())
     });
     context.progress.finish();
     // After a stop, other errors only follow from it.

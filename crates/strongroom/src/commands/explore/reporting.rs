@@ -11,9 +11,10 @@ use super::schedule::Results;
 use super::trial::Observed;
 use super::{Context, DEFAULT_KNOWN, Outcome};
 use crate::commands::trace;
+use crate::commands::trace::plans::table;
 use crate::failure::{ErrorCode, Failure};
 use crate::files::quoted;
-use crate::output::{Output, table, visible};
+use crate::output::{Output, say, visible};
 
 /// The most differences that a replay prints.
 const SHOWN_DIFFERENCES: usize = 20;
@@ -85,7 +86,7 @@ pub(super) fn report(context: &Context, prepared: &Prepared, results: Results) -
 }
 
 /// Returns what to print about a report. Fails if no fault has happened, since an empty report would look like a good one.
-pub(super) fn outcome(context: &Context, report: &Report, is_text: bool) -> Result<Outcome, Failure> {
+pub(super) fn outcome(context: &Context, report: &Report) -> Result<Outcome, Failure> {
     if report.counts.plans > 0 && report.runs.iter().all(|run| run.result == RunResult::NotReached) {
         if report.runs.is_empty() {
             context.stop.check()?;
@@ -97,49 +98,28 @@ pub(super) fn outcome(context: &Context, report: &Report, is_text: bool) -> Resu
         );
         return Err(Failure::new(ErrorCode::Explore, message));
     }
-    let output = if is_text {
-        Output::Text(format!("\n{}", report::text(report)))
-    } else {
-        Output::Data(json!(report))
-    };
+    let output = Output::Both(json!(report), format!("\n{}", report::text(report)));
     Ok((output, report.counts.findings > 0))
 }
 
 /// Returns what `--list` prints.
-pub(super) fn list(context: &Context, prepared: &Prepared, seconds: f64, is_text: bool) -> Outcome {
+pub(super) fn list(context: &Context, prepared: &Prepared, seconds: f64) -> Outcome {
     let plans = &prepared.plans[..prepared.required];
-    if !is_text {
-        let notes = context.notes.lock().clone();
-        let data = json!({ "baseline": baseline(prepared), "plans": plans, "expected_seconds": seconds, "notes": notes });
-        return (Output::Data(data), false);
-    }
-    let row = |plan: &Plan| {
-        let failure = format!("{} {}", plan.failure, plan.code.as_deref().unwrap_or_default());
-        let [mechanism, key] = [&plan.mechanism, &plan.key].map(|text| text.clone().unwrap_or_default());
-        vec![plan.call.clone(), failure, plan.failure.round().to_string(), mechanism, key]
-    };
-    let rows =
-        table(&["call", "failure", "round", "mechanism", "key"], &plans.iter().map(row).collect::<Vec<_>>());
-    (Output::Text(format!("\n{rows}\n{}, about {}\n", count(plans.len(), "plan"), duration(seconds))), false)
+    let notes = context.notes.lock().clone();
+    let data = json!({ "baseline": baseline(prepared), "plans": plans, "expected_seconds": seconds, "notes": notes });
+    // The empty line ends the progress.
+    let text = table(say(""), plans).gap();
+    (text.say(format!("{}, about {}", count(plans.len(), "plan"), duration(seconds))).with(data), false)
 }
 
 /// Returns what `--replay` prints.
-pub(super) fn replay(
-    finding: &Finding,
-    plan: &Plan,
-    observed: &Observed,
-    verdict: &Verdict,
-    is_text: bool,
-) -> Outcome {
+pub(super) fn replay(finding: &Finding, plan: &Plan, observed: &Observed, verdict: &Verdict) -> Outcome {
     let ended = &observed.run.ended;
     let is_same = verdict.result == finding.result && verdict.cause.is_some();
-    if !is_text {
-        let data = json!({
-            "finding": finding.name, "plan": plan.text, "result": verdict.result, "reason": verdict.reason, "same": is_same,
-            "stdout": ended.stdout, "stderr": ended.stderr,
-        });
-        return (Output::Data(data), verdict.cause.is_some());
-    }
+    let data = json!({
+        "finding": finding.name, "plan": plan.text, "result": verdict.result, "reason": verdict.reason, "same": is_same,
+        "stdout": ended.stdout, "stderr": ended.stderr,
+    });
     let second = observed.run.second.as_ref().filter(|second| !second.ended.is_success());
     let check = observed.run.check.as_ref().filter(|check| !check.is_success());
     let sections = [
@@ -171,7 +151,7 @@ pub(super) fn replay(
     let reason = if verdict.reason.is_empty() { verdict.result.meaning() } else { &verdict.reason };
     text += &report::finding_lines(&finding.name, verdict.result, reason, &plan.name, 0);
     text += if is_same { "\nThe finding happened again.\n" } else { "\nThe finding didn't happen again.\n" };
-    (Output::Text(text), verdict.cause.is_some())
+    (Output::Both(data, text), verdict.cause.is_some())
 }
 
 fn baseline(prepared: &Prepared) -> BaselineReport {

@@ -3,6 +3,7 @@
 mod objects;
 mod source;
 mod target;
+mod text;
 
 use serde_json::{Value, json};
 use strongroom_model::FIRST_OFFICER;
@@ -45,13 +46,14 @@ fn softhsm(arguments: &ImportSoftHsm) -> Result<Output, Failure> {
     let has_colon = sources.iter().any(|source| source.pin.contains(':'));
     let next =
         if has_colon { format!("{NEXT}, but write `app:` before one with a colon") } else { NEXT.into() };
-    Ok(Output::Data(json!({
+    let data = json!({
         "home": home.path(),
         "module": module,
         "config": home.client_config(),
         "clusters": clusters,
         "message": next,
-    })))
+    });
+    Ok(text::describe(&data).with(data))
 }
 
 /// Creates a cluster from each token, after it has checked that none of their names is taken.

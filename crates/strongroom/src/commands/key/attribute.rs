@@ -8,7 +8,7 @@ use super::find_one;
 use crate::args::{ApprovalOption, OneKey};
 use crate::attributes::{self, Filter};
 use crate::failure::Failure;
-use crate::output::Output;
+use crate::output::{Output, say};
 use crate::session::{SessionManager, unexpected};
 use crate::tokens::read_approvals;
 
@@ -35,7 +35,10 @@ pub(super) fn set(
         Request::SetAttributes { handle, template }
     };
     match session.call_with(Some(handle), &Extras { approvals, ..Extras::default() }, &request)? {
-        Response::Object(_) => Ok(Output::Data(json!({"message": "Attribute set successfully"}))),
+        Response::Object(changed) => {
+            let text = say(format!("Set the attribute {name} of the key {}.", changed.handle.reference()));
+            Ok(text.with(json!({"message": "Attribute set successfully"})))
+        }
         _ => Err(unexpected()),
     }
 }

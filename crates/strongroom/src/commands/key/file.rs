@@ -15,7 +15,7 @@ use super::{find, find_one};
 use crate::args::{Encoding, OneKey};
 use crate::attributes::{Filter, class_name};
 use crate::failure::{ErrorCode, Failure};
-use crate::output::Output;
+use crate::output::{Output, say};
 use crate::session::{Session, SessionManager, unexpected};
 use crate::tokens::write_new;
 
@@ -56,7 +56,13 @@ pub(super) fn run(
         Failure::new(ErrorCode::Internal, format!("the key can't be written as PEM: {error}"))
     })?;
     write_new(path, 0o644, pem.as_bytes())?;
-    Ok(Output::Data(json!({"message": format!("{message}: {}", path.display())})))
+    let content = match label {
+        "PUBLIC KEY" => "the public key",
+        PROVIDER_LABEL => "the PKCS#11 URI of the private key",
+        _ => "a reference to the private key",
+    };
+    Ok(say(format!("Wrote {content} to {}.", path.display()))
+        .with(json!({"message": format!("{message}: {}", path.display())})))
 }
 
 fn public_key(session: &Session, key: &ObjectInfo) -> Result<Vec<u8>, Failure> {

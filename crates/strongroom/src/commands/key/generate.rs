@@ -6,11 +6,12 @@ use strongroom_model::{
 };
 use strongroom_wire::{Extras, Request, Response};
 
+use super::describe;
 use super::template::{self, KeyOrigin};
 use crate::args::{Pair, PairCommand, Symmetric, SymmetricCommand};
 use crate::attributes;
 use crate::failure::Failure;
-use crate::output::Output;
+use crate::output::{Output, Text};
 use crate::session::{SessionManager, unexpected};
 use crate::views;
 
@@ -26,7 +27,7 @@ pub(super) fn symmetric(sessions: &SessionManager, command: &SymmetricCommand) -
         .with(A::VALUE_LEN, u64::from(*key_length_bytes));
     let session = sessions.login(&new_key.access, Role::CryptoUser)?;
     let request = Request::GenerateKey { mechanism: Mechanism::plain(mechanism), template };
-    super::made(&session, session.call_with(None, &template::terms(terms), &request)?)
+    super::made("Generated", &session, session.call_with(None, &template::terms(terms), &request)?)
 }
 
 /// Generates a key pair.
@@ -81,8 +82,7 @@ fn make_pair(
     let Response::Pair { public, private } = session.call_with(None, &extras, &request)? else {
         return Err(unexpected());
     };
-    Ok(Output::Data(json!({
-        "public_key": views::key(&session, &public)?,
-        "private_key": views::key(&session, &private)?,
-    })))
+    let (public, private) = (views::key(&session, &public)?, views::key(&session, &private)?);
+    let text = describe::new_key(describe::new_key(Text::new(), "Generated", &public), "Generated", &private);
+    Ok(text.with(json!({"public_key": public, "private_key": private})))
 }

@@ -51,7 +51,7 @@ fn public(
         template.set(attribute, value);
     }
     let session = sessions.login(&new_key.access, Role::CryptoUser)?;
-    made(&session, session.call_with(None, &Extras::default(), &Request::Create { template })?)
+    made("Imported", &session, session.call_with(None, &Extras::default(), &Request::Create { template })?)
 }
 
 fn private(
@@ -90,7 +90,7 @@ fn private(
         }
     };
     let request = Request::Unwrap { mechanism, unwrapping: wrapping.handle, wrapped, template };
-    made(&session, session.call_with(Some(wrapping.handle), &Extras::default(), &request)?)
+    made("Imported", &session, session.call_with(Some(wrapping.handle), &Extras::default(), &request)?)
 }
 
 fn by_aes(session: &Session, wrapping: &ObjectInfo, der: &Blob) -> Result<(Mechanism, Blob), Failure> {

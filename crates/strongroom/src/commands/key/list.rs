@@ -4,16 +4,19 @@ use serde_json::{Map, Value as Json, json};
 use strongroom_model::{AttributeType, Handle, ObjectInfo, Role};
 use strongroom_wire::{Answer, Request, Response};
 
-use super::find;
+use super::{describe, find};
 use crate::args::Access;
 use crate::attributes::{self, Filter};
 use crate::failure::{ErrorCode, Failure};
-use crate::output::{Output, table};
+use crate::output::Column::{Extra, Label, Whole};
+use crate::output::{Output, Row, Text, plain};
 use crate::session::{Session, SessionManager, unexpected};
-use crate::views::{self, reference};
+use crate::views;
 
 /// The number of keys on a page of JSON, as in cloudhsm-cli.
 const PAGE: usize = 10;
+/// The number of keys in a table on a terminal. In a pipe it has all.
+const TABLE: usize = 100;
 
 /// A part of a long list.
 pub(super) struct Page<'a> {
@@ -27,28 +30,48 @@ pub(super) fn run(
     filter: &[String],
     verbose: bool,
     page: &Page<'_>,
-    human: bool,
+    is_text: bool,
 ) -> Result<Output, Failure> {
+    let if_empty = match filter.is_empty() && page.starting_token.is_none() {
+        true => "This user sees no keys. `strongroom key --help` shows how to create one.",
+        false => "No key matches.",
+    };
     let filter = Filter::parse(filter)?;
     let after = page.starting_token.map(parse_reference).transpose()?;
     let session = sessions.login(access, Role::CryptoUser)?;
     let found = find(&session, &filter)?;
     let rest: Vec<&ObjectInfo> =
         found.iter().filter(|key| after.is_none_or(|after| key.handle.0 > after)).collect();
-    let most = page.max_items.unwrap_or(if human { usize::MAX } else { PAGE });
+    let mut text = Text::new();
+    let in_table = text.width().map_or(usize::MAX, |_| TABLE);
+    let most = page.max_items.unwrap_or(if is_text && !verbose { in_table } else { PAGE });
     let shown = &rest[..rest.len().min(most)];
-    let next = shown.last().filter(|_| shown.len() < rest.len()).map(|last| reference(last.handle));
-    if human {
-        let rows = shown.iter().map(|key| row(&session, key)).collect::<Result<Vec<_>, _>>()?;
-        let mut text = table(&["key-reference", "class", "type", "bits", "label", "id"], &rows);
+    let next = shown.last().filter(|_| shown.len() < rest.len()).map(|last| last.handle.reference());
+    if is_text {
+        if verbose && !shown.is_empty() {
+            for key in shown {
+                text = describe::whole_key(text.gap(), &views::key(&session, key)?);
+            }
+        } else {
+            let rows = shown.iter().map(|key| row(&session, key)).collect::<Result<Vec<_>, _>>()?;
+            let columns = [
+                Whole("key-reference"),
+                Label("label"),
+                Whole("class"),
+                Whole("type"),
+                Extra("bits"),
+                Extra("id"),
+            ];
+            text = text.list(&columns, rows, if_empty);
+        }
         if let Some(next) = next {
-            text.push_str(&format!(
-                "{} of {} keys; the next: --starting-token {next}\n",
+            text = text.say(format!(
+                "{} of {} keys; the next: --starting-token {next}",
                 shown.len(),
                 found.len()
             ));
         }
-        return Ok(Output::Text(text));
+        return Ok(text.alone());
     }
     let described = shown
         .iter()
@@ -62,25 +85,25 @@ pub(super) fn run(
     if let Some(next) = next {
         data["next_token"] = next.into();
     }
-    Ok(Output::Data(data))
+    Ok(text.with(data))
 }
 
 fn briefly(session: &Session, key: &ObjectInfo) -> Result<Json, Failure> {
     let shown = values(session, key.handle, &[AttributeType::LABEL])?;
-    Ok(json!({"key-reference": reference(key.handle), "attributes": shown}))
+    Ok(json!({"key-reference": key.handle.reference(), "attributes": shown}))
 }
 
-fn row(session: &Session, key: &ObjectInfo) -> Result<Vec<String>, Failure> {
+fn row(session: &Session, key: &ObjectInfo) -> Result<Row, Failure> {
     let shown = values(session, key.handle, &[AttributeType::LABEL, AttributeType::ID])?;
-    let text = |name: &str| shown.get(name).and_then(Json::as_str).unwrap_or_default().to_string();
-    Ok(vec![
-        reference(key.handle),
-        attributes::class_name(key.class).into(),
-        key.key_type.map_or("other", attributes::key_type_name).into(),
-        attributes::bits(key).map(|bits| bits.to_string()).unwrap_or_default(),
-        text("label"),
-        text("id"),
-    ])
+    let [label, id] = ["label", "id"].map(|name| shown.get(name).map(plain).unwrap_or_default());
+    Ok(Row::new(&[
+        &key.handle.reference(),
+        &label,
+        &attributes::class_name(key.class),
+        &key.key_type.map_or("other", attributes::key_type_name),
+        &attributes::bits(key).map(|bits| bits.to_string()).unwrap_or_default(),
+        &if id == "0x" { "" } else { &id },
+    ]))
 }
 
 fn values(session: &Session, handle: Handle, types: &[AttributeType]) -> Result<Map<String, Json>, Failure> {

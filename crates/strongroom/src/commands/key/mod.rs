@@ -1,6 +1,7 @@
 //! `strongroom key ...`.
 
 mod attribute;
+mod describe;
 mod file;
 mod generate;
 mod import;
@@ -16,20 +17,24 @@ use strongroom_wire::{Extras, Request, Response};
 use crate::args::{KeyCommand, OneKey, ReplicationClusters, Share};
 use crate::attributes::Filter;
 use crate::failure::{ErrorCode, Failure};
-use crate::output::Output;
+use crate::output::{Output, Printer, Text, say};
 use crate::session::{Session, SessionManager, unexpected};
 use crate::tokens::read_approvals;
-use crate::views::{self, reference};
+use crate::views;
 
 /// Manages keys. The output is that of cloudhsm-cli.
-pub(crate) fn run(sessions: &SessionManager, command: &KeyCommand) -> Result<Output, Failure> {
+pub(crate) fn run(
+    sessions: &SessionManager,
+    command: &KeyCommand,
+    printer: Printer,
+) -> Result<Output, Failure> {
     match command {
-        KeyCommand::List { access, filter, verbose, max_items, starting_token, human } => {
+        KeyCommand::List { access, filter, verbose, max_items, starting_token } => {
             let page = list::Page {
                 max_items: max_items.map(|items| items as usize),
                 starting_token: starting_token.as_deref(),
             };
-            list::run(sessions, access, filter, *verbose, &page, *human)
+            list::run(sessions, access, filter, *verbose, &page, printer.is_text())
         }
         KeyCommand::Delete(key) => delete(sessions, key),
         KeyCommand::GenerateAsymmetricPair(command) => generate::pair(sessions, command),
@@ -96,7 +101,7 @@ pub(crate) fn find_one(session: &Session, filter: &Filter, consequence: &str) ->
         )),
         1 => Ok(keys.remove(0)),
         several => {
-            let references: Vec<String> = keys.iter().take(5).map(|key| reference(key.handle)).collect();
+            let references: Vec<String> = keys.iter().take(5).map(|key| key.handle.reference()).collect();
             Err(Failure::new(
                 ErrorCode::KeyFilter,
                 format!(
@@ -110,10 +115,11 @@ pub(crate) fn find_one(session: &Session, filter: &Filter, consequence: &str) ->
     }
 }
 
-/// Describes a new key with all attributes.
-fn made(session: &Session, response: Response) -> Result<Output, Failure> {
+/// Describes a new key with all attributes. `verb` says how it came to be.
+fn made(verb: &str, session: &Session, response: Response) -> Result<Output, Failure> {
     let Response::Object(key) = response else { return Err(unexpected()) };
-    Ok(Output::Data(json!({"key": views::key(session, &key)?})))
+    let key = views::key(session, &key)?;
+    Ok(describe::new_key(Text::new(), verb, &key).with(json!({"key": key})))
 }
 
 fn delete(sessions: &SessionManager, OneKey { access, filter }: &OneKey) -> Result<Output, Failure> {
@@ -121,7 +127,8 @@ fn delete(sessions: &SessionManager, OneKey { access, filter }: &OneKey) -> Resu
     let session = sessions.login(access, Role::CryptoUser)?;
     let key = find_one(&session, &filter, "so none was deleted")?;
     match session.call_about(key.handle, &Request::Destroy { handle: key.handle })? {
-        Response::Done => Ok(Output::Data(json!({"message": "Key deleted successfully"}))),
+        Response::Done => Ok(say(format!("Deleted the key {}.", key.handle.reference()))
+            .with(json!({"message": "Key deleted successfully"}))),
         _ => Err(unexpected()),
     }
 }
@@ -143,7 +150,9 @@ fn share(sessions: &SessionManager, arguments: &Share, shared: bool) -> Result<O
     match session.call_with(Some(handle), &Extras { approvals, ..Extras::default() }, &request)? {
         Response::Done => {
             let message = if shared { "Key shared successfully" } else { "Key unshared successfully" };
-            Ok(Output::Data(json!({"message": message})))
+            let state = if shared { "now" } else { "no longer" };
+            let text = say(format!("The key {} is {state} shared with {username}.", handle.reference()));
+            Ok(text.with(json!({"message": message})))
         }
         _ => Err(unexpected()),
     }
@@ -179,5 +188,6 @@ fn replicate(
             return Err(unexpected());
         };
     }
-    Ok(Output::Data(json!({"message": "Successfully replicated key"})))
+    Ok(say(format!("Replicated the key {}.", key.handle.reference()))
+        .with(json!({"message": "Successfully replicated key"})))
 }

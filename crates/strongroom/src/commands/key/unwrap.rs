@@ -86,7 +86,7 @@ fn with(
         let (mechanism, template) = (mechanism.clone(), template.clone());
         let request = Request::Unwrap { mechanism, unwrapping, wrapped, template };
         match session.call_with(Some(unwrapping), &extras, &request) {
-            Ok(response) => return made(&session, response),
+            Ok(response) => return made("Unwrapped", &session, response),
             // The first meaning is the likely one, so its failure is the one to report.
             Err(failure) => refused = refused.or(Some(failure)),
         }

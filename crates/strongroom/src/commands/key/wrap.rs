@@ -8,10 +8,9 @@ use super::find_one;
 use crate::args::{Gcm, Oaep, Wrap, WrapCommand};
 use crate::attributes::{Filter, hex, parse_hex};
 use crate::failure::{ErrorCode, Failure};
-use crate::output::Output;
+use crate::output::{Output, plain, say};
 use crate::session::{SessionManager, unexpected};
 use crate::tokens::{read_approvals, to_base64, write_new};
-use crate::views::reference;
 
 /// The length of the IV that a node generates for AES-GCM (SP 800-38D, section 8.2.2).
 const IV: usize = 12;
@@ -100,20 +99,26 @@ fn with(
         return Err(unexpected());
     };
     let mut data = json!({
-        "payload_key_reference": reference(payload),
-        "wrapping_key_reference": reference(wrapping),
+        "payload_key_reference": payload.reference(),
+        "wrapping_key_reference": wrapping.reference(),
     });
     if iv == Iv::Separate {
         let (generated, rest) = wrapped.split_at_checked(IV).ok_or_else(unexpected)?;
         data["iv"] = hex(generated).into();
         wrapped = Blob::from(rest);
     }
-    match &arguments.path {
+    let text = say(format!("Wrapped the key {} with the key {}.", payload.reference(), wrapping.reference()))
+        .fields([("iv", plain(&data["iv"]))]);
+    let text = match &arguments.path {
         Some(path) => {
             write_new(path, 0o600, &wrapped)?;
             data["path"] = json!(path);
+            text.say(format!("Wrote the wrapped key to {}.", path.display()))
         }
-        None => data["wrapped_key_data"] = to_base64(&wrapped).into(),
-    }
-    Ok(Output::Data(data))
+        None => {
+            data["wrapped_key_data"] = to_base64(&wrapped).into();
+            text.say("The wrapped key in base64:").copyable(plain(&data["wrapped_key_data"]))
+        }
+    };
+    Ok(text.with(data))
 }

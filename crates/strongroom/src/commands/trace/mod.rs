@@ -1,7 +1,7 @@
 //! `strongroom trace ...`.
 
 mod advice;
-mod plans;
+pub(super) mod plans;
 mod summary;
 
 use std::fs::File;
@@ -17,7 +17,7 @@ use super::node::select;
 use crate::args::TraceCommand;
 use crate::daemon::{self, refused};
 use crate::failure::{ErrorCode, Failure};
-use crate::output::Output;
+use crate::output::{Output, Printer};
 use summary::Summary;
 
 /// How often the daemon is asked for calls.
@@ -26,7 +26,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 const MAX_LINE: u64 = 1024 * 1024;
 
 /// Records calls, or reads a recording.
-pub(crate) fn run(command: &TraceCommand) -> Result<Output, Failure> {
+pub(crate) fn run(command: &TraceCommand, printer: Printer) -> Result<Output, Failure> {
     match command {
         TraceCommand::Record { home, cluster } => {
             let (home, cluster) = select(home, cluster.as_deref())?;
@@ -35,11 +35,11 @@ pub(crate) fn run(command: &TraceCommand) -> Result<Output, Failure> {
         TraceCommand::Plans { file: Some(file), choice, .. } => plans::of_file(file, choice),
         TraceCommand::Plans { file: None, home, cluster, choice } => {
             let (home, cluster) = select(home, cluster.as_deref())?;
-            plans::of_cluster(&home, &cluster, choice)
+            plans::of_cluster(&home, &cluster, choice, printer)
         }
-        TraceCommand::Summary { file, human } => {
+        TraceCommand::Summary { file } => {
             let summary = read(file)?;
-            Ok(if *human { Output::Text(summary.text()) } else { Output::Data(summary.json()) })
+            Ok(summary.text().with(summary.json()))
         }
     }
 }

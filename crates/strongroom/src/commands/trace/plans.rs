@@ -6,14 +6,16 @@ use std::path::Path;
 use std::thread;
 
 use serde_json::json;
-use strongroom_explore::{FailureKind, MAX_CALLS, Planner, Recording, Selection};
+use strongroom_explore::report::count;
+use strongroom_explore::{FailureKind, MAX_CALLS, Plan, Planner, Recording, Selection};
 use strongroom_server::Home;
 
 use super::{PAUSE, fetch};
 use crate::args::Choice;
 use crate::daemon;
 use crate::failure::{ErrorCode, Failure};
-use crate::output::{self, Output, Style};
+use crate::output::Column::{Extra, Label, Whole};
+use crate::output::{Output, Printer, Row, Text, say};
 
 /// The most bytes of a recording.
 const MAX_RECORDING: usize = 128 << 20;
@@ -39,11 +41,18 @@ pub(super) fn of_file(path: &Path, choice: &Choice) -> Result<Output, Failure> {
 }
 
 /// Says when it records, and returns the plans for the calls until standard input ends.
-pub(super) fn of_cluster(home: &Home, cluster: &str, choice: &Choice) -> Result<Output, Failure> {
+pub(super) fn of_cluster(
+    home: &Home,
+    cluster: &str,
+    choice: &Choice,
+    printer: Printer,
+) -> Result<Output, Failure> {
     let mut next = fetch(home, cluster, None)?.next;
     let clusters = daemon::status(home)?.into_iter().flat_map(|status| status.clusters);
     let nodes = clusters.filter(|has| has.name == cluster).map(|has| has.nodes.len()).sum();
-    output::print(Ok(Output::Data(json!({ "recording": true }))), Style::Line);
+    let text =
+        say(format!("Recording the calls to cluster {cluster}. Run the application, then press Ctrl-D."));
+    printer.print(Ok(text.with(json!({ "recording": true }))));
     let (open, closed) = std::sync::mpsc::channel::<()>();
     thread::spawn(move || {
         // An error also means that nobody writes there any more.
@@ -95,7 +104,22 @@ fn plans(bytes: &[u8], choice: &Choice, nodes: usize) -> Result<Output, Failure>
         );
         return Err(Failure::new(ErrorCode::Explore, message));
     }
-    Ok(Output::Data(json!({ "calls": calls, "plans": plans.required })))
+    let total = format!("{} for {}", count(plans.required.len(), "plan"), count(calls, "call"));
+    Ok(table(Text::new(), &plans.required)
+        .gap()
+        .say(total)
+        .with(json!({ "calls": calls, "plans": plans.required })))
+}
+
+/// Adds a table with a line for each plan.
+pub(crate) fn table(text: Text, plans: &[Plan]) -> Text {
+    let row = |plan: &Plan| {
+        let failure = format!("{} {}", plan.failure, plan.code.as_deref().unwrap_or_default());
+        let [mechanism, key] = [&plan.mechanism, &plan.key].map(|text| text.as_deref().unwrap_or_default());
+        Row::new(&[&plan.call, &failure.trim_end(), &plan.failure.round(), &key, &mechanism])
+    };
+    let columns = [Whole("call"), Whole("failure"), Whole("round"), Label("key"), Extra("mechanism")];
+    text.table(&columns, plans.iter().map(row))
 }
 
 fn check_length(bytes: &[u8]) -> Result<(), Failure> {

@@ -8,7 +8,8 @@ use serde_json::{Map, Value, json};
 use strongroom_model::{Handle, ObjectLocation};
 
 use super::advice::advice;
-use crate::output::table;
+use crate::output::Column::{Extra, Prose, Whole};
+use crate::output::{Row, Text};
 
 /// A line of a recording.
 #[derive(Debug, Deserialize)]
@@ -168,25 +169,21 @@ impl Summary {
         })
     }
 
-    pub(super) fn text(&self) -> String {
+    pub(super) fn text(&self) -> Text {
         let row = |(name, function): (&String, &FunctionSummary)| {
             let errors = function.errors.iter().map(|(code, count)| format!("{count} x {code}"));
-            let errors = errors.collect::<Vec<_>>().join(", ");
-            vec![
-                name.clone(),
-                function.calls.to_string(),
-                format!("{:.3}", function.micros as f64 / 1000.0 / function.calls as f64),
-                if errors.is_empty() { "-".to_owned() } else { errors },
-            ]
+            let each = format!("{:.3}", function.micros as f64 / 1000.0 / function.calls as f64);
+            Row::new(&[name, &function.calls, &errors.collect::<Vec<_>>().join(", "), &each])
+                .in_trouble(!function.errors.is_empty())
         };
-        let rows: Vec<_> = self.functions.iter().map(row).collect();
-        let mut text = table(&["function", "calls", "ms each", "errors"], &rows);
+        let columns = [Whole("function"), Whole("calls"), Prose("errors"), Extra("ms each")];
+        let mut text = Text::new().table(&columns, self.functions.iter().map(row));
         for alike in advice(self).chunk_by(|one, next| one.instead == next.instead) {
-            let findings: String = alike.iter().map(|advice| format!("{}\n", advice.finding)).collect();
-            text += &format!("\n{findings}  Instead: {}\n", alike[0].instead);
+            text = alike.iter().fold(text.gap(), |text, advice| text.say(&advice.finding));
+            text = text.explain(format!("Instead: {}", alike[0].instead));
         }
         if self.unfinished {
-            text += "\nThe last line of the recording is incomplete, so its call isn't counted.\n";
+            text = text.gap().say("The last line of the recording is incomplete, so its call isn't counted.");
         }
         text
     }

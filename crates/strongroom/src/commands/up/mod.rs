@@ -4,7 +4,6 @@ mod existing;
 pub(super) mod text;
 
 use std::fs;
-use std::io::{self, IsTerminal};
 use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -27,7 +26,7 @@ use super::fault::FaultPlanFile;
 use crate::args::{self, CryptoUser, NewCluster};
 use crate::daemon::{self, Service, refused};
 use crate::failure::{ErrorCode, Failure};
-use crate::output::{self, Output, Style};
+use crate::output::{Output, Printer};
 use crate::password::{self, blob};
 use crate::secrets::{self, ClusterSecrets, Secrets, UserSecret};
 use crate::{client_config, module_path};
@@ -38,7 +37,7 @@ const DEFAULT_CRYPTO_USER: &str = "app";
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Starts the daemon and creates a cluster. Changes nothing that exists.
-pub(crate) fn run(arguments: &args::Up) -> Result<Output, Failure> {
+pub(crate) fn run(arguments: &args::Up, printer: Printer) -> Result<Output, Failure> {
     let home = super::home(&arguments.home);
     let mut described = start(arguments, &home)?;
     if arguments.console || arguments.metrics.is_some() {
@@ -47,12 +46,11 @@ pub(crate) fn run(arguments: &args::Up) -> Result<Output, Failure> {
         described["console"] = super::console::url(&status);
         described["metrics"] = super::console::metrics_url(&status);
     }
-    let is_read = io::stdout().is_terminal() && !arguments.json;
-    let described = if is_read { Output::Text(text::describe(&described)) } else { Output::Data(described) };
+    let described = text::describe(&described).with(described);
     if !arguments.foreground {
         return Ok(described);
     }
-    output::print(Ok(described), Style::Line);
+    printer.print(Ok(described));
     stay(&home)
 }
 

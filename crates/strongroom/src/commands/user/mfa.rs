@@ -53,7 +53,7 @@ pub(crate) fn register(
         set_password(&session, user, &password, &Extras::default(), Request::ChangePassword)
             .map_err(|failure| failure.after("the second factor is set up"))?;
     }
-    Ok(described(user))
+    Ok(described("Set up the second factor of", user))
 }
 
 /// Removes a second factor, and with it the key for approvals.
@@ -66,5 +66,5 @@ pub(crate) fn deregister(
     let session = sessions.login(&user.access, Role::Admin)?;
     let request = Request::ChangeMfa { role: user.role, user: user.username.clone(), key: None };
     session.done(&extras, &request)?;
-    Ok(described(user))
+    Ok(described("Removed the second factor of", user))
 }

@@ -13,7 +13,8 @@ use crate::args::{
     UserCommand, UserWithPassword,
 };
 use crate::failure::Failure;
-use crate::output::{Output, table};
+use crate::output::Column::{Extra, Label, Whole};
+use crate::output::{Output, Row, Text, plain, say};
 use crate::password::{self, blob};
 use crate::secrets::Secrets;
 use crate::session::{Session, SessionManager, unexpected};
@@ -25,7 +26,7 @@ pub(crate) fn run(sessions: &SessionManager, command: &UserCommand) -> Result<Ou
     match command {
         UserCommand::Create(arguments) => create(sessions, arguments),
         UserCommand::Delete { user, approval } => delete(sessions, user, approval),
-        UserCommand::List { access, human } => list(sessions, access, *human),
+        UserCommand::List { access } => list(sessions, access),
         UserCommand::ChangePassword { user, deregister_mfa, deregister_quorum } => {
             change_password(sessions, user, *deregister_mfa, *deregister_quorum)
         }
@@ -54,7 +55,7 @@ fn create(sessions: &SessionManager, arguments: &UserWithPassword) -> Result<Out
     let session = sessions.login(&arguments.user.access, Role::Admin)?;
     let password = new_password(arguments)?;
     session.done(&extras, &Request::CreateUser(new_login(&arguments.user, &password)))?;
-    Ok(described(&arguments.user))
+    Ok(described("Created", &arguments.user))
 }
 
 fn delete(sessions: &SessionManager, user: &User, approval: &ApprovalOption) -> Result<Output, Failure> {
@@ -65,7 +66,7 @@ fn delete(sessions: &SessionManager, user: &User, approval: &ApprovalOption) -> 
         secrets.forget(session.cluster(), user.role, &user.username)
     });
     forgotten.map_err(|failure| failure.after("the user was deleted"))?;
-    Ok(described(user))
+    Ok(described("Deleted", user))
 }
 
 fn change_password(
@@ -86,7 +87,7 @@ fn change_password(
         false => Request::ChangePassword,
     };
     set_password(&session, user, &password, &extras, request)?;
-    Ok(described(user))
+    Ok(described("Changed the password of", user))
 }
 
 /// Sets a password with the given kind of request. Changing one's own password ends the login, so the function logs in again.
@@ -115,29 +116,26 @@ fn set_password(
     Ok(())
 }
 
-fn list(sessions: &SessionManager, access: &Access, human: bool) -> Result<Output, Failure> {
+fn list(sessions: &SessionManager, access: &Access) -> Result<Output, Failure> {
     let session = sessions.anonymous(&access.selector)?;
     let users = views::users(&views::ask_all(&session, &Request::ListUsers, users_in)?);
-    if human {
-        let text = |user: &Value, name: &str| user[name].as_str().unwrap_or_default().to_string();
-        let status = |user: &Value, name: &str| user[name][0]["status"].as_str().unwrap_or("-").to_string();
-        let rows: Vec<Vec<String>> = users
-            .iter()
-            .map(|user| {
-                vec![
-                    text(user, "username"),
-                    text(user, "role"),
-                    text(user, "locked"),
-                    status(user, "mfa"),
-                    status(user, "quorum"),
-                    text(user, "cluster-coverage"),
-                ]
-            })
-            .collect();
-        let heading = ["username", "role", "locked", "mfa", "quorum", "coverage"];
-        return Ok(Output::Text(table(&heading, &rows)));
-    }
-    Ok(Output::Data(json!({"users": users})))
+    let columns =
+        [Label("username"), Whole("role"), Whole("locked"), Extra("mfa"), Extra("quorum"), Whole("coverage")];
+    Ok(Text::new()
+        .list(&columns, users.iter().map(row), "The cluster has no users, because it isn't initialized.")
+        .with(json!({"users": users})))
+}
+
+/// Returns the line of a user, from its JSON.
+fn row(user: &Value) -> Row {
+    let [name, role, locked, coverage] =
+        ["username", "role", "locked", "cluster-coverage"].map(|member| plain(&user[member]));
+    let [mfa, quorum] = ["mfa", "quorum"].map(|member| plain(&user[member][0]["status"]));
+    let is_trouble = locked != "false"
+        || [&role, &coverage, &mfa, &quorum].iter().any(|cell| *cell == views::INCONSISTENT);
+    let role = if role == Role::Appliance.name() { "internal" } else { &role };
+    let locked = locked.parse().map_or(locked.as_str(), |is_locked| if is_locked { "yes" } else { "no" });
+    Row::new(&[&name, &role, &locked, &mfa, &quorum, &coverage]).in_trouble(is_trouble)
 }
 
 fn replicate(
@@ -162,7 +160,8 @@ fn replicate(
             to.done(&extras, &Request::InsertMaskedUser { role, user: name, masked })?;
         }
     }
-    Ok(Output::Data(json!({"message": "Successfully replicated user"})))
+    Ok(say(format!("Replicated {}.", named(role, &user.username)))
+        .with(json!({"message": "Successfully replicated user"})))
 }
 
 /// Returns true if the user has registered a key.
@@ -196,8 +195,18 @@ fn new_login(user: &User, password: &str) -> Login {
     Login { role: user.role, user: Some(user.username.clone()), password: blob(password) }
 }
 
-fn described(User { username, role, .. }: &User) -> Output {
-    Output::Data(name_and_role(username, *role))
+/// Returns the output of a change to a user. The sentence about it begins with `done`.
+fn described(done: &str, User { username, role, .. }: &User) -> Output {
+    say(format!("{done} {}.", named(*role, username))).with(name_and_role(username, *role))
+}
+
+/// Returns words such as "the crypto user bob".
+pub(super) fn named(role: Role, username: &UserName) -> String {
+    match role {
+        Role::Admin | Role::UnactivatedAdmin => format!("the officer {username}"),
+        Role::CryptoUser => format!("the crypto user {username}"),
+        Role::Appliance => format!("the internal user {username}"),
+    }
 }
 
 fn name_and_role(username: &UserName, role: Role) -> Value {

@@ -5,11 +5,11 @@ use std::path::Path;
 use strongroom_model::Role;
 use strongroom_wire::{Extras, OwnKey, Request};
 
-use super::name_and_role;
+use super::{name_and_role, named};
 use crate::args::Access;
 use crate::failure::Failure;
 use crate::key_file::KeyFile;
-use crate::output::Output;
+use crate::output::{Output, say};
 use crate::session::SessionManager;
 use crate::tokens::read_signed;
 
@@ -25,5 +25,7 @@ pub(crate) fn run(
     let session = sessions.login(access, Role::Admin)?;
     let logged_in = session.require_login()?;
     session.done(&Extras::default(), &Request::RegisterQuorumKey(key))?;
-    Ok(Output::Data(name_and_role(&logged_in.user, logged_in.role)))
+    let text =
+        say(format!("Registered the key with which {} approves.", named(logged_in.role, &logged_in.user)));
+    Ok(text.with(name_and_role(&logged_in.user, logged_in.role)))
 }

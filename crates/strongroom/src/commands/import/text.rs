@@ -1,0 +1,37 @@
+//! What `import` prints for people.
+
+use serde_json::Value;
+use strongroom_explore::report::count;
+
+use crate::output::{Text, plain, quoted_label};
+
+/// Describes an import, from the JSON that it prints otherwise.
+pub(super) fn describe(import: &Value) -> Text {
+    let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
+    let objects = |number: &Value| count(number.as_u64().unwrap_or(0) as usize, "object");
+    let mut text = Text::new();
+    for cluster in list(&import["clusters"]) {
+        let (name, officer) = (plain(&cluster["cluster"]), &cluster["officer"]);
+        let [username, file] = ["username", "password_file"].map(|member| plain(&officer[member]));
+        text = text.say(format!("Imported {} into cluster {name}.", objects(&cluster["imported"]))).fields([
+            ("token label", plain(&cluster["token_label"])),
+            ("slot", plain(&cluster["slot"])),
+            ("PIN", plain(&cluster["crypto_user"]["pin"])),
+            ("officer", format!("{username}, whose password is in {file}")),
+        ]);
+        for object in list(&cluster["refused"]) {
+            let [name, label, reason] = ["object", "label", "reason"].map(|member| plain(&object[member]));
+            text = text.warn(format!("Refused {} ({name}): {reason}", quoted_label(&label)));
+        }
+        for change in list(&cluster["changed"]) {
+            text = text.say(format!(
+                "Changed {} of {}.",
+                plain(&change["attribute"]),
+                objects(&change["objects"])
+            ));
+        }
+        text = text.gap();
+    }
+    let files = ["module", "config"].map(|member| (member, plain(&import[member])));
+    text.say(format!("{}.", plain(&import["message"]))).fields(files)
+}

@@ -1,0 +1,68 @@
+//! Keys for people, from the JSON of [`crate::views::key`].
+
+use serde_json::Value;
+
+use crate::output::{Text, limited, plain, quoted_label};
+use crate::views::INCONSISTENT;
+
+/// The flags that say what a key can do.
+const USES: [&str; 7] = ["encrypt", "decrypt", "sign", "verify", "wrap", "unwrap", "derive"];
+/// The attributes that the first line of a key has.
+const NAMED: [&str; 3] = ["label", "class", "key-type"];
+
+/// Adds a sentence about a new key, its reference and its uses. `verb` says how it came to be.
+pub(super) fn new_key(text: Text, verb: &str, key: &Value) -> Text {
+    let fields = [("key-reference", plain(&key["key-reference"])), ("uses", uses(key))];
+    warned(text.say(format!("{verb} the {}.", title(key))).fields(fields), key)
+}
+
+/// Adds all that is known about a key.
+pub(super) fn whole_key(text: Text, key: &Value) -> Text {
+    let info = &key["key-info"];
+    let users = |member: &str| {
+        let users = info[member].as_array().into_iter().flatten();
+        users.map(|user| plain(&user["username"])).collect::<Vec<_>>().join(", ")
+    };
+    let quorum = |member: &str| {
+        Some(&info["key-quorum-values"][member]).filter(|value| **value != 0).map(plain).unwrap_or_default()
+    };
+    let attributes = || key["attributes"].as_object().into_iter().flatten();
+    let flags = |is_set: bool| {
+        let flags = attributes().filter(|(name, value)| **value == is_set && !USES.contains(&name.as_str()));
+        flags.map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", ")
+    };
+    let fields = [
+        ("key-reference", plain(&key["key-reference"])),
+        ("label", limited(&plain(&key["attributes"]["label"]))),
+        ("owner", users("key-owners")),
+        ("shared with", users("shared-users")),
+        ("manage quorum", quorum("manage-key-quorum-value")),
+        ("use quorum", quorum("use-key-quorum-value")),
+        ("coverage", plain(&info["cluster-coverage"])),
+        ("uses", uses(key)),
+        ("true", flags(true)),
+        ("false", flags(false)),
+    ];
+    let others = attributes()
+        .filter(|(name, value)| !value.is_boolean() && *value != "0x" && !NAMED.contains(&name.as_str()))
+        .map(|(name, value)| (name.as_str(), plain(value)));
+    warned(text.say(format!("The {}", title(key))).wrapped_fields(fields.into_iter().chain(others)), key)
+}
+
+/// Returns words such as `private key "web" (rsa)`.
+fn title(key: &Value) -> String {
+    let [label, class, key_type] = NAMED.map(|name| plain(&key["attributes"][name]));
+    format!("{} {} ({key_type})", class.replace('-', " "), quoted_label(&label))
+}
+
+fn uses(key: &Value) -> String {
+    let uses: Vec<&str> = USES.into_iter().filter(|name| key["attributes"][name] == true).collect();
+    if uses.is_empty() { "none".to_owned() } else { uses.join(", ") }
+}
+
+fn warned(text: Text, key: &Value) -> Text {
+    match key["key-info"]["cluster-coverage"] == INCONSISTENT {
+        true => text.warn("A node lacks this key or doesn't answer: run `strongroom status`."),
+        false => text,
+    }
+}

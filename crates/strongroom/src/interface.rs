@@ -41,7 +41,7 @@ fn commands_and_options_are_as_released() {
     let mut tree = args::command();
     tree.build();
     let mut found = BTreeSet::new();
-    describe(&tree, "strongroom", &mut found);
+    describe(&tree, "strongroom", &LISTS.map(read).concat(), &mut found);
     check("strongroom", &found);
 }
 
@@ -104,23 +104,25 @@ fn the_lists_are_sorted() {
 }
 
 /// Adds a line for a command and one for each of its options, then those of the commands in it.
-fn describe(command: &Command, path: &str, found: &mut BTreeSet<String>) {
+fn describe(command: &Command, path: &str, list: &str, found: &mut BTreeSet<String>) {
     found.insert(path.to_owned());
     for name in command.get_all_aliases() {
         let parent = path.rsplit_once(' ').map_or("", |(parent, _)| parent);
         found.insert(format!("{parent} {name} (the same as {path})"));
     }
-    // Each command has the global option `--home`.
+    // Each command has the global options. The list names them once, and for the commands that had them before all did.
     let is_listed = |arg: &Arg| match arg.get_id().as_str() {
         "help" | "version" => false,
-        "home" => path == "strongroom",
+        id @ ("home" | "json" | "human") => {
+            path == "strongroom" || list.contains(&format!("\n{path} --{id}\n"))
+        }
         _ => true,
     };
     for arg in command.get_arguments().filter(|arg| is_listed(arg)) {
         found.extend(names(arg).iter().map(|name| format!("{path} {name}{}", value(arg)).replace("  ", " ")));
     }
     for inner in command.get_subcommands().filter(|inner| inner.get_name() != "help") {
-        describe(inner, &format!("{path} {}", inner.get_name()), found);
+        describe(inner, &format!("{path} {}", inner.get_name()), list, found);
     }
 }
 

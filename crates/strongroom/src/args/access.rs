@@ -12,11 +12,10 @@ use super::parse;
 macro_rules! login_help {
     () => {
         "\
-The command logs in as:
-  1. the user given by --login-username and --login-role;
-  2. the user in STRONGROOM_PIN (user:password) and STRONGROOM_ROLE, or in CLOUDHSM_PIN and CLOUDHSM_ROLE;
-  3. a user that `strongroom up` created: the first crypto user for `key` and `crypto`, the officer for other commands.
-For 1 and 3 it reads the password from secrets.json in the home directory, or asks for it."
+The command logs in as the user that --login-username and --login-role name. Without them, it takes STRONGROOM_PIN
+(user:password) and STRONGROOM_ROLE, or CLOUDHSM_PIN and CLOUDHSM_ROLE. Without those, it takes a user that `strongroom up`
+created: the first crypto user for `key` and `crypto`, the officer for other commands. Unless a variable has the password,
+the command reads it from secrets.json in the home directory, or asks for it."
     };
 }
 pub(super) use login_help;
@@ -25,8 +24,7 @@ pub(super) use login_help;
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct HomeOption {
     /// Home directory of the daemon; `strongroom status` prints the default
-    // After the options of the command itself.
-    #[arg(long, global = true, value_name = "DIR", env = "STRONGROOM_HOME", display_order = 900)]
+    #[arg(long, global = true, value_name = "DIR", env = "STRONGROOM_HOME")]
     pub(crate) home: Option<PathBuf>,
 }
 

@@ -2,16 +2,17 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand, ValueEnum};
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args, Subcommand, ValueEnum};
 
-use super::HomeOption;
+use super::{Command, HomeOption};
 
 pub(super) const HELP: &str = "\
 Examples:
-  strongroom audit show                              print the log of every node, in CloudHSM's format
-  strongroom audit show --node 0 --from 0x1c --human
+  strongroom audit show                              print the log of every node
+  strongroom audit show --node 0 --from 0x1c
   strongroom audit show --follow --format json | jq -c 'select(.opcode|startswith(\"CN_LOGIN\"))'
-  strongroom audit verify --human                    check that no cluster's log lacks a record or was changed
+  strongroom audit verify                            check that no cluster's log lacks a record or was changed
   strongroom audit export > audit.jsonl              export the logs of all nodes
   strongroom audit verify --file audit.jsonl         check an export
   strongroom audit verify --since audit.jsonl        check that the logs still have all records of an export
@@ -42,14 +43,11 @@ pub(crate) enum AuditCommand {
         /// Begin with this sequence number; write hexadecimal with 0x
         #[arg(long, value_name = "SEQ", value_parser = sequence, default_value = "0")]
         from: u64,
-        /// Print CloudHSM's text, or one JSON object on each line
-        #[arg(long, value_name = "FORMAT", value_enum, default_value_t = Format::Text)]
-        format: Format,
-        /// Print a table instead
-        #[arg(long, conflicts_with = "format")]
-        human: bool,
+        /// Format of the records; without it, a terminal gets a table
+        #[arg(long, value_name = "FORMAT", default_value = "text")]
+        format: Option<Format>,
         /// Print new records as they are written, until interrupted
-        #[arg(long, conflicts_with = "human")]
+        #[arg(long)]
         follow: bool,
     },
     /// Check that no record is missing or changed
@@ -66,9 +64,6 @@ pub(crate) enum AuditCommand {
         /// Also check that the logs continue this export
         #[arg(long, value_name = "FILE", conflicts_with = "file")]
         since: Option<PathBuf>,
-        /// Print a table instead of JSON
-        #[arg(long)]
-        human: bool,
     },
     /// Export the logs, to check them later with `audit verify --file`
     Export {
@@ -82,10 +77,20 @@ pub(crate) enum AuditCommand {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
-    /// CloudHSM's.
+    /// CloudHSM's format
     Text,
-    /// JSON lines.
+    /// One JSON object on each line
     Json,
+}
+
+/// Leaves `--format` empty unless the user gave it, since `--json`, `--human` and a terminal come before its default.
+pub(super) fn forget_default_format(command: &mut Command, matches: &ArgMatches) {
+    if let Command::Audit(AuditCommand::Show { format, .. }) = command {
+        let show = matches.subcommand_matches("audit").and_then(|audit| audit.subcommand_matches("show"));
+        format.take_if(|_| {
+            show.and_then(|show| show.value_source("format")) == Some(ValueSource::DefaultValue)
+        });
+    }
 }
 
 fn sequence(text: &str) -> Result<u64, String> {

@@ -10,7 +10,7 @@ use super::node::ClusterArgs;
 pub(super) const HELP: &str = "\
 Examples:
   strongroom backup create
-  strongroom backup list --human
+  strongroom backup list
   strongroom backup verify --id backup-ax3...      check every byte
   strongroom backup restore --id backup-ax3... --name clone --nodes 2
   strongroom backup copy --id backup-ax3... --to /mnt/safe/monday.image
@@ -34,9 +34,6 @@ pub(crate) enum BackupCommand {
         /// List only the backups of this cluster
         #[arg(long, value_name = "NAME")]
         cluster: Option<String>,
-        /// Print a table instead of JSON
-        #[arg(long)]
-        human: bool,
     },
     /// Check every byte of a backup, and print what it contains
     Verify {

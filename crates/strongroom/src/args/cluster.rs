@@ -15,13 +15,12 @@ pub(super) const HELP: &str = concat!(
 Examples:
   strongroom up --uninitialized             create a cluster whose only user is an unactivated admin
   strongroom cluster activate               set the password of admin, who becomes the first officer
-  strongroom cluster hsm-info --human       show the nodes that answer
+  strongroom cluster hsm-info               show the nodes that answer
 
 To certify a cluster with your own CA, as on CloudHSM (docs/certificates.md):
   strongroom up --own-ca
   strongroom cluster certificates --save pems
-  openssl x509 -req -sha256 -days 3652 -in pems/cluster.csr -CA customerCA.crt -CAkey customerCA.key \\
-      -CAcreateserial -out signed.crt
+  openssl x509 -req -sha256 -days 3652 -in pems/cluster.csr -CA customerCA.crt -CAkey customerCA.key -CAcreateserial -out signed.crt
   strongroom cluster initialize --signed-cert signed.crt --trust-anchor customerCA.crt
   strongroom cluster mtls register-trust-anchor --path clients.crt
 
@@ -56,9 +55,6 @@ pub(crate) enum ClusterCommand {
     HsmInfo {
         #[command(flatten)]
         selector: ClusterSelector,
-        /// Print a table instead of JSON
-        #[arg(long)]
-        human: bool,
     },
 }
 

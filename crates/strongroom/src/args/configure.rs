@@ -60,8 +60,9 @@ pub(crate) struct Settings {
     /// Id of the cluster; the module rejects nodes of any other
     #[arg(long, value_name = "ID")]
     pub(crate) cluster_id: Option<String>,
-    /// Address of the AWS API [default: <http://127.0.0.1:5556]>
+    // Rustdoc would want brackets around the address.
     #[arg(long, value_name = "URL", requires = "cluster_id")]
+    #[arg(help = "Address of the AWS API [default: http://127.0.0.1:5556]")]
     pub(crate) endpoint: Option<String>,
     /// Region for the AWS API [default: AWS_DEFAULT_REGION or us-east-1]
     #[arg(long, value_name = "REGION", requires = "cluster_id")]

@@ -11,14 +11,10 @@ use super::{Access, ApprovalOption, HashName, MgfName};
 pub(super) const HELP: &str = concat!(
     "\
 Examples:
-  strongroom crypto sign ecdsa --key-filter attr.label=web attr.class=private-key \\
-      --hash-function sha256 --data-path letter.txt
-  strongroom crypto verify ecdsa --key-filter attr.label=web attr.class=public-key \\
-      --hash-function sha256 --data-path letter.txt --signature BASE64
-  strongroom crypto sign rsa-pkcs --key-filter attr.label=rsa attr.class=private-key \\
-      --hash-function sha256 --data-type digest --data BASE64
-  strongroom crypto sign rsa-pkcs-pss --key-filter attr.label=rsa attr.class=private-key \\
-      --hash-function sha256 --mgf mgf1-sha256 --salt-length 32 --data BASE64
+  strongroom crypto sign ecdsa --key-filter attr.label=web attr.class=private-key --hash-function sha256 --data-path letter.txt
+  strongroom crypto verify ecdsa --key-filter attr.label=web attr.class=public-key --hash-function sha256 --data-path letter.txt --signature BASE64
+  strongroom crypto sign rsa-pkcs --key-filter attr.label=rsa attr.class=private-key --hash-function sha256 --data-type digest --data BASE64
+  strongroom crypto sign rsa-pkcs-pss --key-filter attr.label=rsa attr.class=private-key --hash-function sha256 --mgf mgf1-sha256 --salt-length 32 --data BASE64
 
 --data and --signature are base64; --data-path and --signature-path name files with the bytes themselves.
 

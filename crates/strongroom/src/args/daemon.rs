@@ -11,9 +11,6 @@ use super::HomeOption;
 pub(crate) struct Status {
     #[command(flatten)]
     pub(crate) home: HomeOption,
-    /// Print a table instead of JSON
-    #[arg(long)]
-    pub(crate) human: bool,
     /// Fail if no daemon runs
     #[arg(long)]
     pub(crate) check: bool,

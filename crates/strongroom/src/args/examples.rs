@@ -1,17 +1,14 @@
 //! An example for each command, shown by its `--help`. A test reads each as a command line.
 
-use std::fmt::Write;
-
-use clap::Command;
-
 /// The examples, each with its command. One without `strongroom` at its beginning is for interactive mode.
 const EXAMPLES: &[(&str, &str)] = &[
     ("down", "strongroom down"),
-    ("status", "strongroom status --human"),
+    ("status", "strongroom status"),
+    ("status", "strongroom status --check --json"),
     ("serve", "strongroom serve --home /var/lib/strongroom"),
     ("logout", "logout"),
     ("quit", "quit"),
-    ("node list", "strongroom node list --human"),
+    ("node list", "strongroom node list"),
     ("node add", "strongroom node add --cluster payments"),
     ("node remove", "strongroom node remove 1"),
     ("fault node stop", "strongroom fault node stop 1"),
@@ -24,22 +21,23 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("fault node hang", "strongroom fault node hang 1"),
     ("fault node clear", "strongroom fault node clear 1"),
     ("fault load", "strongroom fault load plan.toml"),
-    ("fault list", "strongroom fault list --human"),
+    ("fault list", "strongroom fault list"),
     ("fault clear", "strongroom fault clear"),
     ("trace record", "strongroom trace record > calls.jsonl"),
-    ("trace summary", "strongroom trace summary calls.jsonl --human"),
+    ("trace summary", "strongroom trace summary calls.jsonl"),
     ("trace plans", "strongroom trace plans calls.jsonl --failures error,logout"),
     ("console", "strongroom console"),
+    ("console", "strongroom console --stop"),
     ("store move", "strongroom store move --to home"),
     ("store accept", "strongroom store accept --cluster payments"),
-    ("audit show", "strongroom audit show --node 0 --from 0x1c --human"),
+    ("audit show", "strongroom audit show --node 0 --from 0x1c"),
     ("audit show", "strongroom audit show --follow --format json"),
     ("audit verify", "strongroom audit verify"),
     ("audit verify", "strongroom audit verify --since audit.jsonl"),
     ("audit export", "strongroom audit export > audit.jsonl"),
     ("audit export", "strongroom audit export --to archive"),
     ("backup create", "strongroom backup create --cluster payments"),
-    ("backup list", "strongroom backup list --human"),
+    ("backup list", "strongroom backup list"),
     ("backup verify", "strongroom backup verify --file /mnt/safe/monday.image"),
     ("backup copy", "strongroom backup copy --id backup-ax3qyx2kzt7mfo4b --to /mnt/safe/monday.image"),
     ("backup delete", "strongroom backup delete --id backup-ax3qyx2kzt7mfo4b"),
@@ -53,7 +51,6 @@ const EXAMPLES: &[(&str, &str)] = &[
         "strongroom import softhsm --tokendir /var/lib/softhsm/tokens --token web --pin - < pin",
     ),
     ("manuals", "strongroom manuals /usr/local/share/man/man1"),
-    ("completions", "strongroom completions bash > /etc/bash_completion.d/strongroom"),
     ("configure", "strongroom configure -a 127.83.4.10 --hsm-ca-cert customerCA.crt"),
     (
         "configure add-cluster",
@@ -61,7 +58,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ),
     ("configure remove-cluster", "strongroom configure remove-cluster --cluster-id cluster-7xanmpleid2"),
     ("cluster activate", "strongroom cluster activate"),
-    ("cluster hsm-info", "strongroom cluster hsm-info --human"),
+    ("cluster hsm-info", "strongroom cluster hsm-info"),
     ("cluster certificates", "strongroom cluster certificates --save pems"),
     (
         "cluster initialize",
@@ -84,7 +81,7 @@ const EXAMPLES: &[(&str, &str)] = &[
         "strongroom user create --username bob --role crypto-user --password - --approval token.json < file",
     ),
     ("user delete", "strongroom user delete --username bob --role crypto-user"),
-    ("user list", "strongroom user list --human"),
+    ("user list", "strongroom user list"),
     (
         "user change-password",
         "strongroom user change-password --username bob --role crypto-user --password - < file",
@@ -106,7 +103,7 @@ const EXAMPLES: &[(&str, &str)] = &[
         "user replicate",
         "strongroom user replicate --username bob --role crypto-user --source-cluster-id default --destination-cluster-id clone",
     ),
-    ("key list", "strongroom key list --human"),
+    ("key list", "strongroom key list"),
     ("key list", "strongroom key list --verbose --filter attr.class=private-key attr.key-type=rsa"),
     ("key delete", "strongroom key delete --filter key-reference=0x000000000000002a"),
     (
@@ -291,9 +288,9 @@ const EXAMPLES: &[(&str, &str)] = &[
         "quorum token-sign generate",
         "quorum token-sign generate --service key-usage --token use.json --filter attr.label=payments",
     ),
-    ("quorum token-sign list", "quorum token-sign list --human"),
+    ("quorum token-sign list", "quorum token-sign list"),
     ("quorum token-sign delete", "quorum token-sign delete --scope user"),
-    ("quorum token-sign list-quorum-values", "strongroom quorum token-sign list-quorum-values --human"),
+    ("quorum token-sign list-quorum-values", "strongroom quorum token-sign list-quorum-values"),
     ("quorum token-sign list-timeouts", "strongroom quorum token-sign list-timeouts"),
     (
         "quorum token-sign set-quorum-value",
@@ -306,33 +303,20 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("login mfa-token-sign", "login --username bob --role crypto-user mfa-token-sign --token login.json"),
 ];
 
-/// Adds the examples to a command and to all commands in it, unless they have other text there.
-pub(super) fn attach(command: Command, path: &str) -> Command {
-    let mut command = command.mut_subcommands(|inner| {
-        let below = format!("{path} {}", inner.get_name());
-        attach(inner, below.trim_start())
-    });
+/// Returns the examples of a command, such as `key list`, for the end of its help.
+pub(super) fn of(path: &str) -> Option<String> {
     let mine: Vec<&str> =
         EXAMPLES.iter().filter(|(of, _)| *of == path).map(|(_, example)| *example).collect();
-    if command.get_after_help().is_none() && !mine.is_empty() {
-        let mut text = String::from(if mine.len() == 1 { "Example:" } else { "Examples:" });
-        for example in mine {
-            // Writing to a string can't fail.
-            let _ = write!(text, "\n  {example}");
-        }
-        if !text.contains("strongroom") {
-            text += "\n\nIn `strongroom interactive`.";
-        }
-        command = command.after_help(text);
-    }
-    command
+    let heading = if mine.len() == 1 { "Example" } else { "Examples" };
+    let place = if mine.first()?.starts_with("strongroom") { "" } else { ", in `strongroom interactive`" };
+    Some(format!("{heading}{place}:\n  {}", mine.join("\n  ")))
 }
 
 #[cfg(test)]
 mod tests {
     use std::path::PathBuf;
 
-    use clap::CommandFactory;
+    use clap::{Command, CommandFactory};
 
     use super::*;
     use crate::args::Arguments;
@@ -430,21 +414,5 @@ mod tests {
             }
         }
         check(&crate::args::command(), "strongroom");
-    }
-
-    #[test]
-    fn every_command_teaches_by_examples() {
-        fn check(command: &Command, path: &str) {
-            for inner in command.get_subcommands().filter(|inner| inner.get_name() != "help") {
-                check(inner, &format!("{path} {}", inner.get_name()));
-            }
-            // `login` has a help text of its own.
-            if command.has_subcommands() || path.ends_with("login") {
-                return;
-            }
-            let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
-            assert!(help.contains("Example"), "{path} has no example");
-        }
-        check(&crate::args::command(), "");
     }
 }

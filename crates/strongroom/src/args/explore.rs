@@ -10,12 +10,7 @@ use strongroom_explore::{FailureKind, Selection, function_pattern};
 use strongroom_faults::MAX_DELAY;
 
 use super::NewCluster;
-use super::new_cluster::TESTS;
 use super::run::setting;
-
-const CHOICE: &str = "Choice of calls and failures";
-const RUNS: &str = "Runs";
-const RESULTS: &str = "Results";
 
 pub(super) const HELP: &str = "\
 Examples:
@@ -58,60 +53,54 @@ pub(crate) struct Explore {
     #[command(flatten)]
     pub(crate) choice: Choice,
     /// Run only a part of the plans, such as 1/4
-    #[arg(long, value_name = "K/N", value_parser = shard, help_heading = CHOICE)]
+    #[arg(long, value_name = "K/N", value_parser = shard)]
     pub(crate) shard: Option<(usize, usize)>,
     /// Time for everything, such as 90s or 2h [default: 10m]
-    #[arg(long, value_name = "TIME", value_parser = time, help_heading = RUNS)]
+    #[arg(long, value_name = "TIME", value_parser = time)]
     pub(crate) budget: Option<Duration>,
     /// Runs at the same time [default: one for each core]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256), help_heading = RUNS)]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
     pub(crate) jobs: Option<u16>,
     /// Time after which a run hangs [default: 3 baselines and 15s]
-    #[arg(long, value_name = "TIME", value_parser = time, help_heading = RUNS)]
+    #[arg(long, value_name = "TIME", value_parser = time)]
     pub(crate) timeout: Option<Duration>,
     /// Run in the working directory itself, one run at a time
-    #[arg(long, help_heading = RUNS)]
+    #[arg(long)]
     pub(crate) in_place: bool,
     /// Shell command for only the test that made the call: 'pytest {}'
-    #[arg(long, value_name = "CMD", value_parser = test, help_heading = RUNS)]
+    #[arg(long, value_name = "CMD", value_parser = test)]
     pub(crate) test: Option<String>,
     /// JUnit XML that the command writes; * stands for any text
-    #[arg(long, value_name = "FILES", help_heading = RESULTS)]
+    #[arg(long, value_name = "FILES")]
     pub(crate) results: Option<String>,
     /// Findings that don't count [default: explore-known.toml]
-    #[arg(long, value_name = "FILE", help_heading = RESULTS)]
+    #[arg(long, value_name = "FILE")]
     pub(crate) known: Option<PathBuf>,
     /// Folder for the results
-    #[arg(long, value_name = "DIR", default_value = "explore.out", help_heading = RESULTS)]
+    #[arg(long, value_name = "DIR", default_value = "explore.out")]
     pub(crate) out: PathBuf,
     /// Also write the report for people to this file
-    #[arg(long, value_name = "FILE", help_heading = RESULTS)]
+    #[arg(long, value_name = "FILE")]
     pub(crate) html: Option<PathBuf>,
     /// Also write the report as JUnit XML to this file
-    #[arg(long, value_name = "FILE", help_heading = RESULTS)]
+    #[arg(long, value_name = "FILE")]
     pub(crate) junit: Option<PathBuf>,
-    /// Print JSON, even on a terminal
-    #[arg(long, conflicts_with = "human", help_heading = RESULTS)]
-    pub(crate) json: bool,
-    /// Print text, even without a terminal
-    #[arg(long, help_heading = RESULTS)]
-    pub(crate) human: bool,
-    #[command(flatten, next_help_heading = "Options of the cluster")]
+    #[command(flatten)]
     pub(crate) new: NewCluster,
     /// Also serve AWS CloudHSM, KMS and Private CA, at a free port
-    #[arg(long, help_heading = TESTS)]
+    #[arg(long)]
     pub(crate) aws: bool,
     /// Let OpenSSL find the engine and provider cloudhsm, and their PIN
-    #[arg(long, help_heading = TESTS)]
+    #[arg(long)]
     pub(crate) openssl: bool,
     /// Let the Java provider CloudHSM log in as the crypto user
-    #[arg(long, help_heading = TESTS)]
+    #[arg(long)]
     pub(crate) jce: bool,
     /// Set an option of the module in client.toml, such as retry=off
-    #[arg(long, value_name = "NAME=VALUE", value_parser = setting, help_heading = TESTS)]
+    #[arg(long, value_name = "NAME=VALUE", value_parser = setting)]
     pub(crate) client: Vec<(String, toml::Value)>,
     /// Command to run, with its arguments
-    #[arg(value_name = "COMMAND", trailing_var_arg = true, required_unless_present_any = ["replay", "failed"], help_heading = None)]
+    #[arg(value_name = "COMMAND", trailing_var_arg = true, required_unless_present_any = ["replay", "failed"])]
     pub(crate) command: Vec<OsString>,
 }
 
@@ -119,13 +108,13 @@ pub(crate) struct Explore {
 #[derive(Debug, Args)]
 pub(crate) struct Choice {
     /// Only these functions, such as 'C_Sign*,C_Login'
-    #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = function_pattern, help_heading = CHOICE)]
+    #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = function_pattern)]
     calls: Vec<String>,
     /// Only these failures, such as logout,outage
-    #[arg(long, value_name = "LIST", value_delimiter = ',', help_heading = CHOICE)]
+    #[arg(long, value_name = "LIST", value_delimiter = ',')]
     failures: Vec<FailureKind>,
     /// Fail every call, instead of one of each group of similar calls
-    #[arg(long, help_heading = CHOICE)]
+    #[arg(long)]
     thorough: bool,
 }
 

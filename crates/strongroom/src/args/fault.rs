@@ -8,10 +8,10 @@ use super::{ClusterArgs, NodeArgs};
 
 pub(super) const HELP: &str = "\
 Examples:
-  strongroom fault load plan.toml           load a fault plan in place of the present one
-  strongroom fault list --human             show how often each fault happened
-  strongroom fault clear                    end the plan and all that it caused
-  strongroom fault node stop 1              stop node 1 at once, as in a crash
+  strongroom fault load plan.toml   load a plan in place of the present one
+  strongroom fault list             show how often each fault happened
+  strongroom fault clear            end the plan and all that it caused
+  strongroom fault node stop 1      stop node 1 at once, as in a crash
 
 A plan says which PKCS#11 calls fail, when, and how; docs/harness.md describes it:
   [[fault]]
@@ -21,16 +21,16 @@ A plan says which PKCS#11 calls fail, when, and how; docs/harness.md describes i
 
 pub(super) const NODE_HELP: &str = "\
 Examples:
-  strongroom fault node stop 1              stop node 1 at once, as in a crash
-  strongroom fault node start 1             start it again, without its session keys
-  strongroom fault node disconnect 0        disconnect node 0 from its cluster
-  strongroom fault node reconnect 0         reconnect it
-  strongroom fault node delay 1 200         delay each answer of node 1 by 200 ms
-  strongroom fault node drop 1 5            break the connection in 5 % of the calls to node 1
-  strongroom fault node throttle 1 50       answer half of the calls with CKR_FUNCTION_FAILED, code 187
-  strongroom fault node hang 1              don't answer calls; clients wait for call_timeout_ms
-  strongroom fault node clear 1             end all faults of node 1
-  strongroom status --human                 show the faults of all nodes
+  strongroom fault node stop 1          stop node 1 at once, as in a crash
+  strongroom fault node start 1         start it again, without its session keys
+  strongroom fault node disconnect 0    disconnect node 0 from its cluster
+  strongroom fault node reconnect 0     reconnect it
+  strongroom fault node delay 1 200     delay each answer of node 1 by 200 ms
+  strongroom fault node drop 1 5        break the connection in 5 % of its calls
+  strongroom fault node throttle 1 50   answer half of its calls with \"busy\"
+  strongroom fault node hang 1          let clients wait for call_timeout_ms
+  strongroom fault node clear 1         end all faults of node 1
+  strongroom status                     show the faults of all nodes
 
 Use faults to test applications that must survive failures of real HSMs. Faults end when the daemon stops. No fault
 loses a change that a node has acknowledged.";

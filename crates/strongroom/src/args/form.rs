@@ -50,3 +50,45 @@ impl Form {
         form.unwrap_or_default()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::ffi::OsString;
+
+    use super::*;
+    use crate::args::{self, Command};
+
+    fn read(line: &str) -> (Form, Result<Command, clap::Error>) {
+        args::read(&["strongroom"].into_iter().chain(line.split(' ')).map(OsString::from).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn the_form_can_stand_before_and_after_each_name_but_only_one() {
+        for (line, form, is_valid) in [
+            ("key list", Form::ByTerminal, true),
+            ("--json key list", Form::Json, true),
+            ("key --human list", Form::Human, true),
+            ("configure -a 127.0.0.1 --json", Form::Json, true),
+            ("--json configure add-cluster", Form::Json, true),
+            ("key list --json --human", Form::Json, false),
+            ("--human key list --json", Form::Human, false),
+            ("key lsit --json", Form::Json, false),
+            ("run --nodes none -- pytest --json", Form::ByTerminal, false),
+        ] {
+            let (found, command) = read(line);
+            assert_eq!((found, command.is_ok()), (form, is_valid), "{line}");
+        }
+    }
+
+    #[test]
+    fn the_options_of_the_users_command_stay_its_own() {
+        for line in ["run pytest --json", "run -- pytest --json", "explore -- pytest --json"] {
+            let words = match read(line) {
+                (Form::ByTerminal, Ok(Command::Run(run))) => run.command,
+                (Form::ByTerminal, Ok(Command::Explore(explore))) => explore.command,
+                other => panic!("{line}: {other:?}"),
+            };
+            assert_eq!(words, ["pytest", "--json"]);
+        }
+    }
+}

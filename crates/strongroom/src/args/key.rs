@@ -15,11 +15,9 @@ pub(super) const HELP: &str = concat!(
     "\
 Examples:
   strongroom key generate-symmetric aes --label payments --key-length-bytes 32 --attributes encrypt=true decrypt=true
-  strongroom key generate-asymmetric-pair rsa --public-label web --private-label web --modulus-size-bits 2048 \\
-      --public-exponent 65537 --public-attributes verify=true --private-attributes sign=true
-  strongroom key generate-asymmetric-pair ec --public-label tls --private-label tls --curve secp256r1 \\
-      --public-attributes verify=true --private-attributes sign=true
-  strongroom key list --human
+  strongroom key generate-asymmetric-pair rsa --public-label web --private-label web --modulus-size-bits 2048 --public-exponent 65537 --public-attributes verify=true --private-attributes sign=true
+  strongroom key generate-asymmetric-pair ec --public-label tls --private-label tls --curve secp256r1 --public-attributes verify=true --private-attributes sign=true
+  strongroom key list
   strongroom key list --verbose --filter attr.class=private-key attr.key-type=rsa
   strongroom key set-attribute --filter attr.label=payments --name label --value invoices
   strongroom key share --filter attr.label=payments --username bob --role crypto-user
@@ -47,15 +45,14 @@ pub(crate) enum KeyCommand {
         /// Show all attributes, owners, shares and quorum values
         #[arg(short, long)]
         verbose: bool,
-        /// Maximum number of keys [default: 10; with --human, all]
+        /// Maximum number of keys
+        ///
+        /// By default 10 in JSON, 100 on a terminal, and all with --human in a pipe.
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
         max_items: Option<u32>,
         /// Continue a list: next_token of the previous page
         #[arg(long, value_name = "TOKEN")]
         starting_token: Option<String>,
-        /// Print a table instead of JSON
-        #[arg(long)]
-        human: bool,
     },
     /// Delete one key
     Delete(OneKey),
@@ -69,7 +66,7 @@ pub(crate) enum KeyCommand {
     GenerateFile {
         #[command(flatten)]
         key: OneKey,
-        /// pem: a public key; the others: a reference to a private key
+        /// What the file contains
         #[arg(long, value_name = "ENCODING")]
         encoding: Encoding,
         /// File to write; it must not exist

@@ -119,7 +119,7 @@ pub(crate) struct Unwrap {
     /// Filter for exactly one key, which unwraps the other
     #[arg(long, value_name = "FILTER", num_args = 1.., required = true)]
     pub(crate) filter: Vec<String>,
-    /// Type of the wrapped key, such as aes, rsa-private or ec-private
+    /// Type of the wrapped key
     #[arg(long, value_name = "KIND")]
     pub(crate) key_type_class: KeyTypeClass,
     /// Wrapped key, in base64

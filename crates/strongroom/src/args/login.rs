@@ -23,8 +23,8 @@ pub(super) const INTERACTIVE_HELP: &str = "\
 Examples:
   strongroom interactive
   strongroom> login --username admin --role admin
-  strongroom> quorum token-sign generate --service user --token token.json
-  strongroom> user create --username bob --role crypto-user --approval token.json
+  strongroom> quorum token-sign generate --service user --token ok.json
+  strongroom> user create --username bob --role crypto-user --approval ok.json
   strongroom> quit
 
   strongroom interactive < commands.txt     print one line of JSON for each line

@@ -1,11 +1,10 @@
 //! The command line: a file for each group of commands.
 
-#![allow(dead_code)]
-
 mod access;
 mod audit;
 mod backup;
 mod cluster;
+mod completions;
 mod configure;
 mod crypto;
 mod daemon;
@@ -13,6 +12,7 @@ mod examples;
 mod explore;
 mod fault;
 mod form;
+mod help;
 mod import;
 mod key;
 mod key_make;
@@ -33,13 +33,13 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
-use clap_complete::Shell;
 use strongroom_model::Error;
 
 pub(crate) use access::{Access, ApprovalOption, ClusterSelector, HomeOption};
 pub(crate) use audit::{AuditCommand, Format as AuditFormat, Logs as AuditLogs};
 pub(crate) use backup::{BackupCommand, Image as BackupImage};
 pub(crate) use cluster::{ClusterCommand, Initialize, MtlsCommand};
+pub(crate) use completions::Completions;
 pub(crate) use configure::{Configure, ConfigureCommand, Settings};
 pub(crate) use crypto::{
     CryptoCommand, DataOption, DataType, Message, Pss, Sign, SignCommand, SignWhole, SignatureOption, Verify,
@@ -49,6 +49,7 @@ pub(crate) use daemon::{Serve, Status};
 pub(crate) use explore::{Choice, Expect, Explore};
 pub(crate) use fault::{FaultCommand, NodeFault};
 pub(crate) use form::{Form, FormOptions};
+pub(crate) use help::{for_manuals, or_help, with_groups};
 pub(crate) use import::{ImportCommand, ImportSoftHsm};
 pub(crate) use key::{Encoding, KeyCommand, OneKey, Share};
 pub(crate) use key_make::{Import, KeyTermsArgs, NewKeyArgs, Pair, PairCommand, Symmetric, SymmetricCommand};
@@ -68,19 +69,18 @@ pub(crate) use user::{
 
 const EXAMPLES: &str = "\
 Examples:
-  strongroom up                                   create a cluster of two nodes
-  strongroom up --nodes 3 --crypto-user web       create one of three nodes with the user web
-  strongroom run pytest                           run tests with a cluster that exists until they end
-  strongroom explore -- ./run-tests               find the failures of an HSM that they don't survive
-  strongroom status --human                       show the clusters and their nodes
-  strongroom user create --username bob --role crypto-user --password -
-  strongroom key list --verbose --filter attr.label=tls
-  strongroom interactive                          run several commands with one login
-  strongroom down                                 stop the daemon; clusters and keys are kept
+  strongroom up                       create a cluster of two nodes
+  strongroom status                   show the clusters and their nodes
+  strongroom key list                 list the keys
+  strongroom run pytest               run tests with a temporary cluster
+  strongroom explore -- ./run-tests   find the failures that they don't survive
+  strongroom down                     stop the daemon; the keys are kept
+  strongroom key --help               show the commands for keys
 
-Every command prints one line: {\"error_code\":0,\"data\":...}. If it fails, error_code is 1, data is the message, and
-the exit code is 1. Other users of the machine can see a password on the command line: write - to have the command
-read it from standard input.";
+On a terminal, commands print text. In a pipe they print one line of JSON: {\"error_code\":0,\"data\":...}. If a command
+fails, error_code is 1, data is the message, and the exit code is 1.
+
+Other users of the machine can see a password on the command line: write - to have the command read it from standard input.";
 
 /// A software HSM cluster that speaks PKCS#11.
 #[derive(Debug, Parser)]
@@ -95,33 +95,26 @@ pub(crate) struct Arguments {
     pub(crate) command: Command,
 }
 
-/// Returns the definition of the command line.
+/// Returns the definition of the command line, without the helps.
 pub(crate) fn command() -> clap::Command {
-    with_examples(Arguments::command())
-}
-
-/// Adds the examples to a command line that has these commands.
-pub(crate) fn with_examples(command: clap::Command) -> clap::Command {
-    examples::attach(command, "")
-}
-
-pub(crate) fn given(words: &[OsString]) -> Result<Command, clap::Error> {
-    read(words).1
+    Arguments::command()
 }
 
 /// Parses a command line, whose first word is the program. An error has a form, too.
 pub(crate) fn read(words: &[OsString]) -> (Form, Result<Command, clap::Error>) {
-    let parsed =
-        command().try_get_matches_from(words).map_err(new_cluster::without_password).and_then(|matches| {
-            run::check(&matches)?;
-            matched(&matches)
-        });
+    let matches = command().try_get_matches_from(words).map_err(new_cluster::without_password);
+    let parsed = matches.map_err(|error| or_help(error, command, words)).and_then(|matches| {
+        run::check(&matches)?;
+        matched(&matches)
+    });
     parsed.map_or_else(|error| (Form::among(words.iter()), Err(error)), |(form, command)| (form, Ok(command)))
 }
 
 /// Returns the form and the command of a line that clap has accepted.
 pub(crate) fn matched(matches: &ArgMatches) -> Result<(Form, Command), clap::Error> {
-    Ok((Form::of(matches)?, Command::from_arg_matches(matches)?))
+    let mut command = Command::from_arg_matches(matches)?;
+    audit::forget_default_format(&mut command, matches);
+    Ok((Form::of(matches)?, command))
 }
 
 /// Parses the saved command line of an exploration.
@@ -149,7 +142,7 @@ pub(crate) enum Command {
     /// Start the daemon, create a cluster, and print how to use it
     ///
     /// Writes client.toml for the module, and prints the module's path, slot, token label, PINs and sockets. Running it
-    /// again changes nothing and prints the same. On a terminal it prints text, else JSON.
+    /// again changes nothing and prints the same.
     #[command(after_help = up::EXAMPLES)]
     Up(Up),
     /// Run a command, such as a test suite, with a temporary cluster
@@ -158,7 +151,7 @@ pub(crate) enum Command {
     /// Find out how a command fails when its HSM fails
     ///
     /// Records the command's PKCS#11 calls. Then it runs the command again and again, each time with one call failing, and
-    /// reports what the command doesn't survive. On a terminal it prints text, else JSON.
+    /// reports what the command doesn't survive.
     #[command(after_help = explore::HELP)]
     Explore(Box<Explore>),
     /// Stop the daemon; its home directory keeps clusters and keys
@@ -182,18 +175,18 @@ pub(crate) enum Command {
     /// Manage quorum approvals (M of N)
     #[command(subcommand, after_help = quorum::HELP)]
     Quorum(QuorumCommand),
-    /// Initialize and activate a cluster, and manage its certificates
+    /// Initialize and activate a cluster; manage its certificates
     #[command(subcommand, after_help = cluster::HELP)]
     Cluster(ClusterCommand),
-    /// Write the client configuration: node addresses and certificates
+    /// Write the client configuration: addresses and certificates
     ///
     /// Accepts the options of CloudHSM's configure-pkcs11, configure-dyn, configure-jce and configure-openssl-provider.
     #[command(after_help = configure::HELP)]
     Configure(Box<Configure>),
-    /// Log in
+    /// Log in, for the next commands of interactive mode
     #[command(after_help = login::LOGIN_HELP)]
     Login(Login),
-    /// Log out
+    /// Log out, in interactive mode
     Logout(ClusterSelector),
     /// Run several commands with one login
     #[command(after_help = login::INTERACTIVE_HELP)]
@@ -203,11 +196,11 @@ pub(crate) enum Command {
     Quit,
     /// Print a script that completes these commands in a shell
     ///
-    /// For bash: strongroom completions bash > /etc/bash_completion.d/strongroom
+    /// In bash, zsh and fish, Tab also offers the clusters, nodes, backups, users and keys of the running daemon. It never logs in.
+    #[command(after_help = completions::HELP)]
     Completions {
-        /// Name of the shell
-        #[arg(value_name = "SHELL")]
-        shell: Shell,
+        #[command(flatten)]
+        shell: Completions,
     },
     /// Write a manual page for each command
     Manuals {

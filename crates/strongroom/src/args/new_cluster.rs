@@ -10,11 +10,6 @@ use strongroom_model::{CloudHsmOptions, Error, HsmType, Mode, Profile, Quirk, Re
 use super::parse;
 use crate::password::PasswordArg;
 
-/// The headings of the options in the help.
-const CLOUDHSM: &str = "Options of the profile cloudhsm";
-const USERS: &str = "Users";
-pub(super) const TESTS: &str = "Tests and observation";
-
 #[derive(Debug, Args)]
 pub(crate) struct NewCluster {
     /// Name of the cluster and label of the token
@@ -23,38 +18,38 @@ pub(crate) struct NewCluster {
     /// Number of nodes, 1 to 28 [default: 2]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=28))]
     pub(crate) nodes: Option<u16>,
-    /// Profile: standard, cloudhsm or strict [default: standard]
+    /// standard, cloudhsm or strict [default: standard]
     #[arg(long, value_name = "PROFILE", value_parser = parse::<Profile>)]
     pub(crate) profile: Option<Profile>,
-    /// With --profile cloudhsm: hsm1.medium or hsm2m.medium (default)
-    #[arg(long, value_name = "TYPE", value_parser = parse::<HsmType>, requires = "profile", help_heading = CLOUDHSM)]
+    /// hsm1.medium or hsm2m.medium [default: hsm2m.medium]
+    #[arg(long, value_name = "TYPE", value_parser = parse::<HsmType>, requires = "profile")]
     pub(crate) hsm_type: Option<HsmType>,
-    /// With --profile cloudhsm: FIPS or NON_FIPS [default: FIPS]
-    #[arg(long, value_name = "MODE", value_parser = parse::<Mode>, requires = "profile", help_heading = CLOUDHSM)]
+    /// FIPS or NON_FIPS [default: FIPS]
+    #[arg(long, value_name = "MODE", value_parser = parse::<Mode>, requires = "profile")]
     pub(crate) mode: Option<Mode>,
-    /// With --profile cloudhsm: turn one CloudHSM behavior on or off
-    #[arg(long = "quirk", value_name = "NAME=on|off", value_parser = parse::<Switch>, requires = "profile", help_heading = CLOUDHSM)]
+    /// Turn one CloudHSM behavior on or off
+    #[arg(long = "quirk", value_name = "NAME=on|off", value_parser = parse::<Switch>, requires = "profile")]
     pub(crate) quirks: Vec<Switch>,
     /// Password of the officer `admin`; - reads standard input
-    #[arg(long, value_name = "P", conflicts_with_all = ["uninitialized", "own_ca"], help_heading = USERS)]
+    #[arg(long, value_name = "P", conflicts_with_all = ["uninitialized", "own_ca"])]
     pub(crate) officer_password: Option<PasswordArg>,
     /// Crypto user to create; - reads the password from standard input
-    #[arg(long = "crypto-user", value_name = "NAME:PASSWORD", value_parser = parse::<CryptoUser>, conflicts_with_all = ["uninitialized", "own_ca"], help_heading = USERS)]
+    #[arg(long = "crypto-user", value_name = "NAME:PASSWORD", value_parser = parse::<CryptoUser>, conflicts_with_all = ["uninitialized", "own_ca"])]
     pub(crate) crypto_users: Vec<CryptoUser>,
     /// Fault plan to load: which PKCS#11 calls fail, and how
-    #[arg(long, value_name = "FILE", help_heading = TESTS)]
+    #[arg(long, value_name = "FILE")]
     pub(crate) faults: Option<PathBuf>,
     /// Limit each node to the speed of one HSM: hsm1.medium or hsm2m.medium
-    #[arg(long, value_name = "TYPE", value_parser = parse::<HsmType>, help_heading = TESTS)]
+    #[arg(long, value_name = "TYPE", value_parser = parse::<HsmType>)]
     pub(crate) capacity: Option<HsmType>,
     /// Also accept clients over TLS
     #[arg(long)]
     pub(crate) listen: bool,
     /// Create no users; the token waits for C_InitToken
-    #[arg(long, help_heading = USERS)]
+    #[arg(long)]
     pub(crate) uninitialized: bool,
     /// Create no users, and let your own CA certify the cluster
-    #[arg(long, help_heading = USERS)]
+    #[arg(long)]
     pub(crate) own_ca: bool,
 }
 

@@ -6,14 +6,14 @@ use super::HomeOption;
 
 pub(super) const NODE_HELP: &str = "\
 Examples:
-  strongroom node list --human
+  strongroom node list
   strongroom node add                       the new node has all users and token keys, and serves at once
   strongroom node remove 1                  completes its calls; its session keys are lost
   strongroom node add --cluster payments
 
 Running applications learn the change from the nodes. The command updates client.toml for applications that start later.";
 
-/// The options that select a cluster and the form of the output.
+/// The options that select a cluster of the daemon.
 #[derive(Debug, Args)]
 pub(crate) struct ClusterArgs {
     #[command(flatten)]
@@ -21,9 +21,6 @@ pub(crate) struct ClusterArgs {
     /// Name of the cluster [default: the first in client.toml]
     #[arg(long, value_name = "NAME")]
     pub(crate) cluster: Option<String>,
-    /// Print a table instead of JSON
-    #[arg(long)]
-    pub(crate) human: bool,
 }
 
 #[derive(Debug, Subcommand)]

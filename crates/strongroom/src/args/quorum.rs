@@ -60,9 +60,6 @@ pub(crate) enum TokenSignCommand {
     List {
         #[command(flatten)]
         access: Access,
-        /// Print a table instead of JSON
-        #[arg(long)]
-        human: bool,
     },
     /// Delete tokens
     Delete {
@@ -77,17 +74,11 @@ pub(crate) enum TokenSignCommand {
     ListQuorumValues {
         #[command(flatten)]
         selector: ClusterSelector,
-        /// Print a table instead of JSON
-        #[arg(long)]
-        human: bool,
     },
     /// Print how long tokens are valid, in seconds; needs no login
     ListTimeouts {
         #[command(flatten)]
         selector: ClusterSelector,
-        /// Print a table instead of JSON
-        #[arg(long)]
-        human: bool,
     },
     /// Set how many approvals a service needs
     SetQuorumValue {

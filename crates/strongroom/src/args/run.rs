@@ -9,7 +9,6 @@ use clap::{ArgMatches, Args};
 use toml::{Table, Value};
 
 use super::NewCluster;
-use super::new_cluster::TESTS;
 
 pub(super) const HELP: &str = "\
 Examples:
@@ -19,20 +18,23 @@ Examples:
   strongroom run --aws -- aws kms create-key
   strongroom run --openssl -- openssl genrsa -engine cloudhsm -out web.key 2048
   strongroom run --jce -- java -jar application.jar
-  strongroom run -- sh -c 'pkcs11-tool --module $PKCS11_MODULE --login --pin $PKCS11_PIN --list-objects'
+  strongroom run -- sh -c 'pkcs11-tool --module $PKCS11_MODULE --list-slots'
 
 The command finds the cluster by these variables:
-  STRONGROOM_CONFIG, STRONGROOM_HOME     for the module and for `strongroom`
-  STRONGROOM_ROLE, STRONGROOM_PIN        the crypto user whom `strongroom` logs in as
-  STRONGROOM_OFFICER_PIN                 the officer, as user:password
-  STRONGROOM_TOKEN_LABEL, STRONGROOM_SLOT, STRONGROOM_MODULE
+  STRONGROOM_CONFIG, STRONGROOM_HOME, STRONGROOM_TOKEN_LABEL, STRONGROOM_SLOT, STRONGROOM_MODULE
+      for the module and for `strongroom`
+  STRONGROOM_ROLE, STRONGROOM_PIN
+      the crypto user whom `strongroom` logs in as
+  STRONGROOM_OFFICER_PIN
+      the officer, as user:password
   PKCS11_MODULE, PKCS11_MODULE_PATH, PKCS11_PROVIDER_MODULE, PYKCS11LIB, PKCS11_TOKEN_LABEL, PKCS11_PIN
-                                         for other clients
-  AWS_ENDPOINT_URL, AWS_ENDPOINT_URL_KMS, AWS_REGION, AWS_ACCESS_KEY_ID and others
-                                         with --aws, for AWS clients, which need no other setting
+      for other clients
+  AWS_ENDPOINT_URL, AWS_ENDPOINT_URL_KMS, AWS_REGION, AWS_ACCESS_KEY_ID
+      and others: with --aws, for AWS clients, which need no other setting
   CLOUDHSM_PIN, OPENSSL_ENGINES, OPENSSL_MODULES
-                                         with --openssl, for the engine and provider cloudhsm
-  HSM_USER, HSM_PASSWORD                 with --jce, for the implicit login of the Java provider CloudHSM
+      with --openssl, for the engine and provider cloudhsm
+  HSM_USER, HSM_PASSWORD
+      with --jce, for the implicit login of the Java provider CloudHSM
 
 The exit code is the command's, or 128 and the signal that ended it. It's 127 if there is no such command, 126 if it can't
 be run, and 125 if there is no cluster.
@@ -54,13 +56,13 @@ pub(crate) struct Run {
     #[arg(long)]
     pub(crate) jce: bool,
     /// Also start the console; print its address on standard error
-    #[arg(long, help_heading = TESTS)]
+    #[arg(long)]
     pub(crate) console: bool,
     /// Also serve metrics for Prometheus, at a free port by default
-    #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = "127.0.0.1:0", help_heading = TESTS)]
+    #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = "127.0.0.1:0")]
     pub(crate) metrics: Option<SocketAddr>,
     /// Set an option of the module in client.toml, such as retry=off
-    #[arg(long, value_name = "NAME=VALUE", value_parser = setting, help_heading = TESTS)]
+    #[arg(long, value_name = "NAME=VALUE", value_parser = setting)]
     pub(crate) client: Vec<(String, Value)>,
     /// Supervise the runs of a job; `strongroom explore` uses this
     #[arg(long, hide = true)]

@@ -10,7 +10,7 @@ use super::{Choice, HomeOption};
 pub(super) const HELP: &str = "\
 Examples:
   strongroom trace record > calls.jsonl     record until Ctrl-C
-  strongroom trace summary calls.jsonl --human
+  strongroom trace summary calls.jsonl
 
 To record one application only, name a file in its environment: STRONGROOM_TRACE=calls.jsonl. Recordings have no
 passwords, keys or data.";
@@ -32,9 +32,6 @@ pub(crate) enum TraceCommand {
         /// Recording; - reads standard input
         #[arg(value_name = "FILE")]
         file: PathBuf,
-        /// Print text instead of JSON
-        #[arg(long)]
-        human: bool,
     },
     /// Print a fault plan for each failure of the recorded calls
     ///
@@ -58,7 +55,7 @@ pub(crate) enum TraceCommand {
 pub(crate) struct Console {
     #[command(flatten)]
     pub(crate) home: HomeOption,
-    /// Address on the loopback to listen at; a free port by default
+    /// Address on the loopback to listen at; port 0 is a free port
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:0")]
     pub(crate) listen: SocketAddr,
     /// Stop the console, and forget its address and token

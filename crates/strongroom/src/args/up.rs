@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 
 use clap::Args;
 
-use super::new_cluster::TESTS;
 use super::{HomeOption, NewCluster, StoreCertificates};
 
 pub(super) const EXAMPLES: &str = "\
@@ -25,15 +24,13 @@ Examples:
   strongroom up --store etcd://10.0.0.1,10.0.0.2,10.0.0.3 --store-ca ca.pem
       a cluster that other machines serve, too, after `strongroom join` (docs/several-machines.md)
   strongroom up --faults plan.toml --capacity hsm1.medium --console
-      makes calls fail by a plan, is as slow as a real HSM, and shows all calls in the browser (docs/harness.md)
+      makes calls fail by a plan, is as slow as a real HSM, and shows all calls in the console (docs/harness.md)
   strongroom up --uninitialized
       creates no users; an application calls C_InitToken
   strongroom up --profile cloudhsm --own-ca
       behaves like a new CloudHSM cluster: sign its certificate request, initialize it with `cluster initialize`,
       then activate it (docs/certificates.md)";
 
-/// The heading of the options for etcd in the help.
-const ETCD: &str = "Several machines";
 /// Where metrics are served when no address is named.
 pub(crate) const METRICS_ADDRESS: &str = "127.0.0.1:9464";
 
@@ -44,23 +41,20 @@ pub(crate) struct Up {
     #[command(flatten)]
     pub(crate) new: NewCluster,
     /// Put new clusters into etcd, for several machines: etcd://HOST:PORT
-    #[arg(long, value_name = "ADDRESS", help_heading = ETCD)]
+    #[arg(long, value_name = "ADDRESS")]
     pub(crate) store: Option<String>,
-    #[command(flatten, next_help_heading = ETCD)]
+    #[command(flatten)]
     pub(crate) certificates: StoreCertificates,
     /// Also serve the AWS APIs; the daemon must not be running
-    #[arg(long, value_name = "ADDRESS", num_args = 0..=1, help_heading = None)]
+    #[arg(long, value_name = "ADDRESS", num_args = 0..=1)]
     pub(crate) aws: Option<Option<SocketAddr>>,
-    /// Also start the console in the browser, and print its address
-    #[arg(long, help_heading = TESTS)]
+    /// Also start the console, and print its address for a browser
+    #[arg(long)]
     pub(crate) console: bool,
     /// Also serve metrics for Prometheus
-    #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = METRICS_ADDRESS, help_heading = TESTS)]
+    #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = METRICS_ADDRESS)]
     pub(crate) metrics: Option<SocketAddr>,
     /// Stay until a signal ends the daemon, as containers need it
-    #[arg(long, help_heading = None)]
+    #[arg(long)]
     pub(crate) foreground: bool,
-    /// Print JSON on a terminal, too
-    #[arg(long, help_heading = None)]
-    pub(crate) json: bool,
 }

@@ -14,7 +14,7 @@ pub(super) const HELP: &str = concat!(
 Examples:
   strongroom user create --username bob --role crypto-user      ask for a password
   strongroom user change-password --username bob --role crypto-user --password - < file
-  strongroom user list --human
+  strongroom user list
   strongroom user delete --username bob --role crypto-user
   strongroom user change-quorum token-sign register --public-key mine.pem --signed-token register.json
   strongroom user change-mfa token-sign --username bob --role crypto-user --token mfa.json
@@ -39,9 +39,6 @@ pub(crate) enum UserCommand {
     List {
         #[command(flatten)]
         access: Access,
-        /// Print a table instead of JSON
-        #[arg(long)]
-        human: bool,
     },
     /// Set the password of a user, and unlock the user
     ChangePassword {

@@ -1,119 +1,61 @@
-//! `strongroom completions`.
+//! `strongroom completions`: the scripts for shells, and the answers to them.
 
-use clap::Command;
-use clap::builder::PossibleValuesParser;
+use std::io::{self, Read};
+
 use clap_complete::{Shell, generate};
 
-use crate::args;
+use crate::args::{self, Completions};
+use crate::completion::{self, Line, Offer, Word};
 use crate::output::Output;
 
-/// The values of options, by their ids. The definition of the options leaves them out, because their types have better messages about
-/// wrong values.
-const VALUES: [(&str, &[&str]); 6] = [
-    ("profile", &["standard", "cloudhsm", "strict"]),
-    ("hsm_type", &["hsm1.medium", "hsm2m.medium"]),
-    ("capacity", &["hsm1.medium", "hsm2m.medium"]),
-    ("mode", &["FIPS", "NON_FIPS"]),
-    ("role", &["admin", "crypto-user"]),
-    ("login_role", &["admin", "crypto-user"]),
-];
+/// The most bytes that a script can send.
+const LONGEST_QUESTION: u64 = 1024 * 1024;
 
-/// What bash runs to complete the names of clusters.
-const CLUSTERS: &str = r#"$(compgen -W "$(strongroom status 2>/dev/null | grep -o '"name":"[^"]*"' | cut -d'"' -f4)" -- "${cur}")"#;
-
-/// Returns the script that makes a shell complete the commands.
-pub(crate) fn run(shell: Shell) -> Output {
-    let mut script = Vec::new();
-    generate(shell, &mut with_values(args::command()), "strongroom", &mut script);
-    let script = String::from_utf8_lossy(&script);
-    Output::Text(if shell == Shell::Bash { for_bash(&script) } else { script.into_owned() })
+/// Returns the script that makes a shell complete the commands, or answers that script.
+pub(crate) fn run(shell: Completions) -> Output {
+    Output::Text(match shell.shell {
+        _ if shell.answer => answer(shell.shell),
+        Shell::Bash => include_str!("../completion/strongroom.bash").into(),
+        Shell::Zsh => include_str!("../completion/strongroom.zsh").into(),
+        Shell::Fish => include_str!("../completion/strongroom.fish").into(),
+        other => {
+            let mut script = Vec::new();
+            generate(other, &mut args::command(), "strongroom", &mut script);
+            String::from_utf8_lossy(&script).into_owned()
+        }
+    })
 }
 
-/// Adds the known values to the options of a command and of those in it.
-fn with_values(mut command: Command) -> Command {
-    for (id, values) in VALUES {
-        if command.get_arguments().any(|option| option.get_id() == id) {
-            command = command.mut_arg(id, |option| option.value_parser(PossibleValuesParser::new(values)));
+/// Answers a script. Users save the scripts, so this exchange must keep working.
+///
+/// The script sends the line up to the cursor, a zero byte, and in bash the end of the line that bash will replace. It uses standard
+/// input, because the line can have a password, and other users can see arguments. The answer is a line with the kind of the offer, and
+/// then a line for each word.
+fn answer(shell: Shell) -> String {
+    let mut question = Vec::new();
+    // Without a question, the answer is about an empty line.
+    let _ = io::stdin().take(LONGEST_QUESTION).read_to_end(&mut question);
+    let question = String::from_utf8_lossy(&question);
+    let (typed, replaced) = question.split_once('\0').unwrap_or((&question, ""));
+    let line = Line::read(typed).expanded();
+    let kept = Line::read(typed.strip_suffix(replaced).unwrap_or(typed));
+    let (selector, before) = completion::of_shell(&line.before);
+    let (kind, words) =
+        match completion::offer(&args::with_groups(args::command()), &selector, before, &line.begun) {
+            Offer::Words(words) => ("words", words),
+            Offer::Beginnings(words) => ("beginnings", words),
+            Offer::Files => ("files", Vec::new()),
+            Offer::Folders => ("folders", Vec::new()),
+            Offer::Programs => ("programs", Vec::new()),
+        };
+    // Zsh and fish quote what they insert. Bash inserts it as it is.
+    let shown = |Word { text, about }: Word| match shell {
+        Shell::Bash => kept.quoted(text.strip_prefix(&kept.begun)?),
+        Shell::Zsh => {
+            let text = text.replace('\\', "\\\\").replace(':', "\\:");
+            Some(if about.is_empty() { text } else { format!("{text}:{}", about.replace('\\', "\\\\")) })
         }
-    }
-    command.mut_subcommands(with_values)
-}
-
-/// Improves the script for bash: options are only offered after a dash, so that the shell completes the names of files elsewhere, and
-/// `--cluster` gets the names of clusters.
-fn for_bash(script: &str) -> String {
-    let mut improved = String::with_capacity(script.len() * 2);
-    let mut names_cluster = false;
-    for line in script.lines() {
-        let code = line.trim_start();
-        let indent = &line[..line.len() - code.len()];
-        if names_cluster && code.starts_with("COMPREPLY=") {
-            improved.push_str(&format!("{indent}COMPREPLY=({CLUSTERS})\n"));
-        } else {
-            improved.push_str(line);
-            improved.push('\n');
-        }
-        names_cluster = matches!(code, "--cluster)" | "--cluster-id)");
-        if let Some(words) = code.strip_prefix("opts=\"").and_then(|rest| rest.strip_suffix('"')) {
-            let commands: Vec<_> = words.split(' ').filter(|word| !word.starts_with('-')).collect();
-            improved.push_str(&format!("{indent}[[ ${{cur}} == -* ]] || opts=\"{}\"\n", commands.join(" ")));
-        }
-    }
-    improved
-}
-
-#[cfg(test)]
-mod tests {
-    use std::fs;
-    use std::process::Command as Program;
-
-    use super::*;
-
-    /// Returns what bash offers for the last word of a command line. Without an offer, bash completes files.
-    fn offered(line: &str) -> Vec<String> {
-        let Output::Text(script) = run(Shell::Bash) else { panic!("no text") };
-        let words: Vec<&str> = line.split(' ').collect();
-        let (last, before) = (words[words.len() - 1], words[words.len() - 2]);
-        let call = format!(
-            "\nstrongroom() {{ echo '{{\"clusters\":[{{\"name\":\"one\"}},{{\"name\":\"two\"}}]}}'; }}\n\
-             COMP_WORDS=({}) COMP_CWORD={}\n_strongroom strongroom '{last}' '{before}' 2>/dev/null\nprintf '%s\\n' \"${{COMPREPLY[@]}}\"",
-            words.iter().map(|word| format!("'{word}'")).collect::<Vec<_>>().join(" "),
-            words.len() - 1,
-        );
-        let file = tempfile::NamedTempFile::new().expect("a file");
-        fs::write(file.path(), script + &call).expect("a script");
-        let ended = Program::new("bash").arg(file.path()).output().expect("bash");
-        let printed = String::from_utf8_lossy(&ended.stdout).into_owned();
-        printed.lines().filter(|word| !word.is_empty()).map(str::to_owned).collect()
-    }
-
-    #[test]
-    fn bash_completes_commands_options_values_clusters_and_files() {
-        assert_eq!(offered("strongroom aud"), ["audit"]);
-        assert_eq!(offered("strongroom audit verify --hu"), ["--human"]);
-        assert_eq!(offered("strongroom up --profile "), ["standard", "cloudhsm", "strict"]);
-        assert_eq!(offered("strongroom up --capacity hsm1"), ["hsm1.medium"]);
-        assert_eq!(offered("strongroom audit show --cluster "), ["one", "two"]);
-        assert_eq!(offered("strongroom fault load "), [""; 0]);
-        assert_eq!(offered("strongroom fault load pl"), [""; 0]);
-    }
-
-    #[test]
-    fn all_offered_values_are_valid() {
-        for (id, values) in VALUES {
-            let option = format!("--{}", id.replace('_', "-"));
-            for value in values {
-                let line: &[&str] = match id {
-                    "role" => &["strongroom", "login", "--username", "bob", &option, value],
-                    "login_role" => &["strongroom", "key", "list", &option, value],
-                    _ => &["strongroom", "up", "--profile=cloudhsm", &option, value],
-                };
-                // Only `--profile` is there twice.
-                let line: Vec<_> =
-                    line.iter().filter(|word| id != "profile" || **word != "--profile=cloudhsm").collect();
-                let parsed = args::command().try_get_matches_from(line);
-                assert!(parsed.is_ok(), "{option} {value}: {:?}", parsed.err());
-            }
-        }
-    }
+        _ => Some(format!("{text}\t{about}")),
+    };
+    words.into_iter().filter_map(shown).fold(format!("{kind}\n"), |answer, word| answer + &word + "\n")
 }

@@ -7,20 +7,24 @@ use zeroize::Zeroizing;
 use crate::args::{self, ClusterSelector, Command, Form, FormOptions};
 
 #[derive(Debug, Parser)]
-#[command(name = "strongroom>", no_binary_name = true, disable_version_flag = true, help_template = HELP)]
-#[allow(dead_code)]
+#[command(name = "strongroom>", no_binary_name = true, disable_version_flag = true, after_help = HELP)]
 struct Typed {
     #[command(flatten)]
     _form: FormOptions,
     #[command(subcommand)]
-    command: Command,
+    _command: Command,
 }
 
-const HELP: &str = "Commands:\n{subcommands}\n\n`help COMMAND` tells more, `quit` ends.\n";
+const HELP: &str = "`help COMMAND` tells more, Tab completes a word, `quit` ends.";
 
 /// The definition of all commands.
 #[derive(Clone)]
-pub(crate) struct Grammar(clap::Command);
+pub(crate) struct Grammar {
+    tree: clap::Command,
+    /// The same before clap has built it, since it gets its helps before that.
+    unbuilt: clap::Command,
+    selector: ClusterSelector,
+}
 
 impl Grammar {
     /// Creates the definition. The options of `interactive` become the defaults of each command, so the environment isn't read
@@ -30,27 +34,29 @@ impl Grammar {
         let home =
             selector.home.home.clone().map(|home| &*Box::leak(home.into_os_string().into_boxed_os_str()));
         let cluster = selector.cluster.clone().map(|cluster| &*Box::leak(cluster.into_boxed_str()));
-        let mut command = at(args::with_examples(Typed::command()), home, cluster);
-        command.build();
-        Self(command)
-    }
-
-    #[allow(dead_code)]
-    pub(crate) fn parse(&self, words: &[Zeroizing<String>]) -> Result<Command, clap::Error> {
-        self.read(words).1
+        let unbuilt = at(Typed::command(), home, cluster);
+        let mut tree = unbuilt.clone();
+        tree.build();
+        Self { tree, unbuilt, selector: selector.clone() }
     }
 
     /// Parses the words of a command. An error has a form, too.
     pub(crate) fn read(&self, words: &[Zeroizing<String>]) -> (Form, Result<Command, clap::Error>) {
         let words = words.iter().map(|word| word.as_str());
-        let parsed =
-            self.0.clone().try_get_matches_from(words.clone()).and_then(|matches| args::matched(&matches));
+        let matches = self.tree.clone().try_get_matches_from(words.clone());
+        let matches = matches.map_err(|error| args::or_help(error, || self.unbuilt.clone(), words.clone()));
+        let parsed = matches.and_then(|matches| args::matched(&matches));
         parsed.map_or_else(|error| (Form::among(words), Err(error)), |(form, command)| (form, Ok(command)))
     }
 
     /// Returns clap's definition, for completion.
     pub(crate) const fn tree(&self) -> &clap::Command {
-        &self.0
+        &self.tree
+    }
+
+    /// Returns the cluster that commands are about unless they name another one.
+    pub(crate) const fn selector(&self) -> &ClusterSelector {
+        &self.selector
     }
 }
 
@@ -77,7 +83,7 @@ mod tests {
     use crate::shell::split;
 
     fn selector(grammar: &Grammar, line: &str) -> (Option<PathBuf>, Option<String>) {
-        match grammar.parse(&split(line).unwrap()).unwrap() {
+        match grammar.read(&split(line).unwrap()).1.unwrap() {
             Command::Cluster(ClusterCommand::HsmInfo { selector, .. }) => {
                 (selector.home.home, selector.cluster)
             }

@@ -1,0 +1,124 @@
+//! The groups of commands and options in the helps, in their order.
+
+use clap::{Arg, Command};
+
+/// A heading, and the names under it with spaces between them.
+type Group = (&'static str, &'static str);
+
+/// The commands of `strongroom --help`.
+pub(super) const COMMANDS: [Group; 6] = [
+    ("Daemon and clusters", "up status console down serve node cluster"),
+    ("Tests of applications", "run explore fault trace"),
+    ("Users and keys", "user key crypto quorum interactive login logout quit"),
+    ("Operation", "backup audit configure import"),
+    ("Several machines", "invite join store"),
+    ("Help", "completions manuals help"),
+];
+
+/// The heading of the options that are in no group.
+pub(super) const OPTIONS: &str = "Options";
+/// The heading of the last group.
+pub(super) const COMMON: &str = "Common options";
+
+/// The options that many commands have and few calls need.
+const LAST: [Group; 2] = [("Login", "login-username login-role"), (COMMON, "cluster json human home")];
+
+const NEW_CLUSTER: &[Group] = &[
+    ("Cluster", "cluster nodes profile"),
+    ("Users", "crypto-user officer-password uninitialized own-ca"),
+    ("With --profile cloudhsm", "hsm-type mode quirk"),
+    ("Access for applications", "listen aws openssl jce client"),
+    ("Tests and observation", "faults capacity console metrics"),
+    ("Daemon", "foreground"),
+    ("Several machines", "store store-ca store-cert store-key"),
+];
+
+const EXPLORE: &[Group] = &[
+    ("What the command must do", "setup check expect"),
+    ("Choice of calls and failures", "calls failures thorough shard list replay failed"),
+    ("Runs", "budget jobs timeout in-place test"),
+    ("Results", "results known out html junit"),
+];
+
+const CONFIGURE: &[Group] = &[
+    ("File", "config"),
+    ("Cluster", "address cluster-id endpoint region"),
+    (
+        "Certificates",
+        "hsm-ca-cert server-client-cert-file server-client-key-file client-cert-hsm-tls-file client-key-hsm-tls-file",
+    ),
+    ("Failures of nodes", "default-retry-mode disable-key-availability-check enable-key-availability-check"),
+    ("Log of the module", "log-level log-type log-file log-rotation"),
+    (
+        "Java provider",
+        "enable-clear-key-extraction-in-software disable-clear-key-extraction-in-software \
+         enable-ecdh-without-kdf disable-ecdh-without-kdf",
+    ),
+];
+
+const UNWRAP: &[Group] = &[
+    ("Wrapped key", "data data-path"),
+    ("Unwrapping", "filter initial-vector tag-length-bits aad hash-function mgf approval"),
+];
+
+const NEW_KEY: &[Group] = &[
+    (
+        "New key",
+        "label public-label private-label key-type-class key-length-bytes curve mldsa-algorithm modulus-size-bits \
+         public-exponent attributes public-attributes private-attributes session",
+    ),
+    (
+        "Sharing and quorum",
+        "share-crypto-users manage-key-quorum-value use-key-quorum-value manage-private-key-quorum-value \
+         use-private-key-quorum-value",
+    ),
+];
+
+/// Returns the groups of a command, such as `key unwrap aes-gcm`. The command needn't have all of their options.
+fn groups_of(path: &str) -> Vec<Group> {
+    match path.split(' ').collect::<Vec<_>>()[..] {
+        ["up" | "run"] => NEW_CLUSTER.to_vec(),
+        ["explore"] => [EXPLORE, NEW_CLUSTER].concat(),
+        ["configure"] | ["configure", "add-cluster"] => CONFIGURE.to_vec(),
+        ["key", "unwrap", _] => [UNWRAP, NEW_KEY].concat(),
+        ["key", "generate-symmetric" | "generate-asymmetric-pair", _] => NEW_KEY.to_vec(),
+        ["import", "softhsm"] => {
+            vec![("Tokens", "config tokendir token pin so-pin"), ("New clusters", "cluster nodes")]
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Returns the options that a command accepts like all others, but has no use for.
+fn useless_in(path: &str) -> &'static [&'static str] {
+    match path {
+        "run" | "completions" | "manuals" | "quit" => &["json", "human", "home"],
+        "serve" | "trace record" => &["json", "human"],
+        "explore" | "configure" | "configure add-cluster" | "configure remove-cluster" | "trace summary" => {
+            &["home"]
+        }
+        _ => &[],
+    }
+}
+
+/// Gives the options of a command their headings and their order. `global` has the options that all commands get.
+pub(super) fn arrange(mut command: Command, path: &str, global: &[Arg]) -> Command {
+    for option in global {
+        if command.get_arguments().all(|own| own.get_id() != option.get_id()) {
+            command = command.arg(option);
+        }
+    }
+    let groups = groups_of(path).into_iter().chain(LAST);
+    let names = groups.flat_map(|(heading, names)| names.split(' ').map(move |name| (heading, name)));
+    for (order, (heading, name)) in names.enumerate() {
+        let is_next = |option: &&Arg| option.get_long() == Some(name) && option.get_help_heading().is_none();
+        let Some(id) = command.get_arguments().find(is_next).map(|option| option.get_id().clone()) else {
+            continue;
+        };
+        // `mut_arg` moves the option to the end, which gives the headings their order.
+        command = command.mut_arg(id, |option| {
+            option.help_heading(heading).display_order(order).hide(useless_in(path).contains(&name))
+        });
+    }
+    command
+}

@@ -1,6 +1,6 @@
 //! The processes that are connected to a node, with their session objects and multi-part operations.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use parking_lot::{Mutex, RwLock};
@@ -10,6 +10,7 @@ use strongroom_wire::{Hello, InstanceId, StreamKind};
 
 use crate::count::{Counted, Held};
 use crate::object::StoredObject;
+use crate::occupancy::Occupancy;
 use crate::state::Index;
 
 /// A process that loaded the module, and its forks. All of them see the same session objects. Those of a fork are deleted when
@@ -42,7 +43,7 @@ struct SessionObject {
 }
 
 /// A PKCS#11 session of an instance.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct SessionId {
     pub(crate) instance: InstanceId,
     pub(crate) session: u64,
@@ -89,6 +90,19 @@ impl ProcessGroup {
 
     pub(crate) fn connection_count(&self) -> usize {
         self.inner.read().connections.values().sum()
+    }
+
+    /// Adds what the group occupies.
+    pub(crate) fn add_to(&self, occupancy: &mut Occupancy) {
+        let inner = self.inner.read();
+        let of_objects = inner.objects.values().map(|entry| entry.owner);
+        let owners: Vec<_> = of_objects.chain(inner.streams.values().map(|running| running.owner)).collect();
+        occupancy.clients += inner.connections.len();
+        occupancy.session_objects += inner.objects.len();
+        occupancy.operations += inner.streams.len();
+        // Hashing takes longest, and the group's requests would wait for it.
+        drop(inner);
+        occupancy.sessions_with_state += owners.into_iter().collect::<HashSet<_>>().len();
     }
 
     pub(crate) fn close_session(&self, session: SessionId) {

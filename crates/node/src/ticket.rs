@@ -87,6 +87,11 @@ impl Principal {
         (self.role, self.user.clone())
     }
 
+    /// Returns the process that logged in.
+    pub(crate) fn instance(&self) -> InstanceId {
+        self.instance
+    }
+
     /// Returns the user's epoch when the ticket was issued.
     pub(crate) fn epoch(&self) -> u64 {
         self.epoch

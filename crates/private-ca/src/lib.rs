@@ -110,6 +110,17 @@ impl PrivateCa {
         self.records.catch_up().map(drop)
     }
 
+    /// Returns the ARN of each authority that is neither disabled nor deleted, and the last second of its certificate.
+    pub fn ends(&self) -> Vec<(String, i64)> {
+        let state = self.records.read();
+        let records = state.authorities.values().map(|authority| &authority.record);
+        let in_use = records.filter(|record| !record.is_disabled && record.deletion.is_none());
+        let ends = in_use.filter_map(|record| {
+            Some((record.arn().to_string(), state.chain(&record.id, record.import)?.not_after()))
+        });
+        ends.collect()
+    }
+
     /// Returns whether something that was created at a time isn't ready yet.
     fn is_in_progress(&self, created: Timestamp, now: Timestamp) -> bool {
         (created..created.plus_seconds(i64::from(self.config.transition_delay_seconds))).contains(&now)

@@ -103,6 +103,7 @@ impl Aws {
             let server =
                 ApiServer::start(config.api, services).map_err(|error| ServeError::aws(&path, error))?;
             private_ca.listens_at(server.local_addr());
+            daemon.service_certificates().add_private_ca(&private_ca);
             tracing::info!(
                 "serving the AWS APIs of CloudHSM, KMS and Private CA at http://{}",
                 server.local_addr()

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use strongroom_model::ReturnCode;
-use strongroom_monitor::OperationFigures;
+use strongroom_monitor::{OTHER_CODE, OperationFigures};
 use strongroom_wire::Work;
 
 /// The upper limits of the histogram's buckets, in microseconds.
@@ -67,7 +68,8 @@ pub(crate) struct Statistics([Counters; OPERATIONS.len()]);
 #[derive(Debug, Default)]
 struct Counters {
     requests: AtomicU64,
-    errors: AtomicU64,
+    /// The failed requests, by the names of their codes.
+    errors: Mutex<BTreeMap<&'static str, u64>>,
     micros: AtomicU64,
     buckets: [AtomicU64; BUCKETS.len()],
 }
@@ -81,7 +83,8 @@ impl Statistics {
         counters.micros.fetch_add(micros, Ordering::Relaxed);
         // A wrong signature is an answer, not an error.
         if !matches!(code, ReturnCode::OK | ReturnCode::SIGNATURE_INVALID) {
-            counters.errors.fetch_add(1, Ordering::Relaxed);
+            // A fault plan can return any number, and each name is a series in Prometheus.
+            *counters.errors.lock().entry(code.name().unwrap_or(OTHER_CODE)).or_default() += 1;
         }
         if let Some(bucket) = BUCKETS.iter().position(|limit| micros <= *limit) {
             counters.buckets[bucket].fetch_add(1, Ordering::Relaxed);
@@ -95,9 +98,11 @@ impl Statistics {
             let Counters { requests, errors, micros, buckets } = &self.0[*work as usize];
             let buckets =
                 BUCKETS.iter().zip(buckets).map(|(limit, count)| (*limit as f64 / 1e6, load(count)));
+            let codes = errors.lock().clone();
             let figures = OperationFigures {
                 requests: load(requests),
-                errors: load(errors),
+                errors: codes.values().sum(),
+                codes,
                 seconds: load(micros) as f64 / 1e6,
                 buckets: buckets.collect(),
             };
@@ -139,6 +144,18 @@ mod tests {
             names(&["C_FindObjects", "C_GetAttributeValue", "C_GenerateRandom", "C_OpenSession"]),
             ["read"; 4]
         );
+    }
+
+    #[test]
+    fn errors_count_by_their_codes_and_unknown_codes_together() {
+        let statistics = Statistics::default();
+        let known = [ReturnCode::OK, ReturnCode::SIGNATURE_INVALID, ReturnCode::DEVICE_ERROR];
+        for code in known.into_iter().chain((0..1000).map(|number| ReturnCode(0x8000_0000 + number))) {
+            statistics.count(Work::Verify, code, Duration::ZERO);
+        }
+        let figures = &statistics.read()["verify"];
+        assert_eq!(figures.codes, [("CKR_DEVICE_ERROR", 1), ("other", 1000)].into());
+        assert_eq!((figures.requests, figures.errors), (1003, 1001));
     }
 
     #[test]

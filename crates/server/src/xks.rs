@@ -66,6 +66,7 @@ impl XksConfig {
         }
         let pair =
             Pair::read(&self.certificate, &self.private_key).map_err(|error| failed(XksError::Tls(error)))?;
+        daemon.service_certificates().add_xks_proxy(&self.certificate);
         let anybody = ClientTrust { anchors: Vec::new(), enforced: false };
         let tls =
             ServerTls::new(pair, &anybody, true).map_err(|error| failed(XksError::Tls(error)))?.config();

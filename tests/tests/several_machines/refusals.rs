@@ -99,15 +99,22 @@ fn an_etcd_that_lacks_acknowledged_changes_is_refused_until_somebody_accepts_it(
 fn without_an_answer_of_etcd_a_daemon_says_so_and_goes_on_later() {
     alone(|| {
         let place = Place::new(&[]);
-        run(&mut place.up("a"));
+        let up = run(place.up("a").arg("--metrics=127.0.0.1:0")).stdout();
+        let up: serde_json::Value = serde_json::from_str(&up).expect("JSON");
+        let is_node_up = || {
+            let answer = ureq::get(up["data"]["metrics"].as_str().expect("an address")).call();
+            let metrics = answer.expect("metrics").body_mut().read_to_string().expect("a text");
+            metrics.contains("strongroom_node_up{cluster=\"default\",node=\"0\"} 1")
+        };
         place.create_key("one");
         place.etcd.signal(Signal::STOP);
         std::thread::sleep(std::time::Duration::from_secs(7));
         let listed = run_any(&mut place.strongroom("a", &["key", "list"]));
         assert!(listed.report().contains("disconnected from its cluster"), "{}", listed.report());
+        assert!(!is_node_up());
         place.etcd.signal(Signal::CONT);
         wait_until("the daemon goes on", PATIENCE, || {
-            run_any(&mut place.strongroom("a", &["key", "list"])).stdout().contains("one")
+            run_any(&mut place.strongroom("a", &["key", "list"])).stdout().contains("one") && is_node_up()
         });
     });
 }

@@ -17,7 +17,7 @@ use strongroom_crypto::seal::SealingKey;
 use strongroom_crypto::x509::{PemKind, to_pem};
 use strongroom_crypto::{random, to_pkcs8};
 use strongroom_model::{Blob, Mode, hex};
-use strongroom_node::state::{Change, CommitError, Expect, Identity, Record, RecordKey};
+use strongroom_node::state::{Change, CommitError, Expect, Identity, Record, RecordKey, TrustAnchor};
 
 pub use authority::{Authority, AuthorityKind};
 pub use hardware::HardwareRoots;
@@ -183,6 +183,13 @@ impl Cluster {
             anchors: trust.anchors.iter().map(|anchor| anchor.certificate.clone()).collect(),
             enforced: trust.enforced,
         })
+    }
+
+    /// Returns the trust anchors of clients' certificates, with their references.
+    pub fn trust_anchors(&self) -> Vec<TrustAnchor> {
+        self.coordinator
+            .read(|state| state.client_trust().map(|trust| trust.anchors.clone()))
+            .unwrap_or_default()
     }
 
     fn identity(&self) -> Option<Arc<Identity>> {

@@ -1,6 +1,6 @@
 //! The users who are logged in on this node's connections.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
@@ -45,6 +45,16 @@ impl Node {
         let now = self.clock.now();
         let replica = self.replica.read();
         principals.iter().any(|principal| principal.is_valid(&replica) && !principal.has_expired(now))
+    }
+
+    /// Returns the number of processes whose valid logins are on connections to this node.
+    pub(crate) fn login_count(&self) -> usize {
+        let principals: Vec<Principal> = self.auth.present.principals.lock().values().cloned().collect();
+        let now = self.clock.now();
+        let replica = self.replica.read();
+        let valid =
+            principals.iter().filter(|principal| principal.is_valid(&replica) && !principal.has_expired(now));
+        valid.map(Principal::instance).collect::<HashSet<_>>().len()
     }
 
     /// Returns the users with a valid login on a connection to this node.

@@ -120,6 +120,14 @@ pub fn nodes(home: &Home, cluster: &str, node: Option<NodeId>) -> Result<Vec<Nod
     Ok(nodes)
 }
 
+/// Returns the bytes in the directories of a cluster's streams, also of removed nodes. Reads no file. Leaves out files that somebody
+/// moves away meanwhile.
+pub(crate) fn size(home: &Home, cluster: &str) -> u64 {
+    let entries = |dir: PathBuf| fs::read_dir(dir).into_iter().flatten().flatten();
+    let files = entries(home.audit_of(cluster)).flat_map(|stream| entries(stream.path()));
+    files.filter_map(|file| file.metadata().ok()).map(|metadata| metadata.len()).sum()
+}
+
 /// Returns the sequence number in a head, without checking the head.
 fn end_of(head: &[u8]) -> Option<u64> {
     let fields: serde_json::Value = serde_json::from_slice(head).ok()?;

@@ -21,6 +21,7 @@ use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{Blob, limits};
 
 pub use chain::ChainKey;
+pub(crate) use files::size;
 pub use files::{LogFile, Stream, Tail, clusters, nodes, streams};
 pub use logs::AuditHead;
 pub(crate) use logs::Logs;

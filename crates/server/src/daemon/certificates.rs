@@ -1,7 +1,8 @@
-//! Reading and installing the certificates of clusters.
+//! Reading and installing the certificates of clusters, and when those of services end.
 
 use super::{Daemon, DaemonError};
 use crate::control::ClusterCertificates;
+use crate::expiry::{Expiry, ServiceCertificates};
 
 impl Daemon {
     /// Returns a cluster's certificates. Until the customer initializes it, these include the roots of the hardware's
@@ -35,5 +36,16 @@ impl Daemon {
         self.with(cluster, |service| service.initialize(signed_cert, trust_anchor))?;
         tracing::info!("cluster {cluster} was initialized with its customer's certificate");
         self.certificates(cluster)
+    }
+
+    /// Returns the place where services note their certificates.
+    pub(crate) fn service_certificates(&self) -> &ServiceCertificates {
+        &self.service_certificates
+    }
+
+    /// Returns the ends of the certificates that belong to no cluster.
+    pub(crate) fn own_expiries(&self) -> Vec<Expiry> {
+        let for_etcd = self.stores().and_then(|stores| stores.certificate.clone());
+        for_etcd.into_iter().chain(self.service_certificates.ends()).collect()
     }
 }

@@ -28,6 +28,7 @@ use strongroom_store::etcd::{
 use strongroom_store::{Store, StoreError};
 
 use super::{MachinesError, StoreSettings};
+use crate::expiry::{CertificateKind, Expiry};
 use crate::{Home, ServeError, home};
 
 /// The length of a tag.
@@ -38,6 +39,8 @@ pub(crate) struct SharedStores {
     pub(super) home: Home,
     settings: StoreSettings,
     client: Arc<dyn EtcdClient>,
+    /// The end of the certificate with which `client` connects.
+    pub(crate) certificate: Option<Expiry>,
     prefix: String,
     pub(super) daemon: DaemonId,
     cipher: Arc<RecordKeyCipher>,
@@ -88,10 +91,13 @@ impl SharedStores {
     ) -> Result<Self, MachinesError> {
         let client = settings.connect()?;
         let prefix = format!("/{}", settings.prefix()?);
+        let certificate =
+            settings.cert_file.as_ref().and_then(|file| Expiry::of_file(CertificateKind::EtcdClient, file));
         let stores = Self {
             home: home.clone(),
             settings,
             client,
+            certificate,
             prefix,
             daemon,
             cipher: Arc::new(RecordKeyCipher::new(root)),

@@ -1,31 +1,65 @@
 //! Collects the figures of a daemon for its metrics.
 
-use strongroom_monitor::{ClusterFigures, Figures, NodeFigures};
+use strongroom_monitor::{CertificateFigures, ClientFigures, ClusterFigures, Figures, NodeFigures};
+use strongroom_node::state::Replica;
+use strongroom_node::{Node, Occupancy};
 
-use crate::Daemon;
 use crate::cluster_service::ClusterService;
-use crate::control::NodeState;
+use crate::control::{NodeState, NodeStatus};
+use crate::expiry::{self, Expiry};
+use crate::{Daemon, audit};
 
 /// Returns the present figures.
 pub(super) fn of(daemon: &Daemon) -> Figures {
-    daemon.services().iter().map(|service| figures(daemon, service)).collect()
+    let unserved: Vec<_> = daemon.unserved().into_iter().map(|cluster| cluster.name).collect();
+    let mut clusters: Vec<_> = daemon.services().iter().map(|service| of_cluster(daemon, service)).collect();
+    // A restore may have ended in between, and no series may appear twice.
+    clusters.retain(|cluster| !unserved.contains(&cluster.name));
+    Figures { clusters, unserved, certificates: of_certificates(daemon.own_expiries()) }
 }
 
-fn figures(daemon: &Daemon, service: &ClusterService) -> ClusterFigures {
+fn of_cluster(daemon: &Daemon, service: &ClusterService) -> ClusterFigures {
     let status = service.status();
     let backups = daemon.backups_of(&status.name);
-    let nodes = status.nodes.iter().map(|node| NodeFigures {
-        node: node.node.0,
-        is_up: node.state == NodeState::Running,
-        connections: node.connections,
-        operations: service.statistics(node.node),
-    });
+    let users = service.cluster().read(Replica::user_overview);
     ClusterFigures {
         commits: status.revision,
         objects: status.objects,
+        locked_users: users.iter().filter(|user| user.is_locked()).count() as u64,
         backups: backups.len() as u64,
         last_backup: backups.last().map(|backup| backup.created),
-        nodes: nodes.collect(),
+        backup_interval: Some(daemon.backup_interval()).filter(|seconds| *seconds > 0 && status.initialized),
+        audit_bytes: audit::size(daemon.home(), &status.name),
+        active_faults: service.active_faults(),
+        faults_happened: service.faults_happened(),
+        certificates: of_certificates(expiry::of_cluster(service.cluster())),
+        nodes: status.nodes.iter().map(|node| of_node(service, node)).collect(),
         name: status.name,
     }
+}
+
+fn of_node(service: &ClusterService, status: &NodeStatus) -> NodeFigures {
+    let running = service.cluster().nodes().into_iter().find(|node| node.id() == status.node);
+    let Occupancy { clients, logins, sessions_with_state, session_objects, operations } =
+        running.as_deref().map(Node::occupancy).unwrap_or_default();
+    NodeFigures {
+        node: status.node.0,
+        // The state stays the same when the machine loses etcd.
+        is_up: status.state == NodeState::Running && running.is_none_or(|node| node.is_connected()),
+        connections: status.connections,
+        clients: status.machine.is_none().then_some(ClientFigures {
+            processes: clients as u64,
+            logins: logins as u64,
+            sessions_with_state: sessions_with_state as u64,
+            session_objects: session_objects as u64,
+            operations: operations as u64,
+        }),
+        operations: service.statistics(status.node),
+    }
+}
+
+fn of_certificates(ends: Vec<Expiry>) -> Vec<CertificateFigures> {
+    ends.into_iter()
+        .map(|Expiry { kind, id, end }| CertificateFigures { kind: kind.name(), id, end })
+        .collect()
 }

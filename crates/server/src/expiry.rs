@@ -1,0 +1,115 @@
+//! When the certificates end that clusters and the daemon's services depend on.
+
+use std::fmt;
+use std::path::Path;
+use std::sync::{Arc, OnceLock, Weak};
+
+use strongroom_cluster::Cluster;
+use strongroom_crypto::x509::Certificate;
+use strongroom_private_ca::PrivateCa;
+
+/// The end of a certificate. It's displayed as the certificate's name in a sentence.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Expiry {
+    pub(crate) kind: CertificateKind,
+    /// Tells certificates of one kind apart. Empty if there is only one.
+    pub(crate) id: String,
+    /// The last second in which it's valid, since 1970.
+    pub(crate) end: u64,
+}
+
+/// What a certificate is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CertificateKind {
+    Cluster,
+    CustomerAuthority,
+    TrustAnchor,
+    EtcdClient,
+    XksProxy,
+    PrivateCa,
+}
+
+/// The certificates of services that start after the daemon.
+#[derive(Default)]
+pub(crate) struct ServiceCertificates {
+    xks_proxy: OnceLock<Option<Expiry>>,
+    /// Weak, because Private CA holds the daemon.
+    private_ca: OnceLock<Weak<PrivateCa>>,
+}
+
+/// Returns the ends of a cluster's certificate, of the authority that has signed it, and of the trust anchors for its clients.
+pub(crate) fn of_cluster(cluster: &Cluster) -> Vec<Expiry> {
+    let certificates = cluster.certificates().unwrap_or_default();
+    let own = [
+        (CertificateKind::Cluster, certificates.cluster),
+        (CertificateKind::CustomerAuthority, certificates.trust_anchor),
+    ];
+    let own = own.into_iter().filter_map(|(kind, pem)| {
+        Some(Expiry { kind, id: String::new(), end: Certificate::from_pem(&pem?).ok()?.not_after() })
+    });
+    let anchors = cluster.trust_anchors().into_iter().filter_map(|anchor| {
+        let id = format!("{:#04x}", anchor.reference);
+        Some(Expiry { kind: CertificateKind::TrustAnchor, id, end: end_of(&anchor.certificate)? })
+    });
+    own.chain(anchors).collect()
+}
+
+impl Expiry {
+    /// Reads the first end of the chain in a file. Call it when the service reads the file: a later file isn't the one in use.
+    pub(crate) fn of_file(kind: CertificateKind, file: &Path) -> Option<Self> {
+        let end = strongroom_tls::certificates(file).ok()?.iter().filter_map(|der| end_of(der)).min()?;
+        Some(Self { kind, id: String::new(), end })
+    }
+}
+
+impl fmt::Display for Expiry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.kind {
+            CertificateKind::Cluster => f.write_str("the cluster's certificate"),
+            CertificateKind::CustomerAuthority => f.write_str("the certificate of the cluster's authority"),
+            CertificateKind::TrustAnchor => write!(f, "the trust anchor {}", self.id),
+            CertificateKind::EtcdClient => f.write_str("the daemon's certificate for etcd"),
+            CertificateKind::XksProxy => f.write_str("the certificate of the XKS proxy"),
+            CertificateKind::PrivateCa => write!(f, "the certificate of the authority {}", self.id),
+        }
+    }
+}
+
+impl CertificateKind {
+    /// Returns its name in metrics.
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Cluster => "cluster",
+            Self::CustomerAuthority => "customer_authority",
+            Self::TrustAnchor => "trust_anchor",
+            Self::EtcdClient => "etcd_client",
+            Self::XksProxy => "xks_proxy",
+            Self::PrivateCa => "private_ca",
+        }
+    }
+}
+
+impl ServiceCertificates {
+    /// Notes the certificate that the XKS proxy has just read.
+    pub(crate) fn add_xks_proxy(&self, file: &Path) {
+        self.xks_proxy.get_or_init(|| Expiry::of_file(CertificateKind::XksProxy, file));
+    }
+
+    /// Includes the authorities of Private CA.
+    pub(crate) fn add_private_ca(&self, private_ca: &Arc<PrivateCa>) {
+        self.private_ca.get_or_init(|| Arc::downgrade(private_ca));
+    }
+
+    /// Returns their ends.
+    pub(crate) fn ends(&self) -> Vec<Expiry> {
+        let private_ca = self.private_ca.get().and_then(Weak::upgrade);
+        let authorities = private_ca.iter().flat_map(|private_ca| private_ca.ends()).map(|(id, end)| {
+            Expiry { kind: CertificateKind::PrivateCa, id, end: u64::try_from(end).unwrap_or_default() }
+        });
+        self.xks_proxy.get().cloned().flatten().into_iter().chain(authorities).collect()
+    }
+}
+
+fn end_of(der: &[u8]) -> Option<u64> {
+    Some(Certificate::from_der(der).ok()?.not_after())
+}

@@ -57,6 +57,11 @@ contents:
     packager: rpm
   - src: completions/strongroom.fish
     dst: /usr/share/fish/vendor_completions.d/strongroom.fish
+  # Not in /usr/share/doc, which small systems leave out.
+  - src: alerts.yml
+    dst: /usr/share/strongroom/alerts.yml
+  - src: dashboard.json
+    dst: /usr/share/strongroom/dashboard.json
   - src: config.toml
     dst: /usr/share/doc/strongroom/examples/config.toml
   - src: LICENSE
@@ -68,6 +73,7 @@ contents:
     packager: rpm
   # RPM removes only the folders that a package names.
   - { dst: /usr/lib/strongroom, type: dir, packager: rpm }
+  - { dst: /usr/share/strongroom, type: dir, packager: rpm }
   - { dst: /usr/share/doc/strongroom, type: dir, packager: rpm }
   - { dst: /usr/share/doc/strongroom/examples, type: dir, packager: rpm }
   - { dst: /usr/share/licenses/strongroom, type: dir, packager: rpm }

@@ -111,6 +111,7 @@ fn the_debian_package_installs_works_and_goes() {
          /tmp/java.sh {1}
          strongroom up > /dev/null && p11-kit list-modules && strongroom down
          ls -l /usr/share/man/man1/strongroom-up.1.gz /usr/share/bash-completion/completions/strongroom
+         ls -l /usr/share/strongroom/alerts.yml /usr/share/strongroom/dashboard.json
          dpkg --purge strongroom && test ! -e /usr/bin/strongroom && test -e /var/lib/strongroom/root.key
          test -z \"$(find /opt /usr/lib -name '*cloudhsm*')\"
          /tmp/beside.sh /tmp/{0}",
@@ -200,6 +201,7 @@ fn the_archive_works_wherever_it_lies() {
     let said = system.run(&format!(
         "mkdir '/srv/some folder' && cd '/srv/some folder' && tar xzf /tmp/{}
          mv strongroom-* here && PATH=$PWD/here/bin:$PATH /tmp/try.sh
+         ls -l here/share/strongroom/alerts.yml here/share/strongroom/dashboard.json
          here/lib/strongroom/cloudhsm-links add
          cmp here/lib/strongroom/strongroom-jce.jar /opt/cloudhsm/java/cloudhsm-jce-5.18.1.jar
          here/bin/strongroom run --nodes 1 -- sh -c 'CLOUDHSM_PIN=$PKCS11_PIN openssl engine -t cloudhsm'",

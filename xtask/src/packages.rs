@@ -157,6 +157,35 @@ pub(crate) fn make_system() -> Result<(), Failure> {
     Ok(())
 }
 
+/// Unpacks Debian's Prometheus in the folder `prometheus` of the target directory. Installing it would start a service that
+/// listens at all addresses.
+pub(crate) fn unpack_prometheus() -> Result<(), Failure> {
+    let folder = target().join("prometheus");
+    // The package is deleted last, so that an interrupted run leaves nothing that looks complete.
+    let package = || {
+        let mut files = fs::read_dir(&folder).into_iter().flatten().flatten().map(|file| file.path());
+        files.find(|file| file.extension().is_some_and(|extension| extension == "deb"))
+    };
+    if package().is_some() || !folder.join("usr/bin/promtool").is_file() {
+        let cannot = |error| Failure::new(format!("{} can't be changed: {error}", folder.display()));
+        let _ = fs::remove_dir_all(&folder);
+        fs::create_dir_all(&folder).map_err(cannot)?;
+        let mut download = Command::new("apt-get");
+        download.args(["-qq", "download", "prometheus"]).current_dir(&folder);
+        // The lists of packages may be missing or old.
+        if output(&mut download).is_err() {
+            step("apt-get update", as_root("apt-get")?.args(["-qq", "update"]))?;
+            step("apt-get download prometheus", &mut download)?;
+        }
+        let package =
+            package().ok_or_else(|| Failure::new("`apt-get download prometheus` has left no package"))?;
+        step("unpack Prometheus", Command::new("dpkg-deb").arg("--extract").arg(&package).arg(&folder))?;
+        fs::remove_file(package).map_err(cannot)?;
+    }
+    announce(&format!("Prometheus: {}", folder.display()));
+    Ok(())
+}
+
 /// Returns the interpreter of the Python environment in the target directory.
 pub(crate) fn python() -> PathBuf {
     target().join("python/bin/python3")

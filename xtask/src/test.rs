@@ -38,6 +38,7 @@ fn tools() -> Result<(), Failure> {
     packages::install(packages::ETCD)?;
     packages::install(packages::QUICKSTART)?;
     packages::install(packages::TESTS)?;
+    packages::unpack_prometheus()?;
     packages::install_python()?;
     conda::install()?;
     packages::install_node()?;

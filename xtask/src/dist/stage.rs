@@ -57,7 +57,12 @@ impl<'a> Stage<'a> {
             let script = output(self.processor.command(&command).args(["completions", shell]))?;
             write(&completions.join(file), &script)?;
         }
-        for file in files(Path::new("packaging"))?.iter().chain([&PathBuf::from("LICENSE")]) {
+        let texts = [
+            files(Path::new("packaging"))?,
+            files(Path::new("packaging/monitoring"))?,
+            vec!["LICENSE".into()],
+        ];
+        for file in texts.iter().flatten() {
             copy(file, &self.folder.join(file.file_name().unwrap_or_default()))?;
         }
         Ok(())
@@ -86,6 +91,8 @@ impl<'a> Stage<'a> {
         let content = [
             (COMMAND, "bin/strongroom"),
             (MODULE, "lib/libstrongroom_pkcs11.so"),
+            ("alerts.yml", "share/strongroom/alerts.yml"),
+            ("dashboard.json", "share/strongroom/dashboard.json"),
             ("README", "README"),
             ("LICENSE", "LICENSE"),
         ];

@@ -1,0 +1,126 @@
+# Alert rules for Prometheus. Name this file under `rule_files`, and call the job that scrapes the daemon "strongroom".
+# docs/metrics.md describes the metrics. Run the commands on the daemon's machine, with sudo if the daemon is the packaged service.
+groups:
+  - name: strongroom
+    rules:
+      - alert: StrongroomDaemonDown
+        expr: up{job="strongroom"} == 0 or absent(up{job="strongroom"})
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            {{ with $labels.instance }}The daemon at {{ . }} doesn't answer{{ else }}The job "strongroom" has no target{{ end }}
+          description: >-
+            Run `strongroom status`. If the daemon has ended, read its log and start it. If it runs, compare `[metrics]` in its
+            configuration with the job's target.
+
+      - alert: StrongroomClusterDown
+        expr: strongroom_cluster_served == 0 or max without (node) (strongroom_node_up) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: No node of cluster {{ $labels.cluster }} is up
+          description: >-
+            Applications can't use its keys. Run `strongroom status`: it shows the nodes, or why the daemon can't open the cluster.
+
+      - alert: StrongroomNodeDown
+        # If no node is up, StrongroomClusterDown says so once.
+        expr: strongroom_node_up == 0 and ignoring (node) max without (node) (strongroom_node_up) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Node {{ $labels.node }} of cluster {{ $labels.cluster }} is stopped or disconnected
+          description: >-
+            Run `strongroom node list --cluster {{ $labels.cluster }}`. With several machines, check the node's machine and etcd.
+
+      - alert: StrongroomRequestsFail
+        # Correct applications expect the codes that are left out.
+        expr: >-
+          sum without (node) (rate(strongroom_request_errors_by_code_total{
+            code!~"CKR_(ATTRIBUTE_SENSITIVE|ATTRIBUTE_TYPE_INVALID|BUFFER_TOO_SMALL|FUNCTION_NOT_SUPPORTED|USER_ALREADY_LOGGED_IN)"
+          }[5m]))
+          / ignoring (code) group_left sum without (node, operation) (rate(strongroom_request_duration_seconds_count[5m]))
+          > 0.01
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ $value | humanizePercentage }} of the requests to cluster {{ $labels.cluster }} fail with {{ $labels.code }}
+          description: >-
+            Run `strongroom console` to see the failed calls with their users and keys. docs/errors.md explains the code.
+
+      - alert: StrongroomRequestsSlow
+        # Logins, new keys and commits take longer by design.
+        expr: >-
+          histogram_quantile(0.99, sum without (node) (
+            rate(strongroom_request_duration_seconds_bucket{operation=~"sign|verify|encrypt|decrypt"}[5m])
+          )) > 0.1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            The p99 of {{ $labels.operation }} in cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }}
+          description: Check the load of the machine. Run `strongroom console` to see the slow nodes and calls.
+
+      - alert: StrongroomUserLocked
+        expr: strongroom_locked_users > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: Wrong passwords have locked a user of cluster {{ $labels.cluster }}
+          description: >-
+            Run `strongroom user list --cluster {{ $labels.cluster }}`. Correct the application that has the wrong password. Then an
+            officer sets a new one with `user change-password`.
+
+      - alert: StrongroomBackupOverdue
+        # A cluster without any backup has no timestamp. The daemon gets an hour for its attempts.
+        expr: >-
+          strongroom_backup_interval_seconds
+          unless time() - strongroom_last_backup_timestamp_seconds < strongroom_backup_interval_seconds + 3600
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: The scheduled backup of cluster {{ $labels.cluster }} is missing
+          description: Run `strongroom backup create --cluster {{ $labels.cluster }}`. It makes a backup, or says why it can't.
+
+      - alert: StrongroomCertificateExpires
+        expr: (strongroom_certificate_expiry_timestamp_seconds - time()) / 86400 < 30
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            The certificate "{{ $labels.kind }}{{ with $labels.id }} {{ . }}{{ end }}"{{ with $labels.cluster }} of cluster {{ . }}{{ end }}
+            {{ if gt $value 0.0 }}expires in {{ $value | printf "%.0f" }} days{{ else }}has expired{{ end }}
+          description: >-
+            docs/metrics.md says how to replace each kind.{{ with $labels.cluster }}
+            Run `strongroom cluster certificates --cluster {{ . }}` to see the cluster's own.{{ end }}
+
+      - alert: StrongroomAuditLogLarge
+        expr: strongroom_audit_log_bytes > 10 * 1024 ^ 3
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: The audit logs of cluster {{ $labels.cluster }} have {{ $value | humanize1024 }}B
+          description: >-
+            The daemon deletes no record, and refuses logins and changes if the disk is full. Run
+            `strongroom audit verify --cluster {{ $labels.cluster }}`, and move older files away as docs/audit-log.md describes.
+
+      - alert: StrongroomFaultsActive
+        expr: strongroom_active_faults > 0
+        for: 5m
+        labels:
+          severity: info
+        annotations:
+          summary: Somebody has injected faults into cluster {{ $labels.cluster }}
+          description: >-
+            They may cause the other alerts. Run `strongroom fault list --cluster {{ $labels.cluster }}` for the fault plan, and
+            `strongroom node list --cluster {{ $labels.cluster }}` for the faults of nodes.

@@ -5,6 +5,7 @@
 pub mod alone;
 pub mod approver;
 pub mod browser;
+pub mod console;
 pub mod clock;
 pub mod conversation;
 pub mod etcd;

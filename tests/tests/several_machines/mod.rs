@@ -8,4 +8,5 @@ mod logouts;
 mod moves;
 mod place;
 mod refusals;
+mod timeline;
 mod workload;

@@ -13,6 +13,8 @@ use strongroom_store::{Commit, MAX_VALUE, News, SharedStore, Store, StoreError, 
 
 #[path = "common/in_etcd.rs"]
 mod in_etcd;
+#[path = "several_daemons/logouts.rs"]
+mod logouts;
 
 use in_etcd::open_at;
 
@@ -341,111 +343,6 @@ fn while_etcd_is_full_daemons_still_answer() {
     assert!(calls < 80, "{calls} calls in 6 seconds don't let etcd recover");
     client.is_full.store(false, Ordering::Relaxed);
     one.commit(0, &[put("a", b"1")]).unwrap();
-}
-
-/// Two daemons. The first commits logouts; the second doesn't apply them.
-struct Logouts {
-    clients: [Arc<Altered>; 2],
-    one: Arc<EtcdStore>,
-    two: Arc<EtcdStore>,
-}
-
-const GUEST: ProgramId = ProgramId([1; 16]);
-const OTHER: ProgramId = ProgramId([2; 16]);
-
-impl Logouts {
-    fn new() -> Self {
-        let etcd = Arc::default();
-        let client =
-            || Arc::new(Altered { etcd: Arc::clone(&etcd), skips_waits: true, ..Altered::default() });
-        let clients = [client(), client()];
-        let [one, two] = [1, 2].map(|daemon: u8| {
-            let client = &clients[usize::from(daemon) - 1];
-            let store = open_at(client, daemon, &[daemon], &MemoryMemo::default()).unwrap();
-            store.applied(store.load().unwrap().revision);
-            store.pulse(true);
-            store
-        });
-        Self { clients, one, two }
-    }
-
-    /// Commits the first logout, and returns whether it has waited until the second daemon doesn't answer any more.
-    fn waits(&self, program: ProgramId, issuer: u8) -> bool {
-        self.one.commit(0, &[put("logout", b"")]).unwrap();
-        self.one.applied(1);
-        self.one.settle_logout(1, program, DaemonId([issuer; 16]));
-        !self.two.is_current()
-    }
-}
-
-#[test]
-fn a_logout_waits_for_the_issuer_and_for_daemons_with_the_program_as_a_guest() {
-    for (program, issuer, waits) in [(OTHER, 1, false), (OTHER, 2, true), (GUEST, 1, true)] {
-        let logouts = Logouts::new();
-        let _guest = logouts.two.admit(GUEST).unwrap();
-        assert_eq!(logouts.waits(program, issuer), waits, "{program:?} of daemon {issuer}");
-    }
-}
-
-#[test]
-fn a_daemon_learns_of_a_logout_that_did_not_wait_for_it_before_it_admits_the_program() {
-    let logouts = Logouts::new();
-    assert!(!logouts.waits(GUEST, 1));
-    assert_eq!(logouts.two.admit(GUEST).unwrap().revision, 1);
-    // If it stays silent, later commits needn't wait for it either.
-    logouts.clients[0].etcd.pass(Duration::from_secs(1));
-    logouts.one.pulse(true);
-    assert!(!logouts.one.others()[0].is_reachable);
-}
-
-#[test]
-fn a_guest_costs_one_write_and_leaves_the_list_when_it_has_gone() {
-    let logouts = Logouts::new();
-    let calls = || logouts.clients[1].calls.load(Ordering::Relaxed);
-    let before = calls();
-    drop([GUEST, GUEST].map(|program| logouts.two.admit(program).unwrap()));
-    assert_eq!(calls(), before + 1);
-    let _other = logouts.two.admit(OTHER).unwrap();
-    assert!(!logouts.waits(GUEST, 1));
-    assert_eq!(logouts.two.admit(GUEST).unwrap().revision, 1);
-}
-
-#[test]
-fn a_late_list_of_guests_does_not_replace_a_newer_one() {
-    for arrives_first in [true, false] {
-        let logouts = Logouts::new();
-        let client = &logouts.clients[1];
-        client.is_late.store(true, Ordering::Relaxed);
-        assert!(logouts.two.admit(OTHER).is_err());
-        client.is_late.store(false, Ordering::Relaxed);
-        let late = client.late.lock().remove(0);
-        if arrives_first {
-            client.transact(&late).unwrap();
-        }
-        let _guest = logouts.two.admit(GUEST).unwrap();
-        client.transact(&late).unwrap();
-        assert!(logouts.waits(GUEST, 1));
-    }
-}
-
-#[test]
-fn every_logout_waits_for_a_daemon_without_a_list_of_guests() {
-    // While etcd is full, a daemon can only delete its list.
-    let logouts = Logouts::new();
-    logouts.clients[1].is_full.store(true, Ordering::Relaxed);
-    let _guest = logouts.two.admit(GUEST).unwrap();
-    assert!(logouts.waits(OTHER, 1));
-
-    // An earlier version writes none, and leaves that of the last start.
-    let logouts = Logouts::new();
-    let key = [&b"/c/g"[..], &[2; 16]].concat();
-    let transact = |operation| {
-        logouts.clients[0].transact(&Transaction { then: vec![operation], ..Transaction::default() }).unwrap()
-    };
-    let mut list = transact(Operation::Get(key.clone())).records.remove(0).value;
-    list[0] ^= 1;
-    transact(Operation::Put(key, list));
-    assert!(logouts.waits(OTHER, 1));
 }
 
 #[test]

@@ -46,8 +46,10 @@ pub(crate) struct ClusterService {
     tls_policy: Arc<TlsPolicy>,
     interceptor: Arc<ClusterInterceptor>,
     node_entries: Mutex<BTreeMap<NodeId, NodeEntry>>,
-    /// What the timeline knows of the nodes. Taken after `change_lock`, and before `node_entries`.
+    /// What the timeline knows of the nodes. Taken before `node_entries`.
     conditions: Mutex<BTreeMap<NodeId, Condition>>,
+    /// Held while a fault is injected, so that nobody notes the change without its cause. Taken before `conditions`.
+    injecting: Mutex<()>,
     /// Held while nodes are added or removed, or a backup is made. That can take half a minute, and reading the status doesn't
     /// wait for it. Taken before `node_entries`.
     change_lock: Mutex<ChangeLock>,
@@ -109,6 +111,7 @@ impl ClusterService {
             interceptor,
             node_entries: Mutex::default(),
             conditions: Mutex::default(),
+            injecting: Mutex::default(),
             change_lock: Mutex::default(),
         };
         service.publish();

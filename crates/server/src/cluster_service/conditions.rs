@@ -23,8 +23,7 @@ pub(crate) struct Condition {
 impl ClusterService {
     /// Returns the condition of each node, also of those on other machines.
     pub(crate) fn conditions(&self) -> BTreeMap<NodeId, Condition> {
-        // A change that is under way notes its own cause.
-        if let Some(_turn) = self.change_lock.try_lock() {
+        if let Some(_turn) = self.injecting.try_lock() {
             self.note_conditions(None);
         }
         self.conditions.lock().clone()

@@ -15,6 +15,7 @@ impl ClusterService {
     /// Injects a fault into a node, or ends one. `cause` says who wants that, for the console.
     pub(crate) fn fault(&self, id: NodeId, fault: Fault, cause: &str) -> Result<(), ServiceError> {
         let _turn = self.change_lock()?;
+        let _injecting = self.injecting.lock();
         // What has happened before has another cause.
         self.note_conditions(None);
         let injected = self.inject(id, fault);

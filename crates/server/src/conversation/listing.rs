@@ -24,7 +24,7 @@ pub(super) struct Asked {
     is_auxiliary: bool,
     /// Whether the module looks a key up for one of its functions.
     is_lookup: bool,
-    /// The user who tries to log in: by name, or as the default user of a role.
+    /// The user who logs in or out: by name, or as the default user of a role.
     login: Option<Result<UserName, Role>>,
     /// The label of an object that the request is about to destroy.
     doomed: Option<String>,
@@ -51,6 +51,7 @@ impl Asked {
         let (mut login, mut doomed, mut is_lookup) = (subject.login.cloned().map(Ok), None, false);
         match request {
             Request::Login(given) if login.is_none() => login = Some(Err(given.role)),
+            Request::Logout => login = connection.user().map(Ok),
             Request::Destroy { handle } => doomed = label(connection, *handle),
             Request::Object { .. } => {
                 is_lookup = envelope.extras.as_ref().is_none_or(|extras| extras.library == Library::Pkcs11);

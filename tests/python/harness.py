@@ -59,6 +59,13 @@ def generate():
     print(len(list(session.get_objects({Attribute.LABEL: "new"}))))
 
 
+def sign_with_deleted_key():
+    key = open_session().generate_key(KeyType.AES, 256, store=True, label="retired")
+    outcomes(lambda: key.sign(b"data", mechanism=Mechanism.AES_CMAC), 1)
+    key.destroy()
+    outcomes(lambda: key.sign(b"data", mechanism=Mechanism.AES_CMAC), 1)
+
+
 def open_sessions():
     outcomes(TOKEN.open, 4)
 

@@ -1,31 +1,46 @@
 //! Chromium, driven over WebDriver (<https://www.w3.org/TR/webdriver2/>).
 
-use std::path::PathBuf;
+use std::cell::Cell;
+use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
+use std::thread;
+use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use strongroom_testkit::{Background, free_port, wait_until};
 
+/// The Enter key, for [`Browser::press`]. WebDriver gives keys without a letter a character for private use.
+pub const ENTER: &str = "\u{e007}";
+/// The Tab key.
+pub const TAB: &str = "\u{e004}";
+/// The Escape key.
+pub const ESCAPE: &str = "\u{e00c}";
+/// The key with the arrow to the left.
+pub const LEFT: &str = "\u{e012}";
+
 const LIMIT: Duration = Duration::from_secs(60);
 /// The member that has the id of an element, in every answer.
 const ELEMENT: &str = "element-6066-11e4-a52e-4f735466cecf";
+/// A function that returns the first element with a selector whose text contains another.
+const FIND: &str = "const find = (selector, text) => \
+     [...document.querySelectorAll(selector)].find((element) => element.innerText.includes(text));";
 
 /// A browser with one window. It ends when this is dropped.
 #[derive(Debug)]
 pub struct Browser {
     driver: Background,
     session: String,
+    clicks: Cell<usize>,
 }
 
 impl Browser {
-    /// Starts the browser with a window of this width.
+    /// Starts the browser.
     ///
     /// # Panics
     ///
     /// When it doesn't start, as every method here when the browser refuses something.
     #[track_caller]
-    pub fn start(profile: PathBuf, width: u32) -> Self {
+    pub fn start(profile: &Path) -> Self {
         let port = free_port();
         let mut command = Command::new(crate::program("chromedriver", "chromium-driver"));
         let driver = Background::start(command.arg(format!("--port={port}")));
@@ -33,44 +48,122 @@ impl Browser {
         wait_until("the browser's driver answers", LIMIT, || {
             ureq::get(format!("{address}/status")).call().is_ok()
         });
-        // As root, Chromium starts only without its sandbox. It shows nothing but the console here.
+        // As root, Chromium starts only without its sandbox. It shows nothing but the console here. A page that scrolls smoothly would
+        // move away below a click.
         let options = json!({ "args": [
             "--headless=new", "--no-sandbox", "--disable-dev-shm-usage", "--disable-gpu", "--no-first-run",
-            format!("--window-size={width},900"), format!("--user-data-dir={}", profile.display()),
+            "--force-prefers-reduced-motion", format!("--user-data-dir={}", profile.display()),
         ]});
-        let wanted = json!({ "capabilities": { "alwaysMatch": { "goog:chromeOptions": options } } });
-        let answer = post(&format!("{address}/session"), &wanted);
+        let wanted = json!({ "goog:chromeOptions": options, "goog:loggingPrefs": { "browser": "SEVERE" } });
+        let answer =
+            post(&format!("{address}/session"), &json!({ "capabilities": { "alwaysMatch": wanted } }));
         let id = answer["sessionId"].as_str().expect("a session").to_owned();
-        Self { driver, session: format!("{address}/session/{id}") }
+        Self { driver, session: format!("{address}/session/{id}"), clicks: Cell::new(0) }
+    }
+
+    /// Gives the page this size in pixels, which may be less than any window's.
+    #[track_caller]
+    pub fn resize(&self, width: u32, height: u32) {
+        let size = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false });
+        self.post(
+            "goog/cdp/execute",
+            &json!({ "cmd": "Emulation.setDeviceMetricsOverride", "params": size }),
+        );
     }
 
     /// Opens a page.
     #[track_caller]
     pub fn open(&self, url: &str) {
-        post(&format!("{}/url", self.session), &json!({ "url": url }));
+        self.post("url", &json!({ "url": url }));
+        self.clicks.set(0);
     }
 
-    /// Runs the body of a function in the page, and returns its result.
+    /// Presses the browser's button `back`, `forward` or `refresh`.
     #[track_caller]
-    pub fn run(&self, script: &str) -> Value {
-        post(&format!("{}/execute/sync", self.session), &json!({ "script": script, "args": [] }))
+    pub fn navigate(&self, button: &str) {
+        self.post(button, &json!({}));
     }
 
-    /// Waits until an expression is true in the page.
+    /// Returns the value of an expression in the page. It may use `await`, and `find(selector, text)`.
     #[track_caller]
-    pub fn wait_for(&self, condition: &str) {
-        wait_until(condition, LIMIT, || self.run(&format!("return Boolean({condition})")) == true);
+    pub fn evaluate(&self, expression: &str) -> Value {
+        let script = format!("{FIND} return (async () => ({expression}))()");
+        self.post("execute/sync", &json!({ "script": script, "args": [] }))
     }
 
-    /// Types into an element, as on a keyboard. `\u{e007}` is the Enter key.
+    /// Waits until an expression in the page is neither false nor missing, and returns its value.
     #[track_caller]
-    pub fn type_into(&self, selector: &str, text: &str) {
-        let found = post(
-            &format!("{}/element", self.session),
-            &json!({ "using": "css selector", "value": selector }),
-        );
-        let id = found[ELEMENT].as_str().expect("an element").to_owned();
-        post(&format!("{}/element/{id}/value", self.session), &json!({ "text": text }));
+    pub fn wait_for(&self, expression: &str) -> Value {
+        let deadline = Instant::now() + LIMIT;
+        loop {
+            let value = self.evaluate(&format!("({expression}) || null"));
+            if !value.is_null() {
+                return value;
+            }
+            // A script that has failed is the better message, and needs no waiting.
+            self.assert_no_errors();
+            let shown = || self.evaluate("`${location.href}\\n${document.body.innerText}`");
+            assert!(Instant::now() < deadline, "waited in vain for {expression}: {}", shown());
+            thread::sleep(Duration::from_millis(50));
+        }
+    }
+
+    /// Waits until an element has a text.
+    #[track_caller]
+    pub fn wait_for_text(&self, selector: &str, text: &str) {
+        self.wait_for(&find(selector, text));
+    }
+
+    /// Waits until an element with a text is in the window, so that a user sees it without scrolling.
+    #[track_caller]
+    pub fn wait_to_see(&self, selector: &str, text: &str) {
+        let is_inside = "((box) => box?.height > 0 && box.top >= 0 && box.bottom <= innerHeight)";
+        self.wait_for(&format!("{is_inside}({}?.getBoundingClientRect())", find(selector, text)));
+    }
+
+    /// Waits for an element with a text, and clicks it with the mouse.
+    #[track_caller]
+    pub fn click(&self, selector: &str, text: &str) {
+        self.click_on(&find(selector, text));
+    }
+
+    /// Waits until an expression gives an element, and clicks it with the mouse.
+    #[track_caller]
+    pub fn click_on(&self, expression: &str) {
+        let found = self.wait_for(expression);
+        let id = found[ELEMENT].as_str().expect("an element");
+        self.post(&format!("element/{id}/click"), &json!({}));
+        self.clicks.set(self.clicks.get() + 1);
+    }
+
+    /// Returns the number of clicks since the page was opened.
+    pub fn clicks(&self) -> usize {
+        self.clicks.get()
+    }
+
+    /// Presses keys, one after another, wherever the focus is.
+    #[track_caller]
+    pub fn press(&self, keys: &str) {
+        let strokes = keys
+            .chars()
+            .flat_map(|key| ["keyDown", "keyUp"].map(|kind| json!({ "type": kind, "value": key })));
+        let keyboard = json!({ "type": "key", "id": "keyboard", "actions": strokes.collect::<Vec<_>>() });
+        self.post("actions", &json!({ "actions": [keyboard] }));
+    }
+
+    /// Checks that since the last check no script had a syntax error or an uncaught exception, and that nothing broke the page's policy.
+    #[track_caller]
+    pub fn assert_no_errors(&self) {
+        let log = self.post("se/log", &json!({ "type": "browser" }));
+        // Requests fail on purpose: with a wrong token, a wrong plan, or a stopped daemon.
+        let errors: Vec<&Value> =
+            log.as_array().into_iter().flatten().filter(|entry| entry["source"] != "network").collect();
+        assert!(errors.is_empty(), "the page has errors: {errors:#?}");
+    }
+
+    #[track_caller]
+    fn post(&self, command: &str, body: &Value) -> Value {
+        post(&format!("{}/{command}", self.session), body)
     }
 }
 
@@ -80,6 +173,11 @@ impl Drop for Browser {
             let _ = ureq::delete(&self.session).call();
         }
     }
+}
+
+/// Returns the expression for the first element with a selector whose text contains `text`.
+pub fn find(selector: &str, text: &str) -> String {
+    format!("find({}, {})", json!(selector), json!(text))
 }
 
 #[track_caller]

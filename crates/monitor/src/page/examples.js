@@ -1,0 +1,109 @@
+// The examples in the editor's menu. A test loads each, and checks that those of docs/harness.md are among them.
+
+export const EXAMPLES = [
+  {
+    title: "An HSM is lost during a handshake",
+    summary: "Node 0 stops at the 100th signature, and the client repeats it on another node.",
+    plan: `[[fault]]
+function = "C_Sign"
+nth = 100
+stop = 0
+`,
+  },
+  {
+    title: "A pool keeps a dead session",
+    summary: "The second use of a session fails, so a pool must throw the session away.",
+    plan: `[[fault]]
+function = "C_SignInit"
+nth = 2
+return = "CKR_SESSION_HANDLE_INVALID"
+`,
+  },
+  {
+    title: "A retry loop meets the rate limit",
+    summary: "Each node makes five signatures per second, and answers the others with \"busy\".",
+    plan: `[[fault]]
+function = "C_Sign"
+rate = 5
+`,
+  },
+  {
+    title: "The reply to a key generation is lost",
+    summary: "The application gets an error although the key exists, so trying again makes two keys.",
+    plan: `[[fault]]
+function = "C_GenerateKeyPair"
+drop = "after"
+times = 1
+`,
+  },
+  {
+    title: "A key is on one node only",
+    summary: "Node 1 doesn't have the key tls, so every other signature fails.",
+    plan: `[[fault]]
+function = "C_Sign"
+key = "tls"
+node = 1
+forget = "key"
+`,
+  },
+  {
+    title: "Users differ after an outage",
+    summary: "Under the profile cloudhsm, node 1 misses the users that you create meanwhile.",
+    plan: `[[fault]]
+disconnect = 1
+`,
+  },
+  {
+    title: "There are no sessions left",
+    summary: "The third C_OpenSession fails, so the application must go on with the sessions that it has.",
+    plan: `[[fault]]
+nth = 3
+full = "sessions"
+`,
+  },
+  {
+    title: "A backup can't be restored",
+    summary: "The newest backup gets a wrong byte for good, which strongroom backup verify finds.",
+    plan: `[[fault]]
+damage = "backup"
+`,
+  },
+  {
+    title: "The token is removed while it signs",
+    summary: "The second signature closes all sessions, and the token is back half a second later.",
+    plan: `[[fault]]
+function = "C_Sign"
+nth = 2
+remove_token = true
+for = "500ms"
+`,
+  },
+  {
+    title: "The clock jumps past the expiry of a quorum token",
+    summary: "The clock is an hour ahead, so the approvers must sign a new token.",
+    plan: `[[fault]]
+clock = "+1h"
+`,
+  },
+  {
+    title: "A login locks",
+    summary: "Two logins get a wrong password, and all later ones find the user locked.",
+    plan: `[[fault]]
+function = "C_Login"
+nth = [1, 2]
+return = "CKR_PIN_INCORRECT"
+
+[[fault]]
+function = "C_Login"
+return = "CKR_PIN_LOCKED"
+`,
+  },
+  {
+    title: "The network is slow",
+    summary: "Half of the signatures wait more than 20 ms, and one in a hundred more than 500 ms.",
+    plan: `[[fault]]
+function = "C_Sign"
+delay = { median = "20ms", p99 = "500ms" }
+`,
+  },
+];

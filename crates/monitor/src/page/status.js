@@ -1,0 +1,81 @@
+// The state of the whole: the page's header, the tab's title and icon, and what a screen reader announces.
+
+import { hasToken } from "./daemon.js";
+import { h } from "./dom.js";
+import { age, counted, moment, sentence, visible } from "./format.js";
+import { icon } from "./icons.js";
+import { failure, now, overview, silence } from "./overview.js";
+import { HEALTH } from "./parts.js";
+
+/** The health of each cluster at the last answer. */
+let known = new Map();
+let wasLost = false;
+
+// The browser needs this icon when nobody serves it, so it must be in the cache.
+new Image().src = "/unknown.svg";
+
+/** Describes the header. */
+export function header() {
+  const { health, text } = summary();
+  return h("header.top", null,
+    h("h1", null, icon("logo"), "Strongroom"),
+    overview && hasToken() && [
+      h("p.summary", { class: health }, icon(health), text),
+      h("p.daemon", null, `Version ${overview.version}, running since ${moment(overview.started, now())}`),
+    ],
+  );
+}
+
+/** Describes the notice that everything on the page is old, if it is. */
+export function lostNotice() {
+  if (!failure || !hasToken()) return null;
+  return h("aside.lost", { "aria-label": "Connection" },
+    icon("unknown"),
+    h("p", null,
+      h("strong", null, sentence(failure.message)),
+      overview && ` This page is ${age(silence())} old, from ${moment(overview.now, now())}.`,
+      " It goes on when the daemon is back. ",
+      h("span.advice", null, "If it doesn't, ", h("code", null, "strongroom console"), " prints the address."),
+    ),
+  );
+}
+
+/** Brings title, icon and announcement up to date. It runs in a hidden tab, too. */
+export function showStatus() {
+  const { health, text } = summary();
+  const worst = health in HEALTH && overview.clusters.find((cluster) => cluster.troubles.length > 0);
+  const title = visible(`${worst ? `${HEALTH[health]}: ${worst.name}: ${worst.troubles[0].text}` : text} · Strongroom`);
+  if (document.title !== title) document.title = title;
+  const link = document.querySelector("link[rel=icon]");
+  if (link.getAttribute("href") !== `/${health}.svg`) link.setAttribute("href", `/${health}.svg`);
+  const news = changes();
+  if (news.length > 0) document.getElementById("announcement").textContent = visible(news.join(" "));
+}
+
+function summary() {
+  if (!hasToken()) return { health: "unknown", text: "Token needed" };
+  if (failure) return { health: "unknown", text: "No answer from the daemon" };
+  if (!overview) return { health: "unknown", text: "Connecting" };
+  const { clusters } = overview;
+  const troubled = clusters.filter((cluster) => cluster.health !== "good");
+  const health = ["bad", "warning"].find((health) => troubled.some((cluster) => cluster.health === health)) ?? "good";
+  if (clusters.length === 0) return { health, text: "No clusters" };
+  if (clusters.length === 1) return { health, text: `The cluster is ${health === "good" ? "healthy" : "in trouble"}` };
+  if (health === "good") return { health, text: `All ${clusters.length} clusters are healthy` };
+  return { health, text: `${troubled.length} of ${counted(clusters.length, "cluster")} in trouble` };
+}
+
+/** Returns sentences about the changes of health since the last call. Figures change each second, and would drown them. */
+function changes() {
+  if (!overview || !hasToken()) return [];
+  const news = [];
+  if (wasLost !== Boolean(failure)) news.push(failure ? sentence(failure.message) : "The daemon answers again.");
+  wasLost = Boolean(failure);
+  for (const { name, health, troubles } of overview.clusters) {
+    if (health === (known.get(name) ?? "good")) continue;
+    if (troubles.length === 0) news.push(`Cluster ${name} is healthy again.`);
+    else news.push(`${HEALTH[health]} in cluster ${name}: ${sentence(troubles[0].text)}`);
+  }
+  known = new Map(overview.clusters.map(({ name, health }) => [name, health]));
+  return news;
+}

@@ -1,0 +1,82 @@
+//! From opening the page to the cause of five troubles.
+
+use std::fs;
+
+use strongroom_testkit::run_any;
+use strongroom_tests::browser::find;
+use strongroom_tests::pkcs11_tool::pkcs11_tool_with_pin;
+
+use super::super::{data, play};
+use super::Console;
+
+/// The wrong passwords that lock a user under the profile `standard`.
+const ATTEMPTS: usize = 10;
+/// The second fault begins in line 5.
+const PLAN: &str = "[[fault]]\nfunction = \"C_Decrypt\"\nreturn = \"CKR_DATA_INVALID\"\n\n\
+                    [[fault]]\nfunction = \"C_Sign\"\nnth = [50, 150, 250]\nreturn = \"CKR_DEVICE_ERROR\"\n";
+
+/// Causes all five troubles at once, so that each must be found among the others.
+pub(super) fn prepare(Console { cluster, .. }: &Console) {
+    let drill = cluster.folder().join("drill.toml");
+    fs::write(&drill, "[[fault]]\nstop = 1\n").expect("a file");
+    data(cluster, &["fault", "load", "--cluster=archive", &drill.to_string_lossy()]);
+
+    cluster.load_plan(PLAN);
+    assert_eq!(play(cluster, &["sign", "300"]).matches("DeviceError").count(), 3);
+    assert_eq!(play(cluster, &["sign_with_deleted_key"]), "ok KeyHandleInvalid");
+    for _ in 0..ATTEMPTS {
+        run_any(pkcs11_tool_with_pin(cluster, "app:not-the-password").arg("--list-objects")).expect_failure();
+    }
+    data(cluster, &["fault", "node", "delay", "1", "200", "--cluster=default"]);
+}
+
+pub(super) fn each_cause_is_three_clicks_away_at_most(console: &Console) {
+    let browser = &console.browser;
+
+    // A stopped node in another cluster, and who stopped it.
+    follow(console, "archive", None, || {
+        browser.wait_to_see(".troubles li", "Node 1 is stopped");
+        browser.wait_to_see(".troubles li .cause", "drill.toml");
+        browser.wait_for("document.title.includes('archive: Node 1 is stopped')");
+        browser.wait_for("document.querySelector('link[rel=icon]').href.endsWith('/bad.svg')");
+    });
+
+    // Three failed signatures among hundreds, and the line of the plan.
+    follow(console, "default", Some("CKR_DEVICE_ERROR"), || {
+        browser.wait_to_see("table.calls tbody tr", "C_Sign");
+        let counts = "[...document.querySelectorAll('td.count')].reduce((sum, cell) => sum + Number(cell.innerText), 0)";
+        browser.wait_for(&format!("{counts} === 3"));
+        browser.click("table.calls a", "line 5");
+        browser.wait_to_see(".faults .chosen", "CKR_DEVICE_ERROR");
+        browser.wait_to_see(".editor .chosen", "[[fault]]");
+    });
+
+    follow(console, "default", Some("Node 1"), || browser.wait_to_see(".nodes .chosen", "200 ms"));
+
+    follow(console, "default", Some("locked"), || {
+        browser.wait_to_see(".facts", &format!("{ATTEMPTS} (limit {ATTEMPTS})"));
+        browser.wait_to_see("table.calls tbody tr", "CKR_PIN_INCORRECT");
+    });
+
+    // An application that uses a deleted key, with its user, its key, and the call that deleted the key.
+    follow(console, "default", Some("CKR_KEY_HANDLE_INVALID"), || {
+        browser.wait_to_see("table.calls .is-bad .user", "app");
+        browser.click("table.calls .is-bad .key a", "retired");
+        browser.wait_to_see(".note", "deleted");
+        browser.wait_to_see("table.calls tbody tr", "C_DestroyObject");
+    });
+}
+
+/// Opens the page at the other cluster, which is the longest way. Then it clicks the cluster and its trouble, and does the `rest`.
+#[track_caller]
+fn follow(console: &Console, cluster: &str, trouble: Option<&str>, rest: impl FnOnce()) {
+    let browser = &console.browser;
+    console.open(if cluster == "default" { "?cluster=archive" } else { "?cluster=default" });
+    browser.click(".clusters a", cluster);
+    if let Some(text) = trouble {
+        browser.wait_to_see(".troubles strong", text);
+        browser.click_on(&format!("{}.closest('li').querySelector('a')", find(".troubles strong", text)));
+    }
+    rest();
+    assert!(browser.clicks() <= 3, "{trouble:?} took {} clicks", browser.clicks());
+}

@@ -63,8 +63,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: >-
-            The p99 of {{ $labels.operation }} in cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }}
+          # The histogram's next limit is 1 s, so the value itself would mislead.
+          summary: The p99 of {{ $labels.operation }} in cluster {{ $labels.cluster }} is above 100 ms
           description: Check the load of the machine. Run `strongroom console` to see the slow nodes and calls.
 
       - alert: StrongroomUserLocked

@@ -1,6 +1,7 @@
-//! Fault plans, recordings, the console and metrics (docs/harness.md). Each of the page's examples has a test with a real client, which
-//! loads the plan that the page has.
+//! Fault plans, recordings, the console (docs/harness.md) and metrics (docs/metrics.md). Each example of a plan has a test with a real
+//! client, which loads the plan that the page has.
 
+mod alerts;
 mod calls;
 mod console;
 mod events;
@@ -8,7 +9,9 @@ mod metrics;
 mod numbers;
 mod operations;
 mod plans;
+mod prometheus;
 mod recordings;
+mod timeline;
 
 use std::path::Path;
 use std::process::Command;

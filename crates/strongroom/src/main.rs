@@ -61,7 +61,7 @@ fn main() -> ExitCode {
             let names =
                 args::names_in(&args::command(), words.iter().skip(1).filter_map(|word| word.to_str()));
             let help = ["strongroom", &names, "--help"].join(" ").replace("  ", " ");
-            printer.refuse(&error, &help)
+            printer.refuse(&error.to_string(), &help)
         }
     };
     if success { ExitCode::SUCCESS } else { ExitCode::FAILURE }

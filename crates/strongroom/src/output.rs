@@ -90,9 +90,9 @@ impl Printer {
     }
 
     /// Prints clap's error about a command line, and names the command that prints `help`. Returns false.
-    pub(crate) fn refuse(self, error: &clap::Error, help: &str) -> bool {
+    pub(crate) fn refuse(self, error: &str, help: &str) -> bool {
         // `--home` is global. If its variable is set, clap shows it as part of the command line.
-        let text = error.to_string().replace(" --home <DIR>", "");
+        let text = error.replace(" --home <DIR>", "");
         let text = text.strip_prefix("error: ").unwrap_or(&text);
         let text = text.split("\n\nFor more information").next().unwrap_or(text);
         if self.has_text_errors() {

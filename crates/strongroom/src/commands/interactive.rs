@@ -47,7 +47,10 @@ fn explain(grammar: &Grammar, words: &[Zeroizing<String>], error: &clap::Error, 
         return printer.print(Ok(Output::Text(error.render().to_string())));
     }
     let names = args::names_in(grammar.tree(), words.iter().map(|word| word.as_str()));
-    printer.refuse(error, ["help", &names].join(" ").trim_end())
+    // Programs compare the message. The only options of these commands are `--json` and `--human`.
+    let error =
+        error.to_string().replace("[OPTIONS] <COMMAND>", "<COMMAND>").replace("quit [OPTIONS]", "quit");
+    printer.refuse(&error, ["help", &names].join(" ").trim_end())
 }
 
 /// Returns true if the next line is a password.

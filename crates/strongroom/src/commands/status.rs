@@ -36,7 +36,7 @@ pub(crate) fn run(arguments: &args::Status, printer: Printer) -> Result<Output, 
         None => Text::new()
             .warn(format!("No daemon runs in {}. Start one with:", home.path().display()))
             .copyable(format!("  strongroom up --home {}", quoted(home.path())))
-            .with(json!({"running": false, "home": home.path()})),
+            .with(json!({"running": false, "home": home.path().to_string_lossy()})),
     })
 }
 

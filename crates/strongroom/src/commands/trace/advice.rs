@@ -95,6 +95,7 @@ pub(super) fn advice(summary: &Summary) -> Vec<Advice> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::output::Output;
 
     fn summary(calls: &[(&str, u64)]) -> Summary {
         let mut summary = Summary::default();
@@ -145,7 +146,7 @@ mod tests {
             );
             summary.add(number, line.as_bytes()).unwrap();
         }
-        let text = summary.text();
+        let Output::Text(text) = summary.text().alone() else { panic!("no text") };
         for finding in [
             "2 calls of C_GenerateKey with CKR_MECHANISM_INVALID, the first in line 1, by CKM_DES_KEY_GEN.",
             "a call of C_GenerateKey with CKR_MECHANISM_INVALID, in line 2, by CKM_DES2_KEY_GEN.",

@@ -46,7 +46,7 @@ function line(cluster) {
         healthIcon(health), h("span", null, name)),
     ),
     h("td.state", null, state(cluster)),
-    cell("Nodes up", `${running} of ${nodes.length}`, running < nodes.length && "bad"),
+    cell("Nodes", `${running} of ${nodes.length}`, running < nodes.length && "bad"),
     cell("Calls/s", figure(cluster.calls)),
     cell("Errors/s", figure(cluster.errors), cluster.errors > 0 ? "bad" : "quiet"),
     cell("p99", duration(cluster.p99)),

@@ -73,6 +73,14 @@ pub(super) fn a_keyboard_stops_and_starts_a_node(Console { browser, cluster, .. 
     assert_eq!(browser.evaluate("document.activeElement.closest('tr') !== null"), true);
 }
 
+pub(super) fn a_disconnected_node_can_be_reconnected(Console { browser, .. }: &Console) {
+    browser.click(".nodes button", "Disconnect");
+    browser.click("dialog button", "Disconnect node 0");
+    browser.wait_for_text(".nodes .state", "Disconnected");
+    browser.click(".nodes button", "Reconnect");
+    browser.wait_for("!find('.nodes .state', 'Disconnected')");
+}
+
 pub(super) fn the_address_keeps_the_view(console: &Console) {
     let browser = &console.browser;
     let errors = "?cluster=default&result=errors&range=15";
@@ -83,7 +91,7 @@ pub(super) fn the_address_keeps_the_view(console: &Console) {
     console.wait_for_query(errors);
     browser.wait_for(has_only_errors);
 
-    // A mark leads to the calls at its time, which was before all errors.
+    // A mark leads to the calls at its time, which was before the wrong passwords.
     browser.click(".marks a", "Node 0 stopped");
     browser.wait_to_see(".chip", "Around");
     browser.wait_for("find('table.calls', 'C_GenerateKeyPair') && !find('table.calls', 'CKR_PIN_INCORRECT')");

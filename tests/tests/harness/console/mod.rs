@@ -52,6 +52,7 @@ fn an_operator_finds_and_causes_troubles_in_the_console() {
         handling::the_page_asks_for_the_token_and_keeps_it_out_of_the_address(&console);
         handling::labels_stay_texts(&console);
         handling::a_keyboard_stops_and_starts_a_node(&console);
+        handling::a_disconnected_node_can_be_reconnected(&console);
         editor::an_example_is_loaded_and_makes_calls_fail(&console);
         editor::a_mistake_is_marked_in_its_line_and_the_text_stays(&console);
         troubles::prepare(&console);

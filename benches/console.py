@@ -1,6 +1,6 @@
 """Measures what the console costs signatures: without it, while it runs, and with its page open in Chromium.
 
-    cargo build --release --workspace --lib --bins --example signers
+    cargo build --release && cargo build --release -p strongroom-benches --example signers
     unshare --map-root-user --net python3 benches/console.py
 
 The network of its own keeps the browser from calling anybody. STRONGROOM_BIN_DIR names another folder than

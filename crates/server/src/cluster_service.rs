@@ -256,8 +256,15 @@ impl ClusterService {
 
     fn make_backup(&self, backups: &Backups, reason: BackupReason) -> Result<BackupInfo, ServiceError> {
         let backup = backups.make(&self.cluster, reason)?;
-        let mark = Mark::new(MarkKind::Backup, format!("The daemon made the backup {}", backup.id));
-        self.interceptor.timeline.mark(mark.because(format!("Its reason is {reason}")), Moment::now());
+        let mark = Mark::new(MarkKind::Backup, format!("The daemon made {}", backup.id));
+        let cause = match reason {
+            BackupReason::Requested | BackupReason::Copied => "Somebody requested it",
+            BackupReason::Activated => "The cluster had none",
+            BackupReason::NodeAdded => "A node was about to be added",
+            BackupReason::NodeRemoved => "A node was about to be removed",
+            BackupReason::Scheduled => "It was due",
+        };
+        self.interceptor.timeline.mark(mark.because(cause), Moment::now());
         Ok(backup)
     }
 

@@ -129,7 +129,7 @@ fn a_console_that_starts_late_knows_the_troubles_and_their_causes() {
         "fault: The fault in line 1 of the plan happened",
         "plan: The fault plan was cleared",
         "recovery: Node 1 started",
-        "backup: The daemon made the backup",
+        "backup: The daemon made backup-",
     ] {
         assert!(marks.iter().any(|made| made.starts_with(mark)), "{mark} isn't in {marks:#?}");
     }

@@ -52,8 +52,6 @@ async function askOnce() {
   }, INTERVAL);
   try {
     overview = await ask("/overview");
-    // The JSON of `strongroom status` has an older word than `strongroom fault node`.
-    for (const node of overview.clusters.flatMap(({ nodes }) => nodes ?? [])) if (node.state === "cut") node.state = "disconnected";
     [failure, answeredAt] = [null, performance.now()];
     beat++;
   } catch (error) {

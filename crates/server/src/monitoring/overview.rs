@@ -5,7 +5,7 @@ use strongroom_monitor::{Moment, Totals};
 
 use crate::Daemon;
 use crate::cluster_service::ClusterService;
-use crate::control::{About, ClusterTroubles, Trouble};
+use crate::control::{About, ClusterTroubles, NodeState, Trouble};
 
 pub(super) fn of(daemon: &Daemon) -> Value {
     let (common, now) = (daemon.common(), Moment::now());
@@ -44,7 +44,11 @@ fn served(daemon: &Daemon, service: &ClusterService, now: Moment) -> Value {
         let condition = conditions.get(&node.node)?;
         let described = json!({
             "node": node.node.0,
-            "state": condition.state.to_string(),
+            "state": match condition.state {
+                NodeState::Running => "running",
+                NodeState::Stopped => "stopped",
+                NodeState::Disconnected => "disconnected",
+            },
             "faults": condition.faults,
             "delay_ms": service.delay_ms(node.node),
             "since": condition.since.map(|since| common.clock.epoch().time(since)),

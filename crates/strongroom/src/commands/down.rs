@@ -15,5 +15,6 @@ pub(crate) fn run(option: &HomeOption) -> Result<Output, Failure> {
         true => say(format!("Stopped the daemon. Its clusters and keys stay in {}.", home.path().display())),
         false => say(format!("No daemon runs in {}.", home.path().display())),
     };
-    Ok(text.with(json!({"home": home.path(), "running": false, "was_running": was_running})))
+    Ok(text
+        .with(json!({"home": home.path().to_string_lossy(), "running": false, "was_running": was_running})))
 }

@@ -5,8 +5,8 @@
 pub mod alone;
 pub mod approver;
 pub mod browser;
-pub mod console;
 pub mod clock;
+pub mod console;
 pub mod conversation;
 pub mod etcd;
 pub mod handshakes;

@@ -114,6 +114,7 @@ fn a_console_that_starts_late_knows_the_troubles_and_their_causes() {
 
     // Keys and users need no node.
     cluster.stop_node(0);
+    assert_eq!(console.get("/overview")["clusters"][0]["troubles"][0]["text"], "No node is up");
     let keys = console.get("/objects?cluster=default&search=TL&user=app&limit=1");
     assert_eq!(
         (columns(&keys["objects"], &["label", "owner"]), &keys["more"]),

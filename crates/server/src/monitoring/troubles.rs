@@ -118,7 +118,12 @@ fn of_nodes(conditions: BTreeMap<NodeId, Condition>) -> Vec<(Trouble, Option<Mom
         let trouble = Trouble::new(severity, format!("Node {} {what}", node.0), About::Node(node));
         Some((Trouble { cause, ..trouble }, since))
     };
-    conditions.into_iter().filter_map(of).collect()
+    let has_none_up =
+        conditions.len() > 1 && conditions.values().all(|node| node.state != NodeState::Running);
+    let last = conditions.values().filter_map(|node| node.since).max();
+    let of_all =
+        has_none_up.then(|| (Trouble::new(Severity::Bad, "No node is up".to_owned(), About::Cluster), last));
+    of_all.into_iter().chain(conditions.into_iter().filter_map(of)).collect()
 }
 
 /// Warns of a certificate's end. `now` is in seconds since 1970.

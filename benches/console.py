@@ -25,9 +25,9 @@ from pathlib import Path
 BIN = Path(os.environ.get("STRONGROOM_BIN_DIR", Path(__file__).parent.parent / "target/release")).resolve()
 PIN = "bench:bench-secret"
 LIMIT = 60
-ROUNDS = 9
-# The page asks each second, so each round has several of its updates.
-SECONDS = 2
+ROUNDS = 21
+# The page asks each second, so each round has one of its updates.
+SECONDS = 1
 ROWS = [("p256", 1), ("p256", 16), ("rsa", 16)]
 WITHOUT, RUNS, OPEN = WAYS = ("no console", "console runs", "page is open")
 
@@ -66,6 +66,11 @@ def signatures(home: Path, kind: str, threads: int) -> float:
     return float(run(BIN / "examples/signers", BIN / "libstrongroom_pkcs11.so", *words, env=env).split("/")[0])
 
 
+def share(rates: list[float], others: list[float]) -> float:
+    """Compares round by round, because the speed of a virtual machine changes from minute to minute."""
+    return statistics.median(rate / other for rate, other in zip(rates, others, strict=True))
+
+
 def main() -> None:
     if [name for _, name in socket.if_nameindex() if name.startswith(("e", "w"))]:
         sys.exit("the browser would have a network: run this with `unshare --map-root-user --net`")
@@ -81,8 +86,7 @@ def main() -> None:
             for way in WAYS * ROUNDS:
                 os.killpg(group, signal.SIGCONT if way == OPEN else signal.SIGSTOP)
                 rates[way].append(signatures(plain if way == WITHOUT else watched, kind, threads))
-            medians = [statistics.median(rates[way]) for way in WAYS]
-            cells = [f"{median:,.0f} ({median / medians[0]:.0%})" for median in medians]
+            cells = [f"{statistics.median(rates[way]):,.0f} ({share(rates[way], rates[WITHOUT]):.0%})" for way in WAYS]
             print(f"| {kind} | {threads} |", " | ".join(cells), "|", flush=True)
 
 

@@ -61,7 +61,9 @@ fn piped(cluster: &Cluster, command: &str) -> String {
 
 #[test]
 fn commands_print_text_on_a_terminal_and_json_on_request() {
-    let cluster = Cluster::builder().crypto_user("app", "app-secret").start();
+    // A scheduled backup comes at any moment, and would change the list between two commands.
+    let without_schedule = Cluster::builder().daemon_config("[backups]\nevery_hours = 0\n");
+    let cluster = without_schedule.crypto_user("app", "app-secret").start();
     assert!(text(&cluster, 80, "backup list").starts_with("There are no backups."));
     for command in SESSION.iter().filter(|command| !command.contains("--format json")) {
         text(&cluster, 80, command);

@@ -27,7 +27,11 @@ pub(crate) fn run(arguments: &args::Status, printer: Printer) -> Result<Output, 
         return Err(Failure::new(ErrorCode::Cluster, cluster.problem.as_str()));
     }
     Ok(match status {
-        Some(status) if printer.is_text() => text::describe(&status, &troubles(&home, &status)).alone(),
+        Some(mut status) if printer.is_text() => {
+            let troubles = troubles(&home, &status);
+            mark_disconnected(&mut status, &troubles);
+            text::describe(&status, &troubles).alone()
+        }
         Some(status) => Text::new().with(json(&status)),
         None if arguments.check => {
             let message = format!("no daemon runs in {}: run `strongroom up`", home.path().display());
@@ -61,6 +65,21 @@ fn troubles(home: &Home, status: &Status) -> Vec<ClusterTroubles> {
         .iter()
         .map(|cluster| (&cluster.name, cluster.nodes.iter().filter_map(of_node).collect()));
     unserved.chain(served).map(|(name, troubles)| ClusterTroubles { name: name.clone(), troubles }).collect()
+}
+
+/// Corrects the state of nodes whose machine doesn't reach etcd. The status says that they run, and only the troubles know better.
+fn mark_disconnected(status: &mut Status, troubles: &[ClusterTroubles]) {
+    for cluster in &mut status.clusters {
+        let Some(own) = troubles.iter().find(|troubles| troubles.name == cluster.name) else { continue };
+        for node in cluster.nodes.iter_mut().filter(|node| node.state == NodeState::Running) {
+            let is_down = |trouble: &Trouble| {
+                (trouble.severity, &trouble.about) == (Severity::Bad, &About::Node(node.node))
+            };
+            if own.troubles.iter().any(is_down) {
+                node.state = NodeState::Disconnected;
+            }
+        }
+    }
 }
 
 fn json(status: &Status) -> Value {

@@ -63,7 +63,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          # The histogram's next limit is 1 s, so the value itself would mislead.
+          # The value is only an estimate between two limits of the histogram.
           summary: The p99 of {{ $labels.operation }} in cluster {{ $labels.cluster }} is above 100 ms
           description: Check the load of the machine. Run `strongroom console` to see the slow nodes and calls.
 

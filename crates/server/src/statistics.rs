@@ -10,8 +10,8 @@ use strongroom_monitor::{OTHER_CODE, OperationFigures};
 use strongroom_wire::Work;
 
 /// The upper limits of the histogram's buckets, in microseconds.
-pub(crate) const BUCKETS: [u64; 12] =
-    [50, 100, 250, 500, 1000, 2500, 5000, 10_000, 50_000, 100_000, 1_000_000, 10_000_000];
+pub(crate) const BUCKETS: [u64; 14] =
+    [50, 100, 250, 500, 1000, 2500, 5000, 10_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 10_000_000];
 
 /// The kinds of work, by their names in metrics.
 const OPERATIONS: [(Work, &str); 13] = [

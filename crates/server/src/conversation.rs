@@ -25,7 +25,6 @@ use crate::connections::ConnectionGuard;
 use crate::interceptor::{Interceptor, is_observers};
 use crate::listener::Common;
 use crate::reader::Reader;
-use crate::recorder::Recorder;
 use crate::shared_memory::SharedMemoryPool;
 use crate::wait::InFlight;
 
@@ -65,7 +64,7 @@ pub(crate) fn converse(
     interceptor: &Interceptor,
     common: &Common,
 ) -> Result<(), Ended> {
-    let Common { activity, budget, memory_pool, recorder, .. } = common;
+    let Common { activity, budget, memory_pool, .. } = common;
     channel.stream().set_write_timeout(Some(WRITE_TIMEOUT)).map_err(Ended::Gone)?;
     let mut conversation = Conversation {
         guard,
@@ -73,7 +72,6 @@ pub(crate) fn converse(
         node,
         interceptor,
         common,
-        recorder,
         instance: InstanceId([0; 16]),
         protocol: PROTOCOL,
         reader: Reader::new(channel, activity.join()),
@@ -101,7 +99,6 @@ struct Conversation<'a> {
     node: &'a Arc<Node>,
     interceptor: &'a Interceptor,
     common: &'a Common,
-    recorder: &'a Recorder,
     /// The client.
     instance: InstanceId,
     /// The version that the client speaks.
@@ -257,7 +254,7 @@ impl Conversation<'_> {
         if let Ok(Response::Cluster(info)) = &mut reply.result {
             hide_sockets(info);
         }
-        let wants_calls = || self.interceptor.cluster.plan.read().is_some() || self.recorder.is_on();
+        let wants_calls = || self.interceptor.cluster.plan.read().is_some() || self.common.recorder.is_on();
         if reply.readiness == Readiness::Ready && self.interceptor.faults.now().is_some() && wants_calls() {
             reply.readiness = Readiness::Watched;
         }

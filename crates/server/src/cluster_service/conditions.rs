@@ -11,6 +11,7 @@ use crate::control::{NodeState, NodeStatus};
 /// The condition of a node.
 #[derive(Clone, Debug)]
 pub(crate) struct Condition {
+    /// Unlike the state in its status, this is `Disconnected` while its machine doesn't reach etcd.
     pub(crate) state: NodeState,
     /// Its other faults. Each text continues a sentence that begins with the node.
     pub(crate) faults: Vec<String>,

@@ -73,14 +73,8 @@ impl Conversation<'_> {
                     if self.removed_token(call).is_none() {
                         self.note_happened(plan, Some(line));
                         let error = busy(self.node).result.err()?;
-                        self.count_failure(
-                            connection,
-                            call,
-                            announced.key,
-                            &error,
-                            Some(line),
-                            Duration::ZERO,
-                        );
+                        let listed = listed(call, announced.key, Some(line));
+                        self.count_failure(connection, call.session, listed, &error, Duration::ZERO);
                         return None;
                     }
                 }
@@ -114,7 +108,7 @@ impl Conversation<'_> {
             fault: line.map(|line| line as u64),
             plan: plan.map(|plan| plan.source.chars().take(MAX_SOURCE).collect()),
         };
-        Some(Judgement { verdict, facts, is_watched: plan.is_some() || self.recorder.is_on() })
+        Some(Judgement { verdict, facts, is_watched: plan.is_some() || self.common.recorder.is_on() })
     }
 
     /// Passes on the judge that numbers the cluster's calls, and its time.
@@ -165,7 +159,9 @@ impl Conversation<'_> {
         let gave_up = || self.channel.has_given_up().then(|| Error::new(LOST, GAVE_UP));
         // A call that goes on is counted with its request.
         match failure.clone().or_else(gave_up) {
-            Some(error) => self.count_failure(connection, call, key, &error, line, delay),
+            Some(error) => {
+                self.count_failure(connection, call.session, listed(call, key, line), &error, delay)
+            }
             // These send no request, and that of a later call must not get their fault.
             None if matches!(call.function, "C_Initialize" | "C_GetInfo") => {}
             None => self
@@ -196,19 +192,21 @@ impl Conversation<'_> {
     fn count_failure(
         &self,
         connection: &Connection,
-        call: &Call<'_>,
-        handle: Option<Handle>,
+        session: u64,
+        call: Listed,
         error: &Error,
-        fault: Option<usize>,
         delay: Duration,
     ) {
         self.guard.count_request();
-        self.interceptor.statistics.count(work_of(call.function), error.code, delay);
-        let listed =
-            Listed { handle, fault, mechanism: call.mechanism, ..named(call.function, Some(call.node)) };
-        self.list_failure(connection, listed, error, Some(delay));
-        self.interceptor.cluster.announce((self.instance, call.session), Announced::default());
+        self.interceptor.statistics.count(work_of(&call.function), error.code, delay);
+        self.list_failure(connection, call, error, Some(delay));
+        self.interceptor.cluster.announce((self.instance, session), Announced::default());
     }
+}
+
+/// Returns a call as the timeline lists it.
+fn listed(call: &Call<'_>, handle: Option<Handle>, fault: Option<usize>) -> Listed {
+    Listed { handle, fault, mechanism: call.mechanism, ..named(call.function, Some(call.node)) }
 }
 
 fn waits(outcome: &Outcome) -> bool {

@@ -116,7 +116,7 @@ impl Conversation<'_> {
                 return Ok(!self.channel.has_given_up());
             }
             Request::Record(record) if record.refusal().is_some() => refusal = Some(record.clone()),
-            Request::Record(record) => self.recorder.add(&self.interceptor.cluster.name, record),
+            Request::Record(record) => self.common.recorder.add(&self.interceptor.cluster.name, record),
             _ => {}
         }
         self.answer(connection, request, None)?;

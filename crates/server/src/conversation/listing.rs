@@ -91,7 +91,7 @@ impl Conversation<'_> {
                 let code = ReturnCode::OBJECT_HANDLE_INVALID;
                 let is_missing =
                     asked.is_lookup && reply.result.as_ref().is_err_and(|error| error.code == code);
-                if is_missing && self.recorder.wants_refusals() && !self.channel.is_remote() {
+                if is_missing && self.common.recorder.wants_refusals() && !self.channel.is_remote() {
                     return Some(Done { work: asked.work, code, begun: asked.begun, call: None });
                 }
             }

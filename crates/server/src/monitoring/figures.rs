@@ -4,7 +4,7 @@ use strongroom_monitor::{CertificateFigures, ClientFigures, ClusterFigures, Figu
 use strongroom_node::state::Replica;
 use strongroom_node::{Node, Occupancy};
 
-use crate::cluster_service::ClusterService;
+use crate::cluster_service::{ClusterService, Condition};
 use crate::control::{NodeState, NodeStatus};
 use crate::expiry::{self, Expiry};
 use crate::{Daemon, audit};
@@ -19,7 +19,7 @@ pub(super) fn of(daemon: &Daemon) -> Figures {
 }
 
 fn of_cluster(daemon: &Daemon, service: &ClusterService) -> ClusterFigures {
-    let status = service.status();
+    let (status, conditions) = (service.status(), service.conditions());
     let backups = daemon.backups_of(&status.name);
     let users = service.cluster().read(Replica::user_overview);
     ClusterFigures {
@@ -33,19 +33,18 @@ fn of_cluster(daemon: &Daemon, service: &ClusterService) -> ClusterFigures {
         active_faults: service.active_faults(),
         faults_happened: service.faults_happened(),
         certificates: of_certificates(expiry::of_cluster(service.cluster())),
-        nodes: status.nodes.iter().map(|node| of_node(service, node)).collect(),
+        nodes: status.nodes.iter().map(|node| of_node(service, node, conditions.get(&node.node))).collect(),
         name: status.name,
     }
 }
 
-fn of_node(service: &ClusterService, status: &NodeStatus) -> NodeFigures {
+fn of_node(service: &ClusterService, status: &NodeStatus, condition: Option<&Condition>) -> NodeFigures {
     let running = service.cluster().nodes().into_iter().find(|node| node.id() == status.node);
     let Occupancy { clients, logins, sessions_with_state, session_objects, operations } =
         running.as_deref().map(Node::occupancy).unwrap_or_default();
     NodeFigures {
         node: status.node.0,
-        // The state stays the same when the machine loses etcd.
-        is_up: status.state == NodeState::Running && running.is_none_or(|node| node.is_connected()),
+        is_up: condition.map_or(status.state, |condition| condition.state) == NodeState::Running,
         connections: status.connections,
         clients: status.machine.is_none().then_some(ClientFigures {
             processes: clients as u64,

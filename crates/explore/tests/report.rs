@@ -6,9 +6,11 @@ use std::collections::HashSet;
 
 use report_samples::{empty, good, incomplete, large, printed, realistic, with_suffix};
 use strongroom_explore::RunResult;
-use strongroom_explore::report::{count, duration, finding_lines, html, junit, text};
+use strongroom_explore::report::{self, Layout, Report, count, duration, finding_lines, html, junit};
 use strongroom_text::is_hidden;
 
+/// The layout for a pipe.
+const PIPE: Layout = |heading, text| format!("{heading}{text}\n");
 const HOSTILE: &str =
     "</pre><script>alert(1)</script>\" onclick=\"x' &amp; ]]><!--\u{1b}[2J\0\r\u{9b}\u{202e}\u{ffff}";
 
@@ -38,10 +40,17 @@ fn times_and_numbers_read_as_people_say_them() {
 
 #[test]
 fn a_finding_is_announced_in_two_aligned_lines() {
-    let lines = |name, others| finding_lines(name, RunResult::Crash, "signal 11", "C_Sign #2: error", others);
-    assert_eq!(lines("F2", 2), "F2  CRASH     signal 11\n              C_Sign #2: error, and 2 others\n");
-    assert_eq!(lines("", 0), "    CRASH     signal 11\n              C_Sign #2: error\n");
-    assert_eq!(lines("F100", 1), "F100 CRASH     signal 11\n               C_Sign #2: error, and 1 other\n");
+    let lines = |name| finding_lines(name, RunResult::Crash, "signal 11", "C_Sign #2: error", PIPE);
+    assert_eq!(lines("F2"), "F2  CRASH     signal 11\n              C_Sign #2: error\n");
+    assert_eq!(lines(""), "    CRASH     signal 11\n              C_Sign #2: error\n");
+    assert_eq!(lines("F100"), "F100 CRASH     signal 11\n               C_Sign #2: error\n");
+}
+
+#[test]
+fn a_terminal_may_divide_all_lines_but_those_that_people_copy() {
+    let whole = "\n\nSee one again: strongroom explore --replay F1\n    [[known]]\n    id = \"5eed0030\"\n    \
+                 reason = \"why it's acceptable\"\nReport: explore.out/report.html\n";
+    assert_eq!(report::text(&realistic(), |_, _| String::new()), whole);
 }
 
 #[test]
@@ -225,7 +234,8 @@ fn texts_of_the_program_stay_texts() {
     assert!(!junit(&hostile).contains('\u{ffff}'));
 
     let forged = format!("{HOSTILE}\nF9  forged");
-    let shown = text(&with_suffix(&forged)) + &finding_lines(&forged, RunResult::Hang, &forged, &forged, 0);
+    let shown =
+        text(&with_suffix(&forged)) + &finding_lines(&forged, RunResult::Hang, &forged, &forged, PIPE);
     assert_eq!(shown.lines().count(), text(&harmless).lines().count() + 2);
     assert_eq!(shown.chars().find(|&character| character != '\n' && is_hidden(character)), None);
 }
@@ -255,6 +265,10 @@ fn thousands_of_runs_make_a_page_that_opens() {
     // The finding is the last run, and keeps its output although the page leaves out that of others.
     assert_has(between(&page, "id=\"run-5000\"", "Fault plan"), &["last words"]);
     assert_has(&page, &["too many runs to show the output"]);
+}
+
+fn text(report: &Report) -> String {
+    report::text(report, PIPE)
 }
 
 #[track_caller]

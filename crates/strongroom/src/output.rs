@@ -11,7 +11,7 @@ use strongroom_text::is_hidden;
 pub(crate) use strongroom_text::visible;
 pub(crate) use table::{Column, Row};
 use text::Screen;
-pub(crate) use text::{Text, limited, quoted_label, say};
+pub(crate) use text::{Text, beside, limited, quoted_label, say};
 
 use crate::args::Form;
 use crate::failure::{ErrorCode, Failure};

@@ -16,7 +16,7 @@ use crate::{FailureKind, Plan, RunResult};
 
 pub use html::html;
 pub use junit::junit;
-pub use text::{finding_lines, text};
+pub use text::{Layout, finding_lines, text};
 pub use words::{count, duration};
 
 /// What an exploration has found.

@@ -13,55 +13,69 @@ use crate::RunResult;
 /// The most hints, and the most names in a list. The page has all.
 const LONGEST_LIST: usize = 6;
 
-/// Returns what the terminal shows at the end of an exploration. Each line ends with a line feed.
-pub fn text(report: &Report) -> String {
-    let findings = report.findings.iter().flat_map(|finding| finding_block(report, finding)).collect();
-    let blocks = [findings, remarks(report), ending(report)];
-    let blocks: Vec<_> = blocks.iter().filter(|lines| !lines.is_empty()).map(|lines| shown(lines)).collect();
-    blocks.join("\n")
+/// Puts a text beside its heading. It may divide the text, and ends each line with a line feed.
+pub type Layout = fn(heading: &str, text: &str) -> String;
+
+enum Line {
+    /// A heading with its padding, which can be empty, and the text beside it.
+    Beside(String, String),
+    /// A line that people copy. It stays whole.
+    Whole(String),
 }
 
-/// Returns the two lines that announce a finding, each with a line feed. `name` can be empty. `others` is the number of its runs
-/// besides that of `plan_name`.
-pub fn finding_lines(name: &str, result: RunResult, reason: &str, plan_name: &str, others: usize) -> String {
-    shown(&announcement(name, result, reason, plan_name, others))
+/// Returns what the terminal shows at the end of an exploration. Each line ends with a line feed.
+pub fn text(report: &Report, layout: Layout) -> String {
+    let findings = report.findings.iter().flat_map(|finding| finding_block(report, finding)).collect();
+    let blocks = [findings, remarks(report), ending(report)];
+    let blocks = blocks.iter().filter(|lines| !lines.is_empty()).map(|lines| shown(lines, layout));
+    blocks.collect::<Vec<_>>().join("\n")
+}
+
+/// Returns the two lines that announce a finding, each with a line feed. `name` can be empty.
+pub fn finding_lines(name: &str, result: RunResult, reason: &str, plan_name: &str, layout: Layout) -> String {
+    shown(&announcement(name, result, reason, plan_name.to_owned()), layout)
 }
 
 /// Joins lines. All output passes through here, so no text can steer the terminal or begin a line of its own.
-fn shown(lines: &[String]) -> String {
-    lines.iter().map(|line| visible(line) + "\n").collect()
+fn shown(lines: &[Line], layout: Layout) -> String {
+    let show = |line: &Line| match line {
+        Line::Beside(heading, text) => layout(&visible(heading), &visible(text)),
+        Line::Whole(line) => visible(line) + "\n",
+    };
+    lines.iter().map(show).collect()
 }
 
-fn announcement(name: &str, result: RunResult, reason: &str, plan_name: &str, others: usize) -> [String; 2] {
-    let others = if others == 0 { String::new() } else { format!(", and {}", count(others, "other")) };
-    [
-        format!("{name:<3} {:<9} {}", result.name().to_uppercase(), reason_or_meaning(reason, result)),
-        format!("{}{plan_name}{others}", indent(name)),
-    ]
+fn announcement(name: &str, result: RunResult, reason: &str, runs: String) -> [Line; 2] {
+    let heading = format!("{name:<3} {:<9} ", result.name().to_uppercase());
+    [Line::Beside(heading, reason_or_meaning(reason, result).to_owned()), Line::Beside(indent(name), runs)]
 }
 
 fn indent(name: &str) -> String {
     " ".repeat(name.chars().count().max(3) + 11)
 }
 
-fn finding_block(report: &Report, finding: &Finding) -> Vec<String> {
+fn finding_block(report: &Report, finding: &Finding) -> Vec<Line> {
     let example = finding.runs.first().and_then(|&index| report.runs.get(index));
     let plan_name = example.map_or("", |run| &run.plan.name);
-    let others = finding.runs.len().saturating_sub(1);
-    let [first, second] = announcement(&finding.name, finding.result, &finding.reason, plan_name, others);
-    let mut lines = vec![first, format!("{second} (id {})", finding.id)];
+    let others = match finding.runs.len() {
+        0 | 1 => String::new(),
+        runs => format!(", and {}", count(runs - 1, "other")),
+    };
+    let runs = format!("{plan_name}{others} (id {})", finding.id);
+    let mut lines = Vec::from(announcement(&finding.name, finding.result, &finding.reason, runs));
     let indent = indent(&finding.name);
     match &finding.known {
-        Some(reason) => lines.push(format!("{indent}known: {reason}")),
-        None if !finding.confirmed => lines.push(format!("{indent}unconfirmed: {UNCONFIRMED}")),
+        Some(reason) => lines.push(Line::Beside(indent, format!("known: {reason}"))),
+        None if !finding.confirmed => lines.push(Line::Beside(indent, format!("unconfirmed: {UNCONFIRMED}"))),
         None => {}
     }
     lines
 }
 
-fn remarks(report: &Report) -> Vec<String> {
+fn remarks(report: &Report) -> Vec<Line> {
     let mut lines = Vec::new();
-    let mut add = |label: &str, text: &str| lines.push(format!("{label:<11} {text}"));
+    let mut add =
+        |label: &str, text: &str| lines.push(Line::Beside(format!("{label:<11} "), text.to_owned()));
     let examples = report.findings.iter().filter_map(|finding| report.runs.get(*finding.runs.first()?));
     for failure in examples.map(|run| run.plan.failure).collect::<BTreeSet<_>>() {
         add(failure.name(), &format!("means: {}", failure.meaning()));
@@ -95,18 +109,22 @@ fn names<'a>(mut list: impl Iterator<Item = &'a Used>) -> String {
     }
 }
 
-fn ending(report: &Report) -> Vec<String> {
-    let mut lines = vec![summary(report)];
-    lines.extend(report.unfinished());
+fn ending(report: &Report) -> Vec<Line> {
+    let sentence = |text| Line::Beside(String::new(), text);
+    let mut lines = vec![sentence(summary(report))];
+    lines.extend(report.unfinished().map(sentence));
     let new = report.findings.iter().find(|finding| finding.is_new());
     if let Some(finding) = new.or(report.findings.first()) {
-        lines.push(format!("See one again: {}", report.replay_of(finding)));
+        lines.push(Line::Whole(format!("See one again: {}", report.replay_of(finding))));
     }
     if let Some(finding) = new {
-        lines.push(format!("To accept {} as known, add this to {}:", finding.name, report.known_file));
-        lines.extend(finding.known_entry().map(|line| format!("    {line}")));
+        lines.push(sentence(format!(
+            "To accept {} as known, add this to {}:",
+            finding.name, report.known_file
+        )));
+        lines.extend(finding.known_entry().map(|line| Line::Whole(format!("    {line}"))));
     }
-    lines.push(format!("Report: {}", Path::new(&report.out).join("report.html").display()));
+    lines.push(Line::Whole(format!("Report: {}", Path::new(&report.out).join("report.html").display())));
     lines
 }
 

@@ -123,10 +123,17 @@ impl Text {
         Output::Text(self.lines)
     }
 
-    pub(super) fn paragraph(mut self, indent: &str, sentences: &str, is_trouble: bool) -> Self {
-        let room = self.screen.width.map(|width| width.saturating_sub(indent.len()));
-        for line in wrapped(&visible(sentences), room) {
-            self.push(&format!("{indent}{line}"), is_trouble);
+    pub(super) fn paragraph(self, indent: &str, sentences: &str, is_trouble: bool) -> Self {
+        self.beside(indent, &visible(sentences), is_trouble)
+    }
+
+    /// Adds an escaped text whose lines all begin where its heading ends.
+    fn beside(mut self, heading: &str, text: &str, is_trouble: bool) -> Self {
+        let indent = " ".repeat(heading.width());
+        let mut start = heading;
+        for line in wrapped(text, self.screen.width.map(|width| width.saturating_sub(indent.len()))) {
+            self.push(&format!("{start}{line}"), is_trouble);
+            start = &indent;
         }
         self
     }
@@ -154,6 +161,11 @@ impl Text {
             false => self.lines.extend([line, "\n"]),
         }
     }
+}
+
+/// Returns the lines of an escaped text beside its heading, so that they fit the terminal of a stream.
+pub(crate) fn beside(stream: &(impl AsFd + IsTerminal), heading: &str, text: &str) -> String {
+    Text::on(Screen::of(stream)).beside(heading, text, false).lines
 }
 
 /// Returns a label as a sentence has it: in quotes, and shortened if it's long.
@@ -229,6 +241,11 @@ mod tests {
         assert_eq!(terminal(18).fields(fields).lines, "  id       a b c d e f g\n  created  x\n");
         let expected = "  id       a b c d\n           e f g\n  created  x\n";
         assert_eq!(terminal(18).wrapped_fields(fields).lines, expected);
+    }
+
+    #[test]
+    fn a_text_goes_on_beside_its_heading() {
+        assert_eq!(terminal(13).beside("hint  ", "a b c d e f", false).lines, "hint  a b c d\n      e f\n");
     }
 
     #[test]

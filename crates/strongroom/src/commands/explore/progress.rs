@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use rustix::termios::tcgetwinsize;
 use strongroom_explore::report::{count, duration};
 
-use crate::output::visible;
+use crate::output::{beside, visible};
 
 /// Goes to the beginning of the line, and erases it (ECMA-48, "EL").
 const ERASE: &str = "\r\x1b[K";
@@ -43,7 +43,7 @@ impl Progress {
     pub(super) fn say(&self, heading: &str, text: &str) {
         let mut state = self.state.lock();
         state.show(String::new());
-        write(&format!("{heading:HEADING$}{}\n", visible(text)));
+        write(&beside(&io::stderr(), &format!("{heading:HEADING$}"), &visible(text)));
     }
 
     /// Notes what a job does from now on.

@@ -1,9 +1,10 @@
 //! Puts the results of an exploration together, and chooses what to print.
 
+use std::io;
 use std::path::Path;
 
 use serde_json::json;
-use strongroom_explore::report::{self, BaselineReport, Counts, Finding, Report, count, duration};
+use strongroom_explore::report::{self, BaselineReport, Counts, Finding, Layout, Report, count, duration};
 use strongroom_explore::{Judged, Plan, RunResult, Verdict, coverage, findings, hints};
 
 use super::exploration::Prepared;
@@ -14,10 +15,11 @@ use crate::commands::trace;
 use crate::commands::trace::plans::table;
 use crate::failure::{ErrorCode, Failure};
 use crate::files::quoted;
-use crate::output::{Output, say, visible};
+use crate::output::{Output, beside, say, visible};
 
 /// The most differences that a replay prints.
 const SHOWN_DIFFERENCES: usize = 20;
+const LAYOUT: Layout = |heading, text| beside(&io::stdout(), heading, text);
 
 /// Makes the report, and saves it with the files of its findings.
 pub(super) fn report(context: &Context, prepared: &Prepared, results: Results) -> Result<Report, Failure> {
@@ -98,7 +100,7 @@ pub(super) fn outcome(context: &Context, report: &Report) -> Result<Outcome, Fai
         );
         return Err(Failure::new(ErrorCode::Explore, message));
     }
-    let output = Output::Both(json!(report), format!("\n{}", report::text(report)));
+    let output = Output::Both(json!(report), format!("\n{}", report::text(report, LAYOUT)));
     Ok((output, report.counts.findings > 0))
 }
 
@@ -149,7 +151,7 @@ pub(super) fn replay(finding: &Finding, plan: &Plan, observed: &Observed, verdic
         }
     }
     let reason = if verdict.reason.is_empty() { verdict.result.meaning() } else { &verdict.reason };
-    text += &report::finding_lines(&finding.name, verdict.result, reason, &plan.name, 0);
+    text += &report::finding_lines(&finding.name, verdict.result, reason, &plan.name, LAYOUT);
     text += if is_same { "\nThe finding happened again.\n" } else { "\nThe finding didn't happen again.\n" };
     (Output::Both(data, text), verdict.cause.is_some())
 }

@@ -4,6 +4,7 @@ use std::sync::OnceLock;
 
 use strongroom_model::{AttributeType, Attributes, Error, KeyType, Result, ReturnCode};
 
+use super::primes::PASSED;
 use crate::ffi::Failed;
 use crate::ffi::bignum::Number;
 use crate::ffi::dh as ffi;
@@ -16,10 +17,6 @@ const DSA_PRIME_BITS: std::ops::RangeInclusive<u32> = 1024..=3072;
 const MIN_ORDER: u32 = 160;
 /// The orders of DSA, in bits.
 const DSA_ORDERS: [u32; 3] = [160, 224, 256];
-/// The number of Miller-Rabin rounds for an imported subprime.
-const ROUNDS: u32 = 40;
-/// The number of Miller-Rabin rounds for an imported prime. Each takes milliseconds.
-const PRIME_ROUNDS: u32 = 8;
 
 /// A group.
 pub(crate) struct Group {
@@ -90,7 +87,7 @@ impl Group {
                     ));
                 }
                 // Signing inverts the nonce with a method that needs a prime order.
-                if !ffi::is_prime(&order, ROUNDS)? || !ffi::is_prime(&prime, PRIME_ROUNDS)? {
+                if !PASSED.are_primes(&prime, &order)? {
                     return Err(refused("has a prime or a subprime that is none"));
                 }
             }

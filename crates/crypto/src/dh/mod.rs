@@ -2,6 +2,7 @@
 
 mod group;
 mod parameters;
+mod primes;
 #[cfg(test)]
 mod tests;
 

@@ -81,9 +81,9 @@ impl Clock {
         *self.0.lock()
     }
 
-    /// Follows the system's clock. Returns by how many seconds that has jumped, if it has.
-    pub fn follow(&self) -> Option<i64> {
-        self.follow_to(Epoch::now())
+    /// Follows the system's clock. If that has jumped, returns how far and which way, such as `3 days back`.
+    pub fn follow(&self) -> Option<String> {
+        self.follow_to(Epoch::now()).map(distance)
     }
 
     fn follow_to(&self, now: Epoch) -> Option<i64> {
@@ -94,6 +94,14 @@ impl Clock {
             (jump as f64 / 1e6).round() as i64
         })
     }
+}
+
+/// Describes a jump in the largest unit of which it has two, as the page does with ages.
+fn distance(seconds: i64) -> String {
+    let (length, direction) = (seconds.unsigned_abs(), if seconds < 0 { "back" } else { "ahead" });
+    let units = [("days", 86_400), ("h", 3600), ("min", 60)];
+    let (unit, size) = units.into_iter().find(|(_, size)| length >= 2 * size).unwrap_or(("s", 1));
+    format!("{} {unit} {direction}", (length + size / 2) / size)
 }
 
 fn micros(duration: Duration) -> i64 {
@@ -116,5 +124,13 @@ mod tests {
         assert_eq!(clock.epoch(), start);
         assert_eq!(clock.follow_to(Epoch { micros: start.micros - 3_600_000_000 }), Some(-3600));
         assert_eq!(clock.epoch().time(moment), start.time(moment) - 3_600_000.0);
+    }
+
+    #[test]
+    fn a_jump_has_a_unit_that_people_can_read() {
+        assert_eq!(
+            [3, -119, 3599, -7200, 259_199, -315_360_000].map(distance),
+            ["3 s ahead", "119 s back", "60 min ahead", "2 h back", "3 days ahead", "3650 days back"]
+        );
     }
 }

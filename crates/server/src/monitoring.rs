@@ -176,8 +176,8 @@ impl Daemon {
         let jump = self.common().clock.follow();
         for service in self.services() {
             service.follow();
-            if let Some(seconds) = jump {
-                let mark = Mark::new(MarkKind::Clock, format!("The system's clock jumped by {seconds:+} s"));
+            if let Some(distance) = &jump {
+                let mark = Mark::new(MarkKind::Clock, format!("The system's clock jumped {distance}"));
                 service
                     .interceptor()
                     .timeline

@@ -23,6 +23,7 @@ pub(crate) const TESTS: &[&str] = &[
     "chromium",
     "chromium-driver",
     "etcd-server",
+    "fish",
     "g++",
     "gcc",
     "gdb",
@@ -56,6 +57,7 @@ pub(crate) const TESTS: &[&str] = &[
     "systemd-container",
     "util-linux",
     "valgrind",
+    "zsh",
 ];
 
 /// What the small Debian system has in which the tests install Strongroom's packages.

@@ -1,6 +1,7 @@
-//! Completion in a real bash, with a real daemon.
+//! Completion in a real bash, zsh and fish, with a real daemon.
 
 use std::fs;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -18,21 +19,55 @@ const ODD_LABELS: [&str; 6] = [
     "Schlüssel",
 ];
 
+/// How zsh and fish start, and the line that loads the completion and lets a function write its arguments to the file `lines`.
+const OTHER_SHELLS: [(&str, &str); 2] = [
+    (
+        "zsh -f -i",
+        "autoload -U compinit; compinit -i -D; source <(strongroom completions zsh); \
+         strongroom() { print -r -- \"${(j:|:)@}\" >>lines; }\n",
+    ),
+    (
+        "fish --no-config -i",
+        "strongroom completions fish | source; function strongroom; string join -- '|' $argv >>lines; end\n",
+    ),
+];
+
 /// Types lines into an interactive bash, and returns the arguments that `strongroom` gets from each, with `|` between them.
 ///
 /// Without a terminal, bash still edits and completes lines. A function stands for the command when bash runs the line.
 fn typed(cluster: &Cluster, lines: &[&str]) -> Vec<String> {
     let setup =
         "source <(strongroom completions bash); strongroom() { local IFS='|'; printf '%s\\n' \"$*\"; }\n";
-    let input =
-        setup.to_owned() + &lines.iter().map(|line| format!("strongroom {line}\n")).collect::<String>();
-    let mut bash = cluster.command("setsid");
-    bash.args(["--wait", "bash", "--norc", "-i"]).current_dir(cluster.folder());
-    bash.env("PATH", format!("{}:/usr/bin:/bin", bin_dir().display())).env("HOME", cluster.folder());
-    bash.envs([("INPUTRC", "/dev/null"), ("TERM", "dumb"), ("LC_ALL", "C.UTF-8")]);
-    let finished = run_with(&mut bash, input.as_bytes(), LIMIT);
+    let mut bash = shell(cluster, "setsid");
+    bash.args(["--wait", "bash", "--norc", "-i"]).envs([("INPUTRC", "/dev/null"), ("TERM", "dumb")]);
+    let finished = run_with(&mut bash, input(setup, lines).as_bytes(), LIMIT);
     assert!(!finished.stderr().contains("SR-"), "{}", finished.report());
     finished.stdout().lines().map(str::to_owned).collect()
+}
+
+/// Does the same for one of [`OTHER_SHELLS`]. They complete only at a terminal, which `script` provides.
+fn typed_at_terminal(cluster: &Cluster, (start, setup): (&str, &str), lines: &[&str]) -> Vec<String> {
+    let mut script = shell(cluster, "script");
+    script.args(["-qec", start, "/dev/null"]).env("TERM", "xterm");
+    let finished = run_with(&mut script, (input(setup, lines) + "exit\n").as_bytes(), LIMIT).expect_success();
+    assert!(!finished.stdout().contains("SR-"), "{}", finished.report());
+    let file = cluster.folder().join("lines");
+    let found = fs::read_to_string(&file).expect("the shell has run the lines");
+    fs::remove_file(file).expect("a file");
+    found.lines().map(str::to_owned).collect()
+}
+
+/// Returns a command that starts a shell, which keeps its files in the cluster's folder.
+fn shell(cluster: &Cluster, program: &str) -> Command {
+    let mut command = cluster.command(program);
+    command.current_dir(cluster.folder()).env("LC_ALL", "C.UTF-8");
+    command.env("PATH", format!("{}:/usr/bin:/bin", bin_dir().display()));
+    command.envs(["HOME", "XDG_CONFIG_HOME", "XDG_DATA_HOME"].map(|name| (name, cluster.folder())));
+    command
+}
+
+fn input(setup: &str, lines: &[&str]) -> String {
+    setup.to_owned() + &lines.iter().map(|line| format!("strongroom {line}\n")).collect::<String>()
 }
 
 #[track_caller]
@@ -111,6 +146,31 @@ fn a_label_is_inserted_as_it_is_and_runs_nothing() {
         cases.iter().zip(labels(&cluster, cases.iter().map(|(keys, _)| keys.as_str())))
     {
         assert_eq!(found, *label, "{keys:?}");
+    }
+    assert!(!cluster.folder().join("ran").exists());
+}
+
+#[test]
+fn zsh_and_fish_insert_commands_values_files_and_labels() {
+    let cluster = with_keys(ODD_LABELS);
+    fs::write(cluster.folder().join("my plan.toml"), "").expect("a file");
+    let words = [
+        ("aud\tve\t--hu\t", "audit|verify|--human"),
+        ("up --profile=cl\t", "up|--profile=cloudhsm"),
+        ("fault load my\t", "fault|load|my plan.toml"),
+        ("node add --cluster \t", "node|add|--cluster|default"),
+        ("login --role crypto-user --username \t", "login|--role|crypto-user|--username|alice"),
+    ];
+    let labels = ODD_LABELS.map(|label| {
+        (
+            format!("key list --filter attr.la\t{}\t", &label[..1]),
+            format!("key|list|--filter|attr.label={label}"),
+        )
+    });
+    let labels = labels.iter().map(|(keys, arguments)| (keys.as_str(), arguments.as_str()));
+    let (lines, expected): (Vec<&str>, Vec<&str>) = words.into_iter().chain(labels).unzip();
+    for shell in OTHER_SHELLS {
+        assert_eq!(typed_at_terminal(&cluster, shell, &lines), expected, "{}", shell.0);
     }
     assert!(!cluster.folder().join("ran").exists());
 }

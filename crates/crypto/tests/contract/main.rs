@@ -12,5 +12,6 @@ mod pkcs8;
 mod rsa_encryption;
 mod rsa_signatures;
 mod rsa_timing;
+mod seal_timing;
 mod streams;
 mod symmetric;

@@ -40,7 +40,7 @@ function line(cluster) {
   const isChosen = name === view.cluster;
   const running = nodes.filter((node) => node.state === "running").length;
   const cell = (heading, text, kind) => figureCell(heading, cluster.is_served ? text : "–", kind);
-  return h("tr", { key: name, class: `is-${health}${isChosen ? " current" : ""}` },
+  return h("tr", { key: name, class: `is-${health}${isChosen ? " current" : ""}`, onclick: followLink },
     h("th.name", { scope: "row" },
       link({ cluster: name, tab: view.tab }, { target: "cluster", title: name, "aria-current": isChosen },
         healthIcon(health), h("span", null, name)),
@@ -53,6 +53,11 @@ function line(cluster) {
     cell("Faults", figure(cluster.faults), cluster.faults > 0 ? "warning" : "quiet"),
     cell("Backup", cluster.last_backup ? `${age(now() - cluster.last_backup)} ago` : "none", "quiet"),
   );
+}
+
+/** Lets the whole line act as its link. CSS can't stretch the link: in some browsers, it would cover the window instead of the row. */
+function followLink({ target, currentTarget }) {
+  if (!target.closest("a") && getSelection().isCollapsed) currentTarget.querySelector("a").click();
 }
 
 function state({ troubles: [worst, ...others] }) {

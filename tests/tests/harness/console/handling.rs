@@ -1,6 +1,6 @@
 //! The token, the address, the keyboard, a phone, texts of users, and a daemon that goes away.
 
-use strongroom_tests::browser::{Browser, ENTER, ESCAPE, LEFT, TAB};
+use strongroom_tests::browser::{Browser, ENTER, ESCAPE, LEFT, TAB, find};
 use strongroom_tests::pkcs11_tool::generate_key_pair;
 
 use super::Console;
@@ -21,6 +21,18 @@ pub(super) fn the_page_asks_for_the_token_and_keeps_it_out_of_the_address(consol
     console.open("?cluster=default");
     console.wait_for_query("?cluster=default");
     browser.wait_for("document.title === 'All 2 clusters are healthy · Strongroom'");
+}
+
+pub(super) fn the_whole_line_of_a_cluster_leads_to_it(console: &Console) {
+    let browser = &console.browser;
+    for cluster in ["archive", "default"] {
+        browser.click_on(&format!("{}.querySelector('.state')", find(".clusters tr", cluster)));
+        console.wait_for_query(&format!("?cluster={cluster}"));
+    }
+    // In some browsers, what a row positions covers the window and takes all clicks.
+    let positioned =
+        "[...document.querySelectorAll('tr')].filter((row) => getComputedStyle(row).position !== 'static')";
+    assert_eq!(browser.evaluate(&format!("{positioned}.length")), 0);
 }
 
 pub(super) fn labels_stay_texts(Console { browser, cluster, .. }: &Console) {

@@ -124,8 +124,8 @@ impl Page {
 }
 
 fn answer(status: u16, kind: &str, text: String) -> Answer {
-    // The page needs one of its icons exactly when the daemon has gone.
-    let caching = if kind == "image/svg+xml" { "max-age=86400" } else { "no-store" };
+    // The page needs one of its icons exactly when the daemon has gone, which may be months after it was opened.
+    let caching = if kind == "image/svg+xml" { "max-age=31536000" } else { "no-store" };
     let headers = vec![
         ("content-type", kind.to_owned()),
         ("content-security-policy", POLICY.to_owned()),

@@ -49,7 +49,7 @@ function actions(cluster, node) {
     return actionButton({ "aria-label": name, ...attributes }, () => run(cluster, node, action), text);
   };
   const isStopped = node.state === "stopped";
-  const cure = CURES[node.state] ?? (node.faults.length > 0 && ["clear", "Clear faults"]);
+  const cure = (!node.lacks_etcd && CURES[node.state]) || (node.faults.length > 0 && ["clear", "Clear faults"]);
   const asks = (isDisabled, kind = null) => ({ "aria-haspopup": "dialog", "aria-disabled": isDisabled, class: kind });
   // The dangerous buttons keep their places, so that no other button appears below a pointer.
   return h("div.buttons", null,

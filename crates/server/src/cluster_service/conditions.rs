@@ -13,12 +13,20 @@ use crate::control::{NodeState, NodeStatus};
 pub(crate) struct Condition {
     /// Unlike the state in its status, this is `Disconnected` while its machine doesn't reach etcd.
     pub(crate) state: NodeState,
+    /// Whether that is why it's disconnected, so that no command can reconnect it.
+    pub(crate) lacks_etcd: bool,
     /// Its other faults. Each text continues a sentence that begins with the node.
     pub(crate) faults: Vec<String>,
     /// When it got into this condition; `None` if it has had it since the cluster started.
     pub(crate) since: Option<Moment>,
     /// A sentence that says why.
     pub(crate) cause: Option<String>,
+}
+
+impl Condition {
+    fn is_like(&self, other: &Self) -> bool {
+        (self.state, self.lacks_etcd, &self.faults) == (other.state, other.lacks_etcd, &other.faults)
+    }
 }
 
 impl ClusterService {
@@ -58,10 +66,12 @@ impl ClusterService {
             self.interceptor.timeline.mark(mark, now);
         };
         let mut before = std::mem::take(&mut *known);
-        for status in self.node_statuses() {
-            let (node, present) = (status.node, self.condition_of(status, cause));
+        let statuses = self.node_statuses();
+        let has_news = !statuses.iter().any(|status| self.lacks_etcd(status));
+        for status in statuses {
+            let (node, present) = (status.node, self.condition_of(status, cause, has_news));
             let condition = match before.remove(&node) {
-                Some(old) if (old.state, &old.faults) == (present.state, &present.faults) => old,
+                Some(old) if old.is_like(&present) => old,
                 Some(old) => {
                     for (kind, what) in changes(&old, &present) {
                         mark(node, kind, &what, present.cause.clone());
@@ -79,21 +89,34 @@ impl ClusterService {
         before.into_keys().for_each(|node| mark(node, MarkKind::Stop, "was removed", None));
     }
 
-    fn condition_of(&self, status: NodeStatus, cause: Option<&str>) -> Condition {
-        let NodeStatus { node, mut state, mut faults, machine, .. } = status;
+    /// `has_news` says whether this machine still learns what happens on the others.
+    fn condition_of(&self, status: NodeStatus, cause: Option<&str>, has_news: bool) -> Condition {
+        let lacks_etcd = self.lacks_etcd(&status);
+        let NodeStatus { mut state, mut faults, machine, .. } = status;
         faults.retain(|fault| fault != STOPPED && fault != DISCONNECTED);
-        let mut cause = cause.map(str::to_owned);
-        if let Some(machine) = machine {
-            cause = (state != NodeState::Running)
-                .then(|| format!("Its machine {machine} has stopped it, or doesn't reach etcd"));
-        } else if state == NodeState::Running
+        let cause = match machine {
+            Some(machine) if state != NodeState::Running => {
+                Some(format!("Its machine {machine} has stopped it, or doesn't reach etcd"))
+            }
+            Some(_) if has_news => None,
+            Some(machine) => {
+                faults.push("may be down".to_owned());
+                Some(format!("Without etcd, this machine learns nothing of the machine {machine}"))
+            }
+            None if lacks_etcd => {
+                state = NodeState::Disconnected;
+                Some("This machine doesn't reach etcd".to_owned())
+            }
+            None => cause.map(str::to_owned),
+        };
+        Condition { state, lacks_etcd, faults, since: None, cause }
+    }
+
+    /// Returns whether a node of this machine is disconnected without a fault that says so.
+    fn lacks_etcd(&self, status: &NodeStatus) -> bool {
+        status.state == NodeState::Running
             && self.cluster.is_shared()
-            && self.cluster.nodes().iter().any(|own| own.id() == node && !own.is_connected())
-        {
-            state = NodeState::Disconnected;
-            cause = Some("This machine doesn't reach etcd".to_owned());
-        }
-        Condition { state, faults, since: None, cause }
+            && self.cluster.nodes().iter().any(|own| own.id() == status.node && !own.is_connected())
     }
 }
 

@@ -49,6 +49,7 @@ fn served(daemon: &Daemon, service: &ClusterService, now: Moment) -> Value {
                 NodeState::Stopped => "stopped",
                 NodeState::Disconnected => "disconnected",
             },
+            "lacks_etcd": condition.lacks_etcd,
             "faults": condition.faults,
             "delay_ms": service.delay_ms(node.node),
             "since": condition.since.map(|since| common.clock.epoch().time(since)),

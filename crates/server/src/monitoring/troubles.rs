@@ -108,7 +108,7 @@ impl Daemon {
 }
 
 fn of_nodes(conditions: BTreeMap<NodeId, Condition>) -> Vec<(Trouble, Option<Moment>)> {
-    let of = |(node, Condition { state, faults, since, cause }): (NodeId, Condition)| {
+    let of = |(node, Condition { state, faults, since, cause, .. }): (NodeId, Condition)| {
         let (severity, what) = match state {
             NodeState::Running if faults.is_empty() => return None,
             NodeState::Running => (Severity::Warning, faults.join(", and ")),

@@ -25,8 +25,8 @@ check_documentation() {
 
 case " $* " in
 *" --test "*)
-    # A profile that optimises a crate also optimises its test programs, which takes longer than running them. Only those need it that
-    # compute much with a second implementation.
+    # A profile that optimises a crate also optimises its test programs, which takes longer than running them. Only two need it, because
+    # they compute much with a second implementation.
     case $CARGO_PKG_NAME/$CARGO_CRATE_NAME in
     strongroom-crypto/curves | strongroom-crypto/quantum) ;;
     *) set -- "$@" -C opt-level=0 ;;

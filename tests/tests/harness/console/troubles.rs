@@ -60,6 +60,8 @@ pub(super) fn each_cause_is_three_clicks_away_at_most(console: &Console) {
 
     // An application that uses a deleted key, with its user, its key, and the call that deleted the key.
     follow(console, "default", Some("CKR_KEY_HANDLE_INVALID"), || {
+        // The list of all calls has this line too, and stays until the filtered one replaces it.
+        browser.wait_for("find('table.calls', 'CKR_KEY_HANDLE_INVALID') && !find('table.calls', 'CKR_OK')");
         browser.wait_to_see("table.calls .is-bad .user", "app");
         browser.click("table.calls .is-bad .key a", "retired");
         browser.wait_to_see(".note", "deleted");

@@ -7,7 +7,7 @@ pub(crate) const SIGNATURE: &str = "X-Amz-Signature";
 
 /// Names and values, in their order.
 #[derive(Debug, Default)]
-pub(crate) struct Parameters(Vec<(String, String)>);
+pub(crate) struct Parameters(pub(crate) Vec<(String, String)>);
 
 impl Parameters {
     /// Reads `name=value&...`. Bytes that aren't UTF-8 are replaced.
@@ -34,7 +34,8 @@ impl Parameters {
     /// <https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_sigv-create-signed-request.html>).
     pub(crate) fn canonical(&self) -> String {
         let signed = self.0.iter().filter(|(name, _)| name != SIGNATURE);
-        let mut pairs: Vec<_> = signed.map(|(name, value)| (encoded(name), encoded(value))).collect();
+        let mut pairs: Vec<_> =
+            signed.map(|(name, value)| (percent_encoded(name), percent_encoded(value))).collect();
         pairs.sort_unstable();
         pairs.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join("&")
     }
@@ -62,7 +63,8 @@ fn from_hex(digits: &[u8]) -> Option<u8> {
     u8::try_from(value(digits[0])? * 16 + value(digits[1])?).ok()
 }
 
-fn encoded(text: &str) -> String {
+/// Escapes all but the unreserved characters of RFC 3986, as signatures require.
+pub fn percent_encoded(text: &str) -> String {
     let mut encoded = String::with_capacity(text.len());
     for byte in text.bytes() {
         if byte.is_ascii_alphanumeric() || b"-_.~".contains(&byte) {

@@ -15,7 +15,7 @@ pub const TERMINATOR: &str = "aws4_request";
 pub struct Signed<'a> {
     /// The method.
     pub method: &'a str,
-    /// The path. Paths of this API need no escaping.
+    /// The path, as it's sent.
     pub path: &'a str,
     /// The query: encoded, and sorted by name.
     pub query: &'a str,
@@ -33,19 +33,30 @@ impl Signed<'_> {
 
     /// Returns the signature in hexadecimal. `scope` is day, region and service; `instant` is the header `X-Amz-Date`.
     pub fn signature(&self, secret: &str, scope: [&str; 3], instant: &str) -> String {
+        self.signature_with(&hex(&Sha256::digest(self.body)), secret, scope, instant)
+    }
+
+    /// Returns the signature, with `payload` in the place of the body's hash.
+    pub(crate) fn signature_with(
+        &self,
+        payload: &str,
+        secret: &str,
+        scope: [&str; 3],
+        instant: &str,
+    ) -> String {
         let [day, region, service] = scope;
         let scope = [day, region, service, TERMINATOR];
-        let request = hex(&Sha256::digest(self.canonical()));
+        let request = hex(&Sha256::digest(self.canonical(payload)));
         let to_sign = format!("{ALGORITHM}\n{instant}\n{}\n{request}", scope.join("/"));
         let first = Zeroizing::new(format!("AWS4{secret}").into_bytes());
         let key = scope.iter().fold(first, |key, part| mac(&key, part.as_bytes()));
         hex(&mac(&key, to_sign.as_bytes()))
     }
 
-    fn canonical(&self) -> String {
+    fn canonical(&self, payload: &str) -> String {
         let Self { method, path, query, .. } = self;
         let lines: String = self.headers.iter().map(|(name, value)| format!("{name}:{value}\n")).collect();
-        format!("{method}\n{path}\n{query}\n{lines}\n{}\n{}", self.names(), hex(&Sha256::digest(self.body)))
+        format!("{method}\n{path}\n{query}\n{lines}\n{}\n{payload}", self.names())
     }
 }
 

@@ -16,7 +16,7 @@ use reqsign_core::{
     CommandExecute, CommandOutput, Context, Error, FileRead, HttpSend, OsEnv, ProvideCredential,
     SigningCredential,
 };
-use rusty_s3::Credentials;
+use strongroom_aws::presign::Credentials;
 use ureq::Agent;
 use ureq::http::{Request, Response};
 
@@ -73,14 +73,11 @@ impl CredentialSource {
         }
         let environment = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
         let key = config.access_key_id.clone().or_else(|| environment("AWS_ACCESS_KEY_ID"));
-        let secret = config.secret_access_key.as_ref().map(|secret| secret.expose().to_owned());
-        match (key, secret.or_else(|| environment("AWS_SECRET_ACCESS_KEY"))) {
-            (Some(key), Some(secret)) => Ok(Self::Configured(match environment("AWS_SESSION_TOKEN") {
-                Some(token) if config.access_key_id.is_none() => {
-                    Credentials::new_with_token(key, secret, token)
-                }
-                _ => Credentials::new(key, secret),
-            })),
+        let secret = config.secret_access_key.clone();
+        let token =
+            environment("AWS_SESSION_TOKEN").filter(|_| config.access_key_id.is_none()).map(Into::into);
+        match (key, secret.or_else(|| environment("AWS_SECRET_ACCESS_KEY").map(Into::into))) {
+            (Some(key), Some(secret)) => Ok(Self::Configured(Credentials { key, secret, token })),
             _ => Err(CredentialsError::Half.into()),
         }
     }
@@ -158,10 +155,10 @@ async fn find(context: &Context) -> Result<Option<Credential>, Error> {
 
 fn convert(mut credential: Credential) -> Credentials {
     // Taken and not copied, since only the result wipes its secret.
-    let (key, secret) = (take(&mut credential.access_key_id), take(&mut credential.secret_access_key));
-    match credential.session_token.take() {
-        Some(token) => Credentials::new_with_token(key, secret, token),
-        None => Credentials::new(key, secret),
+    Credentials {
+        key: take(&mut credential.access_key_id),
+        secret: take(&mut credential.secret_access_key).into(),
+        token: credential.session_token.take().map(Into::into),
     }
 }
 
@@ -236,7 +233,7 @@ mod tests {
     }
 
     fn key(sources: &UsualSources) -> String {
-        sources.get().unwrap().key().to_owned()
+        sources.get().unwrap().key
     }
 
     #[test]
@@ -253,7 +250,10 @@ mod tests {
         assert!(matches!(sources.get(), Err(CredentialsError::Missing)));
         write("first");
         assert!(has_source(&sources.context));
-        assert_eq!((key(&sources), sources.get().unwrap().token()), ("first".to_owned(), Some("t")));
+        assert_eq!(
+            (key(&sources), sources.get().unwrap().token),
+            ("first".to_owned(), Some("t".to_owned().into()))
+        );
         write("second");
         assert_eq!(key(&sources), "second");
     }

@@ -4,6 +4,7 @@ use ureq::http::StatusCode;
 
 use super::MAX_PREFIX;
 use super::credentials::CredentialsError;
+use super::location::EndpointError;
 use crate::https::CaFileError;
 
 /// Why a bucket can't be used.
@@ -12,7 +13,7 @@ pub enum BucketError {
     #[error("backups.bucket.prefix has {MAX_PREFIX} bytes at most")]
     LongPrefix,
     #[error("backups.bucket.endpoint {endpoint}: {error}")]
-    Endpoint { endpoint: String, error: Box<dyn std::error::Error + Send + Sync> },
+    Endpoint { endpoint: String, error: EndpointError },
     /// `action` is `take`, `give` or `delete`, and `key` names an image.
     #[error("the bucket {bucket} doesn't {action} {key}: {error}; see [backups.bucket] of the configuration")]
     Request { bucket: String, action: &'static str, key: String, error: Box<RequestError> },

@@ -3,6 +3,7 @@
 mod agent;
 mod credentials;
 mod error;
+mod location;
 #[cfg(test)]
 mod tests;
 
@@ -10,9 +11,9 @@ use std::io::Read;
 use std::time::Duration;
 
 use base64ct::{Base64, Encoding};
-use rusty_s3::{Bucket as Place, S3Action, UrlStyle};
 use serde::Deserialize;
-use strongroom_aws::Secret;
+use strongroom_aws::presign::Presign;
+use strongroom_aws::{Secret, Timestamp};
 use strongroom_cluster::MAX_IMAGE;
 use strongroom_crypto::digest::digest;
 use strongroom_model::Hash;
@@ -21,6 +22,7 @@ use ureq::{Agent, Body};
 
 use credentials::CredentialSource;
 use error::RequestError;
+use location::Location;
 
 pub(crate) use error::BucketError;
 
@@ -62,7 +64,8 @@ pub struct BucketConfig {
 
 /// A bucket, ready to be asked.
 pub(super) struct Bucket {
-    place: Place,
+    location: Location,
+    region: String,
     credentials: CredentialSource,
     prefix: String,
     agent: Agent,
@@ -84,13 +87,11 @@ impl Bucket {
         if config.prefix.len() > MAX_PREFIX {
             return Err(BucketError::LongPrefix);
         }
-        let wrong = |error| BucketError::Endpoint { endpoint: config.endpoint.clone(), error };
-        let endpoint = config.endpoint.parse().map_err(|error| wrong(Box::new(error)))?;
-        let style = if config.virtual_host { UrlStyle::VirtualHost } else { UrlStyle::Path };
-        let place = Place::new(endpoint, style, config.name.clone(), config.region.clone())
-            .map_err(|error| wrong(Box::new(error)))?;
+        let location = Location::new(&config.endpoint, &config.name, config.virtual_host)
+            .map_err(|error| BucketError::Endpoint { endpoint: config.endpoint.clone(), error })?;
         Ok(Self {
-            place,
+            location,
+            region: config.region.clone(),
             credentials: CredentialSource::new(config)?,
             prefix: config.prefix.clone(),
             agent: agent::new(config.ca_file.as_deref())?,
@@ -99,12 +100,10 @@ impl Bucket {
     }
 
     pub(super) fn put(&self, id: &str, image: &[u8]) -> Result<(), BucketError> {
-        let (key, credentials) = (self.key(id), self.credentials.get()?);
+        let key = self.key(id);
         // A bucket with Object Lock refuses an upload without a checksum (Amazon S3 API, "PutObject"). All services know this one.
         let checksum = Base64::encode_string(&digest(Hash::Md5, &[image]));
-        let mut put = self.place.put_object(Some(&credentials), &key);
-        put.headers_mut().insert("content-md5", checksum.as_str());
-        let url = put.sign(SIGNED_FOR);
+        let url = self.url("PUT", &key, &[], &[("content-md5", &checksum)])?;
         let request = self.agent.put(url.as_str()).header("content-md5", &checksum);
         // Without this, a service that refuses the upload at once breaks the connection, and its reason is lost.
         let sent = request.header("expect", "100-continue").send(image);
@@ -112,8 +111,8 @@ impl Bucket {
     }
 
     pub(super) fn get(&self, id: &str) -> Result<Vec<u8>, BucketError> {
-        let (key, credentials) = (self.key(id), self.credentials.get()?);
-        let url = self.place.get_object(Some(&credentials), &key).sign(SIGNED_FOR);
+        let key = self.key(id);
+        let url = self.url("GET", &key, &[], &[])?;
         let mut response =
             self.answered("give", &key, self.agent.get(url.as_str()).call(), StatusCode::is_success)?;
         let body = response.body_mut().with_config().limit(MAX_IMAGE as u64 + 1).read_to_vec();
@@ -148,8 +147,7 @@ impl Bucket {
 
     /// Asks for the latest version of an image.
     fn latest(&self, key: &str) -> Result<Latest, BucketError> {
-        let credentials = self.credentials.get()?;
-        let url = self.place.head_object(Some(&credentials), key).sign(SIGNED_FOR);
+        let url = self.url("HEAD", key, &[], &[])?;
         let known = |status: &StatusCode| {
             status.is_success() || [StatusCode::NOT_FOUND, StatusCode::FORBIDDEN].contains(status)
         };
@@ -163,14 +161,28 @@ impl Bucket {
     }
 
     fn delete(&self, key: &str, version: Option<&str>) -> Result<(), BucketError> {
-        let credentials = self.credentials.get()?;
-        let mut delete = self.place.delete_object(Some(&credentials), key);
-        if let Some(version) = version {
-            delete.query_mut().insert("versionId", version);
-        }
-        let url = delete.sign(SIGNED_FOR);
+        let version = version.map(|version| ("versionId", version));
+        let url = self.url("DELETE", key, version.as_slice(), &[])?;
         let gone = |status: &StatusCode| status.is_success() || *status == StatusCode::NOT_FOUND;
         self.answered("delete", key, self.agent.delete(url.as_str()).call(), gone).map(drop)
+    }
+
+    /// Returns the presigned URL of a request for an object.
+    fn url(
+        &self,
+        method: &str,
+        key: &str,
+        query: &[(&str, &str)],
+        headers: &[(&str, &str)],
+    ) -> Result<String, BucketError> {
+        let Location { scheme, host, .. } = &self.location;
+        let path = &self.location.path_of(key);
+        let request =
+            Presign { method, host, path, query, headers, region: &self.region, lifetime: SIGNED_FOR };
+        Ok(format!(
+            "{scheme}://{host}{path}?{}",
+            request.signed_query(&self.credentials.get()?, Timestamp::now())
+        ))
     }
 
     fn key(&self, id: &str) -> String {

@@ -23,6 +23,19 @@ check_documentation() {
     rustdoc "$@" --out-dir "$pages" ${CARGO_BIN_NAME:+--document-private-items --allow rustdoc::private-intra-doc-links}
 }
 
+# Compiles and lints. A build that follows a small change keeps data for the next one, unless the crate is optimized: that would take
+# much longer. Cargo doesn't know of it, and so regards the results of both kinds of build as current.
+compile() {
+    level=0
+    for argument; do
+        case $argument in opt-level=*) level=${argument#*=} ;; esac
+    done
+    if [ -n "$STRONGROOM_INCREMENTAL" ] && [ -n "$CARGO_CRATE_NAME" ] && [ "$level" = 0 ]; then
+        set -- "$@" -C "incremental=$STRONGROOM_INCREMENTAL" -C codegen-units=256
+    fi
+    clippy-driver "$@"
+}
+
 case " $* " in
 *" --test "*)
     # A profile that optimises a crate also optimises its test programs, which takes longer than running them. Only two need it, because
@@ -31,15 +44,15 @@ case " $* " in
     strongroom-crypto/curves | strongroom-crypto/quantum) ;;
     *) set -- "$@" -C opt-level=0 ;;
     esac
-    clippy-driver "$@"
+    compile "$@"
     ;;
 *" --cfg test "*)
     # A benchmark, which this build doesn't run.
-    clippy-driver "$@" -C opt-level=0
+    compile "$@" -C opt-level=0
     ;;
 */src/lib.rs\ * | */src/main.rs\ *)
-    clippy-driver "$@"
+    compile "$@"
     check_documentation "$@"
     ;;
-*) clippy-driver "$@" ;;
+*) compile "$@" ;;
 esac

@@ -4,6 +4,7 @@
 #     kits/python/check.sh WHEEL_OR_FOLDER WORKDIR
 #
 # FOLDER has a wheel, or is a checkout. WORKDIR gets the environment and a copy of the sample. Prints only failures.
+# PYTHON names another interpreter than python3.
 set -eu
 
 package=$1
@@ -18,7 +19,7 @@ exec 3>&2 >"$work/log" 2>&1
 trap 'code=$?; [ $code -eq 0 ] || cat "$work/log" >&3; exit $code' EXIT
 set -x
 
-python3 -m venv --clear "$work/env"
+"${PYTHON:-python3}" -m venv --clear "$work/env"
 "$work/env/bin/pip" install --disable-pip-version-check --requirement "$kit/tests/requirements.txt" "$package"
 
 # From here on, only the environment says where the command is.

@@ -16,7 +16,9 @@ import unittest
 from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parent.parent / "python"))
-from daemon import BIN, wait_until
+from daemon import BIN, FULL, wait_until
+
+__all__ = ["FULL"]
 
 LIMIT = 300
 # How often the command runs without a fault: alone, again on the result, twice side by side, and alone if that fails.

@@ -1,6 +1,6 @@
 """`explore` finds nothing in the twelve programs when their mistakes are corrected, or in one whose calls vary."""
 
-from sandbox import Case, main, shell
+from sandbox import FULL, Case, main, shell
 from twelve import EC_KEY, TWELVE, build, expect_no_finding
 
 ROUND_1 = "error,outage,lost-reply,logout"
@@ -13,6 +13,8 @@ MORE = {
     "server": "removed",
     "sign_stream": "no-session-keys",
 }
+# The programs of the default level: one that creates keys, one that retries, and a server.
+ALWAYS = {"ensure_key", "patient", "server"}
 
 
 class Corrected(Case):
@@ -47,7 +49,8 @@ def expect_a_note_on_varying_calls(box, *options):
 
 
 for one in TWELVE:
-    setattr(Corrected, f"test_{one.name}_has_no_finding", lambda self, program=one: self.survive(program))
+    if FULL or one.name in ALWAYS:
+        setattr(Corrected, f"test_{one.name}_has_no_finding", lambda self, program=one: self.survive(program))
 
 if __name__ == "__main__":
     main()

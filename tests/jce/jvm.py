@@ -14,9 +14,9 @@ import tomllib
 
 HERE = Path(__file__).resolve().parent
 sys.path.append(str(HERE.parent / "python"))
-from daemon import BIN, LIMIT, PASSWORD, PIN, USER, Daemon, DaemonCase, end, free_port, main, wait_until
+from daemon import BIN, FULL, LIMIT, PASSWORD, PIN, USER, Daemon, DaemonCase, end, free_port, main, wait_until
 
-__all__ = ["BIN", "LIMIT", "PASSWORD", "PIN", "USER", "end", "free_port", "main", "wait_until"]
+__all__ = ["BIN", "FULL", "LIMIT", "PASSWORD", "PIN", "USER", "end", "free_port", "main", "wait_until"]
 
 # The tests run in the Python environment of the target directory.
 TARGET = Path(sys.prefix).parent
@@ -36,7 +36,7 @@ class Jdk(NamedTuple):
         else:
             homes = [TARGET / "java" / str(self.version)]
         found = [home / "bin" / name for home in homes if (home / "bin" / name).is_file()]
-        assert found, f"{name} of Java {self.version} is missing: run `cargo xtask tools`"
+        assert found, f"{name} of Java {self.version} is missing: run `cargo xtask tools --full`"
         return found[0]
 
     @property
@@ -49,7 +49,8 @@ class Jdk(NamedTuple):
         return [self.program(name), *(f"-J{option}" for option in self.options)]
 
 
-JDKS = JDK8, JDK11, JDK17, JDK21, JDK25 = [Jdk(version) for version in (8, 11, 17, 21, 25)]
+JDK8, JDK11, JDK17, JDK21, JDK25 = [Jdk(version) for version in (8, 11, 17, 21, 25)]
+JDKS = [JDK8, JDK11, JDK17, JDK21, JDK25] if FULL else [JDK17]
 
 
 @functools.cache

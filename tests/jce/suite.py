@@ -1,6 +1,6 @@
 """Compiles and runs the Java tests in the folders beside this file.
 
-With STRONGROOM_JCE_ALL=1, all tests run on all versions of Java, and all of Wycheproof's files run.
+With STRONGROOM_TEST_FULL=1, all tests run on all versions of Java, and all of Wycheproof's files run.
 """
 
 import json
@@ -13,7 +13,6 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from jvm import BIN, HERE, JDK17, LIMIT, PIN
 
-ALL = bool(os.environ.get("STRONGROOM_JCE_ALL"))
 LIBRARIES = jvm.debian_jars(
     *("junit-platform-console", "junit-jupiter-engine", "junit-jupiter-params", "bcprov", "bcpkix", "bcutil")
 )
@@ -63,11 +62,10 @@ class Case(jvm.Case):
     def java(self, *arguments, **options):
         return self.cluster.java(*self.properties, *arguments, path=self.path, limit=8 * LIMIT, **options)
 
-    def junit(self, *options, jdk=JDK17, tag=None, **variables):
-        """Runs the folder's tests, or those with a tag. `options` are for the JVM, `variables` for `environment`."""
+    def junit(self, *options, jdk=JDK17, **variables):
+        """Runs the folder's tests. `options` are for the JVM, `variables` for `environment`."""
         arguments = ["org.junit.platform.console.ConsoleLauncher", "--scan-class-path", self.path[0]]
         arguments += ["--disable-banner", "--details=summary", "--disable-ansi-colors", "--fail-if-no-tests"]
-        arguments += ["--include-tag", tag] if tag else []
         env = self.cluster.environment(SEED=os.environ.get("SEED"), **variables)
         ended = self.java(*CHEAP_FILES, *options, *arguments, jdk=jdk, env=env, ok=None)
         said = ended.stdout.decode()

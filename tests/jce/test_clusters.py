@@ -1,7 +1,7 @@
 """Logins, several clusters, profiles and faults. The tests are in clusters/."""
 
 import suite
-from jvm import JDK17, JDK25, JDKS, PASSWORD, main
+from jvm import JDKS, PASSWORD, main
 
 
 class Clusters(suite.Case):
@@ -23,7 +23,7 @@ class Clusters(suite.Case):
 
     def test_all_pass_and_no_log_or_recording_has_the_password(self):
         trace = self.cluster.file()
-        for jdk in JDKS if suite.ALL else (JDK17, JDK25):
+        for jdk in JDKS:
             with self.subTest(java=jdk.version):
                 self.junit(*self.hosts, jdk=jdk, HSM_USER=None, HSM_PASSWORD=None, STRONGROOM_TRACE=trace)
         logs = list(self.cluster.root.glob("provider.log*"))

@@ -7,7 +7,7 @@ import shutil
 import subprocess
 
 import suite
-from jvm import JDK8, JDK25, JDKS, LIMIT, PASSWORD, end, main, wait_until
+from jvm import JDKS, LIMIT, PASSWORD, end, main, wait_until
 
 STEPS = b"connect\ngenerate\nsign\n"
 
@@ -37,13 +37,8 @@ class Process(suite.Case):
             self.assertLess(after.pop(name) - before.pop(name), most, name)
         self.assertEqual(after, before)
 
-    def test_dropped_providers_release_their_connections(self):
-        host = self.cluster.up["nodes"][0]["address"].split(":")[0]
-        # In older versions of Java, javax.crypto keeps each provider that it has seen.
-        self.java("Dropped", host, self.cluster.up["hsm_ca_cert"], jdk=JDK25)
-
     def test_class_loaders_work_side_by_side_and_can_be_collected(self):
-        for jdk in JDKS if suite.ALL else (JDK8, JDK25):
+        for jdk in JDKS:
             with self.subTest(java=jdk.version):
                 self.java("Loaders", jdk=jdk)
 

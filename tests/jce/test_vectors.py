@@ -4,13 +4,13 @@ import collections
 
 import suite
 import vectors
-from jvm import HERE, main
+from jvm import FULL, HERE, main
 
 
 def chosen_files():
     """Returns the counts that vectors.txt expects, by the name of each file."""
     rows = [line.split() for line in (HERE / "vectors.txt").read_text().splitlines() if not line.startswith("#")]
-    return {name: list(map(int, counts)) for name, when, *counts in rows if when == "always" or suite.ALL}
+    return {name: list(map(int, counts)) for name, when, *counts in rows if when == "always" or FULL}
 
 
 def is_right(call, test, answer):

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 sys.path.append(str(Path(__file__).resolve().parent.parent / "python"))
-from daemon import BIN, LIMIT, PASSWORD, PIN, USER, Daemon, DaemonCase, end, free_port, main, wait_until
+from daemon import BIN, FULL, LIMIT, PASSWORD, PIN, USER, Daemon, DaemonCase, end, free_port, main, wait_until
 
 __all__ = ["BIN", "LIMIT", "PASSWORD", "PIN", "USER", "end", "free_port", "main", "wait_until"]
 
@@ -24,7 +24,7 @@ class OpenSSL(NamedTuple):
     @property
     def program(self):
         path = self.prefix / "bin/openssl"
-        assert path.is_file(), f"{path} is missing: run `cargo xtask tools`"
+        assert path.is_file(), f"{path} is missing: run `cargo xtask tools --full`"
         return path
 
     @property
@@ -38,7 +38,9 @@ DEBIAN = OpenSSL("3.0", Path("/usr"))
 V1_1_1, V3_2, V3_5, V4_0 = (
     OpenSSL(version, Path(sys.prefix).parent / "openssl" / version) for version in ("1.1.1", "3.2", "3.5", "4.0")
 )
-INSTALLATIONS = [V1_1_1, DEBIAN, V3_2, V3_5, V4_0]
+# Debian's has no ML-DSA.
+INSTALLATIONS = [V1_1_1, DEBIAN, V3_2, V3_5, V4_0] if FULL else [DEBIAN, V3_5]
+NEWEST = INSTALLATIONS[-1]
 
 ENGINE = "engines = engine_list"
 PROVIDER = "providers = provider_list"

@@ -7,7 +7,7 @@ import ssl
 
 import keys
 from cluster import DEBIAN, PASSWORD, USER, V1_1_1, V3_5, V4_0, Case, main
-from ways import ENGINE, EVERY_WAY, PROVIDER, Way, fetch
+from ways import ENGINE, EVERY_WAY, PROVIDER, Way, at_this_level, fetch
 
 NO_KEY = "has no private key for the reference PEM"
 # `openssl` goes on after the engine's init has failed, whether an option or openssl.cnf has named it.
@@ -32,7 +32,7 @@ class BadInput(Case):
         options = [Way(version, "engine-option") for version in (V1_1_1, DEBIAN, V3_5)]
         options += [Way(version, "provider-option") for version in (DEBIAN, V4_0)]
         for key in (self.ec, self.rsa):
-            self.refuse("CLOUDHSM_PIN isn't set", key, EVERY_WAY + options, CLOUDHSM_PIN=None)
+            self.refuse("CLOUDHSM_PIN isn't set", key, EVERY_WAY + at_this_level(*options), CLOUDHSM_PIN=None)
 
     def test_a_pin_without_a_user(self):
         self.refuse("CLOUDHSM_PIN", CLOUDHSM_PIN=PASSWORD)
@@ -87,7 +87,7 @@ class BadInput(Case):
             self.assertEqual(way.run(self.cluster, "pkeyutl", *options, ok=False).stdout, b"")
 
     def test_the_engine_generates_no_software_key_after_its_init_has_failed(self):
-        for way in (ENGINE, Way(V1_1_1, "engine-option")):
+        for way in at_this_level(ENGINE, Way(V1_1_1, "engine-option")):
             self.assertEqual(way.run(self.cluster, "genrsa", "2048", ok=False, CLOUDHSM_PIN=None).stdout, b"")
 
     def test_a_key_that_is_deleted_under_a_server(self):

@@ -3,7 +3,7 @@
 import hashlib
 
 import keys
-from cluster import DEBIAN, V3_5, V4_0, Case, main
+from cluster import DEBIAN, NEWEST, V3_5, Case, main
 from cryptography.hazmat.primitives.asymmetric import padding
 from ways import ENGINE, MESSAGE, PROVIDER, Way, algorithm, fetch, pkeyopts, verify
 
@@ -112,7 +112,7 @@ class StandardProfile(Case):
     def test_ed25519_signs_messages_certificates_and_handshakes(self):
         key = keys.generate(self.cluster, "ed25519")
         self.expect_refusal_in_software(key)
-        for way in [PROVIDER, Way(DEBIAN, "provider-first"), NEW_PROVIDER, Way(V4_0, "provider-last")]:
+        for way in [PROVIDER, Way(DEBIAN, "provider-first"), NEW_PROVIDER, Way(NEWEST, "provider-last")]:
             with self.subTest(way=way):
                 way.expect_signature(key)
                 certificate = self.certify(way, key)
@@ -122,7 +122,7 @@ class StandardProfile(Case):
                     fetch(port, certificate, "ECDHE-ECDSA-AES128-GCM-SHA256")
 
     def test_ml_dsa_signs_messages_certificates_and_handshakes(self):
-        ways = {"44": NEW_PROVIDER, "65": Way(V3_5, "provider-last"), "87": Way(V4_0, "provider-first")}
+        ways = {"44": NEW_PROVIDER, "65": Way(V3_5, "provider-last"), "87": Way(NEWEST, "provider-first")}
         for size, way in ways.items():
             with self.subTest(way=way, size=size):
                 key = keys.generate(self.cluster, f"ml-dsa-{size}")

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import keys
 from cluster import DEBIAN, LIBRARY, V1_1_1, V3_5, V4_0, Case, main
-from ways import MESSAGE, Way, verify
+from ways import MESSAGE, Way, at_this_level, verify
 
 # What threads_and_forks.py signs with each key: in 16 threads, in 3 children, and in the parent.
 SIGNATURES = 16 * 5 + 3 + 2
@@ -32,9 +32,9 @@ class Process(Case):
             Way(V4_0, "provider-first"): V4_0.prefix / "lib/libcrypto.so",
         }
         program = [sys.executable, "-IS", Path(__file__).resolve().with_name("threads_and_forks.py")]
-        for way, library in libraries.items():
+        for way in at_this_level(*libraries):
             with self.subTest(way=way), self.cluster.expect(sign=2 * SIGNATURES, login=1):
-                line = [*program, library, MESSAGE.decode(), *(key.path for key in pair)]
+                line = [*program, libraries[way], MESSAGE.decode(), *(key.path for key in pair)]
                 ended = self.cluster.run(*line, env=way.environment(self.cluster))
                 self.assertEqual(ended.stderr, "")
                 lines = ended.stdout.decode().splitlines()

@@ -3,10 +3,10 @@
 import keys
 from cluster import DEBIAN, V1_1_1, V3_2, V3_5, V4_0, Case, main
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding, x25519
-from ways import ENGINE, MESSAGE, Way, fetch, pkeyopts
+from ways import ENGINE, MESSAGE, Way, at_this_level, fetch, pkeyopts
 
 PREFER = ("-propquery", "?provider=cloudhsm")
-PROVIDERS = [
+PROVIDERS = at_this_level(
     Way(DEBIAN, "provider-first"),
     Way(DEBIAN, "provider-last"),
     Way(DEBIAN, "provider-last", PREFER),
@@ -15,8 +15,8 @@ PROVIDERS = [
     Way(V3_5, "provider-last"),
     Way(V3_5, "provider-first", PREFER),
     Way(V4_0, "provider-first", PREFER),
-]
-ENGINES = [ENGINE, Way(V1_1_1, "engine"), Way(V3_5, "both")]
+)
+ENGINES = at_this_level(ENGINE, Way(V1_1_1, "engine"), Way(V3_5, "both"))
 
 
 class SoftwareKeys(Case):

@@ -1,9 +1,9 @@
 """The `openssl` commands with which people set up a web server or a small CA for CloudHSM."""
 
 import keys
-from cluster import DEBIAN, V1_1_1, V3_5, Case, main
+from cluster import DEBIAN, INSTALLATIONS, V1_1_1, V3_5, Case, main
 from cryptography import x509
-from ways import ENGINE, MESSAGE, PROVIDER, Way, fetch
+from ways import ENGINE, MESSAGE, PROVIDER, Way, at_this_level, fetch
 
 SUBJECT = ["-subj", "/CN=localhost"]
 
@@ -12,7 +12,7 @@ class Tutorials(Case):
     options = ("--mode", "FIPS")
 
     def test_the_engine_is_available_under_the_name_of_aws(self):
-        for version in (V1_1_1, DEBIAN, V3_5):
+        for version in {V1_1_1, DEBIAN, V3_5}.intersection(INSTALLATIONS):
             listed = self.cluster.openssl("engine", "-t", "cloudhsm", version=version, env=self.cluster.environment())
             self.assertEqual(listed.stdout, b"(cloudhsm) CloudHSM OpenSSL Engine\n     [ available ]\n")
 
@@ -23,7 +23,7 @@ class Tutorials(Case):
 
     def test_a_new_key_gets_a_certificate_and_serves_https(self):
         cluster = self.cluster
-        for way in (ENGINE, Way(V1_1_1, "engine-option"), Way(V3_5, "engine-option")):
+        for way in at_this_level(ENGINE, Way(V1_1_1, "engine-option"), Way(V3_5, "engine-option")):
             with self.subTest(way=way):
                 key, request, certificate = cluster.file(), cluster.file(), cluster.file()
                 with cluster.expect(generate_key_pair=1):

@@ -1,7 +1,7 @@
 """Each version of OpenSSL uses keys in a cluster: by the engine, by the provider in both orders, and by both."""
 
 import keys
-from cluster import DEBIAN, PROVIDERS, V3_5, V4_0, Case, main
+from cluster import DEBIAN, INSTALLATIONS, PROVIDERS, V3_5, V4_0, Case, main
 from ways import EVERY_WAY, Way, fetch
 
 
@@ -21,7 +21,7 @@ class Versions(Case):
                     way.expect_signature(key)
 
     def test_no_query_for_properties_makes_openssl_sign_with_the_filler(self):
-        for version in (DEBIAN, V3_5, V4_0):
+        for version in {DEBIAN, V3_5, V4_0}.intersection(INSTALLATIONS):
             for setup in PROVIDERS:
                 with self.subTest(version=version.version, setup=setup):
                     for preference in ("?provider=default", "?provider=cloudhsm", "?fips=yes"):

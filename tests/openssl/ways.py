@@ -91,6 +91,11 @@ ENGINE, PROVIDER = Way(DEBIAN, "engine-option"), Way(DEBIAN, "provider-last")
 EVERY_WAY = [Way(version, setup) for version in INSTALLATIONS for setup in version.setups]
 
 
+def at_this_level(*ways):
+    """Returns the ways whose version of OpenSSL belongs to the level of this run."""
+    return [way for way in ways if way.version in INSTALLATIONS]
+
+
 def algorithm(digest):
     return getattr(hashes, digest.upper().replace("-", "_"))()
 

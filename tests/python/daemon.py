@@ -16,6 +16,8 @@ import urllib.request
 from pathlib import Path
 
 BIN = Path(os.environ["STRONGROOM_BIN_DIR"]).resolve()
+# The full level of `cargo xtask test` has more versions and counts. xtask/src/table.rs must list each test that asks.
+FULL = bool(os.environ.get("STRONGROOM_TEST_FULL"))
 LIMIT = 60
 USER, PASSWORD = "web", "never-print-this"
 PIN = f"{USER}:{PASSWORD}"

@@ -12,6 +12,7 @@ pub mod etcd;
 pub mod handshakes;
 pub mod installation;
 pub mod java;
+pub mod level;
 pub mod machines;
 pub mod nginx;
 pub mod openssl;

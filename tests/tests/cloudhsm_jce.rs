@@ -21,6 +21,11 @@ fn a_process_holds_nothing_back_and_names_what_it_lacks() {
 }
 
 #[test]
+fn dropped_providers_release_their_connections() {
+    pass("jce/test_dropped.py");
+}
+
+#[test]
 fn keytool_jarsigner_tomcat_and_bouncy_castle_use_keys_in_a_cluster() {
     pass("jce/test_tools.py");
 }

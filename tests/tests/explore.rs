@@ -1,9 +1,9 @@
 //! `strongroom explore` finds planted mistakes, and none in correct programs. The tests are in `tests/explore`, in Python.
 
-use strongroom_tests::unittest::pass;
+use strongroom_tests::unittest::{VERY_LONG, pass, run};
 
 #[test]
-fn twelve_corrected_programs_have_no_finding() {
+fn corrected_programs_have_no_finding() {
     pass("explore/test_corrected.py");
 }
 
@@ -35,4 +35,9 @@ fn a_command_that_cannot_be_explored_gets_advice() {
 #[test]
 fn the_sample_of_the_manual_has_three_findings() {
     pass("explore/test_manual.py");
+}
+
+#[test]
+fn whole_catalog_gives_the_same_findings_under_load() {
+    eprint!("{}", run("explore/full.py", VERY_LONG).stdout());
 }

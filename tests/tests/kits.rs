@@ -6,7 +6,7 @@ use std::time::Duration;
 use std::{env, fs};
 
 use serde_json::Value;
-use strongroom_testkit::{Finished, bin_dir, node_modules, run_with};
+use strongroom_testkit::{Finished, bin_dir, node_modules, python, run_with};
 use tempfile::TempDir;
 
 use crate::packages::{jar, package, target};
@@ -64,7 +64,11 @@ fn expect_no_findings(explored: &Finished) -> Value {
 #[test]
 fn python_with_pytest() {
     let work = temporary();
+    let wheels = target().join("wheels");
+    assert!(wheels.is_dir(), "{} is missing; make it with `cargo xtask tools`", wheels.display());
     let mut check = Command::new(kits().join("python/check.sh"));
+    // The wheels are for this interpreter.
+    check.env("PYTHON", python()).env("PIP_NO_INDEX", "1").env("PIP_FIND_LINKS", wheels);
     run_in(work.path(), check.arg(package(".whl")).arg(work.path()));
 }
 

@@ -125,6 +125,6 @@ fn suite(name: &str) -> PathBuf {
     let python = python();
     let target = python.ancestors().nth(3).expect("the target directory");
     let folder = target.join("suites").join(name);
-    assert!(folder.is_dir(), "{} is missing; make it with `cargo xtask tools`", folder.display());
+    assert!(folder.is_dir(), "{} is missing; make it with `cargo xtask tools --full`", folder.display());
     folder
 }

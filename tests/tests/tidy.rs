@@ -140,6 +140,19 @@ fn nothing_is_left_for_later() {
     assert_none(&offences, "finish it, or open an issue:");
 }
 
+/// Starting rustdoc for each crate takes longer than most tests, so the other crates have `doctest = false`.
+#[test]
+fn only_the_testkit_has_examples_in_its_documentation() {
+    let mut is_in_block = false;
+    let offences = offences(|path, line| {
+        let comment = ["/// ```", "//! ```"].iter().find_map(|start| line.trim().strip_prefix(start));
+        let Some(language) = comment.filter(|_| path.ends_with(".rs")) else { return false };
+        is_in_block = !is_in_block;
+        is_in_block && !["sh", "text", "toml"].contains(&language) && !path.starts_with("crates/testkit/")
+    });
+    assert_none(&offences, "no test runs these examples; make them tests, or mark them as `text`:");
+}
+
 #[test]
 fn every_dependency_has_a_reason() {
     let reasons = fs::read_to_string(root().join("docs/dependencies.md")).expect("docs/dependencies.md");

@@ -7,35 +7,40 @@ use std::time::Instant;
 
 use serde_json::Value;
 
-use crate::root;
 use crate::step::{Failure, announce, cargo, took};
+use crate::{root, target};
 
 /// A compiled program that holds tests.
 #[derive(Debug)]
 pub(crate) struct TestProgram {
-    /// The name of its package.
-    pub(crate) package: String,
-    /// The folder of its package, where cargo would run it.
-    pub(crate) folder: PathBuf,
     /// The name of its target, such as that of the file in `tests`.
     pub(crate) name: String,
     /// The program.
     pub(crate) path: PathBuf,
 }
 
-/// The features of the command that the tests and the packages have. All builds have the same, so that cargo compiles once.
-pub(crate) const FEATURES: &[&str] = &["--features", "strongroom/etcd"];
+/// The features of every build for tests, so that cargo compiles once. `external-tools` adds the tests of a crate that start other
+/// programs.
+pub(crate) const FEATURES: &[&str] = &["--features", "strongroom/etcd,external-tools"];
 
-/// Compiles what cargo's arguments select, and returns the programs that hold tests. Warnings fail it.
-pub(crate) fn compile(selection: &[&str]) -> Result<Vec<TestProgram>, Failure> {
-    announce("build and lint");
+/// Compiles and lints all targets. Warnings fail it.
+///
+/// Also a run of a few tests builds all packages, since another selection changes the features of dependencies, and cargo would then
+/// compile nearly everything again.
+pub(crate) fn workspace(incremental: bool) -> Result<(), Failure> {
+    let mut build = cargo(&["build", "--workspace", "--all-targets"]);
     // With large pages, the allocator of rustc causes fewer page faults, which are slow in virtual machines.
-    let large_pages = "thp:always,metadata_thp:always";
-    test_programs(with_lints(cargo(&["build"]).args(selection).env("MALLOC_CONF", large_pages)))
+    build.args(FEATURES).env("MALLOC_CONF", "thp:always,metadata_thp:always");
+    if incremental {
+        // `rustc.sh` reads it. With cargo's own setting, each change between the two kinds of build would compile all crates again.
+        build.env("STRONGROOM_INCREMENTAL", target().join("debug/incremental"));
+    }
+    test_programs("build and lint", with_lints(&mut build)).map(drop)
 }
 
-/// Runs a `cargo build`, and returns the programs that hold tests. Warnings fail it.
-pub(crate) fn test_programs(build: &mut Command) -> Result<Vec<TestProgram>, Failure> {
+/// Runs a `cargo build` as a step, and returns the programs that hold tests. Warnings fail it.
+pub(crate) fn test_programs(what: &str, build: &mut Command) -> Result<Vec<TestProgram>, Failure> {
+    announce(what);
     let began = Instant::now();
     let rendered = if std::io::stderr().is_terminal() { "json-diagnostic-rendered-ansi" } else { "json" };
     build.args(["--message-format", rendered]).stdin(Stdio::null()).stdout(Stdio::piped());
@@ -64,8 +69,7 @@ pub(crate) fn test_programs(build: &mut Command) -> Result<Vec<TestProgram>, Fai
     if complaints > 0 {
         return Err(Failure::new(format!("\nFailed: build: {complaints} warnings")));
     }
-    took("build", began);
-    programs.sort_by(|one, other| (&one.package, &one.name).cmp(&(&other.package, &other.name)));
+    took(what, began);
     Ok(programs)
 }
 
@@ -81,25 +85,8 @@ pub(crate) fn with_lints(command: &mut Command) -> &mut Command {
     ])
 }
 
-/// The program that an artefact is, if it holds tests. Benchmarks don't.
+/// The program that an artefact is, if it holds tests.
 fn test_program(artefact: &Value) -> Option<TestProgram> {
-    let target = &artefact["target"];
-    let is_test = artefact["profile"]["test"] == true && target["kind"][0] != "bench";
-    let path = artefact["executable"].as_str().filter(|_| is_test)?;
-    let folder = PathBuf::from(artefact["manifest_path"].as_str()?).parent()?.to_path_buf();
-    Some(TestProgram {
-        package: package_name(artefact["package_id"].as_str()?).to_owned(),
-        folder,
-        name: target["name"].as_str()?.to_owned(),
-        path: path.into(),
-    })
-}
-
-/// The name in a package's id, which is `path+file:///FOLDER#NAME@VERSION`, or `...#VERSION` where the folder has that name.
-fn package_name(id: &str) -> &str {
-    let (path, rest) = id.rsplit_once('#').unwrap_or((id, id));
-    match rest.split_once('@') {
-        Some((name, _)) => name,
-        None => path.rsplit('/').next().unwrap_or(path),
-    }
+    let path = artefact["executable"].as_str().filter(|_| artefact["profile"]["test"] == true)?;
+    Some(TestProgram { name: artefact["target"]["name"].as_str()?.to_owned(), path: path.into() })
 }

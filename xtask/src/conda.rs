@@ -1,79 +1,100 @@
-//! The versions of OpenSSL and Java that the tests use beside Debian's, from conda-forge.
+//! Programs from conda-forge: the test runner, and the versions of OpenSSL, Java and Terraform that Debian lacks.
 
 use std::fs;
-use std::path::Path;
+use std::path::PathBuf;
 use std::process::Command;
 
 use crate::packages::install_python_in;
-use crate::step::{Failure, announce, output, step};
+use crate::step::{Failure, step};
 use crate::target;
 
 /// The client of conda-forge, from PyPI.
 pub(crate) const RATTLER: &str = "py-rattler==0.30.0";
 
-/// A package of conda-forge. The system provides the libraries that it needs.
-struct Package {
+/// A release of a package. The system provides the libraries that it needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Package {
     name: &'static str,
-    /// The folder in the target directory, which gets a folder for each release.
+    release: &'static str,
+    /// Its folder in the target directory.
     folder: &'static str,
-    /// The names of these folders, and the releases.
-    releases: &'static [(&'static str, &'static str)],
-    /// A program, and the argument with which it only prints its version.
-    probe: [&'static str; 2],
-    /// Large files and folders that no test reads.
-    unused: &'static [&'static str],
+    /// The file that tests use.
+    program: &'static str,
 }
 
-const PACKAGES: [Package; 2] = [
+/// Compiling it would take minutes. The version is pinned because `nextest.rs` uses two experimental features.
+pub(crate) const NEXTEST: Package = Package {
+    name: "cargo-nextest",
+    release: "0.9.132",
+    folder: "cargo-nextest",
+    program: "bin/cargo-nextest",
+};
+
+/// The oldest OpenSSL with ML-DSA.
+pub(crate) const OPENSSL_3_5: Package = openssl("openssl/3.5", "3.5.9");
+pub(crate) const OTHER_OPENSSLS: &[Package] =
+    &[openssl("openssl/1.1.1", "1.1.1w"), openssl("openssl/3.2", "3.2.6"), openssl("openssl/4.0", "4.0.1")];
+
+pub(crate) const OTHER_JDKS: &[Package] = &[
+    jdk("java/8", "8.0.472"),
+    jdk("java/11", "11.0.30"),
+    jdk("java/21", "21.0.10"),
+    jdk("java/25", "25.0.2"),
+];
+
+/// Terraform and two versions of its provider for AWS, 2.5 GB in all.
+pub(crate) const TERRAFORM: &[Package] = &[
+    Package { name: "terraform", release: "1.15.5", folder: "terraform/cli", program: "bin/terraform" },
     Package {
-        name: "openssl",
-        folder: "openssl",
-        releases: &[("1.1.1", "1.1.1w"), ("3.2", "3.2.6"), ("3.5", "3.5.9"), ("4.0", "4.0.1")],
-        probe: ["bin/openssl", "version"],
-        unused: &[],
+        name: "terraform-provider-aws",
+        release: "5.100.0",
+        folder: "terraform/aws-5",
+        program: "plugins",
     },
     Package {
-        name: "openjdk",
-        folder: "java",
-        releases: &[("8", "8.0.472"), ("11", "11.0.30"), ("21", "21.0.10"), ("25", "25.0.2")],
-        probe: ["bin/java", "-fullversion"],
-        unused: &["src.zip", "lib/jvm/lib/src.zip", "lib/jvm/jmods"],
+        name: "terraform-provider-aws",
+        release: "6.46.0",
+        folder: "terraform/aws-6",
+        program: "plugins",
     },
 ];
 
-/// Installs the releases that are missing.
-pub(crate) fn install() -> Result<(), Failure> {
-    for package in PACKAGES {
-        let all = target().join(package.folder);
-        for (name, release) in package.releases {
-            if !package.is_installed(release, &all.join(name)) {
-                package.install(release, &all.join(name))?;
-            }
-        }
-        announce(&format!("versions of {}: {}", package.name, all.display()));
-    }
-    Ok(())
+/// Large files and folders of JDKs that no test reads.
+const UNUSED: [&str; 3] = ["src.zip", "lib/jvm/lib/src.zip", "lib/jvm/jmods"];
+
+const fn openssl(folder: &'static str, release: &'static str) -> Package {
+    Package { name: "openssl", release, folder, program: "bin/openssl" }
+}
+
+const fn jdk(folder: &'static str, release: &'static str) -> Package {
+    Package { name: "openjdk", release, folder, program: "bin/java" }
 }
 
 impl Package {
-    /// Returns whether the client has recorded this release in the folder, and its program starts.
-    fn is_installed(&self, release: &str, folder: &Path) -> bool {
-        let record = format!("{}-{release}-", self.name);
-        let mut records = fs::read_dir(folder.join("conda-meta")).into_iter().flatten().flatten();
-        let [program, argument] = self.probe;
-        records.any(|file| file.file_name().to_string_lossy().starts_with(&record))
-            && output(Command::new(folder.join(program)).arg(argument)).is_ok()
+    /// Returns the path of its program.
+    pub(crate) fn program(&self) -> PathBuf {
+        target().join(self.folder).join(self.program)
     }
 
-    fn install(&self, release: &str, folder: &Path) -> Result<(), Failure> {
+    /// Installs it, unless it's there.
+    pub(crate) fn install(&self) -> Result<(), Failure> {
+        let folder = target().join(self.folder);
+        // The client writes this record last.
+        let record = format!("{}-{}-", self.name, self.release);
+        let mut records = fs::read_dir(folder.join("conda-meta")).into_iter().flatten().flatten();
+        if records.any(|file| file.file_name().to_string_lossy().starts_with(&record))
+            && self.program().exists()
+        {
+            return Ok(());
+        }
         let client = target().join("rattler");
         install_python_in(&client, &[RATTLER])?;
         // The client would trust the records of a damaged installation.
-        let _ = fs::remove_dir_all(folder);
+        let _ = fs::remove_dir_all(&folder);
         let mut python = Command::new(client.join("bin/python3"));
-        python.args(["xtask/install_from_conda.py", self.name, release]).arg(folder);
-        step(&format!("install {} {release}", self.name), &mut python)?;
-        for path in self.unused.iter().map(|path| folder.join(path)) {
+        python.args(["xtask/install_from_conda.py", self.name, self.release]).arg(&folder);
+        step(&format!("install {} {}", self.name, self.release), &mut python)?;
+        for path in UNUSED.map(|path| folder.join(path)) {
             // Each release has only some of them.
             let _ = fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path));
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::conda::RATTLER;
@@ -11,14 +11,25 @@ use crate::{packages, target};
 
 /// The files that are older than these checks, one in each line.
 const EXEMPT: &str = "xtask/unlinted.txt";
+/// The tools from Debian.
+pub(crate) const TOOLS: &[&str] = &["python3-venv", "shellcheck"];
 /// The tools from PyPI. `pytest` and the client of conda-forge have types that the files use.
 const PYTHON_TOOLS: &[&str] = &["mypy==2.5.0", RATTLER, "pytest==9.2.0", "ruff==0.17.8"];
 
-/// Installs the tools, and runs them.
+/// Installs the tools.
+pub(crate) fn install() -> Result<(), Failure> {
+    packages::install(TOOLS)?;
+    packages::install_python_in(&folder(), PYTHON_TOOLS)
+}
+
+/// Returns whether a change of a file can change the result.
+pub(crate) fn is_checked(file: &str) -> bool {
+    file.ends_with(".py") || is_script(file) || [EXEMPT, "pyproject.toml"].contains(&file)
+}
+
+/// Runs the tools.
 pub(crate) fn run() -> Result<(), Failure> {
-    let tools = target().join("lint");
-    packages::install(&["python3-venv", "shellcheck"])?;
-    packages::install_python_in(&tools, PYTHON_TOOLS)?;
+    let tools = folder();
     let files = new_files()?;
     let python: Vec<_> = files.iter().filter(|file| file.ends_with(".py")).collect();
     let scripts: Vec<_> = files.iter().filter(|file| is_script(file)).collect();
@@ -34,6 +45,10 @@ pub(crate) fn run() -> Result<(), Failure> {
         step("shellcheck", Command::new("shellcheck").arg("--").args(&scripts))?;
     }
     Ok(())
+}
+
+fn folder() -> PathBuf {
+    target().join("lint")
 }
 
 /// Returns the files of the workspace that aren't exempt, also those that git doesn't have yet.

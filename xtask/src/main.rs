@@ -1,17 +1,21 @@
-//! Chores of the workspace: `cargo xtask` with `quickstart`, `test`, `lint`, `tools`, `dist` or `try`.
+//! Chores of the workspace: `cargo xtask` with `quickstart`, `test`, `check`, `lint`, `tools`, `dist` or `try`.
 
 #![forbid(unsafe_code)]
 
+mod changes;
 mod compile;
 mod conda;
 mod dist;
+mod failures;
 mod lint;
+mod needs;
+mod nextest;
 mod packages;
 mod quickstart;
-mod runner;
 mod selection;
 mod step;
 mod suites;
+mod table;
 mod test;
 
 use std::env;
@@ -23,10 +27,12 @@ use step::Failure;
 const USAGE: &str = "\
 cargo xtask quickstart [--home DIR]   build, bring up a cluster, serve HTTPS with a key in it, say what comes next
                                       (the cluster's home is target/quickstart unless named)
-cargo xtask test                      install what the tests need, then check, build and test everything
-cargo xtask test NAME                 only the tests of a crate, such as `node`, or of a client, such as `nginx`
+cargo xtask test                      install what the tests need, then lint, build, and test every feature once
+cargo xtask test --full               the same with all versions, all vectors and the long runs
+cargo xtask test NAME [--full]        only a subject, such as `kms`; a crate, such as `node`; or tests whose names begin so
+cargo xtask check [--since COMMIT]    only what the changed files can affect, and the tests that failed last time
 cargo xtask lint                      only check Python files and shell scripts
-cargo xtask tools                     only install what the tests need
+cargo xtask tools [--full]            only install what the tests need
 cargo xtask dist [--target NAME]      make the packages that users install, in target/dist
                                       (for this machine's processor, or for x86_64, aarch64 or all)
 cargo xtask dist --binaries DIR       the same of the binaries in DIR, instead of new ones for old systems
@@ -44,10 +50,12 @@ fn main() -> ExitCode {
         .and_then(|()| match words.as_slice() {
             ["quickstart"] => quickstart::run(None),
             ["quickstart", "--home", home] => quickstart::run(Some(Path::new(home))),
-            ["test"] => test::run(),
-            ["test", name] => test::run_some(name),
-            ["lint"] => lint::run(),
-            ["tools"] => test::all_tools(),
+            ["test", rest @ ..] => test::test(rest),
+            ["check"] => test::check(None),
+            ["check", "--since", commit] => test::check(Some(commit)),
+            ["lint"] => lint::install().and_then(|()| lint::run()),
+            ["tools"] => test::tools(false),
+            ["tools", "--full"] => test::tools(true),
             ["dist", options @ ..] => dist::run(options),
             ["try"] => dist::try_packages(),
             _ => Err(Failure::new(USAGE)),

@@ -4,60 +4,28 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::step::{Failure, announce, output, step};
+use crate::step::{Failure, cannot_write, output, step};
 use crate::target;
 
 /// What `quickstart` uses.
-pub(crate) const QUICKSTART: &[&str] = &["curl", "libengine-pkcs11-openssl", "nginx", "opensc", "openssl"];
+pub(crate) const QUICKSTART: &[&str] =
+    &["curl", "gcc", "libc6-dev", "libengine-pkcs11-openssl", "nginx", "opensc", "openssl"];
 
 /// What compiles the client of etcd.
 pub(crate) const ETCD: &[&str] = &["libprotobuf-dev", "protobuf-compiler"];
 
-/// What the tests and benchmarks use beyond that.
-pub(crate) const TESTS: &[&str] = &[
-    "apache2-bin",
-    "apache2-utils",
-    "awscli",
-    "binutils",
-    "bsdutils",
-    "chromium",
-    "chromium-driver",
-    "etcd-server",
-    "fish",
-    "g++",
-    "gcc",
-    "gdb",
-    "gnutls-bin",
-    "golang-github-miekg-pkcs11-dev",
-    "golang-go",
-    "golang-golang-x-crypto-dev",
-    "haproxy",
-    "iproute2",
-    "jq",
-    "junit5",
-    "libbcpkix-java",
-    "libc6-dev",
-    "libfaketime",
-    "libnss3-tools",
-    "libp11-kit-dev",
-    "libtomcat10-java",
-    "make",
-    "mmdebstrap",
-    "mount",
-    "openjdk-17-jdk-headless",
-    "openssh-client",
-    "openssh-server",
-    "patch",
-    "procps",
-    "python3",
-    "python3-venv",
-    "softhsm2",
-    "sqlite3",
-    "stunnel4",
-    "systemd-container",
-    "util-linux",
-    "valgrind",
-    "zsh",
+/// The program that shows that this system is Debian, or derived from it.
+const APT_GET: &str = "/usr/bin/apt-get";
+
+/// Commands that succeed if a package's content is there, so that `quickstart` also works on other systems.
+const PROBES: &[(&str, &str)] = &[
+    ("curl", "command -v curl"),
+    ("gcc", "command -v cc"),
+    ("libc6-dev", "echo '#include <stdio.h>' | cc -E -"),
+    ("libengine-pkcs11-openssl", "openssl engine pkcs11"),
+    ("nginx", "PATH=$PATH:/usr/sbin command -v nginx"),
+    ("opensc", "command -v pkcs11-tool"),
+    ("openssl", "command -v openssl"),
 ];
 
 /// What the small Debian system has in which the tests install Strongroom's packages.
@@ -96,7 +64,7 @@ const NODE: &[(&str, &str)] = &[("graphene-pk11", "2.3.6"), ("pkcs11js", "2.1.7"
 const AUTHORITIES: &str = "/etc/ssl/certs/ca-certificates.crt";
 
 /// The Debian release that packages are tested in, and whose C library the container image has.
-pub(crate) const DEBIAN: &str = "bookworm";
+const DEBIAN: &str = "bookworm";
 
 /// Packages that Debian starts a service of when it installs them, and the services.
 const SERVICES: &[(&str, &str)] =
@@ -104,13 +72,14 @@ const SERVICES: &[(&str, &str)] =
 
 /// Fails if Debian packages are missing that this user or this system can't install.
 pub(crate) fn check(wanted: &[&str]) -> Result<(), Failure> {
-    if missing(wanted).is_empty() {
+    let missing = missing(wanted);
+    if missing.is_empty() {
         return Ok(());
     }
-    if !Path::new("/usr/bin/apt-get").exists() {
+    if !Path::new(APT_GET).exists() {
         return Err(Failure::new(format!(
-            "this needs {}, by their names in Debian, and installs packages with apt-get only, which isn't here",
-            wanted.join(", ")
+            "this system has no apt-get, so install these packages yourself; the names are Debian's:\n  {}",
+            missing.join(" ")
         )));
     }
     as_root("apt-get").map(drop)
@@ -118,11 +87,11 @@ pub(crate) fn check(wanted: &[&str]) -> Result<(), Failure> {
 
 /// Installs the Debian packages that are missing.
 pub(crate) fn install(wanted: &[&str]) -> Result<(), Failure> {
-    check(wanted)?;
     let missing = missing(wanted);
     if missing.is_empty() {
         return Ok(());
     }
+    check(&missing)?;
     step("apt-get update", as_root("apt-get")?.args(["-qq", "update"]))?;
     let mut install = as_root("apt-get")?;
     install.args(["-qq", "-y", "--no-install-recommends", "install"]).args(&missing);
@@ -146,17 +115,22 @@ pub(crate) fn make_system() -> Result<(), Failure> {
     // An archive from before a change of the list lacks packages.
     let list = target().join("debian.txt");
     if !archive.exists() || !fs::read_to_string(&list).is_ok_and(|listed| listed == include) {
-        // Another name, so that an interrupted run leaves no archive that looks complete.
-        let part = target().join("debian-part.tar");
-        let mut make = as_root("mmdebstrap")?;
-        make.args(["--quiet", "--variant=minbase", &include, SLIM, DEBIAN]).arg(&part);
-        step("make a Debian system for the tests of packages", &mut make)?;
-        fs::rename(&part, &archive)
-            .and_then(|()| fs::write(&list, include))
-            .map_err(|error| Failure::new(format!("{} can't be renamed: {error}", part.display())))?;
+        bootstrap(
+            "make a Debian system for the tests of packages",
+            &["--variant=minbase", &include, SLIM],
+            &archive,
+        )?;
+        fs::write(&list, include).map_err(|error| cannot_write(&list, &error))?;
     }
-    announce(&format!("Debian system: {}", archive.display()));
     Ok(())
+}
+
+/// Makes an archive of a Debian system with `mmdebstrap`.
+pub(crate) fn bootstrap(what: &str, options: &[&str], archive: &Path) -> Result<(), Failure> {
+    // Another name, so that an interrupted run leaves no archive that looks complete.
+    let part = archive.with_extension("part.tar");
+    step(what, as_root("mmdebstrap")?.arg("--quiet").args(options).arg(DEBIAN).arg(&part))?;
+    fs::rename(&part, archive).map_err(|error| cannot_write(archive, &error))
 }
 
 /// Unpacks Debian's Prometheus in the folder `prometheus` of the target directory. Installing it would start a service that
@@ -184,7 +158,6 @@ pub(crate) fn unpack_prometheus() -> Result<(), Failure> {
         step("unpack Prometheus", Command::new("dpkg-deb").arg("--extract").arg(&package).arg(&folder))?;
         fs::remove_file(package).map_err(cannot)?;
     }
-    announce(&format!("Prometheus: {}", folder.display()));
     Ok(())
 }
 
@@ -196,6 +169,42 @@ pub(crate) fn python() -> PathBuf {
 /// Makes the Python environment `python` in the target directory, with what the tests need.
 pub(crate) fn install_python() -> Result<(), Failure> {
     install_python_in(&target().join("python"), PYTHON)
+}
+
+/// Puts the wheels that `kits/python/check.sh` installs into the folder `wheels` of the target directory.
+pub(crate) fn download_wheels() -> Result<(), Failure> {
+    const REQUIREMENTS: &str = "kits/python/tests/requirements.txt";
+    let wanted = fs::read_to_string(REQUIREMENTS)
+        .map_err(|error| Failure::new(format!("{REQUIREMENTS} can't be read: {error}")))?;
+    fill_once(&target().join("wheels"), &wanted, |folder| {
+        let mut pip = Command::new(python());
+        pip.args([
+            "-m",
+            "pip",
+            "wheel",
+            "--quiet",
+            "--disable-pip-version-check",
+            "--requirement",
+            REQUIREMENTS,
+        ]);
+        step("download the wheels for the Python kit", pip.arg("--wheel-dir").arg(folder))
+    })
+}
+
+/// Fills a folder, unless it was filled from the same source.
+pub(crate) fn fill_once(
+    folder: &Path,
+    source: &str,
+    fill: impl FnOnce(&Path) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let mark = folder.join("source");
+    if fs::read_to_string(&mark).is_ok_and(|filled| filled == source) {
+        return Ok(());
+    }
+    let _ = fs::remove_dir_all(folder);
+    fs::create_dir_all(folder).map_err(|error| cannot_write(folder, &error))?;
+    fill(folder)?;
+    fs::write(&mark, source).map_err(|error| cannot_write(&mark, &error))
 }
 
 /// Makes a Python environment with these packages, unless it's there.
@@ -214,7 +223,6 @@ pub(crate) fn install_python_in(folder: &Path, packages: &[&str]) -> Result<(), 
                 .args(packages),
         )?;
     }
-    announce(&format!("Python environment: {}", folder.display()));
     Ok(())
 }
 
@@ -241,7 +249,6 @@ pub(crate) fn install_node() -> Result<(), Failure> {
         }
         step(&format!("npm install {}", wanted.join(" ")), &mut npm)?;
     }
-    announce(&format!("Node packages: {}", folder.display()));
     Ok(())
 }
 
@@ -268,6 +275,10 @@ fn missing<'a>(wanted: &[&'a str]) -> Vec<&'a str> {
 }
 
 fn is_installed(package: &str) -> bool {
+    if !Path::new(APT_GET).exists() {
+        let probe = PROBES.iter().find(|(name, _)| *name == package);
+        return probe.is_some_and(|(_, line)| output(Command::new("sh").args(["-c", line])).is_ok());
+    }
     output(Command::new("dpkg-query").args(["--show", "--showformat=${db:Status-Status}", package]))
         .is_ok_and(|status| status == "installed")
 }

@@ -1,83 +1,133 @@
-//! What `cargo xtask test NAME` has cargo build.
+//! Which tests a run has, by the table: those of a level, of a name, or of changed files.
 
-use std::fs;
+use std::collections::BTreeSet;
 
-use serde_json::Value;
+use crate::changes::Crate;
+use crate::needs::Need;
+use crate::table::{Group, Level, TABLE, any_matches, matches};
 
-use crate::compile::FEATURES;
-use crate::step::{Failure, cargo, output};
+/// The tests that any file can break.
+const ALWAYS: &str = "tidy";
+/// The folder whose files and subfolders are the modules of end-to-end tests.
+const END_TO_END: &str = "tests/tests/";
 
-/// The package of end-to-end tests.
-pub(crate) const END_TO_END: &str = "strongroom-tests";
-/// The package that starts clusters for tests.
-const TESTKIT: &str = "strongroom-testkit";
-/// The packages whose binaries testkit starts and loads.
-const BINARIES: [&str; 3] = ["strongroom", "strongroom-openssl", "strongroom-pkcs11"];
-
-/// What to build, and whose tests to run.
-#[derive(Debug)]
+/// The chosen tests.
+#[derive(Debug, Default)]
 pub(crate) struct Selection {
-    /// Arguments for `cargo build`.
-    pub(crate) arguments: Vec<String>,
-    /// The name of the package.
-    pub(crate) package: String,
+    /// Whether it has the whole default level.
+    pub(crate) whole: bool,
+    /// Patterns of tests to run at the default level.
+    default: BTreeSet<String>,
+    /// Patterns of tests to run at the full level.
+    full: BTreeSet<String>,
 }
 
-/// Finds a package by its name, with `strongroom-` or without; else the end-to-end tests whose names begin so.
-pub(crate) fn find(name: &str) -> Result<Selection, Failure> {
-    let metadata = output(&mut cargo(&["metadata", "--no-deps", "--format-version", "1"]))?;
-    let metadata: Value = serde_json::from_str(&metadata)
-        .map_err(|error| Failure::new(format!("`cargo metadata` printed no JSON: {error}")))?;
-    let packages = metadata["packages"].as_array().map(Vec::as_slice).unwrap_or_default();
-    let named = |wanted: &str| packages.iter().find(|package| package["name"] == wanted);
-    match named(name).or_else(|| named(&format!("strongroom-{name}"))) {
-        Some(package) => Ok(of_package(package)),
-        None => Ok(of_end_to_end_tests(named(END_TO_END).unwrap_or(&Value::Null), name)),
+impl Selection {
+    /// Chooses a whole level.
+    pub(crate) fn level(full: bool) -> Self {
+        let mut selection = Self { whole: true, ..Self::default() };
+        TABLE.iter().filter(|_| full).for_each(|group| selection.add_group(group));
+        selection
     }
-}
 
-fn of_package(package: &Value) -> Selection {
-    let name = text(&package["name"]);
-    let mut arguments = vec!["--all-targets".to_owned(), "--package".to_owned(), name.to_owned()];
-    let starts_clusters =
-        name == TESTKIT || array(&package["dependencies"]).any(|needed| needed["name"] == TESTKIT);
-    if starts_clusters {
-        for binaries in BINARIES {
-            arguments.extend(["--package", binaries].map(str::to_owned));
+    /// Chooses the tests of a subject, of a crate, and those whose names begin so.
+    pub(crate) fn named(name: &str, full: bool) -> Self {
+        let mut selection = Self::default();
+        let of_subject = TABLE.iter().filter(|group| group.subject == name).flat_map(|group| group.tests);
+        for pattern in of_subject.copied().chain([name, &format!("strongroom-{name}")]) {
+            // Whoever names a test that only the full level has wants to run it.
+            selection.add(pattern, full || (pattern == name && name.contains("::") && is_only_full(name)));
         }
+        selection
     }
-    if starts_clusters || name == BINARIES[0] {
-        arguments.extend(FEATURES.iter().map(|argument| (*argument).to_owned()));
-    } else {
-        arguments.push("--all-features".to_owned());
+
+    /// Chooses the tests that changed files can affect, and returns the files that the table doesn't know.
+    pub(crate) fn affected<'a>(files: &'a [String], crates: &[Crate]) -> (Self, Vec<&'a str>) {
+        let mut selection = Self::default();
+        selection.add(ALWAYS, false);
+        let unknown: Vec<_> =
+            files.iter().map(String::as_str).filter(|file| !selection.add_file(file, crates)).collect();
+        selection.whole = !unknown.is_empty();
+        (selection, unknown)
     }
-    Selection { arguments, package: name.to_owned() }
+
+    /// Adds the tests of a pattern.
+    pub(crate) fn add(&mut self, pattern: &str, full: bool) {
+        if full { &mut self.full } else { &mut self.default }.insert(pattern.to_owned());
+    }
+
+    /// Returns whether a test runs at the full level, or `None` if it doesn't run.
+    pub(crate) fn runs_in_full(&self, test: &str) -> Option<bool> {
+        if any_matches(&self.full, test) {
+            // So that `check` doesn't repeat a failed test of the default level with the needs of the full one.
+            return Some(
+                TABLE.iter().any(|group| group.level != Level::Default && any_matches(group.tests, test)),
+            );
+        }
+        ((self.whole || any_matches(&self.default, test)) && !is_only_full(test)).then_some(false)
+    }
+
+    /// Returns what the chosen tests need.
+    pub(crate) fn needs(&self) -> BTreeSet<Need> {
+        let is_chosen = |group: &&Group| {
+            overlaps(&self.full, group) || (group.level == Level::Default && self.has_default_of(group))
+        };
+        TABLE.iter().filter(is_chosen).flat_map(|group| group.needs).copied().collect()
+    }
+
+    /// Returns the groups of the full level that concern the chosen tests, and don't run.
+    pub(crate) fn left_out(&self) -> impl Iterator<Item = &'static Group> {
+        let is_left_out = |group: &&Group| self.has_default_of(group) && !overlaps(&self.full, group);
+        TABLE.iter().filter(|group| group.level != Level::Default).filter(is_left_out)
+    }
+
+    fn has_default_of(&self, group: &Group) -> bool {
+        self.whole || overlaps(&self.default, group)
+    }
+
+    fn add_group(&mut self, group: &Group) {
+        group.tests.iter().for_each(|pattern| self.add(pattern, group.level != Level::Default));
+    }
+
+    /// Adds the tests that a file can affect. Returns whether they are known.
+    fn add_file(&mut self, file: &str, crates: &[Crate]) -> bool {
+        let mut is_known = false;
+        for group in TABLE.iter().filter(|group| group.paths.iter().any(|path| covers(path, file))) {
+            self.add_group(group);
+            // The full level only adds to the tests of a file.
+            is_known |= group.level == Level::Default;
+        }
+        if let Some(module) = file.strip_prefix(END_TO_END).and_then(|rest| rest.split(['/', '.']).next()) {
+            // A file that no pattern names is a program's list of modules.
+            is_known |= TABLE.iter().flat_map(|group| group.tests).any(|pattern| matches(module, pattern));
+            self.add(module, false);
+        }
+        for changed in crates.iter().filter(|one| file.starts_with(&one.folder)) {
+            self.add(&changed.name, false);
+            let inner = &file[changed.folder.len()..];
+            if ["tests/", "examples/", "benches/"].iter().any(|folder| inner.starts_with(folder)) {
+                return true;
+            }
+            let dependents = crates.iter().filter(|other| other.dependencies.contains(&changed.name));
+            dependents.for_each(|dependent| self.add(&dependent.name, false));
+        }
+        is_known
+    }
 }
 
-/// The whole workspace is selected, as for all tests, since the selection decides on the features of the crates that packages
-/// share. Of its tests, only the programs are built that have a module of this name.
-fn of_end_to_end_tests(package: &Value, name: &str) -> Selection {
-    let module = format!("mod {};", name.split("::").next().unwrap_or(name));
-    let has_it = |target: &&Value| {
-        let source = fs::read_to_string(text(&target["src_path"])).unwrap_or_default();
-        target["name"] == name || source.lines().any(|line| line == module)
-    };
-    let programs = || array(&package["targets"]).filter(|target| target["kind"][0] == "test");
-    let mut arguments = [&["--workspace", "--lib", "--bins"], FEATURES]
-        .concat()
-        .into_iter()
-        .map(str::to_owned)
-        .collect::<Vec<_>>();
-    for program in programs().filter(has_it) {
-        arguments.extend(["--test".to_owned(), text(&program["name"]).to_owned()]);
-    }
-    Selection { arguments, package: END_TO_END.to_owned() }
+/// Returns whether a path of the table stands for a file: `*.md` by its end, any other by its beginning.
+pub(crate) fn covers(path: &str, file: &str) -> bool {
+    path.strip_prefix('*').map_or_else(|| file.starts_with(path), |end| file.ends_with(end))
 }
 
-fn array(value: &Value) -> impl Iterator<Item = &Value> {
-    value.as_array().into_iter().flatten()
+fn is_only_full(test: &str) -> bool {
+    TABLE.iter().any(|group| matches!(group.level, Level::Full(_)) && any_matches(group.tests, test))
 }
 
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
+/// Returns whether a test can match one of the patterns and one of a group's.
+fn overlaps(patterns: &BTreeSet<String>, group: &Group) -> bool {
+    patterns.iter().any(|one| group.tests.iter().any(|other| matches(one, other) || matches(other, one)))
 }
+
+#[cfg(test)]
+mod tests;

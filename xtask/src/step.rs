@@ -2,8 +2,18 @@
 
 use std::ffi::OsStr;
 use std::fmt;
+use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::Instant;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+
+/// The shortest step that [`print_times`] lists.
+const NOTABLE: Duration = Duration::from_secs(2);
+
+/// The steps that have ended, and how long each took.
+static TIMES: Mutex<Vec<(String, Duration)>> = Mutex::new(Vec::new());
 
 /// Why a chore can't go on.
 #[derive(Debug)]
@@ -40,20 +50,35 @@ pub(crate) fn step(what: &str, command: &mut Command) -> Result<(), Failure> {
 
 /// Says how long a step took.
 pub(crate) fn took(what: &str, began: Instant) {
-    eprintln!("-- {what}: {:.1} s", began.elapsed().as_secs_f64());
+    let time = began.elapsed();
+    eprintln!("-- {what}: {:.1} s", time.as_secs_f64());
+    TIMES.lock().expect("no step panics").push((what.to_owned(), time));
+}
+
+/// Lists the steps that took some time.
+pub(crate) fn print_times() {
+    announce("steps; installing and packing run beside others");
+    for (what, time) in TIMES.lock().expect("no step panics").iter().filter(|(_, time)| *time >= NOTABLE) {
+        eprintln!("{:6.1} s  {what:.100}", time.as_secs_f64());
+    }
 }
 
 /// The cargo that runs this, with arguments.
 pub(crate) fn cargo(arguments: &[&str]) -> Command {
-    let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    // `cargo run` describes this package to us. `ring` has itself compiled anew, with all that depends on it, when that description
-    // differs from the last build's, and `cargo build` passes none.
+    let mut command =
+        without_package_variables(Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into())));
+    command.args(arguments);
+    command
+}
+
+/// `cargo run` describes this package to us. `ring` has itself compiled anew, with all that depends on it, when that description
+/// differs from the last build's, and `cargo build` passes none.
+pub(crate) fn without_package_variables(mut command: Command) -> Command {
     for (name, _) in std::env::vars_os() {
         if ["CARGO_PKG_", "CARGO_MANIFEST_"].iter().any(|start| name.to_string_lossy().starts_with(start)) {
             command.env_remove(name);
         }
     }
-    command.args(arguments);
     command
 }
 
@@ -70,6 +95,16 @@ pub(crate) fn output(command: &mut Command) -> Result<String, Failure> {
         output.status,
         String::from_utf8_lossy(&output.stderr),
     )))
+}
+
+/// Runs a program and returns the JSON that it wrote to standard output.
+pub(crate) fn json(command: &mut Command) -> Result<Value, Failure> {
+    serde_json::from_str(&output(command)?)
+        .map_err(|error| Failure::new(format!("`{}` printed no JSON: {error}", describe(command))))
+}
+
+pub(crate) fn cannot_write(path: &Path, error: &std::io::Error) -> Failure {
+    Failure::new(format!("{} can't be written: {error}", path.display()))
 }
 
 fn cannot_start(command: &Command, error: &std::io::Error) -> Failure {

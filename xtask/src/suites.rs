@@ -5,11 +5,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use serde_json::Value;
-
 use crate::compile::test_programs;
-use crate::packages::{PYTHON_PKCS11, python};
-use crate::step::{Failure, announce, cargo, output, step};
+use crate::packages::{PYTHON_PKCS11, fill_once, python};
+use crate::step::{Failure, cannot_write, cargo, json, step};
 use crate::target;
 
 /// What the tests of python-pkcs11 import beyond what our tests do.
@@ -17,28 +15,15 @@ const PARAMETERIZED: &str = "parameterized==0.9.0";
 
 /// Fetches the suite in Python.
 pub(crate) fn install_python() -> Result<(), Failure> {
-    once(&target().join("suites/python-pkcs11"), PYTHON_PKCS11, install_python_pkcs11)
+    fill_once(&target().join("suites/python-pkcs11"), PYTHON_PKCS11, install_python_pkcs11)
 }
 
 /// Builds the suite in Rust. It waits while cargo builds something else in the target directory.
 pub(crate) fn install_rust() -> Result<(), Failure> {
     let manifest = manifest_of_cryptoki()?;
-    once(&target().join("suites/cryptoki"), &manifest.to_string_lossy(), |folder| {
+    fill_once(&target().join("suites/cryptoki"), &manifest.to_string_lossy(), |folder| {
         install_cryptoki(folder, &manifest)
     })
-}
-
-/// Fills a folder, unless it was filled from the same source.
-fn once(folder: &Path, source: &str, fill: impl FnOnce(&Path) -> Result<(), Failure>) -> Result<(), Failure> {
-    announce(&format!("test suite: {}", folder.display()));
-    let mark = folder.join("source");
-    if fs::read_to_string(&mark).is_ok_and(|filled| filled == source) {
-        return Ok(());
-    }
-    let _ = fs::remove_dir_all(folder);
-    fs::create_dir_all(folder).map_err(|error| cannot(folder, &error))?;
-    fill(folder)?;
-    fs::write(&mark, source).map_err(|error| cannot(&mark, &error))
 }
 
 /// Only the source package has the tests.
@@ -52,7 +37,7 @@ fn install_python_pkcs11(folder: &Path) -> Result<(), Failure> {
         &format!("download the source of {PYTHON_PKCS11}"),
         &mut pip(&["download", "--no-deps", "--no-binary", "python-pkcs11", PYTHON_PKCS11, "--dest"]),
     )?;
-    let entries = fs::read_dir(folder).map_err(|error| cannot(folder, &error))?;
+    let entries = fs::read_dir(folder).map_err(|error| cannot_write(folder, &error))?;
     let archive = entries.flatten().map(|entry| entry.path()).find(|path| path.extension().is_some());
     let archive =
         archive.ok_or_else(|| Failure::new(format!("pip left no archive in {}", folder.display())))?;
@@ -71,29 +56,23 @@ fn install_cryptoki(folder: &Path, manifest: &Path) -> Result<(), Failure> {
     let original = manifest.parent().unwrap_or(manifest);
     step("copy the source of cryptoki", Command::new("cp").arg("-r").arg(original).arg(&package))?;
     let manifest = package.join("Cargo.toml");
-    let text = fs::read_to_string(&manifest).map_err(|error| cannot(&manifest, &error))?;
-    fs::write(&manifest, text + "\n[workspace]\n").map_err(|error| cannot(&manifest, &error))?;
+    let text = fs::read_to_string(&manifest).map_err(|error| cannot_write(&manifest, &error))?;
+    fs::write(&manifest, text + "\n[workspace]\n").map_err(|error| cannot_write(&manifest, &error))?;
     let mut build = cargo(&["build", "--test", "*", "--manifest-path"]);
     build.arg(&manifest).arg("--target-dir").arg(target());
     build.envs([("CARGO_INCREMENTAL", "0"), ("CARGO_PROFILE_DEV_DEBUG", "0")]);
-    for program in test_programs(&mut build)? {
+    for program in test_programs("build the tests of cryptoki", &mut build)? {
         let copy = folder.join(&program.name);
-        fs::copy(&program.path, &copy).map_err(|error| cannot(&copy, &error))?;
+        fs::copy(&program.path, &copy).map_err(|error| cannot_write(&copy, &error))?;
     }
     Ok(())
 }
 
 /// Cargo has fetched the package, because our own tests use it.
 fn manifest_of_cryptoki() -> Result<PathBuf, Failure> {
-    let metadata = output(&mut cargo(&["metadata", "--format-version", "1"]))?;
-    let metadata: Value = serde_json::from_str(&metadata)
-        .map_err(|error| Failure::new(format!("`cargo metadata` printed no JSON: {error}")))?;
+    let metadata = json(&mut cargo(&["metadata", "--format-version", "1"]))?;
     let packages = metadata["packages"].as_array().map(Vec::as_slice).unwrap_or_default();
     let cryptoki = packages.iter().find(|package| package["name"] == "cryptoki");
     let manifest = cryptoki.and_then(|package| package["manifest_path"].as_str());
     manifest.map(PathBuf::from).ok_or_else(|| Failure::new("the workspace doesn't use the package cryptoki"))
-}
-
-fn cannot(path: &Path, error: &std::io::Error) -> Failure {
-    Failure::new(format!("{} can't be written: {error}", path.display()))
 }

@@ -1,95 +1,129 @@
-//! `cargo xtask test`: everything that has to hold, as a machine with nothing but Rust can check it.
+//! `cargo xtask test` and `cargo xtask check`: format, install, build, lint and run the chosen tests.
 
-use std::process::Command;
 use std::thread;
 
-use crate::compile::{FEATURES, TestProgram, compile, with_lints};
-use crate::packages;
-use crate::runner::{self, Job, Kind};
-use crate::selection::{self, END_TO_END, Selection};
-use crate::step::{Failure, cargo, output, step};
-use crate::{conda, dist, lint, suites, target};
+use crate::compile::{self, FEATURES, with_lints};
+use crate::needs::{self, Need};
+use crate::nextest::{Job, Nextest, Outcome, Test};
+use crate::selection::Selection;
+use crate::step::{self, Failure, announce, cargo, step};
+use crate::table::{self, Level, any_matches};
+use crate::{USAGE, changes, failures, lint};
 
-/// Tests that measure time or fill all cores, by the beginnings of their names. They run one by one, after the others.
-const ALONE: &[&str] = &[
-    "attacks::a_hidden_handle_takes_as_long_as_none",
-    "durability::kill",
-    "failover::blackout",
-    "failover::membership::a_node_that_is_added_gets_calls_within_a_second",
-    "failover::retries::a_node_that_hangs_is_given_up_after_the_time_that_the_file_allows",
-    "several_machines::failures",
-    "several_machines::figures",
-    "several_machines::logouts",
-    "shared_memory::a_host_that_puts_its_own_descriptors_in_the_place_of_ours_keeps_them_and_calls_go_on",
-    "strongroom-crypto contract",
-    "strongroom-node sharing",
-    "threads::c_finalize_while_others_are_in_calls_ends_their_sessions_and_nothing_else",
-];
+/// How many of the slowest tests are listed at the end.
+const SLOWEST: usize = 10;
+/// How many of the files that select the whole default level are named.
+const NAMED_FILES: usize = 5;
+/// The only crate with examples in its documentation; a test in `tests/tests/tidy.rs` checks that.
+const WITH_EXAMPLES: &str = "crates/testkit/";
 
-/// Long tests that only compute, and pass however long they wait for a core. They use the time in which the others wait.
-const BACKGROUND: &[&str] =
-    &["strongroom-cluster simulator", "strongroom-crypto quantum", "strongroom-crypto strongroom_crypto"];
-
-/// Long tests that would start last by their names. They start first, so that the other cores don't wait for them at the end.
-const FIRST: &[&str] = &["wycheproof::"];
-
-/// Installs what most tests need.
-fn tools() -> Result<(), Failure> {
-    packages::install(packages::ETCD)?;
-    packages::install(packages::QUICKSTART)?;
-    packages::install(packages::TESTS)?;
-    packages::unpack_prometheus()?;
-    packages::install_python()?;
-    conda::install()?;
-    packages::install_node()?;
-    packages::make_system()
+/// What a run does.
+struct Plan {
+    selection: Selection,
+    /// Whether it lints Python files and shell scripts.
+    lint: bool,
+    /// Whether it runs the examples in the documentation.
+    examples: bool,
+    /// Whether somebody will soon edit and build again.
+    incremental: bool,
 }
 
-/// Installs what all tests need.
-pub(crate) fn all_tools() -> Result<(), Failure> {
-    tools()?;
-    suites::install_python()?;
-    suites::install_rust()
+/// Runs a level, or the tests of some names.
+pub(crate) fn test(arguments: &[&str]) -> Result<(), Failure> {
+    let (options, names): (Vec<&str>, Vec<&str>) = arguments.iter().partition(|word| word.starts_with('-'));
+    let full = options.contains(&"--full");
+    let selection = match names[..] {
+        _ if options.len() > usize::from(full) => return Err(Failure::new(USAGE)),
+        [] => Selection::level(full),
+        [name] => Selection::named(name, full),
+        _ => return Err(Failure::new(USAGE)),
+    };
+    let whole = selection.whole;
+    run(&Plan { selection, lint: whole, examples: whole, incremental: !whole })
 }
 
-/// Checks, builds and tests the workspace. Only a failure of an example in the documentation lets the tests run.
-pub(crate) fn run() -> Result<(), Failure> {
-    step("formatting", &mut cargo(&["fmt", "--all", "--check"]))?;
-    // Not after the build, which takes minutes.
-    packages::check(packages::TESTS)?;
-    packages::install(packages::ETCD)?;
-    // Downloads and compilers hardly delay each other.
-    let (tools, programs) = thread::scope(|scope| {
-        let tools = scope.spawn(|| {
-            tools()?;
-            lint::run()?;
-            suites::install_python()?;
-            dist::install_packers()
-        });
-        let programs = compile(&[&["--workspace", "--all-targets"], FEATURES].concat());
-        (tools.join().expect("installing doesn't panic"), programs)
-    });
-    tools?;
-    let programs = programs?;
-    // Packing keeps one core busy.
-    let (packages, suites, examples) = thread::scope(|scope| {
-        let packages = scope.spawn(|| dist::of_binaries(&target().join("debug")));
-        let (suites, examples) = (suites::install_rust(), examples());
-        (packages.join().expect("packing doesn't panic"), suites, examples)
-    });
-    packages?;
-    suites?;
-    let jobs = jobs(&programs, "")?;
-    let mut listed = ALONE.iter().chain(BACKGROUND).chain(FIRST);
-    if let Some(unknown) = listed.find(|name| !jobs.iter().any(|job| job.name.starts_with(*name))) {
-        return Err(Failure::new(format!("no test is called {unknown}, which xtask/src/test.rs lists")));
+/// Runs what the changes since a commit can affect, and the tests that failed last time.
+pub(crate) fn check(since: Option<&str>) -> Result<(), Failure> {
+    let commit = since.map_or_else(changes::base, str::to_owned);
+    let files = changes::since(&commit)?;
+    announce(&format!("changed files since {commit}: {}", files.len()));
+    let (mut selection, unknown) = Selection::affected(&files, &changes::crates()?);
+    if !unknown.is_empty() {
+        let more = if unknown.len() > NAMED_FILES { " and others" } else { "" };
+        let named = unknown[..unknown.len().min(NAMED_FILES)].join(", ");
+        eprintln!(
+            "The whole default level runs, because xtask/src/table.rs names no tests for {named}{more}."
+        );
     }
-    runner::run(jobs)?;
+    for (id, full) in failures::read() {
+        eprintln!("Failed last time: {id}");
+        selection.add(&id, full);
+    }
+    let lint = selection.whole || files.iter().any(|file| lint::is_checked(file));
+    let examples = selection.whole || files.iter().any(|file| file.starts_with(WITH_EXAMPLES));
+    run(&Plan { selection, lint, examples, incremental: true })
+}
+
+/// Installs what the tests of a level need.
+pub(crate) fn tools(full: bool) -> Result<(), Failure> {
+    needs::install(&Selection::level(full).needs())
+}
+
+fn run(plan: &Plan) -> Result<(), Failure> {
+    let mut needs = plan.selection.needs();
+    needs.extend(plan.lint.then_some(Need::Linters));
+    // Not after the build, which takes minutes.
+    needs::check(&needs)?;
+    step("formatting", &mut cargo(&["fmt", "--all", "--check"]))?;
+    needs::install_for_build()?;
+    // Downloads and compilers hardly delay each other.
+    let install = || needs::install(&needs).and_then(|()| if plan.lint { lint::run() } else { Ok(()) });
+    let (installed, built) = side_by_side(install, || compile::workspace(plan.incremental));
+    installed.and(built)?;
+    // Packing keeps one core busy.
+    let (packed, (tests, examples)) =
+        side_by_side(|| needs::pack(&needs), || (list(), if plan.examples { examples() } else { Ok(()) }));
+    packed?;
+    let (nextest, tests) = tests?;
+
+    let job = |test: &Test| Some(Job { full: plan.selection.runs_in_full(&test.id)?, test: test.clone() });
+    let jobs: Vec<Job> = tests.iter().filter_map(job).collect();
+    if jobs.is_empty() {
+        return Err(Failure::new(format!(
+            "no test of this level has that name: add --full, or name a crate, the beginning of a test's name, or one of {}",
+            table::subjects().join(", ")
+        )));
+    }
+    let outcomes = nextest.run(&jobs)?;
+    failures::update(&tests, &outcomes)?;
+    conclude(&plan.selection, outcomes)?;
     // A broken example must not hide what the tests find.
     examples
 }
 
-/// Runs the examples in the documentation.
+fn side_by_side<A: Send, B>(one: impl FnOnce() -> A + Send, other: impl FnOnce() -> B) -> (A, B) {
+    thread::scope(|scope| {
+        let (one, other) = (scope.spawn(one), other());
+        (one.join().expect("a step doesn't panic"), other)
+    })
+}
+
+/// Returns all tests. Fails if the table is out of date, since a renamed test would silently change its level.
+fn list() -> Result<(Nextest, Vec<Test>), Failure> {
+    let nextest = Nextest::new()?;
+    let tests = nextest.list()?;
+    if let Some(gone) =
+        table::patterns().find(|pattern| !tests.iter().any(|test| table::matches(pattern, &test.id)))
+    {
+        return Err(Failure::new(format!("no test is called {gone}, which xtask/src/table.rs lists")));
+    }
+    let is_listed = |id: &str| table::TABLE.iter().any(|group| any_matches(group.tests, id));
+    if let Some(new) = tests.iter().find(|test| test.is_end_to_end() && !is_listed(&test.id)) {
+        return Err(Failure::new(format!("the test {} needs a group in xtask/src/table.rs", new.id)));
+    }
+    Ok((nextest, tests))
+}
+
 fn examples() -> Result<(), Failure> {
     step(
         "examples in the documentation",
@@ -97,70 +131,27 @@ fn examples() -> Result<(), Failure> {
     )
 }
 
-/// Builds and runs the tests of one crate, or the end-to-end tests whose names begin so, such as those of a client.
-pub(crate) fn run_some(name: &str) -> Result<(), Failure> {
-    if name.starts_with("suites") {
-        all_tools()?
-    } else {
-        tools()?
+/// Prints the slow tests, what was left out, the time of each step, and the sum.
+fn conclude(selection: &Selection, mut outcomes: Vec<Outcome>) -> Result<(), Failure> {
+    outcomes.sort_by(|one, other| other.seconds.total_cmp(&one.seconds));
+    announce("slowest tests");
+    for outcome in outcomes.iter().take(SLOWEST) {
+        eprintln!("{:6.1} s  {}", outcome.seconds, outcome.id);
     }
-    let Selection { arguments, package } = selection::find(name)?;
-    let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    let mut programs = compile(&arguments)?;
-    programs.retain(|program| program.package == package);
-    let jobs = jobs(&programs, if package == END_TO_END { name } else { "" })?;
-    let has = |module: &str| jobs.iter().any(|job| job.name.starts_with(module));
-    if has("kits::") || has("packages::") {
-        dist::of_binaries(&target().join("debug"))?;
-    } else if has("cloudhsm_jce::") || package == "strongroom-jce" {
-        dist::only_java_provider(&target().join("debug"))?;
+    step::print_times();
+    let mut left_out = selection.left_out().peekable();
+    if left_out.peek().is_some() {
+        announce("left to `cargo xtask test --full`");
     }
-    runner::run(jobs)
-}
-
-/// What there is to run of some programs. Each end-to-end test whose name begins so gets a process of its own. Those of other
-/// packages share one for each program, since most take no time.
-fn jobs(programs: &[TestProgram], name: &str) -> Result<Vec<Job>, Failure> {
-    let mut jobs = Vec::new();
-    for program in programs {
-        if program.package != END_TO_END {
-            jobs.push(job(format!("{} {}", program.package, program.name), program, &[]));
-            continue;
+    for group in left_out {
+        if let Level::Full(what) | Level::Larger(what) = group.level {
+            eprintln!("{}: {what}", group.subject);
         }
-        let listed = output(program.command().args(["--list", "--format", "terse"]))?;
-        let tests = listed.lines().filter_map(|line| line.strip_suffix(": test"));
-        let wanted = tests.filter(|test| program.name == name || test.starts_with(name));
-        jobs.extend(wanted.map(|test| job(test.to_owned(), program, &[test, "--exact"])));
     }
-    jobs.sort_by_key(|job| !FIRST.iter().any(|beginning| job.name.starts_with(beginning)));
-    Ok(jobs)
-}
-
-fn job(name: String, program: &TestProgram, arguments: &[&str]) -> Job {
-    let is_in = |list: &[&str]| list.iter().any(|beginning| name.starts_with(beginning));
-    let (kind, mut command) = if is_in(BACKGROUND) {
-        (Kind::Background, program.command_with_low_priority())
-    } else {
-        (if is_in(ALONE) { Kind::Alone } else { Kind::Ordinary }, program.command())
-    };
-    command.args(arguments);
-    Job { name, command, kind }
-}
-
-impl TestProgram {
-    /// The program as cargo would run it.
-    fn command(&self) -> Command {
-        self.in_its_folder(Command::new(&self.path))
+    let failed: Vec<&str> = outcomes.iter().filter(|one| !one.passed).map(|one| one.id.as_str()).collect();
+    eprintln!("\n{} passed, {} failed", outcomes.len() - failed.len(), failed.len());
+    if failed.is_empty() {
+        return Ok(());
     }
-
-    fn command_with_low_priority(&self) -> Command {
-        let mut nice = Command::new("nice");
-        nice.args(["-n", "19"]).arg(&self.path);
-        self.in_its_folder(nice)
-    }
-
-    fn in_its_folder(&self, mut command: Command) -> Command {
-        command.current_dir(&self.folder).env("CARGO_MANIFEST_DIR", &self.folder);
-        command
-    }
+    Err(Failure::new(format!("\nFailed: tests; `cargo xtask check` repeats them\n  {}", failed.join("\n  "))))
 }

@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use strongroom_cluster::simulator::{Failure, Planted, Settings, Tally, run};
 
-const SEEDS: u64 = 10_000;
 /// The number of seeds within which the simulator must find a planted fault.
 const PLANTED_SEEDS: u64 = 500;
 
@@ -38,8 +37,10 @@ fn run_all(seeds: u64, settings: &Settings) -> (Tally, Option<Failure>) {
 }
 
 #[test]
-fn nothing_breaks_under_ten_thousand_seeds() {
-    let (tally, failure) = run_all(SEEDS, &Settings::default());
+fn no_seed_breaks_an_invariant() {
+    let is_full = std::env::var_os("STRONGROOM_TEST_FULL").is_some_and(|value| !value.is_empty());
+    let seeds = if is_full { 10_000 } else { 1_000 };
+    let (tally, failure) = run_all(seeds, &Settings::default());
     if let Some(failure) = failure {
         panic!(
             "{failure}\nsee it again:  cargo run --release -p strongroom-cluster --example simulate -- --seed {} --trace",
@@ -83,7 +84,7 @@ fn nothing_breaks_under_ten_thousand_seeds() {
     ];
     for kind in kinds {
         let done = tally.get(&(kind, "done")).copied().unwrap_or(0);
-        assert!(done >= 50, "{kind}: done {done} times in {SEEDS} seeds");
+        assert!(done >= 50, "{kind}: done {done} times in {seeds} seeds");
     }
 }
 

@@ -239,6 +239,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(feature = "external-tools"), ignore = "needs sqlite3")]
     fn values_of_every_type_and_length_are_read() {
         let folder = tempfile::tempdir().unwrap();
         for page_size in [512, 4096, 65536] {
@@ -272,6 +273,7 @@ mod tests {
 
     /// Rows of all lengths around those where a part goes to another page, in a table with several levels of pages.
     #[test]
+    #[cfg_attr(not(feature = "external-tools"), ignore = "needs sqlite3")]
     fn rows_that_continue_on_other_pages_are_whole() {
         let folder = tempfile::tempdir().unwrap();
         let bytes = create(
@@ -289,6 +291,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(feature = "external-tools"), ignore = "needs sqlite3")]
     fn a_damaged_database_gives_an_error_or_other_rows_but_no_panic() {
         let folder = tempfile::tempdir().unwrap();
         let whole = create(

@@ -19,6 +19,7 @@ const MIB: usize = 1024 * 1024;
 
 /// In a mount namespace of its own, so that nothing stays mounted whatever happens.
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs a mount namespace")]
 fn a_full_disk_refuses_commits_until_there_is_space() {
     if let Ok(dir) = std::env::var(MOUNT_HERE) {
         run("mount", &["-t", "tmpfs", "-o", "size=64m", "none", &dir]);

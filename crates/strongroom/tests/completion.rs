@@ -151,6 +151,7 @@ fn a_label_is_inserted_as_it_is_and_runs_nothing() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs zsh and fish")]
 fn zsh_and_fish_insert_commands_values_files_and_labels() {
     let cluster = with_keys(ODD_LABELS);
     fs::write(cluster.folder().join("my plan.toml"), "").expect("a file");

@@ -133,6 +133,7 @@ impl Drop for Terminal {
 }
 
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs script")]
 fn at_a_terminal_lines_are_completed_and_passwords_are_kept_nowhere() {
     let cluster = Cluster::builder().crypto_user("alice", "alices-secret").start();
     let mut terminal = Terminal::start(&cluster);

@@ -85,6 +85,7 @@ fn advice(message: &str) -> String {
 }
 
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl and ssh-keygen")]
 fn private_keys_come_in_from_every_usual_file() {
     let cluster = cluster();
     for (file, how) in PRIVATE {
@@ -103,6 +104,7 @@ fn private_keys_come_in_from_every_usual_file() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl and ssh-keygen")]
 fn public_keys_come_in_from_every_usual_file() {
     let cluster = cluster();
     for (file, how) in [
@@ -126,6 +128,7 @@ fn public_keys_come_in_from_every_usual_file() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl and ssh-keygen")]
 fn trust_anchors_are_read_like_keys() {
     let cluster = cluster();
     let register = |file: &str| {

@@ -2,11 +2,20 @@
 
 use std::env;
 use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use crate::process::run_with;
 
 const BINARY: &str = "strongroom";
+/// How long a build from nothing may take on a small machine.
+const BUILD_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// The folder that holds `strongroom` and `libstrongroom_pkcs11.so`: `STRONGROOM_BIN_DIR`, else the folder of the
 /// profile that the running test was built in, such as `target/debug`, else the first folder in `PATH` with a `strongroom`.
+///
+/// For a test that cargo starts in Strongroom's own workspace, the first call builds them, and `PATH` doesn't count.
 ///
 /// # Panics
 ///
@@ -22,6 +31,10 @@ pub fn bin_dir() -> PathBuf {
         );
         return named;
     }
+    static BUILT: OnceLock<Option<PathBuf>> = OnceLock::new();
+    if let Some(built) = BUILT.get_or_init(build_in_own_workspace) {
+        return built.clone();
+    }
     // A test runs from target/PROFILE/deps, a benchmark or a helper from target/PROFILE.
     let running = env::current_exe().expect("the path of the running program");
     let beside = running.ancestors().skip(1).map(Path::to_path_buf);
@@ -36,6 +49,34 @@ pub fn bin_dir() -> PathBuf {
                 running.parent().unwrap_or(Path::new("/")).display()
             )
         })
+}
+
+/// Builds the binaries if cargo runs a test of this workspace, and returns their folder. `cargo test` builds no `cdylib`, and the
+/// command only for its own tests. Cargo's lock keeps several processes apart.
+fn build_in_own_workspace() -> Option<PathBuf> {
+    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2)?;
+    let is_ours = env::var("CARGO_PKG_NAME").ok()?.starts_with(BINARY)
+        && Path::new(&env::var_os("CARGO_MANIFEST_DIR")?).starts_with(workspace);
+    let running = env::current_exe().ok().filter(|_| is_ours)?;
+    let folder = running.ancestors().nth(2)?;
+    let mut build = Command::new(env::var_os("CARGO")?);
+    build
+        .current_dir(workspace)
+        .args(["build", "--quiet", "--lib", "--bins", "--target-dir"])
+        .arg(folder.parent()?);
+    match folder.file_name()?.to_str()? {
+        // With the features of `cargo test`, only the libraries are left to compile.
+        "debug" => build.arg("--tests"),
+        profile => build.args(["--profile", profile]),
+    };
+    // Build scripts that read these variables would run again, and all that depends on them would be compiled again.
+    for (name, _) in env::vars_os() {
+        if ["CARGO_PKG_", "CARGO_MANIFEST_"].iter().any(|start| name.to_string_lossy().starts_with(start)) {
+            build.env_remove(name);
+        }
+    }
+    run_with(&mut build, b"", BUILD_TIMEOUT).expect_success();
+    Some(folder.to_owned())
 }
 
 /// The path of the `strongroom` binary under test.

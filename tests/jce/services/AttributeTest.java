@@ -12,12 +12,10 @@ import java.util.Set;
 import java.util.TreeSet;
 import javax.crypto.SecretKey;
 import javax.crypto.SecretKeyFactory;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** The maps of attributes, and the attributes of new keys. */
 class AttributeTest extends Base {
-    @Tag("quick")
     @Test
     void aMapReturnsThePreviousValue() throws Exception {
         KeyAttributesMap map = new KeyAttributesMap();

@@ -12,7 +12,6 @@ import javax.crypto.spec.GCMParameterSpec;
 import javax.crypto.spec.IvParameterSpec;
 import javax.crypto.spec.SecretKeySpec;
 import org.junit.jupiter.api.BeforeEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -32,7 +31,6 @@ class BlockCipherTest extends Base {
         key = hsm.secret("AES", value);
     }
 
-    @Tag("quick")
     @ParameterizedTest
     @CsvSource({
         "AES/CBC/NoPadding, 16", "AES/CBC/PKCS5Padding, 32", "AES/ECB/NoPadding, 24", "AES/ECB/PKCS5Padding, 16",
@@ -119,7 +117,6 @@ class BlockCipherTest extends Base {
         assertThrows(GeneralSecurityException.class, () -> Cipher.getInstance("AES/GCM/PKCS5Padding", hsm.provider));
     }
 
-    @Tag("quick")
     @ParameterizedTest
     @EnumSource(Feeding.class)
     void gcmAgreesWithTheJdkInBothDirections(Feeding feeding) throws Exception {

@@ -11,7 +11,6 @@ import java.security.*;
 import java.security.spec.InvalidKeySpecException;
 import java.util.Arrays;
 import javax.crypto.*;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -20,7 +19,6 @@ import org.junit.jupiter.params.provider.CsvSource;
 class DerivationTest extends Base {
     private static final String X963 = "ECDHwithX963SHA256KDF";
 
-    @Tag("quick")
     @ParameterizedTest
     @CsvSource({
         "SHA-1, secp256r1, 256", "SHA-224, secp224r1, 192", "SHA-256, secp256k1, 256", "SHA-384, secp384r1, 128",
@@ -64,7 +62,6 @@ class DerivationTest extends Base {
         assertThrows(IllegalStateException.class, () -> early.generateSecret("AES"));
     }
 
-    @Tag("quick")
     @Test
     void ecdhWithoutAKdfWorksOnlyAfterTheSetting() throws Exception {
         refused("", () -> {
@@ -92,7 +89,6 @@ class DerivationTest extends Base {
         }
     }
 
-    @Tag("quick")
     @ParameterizedTest
     @CsvSource({"AES, 256, 8, 0, 30", "AES, 128, 16, 30, 0", "GenericSecret, 520, 24, 5, 7", "DESede, 192, 32, 0, 27"})
     void theCounterKdfAgreesWithTheSoftware(String type, int bits, int width, int before, int after) throws Exception {

@@ -20,12 +20,10 @@ import java.util.concurrent.Callable;
 import java.util.stream.Collectors;
 import javax.crypto.Cipher;
 import javax.crypto.SecretKey;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** What the objects of keys tell, with and without the extraction of clear keys. */
 class KeyObjectTest extends Base {
-    @Tag("quick")
     @Test
     void publicKeysAreThoseOfTheJdk() throws Exception {
         KeyPair software = Software.ec("secp384r1");
@@ -42,7 +40,6 @@ class KeyObjectTest extends Base {
         assertArrayEquals(rsa.getEncoded(), hsm.factory("RSA").getKeySpec(rsa, X509EncodedKeySpec.class).getEncoded());
     }
 
-    @Tag("quick")
     @Test
     void byDefaultNoKeyTellsItsSecret() throws Exception {
         RSAPrivateCrtKey rsa = (RSAPrivateCrtKey) rsa().getPrivate();
@@ -57,7 +54,6 @@ class KeyObjectTest extends Base {
         assertThrows(InvalidKeySpecException.class, () -> hsm.factory("EC").getKeySpec(ec, PKCS8EncodedKeySpec.class));
     }
 
-    @Tag("quick")
     @Test
     void withTheSettingKeysTellWhatWasImported() throws Exception {
         Hsm clear = Hsm.with(Hsm.CLEAR_KEYS, "true");
@@ -101,7 +97,6 @@ class KeyObjectTest extends Base {
         assertHidden(hsm.generate("AES", SIZE, 128));
     }
 
-    @Tag("quick")
     @Test
     void destroyDeletesTheKeyOnTheHsm() throws Exception {
         String label = label();

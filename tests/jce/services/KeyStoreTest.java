@@ -23,7 +23,6 @@ import org.bouncycastle.cert.X509v3CertificateBuilder;
 import org.bouncycastle.operator.jcajce.JcaContentSignerBuilder;
 import org.bouncycastle.util.encoders.Hex;
 import org.junit.jupiter.api.AfterEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
@@ -42,7 +41,6 @@ class KeyStoreTest extends Base {
         }
     }
 
-    @Tag("quick")
     @Test
     void aStoreWithoutAFileShowsTheKeysOfTheHsm() throws Exception {
         KeyStore store = KeyStore.getInstance("CLOUDHSM");
@@ -67,7 +65,6 @@ class KeyStoreTest extends Base {
         }
     }
 
-    @Tag("quick")
     @Test
     void attributesFindOneKeyOfAPairWithOneLabel() throws Exception {
         KeyPair pair = hsm.generatePair(
@@ -114,7 +111,6 @@ class KeyStoreTest extends Base {
         assertEquals(300, new HashSet<>(store().getKeys(Hsm.map(LABEL, label))).size());
     }
 
-    @Tag("quick")
     @Test
     void storeWritesTheChainAndMakesTheKeyPermanent() throws Exception {
         KeyPair pair = hsm.generateEc(LABEL, label);
@@ -199,7 +195,6 @@ class KeyStoreTest extends Base {
         assertPair(hsm, pair.getPublic(), load(store(), save(store)).getKey(label, SECRET));
     }
 
-    @Tag("quick")
     @Test
     void certificatesAreInTheFileAlone() throws Exception {
         Certificate certificate = chain(rsa().getPublic())[0];

@@ -11,7 +11,6 @@ import javax.crypto.Mac;
 import javax.crypto.SecretKey;
 import javax.crypto.ShortBufferException;
 import javax.crypto.spec.SecretKeySpec;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -19,7 +18,6 @@ import org.junit.jupiter.params.provider.ValueSource;
 
 /** MACs, digests and random numbers. */
 class MacTest extends Base {
-    @Tag("quick")
     @ParameterizedTest
     @CsvSource({
         "HmacSHA1, 16288", "HmacSHA224, 16256", "HmacSHA256, 16288", "HmacSHA384, 16224", "HmacSHA512, 16224",
@@ -63,7 +61,6 @@ class MacTest extends Base {
         assertArrayEquals(expected, mac.doFinal());
     }
 
-    @Tag("quick")
     @ParameterizedTest
     @ValueSource(strings = {"SHA-1", "SHA-224", "SHA-256", "SHA-384", "SHA-512"})
     void eachDigestGivesTheJdksBytes(String name) throws Exception {
@@ -76,7 +73,6 @@ class MacTest extends Base {
         assertArrayEquals(expected, digest.digest(data));
     }
 
-    @Tag("quick")
     @Test
     void randomBytesComeFromTheNodesAndFillAnyLength() throws Exception {
         SecureRandom source = SecureRandom.getInstance("AES-CTR-DRBG", "CloudHSM");

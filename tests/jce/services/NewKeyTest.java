@@ -15,7 +15,6 @@ import javax.crypto.SecretKey;
 import javax.crypto.SecretKeyFactory;
 import javax.crypto.spec.IvParameterSpec;
 import javax.crypto.spec.SecretKeySpec;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -24,7 +23,6 @@ import org.junit.jupiter.params.provider.ValueSource;
 
 /** Generation and import of keys. */
 class NewKeyTest extends Base {
-    @Tag("quick")
     @ParameterizedTest
     @CsvSource({
         "AES, 128", "AES, 192", "AES, 256", "DESede, 192", "GenericSecret, 8", "GenericSecret, 6400", "HmacSHA1, 192",
@@ -40,7 +38,6 @@ class NewKeyTest extends Base {
         assertNotEquals(first, generator.generateKey());
     }
 
-    @Tag("quick")
     @Test
     void anRsaPairHasTheSizeAndExponentOfItsAttributes() throws Exception {
         KeyPair pair = hsm.generatePair(
@@ -65,7 +62,6 @@ class NewKeyTest extends Base {
         }
     }
 
-    @Tag("quick")
     @Test
     void theConstantsOfEcParamsNameTheirCurves() throws Exception {
         byte[][] constants = {EcParams.EC_CURVE_PRIME256, EcParams.EC_CURVE_PRIME384, EcParams.EC_CURVE_SECP256};
@@ -80,14 +76,12 @@ class NewKeyTest extends Base {
         }
     }
 
-    @Tag("quick")
     @Test
     void anEd25519PairNeedsNoAttributes() throws Exception {
         KeyPair pair = hsm.generatePair("Ed25519", Hsm.map(LABEL, label()), Hsm.map());
         assertPair(hsm, pair.getPublic(), pair.getPrivate());
     }
 
-    @Tag("quick")
     @Test
     void secretKeysAreImportedFromSpecsAndKeys() throws Exception {
         for (String algorithm : Arrays.asList("AES", "DESede", "GenericSecret")) {
@@ -103,7 +97,6 @@ class NewKeyTest extends Base {
         }
     }
 
-    @Tag("quick")
     @Test
     void rsaKeysAreImportedInEachForm() throws Exception {
         RSAPrivateCrtKey key = (RSAPrivateCrtKey) Software.rsa().getPrivate();
@@ -129,7 +122,6 @@ class NewKeyTest extends Base {
         assertImportsEncodings("RSA", Software.rsa());
     }
 
-    @Tag("quick")
     @Test
     void ecKeysAreImportedInEachForm() throws Exception {
         // toByteArray makes some scalars longer than the field, and others shorter.
@@ -152,7 +144,6 @@ class NewKeyTest extends Base {
         }
     }
 
-    @Tag("quick")
     @Test
     void ed25519KeysAreImportedInEachForm() throws Exception {
         KeyPair pair = Software.ed25519();

@@ -20,12 +20,10 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import javax.crypto.*;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** The provider among Java's others, and in several threads. */
 class ProviderTest extends Base {
-    @Tag("quick")
     @Test
     void theProviderHasTheNamesOfCloudHsmAndEachServiceCanBeCreated() throws Exception {
         assertEquals("CloudHSM", hsm.provider.getName());
@@ -57,7 +55,6 @@ class ProviderTest extends Base {
         assertPair(second, pair.getPublic(), pair.getPrivate());
     }
 
-    @Tag("quick")
     @Test
     void javaFindsTheProviderByTheKey() throws Exception {
         Provider[] providers = Security.getProviders();
@@ -92,7 +89,6 @@ class ProviderTest extends Base {
         assertSame(hsm.provider, mac.getProvider());
     }
 
-    @Tag("quick")
     @Test
     void javaFindsTheProviderForEcdhByTheKey() throws Exception {
         Hsm plain = Hsm.with(Hsm.PLAIN_ECDH, "true");
@@ -145,7 +141,6 @@ class ProviderTest extends Base {
         }
     }
 
-    @Tag("quick")
     @Test
     void sixteenThreadsShareTheProviderAndItsKeys() throws Exception {
         byte[] value = bytes(32);

@@ -12,7 +12,6 @@ import javax.crypto.Cipher;
 import javax.crypto.IllegalBlockSizeException;
 import javax.crypto.spec.OAEPParameterSpec;
 import javax.crypto.spec.PSource;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -22,7 +21,6 @@ import org.junit.jupiter.params.provider.EnumSource;
 class RsaCipherTest extends Base {
     private static final String OAEP = "RSA/ECB/OAEPPadding";
 
-    @Tag("quick")
     @ParameterizedTest
     @CsvSource({
         "PKCS1Padding,, 245", "OAEPPadding, SHA-1, 214", "OAEPWithSHA-1ANDMGF1Padding, SHA-1, 214",

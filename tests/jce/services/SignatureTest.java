@@ -10,7 +10,6 @@ import java.security.spec.PSSParameterSpec;
 import java.util.Arrays;
 import java.util.concurrent.Callable;
 import org.bouncycastle.crypto.digests.SHAKEDigest;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -20,7 +19,6 @@ import org.junit.jupiter.params.provider.ValueSource;
 class SignatureTest extends Base {
     private static final String[] HASHES = {"SHA-1", "SHA-224", "SHA-256", "SHA-384", "SHA-512"};
 
-    @Tag("quick")
     @Test
     void rsaWithPkcs1AgreesWithTheJdk() throws Exception {
         for (String hash : HASHES) {
@@ -40,7 +38,6 @@ class SignatureTest extends Base {
         }
     }
 
-    @Tag("quick")
     @Test
     void pssTakesItsParametersBeforeOrAfterTheKey() throws Exception {
         Signature ours = hsm.signature("RSASSA-PSS");
@@ -62,7 +59,6 @@ class SignatureTest extends Base {
         refused(InvalidAlgorithmParameterException.class, "", () -> late.setParameter(Software.oaep("SHA-1")));
     }
 
-    @Tag("quick")
     @Test
     void ecdsaAgreesWithTheJdkForEachHash() throws Exception {
         KeyPair software = Software.ec("secp256r1");
@@ -98,7 +94,6 @@ class SignatureTest extends Base {
         }
     }
 
-    @Tag("quick")
     @Test
     void ed25519AgreesWithTheJdk() throws Exception {
         KeyPair software = Software.ed25519();
@@ -122,7 +117,6 @@ class SignatureTest extends Base {
         }
     }
 
-    @Tag("quick")
     @ParameterizedTest
     @CsvSource({"MlDsa44, 1312, 2420", "MlDsa65, 1952, 3309", "MlDsa87, 2592, 4627"})
     void mlDsaSignsMessagesAndTheirMu(MldsaAlgorithm size, int keyLength, int length) throws Exception {

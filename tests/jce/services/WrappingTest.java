@@ -19,7 +19,6 @@ import javax.crypto.spec.GCMParameterSpec;
 import javax.crypto.spec.IvParameterSpec;
 import javax.crypto.spec.OAEPParameterSpec;
 import org.junit.jupiter.api.BeforeEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -41,7 +40,6 @@ class WrappingTest extends Base {
         wrapped = hsm.secret("GenericSecret", payload);
     }
 
-    @Tag("quick")
     @ParameterizedTest
     @CsvSource({"NoPadding, 8", "PKCS5Padding, 1", "PKCS5Padding, 8", "ZeroPadding, 1", "ZeroPadding, 8"})
     void aesWrapGivesTheBytesOfTheSoftware(String padding, int step) throws Exception {
@@ -60,7 +58,6 @@ class WrappingTest extends Base {
         }
     }
 
-    @Tag("quick")
     @Test
     void gcmWrapsWithAnIvOfTheHsm() throws Exception {
         Cipher cipher = hsm.cipher(GCM, WRAP_MODE, wrapping, new GCMParameterSpec(128, new byte[0]));
@@ -84,7 +81,6 @@ class WrappingTest extends Base {
         refused(Exception.class, "", () -> hsm.cipher(name, WRAP_MODE, wrapping, iv).wrap(key));
     }
 
-    @Tag("quick")
     @ParameterizedTest
     @CsvSource({
         "PKCS1Padding,", "OAEPPadding, SHA-1", "OAEPWithSHA-1ANDMGF1Padding, SHA-1",

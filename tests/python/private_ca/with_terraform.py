@@ -1,15 +1,10 @@
 """Terraform applies tests/terraform/private_ca.tf with versions 5 and 6 of its provider for AWS.
 
-This takes too long for CI, where like_terraform.py makes the provider's calls. The first run installs 2.5 GB from
-conda-forge in target/terraform:
-
-    cargo xtask tools && cargo build
-    STRONGROOM_BIN_DIR=target/debug target/python/bin/python3 tests/python/private_ca/with_terraform.py
+This belongs to the full level. At the default one, like_terraform.py makes the provider's calls.
 """
 
 import json
 import shutil
-import subprocess
 import sys
 import urllib.request
 from pathlib import Path
@@ -20,27 +15,23 @@ from cryptography import x509
 WORKSPACE = Path(__file__).resolve().parents[3]
 # The tests run in the Python environment of the target directory.
 TARGET = Path(sys.prefix).parent
-TERRAFORM = "1.15.5"
 
 
-def installed(package, release):
-    """Returns the folder of a package of conda-forge, and installs it if it's missing."""
-    folder = TARGET / "terraform" / f"{package}-{release}"
-    if not any(folder.glob("conda-meta/*.json")):
-        shutil.rmtree(folder, ignore_errors=True)
-        line = [TARGET / "rattler/bin/python3", WORKSPACE / "xtask/install_from_conda.py", package, release, folder]
-        subprocess.run(line, check=True, timeout=1800)
-    return folder
+def installed(name):
+    """Returns the path of a file or folder that `cargo xtask tools --full` installs."""
+    path = TARGET / "terraform" / name
+    assert path.exists(), f"{path} is missing: run `cargo xtask tools --full`"
+    return path
 
 
 class Provider6(Case):
-    release = "6.46.0"
+    release = 6
     # The provider has to wait for authorities and certificates, as on AWS.
     settings = "transition_delay_seconds = 1\n"
 
     def setUp(self):
-        self.program = installed("terraform", TERRAFORM) / "bin/terraform"
-        mirror = installed("terraform-provider-aws", self.release) / "plugins"
+        self.program = installed("cli/bin/terraform")
+        mirror = installed(f"aws-{self.release}/plugins")
         settings = f'provider_installation {{\n  filesystem_mirror {{ path = "{mirror}" }}\n}}\n'
         self.env = self.service.env | {
             "TF_CLI_CONFIG_FILE": str(self.service.file(settings)),
@@ -82,7 +73,7 @@ class Provider6(Case):
 
 
 class Provider5(Provider6):
-    release = "5.100.0"
+    release = 5
 
 
 if __name__ == "__main__":

@@ -10,12 +10,10 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use strongroom_testkit::Cluster;
-use strongroom_tests::alone;
 use strongroom_tests::programs::{Partner, build, prepare};
+use strongroom_tests::{alone, level};
 
 use crate::audit::stream::{Record, records, verify};
-
-const ROUNDS: usize = 100;
 
 /// What clients were told was done.
 #[derive(Debug, Default)]
@@ -26,8 +24,9 @@ struct Acknowledged {
 }
 
 #[test]
-fn a_hundred_kills_lose_no_record_of_what_was_acknowledged() {
+fn kills_lose_no_record_of_what_was_acknowledged() {
     alone(|| {
+        let rounds = if level::is_full() { 100 } else { 30 };
         let seed = env::var("STRONGROOM_SEED").ok().and_then(|seed| seed.parse().ok());
         let seed: u64 = seed.unwrap_or_else(rand::random);
         eprintln!("seed {seed}; STRONGROOM_SEED={seed} repeats it, as far as time lets it");
@@ -44,7 +43,7 @@ fn a_hundred_kills_lose_no_record_of_what_was_acknowledged() {
             .collect();
         let mut acknowledged = Acknowledged::default();
         let mut told = Told::default();
-        for round in 0..ROUNDS {
+        for round in 0..rounds {
             clients.iter_mut().for_each(|client| client.say("go"));
             let user = format!("user{round}");
             let creation = create_user(&cluster, &user);
@@ -70,7 +69,7 @@ fn a_hundred_kills_lose_no_record_of_what_was_acknowledged() {
             told.records
         );
         assert!(
-            acknowledged.made.len() > 300 && acknowledged.deleted.len() > 100,
+            acknowledged.made.len() > 3 * rounds && acknowledged.deleted.len() > rounds,
             "too few to show anything"
         );
         assert!(!acknowledged.users.is_empty(), "no user was made in time");

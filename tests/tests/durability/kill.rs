@@ -11,17 +11,16 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use rustix::process::Signal;
 use strongroom_testkit::{Background, Cluster};
-use strongroom_tests::alone;
 use strongroom_tests::programs::{Partner, build, prepare};
 use strongroom_tests::raw::Raw;
+use strongroom_tests::{alone, level};
 
 use crate::durability::ledger::Ledger;
 
-const ROUNDS: usize = 200;
-
 #[test]
-fn two_hundred_kills_lose_nothing_that_was_acknowledged() {
+fn kills_lose_nothing_that_was_acknowledged() {
     alone(|| {
+        let rounds = if level::is_full() { 200 } else { 40 };
         let seed = env::var("STRONGROOM_SEED").ok().and_then(|seed| seed.parse().ok());
         let seed: u64 = seed.unwrap_or_else(rand::random);
         eprintln!("seed {seed}; STRONGROOM_SEED={seed} repeats it, as far as time lets it");
@@ -32,7 +31,7 @@ fn two_hundred_kills_lose_nothing_that_was_acknowledged() {
         let mut clients = start_clients(&cluster, &mut rng);
         let mut ledger = Ledger::default();
         let (begun, mut starting, mut most) = (Instant::now(), Duration::ZERO, 0);
-        for round in 0..ROUNDS {
+        for round in 0..rounds {
             clients.iter_mut().for_each(|client| client.say("go"));
             thread::sleep(Duration::from_micros(rng.random_range(0..60_000)));
             cluster.kill();
@@ -50,15 +49,15 @@ fn two_hundred_kills_lose_nothing_that_was_acknowledged() {
             ledger.check(session);
             most = most.max(ledger.len());
         }
-        let starts = starting / u32::try_from(ROUNDS).expect("few rounds");
+        let starts = starting / u32::try_from(rounds).expect("few rounds");
         let Ledger { acknowledged, carried_out, not_carried_out, .. } = ledger;
         eprintln!(
-            "{ROUNDS} kills in {:?}, a start {starts:?}; {acknowledged} keys and deletions acknowledged, at most {most} \
+            "{rounds} kills in {:?}, a start {starts:?}; {acknowledged} keys and deletions acknowledged, at most {most} \
              objects at once; of the calls without an answer {carried_out} had been carried out, {not_carried_out} not",
             begun.elapsed()
         );
-        assert!(acknowledged > 1000, "too few calls to show anything");
-        assert!(carried_out + not_carried_out > 20, "too few kills hit a call");
+        assert!(acknowledged > 5 * rounds, "too few calls to show anything");
+        assert!(carried_out + not_carried_out > rounds / 10, "too few kills hit a call");
     });
 }
 

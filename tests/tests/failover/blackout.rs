@@ -6,14 +6,13 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use strongroom_testkit::{Cluster, wait_until};
-use strongroom_tests::alone;
 use strongroom_tests::raw::Raw;
+use strongroom_tests::{alone, level};
 
 use crate::failover::signers::{Keys, sign_while};
 
-/// Seconds that nodes are stopped and started for, instead of [`USUAL`].
+/// Seconds that nodes are stopped and started for, instead of those of the level.
 const SECONDS: &str = "STRONGROOM_FAILOVER_SECONDS";
-const USUAL: u64 = 60;
 const NODES: u16 = 3;
 const THREADS: usize = 32;
 /// How long a call may take at most, on a machine that has other things to do, too.
@@ -22,13 +21,14 @@ const LONGEST: Duration = Duration::from_secs(3);
 #[test]
 fn no_call_fails_while_a_node_is_stopped_and_started_every_second() {
     alone(|| {
-        let seconds = env::var(SECONDS).map_or(USUAL, |seconds| seconds.parse().expect(SECONDS));
+        let usual = if level::is_full() { 60 } else { 9 };
+        let seconds = env::var(SECONDS).map_or(usual, |seconds| seconds.parse().expect(SECONDS));
         let cluster = Cluster::builder().nodes(NODES).start();
         let raw = Raw::start(&cluster);
         let keys = Keys::make(&raw.logged_in(&cluster));
 
         let load = fs::read_to_string("/proc/loadavg").expect("the machine's load");
-        let (calm, ()) = sign_while(&raw, keys, THREADS, || thread::sleep(Duration::from_secs(5)));
+        let (calm, ()) = sign_while(&raw, keys, THREADS, || thread::sleep(Duration::from_secs(seconds) / 12));
         let (report, stops) = sign_while(&raw, keys, THREADS, || {
             let begun = Instant::now();
             let mut stops = 0;

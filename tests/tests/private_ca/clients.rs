@@ -1,6 +1,13 @@
-//! Programs that use Private CA and its certificates. `with_terraform.py` runs the real Terraform, which takes too long for CI.
+//! Programs that use Private CA and its certificates.
+
+use strongroom_tests::unittest::{VERY_LONG, pass_within};
 
 use crate::private_ca::pass;
+
+#[test]
+fn terraform_applies_updates_and_destroys_authorities() {
+    pass_within("python/private_ca/with_terraform.py", VERY_LONG);
+}
 
 #[test]
 fn the_calls_of_terraform_create_keep_change_and_destroy_authorities() {

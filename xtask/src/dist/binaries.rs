@@ -9,7 +9,6 @@ use std::{env, iter};
 use super::processor::Processor;
 use super::stage::Stage;
 use super::{cannot, python_folder, write};
-use crate::compile::FEATURES;
 use crate::step::{Failure, cargo, output, step};
 use crate::{packages, target};
 
@@ -54,7 +53,9 @@ impl Binaries {
         path.push(":");
         path.push(env::var_os("PATH").unwrap_or_default());
         let mut build = cargo(&["zigbuild", "--release", "--locked"]);
-        build.args(["--target", &format!("{}.{GLIBC}", processor.triple())]).args(FEATURES);
+        build
+            .args(["--target", &format!("{}.{GLIBC}", processor.triple())])
+            .args(["--features", "strongroom/etcd"]);
         for package in ["strongroom", "strongroom-pkcs11", "strongroom-openssl", "strongroom-jce"] {
             build.args(["--package", package]);
         }

@@ -12,10 +12,12 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use super::binaries::{COMMAND, MODULE};
+use super::processor::Processor;
 use super::stage::Stage;
 use super::{Dist, cannot, copy, create_folder, write};
-use crate::packages::{DEBIAN, as_root};
-use crate::step::{Failure, announce, output, step};
+use crate::packages::bootstrap;
+use crate::step::{Failure, announce, output};
+use crate::target;
 
 /// The user of the daemon in the image.
 const USER: u32 = 1000;
@@ -88,13 +90,33 @@ impl Layout {
     }
 }
 
+/// Returns the archive with Debian's C library for a processor, and downloads it if it's missing.
+pub(super) fn c_library(processor: Processor) -> Result<PathBuf, Failure> {
+    let archive = c_library_path(processor);
+    if !archive.exists() {
+        let options = [
+            &format!("--architectures={}", processor.debian),
+            "--variant=extract",
+            "--include=libc6,libgcc-s1",
+        ];
+        bootstrap("get the C library for the image", &options, &archive)?;
+    }
+    Ok(archive)
+}
+
+/// Has the next image download the C library again.
+pub(super) fn forget_c_library(processor: Processor) {
+    let _ = fs::remove_file(c_library_path(processor));
+}
+
+fn c_library_path(processor: Processor) -> PathBuf {
+    target().join(format!("libc-{}.tar", processor.debian))
+}
+
 /// Makes the layers of a processor's image: the C library, and our files. No layer may have a path twice.
 fn layers(stage: &Stage) -> Result<[PathBuf; 2], Failure> {
     let [system, ours] = ["system.tar", "files.tar"].map(|layer| stage.folder.join(layer));
-    let mut fetch = as_root("mmdebstrap")?;
-    fetch.arg(format!("--architectures={}", stage.processor.debian));
-    fetch.args(["--quiet", "--variant=extract", "--include=libc6,libgcc-s1", DEBIAN]);
-    step("get the C library for the image", fetch.arg(&system))?;
+    copy(&c_library(stage.processor)?, &system)?;
     announce(&format!("make the image for {}", stage.processor.name));
     let files = stage.subfolder("files")?;
     add_files(stage, &files)?;

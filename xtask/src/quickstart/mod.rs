@@ -31,10 +31,8 @@ struct Cluster {
 /// Runs it. Doing it again uses the cluster and the keys that are there.
 pub(crate) fn run(home: Option<&Path>) -> Result<(), Failure> {
     packages::install(packages::QUICKSTART)?;
-    step(
-        "build",
-        &mut cargo(&["build", "--release", "--package", "strongroom", "--package", "strongroom-pkcs11"]),
-    )?;
+    // The same command as in the README, which then has nothing left to compile.
+    step("build", &mut cargo(&["build"]))?;
     let folder = target().join("quickstart");
     fs::create_dir_all(&folder).map_err(|error| cannot("make", &folder, &error))?;
     announce("bring up a cluster of two nodes");
@@ -65,12 +63,12 @@ fn demonstration_home(folder: &Path) -> Result<PathBuf, Failure> {
 }
 
 fn strongroom() -> PathBuf {
-    target().join("release/strongroom")
+    target().join("debug/strongroom")
 }
 
 impl Cluster {
     fn up(home: &Path, folder: &Path) -> Result<Self, Failure> {
-        let strongroom = target().join("release/strongroom");
+        let strongroom = strongroom();
         let printed = output(
             Command::new(&strongroom).arg("up").arg("--home").arg(home).env_remove("STRONGROOM_CONFIG"),
         )?;
@@ -186,7 +184,8 @@ Then, for example:
   {strongroom} status --human --home {home}
   {strongroom} down --home {home}
 
-docs/clients.md has set-ups for Java, OpenSSH, Python and others.",
+docs/clients.md has set-ups for Java, OpenSSH, Python and others.
+This build optimizes only the cryptography and the path of a call. `cargo build --release` optimizes everything.",
             config = self.config,
             module = self.module,
             pin = self.pin_file.display(),

@@ -98,6 +98,7 @@ fn refusal_of(cluster: &Cluster, signed: &str, anchor: &str) -> String {
 }
 
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl")]
 fn a_customer_initializes_a_cluster_with_openssl() {
     let fixture = Fixture::new();
     let cluster = awaiting(&fixture);
@@ -130,6 +131,7 @@ fn a_customer_initializes_a_cluster_with_openssl() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl")]
 fn both_chains_lead_to_their_roots_and_the_keys_are_equal() {
     let fixture = Fixture::new();
     let made = parts(&awaiting(&fixture));
@@ -150,6 +152,7 @@ fn both_chains_lead_to_their_roots_and_the_keys_are_equal() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl")]
 fn certificates_that_dont_fit_are_refused_and_say_what_to_mend() {
     let fixture = Fixture::new();
     let cluster = awaiting(&fixture);
@@ -240,6 +243,7 @@ fn forge_signature(pem: &str) -> String {
 }
 
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl")]
 fn certificates_out_of_their_time_are_refused() {
     let fixture = Fixture::new();
     let cluster = awaiting(&fixture);
@@ -266,6 +270,7 @@ fn certificates_out_of_their_time_are_refused() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl")]
 fn an_anchor_of_the_first_version_without_extensions_will_do() {
     let fixture = Fixture::new();
     let cluster = awaiting(&fixture);
@@ -277,6 +282,7 @@ fn an_anchor_of_the_first_version_without_extensions_will_do() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl")]
 fn changed_bytes_are_never_taken_for_the_customers_and_never_end_it() {
     use strongroom_crypto::x509::{PemKind, from_pem, to_pem};
     let fixture = Fixture::new();
@@ -302,6 +308,7 @@ fn changed_bytes_are_never_taken_for_the_customers_and_never_end_it() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl")]
 fn a_cluster_that_certifies_itself_shows_its_certificate_at_once() {
     let fixture = Fixture::new();
     fixture.clock.0.store(now(), Ordering::Relaxed);
@@ -326,6 +333,7 @@ fn a_cluster_that_certifies_itself_shows_its_certificate_at_once() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl")]
 fn backups_carry_certificates_and_which_clients_are_accepted() {
     use strongroom_node::state::{ClientTrust, TrustAnchor};
 

@@ -15,6 +15,7 @@ const ECDSA: [(MechanismType, Hash); 5] = [
 ];
 
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl")]
 fn ecdsa_agrees_with_openssl_on_every_curve_with_every_hash() {
     for (name, params, len) in CURVES {
         let pair = ec_pair(params);

@@ -25,6 +25,7 @@ fn octet_string(point: &[u8]) -> Vec<u8> {
 }
 
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl")]
 fn the_shared_secret_is_openssls_whatever_the_form_of_the_point() {
     for (name, params, len) in CURVES {
         let (ours, theirs) = (ec_pair(params), ec_pair(params));
@@ -66,6 +67,7 @@ fn the_shared_secret_is_openssls_whatever_the_form_of_the_point() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl")]
 fn the_kdf_is_that_of_x9_63() {
     let (ours, theirs) = (ec_pair(CURVES[2].1), ec_pair(CURVES[2].1));
     let point = point(&theirs, 48);

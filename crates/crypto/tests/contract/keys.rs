@@ -324,6 +324,7 @@ fn class_and_type_must_fit() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl")]
 fn public_key_info_is_openssls() {
     let folder = TestFolder::new();
     let mut pairs: Vec<_> = CURVES.iter().map(|(_, params, _)| ec_pair(params)).collect();

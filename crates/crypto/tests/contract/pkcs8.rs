@@ -9,6 +9,7 @@ fn import(der: &[u8]) -> Key {
 }
 
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl")]
 fn keys_that_openssl_made_come_in_and_go_out_unchanged() {
     let folder = TestFolder::new();
     for (name, ..) in CURVES {
@@ -37,6 +38,7 @@ fn pkcs8(folder: &TestFolder, der: &[u8]) -> Vec<u8> {
 }
 
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl")]
 fn what_we_make_is_what_openssl_and_rustcrypto_read() {
     let folder = TestFolder::new();
     let check = |key: &Key| {
@@ -95,6 +97,7 @@ fn an_ec_key_may_come_without_public_point_and_with_inner_parameters() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl")]
 fn what_isnt_one_private_key_is_refused() {
     let refused =
         |der: &[u8], what: &str| assert_eq!(code(from_pkcs8(der)), ReturnCode::WRAPPED_KEY_INVALID, "{what}");
@@ -148,6 +151,7 @@ fn what_isnt_one_private_key_is_refused() {
 
 /// X9.62 `ECParameters` in a private key, in a public one and in `CKA_EC_PARAMS`.
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl")]
 fn a_curve_may_be_written_as_its_numbers() {
     let folder = TestFolder::new();
     for name in ["secp224r1", "prime256v1", "secp521r1", "secp256k1", "prime192v1", "brainpoolP256t1"] {

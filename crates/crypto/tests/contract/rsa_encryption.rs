@@ -74,6 +74,7 @@ fn bad_pkcs1_padding_is_answered_with_a_made_up_message() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl")]
 fn made_up_messages_agree_for_odd_sizes() {
     let mechanism = Mechanism::plain(M::RSA_PKCS);
     let folder = TestFolder::new();

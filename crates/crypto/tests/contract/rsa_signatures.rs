@@ -139,6 +139,7 @@ where
 }
 
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl")]
 fn pss_agrees_with_openssl_where_the_mask_has_another_hash() {
     let folder = TestFolder::new();
     folder.put("key.der", &to_pkcs8(&RSA.key).unwrap());
@@ -232,6 +233,7 @@ fn raw_signatures_are_the_bare_operation() {
 
 /// Old signatures can be verified with keys that are too short for anything else.
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl")]
 fn short_public_keys_only_verify() {
     let folder = TestFolder::new();
     folder.openssl(&["genpkey", "-algorithm", "RSA", "-pkeyopt", "rsa_keygen_bits:512", "-out", "key.pem"]);

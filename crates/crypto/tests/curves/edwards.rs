@@ -195,6 +195,7 @@ fn signatures_are_those_of_rfc_8032() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl")]
 fn openssl_makes_the_same_signatures_with_keys_made_here() {
     for (name, params, len) in EDWARDS {
         let named = [&[0x13, name.len() as u8], name.as_bytes()].concat();

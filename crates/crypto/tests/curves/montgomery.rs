@@ -58,6 +58,7 @@ fn a_thousand_times_the_function_is_what_rfc_7748_says() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl")]
 fn the_shared_secret_is_openssls() {
     for (name, params, len) in MONTGOMERY {
         let named = [&[0x13, name.len() as u8], name.as_bytes()].concat();

@@ -19,6 +19,7 @@ fn curves() -> Vec<(String, Vec<u8>, usize)> {
 }
 
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl")]
 fn openssl_verifies_and_agrees() {
     for (name, params, len) in curves() {
         let folder = TestFolder::new();

@@ -37,6 +37,7 @@ fn kwp(folder: &TestFolder, direction: &str, key: &[u8], data: &[u8]) -> Vec<u8>
 }
 
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl")]
 fn rsa_aes_key_wrap_is_oaep_and_kwp() {
     let folder = TestFolder::new();
     folder.put("private.der", &strongroom_crypto::to_pkcs8(&RSA.key).unwrap());
@@ -88,6 +89,7 @@ fn rsa_aes_key_wrap_is_oaep_and_kwp() {
 
 /// What is wrapped is unwrapped by hand: the secret by `CKM_ECDH1_DERIVE`, which other tests compare, then KWP by `openssl`.
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl")]
 fn ecdh_aes_key_wrap_is_ecdh_and_kwp() {
     let folder = TestFolder::new();
     let weierstrass = CURVES.iter().map(|(_, params, len)| {

@@ -60,6 +60,7 @@ fn piped(cluster: &Cluster, command: &str) -> String {
 }
 
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs script")]
 fn commands_print_text_on_a_terminal_and_json_on_request() {
     // A scheduled backup comes at any moment, and would change the list between two commands.
     let without_schedule = Cluster::builder().daemon_config("[backups]\nevery_hours = 0\n");
@@ -96,6 +97,7 @@ fn commands_print_text_on_a_terminal_and_json_on_request() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs script")]
 fn errors_are_text_on_standard_error_only_for_a_terminal() {
     let cluster = Cluster::start();
     for (command, code) in [("node remove 7", "(SR-NODE)"), ("statsu", "(SR-USAGE)")] {
@@ -114,6 +116,7 @@ fn errors_are_text_on_standard_error_only_for_a_terminal() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "external-tools"), ignore = "needs script")]
 fn trouble_comes_first_and_tables_fit_whatever_is_in_them() {
     let cluster = Cluster::builder().nodes(3).start();
     assert!(text(&cluster, 80, "status").starts_with("No trouble: 1 cluster with 3 nodes.\n"));

@@ -1,0 +1,226 @@
+//! Lists and runs the compiled tests with cargo-nextest, each in a process of its own.
+
+use std::collections::BTreeMap;
+use std::io::{BufRead, BufReader};
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::time::Instant;
+use std::{fs, thread};
+
+use serde_json::Value;
+
+use crate::compile::{FEATURES, with_lints};
+use crate::step::{Failure, announce, cannot_write, cargo, json, output, took, without_package_variables};
+use crate::table::{self, ALONE, FIRST, VERY_LONG};
+use crate::{conda, target};
+
+/// The package of end-to-end tests.
+pub(crate) const END_TO_END: &str = "strongroom-tests";
+/// The variable that gives a test the counts and versions of the full level.
+const FULL: &str = "STRONGROOM_TEST_FULL";
+
+/// A compiled test.
+#[derive(Clone, Debug)]
+pub(crate) struct Test {
+    /// The name in the table: that of an end-to-end test, or `PACKAGE PROGRAM NAME`.
+    pub(crate) id: String,
+    /// Nextest's ID of its program.
+    binary: String,
+    /// Its name in the program.
+    name: String,
+}
+
+impl Test {
+    pub(crate) fn is_end_to_end(&self) -> bool {
+        self.id == self.name
+    }
+}
+
+/// A test to run.
+#[derive(Debug)]
+pub(crate) struct Job {
+    pub(crate) test: Test,
+    /// Whether it gets the counts and versions of the full level.
+    pub(crate) full: bool,
+}
+
+/// How a test ended.
+#[derive(Debug)]
+pub(crate) struct Outcome {
+    pub(crate) id: String,
+    pub(crate) full: bool,
+    pub(crate) passed: bool,
+    pub(crate) seconds: f64,
+}
+
+/// The last build. Nextest reads its description from files, so the build's environment doesn't reach the tests.
+pub(crate) struct Nextest {
+    folder: PathBuf,
+}
+
+impl Nextest {
+    /// Describes the last build.
+    pub(crate) fn new() -> Result<Self, Failure> {
+        let nextest = Self { folder: target().join("nextest") };
+        let metadata = output(&mut cargo(&["metadata", "--no-deps", "--format-version", "1"]))?;
+        let metadata = nextest.write("cargo.json", &metadata)?;
+        let mut list = program("list");
+        list.args(["--workspace", "--list-type", "binaries-only", "--message-format", "json"]).args(FEATURES);
+        nextest.write("binaries.json", &output(with_lints(list.arg("--cargo-metadata").arg(metadata)))?)?;
+        Ok(nextest)
+    }
+
+    /// Returns all tests of the workspace.
+    pub(crate) fn list(&self) -> Result<Vec<Test>, Failure> {
+        let listed = json(self.command("list").args(["--message-format", "json"]))?;
+        let mut tests = Vec::new();
+        for (binary, suite) in listed["rust-suites"].as_object().into_iter().flatten() {
+            let [package, program] =
+                ["package-name", "binary-name"].map(|key| suite[key].as_str().unwrap_or_default());
+            for (name, _) in suite["testcases"].as_object().into_iter().flatten() {
+                tests.push(Test {
+                    id: id(package, program, name),
+                    binary: binary.clone(),
+                    name: name.clone(),
+                });
+            }
+        }
+        Ok(tests)
+    }
+
+    /// Runs the jobs, and returns an outcome for each. One that nextest says nothing of has failed.
+    pub(crate) fn run(&self, jobs: &[Job]) -> Result<Vec<Outcome>, Failure> {
+        announce("tests");
+        let began = Instant::now();
+        let mut run = self.command("run");
+        run.arg("--config-file").arg(self.write("nextest.toml", &configuration(jobs))?);
+        run.args(["--message-format", "libtest-json"]).env("NEXTEST_EXPERIMENTAL_LIBTEST_JSON", "1");
+        run.env("STRONGROOM_BIN_DIR", target().join("debug")).env_remove(FULL);
+        let lost = |error| Failure::new(format!("cargo-nextest can't be run: {error}"));
+        let mut child = run.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().map_err(lost)?;
+        let mut events = BTreeMap::new();
+        for line in BufReader::new(child.stdout.take().expect("a pipe")).lines() {
+            events.extend(event(&line.map_err(lost)?));
+        }
+        let status = child.wait().map_err(lost)?;
+        took("tests", began);
+        let outcome = |job: &Job| {
+            let (passed, seconds) = events.get(&job.test.id).copied().unwrap_or_default();
+            Outcome { id: job.test.id.clone(), full: job.full, passed, seconds }
+        };
+        let outcomes: Vec<_> = jobs.iter().map(outcome).collect();
+        if !status.success() && outcomes.iter().all(|outcome| outcome.passed) {
+            return Err(Failure::new(format!("\nFailed: cargo-nextest ({status})")));
+        }
+        Ok(outcomes)
+    }
+
+    fn command(&self, subcommand: &str) -> Command {
+        let mut command = program(subcommand);
+        command.arg("--cargo-metadata").arg(self.folder.join("cargo.json"));
+        command.arg("--binaries-metadata").arg(self.folder.join("binaries.json"));
+        command
+    }
+
+    fn write(&self, name: &str, text: &str) -> Result<PathBuf, Failure> {
+        let file = self.folder.join(name);
+        let written = fs::create_dir_all(&self.folder).and_then(|()| fs::write(&file, text));
+        written.map_err(|error| cannot_write(&file, &error))?;
+        Ok(file)
+    }
+}
+
+fn program(subcommand: &str) -> Command {
+    let mut command = without_package_variables(Command::new(conda::NEXTEST.program()));
+    command.args(["nextest", subcommand]);
+    command
+}
+
+fn id(package: &str, program: &str, name: &str) -> String {
+    if package == END_TO_END { name.to_owned() } else { format!("{package} {program} {name}") }
+}
+
+/// Reads the ID of a test that has ended, whether it passed, and its seconds. Its name is `PACKAGE::PROGRAM$NAME`.
+fn event(line: &str) -> Option<(String, (bool, f64))> {
+    let event: Value = serde_json::from_str(line).ok()?;
+    let (binary, name) = event["name"].as_str()?.split_once('$')?;
+    let (package, program) = binary.split_once("::")?;
+    let seconds = event["exec_time"].as_f64()?;
+    Some((id(package, program, name), (event["event"] == "ok", seconds)))
+}
+
+/// Returns nextest's configuration. For each setting, the first override that matches a test counts.
+fn configuration(jobs: &[Job]) -> String {
+    let listed =
+        |patterns: &[&str]| filterset(jobs.iter().filter(|job| table::any_matches(patterns, &job.test.id)));
+    // Most tests wait for much of their time.
+    let threads = 2 * thread::available_parallelism().map_or(2, usize::from);
+    format!(
+        r#"experimental = ["wrapper-scripts"]
+
+[scripts.wrapper.full]
+command = "env {FULL}=1"
+
+[profile.default]
+default-filter = '{all}'
+test-threads = {threads}
+fail-fast = false
+slow-timeout = {{ period = "60s", terminate-after = 10 }}
+junit = {{ path = "junit.xml", store-success-output = true }}
+
+[[profile.default.scripts]]
+filter = '{full}'
+run-wrapper = "full"
+
+[[profile.default.overrides]]
+filter = '{very_long}'
+slow-timeout = {{ period = "300s", terminate-after = 12 }}
+
+[[profile.default.overrides]]
+filter = '{alone}'
+threads-required = "num-test-threads"
+priority = -1
+
+[[profile.default.overrides]]
+filter = '{first}'
+priority = 1
+"#,
+        all = filterset(jobs),
+        full = filterset(jobs.iter().filter(|job| job.full)),
+        very_long = listed(VERY_LONG),
+        alone = listed(ALONE),
+        first = listed(FIRST),
+    )
+}
+
+/// Returns the expression that matches exactly these jobs. Names of tests need no escaping.
+fn filterset<'a>(jobs: impl IntoIterator<Item = &'a Job>) -> String {
+    let mut binaries = BTreeMap::<&str, Vec<&str>>::new();
+    for Job { test, .. } in jobs {
+        binaries.entry(&test.binary).or_default().push(&test.name);
+    }
+    let terms = binaries
+        .iter()
+        .map(|(binary, names)| format!(" | (binary_id(={binary}) & test(/^({})$/))", names.join("|")));
+    terms.fold("none()".to_owned(), |all, term| all + &term)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::event;
+
+    #[test]
+    fn only_ended_tests_are_events() {
+        let line = |event: &str, rest: &str| format!(r#"{{"type":"test","event":"{event}","name":{rest}}}"#);
+        assert_eq!(event(&line("started", r#""strongroom-tests::aws$kms::a""#)), None);
+        assert_eq!(event(r#"{"type":"suite","event":"ok","exec_time":1.0}"#), None);
+        assert_eq!(
+            event(&line("ok", r#""strongroom-tests::aws$kms::a","exec_time":1.5"#)),
+            Some(("kms::a".to_owned(), (true, 1.5)))
+        );
+        assert_eq!(
+            event(&line("failed", r#""strongroom-node::keys$a","exec_time":0.5"#)),
+            Some(("strongroom-node keys a".to_owned(), (false, 0.5)))
+        );
+    }
+}

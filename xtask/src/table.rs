@@ -1,0 +1,424 @@
+//! Which tests belong to which level, what they need, and which files they cover.
+//!
+//! A pattern names tests by the beginning of their ID: `kms` and `kms::keys` for end-to-end tests, and `strongroom-node` or
+//! `strongroom-node sharing` for a crate and one of its test programs. The tests of a crate need no group. They belong to the default
+//! level, and run when the crate or one of its direct dependencies changes.
+//!
+//! A file that no group of the default level covers selects that whole level. So the crates that every test depends on, such as
+//! `crates/node/`, stand only in groups of the full level.
+
+use crate::conda::{OPENSSL_3_5, OTHER_JDKS, OTHER_OPENSSLS, TERRAFORM};
+use crate::needs::Need::{self, *};
+
+/// Tests with the same level, needs and paths. A test can be in several groups.
+#[derive(Debug)]
+pub(crate) struct Group {
+    /// The name for `cargo xtask test NAME`.
+    pub(crate) subject: &'static str,
+    pub(crate) level: Level,
+    /// Patterns of the tests.
+    pub(crate) tests: &'static [&'static str],
+    /// A group of the full level names only what it needs beyond the default group of its tests.
+    pub(crate) needs: &'static [Need],
+    /// The files whose change selects the group: by the beginning of their path, or after `*` by its end. A file in `tests/tests` also
+    /// selects its own module.
+    pub(crate) paths: &'static [&'static str],
+}
+
+/// When the tests of a group run. The text tells what the default level leaves out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Level {
+    /// At both levels, unless a group with [`Level::Full`] has them too.
+    Default,
+    /// At both levels. At the full one they find `STRONGROOM_TEST_FULL`, and use larger counts or more versions.
+    Larger(&'static str),
+    /// Only at the full level.
+    Full(&'static str),
+}
+
+/// The small programs that end-to-end tests of all subjects use.
+const BASICS: Need = Debian(&[
+    "binutils",
+    "bsdutils",
+    "curl",
+    "iproute2",
+    "jq",
+    "libengine-pkcs11-openssl",
+    "libfaketime",
+    "libp11-kit-dev",
+    "mount",
+    "opensc",
+    "openssl",
+    "patch",
+    "procps",
+    "python3",
+    "util-linux",
+]);
+const AWS_CLI: Need = Debian(&["awscli"]);
+const ETCD: Need = Debian(&["etcd-server"]);
+const GO: Need = Debian(&["golang-github-miekg-pkcs11-dev", "golang-go", "golang-golang-x-crypto-dev"]);
+const JAVA: Need = Debian(&["openjdk-17-jdk-headless"]);
+const NGINX: Need = Debian(&["apache2-utils", "nginx"]);
+const SOFTHSM: Need = Debian(&["softhsm2", "sqlite3"]);
+const SSH: Need = Debian(&["openssh-client", "openssh-server"]);
+
+#[rustfmt::skip]
+pub(crate) const TABLE: &[Group] = &[
+    // The workspace and its manual.
+    Group {
+        subject: "tidy", level: Level::Default,
+        tests: &["tidy"],
+        needs: &[],
+        paths: &["benches/", "LICENSE", "rustfmt.toml", ".gitignore", "tests/platforms/", "tests/released/README.md", "xtask/unlinted.txt"],
+    },
+    Group {
+        subject: "docs", level: Level::Default,
+        tests: &[
+            "functions::documented", "readme", "typed_pages", "strongroom strongroom", "strongroom-node peers", "strongroom-node tables",
+            "strongroom-node strongroom_node audit::",
+        ],
+        needs: &[BASICS, JAVA, Python, SSH],
+        paths: &["*.md", "crates/strongroom/"],
+    },
+    // Crates whose own tests start other programs.
+    Group {
+        subject: "crates", level: Level::Default,
+        tests: &["strongroom", "strongroom-cluster", "strongroom-crypto", "strongroom-softhsm", "strongroom-store"],
+        needs: &[Debian(&["bsdutils", "fish", "mount", "openssh-client", "openssl", "procps", "sqlite3", "util-linux", "zsh"])],
+        paths: &[],
+    },
+    // The module.
+    Group {
+        subject: "module", level: Level::Default,
+        tests: &[
+            "bad_input", "drawn_iv", "exit", "fork", "functions", "key_limits", "mechanisms", "profile_at_init", "profiles", "quantum",
+            "shared_memory", "threads", "unique_ids", "vendor_limits", "vendor_templates", "wycheproof",
+        ],
+        needs: &[BASICS, Python, SOFTHSM, Debian(&["valgrind"])],
+        paths: &["crates/slhdsa/", "tests/profiles/", "tests/python/mechanisms/"],
+    },
+    Group {
+        subject: "module", level: Level::Larger("Wycheproof's vectors for all curves and key sizes"),
+        tests: &["wycheproof"],
+        needs: &[],
+        paths: &["crates/crypto/src/", "tests/tests/wycheproof/"],
+    },
+    Group {
+        subject: "fuzz", level: Level::Default,
+        tests: &["fuzz", "strongroom-pkcs11"],
+        needs: &[BASICS],
+        paths: &["fuzz/"],
+    },
+    // Clients of PKCS#11.
+    Group {
+        subject: "clients", level: Level::Default,
+        tests: &["cryptoki", "graphene", "java", "nginx", "nss", "openssh", "p11tool", "pkcs11_tool", "python", "python_pkcs11", "stunnel"],
+        needs: &[BASICS, JAVA, NGINX, Node, Python, SSH, Debian(&["gnutls-bin", "libnss3-tools", "stunnel4"])],
+        paths: &["tests/java/", "tests/javascript/", "tests/python/with_", "tests/python/newer_", "tests/python/initialization.py"],
+    },
+    Group {
+        subject: "clients", level: Level::Default,
+        tests: &["suites"],
+        needs: &[BASICS, Python, PythonSuite],
+        paths: &["tests/python/suite.py"],
+    },
+    Group {
+        subject: "clients", level: Level::Full("the test suite of the crate cryptoki, which has to be compiled"),
+        tests: &["suites::cryptoki"],
+        needs: &[RustSuite],
+        paths: &["pkcs11-shim/src/", "tests/tests/suites.rs", "xtask/src/suites.rs"],
+    },
+    Group {
+        subject: "softhsm", level: Level::Default,
+        tests: &["softhsm_import", "fuzz"],
+        needs: &[BASICS, SOFTHSM],
+        paths: &["crates/softhsm/", "crates/strongroom/src/commands/import/"],
+    },
+    // OpenSSL.
+    Group {
+        subject: "openssl", level: Level::Default,
+        tests: &["cloudhsm_openssl", "openssl", "strongroom-reference-pem", "typed_pages::the_engine_and_the_provider"],
+        needs: &[BASICS, NGINX, Python, Conda(&[OPENSSL_3_5]), Debian(&["apache2-bin", "haproxy", "stunnel4"])],
+        paths: &["crates/openssl/", "crates/reference-pem/", "tests/openssl/"],
+    },
+    Group {
+        subject: "openssl", level: Level::Larger("OpenSSL 1.1.1, 3.2 and 4.0"),
+        tests: &["cloudhsm_openssl"],
+        needs: &[Conda(OTHER_OPENSSLS)],
+        paths: &["crates/openssl/", "tests/openssl/"],
+    },
+    // The provider for Java.
+    Group {
+        subject: "jce", level: Level::Default,
+        tests: &["cloudhsm_jce"],
+        needs: &[BASICS, Jar, Python, Debian(&["junit5", "libbcpkix-java", "libtomcat10-java"])],
+        paths: &["crates/jce/", "kits/jce/", "tests/jce/"],
+    },
+    Group {
+        subject: "jce", level: Level::Default,
+        tests: &["cloudhsm_jce::keytool"],
+        needs: &[],
+        paths: &["docs/jce.md"],
+    },
+    Group {
+        subject: "jce", level: Level::Larger("Java 8, 11, 21 and 25"),
+        tests: &["cloudhsm_jce::a_process", "cloudhsm_jce::each_service", "cloudhsm_jce::logins"],
+        needs: &[Conda(OTHER_JDKS)],
+        paths: &["crates/jce/", "kits/jce/", "tests/jce/"],
+    },
+    Group {
+        subject: "jce", level: Level::Larger("all files of Wycheproof"),
+        tests: &["cloudhsm_jce::wycheproof"],
+        needs: &[],
+        paths: &["tests/jce/vectors", "tests/jce/test_vectors.py"],
+    },
+    Group {
+        subject: "jce", level: Level::Full("the collection of dropped providers, which needs Java 25"),
+        tests: &["cloudhsm_jce::dropped"],
+        needs: &[Conda(OTHER_JDKS)],
+        paths: &["crates/jce/", "kits/jce/", "tests/jce/"],
+    },
+    // Clusters.
+    Group {
+        subject: "security", level: Level::Default,
+        tests: &[
+            "accounts", "attacks", "attacks_on_keys", "attacks_on_wrapping", "hostile", "key_rules", "permissions", "quorum_rules",
+            "secrecy", "sharing", "two_users", "written_down",
+        ],
+        needs: &[BASICS],
+        paths: &[],
+    },
+    Group {
+        subject: "audit", level: Level::Default,
+        tests: &["audit", "cli"],
+        needs: &[BASICS],
+        paths: &["crates/server/src/audit/", "crates/strongroom/src/commands/audit/"],
+    },
+    Group {
+        subject: "backups", level: Level::Default,
+        tests: &["backups", "bucket", "cli", "lifecycle", "machines::backups", "released", "typed_pages::backups"],
+        needs: &[BASICS, Python],
+        paths: &["crates/server/src/backups/", "crates/strongroom/src/commands/backup", "tests/released/"],
+    },
+    Group {
+        subject: "failover", level: Level::Default,
+        tests: &["durability", "failover", "restart"],
+        needs: &[BASICS],
+        paths: &[],
+    },
+    Group {
+        subject: "failover", level: Level::Larger("60 seconds of stopping nodes under load, instead of 9"),
+        tests: &["failover::blackout"],
+        needs: &[],
+        paths: &["crates/client/src/", "tests/tests/failover/blackout.rs"],
+    },
+    Group {
+        subject: "failover", level: Level::Larger("300 kills of the daemon, instead of 70"),
+        tests: &["audit::kill", "durability::kill"],
+        needs: &[],
+        paths: &["crates/cluster/src/", "crates/server/src/audit/", "crates/store/src/", "*/kill.rs"],
+    },
+    Group {
+        subject: "failover", level: Level::Larger("10,000 seeds of the simulator, instead of 1,000"),
+        tests: &["strongroom-cluster simulator no_seed_breaks_an_invariant"],
+        needs: &[],
+        paths: &["crates/cluster/src/", "crates/node/src/"],
+    },
+    Group {
+        subject: "tls", level: Level::Default,
+        tests: &["tls", "cli"],
+        needs: &[BASICS],
+        paths: &["crates/tls/", "crates/strongroom/src/commands/configure/", "crates/strongroom/src/commands/mtls.rs"],
+    },
+    Group {
+        subject: "etcd", level: Level::Default,
+        tests: &["machines", "several_machines"],
+        needs: &[BASICS, ETCD, Python],
+        paths: &["crates/etcd/", "crates/server/src/machines/", "crates/strongroom/src/commands/machines.rs", "crates/tls/"],
+    },
+    Group {
+        subject: "etcd", level: Level::Full("random failures of three machines, and their speed"),
+        tests: &["several_machines::failures", "several_machines::figures"],
+        needs: &[],
+        paths: &["crates/cluster/src/", "crates/etcd/", "crates/store/src/", "tests/tests/several_machines/"],
+    },
+    // The AWS APIs.
+    Group {
+        subject: "control-plane", level: Level::Default,
+        tests: &["control_plane", "kms::key_stores", "lifecycle", "machines", "step_by_step"],
+        needs: &[AWS_CLI, BASICS, Python],
+        paths: &[
+            "crates/aws/", "crates/control-plane/", "crates/http/", "crates/server/src/aws", "tests/python/control_plane/",
+            "tests/tests/control_plane/",
+        ],
+    },
+    Group {
+        subject: "control-plane", level: Level::Default,
+        tests: &["step_by_step"],
+        needs: &[],
+        paths: &["docs/aws-api.md"],
+    },
+    Group {
+        subject: "kms", level: Level::Default,
+        tests: &["fuzz", "kms", "machines::the_apis", "machines::an_installation", "released"],
+        needs: &[AWS_CLI, BASICS, Python],
+        paths: &[
+            "crates/aws/", "crates/crypto-user/", "crates/http/", "crates/kms/", "crates/server/src/kms.rs", "crates/server/src/xks.rs",
+            "tests/python/kms/", "tests/tests/control_plane/service.rs",
+        ],
+    },
+    Group {
+        subject: "kms", level: Level::Default,
+        tests: &["kms::page"],
+        needs: &[],
+        paths: &["docs/kms.md"],
+    },
+    Group {
+        subject: "private-ca", level: Level::Default,
+        tests: &["fuzz", "machines::the_apis", "private_ca", "released", "strongroom-pki"],
+        needs: &[AWS_CLI, BASICS, GO, JAVA, NGINX, Python],
+        paths: &[
+            "crates/aws/", "crates/crypto-user/", "crates/http/", "crates/pki/", "crates/private-ca/", "tests/go/", "tests/java/Revocation",
+            "tests/python/private_ca/", "tests/terraform/", "tests/tests/control_plane/service.rs",
+        ],
+    },
+    Group {
+        subject: "private-ca", level: Level::Default,
+        tests: &["private_ca::page"],
+        needs: &[],
+        paths: &["docs/private-ca.md"],
+    },
+    Group {
+        subject: "private-ca", level: Level::Full("Terraform with versions 5 and 6 of its provider"),
+        tests: &["private_ca::clients::terraform"],
+        needs: &[Conda(TERRAFORM)],
+        paths: &["crates/private-ca/", "tests/python/private_ca/with_terraform.py", "tests/terraform/"],
+    },
+    // Faults and monitoring.
+    Group {
+        subject: "faults", level: Level::Default,
+        tests: &["fuzz", "harness", "strongroom-testkit"],
+        needs: &[BASICS, JAVA, NGINX, Prometheus, Python, Debian(&["chromium", "chromium-driver"])],
+        paths: &[
+            "crates/faults/", "crates/http/", "crates/monitor/", "crates/server/src/fault_plans/", "crates/server/src/monitoring",
+            "crates/strongroom/src/commands/console.rs", "crates/strongroom/src/commands/fault.rs", "crates/strongroom/src/commands/trace/",
+            "packaging/monitoring/", "tests/python/harness.py",
+        ],
+    },
+    Group {
+        subject: "faults", level: Level::Default,
+        tests: &["harness::calls", "harness::console", "harness::events"],
+        needs: &[],
+        paths: &["docs/harness.md"],
+    },
+    Group {
+        subject: "faults", level: Level::Default,
+        tests: &["harness::alerts"],
+        needs: &[],
+        paths: &["docs/metrics.md"],
+    },
+    Group {
+        subject: "explore", level: Level::Default,
+        tests: &["explore", "strongroom-testkit exploration"],
+        needs: &[BASICS, JAVA, Python],
+        paths: &["crates/explore/", "crates/faults/", "crates/strongroom/src/args/explore.rs", "crates/strongroom/src/commands/explore/", "tests/explore/"],
+    },
+    Group {
+        subject: "explore", level: Level::Default,
+        tests: &["explore::the_sample"],
+        needs: &[],
+        paths: &["docs/explore.md", "kits/explore/"],
+    },
+    Group {
+        subject: "explore", level: Level::Larger("twelve corrected programs, instead of three"),
+        tests: &["explore::corrected"],
+        needs: &[],
+        paths: &["crates/explore/", "crates/strongroom/src/commands/explore/", "tests/explore/"],
+    },
+    Group {
+        subject: "explore", level: Level::Full("all failures on all twelve programs, under load"),
+        tests: &["explore::whole_catalog"],
+        needs: &[],
+        paths: &["tests/explore/full.py"],
+    },
+    // The command, and what users install.
+    Group {
+        subject: "command", level: Level::Default,
+        tests: &["cli", "released", "run"],
+        needs: &[BASICS, Python],
+        paths: &["crates/strongroom/", "tests/transcripts/"],
+    },
+    Group {
+        subject: "kits", level: Level::Default,
+        tests: &["kits"],
+        needs: &[BASICS, GO, Node, Packages, Python, Wheels],
+        paths: &[
+            "crates/strongroom/src/commands/run", "docs/java.md", "docs/python.md", "kits/go/", "kits/java/", "kits/node/", "kits/python/",
+            "kits/rust/", "pyproject.toml",
+        ],
+    },
+    Group {
+        subject: "packages", level: Level::Default,
+        tests: &["packages"],
+        needs: &[BASICS, Packages, System],
+        paths: &["crates/strongroom/src/daemon", "packaging/", "tests/packages/", "xtask/src/dist/"],
+    },
+    Group {
+        subject: "packages", level: Level::Default,
+        tests: &["packages::the_lines_for_ci"],
+        needs: &[],
+        paths: &["docs/testing.md"],
+    },
+    Group {
+        subject: "packages", level: Level::Full("the service under systemd, and upgrades of the .deb under full load"),
+        tests: &["packages::the_service", "packages::without_systemd_the_debian"],
+        needs: &[Debian(&["systemd-container"])],
+        paths: &["crates/strongroom/src/daemon", "docs/backups.md", "packaging/", "tests/packages/", "tests/tests/packages.rs", "xtask/src/dist/"],
+    },
+];
+
+/// Tests that measure time or fill all cores. They run one by one, after the others.
+pub(crate) const ALONE: &[&str] = &[
+    "attacks::a_hidden_handle_takes_as_long_as_none",
+    "durability::kill",
+    "explore::whole_catalog",
+    "failover::blackout",
+    "failover::membership::a_node_that_is_added_gets_calls_within_a_second",
+    "failover::retries::a_node_that_hangs_is_given_up_after_the_time_that_the_file_allows",
+    "several_machines::failures",
+    "several_machines::figures",
+    "several_machines::logouts",
+    "shared_memory::a_host_that_puts_its_own_descriptors_in_the_place_of_ours_keeps_them_and_calls_go_on",
+    "strongroom-crypto contract rsa_timing::",
+    "strongroom-crypto contract seal_timing::",
+    "strongroom-node sharing hidden_handles::a_handle_one_may_not_see_takes_as_long_as_none",
+    "threads::c_finalize_while_others_are_in_calls_ends_their_sessions_and_nothing_else",
+];
+
+/// Long tests. They start first, so that no core waits for them at the end.
+pub(crate) const FIRST: &[&str] =
+    &["cloudhsm_jce", "explore", "kits", "packages", "strongroom-cluster simulator"];
+
+/// Tests that may take an hour. Any other may take ten minutes.
+pub(crate) const VERY_LONG: &[&str] = &["explore::whole_catalog", "private_ca::clients::terraform"];
+
+/// Returns whether a pattern names a test. Only one with `::` may end within a word, so that `python` isn't `python_pkcs11`.
+pub(crate) fn matches(pattern: &str, id: &str) -> bool {
+    id.strip_prefix(pattern)
+        .is_some_and(|rest| pattern.contains("::") || rest.is_empty() || rest.starts_with([' ', ':']))
+}
+
+pub(crate) fn any_matches(patterns: impl IntoIterator<Item = impl AsRef<str>>, id: &str) -> bool {
+    patterns.into_iter().any(|pattern| matches(pattern.as_ref(), id))
+}
+
+/// Returns all patterns of this file.
+pub(crate) fn patterns() -> impl Iterator<Item = &'static str> {
+    TABLE.iter().map(|group| group.tests).chain([ALONE, FIRST, VERY_LONG]).flatten().copied()
+}
+
+/// Returns the subjects in alphabetical order.
+pub(crate) fn subjects() -> Vec<&'static str> {
+    let subjects: std::collections::BTreeSet<_> = TABLE.iter().map(|group| group.subject).collect();
+    subjects.into_iter().collect()
+}

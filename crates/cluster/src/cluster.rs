@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use strongroom_crypto::password::HashCost;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{CloudHsmOptions, Profile, Role, UserName};
 use strongroom_node::Clock;
@@ -61,9 +62,10 @@ impl Cluster {
         options: &CreateOptions,
         root: &SealingKey,
         clock: Arc<dyn Clock>,
+        hash_cost: HashCost,
     ) -> Result<Self, ClusterError> {
-        create(&*store, options, root, clock.now())?;
-        Self::open(store, root, clock)
+        create(&*store, options, root, clock.now(), hash_cost)?;
+        Self::open(store, root, clock, hash_cost)
     }
 
     /// Opens the cluster in a store, verifies all of its state, and records the start.
@@ -75,8 +77,9 @@ impl Cluster {
         store: Arc<dyn Store>,
         root: &SealingKey,
         clock: Arc<dyn Clock>,
+        hash_cost: HashCost,
     ) -> Result<Self, ClusterError> {
-        let cluster = Self::open_over(Arc::new(Direct), store, root, clock)?;
+        let cluster = Self::open_over(Arc::new(Direct), store, root, clock, hash_cost)?;
         *cluster.follower.lock() = Follower::start(&cluster.coordinator)?;
         Ok(cluster)
     }
@@ -87,6 +90,7 @@ impl Cluster {
         store: Arc<dyn Store>,
         root: &SealingKey,
         clock: Arc<dyn Clock>,
+        hash_cost: HashCost,
     ) -> Result<Self, ClusterError> {
         let Loaded { meta, masking, sealer, content } = load(&store.load()?, root)?;
         let coordinator = Arc::new(CommitCoordinator::new(CoordinatorParts {
@@ -99,7 +103,7 @@ impl Cluster {
         }));
         let daemon = store.shared().map(|shared| shared.daemon());
         let boot = coordinator.start()?;
-        let nodes = Nodes::new(meta.serial, clock, masking);
+        let nodes = Nodes::new(meta.serial, clock, hash_cost, masking);
         for id in coordinator.registers.read().clone().nodes_of(daemon) {
             nodes.run(&coordinator, id, boot);
         }

@@ -108,6 +108,10 @@ impl ClusterHandle for NodeClusterHandle {
         self.link.is_connected() && !self.coordinator.is_stale()
     }
 
+    fn has_disconnected_nodes(&self) -> bool {
+        !self.coordinator.disconnected_nodes().is_empty()
+    }
+
     fn settled(&self) -> Revision {
         self.coordinator.settled.load(Ordering::Acquire)
     }

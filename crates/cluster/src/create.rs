@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::thread;
 
-use strongroom_crypto::password::typed;
+use strongroom_crypto::password::{HashCost, typed};
 use strongroom_crypto::random;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{Blob, CloudHsmOptions, NodeId, Profile, Role, UserName, limits};
@@ -92,7 +92,13 @@ impl CreateOptions {
     }
 
     /// Returns the first records: the policy, the users, and the cluster's key.
-    fn records(&self, serial: &str, masking: &SealingKey, now: u64) -> Result<Change, ClusterError> {
+    fn records(
+        &self,
+        serial: &str,
+        masking: &SealingKey,
+        now: u64,
+        hash_cost: HashCost,
+    ) -> Result<Change, ClusterError> {
         let policy = Policy {
             label: self.name.clone(),
             profile: self.profile,
@@ -107,7 +113,7 @@ impl CreateOptions {
         let crypto_users =
             self.crypto_users.iter().map(|(name, password)| Ok((Role::CryptoUser, name.clone(), password)));
         let users = officer.chain(crypto_users).collect::<Result<Vec<_>, ClusterError>>()?;
-        for (key, user) in hash_passwords(users)? {
+        for (key, user) in hash_passwords(users, hash_cost)? {
             change = change.and(key, Expect::Absent, Some(Record::User(Arc::new(user))));
         }
         if let Some(identity) =
@@ -121,12 +127,15 @@ impl CreateOptions {
 }
 
 /// Creates users with these passwords, on all cores: hashing them takes most of a cluster's creation.
-fn hash_passwords(users: Vec<(Role, UserName, &Blob)>) -> Result<Vec<(RecordKey, User)>, ClusterError> {
+fn hash_passwords(
+    users: Vec<(Role, UserName, &Blob)>,
+    cost: HashCost,
+) -> Result<Vec<(RecordKey, User)>, ClusterError> {
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let share = users.len().div_ceil(cores).max(1);
     let hash = |users: &[(Role, UserName, &Blob)]| -> Result<Vec<_>, ClusterError> {
         let user = |(role, name, password): &(Role, UserName, &Blob)| {
-            Ok((RecordKey::User(*role, name.clone()), User::with_password(password)?))
+            Ok((RecordKey::User(*role, name.clone()), User::with_password(password, cost)?))
         };
         users.iter().map(user).collect()
     };
@@ -167,6 +176,7 @@ pub(crate) fn create(
     options: &CreateOptions,
     root: &SealingKey,
     now: u64,
+    hash_cost: HashCost,
 ) -> Result<(), ClusterError> {
     options.check()?;
     let snapshot = store.load()?;
@@ -187,7 +197,7 @@ pub(crate) fn create(
     let version = snapshot.revision + 1;
     let mut fingerprint = Fingerprint::default();
     fingerprint.add(sealer.mark(META, version));
-    let mut draft = Draft::of(options.records(&meta.serial, &masking, now)?)?
+    let mut draft = Draft::of(options.records(&meta.serial, &masking, now, hash_cost)?)?
         .and_note(BOOTS, &0u64)?
         .and_note(HANDLES, &1u64)?
         .and_note(MEMBERS, &Members::as_made(&meta))?;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard, RwLock};
+use strongroom_crypto::password::HashCost;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{Handle, NodeId};
 use strongroom_node::state::{Change, Expect, RecordKey, Replica, Revision};
@@ -51,6 +52,7 @@ pub struct OtherNode {
 pub(crate) struct Nodes {
     pub(crate) serial: String,
     pub(crate) clock: Arc<dyn Clock>,
+    hash_cost: HashCost,
     pub(crate) masking: Arc<SealingKey>,
     /// The nodes of this daemon, running or not.
     node_entries: RwLock<BTreeMap<NodeId, NodeEntry>>,
@@ -66,9 +68,14 @@ struct NodeEntry {
 }
 
 impl Nodes {
-    pub(crate) fn new(serial: String, clock: Arc<dyn Clock>, masking: SealingKey) -> Self {
+    pub(crate) fn new(
+        serial: String,
+        clock: Arc<dyn Clock>,
+        hash_cost: HashCost,
+        masking: SealingKey,
+    ) -> Self {
         let (node_entries, control) = (RwLock::default(), Mutex::default());
-        Self { serial, clock, masking: Arc::new(masking), node_entries, control }
+        Self { serial, clock, hash_cost, masking: Arc::new(masking), node_entries, control }
     }
 
     /// Waits until no other thread changes the nodes, and prevents that until the result is dropped.
@@ -87,6 +94,7 @@ impl Nodes {
                 serial: self.serial.clone(),
                 cluster_handle: NodeClusterHandle::new(Arc::clone(coordinator), Arc::clone(link)),
                 clock: Arc::clone(&self.clock),
+                hash_cost: self.hash_cost,
                 masking: Arc::clone(&self.masking),
                 replica,
             });

@@ -10,18 +10,49 @@ use zeroize::Zeroizing;
 
 use crate::random;
 
-/// Memory in KiB, passes and lanes, as in OWASP's Password Storage Cheat Sheet. A hash takes about 12 ms and 19 MiB.
-const COST: (u32, u32, u32) = (19_456, 2, 1);
-
 /// The most memory, in KiB, and passes that [`verify`] accepts in a hash.
 const MAX_COST: (u32, u32) = (256 * 1024, 16);
 
 /// Length of a salt in bytes (RFC 9106 section 3.1 recommends 16).
 const SALT: usize = 16;
 
-/// A hash of no known password, with the costs of [`COST`].
-const DUMMY: &str =
-    "$argon2id$v=19$m=19456,t=2,p=1$c3Ryb25ncm9vbS1kdW1teQ$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
+/// The cost of a daemon's password hashes. Each hash names its own parameters, so a daemon verifies those of both costs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HashCost {
+    /// The parameters of OWASP's Password Storage Cheat Sheet. A hash takes about 12 ms and 19 MiB.
+    Secure,
+    /// The lowest parameters that Argon2 allows. They don't slow down guessing, so they're only for tests.
+    Fast,
+}
+
+impl HashCost {
+    fn params(self) -> Params {
+        let (memory_kib, passes) = match self {
+            Self::Secure => (19_456, 2),
+            Self::Fast => (8, 1),
+        };
+        Params::new(memory_kib, passes, 1, None).expect("the constants are valid parameters")
+    }
+
+    /// Returns a hash of no known password, with this cost.
+    fn dummy(self) -> &'static str {
+        match self {
+            Self::Secure => {
+                "$argon2id$v=19$m=19456,t=2,p=1$c3Ryb25ncm9vbS1kdW1teQ$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
+            }
+            Self::Fast => {
+                "$argon2id$v=19$m=8,t=1,p=1$c3Ryb25ncm9vbS1kdW1teQ$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
+            }
+        }
+    }
+
+    /// Returns whether a hash is cheaper than those of this cost; false if it's malformed.
+    fn exceeds(self, phc: &str) -> bool {
+        let work = |params: Params| u64::from(params.m_cost()) * u64::from(params.t_cost());
+        let params = PasswordHash::new(phc).ok().and_then(|parsed| Params::try_from(&parsed).ok());
+        params.is_some_and(|params| work(params) < work(self.params()))
+    }
+}
 
 /// Returns a password without what files and secret stores add to it: a byte-order mark before it, and line ends after it. Nobody
 /// can type those.
@@ -38,14 +69,27 @@ pub fn typed(password: &[u8]) -> &[u8] {
 /// # Errors
 ///
 /// `DEVICE_MEMORY` if there isn't enough memory.
-pub fn hash(password: &[u8]) -> Result<String> {
-    hash_exactly(typed(password))
+pub fn hash(password: &[u8], cost: HashCost) -> Result<String> {
+    hash_exactly(typed(password), cost)
 }
 
-fn hash_exactly(password: &[u8]) -> Result<String> {
+/// Returns a hash to replace `phc`, if that is cheaper than `cost` and the password matches it. The same passwords match both
+/// hashes, also if `phc` includes a line end (see [`verify`]).
+///
+/// # Errors
+///
+/// As [`hash`].
+pub fn rehash(password: &[u8], phc: &str, cost: HashCost) -> Result<Option<String>> {
+    if !cost.exceeds(phc) {
+        return Ok(None);
+    }
+    let hashed = [password, typed(password)].into_iter().find(|password| matches(password, phc));
+    hashed.map(|password| hash_exactly(password, cost)).transpose()
+}
+
+fn hash_exactly(password: &[u8], cost: HashCost) -> Result<String> {
     let failed = || Error::new(ReturnCode::DEVICE_MEMORY, "no memory to hash a password; 19 MiB are needed");
-    let (memory, passes, lanes) = COST;
-    let params = Params::new(memory, passes, lanes, None).map_err(|_| failed())?;
+    let params = cost.params();
     let salt = random::bytes::<SALT>();
     let output = compute(&params, password, &salt, Params::DEFAULT_OUTPUT_LEN).ok_or_else(failed)?;
     let hash = PasswordHash {
@@ -58,13 +102,17 @@ fn hash_exactly(password: &[u8]) -> Result<String> {
     Ok(hash.to_string())
 }
 
-/// Returns whether a password matches a hash, as it is or as [`typed`]. Takes the same time for right and wrong passwords.
+/// Returns whether a password matches a hash, as it is or as [`typed`]. Takes the same time for right and wrong passwords, and
+/// at least as long as [`verify_dummy`]: a quick answer would reveal a user whose hash is cheaper than `cost`.
 ///
 /// Both count, because version 0.1.0 hashed the byte-order mark and the line ends, too. A user whose password has them
 /// still logs in with the same file. Here this is one attempt, while a client that tried both would use two.
 ///
 /// No password matches a malformed hash, or one with excessive costs.
-pub fn verify(password: &[u8], phc: &str) -> bool {
+pub fn verify(password: &[u8], phc: &str, cost: HashCost) -> bool {
+    if cost.exceeds(phc) {
+        verify_dummy(password, cost);
+    }
     let typed = typed(password);
     matches(password, phc) | (typed.len() < password.len() && matches(typed, phc))
 }
@@ -90,8 +138,8 @@ fn matches(password: &[u8], phc: &str) -> bool {
 }
 
 /// Takes as long as [`verify`], for users who don't exist. So the time of an answer doesn't reveal which users exist.
-pub fn verify_dummy(password: &[u8]) {
-    let matched = std::hint::black_box(verify(password, DUMMY));
+pub fn verify_dummy(password: &[u8], cost: HashCost) {
+    let matched = std::hint::black_box(verify(password, cost.dummy(), cost));
     debug_assert!(!matched, "nobody knows a password of the dummy");
 }
 
@@ -109,7 +157,16 @@ fn compute(params: &Params, password: &[u8], salt: &[u8], len: usize) -> Option<
 mod tests {
     use std::time::{Duration, Instant};
 
+    use super::HashCost::{Fast, Secure};
     use super::*;
+
+    fn hash(password: &[u8]) -> Result<String> {
+        super::hash(password, Secure)
+    }
+
+    fn verify(password: &[u8], phc: &str) -> bool {
+        super::verify(password, phc, Secure)
+    }
 
     #[test]
     fn the_right_password_and_no_other() {
@@ -134,7 +191,7 @@ mod tests {
 
     #[test]
     fn a_password_that_was_hashed_with_a_line_end_still_works() {
-        let phc = hash_exactly(b"secret\n").unwrap();
+        let phc = hash_exactly(b"secret\n", Secure).unwrap();
         assert!(verify(b"secret\n", &phc));
         assert!(!verify(b"secret", &phc));
     }
@@ -177,15 +234,40 @@ mod tests {
     /// done at all the clock does tell, since nothing fills 19 MiB twice in a millisecond.
     #[test]
     fn the_dummy_costs_the_same() {
-        let real = hash(b"x").unwrap();
-        let (real, dummy) = (PasswordHash::new(&real).unwrap(), PasswordHash::new(DUMMY).unwrap());
-        assert_eq!(dummy.algorithm, real.algorithm);
-        assert_eq!(dummy.version, real.version);
-        assert_eq!(dummy.params, real.params);
-        assert_eq!(dummy.salt.unwrap().len(), real.salt.unwrap().len());
-        assert_eq!(dummy.hash.unwrap().len(), real.hash.unwrap().len());
+        for cost in [Secure, Fast] {
+            let real = super::hash(b"x", cost).unwrap();
+            let (real, dummy) = (PasswordHash::new(&real).unwrap(), PasswordHash::new(cost.dummy()).unwrap());
+            assert_eq!(dummy.algorithm, real.algorithm);
+            assert_eq!(dummy.version, real.version);
+            assert_eq!(dummy.params, real.params);
+            assert_eq!(dummy.salt.unwrap().len(), real.salt.unwrap().len());
+            assert_eq!(dummy.hash.unwrap().len(), real.hash.unwrap().len());
+        }
         let start = Instant::now();
-        verify_dummy(b"y");
+        verify_dummy(b"y", Secure);
         assert!(start.elapsed() > Duration::from_millis(1), "the dummy isn't even computed");
+    }
+
+    #[test]
+    fn rehash_only_raises_the_cost() {
+        let (fast, secure) = (super::hash(b"secret", Fast).unwrap(), hash(b"secret").unwrap());
+        assert!(fast.starts_with("$argon2id$v=19$m=8,t=1,p=1$"), "{fast}");
+        let raised = rehash(b"secret", &fast, Secure).unwrap().unwrap();
+        assert!(raised.starts_with("$argon2id$v=19$m=19456,t=2,p=1$"), "{raised}");
+        for (phc, cost) in [(&fast, Fast), (&secure, Fast), (&secure, Secure)] {
+            assert_eq!(rehash(b"secret", phc, cost).unwrap(), None);
+        }
+        assert_eq!(rehash(b"wrong", &fast, Secure).unwrap(), None);
+    }
+
+    #[test]
+    fn rehash_accepts_the_same_line_ends_as_before() {
+        for hashed in ["secret", "secret\n"] {
+            let old = hash_exactly(hashed.as_bytes(), Fast).unwrap();
+            let new = rehash(b"secret\n", &old, Secure).unwrap().unwrap();
+            for given in ["secret", "secret\n", "secret\r\n"].map(str::as_bytes) {
+                assert_eq!(verify(given, &new), verify(given, &old), "{hashed:?}, {given:?}");
+            }
+        }
     }
 }

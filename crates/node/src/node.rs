@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::{Mutex, RwLock};
+use strongroom_crypto::password::HashCost;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{Error, Handle, Limits, NodeId, Profile, Result, ReturnCode, Role, limits};
 use strongroom_wire::{ClusterInfo, Hello, InstanceId, PREVIOUS_PROTOCOL, PROTOCOL, Welcome};
@@ -37,6 +38,8 @@ pub struct NodeParts {
     pub cluster_handle: Arc<dyn ClusterHandle>,
     /// The clock.
     pub clock: Arc<dyn Clock>,
+    /// The cost of password hashes.
+    pub hash_cost: HashCost,
     /// The cluster's masking key.
     pub masking: Arc<SealingKey>,
     /// The cluster's state at the start.
@@ -51,6 +54,7 @@ pub struct Node {
     serial: String,
     pub(crate) cluster_handle: Arc<dyn ClusterHandle>,
     pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) hash_cost: HashCost,
     pub(crate) masking: Arc<SealingKey>,
     pub(crate) tickets: SealingKey,
     pub(crate) replica: RwLock<Replica>,
@@ -76,7 +80,8 @@ pub struct Node {
 impl Node {
     /// Creates a node.
     pub fn new(parts: NodeParts) -> Arc<Self> {
-        let NodeParts { id, boot, cluster, serial, cluster_handle, clock, masking, replica } = parts;
+        let NodeParts { id, boot, cluster, serial, cluster_handle, clock, hash_cost, masking, replica } =
+            parts;
         let tickets = masking.derive("tickets");
         Arc::new(Self {
             id,
@@ -85,6 +90,7 @@ impl Node {
             serial,
             cluster_handle,
             clock,
+            hash_cost,
             masking,
             tickets,
             replica: RwLock::new(replica),

@@ -417,11 +417,13 @@ fn changes_by_other_nodes_are_recorded_on_arrival() {
         world.node.apply(&Committed { revision, writes });
         log.take().iter().map(|event| (event.opcode.name, event.keys, event.session)).collect::<Vec<_>>()
     };
-    let user = |password: &[u8]| Record::User(Arc::new(User::with_password(password).unwrap()));
+    let rehashed = Record::User(Arc::new(User { epoch: user("two").epoch, ..user("rehashed") }));
+    let user = |password| Record::User(Arc::new(user(password)));
     let bob = RecordKey::User(Role::CryptoUser, "bob".parse().unwrap());
     let node = 0x0100_4001;
-    assert_eq!(arrive(vec![(bob.clone(), Some(user(b"one")))]), [("CN_CREATE_USER", None, node)]);
-    assert_eq!(arrive(vec![(bob.clone(), Some(user(b"two")))]), [("CN_CHANGE_PSWD", None, node)]);
+    assert_eq!(arrive(vec![(bob.clone(), Some(user("one")))]), [("CN_CREATE_USER", None, node)]);
+    assert_eq!(arrive(vec![(bob.clone(), Some(user("two")))]), [("CN_CHANGE_PSWD", None, node)]);
+    assert_eq!(arrive(vec![(bob.clone(), Some(rehashed))]), [], "a rehash keeps the epoch and the password");
     assert_eq!(arrive(vec![(bob, None)]), [("CN_DELETE_USER", None, node)]);
     assert_eq!(
         arrive(vec![(RecordKey::Object(public), None), (RecordKey::Object(private), None)]),

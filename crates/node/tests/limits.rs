@@ -9,7 +9,7 @@ use strongroom_model::{
     AttributeType as A, Attributes, Blob, CloudHsmOptions, HsmType, Limits, Mechanism, MechanismType, Mode,
     ObjectClass, Params, Profile, ProfileSettings, Quirk, Result, ReturnCode, Role, limits,
 };
-use strongroom_node::state::{Record, RecordKey, Revision, User};
+use strongroom_node::state::{Record, RecordKey, Revision};
 use strongroom_wire::{Login, Operation, Request, Response, StreamKind};
 
 fn aes(token: bool) -> Request {
@@ -231,7 +231,7 @@ fn the_older_hsm_has_room_for_fewer_keys() {
 /// On `hsm1.medium` there are at most 250 users.
 #[test]
 fn the_older_hsm_has_room_for_fewer_users() {
-    let someone = Arc::new(User::with_password(b"some-password").unwrap());
+    let someone = Arc::new(common::user("some-password"));
     // Each world already has an officer and two crypto users.
     let crowd = (3..limits::HSM1_USERS - 1).map(|number| -> (RecordKey, Revision, Record) {
         let name = format!("user{number}").parse().unwrap();

@@ -6,7 +6,12 @@ use strongroom_server::{ServeOptions, serve};
 
 fn main() -> ExitCode {
     let home = std::env::args_os().nth(1).map(Into::into);
-    match serve(&ServeOptions { home, log_to_file: true, ..ServeOptions::default() }) {
+    match serve(&ServeOptions {
+        home,
+        log_to_file: true,
+        insecure_fast_password_hashes: true,
+        ..ServeOptions::default()
+    }) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("{error}");

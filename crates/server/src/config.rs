@@ -35,6 +35,9 @@ pub(crate) struct Config {
     /// Whether fault plans may be loaded, and the capacity of nodes limited.
     #[serde(default)]
     pub(crate) fault_plans: bool,
+    /// Whether passwords are hashed at the lowest cost, which is only for tests.
+    #[serde(default)]
+    pub(crate) insecure_fast_password_hashes: bool,
     /// The metrics for Prometheus. The daemon serves them if this section exists.
     pub(crate) metrics: Option<MetricsConfig>,
     /// The AWS API. The daemon serves it if this section exists.

@@ -22,6 +22,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use parking_lot::{Mutex, RwLock};
 use strongroom_cluster::{Cluster, ClusterError, CreateOptions, Issue};
+use strongroom_crypto::password::HashCost;
 use strongroom_model::NodeId;
 use strongroom_node::Clock;
 use strongroom_store::{Store, StoreFollower};
@@ -69,6 +70,7 @@ pub struct Daemon {
     backup_follower: Mutex<Option<StoreFollower>>,
     disk_space: Arc<DiskSpace>,
     hsm_clock: Arc<HsmClock>,
+    hash_cost: HashCost,
     /// The stores in etcd, if new clusters are there.
     stores: RwLock<Option<Arc<SharedStores>>>,
     /// Whether fault plans may be loaded.
@@ -86,16 +88,21 @@ impl Daemon {
     ///
     /// See [`ServeError`]. A damaged cluster isn't one: the others are served, and [`Status::unserved`] has it.
     pub fn start(home: &Home) -> Result<Self, ServeError> {
-        Self::start_with(home, BackupPolicy::default(), Network::default())
+        Self::start_with(home, BackupPolicy::default(), Network::default(), HashCost::Secure)
     }
 
-    /// Starts a daemon as [`Daemon::start`] does, with a policy for [`Daemon::keep_backups`] and a configuration of the nodes'
-    /// TCP addresses.
+    /// Starts a daemon as [`Daemon::start`] does, with a policy for [`Daemon::keep_backups`], a configuration of the nodes'
+    /// TCP addresses, and the cost of the password hashes of all clusters.
     ///
     /// # Errors
     ///
     /// See [`Daemon::start`].
-    pub fn start_with(home: &Home, policy: BackupPolicy, network: Network) -> Result<Self, ServeError> {
+    pub fn start_with(
+        home: &Home,
+        policy: BackupPolicy,
+        network: Network,
+        hash_cost: HashCost,
+    ) -> Result<Self, ServeError> {
         home.prepare()?;
         let lock = home.take()?;
         let keys = RootKeys::load_or_make(home)?;
@@ -112,13 +119,13 @@ impl Daemon {
         if let Some(stores) = &stores {
             backup_follower = share_backups(&backups, stores)?;
             for name in finish_moves(home, stores, &disk_space)? {
-                let cluster = open_shared(home, stores, &name, root, &hsm_clock)?;
+                let cluster = open_shared(home, stores, &name, root, &hsm_clock, hash_cost)?;
                 opened.push((name, cluster));
             }
         }
         let names = cluster_names(home)?;
         for name in names.present {
-            let cluster = open(home, &name, root, &disk_space, &hsm_clock)?;
+            let cluster = open(home, &name, root, &disk_space, &hsm_clock, hash_cost)?;
             opened.push((name, cluster));
         }
         opened.extend(names.missing.into_iter().map(|name| {
@@ -167,6 +174,7 @@ impl Daemon {
             backup_follower: Mutex::new(backup_follower),
             disk_space,
             hsm_clock,
+            hash_cost,
             stores: RwLock::new(stores),
             allows_plans: AtomicBool::new(true),
             backup_problem: Mutex::default(),
@@ -218,7 +226,13 @@ impl Daemon {
         options.check()?;
         let reservation = self.clusters.reserve(&options.name)?;
         self.make(reservation, options.first_node + options.nodes - 1, false, |store| {
-            Cluster::create(store, &options, &self.keys().root, Arc::<HsmClock>::clone(&self.hsm_clock))
+            Cluster::create(
+                store,
+                &options,
+                &self.keys().root,
+                Arc::<HsmClock>::clone(&self.hsm_clock),
+                self.hash_cost,
+            )
         })
     }
 
@@ -314,6 +328,11 @@ impl Daemon {
     /// Returns whether the home directory is still there, and still this daemon's.
     pub(crate) fn has_home(&self) -> bool {
         self.home.is_still(&self.lock)
+    }
+
+    /// Returns whether the daemon hashes passwords at the lowest cost.
+    pub(crate) fn has_fast_password_hashes(&self) -> bool {
+        self.hash_cost == HashCost::Fast
     }
 
     /// Returns the last record of each audit log.

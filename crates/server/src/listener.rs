@@ -255,6 +255,7 @@ pub(crate) mod tests {
     use std::time::Instant;
 
     use strongroom_cluster::{Cluster, CreateOptions};
+    use strongroom_crypto::password::HashCost;
     use strongroom_crypto::seal::SealingKey;
     use strongroom_model::{Blob, Profile};
     use strongroom_store::{MemoryStore, Revision, Snapshot, Store, StoreError};
@@ -337,8 +338,14 @@ pub(crate) mod tests {
             certificates: Default::default(),
         };
         let root = SealingKey::generate();
-        let cluster =
-            Cluster::create(Arc::<Buggy>::clone(&store), &options, &root, Arc::new(SystemClock)).unwrap();
+        let cluster = Cluster::create(
+            Arc::<Buggy>::clone(&store),
+            &options,
+            &root,
+            Arc::new(SystemClock),
+            HashCost::Fast,
+        )
+        .unwrap();
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("node.sock");
         let interceptor = Arc::new(Interceptor::new(&Arc::default()));

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
+use strongroom_crypto::password::HashCost;
 
 use crate::aws::Aws;
 use crate::config::{Config, ConfigError};
@@ -35,6 +36,8 @@ pub struct ServeOptions {
     /// Whether to stop and to delete the home directory when standard input ends. A line in it is the id of a process to kill
     /// then.
     pub is_temporary: bool,
+    /// Whether to hash passwords at the lowest cost even if the configuration doesn't say so.
+    pub insecure_fast_password_hashes: bool,
 }
 
 /// Serves a home directory until the process gets `SIGTERM` or `SIGINT`, or a request to stop by its control socket. At
@@ -59,7 +62,13 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     }
     watch_signals(end.clone(), log)
         .map_err(|error| ServeError::io("watch signals for", home.path(), error))?;
-    let daemon = Arc::new(Daemon::start_with(&home, config.backups, config.network)?);
+    let hash_cost = if options.insecure_fast_password_hashes || config.insecure_fast_password_hashes {
+        tracing::info!("password hashes are fast and insecure, so use this daemon only for tests");
+        HashCost::Fast
+    } else {
+        HashCost::Secure
+    };
+    let daemon = Arc::new(Daemon::start_with(&home, config.backups, config.network, hash_cost)?);
     // `strongroom up` and `run` log to a file. They are for tests, `serve` is also for keys that matter.
     daemon.allow_plans(options.log_to_file || config.fault_plans);
     let mut aws = config.aws;
@@ -183,6 +192,9 @@ impl Handler for Commands {
                 Ok(ControlResponse::Monitor(self.monitors.stop_console(&self.daemon)?))
             }
             ControlRequest::Troubles => Ok(ControlResponse::Troubles(self.daemon.troubles())),
+            ControlRequest::FastPasswordHashes => {
+                Ok(ControlResponse::FastPasswordHashes(self.daemon.has_fast_password_hashes()))
+            }
             ControlRequest::Keys { cluster, by_label, begins } => {
                 self.daemon.keys_beginning(&cluster, by_label, &begins).map(ControlResponse::Objects)
             }

@@ -8,6 +8,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 
 use common::{Client, Process, TestHome, cluster, create};
 use rustix::process::Signal;
+use strongroom_crypto::password::HashCost;
 use strongroom_model::{AttributeType as A, Attributes, Mechanism, MechanismType, NodeId, Params};
 use strongroom_server::control::{
     BackupCommand, BackupSource, ControlError, ControlRequest, ControlResponse, Fault, Refusal, call,
@@ -133,7 +134,7 @@ fn a_cluster_that_cannot_be_served_is_not_there() {
     // No machine has this address (RFC 5737).
     let addresses = vec![Ipv4Addr::new(192, 0, 2, 1)];
     let network = Network { enabled: true, addresses, ..Network::default() };
-    let daemon = Daemon::start_with(&home.home, BackupPolicy::default(), network).unwrap();
+    let daemon = Daemon::start_with(&home.home, BackupPolicy::default(), network, HashCost::Fast).unwrap();
     let refused = daemon.create_cluster(cluster("default")).unwrap_err().to_string();
     assert!(refused.contains("192.0.2.1"), "{refused}");
     assert_eq!(fs::read_dir(home.home.clusters()).unwrap().count(), 0);
@@ -184,7 +185,7 @@ fn a_port_that_somebody_took_costs_one_node_its_tcp_address_alone() {
     let home = TestHome::new();
     let start = || {
         let network = Network { enabled: true, port: 0, ..Network::default() };
-        Daemon::start_with(&home.home, BackupPolicy::default(), network)
+        Daemon::start_with(&home.home, BackupPolicy::default(), network, HashCost::Fast)
     };
     let daemon = start().unwrap();
     daemon.create_cluster(cluster("default")).unwrap();

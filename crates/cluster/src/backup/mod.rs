@@ -9,6 +9,7 @@ mod image;
 
 use std::sync::Arc;
 
+use strongroom_crypto::password::HashCost;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_crypto::x509::{PemKind, to_pem};
 use strongroom_model::CloudHsmOptions;
@@ -65,10 +66,11 @@ impl Cluster {
         options: &RestoreOptions,
         root: &SealingKey,
         clock: Arc<dyn Clock>,
+        hash_cost: HashCost,
     ) -> Result<Self, ClusterError> {
         options.check()?;
         content::restore(&*store, &backup.content, options, root)?;
-        Self::open(store, root, clock)
+        Self::open(store, root, clock, hash_cost)
     }
 }
 

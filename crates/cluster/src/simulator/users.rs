@@ -1,7 +1,7 @@
 //! Steps that log in and out, and create, change and delete users.
 //!
-//! Hashing a password takes too long for thousands of steps. So most users are created and changed by committing what a node
-//! would commit, with hashes of the lowest cost.
+//! Most users are created and changed by committing what a node would commit, which needs no officer's login. All hashes have
+//! the lowest cost, since others take too long for thousands of steps.
 
 use std::sync::Arc;
 
@@ -54,15 +54,10 @@ impl World {
             _ => self.some_name(role),
         };
         let known = view.user(role, &user).and_then(|user| self.hashes.get(&user.password).copied());
-        // For an unknown user the node hashes at full cost, to hide that there is none. A user's password is also unknown here
-        // if its change was written although the disk reported an error.
+        // Few logins are of unknown users. A user's password is also unknown here if its change was written although the disk
+        // reported an error.
         if known.is_none() && (view.user(role, &user).is_some() || !self.rng.chance(5)) {
             return Ok(Action::new("no login", format!("{}: {role} {user} isn't there", self.doing)));
-        }
-        // A password that a node hashed costs as much as 500 other steps.
-        let is_slow = view.user(role, &user).is_some_and(|user| !user.password.contains("$m=8,"));
-        if is_slow && !self.rng.chance(100) {
-            return Ok(Action::new("no login", format!("{}: {role} {user}", self.doing)));
         }
         let right = self.rng.chance(750);
         let at = if right { known.unwrap_or(0) } else { known.map_or(0, |at| (at + 1) % PASSWORDS.len()) };

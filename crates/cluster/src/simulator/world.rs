@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use strongroom_crypto::password::HashCost;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{Blob, Handle, NodeId, Profile};
 use strongroom_node::state::{Record, RecordKey, Replica, Revision};
@@ -107,7 +108,8 @@ impl World {
             certificates: Issue::Nothing,
         };
         let store = Arc::clone(&disk).open().map_err(|error| error.to_string())?;
-        crate::create::create(&*store, &options, &root, clock.now()).map_err(|error| error.to_string())?;
+        crate::create::create(&*store, &options, &root, clock.now(), HashCost::Fast)
+            .map_err(|error| error.to_string())?;
         let sealer = load(&store.load().map_err(|error| error.to_string())?, &root)
             .map_err(|error| error.to_string())?
             .sealer;
@@ -160,7 +162,8 @@ impl World {
     pub(super) fn open(&mut self) -> Result<(), String> {
         let (net, clock) = (Arc::clone(&self.net), Arc::clone(&self.clock));
         let (net, store): (Arc<dyn Transport>, _) = (net, self.store()?);
-        let cluster = Cluster::open_over(net, store, &self.root, clock).map_err(|error| error.to_string())?;
+        let cluster = Cluster::open_over(net, store, &self.root, clock, HashCost::Fast)
+            .map_err(|error| error.to_string())?;
         Arc::clone(&self.disk).follow(&cluster.coordinator);
         let most = self.rng.weighted(&[(1, 0), (1, 4), (1, 65_536)]);
         cluster.coordinator.leader_state.lock().history.shorten(most);

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use strongroom_crypto::password::HashCost;
 use strongroom_model::{Blob, CloudHsmOptions, HsmType, NodeId, Role};
 use strongroom_node::state::{Change, Expect, Record, RecordKey};
 use strongroom_store::Fault;
@@ -24,6 +25,7 @@ fn restore(fixture: &Fixture, backup: &Backup, options: &RestoreOptions) -> Resu
         options,
         &fixture.root,
         Arc::<HandClock>::clone(&fixture.clock),
+        HashCost::Fast,
     )
 }
 

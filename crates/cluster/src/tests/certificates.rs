@@ -369,6 +369,7 @@ fn backups_carry_certificates_and_which_clients_are_accepted() {
         &options,
         &elsewhere.root,
         Arc::<HandClock>::clone(&elsewhere.clock),
+        HashCost::Fast,
     )
     .unwrap();
     assert_eq!(parts(&clone), parts(&cluster));

@@ -15,6 +15,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use strongroom_crypto::password::HashCost;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{Blob, NodeId, Profile, ReturnCode, Role};
 use strongroom_node::Clock;
@@ -100,6 +101,7 @@ impl Fixture {
             options,
             &self.root,
             Arc::<HandClock>::clone(&self.clock),
+            HashCost::Fast,
         )
     }
 
@@ -108,7 +110,12 @@ impl Fixture {
     }
 
     fn open_under(&self, root: &SealingKey) -> Result<Cluster, ClusterError> {
-        Cluster::open(Arc::<TestStore>::clone(&self.store), root, Arc::<HandClock>::clone(&self.clock))
+        Cluster::open(
+            Arc::<TestStore>::clone(&self.store),
+            root,
+            Arc::<HandClock>::clone(&self.clock),
+            HashCost::Fast,
+        )
     }
 }
 

@@ -71,6 +71,16 @@ fn a_disconnected_node_gets_nothing_committed() {
 }
 
 #[test]
+fn node_knows_whether_another_is_disconnected() {
+    let fixture = Fixture::new();
+    let cluster = fixture.create(&cloudhsm()).unwrap();
+    let handle = cluster_handle(&cluster, ZERO);
+    assert!(!handle.has_disconnected_nodes());
+    cluster.cut(ONE).unwrap();
+    assert!(handle.has_disconnected_nodes());
+}
+
+#[test]
 fn under_cloudhsm_users_and_the_policy_stay_stale_until_they_are_replicated() {
     let fixture = Fixture::new();
     let mut cluster = fixture.create(&cloudhsm()).unwrap();

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use strongroom_crypto::password::HashCost;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{Blob, NodeId, Profile, Role};
 use strongroom_node::state::{Change, ClusterHandle, Expect, Record, RecordKey, Replica};
@@ -40,12 +41,18 @@ impl Machines {
 
     fn create(&self, options: &CreateOptions) -> Cluster {
         let clock = Arc::<HandClock>::clone(&self.clock);
-        Cluster::create(self.store(1), options, &Self::root(), clock).unwrap()
+        Cluster::create(self.store(1), options, &Self::root(), clock, HashCost::Fast).unwrap()
     }
 
     /// Opens the cluster on another machine.
     fn open(&self, machine: u8) -> Cluster {
-        Cluster::open(self.store(machine), &Self::root(), Arc::<HandClock>::clone(&self.clock)).unwrap()
+        Cluster::open(
+            self.store(machine),
+            &Self::root(),
+            Arc::<HandClock>::clone(&self.clock),
+            HashCost::Fast,
+        )
+        .unwrap()
     }
 }
 
@@ -247,7 +254,8 @@ fn a_cluster_moves_to_etcd_and_back_while_its_nodes_answer() {
     // A move that ended early leaves no cluster there, and can be repeated.
     let interrupted = one.move_to(machines.store(1), || Err("killed".to_owned()));
     assert!(interrupted.unwrap_err().to_string().contains("killed"));
-    let opened = Cluster::open(machines.store(2), &Machines::root(), Arc::<HandClock>::default());
+    let opened =
+        Cluster::open(machines.store(2), &Machines::root(), Arc::<HandClock>::default(), HashCost::Fast);
     assert!(matches!(opened, Err(ClusterError::Empty)));
     one.move_to(machines.store(1), || Ok(())).unwrap();
     assert_eq!((content(&one), one.is_shared()), (expected.clone(), true));
@@ -267,6 +275,6 @@ fn a_cluster_moves_to_etcd_and_back_while_its_nodes_answer() {
     let expected = content(&one);
     assert!(!one.is_shared() && one.coordinator.registers.read().machines.is_empty());
     drop((one, handle));
-    let again = Cluster::open(back, &Machines::root(), Arc::<HandClock>::default()).unwrap();
+    let again = Cluster::open(back, &Machines::root(), Arc::<HandClock>::default(), HashCost::Fast).unwrap();
     assert_eq!((content(&again), again.own_nodes()), (expected, vec![ZERO, ONE]));
 }

@@ -21,7 +21,8 @@ export function header() {
     h("h1", null, icon("logo"), "Strongroom"),
     overview && hasToken() && [
       h("p.summary", { class: health }, icon(health), text),
-      h("p.daemon", null, `Version ${overview.version}, running since ${moment(overview.started, now())}`),
+      h("p.daemon", null, `Version ${overview.version}, running since ${moment(overview.started, now())}`,
+        overview.insecure_fast_password_hashes && ", insecure fast password hashes"),
     ],
   );
 }

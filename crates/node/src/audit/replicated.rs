@@ -52,12 +52,16 @@ fn event(state: &Replica, key: &RecordKey, new: Option<&Record>) -> Option<Event
                 (None, Some(Record::User(_))) if *role == Role::CryptoUser => opcode::CREATE_USER,
                 (None, Some(Record::User(_))) => opcode::CREATE_CO,
                 (Some(_), None) => opcode::DELETE_USER,
-                (Some(old), Some(Record::User(new))) if old.password != new.password => opcode::CHANGE_PSWD,
+                (Some(old), Some(Record::User(new)))
+                    if old.password != new.password && old.epoch != new.epoch =>
+                {
+                    opcode::CHANGE_PSWD
+                }
                 (Some(old), Some(Record::User(new))) if old.mfa != new.mfa => opcode::CHANGE_MFA,
                 (Some(old), Some(Record::User(new))) if old.public_key != new.public_key => {
                     opcode::REGISTER_APPROVER
                 }
-                // Only the count of failed logins has changed.
+                // Only the count of failed logins has changed, or the cost of the password's hash.
                 _ => return None,
             };
             Some(Event::by_node(opcode).about_user(*role, name))

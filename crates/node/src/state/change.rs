@@ -131,6 +131,11 @@ pub trait ClusterHandle: Send + Sync {
     /// Returns whether this node receives changes. If not, its state may be stale.
     fn is_connected(&self) -> bool;
 
+    /// Returns whether a node on any machine would miss a change now. Stopped nodes count.
+    fn has_disconnected_nodes(&self) -> bool {
+        false
+    }
+
     /// Returns the last revision that every node has. Nodes that may not answer don't count. Called for each request.
     fn settled(&self) -> Revision {
         Revision::MAX

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use strongroom_crypto::{password, random};
+use strongroom_crypto::password::{self, HashCost};
+use strongroom_crypto::random;
 use strongroom_model::{Blob, CloudHsmOptions, Handle, NodeId, Profile, Result, Role, Service, UserName};
 use strongroom_wire::{InstanceId, QuorumSettings};
 
@@ -132,9 +133,15 @@ impl User {
     /// # Errors
     ///
     /// `CKR_HOST_MEMORY` if the password can't be hashed.
-    pub fn with_password(password: &[u8]) -> Result<Self> {
+    pub fn with_password(password: &[u8], cost: HashCost) -> Result<Self> {
         let epoch = u64::from_le_bytes(random::bytes());
-        Ok(Self { password: password::hash(password)?, epoch, failures: 0, public_key: None, mfa: false })
+        Ok(Self {
+            password: password::hash(password, cost)?,
+            epoch,
+            failures: 0,
+            public_key: None,
+            mfa: false,
+        })
     }
 }
 

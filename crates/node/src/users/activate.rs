@@ -31,7 +31,7 @@ impl Caller<'_> {
         }
         self.check_new_password(password)?;
         let officer = UserName::first_officer();
-        let user = Arc::new(User::with_password(password)?);
+        let user = Arc::new(User::with_password(password, self.node.hash_cost)?);
         let first = self.first_policy();
         self.commit(|replica| {
             if replica.is_initialized() {

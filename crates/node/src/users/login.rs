@@ -119,7 +119,7 @@ impl Caller<'_> {
             (replica.user(role, name).cloned(), PasswordLimits::of(replica.profile()).failures)
         };
         let Some(user) = user.map(|user| user.value) else {
-            password::verify_dummy(given);
+            password::verify_dummy(given, self.node.hash_cost);
             return Err(incorrect(role, name));
         };
         // This reveals nothing, since anybody can list the users with a second factor. It doesn't count as a failed login.
@@ -137,10 +137,14 @@ impl Caller<'_> {
             self.commit_count(role, name, user.epoch);
             return Err(locked(role, name));
         };
-        let right_password = password::verify(given, &user.password);
+        let right_password = password::verify(given, &user.password, self.node.hash_cost);
         let right_answer = !user.mfa || self.answers(role, name, &user, signed.unwrap_or_default());
         if right_password & right_answer {
             self.record_success(&attempt, role, name, limit)?;
+            // The next login tries again.
+            if let Err(error) = self.rehash(role, name, &user, given) {
+                tracing::warn!(user = %name, %role, "the fast password hash can't be replaced yet: {error}");
+            }
             Ok(user.epoch)
         } else {
             self.record_failure(&attempt, role, name, limit)?;
@@ -152,6 +156,29 @@ impl Caller<'_> {
         let key = user.public_key.as_ref().map(|key| ApproverKey::from_spki(key));
         let Some(Ok(key)) = key else { return false };
         self.answered(ChallengeKind::Login, role, name, &key, signed).is_ok()
+    }
+
+    /// Replaces a hash that is cheaper than this node's, such as one from the backup of a temporary cluster. The epoch stays, so the
+    /// user's logins go on.
+    fn rehash(&self, role: Role, name: &UserName, verified: &User, given: &[u8]) -> Result<()> {
+        let Some(password) = password::rehash(given, &verified.password, self.node.hash_cost)? else {
+            return Ok(());
+        };
+        // Under `cloudhsm`, a node that misses the change would have a stale record until an officer replicates the user.
+        let leaves_stale_record =
+            self.node.profile() == Profile::CloudHsm && self.node.cluster_handle.has_disconnected_nodes();
+        if leaves_stale_record || self.extras.is_rehearsal {
+            return Ok(());
+        }
+        self.commit_if_possible(|replica| {
+            // Another request may have set a password, or replaced the hash already.
+            let old = replica.user(role, name).filter(|old| old.value.password == verified.password);
+            let change = old.map(|old| {
+                let new = User { password: password.clone(), ..(*old.value).clone() };
+                Change::default().and_user(role, name, Some(old), Some(new.into()))
+            });
+            Ok((change.unwrap_or_default(), ()))
+        })
     }
 
     /// Resets the failed logins after a right password, unless the user was locked in the meantime.

@@ -29,7 +29,7 @@ impl Caller<'_> {
         }
         self.policy_must_not_be_stale()?;
         self.check_new_password(&login.password)?;
-        let user = Arc::new(User::with_password(&login.password)?);
+        let user = Arc::new(User::with_password(&login.password, self.node.hash_cost)?);
         self.commit(|replica| {
             let approval = self.officers_approval(replica, Service::User)?;
             Ok((self.new_user(replica, role, &name, &user)?.approved(approval), ()))
@@ -129,7 +129,7 @@ impl Caller<'_> {
         own: Option<u64>,
         deregister: bool,
     ) -> Result<()> {
-        let fresh = User::with_password(new)?;
+        let fresh = User::with_password(new, self.node.hash_cost)?;
         let (epoch, own) = (own, own.is_some());
         let unlocks = !own || Permission::ManageUsers.is_granted(Some(role), self.profile);
         self.commit(|replica| {

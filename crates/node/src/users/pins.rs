@@ -27,7 +27,7 @@ impl Caller<'_> {
             true => Some(self.authenticate(Role::Admin, &officer, password, None)?),
             false => None,
         };
-        let user = Arc::new(User::with_password(password)?);
+        let user = Arc::new(User::with_password(password, self.node.hash_cost)?);
         self.commit(|replica| {
             let present = replica.user(Role::Admin, &officer).map(|user| user.value.epoch);
             if replica.is_initialized() != initialized || present != epoch {

@@ -5,7 +5,7 @@ use strongroom_wire::Request;
 
 use crate::common::{APP, OFFICER};
 use crate::people::{change_password, create, delete, login, name, signer};
-use crate::world::{cluster, fresh_cluster};
+use crate::world::{cluster, fresh_cluster, secure_cluster};
 
 const PROFILES: [Profile; 3] = [Profile::Standard, Profile::CloudHsm, Profile::Strict];
 
@@ -114,7 +114,6 @@ fn passwords_have_limits_and_may_have_any_bytes() {
 fn there_is_a_last_user() {
     let cluster = cluster(Profile::CloudHsm, 1);
     let mut officer = cluster.officer("admin", 1);
-    // Hashing passwords is slow, so one change creates these users.
     cluster.crowd(limits::MAX_USERS - 6);
     assert_eq!(officer.users().len(), limits::MAX_USERS + 1, "and the appliance user, who doesn't count");
     let full = officer.ask(create("late")).unwrap_err();
@@ -141,7 +140,7 @@ fn users_change_only_their_own_password_and_without_the_old_one() {
 
 #[test]
 fn two_officers_change_one_user_at_once() {
-    let cluster = cluster(Profile::Standard, 2);
+    let cluster = secure_cluster(Profile::Standard, 2);
     let passwords = ["first-password", "other-one-password"];
     std::thread::scope(|scope| {
         for (number, password) in passwords.iter().enumerate() {

@@ -5,7 +5,7 @@ use strongroom_wire::{Extras, Request, Response};
 
 use crate::common::{APP, OFFICER, OTHER};
 use crate::people::{change_password, create, delete, name, sentence};
-use crate::world::cluster;
+use crate::world::{cluster, secure_cluster};
 
 /// A user who owns keys can't be deleted.
 #[test]
@@ -142,7 +142,7 @@ fn under_standard_a_change_by_an_officer_ends_the_logins() {
 /// Two officers create and delete one user at the same time.
 #[test]
 fn a_user_is_made_once_and_deleted_once() {
-    let cluster = cluster(Profile::Standard, 2);
+    let cluster = secure_cluster(Profile::Standard, 2);
     for request in [create("twin"), delete(Role::CryptoUser, "twin")] {
         let codes: Vec<ReturnCode> = std::thread::scope(|scope| {
             let request = &request;

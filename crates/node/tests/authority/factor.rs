@@ -5,7 +5,7 @@ use strongroom_wire::{Attach, ChallengeKind, Envelope, Login, Request, Response,
 
 use crate::common::{APP, Client, OFFICER};
 use crate::people::{Signer, approved, change_password, create, delete, login, name, sentence, signer};
-use crate::world::{Cluster, cluster};
+use crate::world::{Cluster, cluster, secure_cluster};
 
 fn enable(client: &mut Client, role: Role, user: &str, signer: &Signer) -> Result<Response> {
     let key = Some(client.own_key(role, user, signer));
@@ -18,7 +18,10 @@ fn disable(role: Role, user: &str) -> Request {
 
 /// `app` with a second factor.
 fn with_factor(profile: Profile) -> Cluster {
-    let cluster = cluster(profile, 2);
+    add_factor(cluster(profile, 2))
+}
+
+fn add_factor(cluster: Cluster) -> Cluster {
     let mut app = cluster.app(1);
     enable(&mut app, Role::CryptoUser, "app", signer("app")).unwrap();
     app.ask(Request::Logout).unwrap();
@@ -82,7 +85,7 @@ fn an_answer_isnt_good_twice() {
 
 #[test]
 fn one_answer_at_the_same_time_logs_in_once() {
-    let cluster = with_factor(Profile::Standard);
+    let cluster = add_factor(secure_cluster(Profile::Standard, 2));
     let signed = answer(&mut cluster.client(0, 2), signer("app"));
     let entered: usize = std::thread::scope(|scope| {
         let tries: Vec<_> = (0..4)

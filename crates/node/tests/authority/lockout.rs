@@ -11,7 +11,7 @@ use strongroom_wire::{Attach, Envelope, Readiness, Reply, Request, Ticket};
 
 use crate::common::{APP, Client, OFFICER};
 use crate::people::{change_password, login, name};
-use crate::world::cluster;
+use crate::world::secure_cluster;
 
 const WRONG: &str = "wrong-password";
 
@@ -28,7 +28,7 @@ fn guess_wrong(client: &mut Client, times: u32) {
 /// More than five failed logins lock the user on one node. The others still accept the user.
 #[test]
 fn under_cloudhsm_each_node_counts_for_itself() {
-    let cluster = cluster(Profile::CloudHsm, 3);
+    let cluster = secure_cluster(Profile::CloudHsm, 3);
     let limit = PasswordLimits::of(Profile::CloudHsm).failures;
     assert_eq!(limit, 6);
     let (mut one, mut two) = (cluster.client(0, 1), cluster.client(1, 2));
@@ -57,7 +57,7 @@ fn under_cloudhsm_each_node_counts_for_itself() {
 #[test]
 fn under_the_other_profiles_all_nodes_count_together() {
     for profile in [Profile::Standard, Profile::Strict] {
-        let cluster = cluster(profile, 2);
+        let cluster = secure_cluster(profile, 2);
         let (mut one, mut two) = (cluster.client(0, 1), cluster.client(1, 2));
         guess_wrong(&mut one, limits::MAX_LOGIN_FAILURES / 2);
         guess_wrong(&mut two, limits::MAX_LOGIN_FAILURES / 2);
@@ -71,7 +71,7 @@ fn under_the_other_profiles_all_nodes_count_together() {
 /// A disconnected node counts failed logins, enforces the limit, and commits the count when it's connected again.
 #[test]
 fn a_disconnected_node_counts_in_memory_and_brings_it_along() {
-    let cluster = cluster(Profile::CloudHsm, 2);
+    let cluster = secure_cluster(Profile::CloudHsm, 2);
     let mut client = cluster.client(1, 1);
     guess_wrong(&mut client, 2);
     cluster.disconnect(1);
@@ -101,7 +101,7 @@ fn a_disconnected_node_counts_in_memory_and_brings_it_along() {
 /// If the store refuses to count failed logins, the node counts them in memory, and the limit still holds.
 #[test]
 fn guesses_are_counted_when_nothing_can_be_committed() {
-    let cluster = cluster(Profile::Standard, 2);
+    let cluster = secure_cluster(Profile::Standard, 2);
     let mut client = cluster.client(0, 1);
     guess_wrong(&mut client, 3);
     cluster.fake_cluster.broken.store(true, Ordering::Relaxed);
@@ -114,7 +114,7 @@ fn guesses_are_counted_when_nothing_can_be_committed() {
 
 #[test]
 fn a_right_password_resets_the_count_in_memory() {
-    let cluster = cluster(Profile::Standard, 1);
+    let cluster = secure_cluster(Profile::Standard, 1);
     let mut client = cluster.client(0, 1);
     cluster.fake_cluster.broken.store(true, Ordering::Relaxed);
     guess_wrong(&mut client, limits::MAX_LOGIN_FAILURES - 1);
@@ -128,7 +128,7 @@ fn a_right_password_resets_the_count_in_memory() {
 #[test]
 fn a_user_whom_another_node_locks_during_a_login_is_locked() {
     for password in [APP, WRONG] {
-        let cluster = cluster(Profile::Standard, 2);
+        let cluster = secure_cluster(Profile::Standard, 2);
         let mut elsewhere = cluster.client(1, 2);
         guess_wrong(&mut elsewhere, limits::MAX_LOGIN_FAILURES - 1);
         cluster.meanwhile(move || guess_wrong(&mut elsewhere, 1));
@@ -138,7 +138,7 @@ fn a_user_whom_another_node_locks_during_a_login_is_locked() {
 
 #[test]
 fn a_right_password_still_works_when_nothing_can_be_committed_and_resets_nothing() {
-    let cluster = cluster(Profile::Standard, 1);
+    let cluster = secure_cluster(Profile::Standard, 1);
     let mut client = cluster.client(0, 1);
     guess_wrong(&mut client, 3);
     cluster.fake_cluster.broken.store(true, Ordering::Relaxed);
@@ -152,7 +152,7 @@ fn a_right_password_still_works_when_nothing_can_be_committed_and_resets_nothing
 #[test]
 fn many_guesses_at_once_are_counted_each() {
     for profile in [Profile::CloudHsm, Profile::Standard] {
-        let cluster = cluster(profile, 1);
+        let cluster = secure_cluster(profile, 1);
         let told = AtomicUsize::new(0);
         std::thread::scope(|scope| {
             for thread in 0..16 {
@@ -177,7 +177,7 @@ fn many_guesses_at_once_are_counted_each() {
 
 #[test]
 fn right_passwords_at_once_lock_nobody_out() {
-    let cluster = cluster(Profile::CloudHsm, 1);
+    let cluster = secure_cluster(Profile::CloudHsm, 1);
     guess_wrong(&mut cluster.client(0, 99), 5);
     std::thread::scope(|scope| {
         for thread in 0..16 {
@@ -191,7 +191,7 @@ fn right_passwords_at_once_lock_nobody_out() {
 /// Only an officer's change of the password unlocks a user.
 #[test]
 fn a_locked_user_doesnt_unlock_itself() {
-    let cluster = cluster(Profile::Standard, 1);
+    let cluster = secure_cluster(Profile::Standard, 1);
     let mut app = cluster.app(1);
     guess_wrong(&mut cluster.client(0, 2), limits::MAX_LOGIN_FAILURES);
     app.ask(change_password(Role::CryptoUser, "app", "next-password")).unwrap();
@@ -202,7 +202,7 @@ fn a_locked_user_doesnt_unlock_itself() {
 
 #[test]
 fn officers_are_locked_and_unlocked_by_another() {
-    let cluster = cluster(Profile::CloudHsm, 1);
+    let cluster = secure_cluster(Profile::CloudHsm, 1);
     let mut client = cluster.client(0, 1);
     for _ in 0..6 {
         assert_eq!(client.code(Request::Login(login(Role::Admin, "olga", WRONG))), ReturnCode::PIN_INCORRECT);
@@ -216,7 +216,7 @@ fn officers_are_locked_and_unlocked_by_another() {
 /// A ticket of the old password can't be renewed.
 #[test]
 fn a_ticket_of_the_old_password_is_void_on_every_node() {
-    let cluster = cluster(Profile::Standard, 2);
+    let cluster = secure_cluster(Profile::Standard, 2);
     let mut app = cluster.client(0, 1);
     let ticket = app.login(Role::CryptoUser, Some("app"), APP).unwrap();
     cluster.officer("admin", 2).ask(change_password(Role::CryptoUser, "app", "next-password")).unwrap();
@@ -235,7 +235,7 @@ fn a_ticket_of_the_old_password_is_void_on_every_node() {
 #[test]
 fn a_login_unknown_to_a_node_is_left_to_other_nodes() {
     for profile in [Profile::Standard, Profile::CloudHsm] {
-        let cluster = cluster(profile, 2);
+        let cluster = secure_cluster(profile, 2);
         cluster.disconnect(1);
         let change = change_password(Role::CryptoUser, "app", "next-password");
         cluster.officer("admin", 2).ask(change).unwrap();

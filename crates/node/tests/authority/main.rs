@@ -9,6 +9,7 @@ mod common;
 mod constraints;
 mod departures;
 mod factor;
+mod hash_cost;
 mod key_rules;
 mod lifetimes;
 mod lockout;

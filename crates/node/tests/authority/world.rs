@@ -4,13 +4,14 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
+use strongroom_crypto::password::HashCost;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{Error, Handle, NodeId, Profile, Result, ReturnCode, Role, Service, UserName};
 use strongroom_node::state::*;
 use strongroom_node::{Clock, Node, NodeParts};
 use strongroom_wire::*;
 
-use crate::common::{APP, Client, OFFICER, OTHER, Time, user};
+use crate::common::{APP, Client, OFFICER, OTHER, Time, user, user_at};
 use crate::people::{name, signer};
 
 /// Officers of the cluster; all have the password [`OFFICER`].
@@ -107,6 +108,10 @@ impl ClusterHandle for FakeHandle {
         !self.0.disconnected[self.1].load(Ordering::Relaxed)
     }
 
+    fn has_disconnected_nodes(&self) -> bool {
+        self.connected_count() < self.0.disconnected.len()
+    }
+
     fn settled(&self) -> Revision {
         0
     }
@@ -134,7 +139,17 @@ impl ClusterHandle for FakeHandle {
 
 /// A cluster with [`OFFICERS`] and the crypto users `app` (the default one) and `other`.
 pub(crate) fn cluster(profile: Profile, nodes: usize) -> Cluster {
-    let user = |password| Record::User(Arc::new(user(password)));
+    cluster_with_costs(profile, nodes, HashCost::Fast, HashCost::Fast)
+}
+
+/// As [`cluster`], with slow hashes, which make simultaneous logins overlap.
+pub(crate) fn secure_cluster(profile: Profile, nodes: usize) -> Cluster {
+    cluster_with_costs(profile, nodes, HashCost::Secure, HashCost::Secure)
+}
+
+/// As [`cluster`], with the costs of the stored hashes and of the nodes' own.
+pub(crate) fn cluster_with_costs(profile: Profile, nodes: usize, stored: HashCost, own: HashCost) -> Cluster {
+    let user = |password| Record::User(Arc::new(user_at(stored, password)));
     let policy = Policy {
         label: "test".into(),
         profile,
@@ -149,7 +164,7 @@ pub(crate) fn cluster(profile: Profile, nodes: usize) -> Cluster {
         (RecordKey::User(Role::CryptoUser, name("other")), 1, user(OTHER)),
     ];
     records.extend(officers);
-    start(records, nodes)
+    start(records, nodes, own)
 }
 
 /// A cluster that isn't activated.
@@ -161,10 +176,10 @@ pub(crate) fn fresh_cluster(profile: Profile) -> Cluster {
         default_user: None,
         quorum: Default::default(),
     };
-    start(vec![(RecordKey::Policy, 1, Record::Policy(Arc::new(policy)))], 1)
+    start(vec![(RecordKey::Policy, 1, Record::Policy(Arc::new(policy)))], 1, HashCost::Fast)
 }
 
-fn start(records: Vec<(RecordKey, Revision, Record)>, nodes: usize) -> Cluster {
+fn start(records: Vec<(RecordKey, Revision, Record)>, nodes: usize, hash_cost: HashCost) -> Cluster {
     let fake_cluster = Arc::new(FakeCluster {
         state: Mutex::new(Replica::load(1, records.clone())),
         nodes: OnceLock::new(),
@@ -187,6 +202,7 @@ fn start(records: Vec<(RecordKey, Revision, Record)>, nodes: usize) -> Cluster {
                 serial: "0123456789abcdef".into(),
                 cluster_handle: Arc::new(FakeHandle(Arc::clone(&fake_cluster), number)),
                 clock: Arc::clone(&time) as Arc<dyn Clock>,
+                hash_cost,
                 masking: Arc::clone(&masking),
                 replica: Replica::load(1, records.clone()),
             })

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
+use strongroom_crypto::password::HashCost;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{
     AttributeType, Attributes, Blob, Handle, Mechanism, MechanismType, NodeId, ObjectInfo, Profile,
@@ -90,11 +91,16 @@ pub(crate) const OFFICER: &str = "officer-password";
 pub(crate) const APP: &str = "app-password";
 pub(crate) const OTHER: &str = "other-password";
 
-/// A user with a password. Hashing is slow, so the tests of a program share the hashes.
+/// A user with a password.
 pub(crate) fn user(password: &'static str) -> User {
-    static HASHED: Mutex<BTreeMap<&str, User>> = Mutex::new(BTreeMap::new());
-    let hash = || User::with_password(password.as_bytes()).unwrap();
-    HASHED.lock().entry(password).or_insert_with(hash).clone()
+    user_at(HashCost::Fast, password)
+}
+
+/// A user whose hash has this cost. Secure hashes are slow, so the tests of a program share them.
+pub(crate) fn user_at(cost: HashCost, password: &'static str) -> User {
+    static HASHED: Mutex<BTreeMap<(bool, &str), User>> = Mutex::new(BTreeMap::new());
+    let hash = || User::with_password(password.as_bytes(), cost).unwrap();
+    HASHED.lock().entry((cost == HashCost::Secure, password)).or_insert_with(hash).clone()
 }
 
 /// A cluster with the officer `admin` and the crypto users `app` (the default one) and `other`.
@@ -167,6 +173,7 @@ fn start_under(masking: Arc<SealingKey>, serial: &str, records: Vec<(RecordKey, 
         serial: serial.into(),
         cluster_handle: Arc::clone(&fake_cluster) as Arc<dyn ClusterHandle>,
         clock: Arc::clone(&time) as Arc<dyn Clock>,
+        hash_cost: HashCost::Fast,
         masking: Arc::clone(&masking),
         replica: Replica::load(1, records),
     });

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use strongroom_cluster::{Cluster, CreateOptions};
+use strongroom_crypto::password::HashCost;
 use strongroom_model::{Blob, Profile};
 use strongroom_store::MemoryStore;
 
@@ -109,7 +110,8 @@ fn a_copy_is_no_newer_than_its_source() {
         certificates: Default::default(),
     };
     let store = Arc::new(MemoryStore::default());
-    let cluster = Cluster::create(store, &options, &keys.root, Arc::new(SystemClock)).unwrap();
+    let cluster =
+        Cluster::create(store, &options, &keys.root, Arc::new(SystemClock), HashCost::Fast).unwrap();
     let backups = Backups::open(&home, &keys, BackupPolicy::default()).unwrap();
     let [old, new] = [0, 1].map(|_| backups.make(&cluster, BackupReason::Requested).unwrap());
     backups.copy(&old.id, None).unwrap();

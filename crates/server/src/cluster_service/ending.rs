@@ -80,6 +80,7 @@ mod tests {
 
     use parking_lot::Mutex;
     use strongroom_cluster::{Cluster, CreateOptions};
+    use strongroom_crypto::password::HashCost;
     use strongroom_crypto::seal::SealingKey;
     use strongroom_model::{Blob, NodeId, Profile};
     use strongroom_store::{MemoryStore, Revision, Snapshot, Store, StoreError};
@@ -140,8 +141,14 @@ mod tests {
             uninitialized: true,
             certificates: Default::default(),
         };
-        let cluster =
-            Cluster::create(Arc::<Slow>::clone(&store), &options, &root, Arc::new(SystemClock)).unwrap();
+        let cluster = Cluster::create(
+            Arc::<Slow>::clone(&store),
+            &options,
+            &root,
+            Arc::new(SystemClock),
+            HashCost::Fast,
+        )
+        .unwrap();
         let logs = Arc::new(Logs::new(&home, &root, &Arc::default()).unwrap());
         let addresses = Arc::new(Addresses::open(&home, Network::default()).unwrap());
         let service =

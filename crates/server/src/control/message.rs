@@ -132,6 +132,9 @@ pub enum ControlRequest {
     Troubles,
     /// Stops the console, and forgets its address and its token: [`ControlResponse::Monitor`].
     StopConsole,
+    /// Returns whether the daemon hashes passwords at the lowest cost: [`ControlResponse::FastPasswordHashes`]. It isn't part of
+    /// [`Status`], whose encoding older commands and daemons rely on.
+    FastPasswordHashes,
 }
 
 /// A fault to inject into a node, for testing applications. All faults end when the daemon stops.
@@ -243,6 +246,8 @@ pub enum ControlResponse {
     Objects(Vec<ObjectSummary>),
     /// The troubles of all clusters, those with the worst first.
     Troubles(Vec<ClusterTroubles>),
+    /// Whether the daemon hashes passwords at the lowest cost.
+    FastPasswordHashes(bool),
 }
 
 /// The status of a daemon.

@@ -30,7 +30,8 @@ impl Daemon {
         let store = stores.store_of(name)?;
         let records = store.read_abandoned()?;
         // Another machine may have repaired it. A repair after this look makes the deletion fail.
-        let opened = open_shared(&self.home, stores, name, &self.keys().root, &self.hsm_clock);
+        let opened =
+            open_shared(&self.home, stores, name, &self.keys().root, &self.hsm_clock, self.hash_cost);
         if !matches!(opened?, Opened::Unserved(_)) {
             return Ok(());
         }

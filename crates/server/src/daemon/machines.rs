@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use strongroom_cluster::{Cluster, ClusterError};
+use strongroom_crypto::password::HashCost;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_store::{StoreError, StoreFollower};
 
@@ -67,6 +68,7 @@ pub(super) fn open_shared(
     name: &str,
     root: &SealingKey,
     hsm_clock: &Arc<HsmClock>,
+    hash_cost: HashCost,
 ) -> Result<Opened, ServeError> {
     let problem = |error| MachinesError::Cluster {
         name: name.to_owned(),
@@ -74,7 +76,7 @@ pub(super) fn open_shared(
         error: Box::new(error),
     };
     let store = stores.store(name, false).map_err(|error| problem(ClusterError::Store(error)))?;
-    let cluster = match Cluster::open(store, root, Arc::<HsmClock>::clone(hsm_clock)) {
+    let cluster = match Cluster::open(store, root, Arc::<HsmClock>::clone(hsm_clock), hash_cost) {
         Err(ClusterError::Empty) => return Ok(Opened::Incomplete),
         // Other clusters there can be intact.
         Err(
@@ -380,7 +382,8 @@ impl Daemon {
         if reservation.is_of_unserved() && self.home.cluster(name).exists() {
             return Ok(());
         }
-        let opened = open_shared(&self.home, stores, name, &self.keys().root, &self.hsm_clock)?;
+        let opened =
+            open_shared(&self.home, stores, name, &self.keys().root, &self.hsm_clock, self.hash_cost)?;
         let cluster = match opened {
             Opened::Cluster(cluster) => *cluster,
             Opened::Incomplete => return Ok(()),

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use strongroom_cluster::{Cluster, ClusterError};
+use strongroom_crypto::password::HashCost;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_store::StoreError;
 
@@ -75,12 +76,13 @@ pub(super) fn open(
     root: &SealingKey,
     disk_space: &Arc<DiskSpace>,
     hsm_clock: &Arc<HsmClock>,
+    hash_cost: HashCost,
 ) -> Result<Opened, ServeError> {
     let path = home.cluster(name);
     let started = Instant::now();
     let opened = open_store(&path, disk_space)
         .map_err(ClusterError::from)
-        .and_then(|store| Cluster::open(store, root, Arc::<HsmClock>::clone(hsm_clock)));
+        .and_then(|store| Cluster::open(store, root, Arc::<HsmClock>::clone(hsm_clock), hash_cost));
     match opened {
         Ok(cluster) if cluster.name() == name => {
             let info = cluster.info();

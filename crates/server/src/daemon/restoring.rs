@@ -151,7 +151,14 @@ impl Daemon {
         let last_node = options.first_node + options.nodes - 1;
         let made = self.make(reservation, last_node, true, |store| {
             let keys = self.keys();
-            Cluster::restore(store, &backup, options, &keys.root, Arc::<HsmClock>::clone(&self.hsm_clock))
+            Cluster::restore(
+                store,
+                &backup,
+                options,
+                &keys.root,
+                Arc::<HsmClock>::clone(&self.hsm_clock),
+                self.hash_cost,
+            )
         });
         let set_aside = aside.as_ref().map(|files| files.path().to_owned());
         match made {

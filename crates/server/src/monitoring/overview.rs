@@ -18,6 +18,7 @@ pub(super) fn of(daemon: &Daemon) -> Value {
         "version": env!("CARGO_PKG_VERSION"),
         "home": daemon.home().path().to_string_lossy(),
         "allows_plans": daemon.check_allows_plans().is_ok(),
+        "insecure_fast_password_hashes": daemon.has_fast_password_hashes(),
         "clusters": clusters,
     })
 }

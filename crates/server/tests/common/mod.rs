@@ -7,9 +7,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use strongroom_crypto::password::HashCost;
 use strongroom_model::{AttributeType as A, Attributes, Blob, NodeId, ObjectClass, Profile, Role};
 use strongroom_server::control::{ControlRequest, ControlResponse, CreateCluster, call};
-use strongroom_server::{Daemon, Home};
+use strongroom_server::{BackupPolicy, Daemon, Home, Network};
 use strongroom_wire::{
     Envelope, Frames, Hello, InstanceId, Login, Numbered, Reply, Request, Response, Stream, Welcome, decode,
     encode,
@@ -41,7 +42,9 @@ impl TestHome {
 
     /// Starts a daemon in this process with the cluster `default`.
     pub(crate) fn start(&self) -> Daemon {
-        let daemon = Daemon::start(&self.home).unwrap();
+        let daemon =
+            Daemon::start_with(&self.home, BackupPolicy::default(), Network::default(), HashCost::Fast)
+                .unwrap();
         daemon.create_cluster(cluster("default")).unwrap();
         daemon
     }

@@ -26,6 +26,9 @@ pub(crate) struct Serve {
     /// Serve the AWS APIs, by default at the configured address
     #[arg(long, value_name = "ADDRESS", num_args = 0..=1)]
     pub(crate) aws: Option<Option<SocketAddr>>,
+    /// Hash passwords at the lowest cost; only for tests
+    #[arg(long)]
+    pub(crate) insecure_fast_password_hashes: bool,
     /// Detach from the terminal; `strongroom up` uses this
     #[arg(long, hide = true)]
     pub(crate) background: bool,

@@ -28,6 +28,7 @@ pub(crate) fn run(arguments: Serve) -> Result<Output, Failure> {
         log_to_file: arguments.background,
         aws: arguments.aws,
         is_temporary: arguments.temporary,
+        insecure_fast_password_hashes: arguments.insecure_fast_password_hashes,
     };
     strongroom_server::serve(&options).map_err(Failure::from)?;
     Ok(Output::Nothing)

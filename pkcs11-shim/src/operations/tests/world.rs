@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use strongroom_cluster::{Cluster, CreateOptions};
+use strongroom_crypto::password::HashCost;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{
     AttributeType, Attributes, Blob, Handle, Mechanism, MechanismType, NodeId, ObjectInfo, ObjectLocation,
@@ -52,7 +53,7 @@ fn cluster() -> &'static Cluster {
             certificates: Default::default(),
         };
         let store = Arc::new(MemoryStore::new());
-        Cluster::create(store, &options, &SealingKey::generate(), Arc::new(Noon)).unwrap()
+        Cluster::create(store, &options, &SealingKey::generate(), Arc::new(Noon), HashCost::Fast).unwrap()
     })
 }
 

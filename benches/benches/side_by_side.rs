@@ -21,7 +21,7 @@ const AS_FAST: [(usize, f64); 2] = [(1, 1.0), (16, 1.0)];
 
 fn main() -> ExitCode {
     let wanted: Vec<String> = std::env::args().skip(1).filter(|word| !word.starts_with('-')).collect();
-    let cluster = Cluster::builder().nodes(2).start();
+    let cluster = Cluster::builder().secure_password_hashes().nodes(2).start();
     cluster.configure_this_process();
     let folder = tempfile::tempdir().expect("a folder for SoftHSM");
     let softhsm = Peer::softhsm(folder.path());

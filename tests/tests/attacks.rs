@@ -12,7 +12,10 @@ use strongroom_tests::conversation::{Approver, Conversation};
 use strongroom_tests::raw::{Mechanism, P256, Raw, Rv, Session, Template, Word, ZERO_PAD};
 
 fn two(profile: &str) -> Cluster {
-    let people = Cluster::builder().officer_password("officers-secret").crypto_user("alice", "alices-secret");
+    let people = Cluster::builder()
+        .secure_password_hashes()
+        .officer_password("officers-secret")
+        .crypto_user("alice", "alices-secret");
     people.crypto_user("bob", "bobs-secret").crypto_user("carol", "carols-secret").profile(profile).start()
 }
 

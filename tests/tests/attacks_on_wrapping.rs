@@ -18,7 +18,7 @@ const X25519: [u8; 5] = [6, 3, 0x2b, 0x65, 0x6e];
 
 fn under_each(attack: impl Fn(&str, &Raw, &Session<'_>)) {
     for profile in PROFILES {
-        let cluster = Cluster::builder().profile(profile).start();
+        let cluster = Cluster::builder().secure_password_hashes().profile(profile).start();
         let raw = Raw::start(&cluster);
         attack(profile, &raw, &raw.logged_in(&cluster));
         raw.finalize().expect("C_Finalize");

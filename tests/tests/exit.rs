@@ -88,7 +88,9 @@ fn dispositions_of_signals_stay_and_a_vanished_daemon_is_no_sigpipe() {
 
 #[test]
 fn ten_processes_start_log_in_and_sign_at_once() {
-    let (cluster, program) = cluster();
+    // Slow hashes make the logins overlap.
+    let cluster = Cluster::builder().secure_password_hashes().start();
+    let program = build("exit", cluster.folder());
     let begun = Instant::now();
     let start = |_| Background::start(&mut prepare(&cluster, &program, "client"));
     let mut clients: Vec<_> = (0..10).map(start).collect();

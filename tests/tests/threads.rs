@@ -82,7 +82,8 @@ fn of_many_threads_that_initialise_at_once_one_does() {
 #[test]
 fn of_many_threads_that_log_in_at_once_one_does() {
     alone(|| {
-        let cluster = Cluster::start();
+        // Slow hashes make the logins overlap.
+        let cluster = Cluster::builder().secure_password_hashes().start();
         let raw = Raw::start(&cluster);
         let session = raw.open().expect("C_OpenSession");
         for _ in 0..5 {

@@ -15,7 +15,9 @@ use strongroom_server::Home;
 use strongroom_server::control::{ControlError, ControlRequest, ControlResponse, Status, call};
 
 pub(crate) use self::service::{OPTIONS, Service};
-pub(crate) use self::start::{explained, launch, launch_for, start_for, start_temporary};
+pub(crate) use self::start::{
+    StartOptions, configure_fast_password_hashes, explained, launch, launch_for, start_for,
+};
 use crate::failure::{ErrorCode, Failure};
 
 /// The time limit for stopping.
@@ -52,6 +54,14 @@ pub(crate) fn status(home: &Home) -> Result<Option<Status>, Failure> {
         Err(ControlError::NotRunning { .. }) => Ok(None),
         Err(error) => Err(refused(ErrorCode::Daemon)(error)),
     }
+}
+
+/// Returns whether a running daemon hashes passwords at the lowest cost. An older one doesn't know the request, and never does.
+pub(crate) fn has_fast_password_hashes(home: &Home) -> bool {
+    matches!(
+        call(home.path(), ControlRequest::FastPasswordHashes),
+        Ok(ControlResponse::FastPasswordHashes(true))
+    )
 }
 
 /// Fails if the daemon can't serve a cluster.

@@ -1,6 +1,8 @@
 //! `strongroom up`, `down`, `status` and `serve`, as a person or a script uses them.
 
 mod common;
+#[path = "daemon/password_hashes.rs"]
+mod password_hashes;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -34,7 +36,8 @@ fn up_twice_changes_nothing_and_prints_the_same() {
 
 #[test]
 fn the_home_shows_others_only_the_way_to_the_sockets() {
-    let cluster = Cluster::start();
+    // Without a configuration to write, the testkit leaves it to `up` to create the home directory.
+    let cluster = Cluster::builder().secure_password_hashes().start();
     let home = cluster.home();
     for (path, wanted) in [
         (home.clone(), 0o711),

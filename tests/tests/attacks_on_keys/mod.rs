@@ -17,7 +17,7 @@ const REFUSED: Rv<()> = Err(ReturnCode::TEMPLATE_INCONSISTENT);
 /// Runs `attack` under each profile, in a session of the crypto user's.
 fn under_each(attack: impl Fn(&str, &Session<'_>)) {
     for profile in PROFILES {
-        let cluster = Cluster::builder().profile(profile).start();
+        let cluster = Cluster::builder().secure_password_hashes().profile(profile).start();
         let raw = Raw::start(&cluster);
         attack(profile, &raw.logged_in(&cluster));
         raw.finalize().expect("C_Finalize");

@@ -133,7 +133,7 @@ fn a_length_tells_the_kind_of_key_alone() {
 #[test]
 fn a_key_that_wants_a_login_for_each_use_gets_it() {
     alone(|| {
-        let cluster = Cluster::builder().start();
+        let cluster = Cluster::builder().secure_password_hashes().start();
         let raw = Raw::start(&cluster);
         let session = raw.logged_in(&cluster);
         let public = Template::new().bytes(CKA_EC_PARAMS, P256);

@@ -1,9 +1,7 @@
 //! Metrics for Prometheus: they count what applications meet, whoever watches.
 
 use std::collections::BTreeMap;
-use std::fs::{self, OpenOptions};
-use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
+use std::fs;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -157,11 +155,7 @@ fn certificates_of_clusters_and_services_have_their_ends() {
         "A".repeat(20),
         "s".repeat(43),
     );
-    let mut cluster = Cluster::builder().nodes(1).start();
-    let private =
-        OpenOptions::new().write(true).create_new(true).mode(0o600).open(cluster.home().join("config.toml"));
-    private.and_then(|mut file| file.write_all(config.as_bytes())).expect("a file");
-    cluster.restart();
+    let cluster = Cluster::builder().nodes(1).daemon_config(&config).start();
     let metrics = Metrics::serve(&cluster);
     let days = || {
         let now = SystemTime::UNIX_EPOCH.elapsed().expect("a time").as_secs_f64();

@@ -18,7 +18,7 @@ use crate::hostile::wire::{BYSTANDERS, Stranger, beside_others, frame};
 #[test]
 fn a_client_that_is_killed_in_mid_call_leaves_nothing_and_nobody_notices() {
     alone(|| {
-        let cluster = Cluster::start();
+        let cluster = Cluster::builder().secure_password_hashes().start();
         let raw = Raw::start(&cluster);
         let program = build("exit", cluster.folder());
         let daemon = cluster.daemon_pid();
@@ -41,7 +41,7 @@ fn a_client_that_is_killed_in_mid_call_leaves_nothing_and_nobody_notices() {
 #[test]
 fn session_objects_go_with_their_client_and_not_with_one_of_its_connections() {
     alone(|| {
-        let cluster = Cluster::start();
+        let cluster = Cluster::builder().secure_password_hashes().start();
         let socket = cluster.sockets()[0];
         let login = || {
             let (user, password) = cluster.pin().split_once(':').expect("a PIN");

@@ -22,7 +22,7 @@ fn past_the_limit_of_connections_newcomers_are_turned_away_and_told_and_then_let
         let raised = rustix::process::Rlimit { current: limit.maximum, maximum: limit.maximum };
         rustix::process::setrlimit(rustix::process::Resource::Nofile, raised).expect("a limit");
 
-        let cluster = Cluster::start();
+        let cluster = Cluster::builder().secure_password_hashes().start();
         let raw = Raw::start(&cluster);
         let program = programs::build("exit", cluster.folder());
         let daemon = cluster.daemon_pid();

@@ -20,7 +20,7 @@ const INSTANCE: [u8; 16] = [7; 16];
 #[test]
 fn whoever_sends_garbage_is_hung_up_on() {
     alone(|| {
-        let cluster = Cluster::start();
+        let cluster = Cluster::builder().secure_password_hashes().start();
         let raw = Raw::start(&cluster);
         let socket = cluster.sockets()[0];
         let instance = InstanceId(INSTANCE);
@@ -71,7 +71,7 @@ fn random_bytes_and_damaged_messages_leave_nothing_behind() {
         let seed: u64 = rand::random();
         eprintln!("seed {seed}");
         let mut rng = StdRng::seed_from_u64(seed);
-        let cluster = Cluster::start();
+        let cluster = Cluster::builder().secure_password_hashes().start();
         let raw = Raw::start(&cluster);
         let socket = cluster.sockets()[1];
         let daemon = cluster.daemon_pid();
@@ -107,7 +107,7 @@ fn random_bytes_and_damaged_messages_leave_nothing_behind() {
 #[test]
 fn promised_lengths_cost_nothing_and_kept_ones_are_given_back() {
     alone(|| {
-        let cluster = Cluster::start();
+        let cluster = Cluster::builder().secure_password_hashes().start();
         let raw = Raw::start(&cluster);
         let socket = cluster.sockets()[0];
         let daemon = cluster.daemon_pid();
@@ -148,7 +148,7 @@ fn promised_lengths_cost_nothing_and_kept_ones_are_given_back() {
 #[test]
 fn whoever_is_slow_is_hung_up_on_in_time() {
     alone(|| {
-        let cluster = Cluster::start();
+        let cluster = Cluster::builder().secure_password_hashes().start();
         let raw = Raw::start(&cluster);
         let socket = cluster.sockets()[0];
         let daemon = cluster.daemon_pid();
@@ -192,7 +192,7 @@ fn whoever_is_slow_is_hung_up_on_in_time() {
 #[test]
 fn whoever_does_not_read_keeps_the_daemons_memory_bounded() {
     alone(|| {
-        let cluster = Cluster::start();
+        let cluster = Cluster::builder().secure_password_hashes().start();
         let raw = Raw::start(&cluster);
         let socket = cluster.sockets()[0];
         let daemon = cluster.daemon_pid();

@@ -7,7 +7,8 @@ use strongroom_tests::openssl::OpenSsl;
 
 #[test]
 fn ten_processes_at_once_start_log_in_sign_and_end() {
-    let cluster = Cluster::start();
+    // Slow hashes make the logins overlap.
+    let cluster = Cluster::builder().secure_password_hashes().start();
     let openssl = OpenSsl::new(&cluster);
     openssl.generate("rsa:2048", "rsa", "01");
     let message = openssl.file("message", "message");

@@ -82,7 +82,11 @@ fn session_keys_go_from_the_daemons_memory_with_their_session_login_and_client()
 fn the_daemon_remembers_no_passwords() {
     alone_with_own_mounts(|| {
         let (app, officer) = ("the-app's-pass-word", "the-officer's-pass-word");
-        let mut cluster = Cluster::builder().crypto_user("app", app).officer_password(officer).start();
+        let mut cluster = Cluster::builder()
+            .secure_password_hashes()
+            .crypto_user("app", app)
+            .officer_password(officer)
+            .start();
         let raw = Raw::start(&cluster);
         let mut secrets = Secrets::default();
         secrets.add_text("the app's password", app);

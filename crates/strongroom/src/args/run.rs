@@ -64,6 +64,9 @@ pub(crate) struct Run {
     /// Set an option of the module in client.toml, such as retry=off
     #[arg(long, value_name = "NAME=VALUE", value_parser = setting)]
     pub(crate) client: Vec<(String, Value)>,
+    /// Hash passwords at full cost, as `up` does; logins are slower
+    #[arg(long)]
+    pub(crate) secure_password_hashes: bool,
     /// Supervise the runs of a job; `strongroom explore` uses this
     #[arg(long, hide = true)]
     pub(crate) supervise: bool,

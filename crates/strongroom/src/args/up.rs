@@ -57,4 +57,7 @@ pub(crate) struct Up {
     /// Stay until a signal ends the daemon, as containers need it
     #[arg(long)]
     pub(crate) foreground: bool,
+    /// Hash passwords at the lowest cost; only for tests
+    #[arg(long)]
+    pub(crate) insecure_fast_password_hashes: bool,
 }

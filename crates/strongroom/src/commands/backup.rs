@@ -129,7 +129,11 @@ fn restore(home: &Home, selection: &BackupImage, options: &Restore<'_>) -> Resul
             Err(error) => Err(refused(ErrorCode::Backup)(error)),
         }
     };
-    let restored = if is_running { restore() } else { daemon::start_for(home, None, |_| restore()) }?;
+    let restored = if is_running {
+        restore()
+    } else {
+        daemon::start_for(home, daemon::StartOptions::default(), |_| restore())
+    }?;
     let cluster = &restored.cluster;
     let slot = client_config::update(home, std::slice::from_ref(cluster), options.name)?;
     let message = message(home, &restored);

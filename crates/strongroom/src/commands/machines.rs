@@ -53,7 +53,7 @@ pub(crate) fn join(arguments: &Join) -> Result<Output, Failure> {
     join_installation(&home, &invitation, &certificates)
         .map_err(|error| Failure::new(ErrorCode::Store, error.to_string()))?;
     let _alone = secrets::lock(&home)?;
-    daemon::start_for(&home, None, |status| {
+    daemon::start_for(&home, daemon::StartOptions::default(), |status| {
         let is_own = |name: &str| !is_of_service(name) && !is_managed(name);
         for cluster in status.clusters.iter().filter(|cluster| is_own(&cluster.name)) {
             for _ in 0..arguments.nodes {

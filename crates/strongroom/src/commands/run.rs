@@ -27,6 +27,7 @@ use strongroom_server::Home;
 use tempfile::TempDir;
 
 use super::{console, up};
+use crate::daemon::StartOptions;
 use crate::failure::{ErrorCode, Failure};
 use crate::output::{Output, Printer};
 use crate::secrets::Secrets;
@@ -91,7 +92,11 @@ impl TemporaryCluster {
         let made = tempfile::Builder::new().prefix("strongroom-").permissions(mode).tempdir_in(&folder);
         let directory = made.map_err(failed)?;
         let home = Home::new(directory.path());
-        let (daemon, status) = daemon::start_temporary(&home, arguments.aws)?;
+        if !arguments.secure_password_hashes {
+            daemon::configure_fast_password_hashes(&home)?;
+        }
+        let options = StartOptions { aws: arguments.aws.map(Some), ..StartOptions::default() };
+        let (daemon, status) = daemon::launch(&home, options, true)?;
         let mut cluster =
             Self { daemon, _home: directory, described: Value::Null, environment: BTreeMap::new() };
         cluster.described = up::bring_up(&home, &module, &arguments.new, status)

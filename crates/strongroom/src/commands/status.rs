@@ -30,9 +30,9 @@ pub(crate) fn run(arguments: &args::Status, printer: Printer) -> Result<Output, 
         Some(mut status) if printer.is_text() => {
             let troubles = troubles(&home, &status);
             mark_disconnected(&mut status, &troubles);
-            text::describe(&status, &troubles).alone()
+            text::describe(&status, &troubles, daemon::has_fast_password_hashes(&home)).alone()
         }
-        Some(status) => Text::new().with(json(&status)),
+        Some(status) => Text::new().with(json(&status, daemon::has_fast_password_hashes(&home))),
         None if arguments.check => {
             let message = format!("no daemon runs in {}: run `strongroom up`", home.path().display());
             return Err(Failure::new(ErrorCode::NoDaemon, message));
@@ -82,13 +82,14 @@ fn mark_disconnected(status: &mut Status, troubles: &[ClusterTroubles]) {
     }
 }
 
-fn json(status: &Status) -> Value {
+fn json(status: &Status, has_fast_hashes: bool) -> Value {
     let mut described = json!({
         "running": true,
         "home": status.home,
         "pid": status.pid,
         "version": status.version,
         "aws_endpoint": aws_endpoint(status),
+        "insecure_fast_password_hashes": has_fast_hashes,
         "clusters": status.clusters.iter().map(cluster).collect::<Vec<_>>(),
         "unserved": status.unserved.iter().map(unserved).collect::<Vec<_>>(),
     });

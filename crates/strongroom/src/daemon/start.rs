@@ -29,8 +29,26 @@ const LOG_END: i64 = 4096;
 /// The service's log, in messages.
 const JOURNAL: &str = "`journalctl --unit strongroom`";
 
-/// Whether the daemon serves the AWS APIs, and where, if not at the configured address.
-type AwsAddress = Option<Option<SocketAddr>>;
+/// The settings that a command gives the daemon, beside those of its configuration.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct StartOptions {
+    /// Whether the daemon serves the AWS APIs, and where, if not at the configured address.
+    pub(crate) aws: Option<Option<SocketAddr>>,
+    pub(crate) insecure_fast_password_hashes: bool,
+}
+
+impl StartOptions {
+    /// Returns the options for `strongroom serve`.
+    fn arguments(self) -> Vec<String> {
+        let mut arguments = vec!["--background".to_owned()];
+        arguments.extend(self.aws.map(|_| "--aws".to_owned()));
+        arguments.extend(self.aws.flatten().map(|address| address.to_string()));
+        if self.insecure_fast_password_hashes {
+            arguments.push("--insecure-fast-password-hashes".to_owned());
+        }
+        arguments
+    }
+}
 
 /// How the wait for a daemon has ended.
 enum Waited {
@@ -43,31 +61,44 @@ enum Waited {
 /// Starts the daemon and does something with it. If that fails and there is no cluster to serve, the daemon is stopped.
 pub(crate) fn start_for<T>(
     home: &Home,
-    aws: AwsAddress,
+    options: StartOptions,
     work: impl FnOnce(Status) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
     match Service::of(home)? {
-        Some(service) => work(start_service(&service, home, aws)?).or_else(|failure| clean_up(home, failure)),
-        None => launch_for(home, aws, work),
+        Some(service) => {
+            work(start_service(&service, home, options)?).or_else(|failure| clean_up(home, failure))
+        }
+        None => launch_for(home, options, work),
     }
 }
 
 /// Does what [`start_for`] does, but the daemon is always a child of this process.
 pub(crate) fn launch_for<T>(
     home: &Home,
-    aws: AwsAddress,
+    options: StartOptions,
     work: impl FnOnce(Status) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
-    work(launch(home, aws, false)?.1).or_else(|failure| clean_up(home, failure))
+    work(launch(home, options, false)?.1).or_else(|failure| clean_up(home, failure))
 }
 
-/// Starts a daemon that deletes its home directory and ends when this process closes its standard input, or dies.
-pub(crate) fn start_temporary(home: &Home, aws: Option<SocketAddr>) -> Result<(Child, Status), Failure> {
-    launch(home, aws.map(Some), true)
+/// Makes the daemons of a new, temporary home directory hash passwords at the lowest cost. Unlike an option, the file outlasts a
+/// restart. Unlike a variable, it doesn't reach the daemons of other home directories.
+pub(crate) fn configure_fast_password_hashes(home: &Home) -> Result<(), Failure> {
+    home.prepare().map_err(Failure::from)?;
+    let path = home.config();
+    let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path);
+    file.and_then(|mut file| file.write_all(b"insecure_fast_password_hashes = true\n")).map_err(|error| {
+        Failure::new(ErrorCode::File, format!("{} can't be written: {error}", path.display()))
+    })
 }
 
-/// Starts the daemon as a child of this process, and waits until it serves.
-pub(crate) fn launch(home: &Home, aws: AwsAddress, is_temporary: bool) -> Result<(Child, Status), Failure> {
+/// Starts the daemon as a child of this process, and waits until it serves. A temporary one deletes its home directory and ends
+/// when this process closes its standard input, or dies.
+pub(crate) fn launch(
+    home: &Home,
+    options: StartOptions,
+    is_temporary: bool,
+) -> Result<(Child, Status), Failure> {
     home.prepare().map_err(Failure::from)?;
     let path = home.log();
     let failed =
@@ -76,7 +107,7 @@ pub(crate) fn launch(home: &Home, aws: AwsAddress, is_temporary: bool) -> Result
     // A second file handle, because the daemon's writes move the position of the first.
     let mut new_lines = File::open(&path).map_err(failed)?;
     new_lines.seek(SeekFrom::End(0)).map_err(failed)?;
-    let mut child = spawn(home, aws, is_temporary, &log)?;
+    let mut child = spawn(home, options, is_temporary, &log)?;
 
     match wait(home, || child.try_wait().ok().flatten().map(|how| how.to_string()))? {
         Waited::Serves(status) => Ok((child, status)),
@@ -91,7 +122,7 @@ pub(crate) fn launch(home: &Home, aws: AwsAddress, is_temporary: bool) -> Result
 }
 
 /// Starts the service, and waits until its daemon serves.
-fn start_service(service: &Service, home: &Home, aws: AwsAddress) -> Result<Status, Failure> {
+fn start_service(service: &Service, home: &Home, options: StartOptions) -> Result<Status, Failure> {
     // A daemon that doesn't answer is starting, as after a reboot, or stopping.
     match wait(home, || (!home.is_taken()).then(String::new))? {
         Waited::Serves(status) => return Ok(status),
@@ -99,8 +130,7 @@ fn start_service(service: &Service, home: &Home, aws: AwsAddress) -> Result<Stat
         Waited::Died(_) => {}
     }
     let since = SystemTime::now();
-    let options: Vec<String> = ["--background".to_owned()].into_iter().chain(aws_options(aws)).collect();
-    let pid = service.start(&options)?.map(process_id).transpose()?;
+    let pid = service.start(&options.arguments())?.map(process_id).transpose()?;
     // Not `is_taken`, whose short lock could keep the daemon from taking the home directory.
     let has_died = || pid.is_none_or(|pid| test_kill_process(pid) == Err(Errno::SRCH));
     let failure = match wait(home, || has_died().then(String::new))? {
@@ -148,14 +178,14 @@ fn clean_up<T>(home: &Home, failure: Failure) -> Result<T, Failure> {
     Err(failure)
 }
 
-fn spawn(home: &Home, aws: AwsAddress, is_temporary: bool, log: &File) -> Result<Child, Failure> {
+fn spawn(home: &Home, options: StartOptions, is_temporary: bool, log: &File) -> Result<Child, Failure> {
     let outputs = log.try_clone().and_then(|out| Ok((out, log.try_clone()?)));
     let program = env::current_exe();
     let spawned = outputs.and_then(|(out, err)| {
         Command::new(program?)
-            .args(["serve", "--background", "--home"])
+            .args(["serve", "--home"])
             .arg(home.path())
-            .args(aws_options(aws))
+            .args(options.arguments())
             .args(is_temporary.then_some("--temporary"))
             .env_remove("STRONGROOM_HOME")
             .current_dir("/")
@@ -165,10 +195,6 @@ fn spawn(home: &Home, aws: AwsAddress, is_temporary: bool, log: &File) -> Result
             .spawn()
     });
     spawned.map_err(|error| Failure::new(ErrorCode::Daemon, format!("the daemon can't be started: {error}")))
-}
-
-fn aws_options(aws: AwsAddress) -> impl Iterator<Item = String> {
-    aws.map(|_| "--aws".to_owned()).into_iter().chain(aws.flatten().map(|address| address.to_string()))
 }
 
 /// Returns the reason of a failure: the end of the daemon, if it has died since this command started it.

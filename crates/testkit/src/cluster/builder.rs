@@ -14,7 +14,8 @@ pub struct Builder {
     uninitialized: bool,
     own_ca: bool,
     pub(super) by_tls: bool,
-    pub(super) daemon_config: Option<String>,
+    daemon_config: Option<String>,
+    secure_password_hashes: bool,
 }
 
 impl Builder {
@@ -78,6 +79,12 @@ impl Builder {
         self
     }
 
+    /// Makes the daemon hash passwords at full cost, as in production. By default its hashes are fast and insecure.
+    pub fn secure_password_hashes(mut self) -> Self {
+        self.secure_password_hashes = true;
+        self
+    }
+
     /// Starts the cluster.
     ///
     /// # Panics
@@ -86,6 +93,18 @@ impl Builder {
     #[track_caller]
     pub fn start(self) -> Cluster {
         Cluster::bring_up(self)
+    }
+
+    /// Returns the daemon's `config.toml`, if it needs one. The cost of hashes is there, so that it holds however a test restarts
+    /// the daemon.
+    pub(super) fn config(&self) -> Option<String> {
+        const FAST_HASHES: &str = "insecure_fast_password_hashes";
+        let own = self.daemon_config.as_deref().unwrap_or_default();
+        // TOML allows a key only once.
+        if self.secure_password_hashes || own.contains(FAST_HASHES) {
+            return self.daemon_config.clone();
+        }
+        Some(format!("{FAST_HASHES} = true\n{own}"))
     }
 
     /// Returns the arguments for `strongroom up`.

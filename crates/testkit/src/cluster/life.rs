@@ -28,12 +28,15 @@ impl Cluster {
         // Clients of other users need access to the sockets.
         fs::set_permissions(folder.path(), Permissions::from_mode(0o711))
             .expect("permissions of a folder of one's own");
-        if let Some(config) = &builder.daemon_config {
+        if let Some(config) = builder.config() {
             let home = folder.path().join("h");
             fs::create_dir(&home).expect("a new folder");
             fs::set_permissions(&home, Permissions::from_mode(0o711))
                 .expect("permissions of a folder of one's own");
-            fs::write(home.join("config.toml"), config).expect("a new file");
+            let file = home.join("config.toml");
+            fs::write(&file, config).expect("a new file");
+            // The daemon refuses a configuration with secrets that others can read.
+            fs::set_permissions(file, Permissions::from_mode(0o600)).expect("permissions of a new file");
         }
         let guard = Guard::start(folder.path());
         let mut cluster = Self {

@@ -29,7 +29,7 @@ const NEW_CLUSTER: &[Group] = &[
     ("With --profile cloudhsm", "hsm-type mode quirk"),
     ("Access for applications", "listen aws openssl jce client"),
     ("Tests and observation", "faults capacity console metrics"),
-    ("Daemon", "foreground"),
+    ("Daemon", "foreground insecure-fast-password-hashes secure-password-hashes"),
     ("Several machines", "store store-ca store-cert store-key"),
 ];
 

@@ -32,6 +32,7 @@ impl Template {
             job.workdir.fill(&context.directory, &context.out.reports(), &context.stop)?;
         }
         empty_temporary(job)?;
+        daemon::configure_fast_password_hashes(&job.home)?;
         let status: Status =
             job.ask(&Request::StartDaemon { aws: arguments.aws_address(), keeps_home: true })?;
         let described = up::bring_up(&job.home, &context.module, &arguments.new, status)?;

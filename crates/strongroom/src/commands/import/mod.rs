@@ -41,7 +41,7 @@ fn softhsm(arguments: &ImportSoftHsm) -> Result<Output, Failure> {
     let import = |status: Status| import(&home, &status, &sources, arguments.nodes);
     let clusters = match daemon::status(&home)? {
         Some(status) => import(status)?,
-        None => daemon::start_for(&home, None, import)?,
+        None => daemon::start_for(&home, daemon::StartOptions::default(), import)?,
     };
     let has_colon = sources.iter().any(|source| source.pin.contains(':'));
     let next =

@@ -17,7 +17,7 @@ const FEW_NODES: usize = 8;
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
 /// Describes the daemon and its clusters.
-pub(super) fn describe(status: &Status, troubles: &[ClusterTroubles]) -> Text {
+pub(super) fn describe(status: &Status, troubles: &[ClusterTroubles], has_fast_hashes: bool) -> Text {
     let troubled: Vec<_> = troubles.iter().filter(|cluster| !cluster.troubles.is_empty()).collect();
     let mut text = verdict(status, troubled.len());
     if !troubled.is_empty() {
@@ -50,6 +50,7 @@ pub(super) fn describe(status: &Status, troubles: &[ClusterTroubles]) -> Text {
         ("home", status.home.display().to_string()),
         ("AWS API", status.aws.map(|address| format!("http://{address}")).unwrap_or_default()),
         ("store", status.etcd.clone().unwrap_or_default()),
+        ("passwords", if has_fast_hashes { "insecure fast hashes" } else { "" }.to_owned()),
     ])
 }
 

@@ -24,7 +24,7 @@ use strongroom_server::{Home, use_etcd};
 use super::explore::own_clusters;
 use super::fault::FaultPlanFile;
 use crate::args::{self, CryptoUser, NewCluster};
-use crate::daemon::{self, Service, refused};
+use crate::daemon::{self, Service, StartOptions, refused};
 use crate::failure::{ErrorCode, Failure};
 use crate::output::{Output, Printer};
 use crate::password::{self, blob};
@@ -61,8 +61,12 @@ fn start(arguments: &args::Up, home: &Home) -> Result<Value, Failure> {
     home.prepare().map_err(Failure::from)?;
     // Two commands at once would both generate passwords, and one would save the wrong ones.
     let _alone = secrets::lock(home)?;
+    let options = StartOptions {
+        aws: arguments.aws,
+        insecure_fast_password_hashes: arguments.insecure_fast_password_hashes,
+    };
     if let Some(status) = daemon::status(home)? {
-        check_aws(arguments.aws, &status, home)?;
+        check_options(options, &status, home)?;
         use_store(arguments, home)?;
         return bring_up(home, &module, &arguments.new, status);
     }
@@ -73,15 +77,15 @@ fn start(arguments: &args::Up, home: &Home) -> Result<Value, Failure> {
     let work = |status| {
         // The service may have been starting already, or its unit may lack the options.
         if Service::is_installed_for(home) {
-            check_aws(arguments.aws, &status, home)?;
+            check_options(options, &status, home)?;
         }
         bring_up(home, &module, &arguments.new, status)
     };
     // With --foreground, the caller manages the daemon.
     if arguments.foreground {
-        return daemon::launch_for(home, arguments.aws, work);
+        return daemon::launch_for(home, options, work);
     }
-    daemon::start_for(home, arguments.aws, work)
+    daemon::start_for(home, options, work)
 }
 
 /// Makes a running daemon put new clusters into etcd, if `--store` says so.
@@ -178,18 +182,22 @@ pub(super) fn put_to_use(
     Ok(described)
 }
 
-/// Fails if the daemon runs without the AWS API that `--aws` asks for.
-fn check_aws(wanted: Option<Option<SocketAddr>>, status: &Status, home: &Home) -> Result<(), Failure> {
-    let Some(wanted) = wanted else { return Ok(()) };
-    let is_there = |has: &SocketAddr| {
-        wanted.is_none_or(|wanted| *has == wanted || (wanted.port() == 0 && has.ip() == wanted.ip()))
+/// Fails if the daemon runs without something that the options ask for.
+fn check_options(options: StartOptions, status: &Status, home: &Home) -> Result<(), Failure> {
+    let serves_aws = |wanted: Option<SocketAddr>| {
+        status.aws.is_some_and(|has| {
+            wanted.is_none_or(|wanted| has == wanted || (wanted.port() == 0 && has.ip() == wanted.ip()))
+        })
     };
-    if status.aws.as_ref().is_some_and(is_there) {
+    let has = if !options.aws.is_none_or(serves_aws) {
+        status
+            .aws
+            .map_or_else(|| "without the AWS API".to_owned(), |has| format!("with the AWS API at {has}"))
+    } else if options.insecure_fast_password_hashes && !daemon::has_fast_password_hashes(home) {
+        "with secure password hashes".to_owned()
+    } else {
         return Ok(());
-    }
-    let has = status
-        .aws
-        .map_or_else(|| "without the AWS API".to_owned(), |has| format!("with the AWS API at {has}"));
+    };
     Err(Failure::new(
         ErrorCode::DaemonRuns,
         format!(

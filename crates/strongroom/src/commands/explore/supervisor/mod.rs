@@ -22,7 +22,7 @@ use signal_hook::iterator::Signals;
 use strongroom_server::Home;
 
 use super::tree;
-use crate::daemon;
+use crate::daemon::{self, StartOptions};
 use crate::failure::{ErrorCode, Failure};
 pub(super) use program::{MAX_WRITTEN, Program};
 
@@ -80,7 +80,8 @@ pub(crate) fn serve() {
 fn handle(folder: &Path, request: Request, running: &mut Option<RunningDaemon>) {
     match request {
         Request::StartDaemon { aws, keeps_home } => {
-            let started = daemon::launch(&Home::new(folder.join("home")), aws.map(Some), !keeps_home);
+            let options = StartOptions { aws: aws.map(Some), ..StartOptions::default() };
+            let started = daemon::launch(&Home::new(folder.join("home")), options, !keeps_home);
             answer(started.map(|(mut child, status)| {
                 *running = Some(RunningDaemon { pid: Pid::from_child(&child), input: child.stdin.take() });
                 status

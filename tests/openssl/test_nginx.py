@@ -129,7 +129,7 @@ class Serving(Case):
 
     def test_workers_do_not_lock_the_user_whose_password_was_changed(self):
         # Only this profile lets an officer change the password of a user who is logged in.
-        with Cluster("--officer-password", "officer-secret", profile="standard") as cluster:
+        with Cluster("--officer-password", "officer-secret", profile="standard", secure_hashes=True) as cluster:
             key = keys.generate(cluster, "secp256r1")
             for setup in BOTH:
                 with self.subTest(setup), Nginx(cluster, setup, [key]) as nginx:

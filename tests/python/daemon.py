@@ -21,18 +21,20 @@ FULL = bool(os.environ.get("STRONGROOM_TEST_FULL"))
 LIMIT = 60
 USER, PASSWORD = "web", "never-print-this"
 PIN = f"{USER}:{PASSWORD}"
+FAST_HASHES = "--insecure-fast-password-hashes"
 
 
 class Daemon:
     """A daemon with one cluster and the crypto user of `PIN`, in a folder that every user can enter.
 
     `options` are further options of `strongroom up`. Under `cloudhsm` the mode is NON_FIPS, unless they name one.
+    `secure_hashes` gives password hashes their full cost, which makes simultaneous logins overlap.
     """
 
     # The variables that a failure shows beside its command.
     reported = ()
 
-    def __init__(self, *options, profile="cloudhsm", nodes=2):
+    def __init__(self, *options, profile="cloudhsm", nodes=2, secure_hashes: bool = False):
         # The paths of sockets must be short, so TMPDIR won't do.
         self.root = Path(tempfile.mkdtemp(prefix="so", dir="/tmp"))
         self.root.chmod(0o755)
@@ -41,6 +43,7 @@ class Daemon:
         self.plain = {"PATH": f"{BIN}:{os.environ['PATH']}:/usr/sbin", "HOME": str(self.root)}
         mode = ["--mode", "NON_FIPS"] if profile == "cloudhsm" and "--mode" not in options else []
         self.options = ["--profile", profile, "--nodes", str(nodes), "--crypto-user", PIN, *mode, *options]
+        self.options += [] if secure_hashes else [FAST_HASHES]
         self.numbers = itertools.count()
         self.daemon = None
         try:

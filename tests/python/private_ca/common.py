@@ -20,7 +20,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding
 
 sys.path.append(str(Path(__file__).resolve().parent.parent))
-from daemon import BIN, LIMIT, Daemon, end, free_port, main, wait_until
+from daemon import BIN, FAST_HASHES, LIMIT, Daemon, end, free_port, main, wait_until
 
 __all__ = ["BIN", "LIMIT", "end", "free_port", "main", "wait_until"]
 
@@ -64,7 +64,7 @@ class Service(Daemon):
         config.chmod(0o600)
         log = self.root / "daemon.log"
         with log.open("a") as output:
-            line = [BIN / "strongroom", "serve", "--home", self.home, "--config", config]
+            line = [BIN / "strongroom", "serve", "--home", self.home, "--config", config, FAST_HASHES]
             self.daemon = subprocess.Popen(line, env=self.plain, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
 
         def listens():

@@ -148,7 +148,7 @@ fn serve(folder: &Path) -> Background {
         || File::options().create(true).append(true).open(folder.join("daemon.out")).expect("one's own file");
     let mut command = Command::new(strongroom());
     command
-        .arg("serve")
+        .args(["serve", "--insecure-fast-password-hashes"])
         .arg("--home")
         .arg(folder.join("h"))
         .arg("--config")

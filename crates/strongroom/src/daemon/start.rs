@@ -146,7 +146,7 @@ fn start_service(service: &Service, home: &Home, options: StartOptions) -> Resul
 fn wait(home: &Home, mut died: impl FnMut() -> Option<String>) -> Result<Waited, Failure> {
     let started = Instant::now();
     let mut is_told = false;
-    let mut pause = Duration::from_millis(2);
+    let mut pause = Duration::from_micros(500);
     while started.elapsed() < START_LIMIT {
         // Checked before the request: a daemon that dies later can't have answered.
         let died = died();

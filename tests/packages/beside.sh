@@ -24,5 +24,8 @@ dpkg --install other.deb
 test "$(ls /opt/cloudhsm/java)" = cloudhsm-jce-5.16.2.jar
 
 dpkg --purge strongroom
+for file in $files; do
+    cmp "other/opt/cloudhsm/$file" "/opt/cloudhsm/$file"
+done
 diff --recursive other/opt/cloudhsm /opt/cloudhsm/ | grep --invert-match '^Only in /opt/cloudhsm/: etc$' && exit 1
 echo "The other package is unchanged."

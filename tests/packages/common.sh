@@ -12,7 +12,7 @@ install_package() {
     case $package in
     *.deb) dpkg --install "$package" ;;
     *) if [ -e /usr/bin/strongroom ]; then rpm --reinstall --nodeps "$package"; else rpm --install --nodeps "$package"; fi ;;
-    esac > said 2>&1 || { cat said && exit 1; }
+    esac > said 2>&1 || { cat said; exit 1; }
     cat said
 }
 

@@ -9,8 +9,14 @@ case $1 in
 *.deb) dpkg --install "$1" ;;
 # This system's libraries aren't in RPM's database.
 *.rpm) rpm --install --nodeps "$1" ;;
-*.whl) python3 -m venv here && here/bin/pip install --quiet --no-index "$1" ;;
-*.tar.gz) tar xzf "$1" && mv strongroom-* here ;;
+*.whl)
+    python3 -m venv here
+    here/bin/pip install --quiet --no-index "$1"
+    ;;
+*.tar.gz)
+    tar xzf "$1"
+    mv strongroom-* here
+    ;;
 esac
 PATH=/srv/here/bin:$PATH
 /tmp/try.sh

@@ -106,13 +106,18 @@ fn the_debian_package_installs_works_and_goes() {
     let package = package(".deb");
     let system = System::with(&package);
     let said = system.run(&format!(
-        "dpkg --install /tmp/{0} && /tmp/try.sh
+        "dpkg --install /tmp/{0}
+         /tmp/try.sh
          /tmp/openssl.sh
          /tmp/java.sh {1}
-         strongroom up > /dev/null && p11-kit list-modules && strongroom down
+         strongroom up > /dev/null
+         p11-kit list-modules
+         strongroom down
          ls -l /usr/share/man/man1/strongroom-up.1.gz /usr/share/bash-completion/completions/strongroom
          ls -l /usr/share/strongroom/alerts.yml /usr/share/strongroom/dashboard.json
-         dpkg --purge strongroom && test ! -e /usr/bin/strongroom && test -e /var/lib/strongroom/root.key
+         dpkg --purge strongroom
+         test ! -e /usr/bin/strongroom
+         test -e /var/lib/strongroom/root.key
          test -z \"$(find /opt /usr/lib -name '*cloudhsm*')\"
          /tmp/beside.sh /tmp/{0}",
         name(&package),
@@ -199,8 +204,11 @@ fn the_archive_works_wherever_it_lies() {
     let package = package("-linux.tar.gz");
     let system = System::with(&package);
     let said = system.run(&format!(
-        "mkdir '/srv/some folder' && cd '/srv/some folder' && tar xzf /tmp/{}
-         mv strongroom-* here && PATH=$PWD/here/bin:$PATH /tmp/try.sh
+        "mkdir '/srv/some folder'
+         cd '/srv/some folder'
+         tar xzf /tmp/{}
+         mv strongroom-* here
+         PATH=$PWD/here/bin:$PATH /tmp/try.sh
          ls -l here/share/strongroom/alerts.yml here/share/strongroom/dashboard.json
          here/lib/strongroom/cloudhsm-links add
          cmp here/lib/strongroom/strongroom-jce.jar /opt/cloudhsm/java/cloudhsm-jce-5.18.1.jar
@@ -214,7 +222,8 @@ fn the_archive_works_wherever_it_lies() {
 #[test]
 fn the_library_in_the_jar_is_stripped_exports_only_to_java_and_needs_only_system_libraries() {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let script = "jar --extract --file \"$0\" && library=$(find . -name '*.so')
+    let script = "jar --extract --file \"$0\"
+        library=$(find . -name '*.so')
         nm --dynamic --defined-only --format=just-symbols $library
         readelf --dynamic --sections $library | grep -o -e '\\[lib.*\\]' -e '\\.symtab'";
     let mut list = Command::new("sh");
@@ -230,7 +239,8 @@ fn the_wheel_brings_the_command_the_module_and_the_engine() {
     let package = package(".whl");
     let system = System::with(&package);
     let said = system.run(&format!(
-        "python3 -m venv /srv/python && /srv/python/bin/pip install --quiet --no-index /tmp/{}
+        "python3 -m venv /srv/python
+         /srv/python/bin/pip install --quiet --no-index /tmp/{}
          PATH=/srv/python/bin:$PATH /tmp/try.sh
          /srv/python/bin/strongroom run --nodes 1 --openssl -- openssl engine -t cloudhsm",
         name(&package)

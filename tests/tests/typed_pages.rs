@@ -88,7 +88,7 @@ fn backups() {
          strongroom backup create
          strongroom down
          truncate --size 0 \"$STRONGROOM_HOME/clusters/default/db\"
-         ! strongroom up
+         if strongroom up; then exit 1; fi
          {damaged}
          strongroom key list --filter attr.label=before"
     ));

@@ -110,7 +110,8 @@ fn a_console_that_starts_late_knows_the_troubles_and_their_causes() {
     ]);
     assert_eq!(columns(troubles, &["text", "about"]), expected);
     assert!(troubles[0]["cause"].as_str().is_some_and(|cause| cause.starts_with("Line 5 of the fault plan")));
-    assert!(troubles[0]["since"].as_f64() < troubles[1]["since"].as_f64(), "{troubles}");
+    let since = |at: usize| troubles[at]["since"].as_f64().expect("a time");
+    assert!(since(0) < since(1), "{troubles}");
 
     // Keys and users need no node.
     cluster.stop_node(0);

@@ -1,4 +1,4 @@
-//! Changed inputs are read or refused. `SEED` repeats a run.
+//! Changed inputs are read or refused. `SEED` chooses other changes.
 
 use std::path::Path;
 use std::{env, fs};
@@ -15,8 +15,7 @@ use crate::certifying;
 use crate::encoding::*;
 
 fn random() -> StdRng {
-    let seed =
-        env::var("SEED").map_or_else(|_| rand::random(), |seed| seed.parse().expect("SEED is a number"));
+    let seed = env::var("SEED").map_or(1, |seed| seed.parse().expect("SEED is a number"));
     eprintln!("SEED={seed}");
     StdRng::seed_from_u64(seed)
 }
@@ -59,6 +58,7 @@ fn no_change_of_a_csr_gives_a_leaf_the_rights_of_an_authority() {
     assert!(
         extensions(&root.issue(&csr_pem(&signer.signed(&info)), &order).unwrap()).contains_key(KEY_USAGE)
     );
+    let mut issued = 0;
     for _ in 0..500 {
         match root.issue(&csr_pem(&signer.signed(&changed(&info, &mut random))), &order) {
             Ok(certificate) => {
@@ -66,10 +66,13 @@ fn no_change_of_a_csr_gives_a_leaf_the_rights_of_an_authority() {
                 let mut all = parts(Any::from_der(&parts(&parts(&certificate)[0])[7]).unwrap().value());
                 all.retain(|extension| parts(extension)[0] == oid(BASIC));
                 assert_eq!(all, std::slice::from_ref(&leaf));
+                issued += 1;
             }
             Err(refusal) => assert!(matches!(refusal, Refusal::MalformedCsr(_)), "{refusal:?}"),
         }
     }
+    // About one change in six leaves a valid CSR.
+    assert!(issued >= 40, "only {issued} certificates were issued and checked");
 }
 
 #[test]

@@ -131,7 +131,8 @@ fn trouble_comes_first_and_tables_fit_whatever_is_in_them() {
     let first: Vec<&str> = status.lines().take(4).collect();
     assert_eq!(first[0], "Trouble in 1 of 2 clusters.");
     assert!(first[3].starts_with("payments") && first[3].contains("Node 1 is stopped"), "{status}");
-    assert!(status.find("Cluster payments") < status.find("Cluster default"), "{status}");
+    let place = |heading: &str| status.find(heading).unwrap_or_else(|| panic!("no {heading:?} in {status}"));
+    assert!(place("Cluster payments") < place("Cluster default"), "{status}");
 
     piped(&cluster, "login --username nobody --role admin --password wrong-password");
     cluster.delay(2, Duration::from_millis(1));

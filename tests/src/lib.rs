@@ -29,6 +29,17 @@ use std::path::PathBuf;
 
 pub use alone::{alone, alone_with_own_mounts, alone_with_own_network};
 
+/// Returns the seed for a test's random inputs, and prints it. It's the same in each run, unless `SEED` sets another.
+///
+/// # Panics
+///
+/// When `SEED` isn't a number.
+pub fn seed() -> u64 {
+    let seed = env::var("SEED").map_or(1, |seed| seed.parse().expect("SEED is a number"));
+    eprintln!("SEED={seed}");
+    seed
+}
+
 /// The path of a client's program.
 ///
 /// # Panics

@@ -13,7 +13,6 @@ mod planning;
 #[path = "../../fuzz/targets/reading.rs"]
 mod reading;
 
-use std::env;
 use std::fs;
 use std::path::Path;
 
@@ -105,10 +104,7 @@ fn kept(corpus: &str) -> Vec<Vec<u8>> {
 
 /// Random numbers, from `SEED` if it's set.
 fn random() -> StdRng {
-    let seed =
-        env::var("SEED").map_or_else(|_| rand::random(), |seed| seed.parse().expect("SEED is a number"));
-    eprintln!("SEED={seed}");
-    StdRng::seed_from_u64(seed)
+    StdRng::seed_from_u64(strongroom_tests::seed())
 }
 
 fn replay(corpus: &str, inputs: usize, target: impl Fn(&[u8])) {

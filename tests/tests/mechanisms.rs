@@ -1,5 +1,5 @@
 //! Every mechanism, by raw calls, compared with a second implementation: Python's `cryptography` and `hashlib`, on
-//! random inputs whose seed is printed (set `SEED` to repeat a run).
+//! random inputs whose seed is printed (set `SEED` to choose others).
 
 use std::path::Path;
 

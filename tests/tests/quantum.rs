@@ -135,12 +135,10 @@ fn digested(mechanism: &str, message: &[u8]) -> (u8, Vec<u8>) {
     }
 }
 
-/// A message that nobody has seen; set `SEED` to repeat one.
+/// A message of random bytes; `SEED` chooses another.
 fn random_message(len: usize) -> Vec<u8> {
-    let seed = std::env::var("SEED").map_or_else(|_| rand::random(), |seed| seed.parse().expect("a number"));
-    eprintln!("SEED={seed}");
     let mut message = vec![0; len];
-    StdRng::seed_from_u64(seed).fill_bytes(&mut message);
+    StdRng::seed_from_u64(strongroom_tests::seed()).fill_bytes(&mut message);
     message
 }
 

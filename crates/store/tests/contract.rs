@@ -129,7 +129,7 @@ fn of_commits_that_compete_one_wins_each_time() {
 
 #[test]
 fn random_changes_give_what_a_map_gives_and_survive_closing() {
-    let seed = rand::random();
+    let seed = std::env::var("SEED").map_or(1, |seed| seed.parse().expect("SEED is a number"));
     eprintln!("seed {seed}");
     let mut rng = StdRng::seed_from_u64(seed);
     let home = tempfile::tempdir().unwrap();

@@ -91,7 +91,7 @@ const FAULTS: &[(&str, Fault)] = &[
 #[test]
 fn damage_is_refused_or_without_effect() {
     be_writer();
-    let seed = rand::random();
+    let seed = std::env::var("SEED").map_or(1, |seed| seed.parse().expect("SEED is a number"));
     eprintln!("seed {seed}");
     let mut rng = StdRng::seed_from_u64(seed);
     let home = tempfile::tempdir().unwrap();

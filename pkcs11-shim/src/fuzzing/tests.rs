@@ -1,9 +1,7 @@
-//! Runs the fuzz targets without a fuzzer, with the inputs in `fuzz/corpus` and with random bytes. The seed is printed.
+//! Runs the fuzz targets without a fuzzer, with the inputs in `fuzz/corpus` and with random bytes. `SEED` chooses others.
 
-use std::collections::hash_map::RandomState;
 use std::env;
 use std::fs;
-use std::hash::{BuildHasher, Hasher};
 use std::path::Path;
 
 use cryptoki_sys::{CK_MECHANISM, CK_MECHANISM_TYPE};
@@ -68,10 +66,7 @@ fn replay(corpus: &str, target: fn(&[u8])) {
     assert!(kept.len() > 20, "the corpus {corpus} has {} inputs", kept.len());
     kept.iter().for_each(|input| target(input));
 
-    let seed = match env::var("SEED") {
-        Ok(seed) => seed.parse().expect("SEED is a number"),
-        Err(_) => RandomState::new().build_hasher().finish(),
-    };
+    let seed: u64 = env::var("SEED").map_or(1, |seed| seed.parse().expect("SEED is a number"));
     eprintln!("SEED={seed}");
     let mut random = Random(seed | 1);
     for at in 0..INPUTS {

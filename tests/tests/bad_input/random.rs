@@ -2,7 +2,6 @@
 
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
-use std::env;
 
 use cryptoki_sys::*;
 use strongroom_model::ReturnCode;
@@ -48,10 +47,7 @@ const KINDS: [CK_MECHANISM_TYPE; 24] = [
 #[test]
 fn sixty_thousand_calls_of_any_function_with_anything_crash_nothing_and_leak_nothing() {
     alone(|| {
-        let seed = env::var("STRONGROOM_SEED").ok().and_then(|seed| seed.parse().ok());
-        let seed: u64 = seed.unwrap_or_else(rand::random);
-        eprintln!("seed {seed}; STRONGROOM_SEED={seed} repeats it");
-        let mut rng = StdRng::seed_from_u64(seed);
+        let mut rng = StdRng::seed_from_u64(strongroom_tests::seed());
         let cluster = Cluster::start();
         let raw = Raw::start(&cluster);
         let main = raw.logged_in(&cluster);

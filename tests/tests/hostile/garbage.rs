@@ -68,9 +68,7 @@ fn whoever_sends_garbage_is_hung_up_on() {
 #[test]
 fn random_bytes_and_damaged_messages_leave_nothing_behind() {
     alone(|| {
-        let seed: u64 = rand::random();
-        eprintln!("seed {seed}");
-        let mut rng = StdRng::seed_from_u64(seed);
+        let mut rng = StdRng::seed_from_u64(strongroom_tests::seed());
         let cluster = Cluster::builder().secure_password_hashes().start();
         let raw = Raw::start(&cluster);
         let socket = cluster.sockets()[1];

@@ -20,6 +20,11 @@ use in_etcd::open_at;
 
 /// Opens the store as one of several daemons does.
 fn open(client: &Arc<MemoryEtcd>, daemon: u8) -> Arc<EtcdStore> {
+    open_with(client, daemon)
+}
+
+/// As [`open`], with any connection to etcd.
+fn open_with<C: EtcdClient + 'static>(client: &Arc<C>, daemon: u8) -> Arc<EtcdStore> {
     let store = open_at(client, daemon, &[daemon], &MemoryMemo::default()).unwrap();
     let revision = store.load().unwrap().revision;
     store.applied(revision);
@@ -88,19 +93,20 @@ fn a_commit_waits_until_the_others_have_it() {
 
 #[test]
 fn a_daemon_that_says_nothing_delays_one_commit_and_stops_answering() {
-    let client = Arc::default();
-    let (one, two) = (open(&client, 1), open(&client, 2));
-    let began = Instant::now();
+    let etcd = Arc::default();
+    let client = Arc::new(Altered::skipping_waits(&etcd));
+    let (one, two) = (open_with(&client, 1), open(&etcd, 2));
+    let began = etcd.now();
     one.commit(0, &[put("a", b"1")]).unwrap();
     one.settle(1);
-    let took = began.elapsed();
-    assert!(took >= CURRENT_FOR && took < CURRENT_FOR + Duration::from_secs(2), "{took:?}");
+    let (took, waited) = (etcd.now() - began, client.waited());
+    assert!(took >= CURRENT_FOR && waited < CURRENT_FOR + Duration::from_secs(2), "{took:?}, {waited:?}");
     assert!(!two.is_current(), "it would answer from before the commit");
 
     one.commit(1, &[put("a", b"2")]).unwrap();
-    let began = Instant::now();
     one.settle(2);
-    assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
+    let waited = client.waited();
+    assert!(waited < Duration::from_secs(2), "{waited:?}");
     assert!(!one.others()[0].is_reachable);
 
     // It comes back when it has everything.
@@ -201,25 +207,18 @@ fn of_two_daemons_with_one_id_the_second_is_refused() {
     one.applied(one.load().unwrap().revision);
     one.pulse(true);
     let copy = MemoryMemo(Arc::new(Mutex::new(*memo.0.lock())));
-    let stop = AtomicBool::new(false);
-    std::thread::scope(|scope| {
-        scope.spawn(|| {
-            while !stop.load(Ordering::Relaxed) {
-                one.wait(Duration::from_millis(200));
-                one.pulse(false);
-            }
-        });
-        std::thread::sleep(Duration::from_secs(6));
-        let refused = open_at(&client, 1, b"there", &copy).err();
-        stop.store(true, Ordering::Relaxed);
-        let refused = refused.expect("it was opened twice").to_string();
-        assert!(refused.contains("another daemon with the id 0101"), "{refused}");
-    });
+    for _ in 0..6 {
+        client.pass(Duration::from_secs(1));
+        one.pulse(false);
+    }
+    let second = Arc::new(Altered { meanwhile: Some(Arc::clone(&one)), ..Altered::skipping_waits(&client) });
+    let refused = open_at(&second, 1, b"there", &copy).err().expect("it was opened twice").to_string();
+    assert!(refused.contains("another daemon with the id 0101"), "{refused}");
     assert!(one.is_current());
     // After a restart in the same place, nobody waits.
-    let began = Instant::now();
-    let again = open_at(&client, 1, b"here", &memo).unwrap();
-    assert!(began.elapsed() < Duration::from_secs(1));
+    let restarted = Arc::new(Altered::skipping_waits(&client));
+    let again = open_at(&restarted, 1, b"here", &memo).unwrap();
+    assert_eq!(restarted.waited(), Duration::ZERO);
     again.applied(again.load().unwrap().revision);
     again.pulse(true);
     assert!(again.is_current());
@@ -240,6 +239,21 @@ struct Altered {
     calls: AtomicUsize,
     /// Whether waiting only advances the time.
     skips_waits: bool,
+    /// The sum of the skipped waits.
+    skipped: Mutex<Duration>,
+    /// A daemon that works during each skipped wait.
+    meanwhile: Option<Arc<EtcdStore>>,
+}
+
+impl Altered {
+    fn skipping_waits(etcd: &Arc<MemoryEtcd>) -> Self {
+        Self { etcd: Arc::clone(etcd), skips_waits: true, ..Self::default() }
+    }
+
+    /// Returns how long the daemon has waited since the last call. Unlike wall time, it doesn't grow on a busy machine.
+    fn waited(&self) -> Duration {
+        std::mem::take(&mut *self.skipped.lock())
+    }
 }
 
 impl EtcdClient for Altered {
@@ -278,28 +292,15 @@ impl EtcdClient for Altered {
     }
 
     fn rest(&self, signal: &Signal, seen: u64, limit: Duration) {
-        if self.skips_waits { self.etcd.pass(limit) } else { signal.wait(seen, limit) }
-    }
-}
-
-/// Has a daemon answer the others until the result is dropped.
-fn run(store: &Arc<EtcdStore>) -> impl Drop + use<> {
-    struct Running(Arc<AtomicBool>, Option<std::thread::JoinHandle<()>>);
-    impl Drop for Running {
-        fn drop(&mut self) {
-            self.0.store(true, Ordering::Relaxed);
-            self.1.take().map(|thread| thread.join().unwrap()).unwrap_or_default();
+        if !self.skips_waits {
+            return signal.wait(seen, limit);
+        }
+        self.etcd.pass(limit);
+        *self.skipped.lock() += limit;
+        if let Some(other) = &self.meanwhile {
+            other.pulse(false);
         }
     }
-    let (store, ends) = (Arc::clone(store), Arc::new(AtomicBool::new(false)));
-    let stop = Arc::clone(&ends);
-    let thread = std::thread::spawn(move || {
-        while !stop.load(Ordering::Relaxed) {
-            store.wait(Duration::from_millis(100));
-            store.pulse(false);
-        }
-    });
-    Running(ends, Some(thread))
 }
 
 #[test]
@@ -307,15 +308,12 @@ fn a_daemon_whose_clock_differs_by_minutes_does_not_start() {
     let etcd = Arc::default();
     let one = open(&etcd, 1);
     one.compare_clocks().unwrap();
-    let _running = run(&one);
     for (ahead, daemon) in [(0, 2), (45, 3), (300, 4)] {
-        let client = Arc::new(Altered { etcd: Arc::clone(&etcd), ahead, ..Altered::default() });
-        let store = open_at(&client, daemon, &[daemon], &MemoryMemo::default()).unwrap();
-        store.applied(store.load().unwrap().revision);
-        store.pulse(true);
-        let began = Instant::now();
+        let client =
+            Arc::new(Altered { ahead, meanwhile: Some(Arc::clone(&one)), ..Altered::skipping_waits(&etcd) });
+        let store = open_with(&client, daemon);
         let compared = store.compare_clocks().map_err(|error| error.to_string());
-        assert!(began.elapsed() < Duration::from_millis(2500), "the others don't answer at once");
+        assert!(client.waited() < Duration::from_millis(2500), "the others don't answer at once");
         store.leave();
         match compared {
             Ok(()) => assert!(ahead < 60),
@@ -326,15 +324,15 @@ fn a_daemon_whose_clock_differs_by_minutes_does_not_start() {
 
 #[test]
 fn while_etcd_is_full_daemons_still_answer() {
-    let client = Arc::<Altered>::default();
+    let client = Arc::new(Altered::skipping_waits(&Arc::default()));
     let one = open_at(&client, 1, &[1], &MemoryMemo::default()).unwrap();
     one.applied(one.load().unwrap().revision);
     one.pulse(true);
     client.is_full.store(true, Ordering::Relaxed);
     assert!(matches!(one.commit(0, &[put("a", b"1")]), Err(StoreError::EtcdFull)));
     one.set_nodes(vec![1]);
-    let (began, calls) = (Instant::now(), client.calls.load(Ordering::Relaxed));
-    while began.elapsed() < CURRENT_FOR + Duration::from_secs(1) {
+    let (began, calls) = (client.now(), client.calls.load(Ordering::Relaxed));
+    while client.now() - began < CURRENT_FOR + Duration::from_secs(1) {
         one.wait(Duration::from_millis(200));
         one.pulse(false);
         assert!(one.is_current());
@@ -347,14 +345,14 @@ fn while_etcd_is_full_daemons_still_answer() {
 
 #[test]
 fn a_daemon_that_leaves_delays_nobody() {
-    let client = Arc::default();
-    let (one, two) = (open(&client, 1), open(&client, 2));
+    let etcd = Arc::default();
+    let client = Arc::new(Altered::skipping_waits(&etcd));
+    let (one, two) = (open_with(&client, 1), open(&etcd, 2));
     two.leave();
     assert!(!two.is_current() && one.others().is_empty());
     one.commit(0, &[put("a", b"1")]).unwrap();
-    let began = Instant::now();
     one.settle(1);
-    assert!(began.elapsed() < Duration::from_millis(500));
+    assert_eq!(client.waited(), Duration::ZERO);
 }
 
 #[test]

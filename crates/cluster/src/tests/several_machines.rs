@@ -208,14 +208,17 @@ fn under_cloudhsm_users_differ_between_machines_that_were_apart() {
 #[test]
 fn a_machine_that_starts_again_has_its_nodes_and_what_it_missed() {
     let machines = Machines::default();
-    let one = machines.create(&empty());
+    let (store, clock) = (machines.store(1), Arc::<HandClock>::clone(&machines.clock));
+    let one = Cluster::create(Arc::clone(&store), &empty(), &Machines::root(), clock).unwrap();
+    // A commit waits for these, and for no others.
+    let awaited = || store.shared().unwrap().others().len();
     let two = machines.open(2);
     two.add_node().unwrap();
     let boot = two.nodes()[0].boot();
+    assert_eq!(awaited(), 1);
     drop(two);
-    let began = Instant::now();
+    assert_eq!(awaited(), 0, "commits wait for a machine that has left");
     write(&one, "a", 1);
-    assert!(began.elapsed() < Duration::from_secs(1), "it waited for a machine that has left");
     let two = machines.open(2);
     assert_eq!((two.own_nodes(), epoch(&two, NodeId(2), "a")), (vec![NodeId(2)], Some(1)));
     assert!(two.nodes()[0].boot() > boot);

@@ -15,8 +15,7 @@ const OTHER: ProgramId = ProgramId([2; 16]);
 impl Logouts {
     fn new() -> Self {
         let etcd = Arc::default();
-        let client =
-            || Arc::new(Altered { etcd: Arc::clone(&etcd), skips_waits: true, ..Altered::default() });
+        let client = || Arc::new(Altered::skipping_waits(&etcd));
         let clients = [client(), client()];
         let [one, two] = [1, 2].map(|daemon: u8| {
             let client = &clients[usize::from(daemon) - 1];

@@ -15,7 +15,7 @@ fn connecting_ends_at_the_limit() {
     let listener = socket_with(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None).unwrap();
     rustix::net::bind(&listener, &SocketAddrUnix::new(&path).unwrap()).unwrap();
     rustix::net::listen(&listener, 0).unwrap();
-    let limit = Duration::from_millis(100);
+    let limit = Duration::from_secs(1);
     let mut waiting = Vec::new();
     let (refused, took) = loop {
         let begun = Instant::now();
@@ -26,7 +26,7 @@ fn connecting_ends_at_the_limit() {
         assert!(waiting.len() < 8, "the queue is never full");
     };
     assert_eq!(refused.kind(), io::ErrorKind::TimedOut);
-    assert!(took >= limit && took < 20 * limit, "{took:?}");
+    assert!(took >= limit && took < 5 * limit, "{took:?}");
     // When there is room again, connecting works, and sending has no timeout.
     let _first = rustix::net::accept(&listener).unwrap();
     let stream = Stream::connect_within(&path, limit).unwrap();

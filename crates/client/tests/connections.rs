@@ -6,7 +6,10 @@ use std::sync::Barrier;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use common::{Act, Call, FakeNode, client, cluster, code, config, generate, obedient, random, sign, until};
+use common::{
+    AT_ONCE, Act, Call, FakeNode, client, cluster, code, config, generate, obedient, patient_client, random,
+    sign, until,
+};
 use strongroom_client::{Client, Retry, Route, SendOptions};
 use strongroom_model::{Blob, Error, ReturnCode};
 use strongroom_wire::{Rejection, Request, Response, Welcome, encode};
@@ -88,13 +91,13 @@ fn large_data_is_sent_and_too_large_data_is_refused() {
 #[test]
 fn a_cluster_never_reached_is_reported_at_once() {
     let dir = tempfile::tempdir().unwrap();
-    let client = client(&[&dir.path().join("0"), &dir.path().join("1")]);
+    let client = patient_client(&[&dir.path().join("0"), &dir.path().join("1")]);
     let begun = Instant::now();
     let error = client.call(Route::Any, 0, &random()).unwrap_err();
     assert_eq!(error.code, ReturnCode::TOKEN_NOT_PRESENT);
     assert!(error.message.contains("strongroom up") && error.message.contains("/1"), "{}", error.message);
     assert_eq!(client.probe().unwrap_err().code, ReturnCode::TOKEN_NOT_PRESENT);
-    assert!(begun.elapsed() < Duration::from_secs(2));
+    assert!(begun.elapsed() < AT_ONCE);
 }
 
 #[test]
@@ -136,12 +139,12 @@ fn a_probe_does_not_wait() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("0");
     let node = FakeNode::start(&path, 0, obedient);
-    let client = client(&[&path]);
+    let client = patient_client(&[&path]);
     client.probe().unwrap();
     drop(node);
     let begun = Instant::now();
     assert_eq!(client.probe().unwrap_err().code, ReturnCode::TOKEN_NOT_PRESENT);
-    assert!(begun.elapsed() < Duration::from_secs(2));
+    assert!(begun.elapsed() < AT_ONCE);
 }
 
 #[test]

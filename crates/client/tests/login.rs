@@ -5,7 +5,10 @@ mod common;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use common::{Act, Call, FakeNode, client, code, login, obedient, random, refused, sign, ticket};
+use common::{
+    AT_ONCE, Act, Call, FakeNode, client, code, login, obedient, patient_client, random, refused, sign,
+    ticket,
+};
 use strongroom_client::Route;
 use strongroom_model::{Blob, ReturnCode, Role};
 use strongroom_wire::{EarlierLogin, Readiness, Reply, Request, Response};
@@ -97,13 +100,13 @@ fn a_logout_needs_no_node() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("0");
     let node = FakeNode::start(&path, 0, obedient);
-    let client = client(&[&path]);
+    let client = patient_client(&[&path]);
     client.login(0, login()).unwrap();
     drop(node);
     let begun = std::time::Instant::now();
     client.logout().unwrap();
     assert_eq!(client.identity(), None);
-    assert!(begun.elapsed() < Duration::from_secs(2));
+    assert!(begun.elapsed() < AT_ONCE);
 }
 
 #[test]
@@ -174,13 +177,13 @@ fn a_ticket_is_renewed_at_half_its_life() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("0");
     let node = FakeNode::start(&path, 0, |seen| match seen.envelope.request {
-        Request::Login(_) => Act::Answer(Ok(Response::Ticket(ticket("short", 3)))),
+        Request::Login(_) => Act::Answer(Ok(Response::Ticket(ticket("short", 8)))),
         _ => obedient(seen),
     });
     let client = client(&[&path]);
     client.login(0, login()).unwrap();
     client.call(Route::Any, 0, &random()).unwrap();
-    std::thread::sleep(Duration::from_millis(1600));
+    std::thread::sleep(Duration::from_millis(4100));
     for _ in 0..3 {
         client.call(Route::Any, 0, &random()).unwrap();
     }

@@ -5,7 +5,10 @@ mod common;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use common::{Act, Call, FakeNode, client, cluster, code, config, generate, obedient, random, sign, until};
+use common::{
+    AT_ONCE, Act, Call, FakeNode, client, cluster, code, config, generate, obedient, patient_client, random,
+    sign, until,
+};
 use strongroom_client::{Client, ClusterConfig, Retry, Route};
 use strongroom_model::{Error, Handle, NodeId, ReturnCode};
 use strongroom_wire::{Operation, Readiness, Reply, Request, Response, StreamKind};
@@ -59,7 +62,7 @@ fn after_a_failure_the_client_prefers_other_nodes() {
     let dir = tempfile::tempdir().unwrap();
     let paths = paths(&dir);
     let mut nodes = start(&paths);
-    let client = client(&[&paths[0]]);
+    let client = patient_client(&[&paths[0]]);
     for _ in 0..192 {
         client.call(Route::Any, 0, &random()).unwrap();
     }
@@ -68,7 +71,7 @@ fn after_a_failure_the_client_prefers_other_nodes() {
     for _ in 0..192 {
         client.call(Route::Any, 0, &generate()).unwrap();
     }
-    assert!(begun.elapsed() < Duration::from_secs(2));
+    assert!(begun.elapsed() < AT_ONCE);
 
     let back = FakeNode::start_in(&paths[1], 1, members(&paths), on(1));
     until(|| {
@@ -114,7 +117,7 @@ fn session_objects_of_a_removed_node_are_lost() {
     let dir = tempfile::tempdir().unwrap();
     let paths = paths(&dir);
     let _nodes = start(&paths);
-    let client = client(&[&paths[0]]);
+    let client = patient_client(&[&paths[0]]);
     client.probe().unwrap();
     let key = Handle::session(NodeId(9), 1, 1);
     let begun = Instant::now();
@@ -125,7 +128,7 @@ fn session_objects_of_a_removed_node_are_lost() {
     assert_eq!(code(client.call(Route::Of(key), 0, &sign)), ReturnCode::KEY_HANDLE_INVALID);
     let object = Request::Object { handle: key };
     assert_eq!(code(client.call(Route::Of(key), 0, &object)), ReturnCode::OBJECT_HANDLE_INVALID);
-    assert!(begun.elapsed() < Duration::from_secs(2));
+    assert!(begun.elapsed() < AT_ONCE);
 }
 
 #[test]
@@ -133,7 +136,7 @@ fn session_objects_of_a_stopped_node_are_lost_at_once() {
     let dir = tempfile::tempdir().unwrap();
     let paths = paths(&dir);
     let mut nodes = start(&paths);
-    let client = client(&[&paths[0]]);
+    let client = patient_client(&[&paths[0]]);
     client.call(Route::Node(NodeId(2)), 0, &random()).unwrap();
     nodes.pop();
     let begun = Instant::now();
@@ -144,7 +147,7 @@ fn session_objects_of_a_stopped_node_are_lost_at_once() {
     assert_eq!(code(client.call(Route::Of(handle), 0, &sign(b"x"))), ReturnCode::KEY_HANDLE_INVALID);
     let update = Request::Update { stream: 1, data: strongroom_model::Blob::from(*b"x") };
     assert_eq!(code(client.call(Route::Node(NodeId(2)), 0, &update)), ReturnCode::DEVICE_ERROR);
-    assert!(begun.elapsed() < Duration::from_secs(1), "{:?} is long for what is certain", begun.elapsed());
+    assert!(begun.elapsed() < AT_ONCE, "{:?} is long for what is certain", begun.elapsed());
 }
 
 #[test]

@@ -326,6 +326,14 @@ pub fn client(paths: &[&Path]) -> Client {
     Client::new(config(paths))
 }
 
+/// How long calls may take that must not wait for a node. A [`patient_client`] that waits takes six times as long.
+pub const AT_ONCE: Duration = Duration::from_secs(10);
+
+/// Creates a client that waits a minute for a node, so that no stall of a busy machine looks like that wait.
+pub fn patient_client(paths: &[&Path]) -> Client {
+    Client::new(ClusterConfig { reconnect_ms: 60_000, ..config(paths) })
+}
+
 pub fn config(paths: &[&Path]) -> ClusterConfig {
     let nodes = paths.iter().map(|path| Endpoint::Unix(path.to_path_buf())).collect();
     ClusterConfig { reconnect_ms: 5000, ..ClusterConfig::new("test", nodes) }

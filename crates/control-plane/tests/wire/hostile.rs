@@ -10,9 +10,17 @@ use strongroom_aws::{ApiServer, Limits, MAX_BODY, StartError};
 
 use crate::http::{Reply, Server, api, config, json_request};
 
-fn impatient() -> Server {
-    let time = Duration::from_millis(500);
+fn impatient(time: Duration) -> Server {
     Server::with(config(), Limits { head_time: time, body_time: time, connections: 8 })
+}
+
+/// Waits until the server has begun its first call.
+fn wait_for_a_call(server: &Server) {
+    let deadline = Instant::now() + Duration::from_secs(20);
+    while server.echo.count() == 0 {
+        assert!(Instant::now() < deadline, "no call has arrived");
+        sleep(Duration::from_millis(1));
+    }
 }
 
 /// Waits for the server to close a connection. Returns whether it did.
@@ -80,7 +88,7 @@ fn heads_have_a_limit() {
 /// Each byte comes before a timeout between two bytes could end.
 #[test]
 fn slow_heads_and_bodies_end() {
-    let server = impatient();
+    let server = impatient(Duration::from_millis(500));
     let request = json_request("DescribeClusters", b"{}                    ", "");
     let body_begins = request.len() - 22;
     for quick in [0, body_begins] {
@@ -102,7 +110,8 @@ fn slow_heads_and_bodies_end() {
 /// When idle connections use up the limit, further clients get the status 503, until the idle ones are closed.
 #[test]
 fn too_many_connections() {
-    let server = impatient();
+    // The idle connections must outlast a stall of a busy machine.
+    let server = impatient(Duration::from_secs(4));
     let idle: Vec<_> = (0..8).map(|_| server.connect()).collect();
     sleep(Duration::from_millis(100));
     let mut ninth = server.connect();
@@ -171,7 +180,7 @@ fn a_client_that_leaves() {
     *server.echo.slow.lock().unwrap() = Duration::from_millis(200);
     let mut stream = server.connect();
     stream.write_all(&json_request("DeleteBackup", b"{\"BackupId\": \"backup-abcdefg2345\"}", "")).unwrap();
-    sleep(Duration::from_millis(50));
+    wait_for_a_call(&server);
     drop(stream);
     assert_eq!(server.json("DescribeClusters", &json!({})).status, 200);
     assert_eq!(server.echo.count(), 2);
@@ -183,7 +192,7 @@ fn stopping_answers_what_is_under_way() {
     *server.echo.slow.lock().unwrap() = Duration::from_millis(500);
     let (mut busy, mut idle) = (server.connect(), server.connect());
     busy.write_all(&json_request("DescribeClusters", b"{}", "")).unwrap();
-    sleep(Duration::from_millis(100));
+    wait_for_a_call(&server);
     let Server { server, .. } = server;
     let address = server.local_addr();
     let start = Instant::now();

@@ -73,7 +73,10 @@ def open_sessions():
 def sign_and_return():
     """Signs until the token is removed, and goes on when it's back."""
     sign(3)
-    time.sleep(1)
+    deadline = time.monotonic() + 20
+    while not pkcs11.lib(os.environ["MODULE"]).get_slots(token_present=True):
+        assert time.monotonic() < deadline, "the token isn't back"
+        time.sleep(0.02)
     sign(1)
 
 

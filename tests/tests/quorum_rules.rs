@@ -41,6 +41,11 @@ impl World {
         world
     }
 
+    /// Sets how far the clock of the HSMs is ahead, as in `+3m`.
+    fn move_clock(&self, by: &str) {
+        self.cluster.load_plan(&format!("[[fault]]\nclock = \"{by}\""));
+    }
+
     fn officer(&self, name: &str) -> Conversation {
         Conversation::of(&self.cluster, &self.folder, "admin", name, &format!("{name}s-secret"))
     }
@@ -209,21 +214,21 @@ fn tokens_end_with_the_session_and_the_time() {
 
     // Seconds to be used after it was drawn, unless enough have approved.
     let mut admin = world.officer("admin");
-    admin.must("quorum token-sign set-timeout --generated 2 --approved 60");
-    assert_eq!(admin.must("quorum token-sign list-timeouts"), json!({"generated": 2, "approved": 60}));
+    admin.must("quorum token-sign set-timeout --generated 120 --approved 3600");
+    assert_eq!(admin.must("quorum token-sign list-timeouts"), json!({"generated": 120, "approved": 3600}));
     world.token(&mut admin, "user", "approved.json", 2);
     // It fails, for another reason than approvals, and goes on being good.
     let twice = admin.fails(&format!("{} --approval approved.json", create("alice")));
     assert!(twice.contains("the user alice exists already: choose another name"), "{twice}");
-    thread::sleep(Duration::from_secs(3));
+    world.move_clock("+3m");
     let left = &admin.must("quorum token-sign list")["tokens"][0];
     assert_eq!(left["number-of-approvals"]["value"], 2, "{left}");
     let seconds = left["token-timeout-seconds"]["value"].as_u64().expect("a number");
-    assert!((50..60).contains(&seconds), "{left}");
+    assert!((3360..=3420).contains(&seconds), "{left}");
     admin.must(&format!("{} --approval approved.json", create("carol")));
 
     world.token(&mut admin, "user", "late.json", 2);
-    thread::sleep(Duration::from_secs(3));
+    world.move_clock("+6m");
     let late = admin.fails(&format!("{} --approval late.json", create("dave")));
     assert!(late.contains("has expired"), "{late}");
     for wrong in ["--generated 0", "--approved 86401", "--generated x", ""] {
@@ -254,7 +259,7 @@ fn a_full_store_gives_up_what_has_expired() {
     let mut admin = world.officer("admin");
     assert!(admin.fails("quorum token-sign generate --service user --token full.json").contains("token"));
     admin.must("quorum token-sign set-timeout --generated 1");
-    thread::sleep(Duration::from_secs(2));
+    world.move_clock("+1m");
     alice.must(&generate(1025));
     admin.must("quorum token-sign delete --scope all");
     assert_eq!(tokens(&mut admin), 0);

@@ -4,10 +4,10 @@ import base64
 import hashlib
 import json
 import os
+import select
 import ssl
 import subprocess
 import threading
-import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 from common import client, refused, until
@@ -43,7 +43,9 @@ class Faulty(BaseHTTPRequestHandler):
         if status in ("late", "late once"):
             if status == "late once":
                 answer[0] = 200
-            time.sleep(2)
+            # KMS closes the connection when it gives up. If it doesn't, it gets an answer, which fails the test.
+            if select.select([self.connection], [], [], 10)[0]:
+                return
             status, body = 200, HEALTH
         self.send_response(200 if status == "endless" else status)
         self.end_headers()

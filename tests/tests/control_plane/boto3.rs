@@ -3,7 +3,7 @@
 use std::process::Command;
 use std::time::Duration;
 
-use strongroom_testkit::{run, run_with};
+use strongroom_testkit::{run, run_with, wait_until};
 
 use crate::control_plane::service::Service;
 
@@ -68,8 +68,11 @@ fn a_script_that_deletes_old_backups() {
     let cluster = service.play("active_cluster", "json").stdout().trim().to_owned();
     let backup = || service.strongroom(&["backup", "create", "--cluster", &cluster]);
     (0..30).for_each(|_| drop(backup()));
-    std::thread::sleep(Duration::from_millis(2100));
-    let date = run(Command::new("date").args(["-u", "+%Y-%m-%dT%H:%M:%S"])).stdout().trim().to_owned();
+    // The script's date has whole seconds, and no fault plan changes the times of backups.
+    let now = || run(Command::new("date").args(["-u", "+%Y-%m-%dT%H:%M:%S"])).stdout().trim().to_owned();
+    let last = now();
+    wait_until("the next second begins", Duration::from_secs(10), || now() > last);
+    let date = now();
     (0..30).for_each(|_| drop(backup()));
     let script = |more: &[&str]| {
         let mut script = service.python("delete_old_backups.py");

@@ -32,8 +32,10 @@ fn with_proxies(program: &str) {
     certify(certificates.path());
     let (own, faulty, nobody) = (free_port(), free_port(), free_port());
     let proxy = |host: &str, port: u16| {
+        // The tests wait for the timeout of the faulty proxy only.
+        let timeout = if port == faulty { 2000 } else { 20_000 };
         format!(
-            "[[aws.xks_proxies]]\nhost = {host:?}\naddress = \"127.0.0.1:{port}\"\nca_file = {:?}\ntimeout_ms = 1000\n",
+            "[[aws.xks_proxies]]\nhost = {host:?}\naddress = \"127.0.0.1:{port}\"\nca_file = {:?}\ntimeout_ms = {timeout}\n",
             file("ca.crt")
         )
     };

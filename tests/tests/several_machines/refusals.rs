@@ -108,7 +108,13 @@ fn without_an_answer_of_etcd_a_daemon_says_so_and_goes_on_later() {
         };
         place.create_key("one");
         place.etcd.signal(Signal::STOP);
-        std::thread::sleep(std::time::Duration::from_secs(7));
+        let stopped = std::time::Instant::now();
+        wait_until("the node is down", PATIENCE, || {
+            // The time is read first, so that a stall of this test doesn't count against the daemon.
+            let (asked, is_up) = (stopped.elapsed(), is_node_up());
+            assert!(!is_up || asked.as_secs() < 7, "the node is still up after {asked:?}");
+            !is_up
+        });
         let listed = run_any(&mut place.strongroom("a", &["key", "list"]));
         assert!(listed.report().contains("disconnected from its cluster"), "{}", listed.report());
         assert!(!is_node_up());

@@ -26,6 +26,9 @@ pub mod workbench;
 
 use std::env;
 use std::path::PathBuf;
+use std::time::Duration;
+
+use strongroom_testkit::{Cluster, wait_until};
 
 pub use alone::{alone, alone_with_own_mounts, alone_with_own_network};
 
@@ -38,6 +41,18 @@ pub fn seed() -> u64 {
     let seed = env::var("SEED").map_or(1, |seed| seed.parse().expect("SEED is a number"));
     eprintln!("SEED={seed}");
     seed
+}
+
+/// Waits until a node has received so many requests since its start. It may not have answered them yet.
+///
+/// # Panics
+///
+/// When it hasn't within 30 seconds.
+#[track_caller]
+pub fn wait_for_requests(cluster: &Cluster, node: u16, requests: u64) {
+    wait_until("the node has the requests", Duration::from_secs(30), || {
+        cluster.node(node).requests >= requests
+    });
 }
 
 /// The path of a client's program.

@@ -146,6 +146,15 @@ impl Nginx {
         log.lines().map(|line| Request::parse(line).unwrap_or_else(|| panic!("{line:?}"))).collect()
     }
 
+    /// Counts the requests so far. Unlike [`Self::requests`], it may be called while workers write the log.
+    ///
+    /// # Panics
+    ///
+    /// When there is no access log.
+    pub fn answers(&self) -> usize {
+        fs::read_to_string(self.folder.join("access.log")).expect("the access log").matches('\n').count()
+    }
+
     /// Asks NGINX to end as soon as it has answered all, and checks that it does, without a crash and
     /// without a complaint but those that contain one of `expected`.
     ///

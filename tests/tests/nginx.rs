@@ -87,7 +87,10 @@ fn reloads_under_load_lose_no_handshake_and_end_the_old_workers() {
                 now.len() == 2 && now.is_disjoint(&seen)
             });
             seen.extend(nginx.workers());
-            std::thread::sleep(Duration::from_millis(150));
+            let before = nginx.answers();
+            wait_until("the new workers have served", LIMIT, || {
+                nginx.answers() >= before + 100 || loads.iter().all(|load| load.is_finished())
+            });
         }
         for load in loads {
             assert_eq!(load.join().expect("the load").failed, 0, "{}", nginx.errors());
@@ -121,8 +124,9 @@ fn handshakes_go_on_after_the_daemon_was_restarted_without_a_reload() {
     all("after SIGKILL and a start");
     // Twice at once, and while handshakes go on.
     let site = nginx.site("ec").clone();
+    let before = nginx.answers();
     let under_load = std::thread::spawn(move || shake_hands(&site, "TLSv1.3", 3000, AT_ONCE));
-    std::thread::sleep(Duration::from_millis(200));
+    wait_until("the load has arrived", LIMIT, || nginx.answers() >= before + 100);
     let begun = Instant::now();
     cluster.restart();
     let gap = begun.elapsed();

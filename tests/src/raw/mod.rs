@@ -7,7 +7,8 @@ mod template;
 
 use std::ffi::CStr;
 use std::path::Path;
-use std::ptr;
+use std::time::Duration;
+use std::{env, fs, ptr};
 
 use cryptoki_sys::*;
 use strongroom_model::ReturnCode;
@@ -19,6 +20,11 @@ pub use template::{P256, Template};
 
 /// What a call gives, or the code it failed with.
 pub type Rv<T> = Result<T, ReturnCode>;
+
+/// A setting with which calls wait a minute for a node, so that no stall of a busy machine looks like that wait.
+pub const PATIENT: &str = "reconnect_ms = 60000";
+/// How long calls may take that must not wait for a node, with the setting [`PATIENT`].
+pub const AT_ONCE: Duration = Duration::from_secs(10);
 
 /// The module in this process. A process has one: put tests that use it into processes of their own with
 /// [`crate::alone()`].
@@ -49,6 +55,20 @@ pub fn outcome(code: CK_RV) -> Rv<()> {
     if code == CKR_OK { Ok(()) } else { Err(ReturnCode(code)) }
 }
 
+/// Has the next `C_Initialize` read a copy of `client.toml` with more settings for its last cluster. To be called after
+/// [`Raw::load`], while no other thread runs.
+///
+/// # Panics
+///
+/// When the file can't be copied.
+pub fn add_settings(cluster: &Cluster, settings: &str) {
+    let own = cluster.folder().join("own.toml");
+    let config = fs::read_to_string(cluster.config()).expect("client.toml");
+    fs::write(&own, format!("{config}\n{settings}\n")).expect("a file");
+    // SAFETY: no other thread of this process runs.
+    unsafe { env::set_var("STRONGROOM_CONFIG", &own) };
+}
+
 impl Raw {
     /// Loads the module of a cluster, and makes it use the cluster. To be called before other threads run.
     ///
@@ -69,6 +89,19 @@ impl Raw {
     #[track_caller]
     pub fn start(cluster: &Cluster) -> Self {
         let raw = Self::load(cluster);
+        raw.initialize().expect("C_Initialize");
+        raw
+    }
+
+    /// As [`Self::start`], with the setting [`PATIENT`].
+    ///
+    /// # Panics
+    ///
+    /// As [`Self::start`].
+    #[track_caller]
+    pub fn start_patient(cluster: &Cluster) -> Self {
+        let raw = Self::load(cluster);
+        add_settings(cluster, PATIENT);
         raw.initialize().expect("C_Initialize");
         raw
     }

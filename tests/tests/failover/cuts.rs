@@ -1,7 +1,6 @@
 //! A node that's cut off from its cluster: nothing stale is served, and it catches up when it's healed.
 
 use std::fs;
-use std::thread;
 use std::time::Duration;
 
 use strongroom_model::ReturnCode;
@@ -10,7 +9,7 @@ use strongroom_tests::alone;
 use strongroom_tests::raw::Raw;
 
 use crate::failover::direct::{Direct, code, found, is_turned_away};
-use crate::failover::signers::{Keys, sign_while};
+use crate::failover::signers::{Keys, under_load};
 
 const OTHER: &str = "other:first-secret";
 const CHANGED: &str = "other:second-secret";
@@ -22,7 +21,7 @@ fn calls_go_on_by_the_other_nodes_while_one_is_cut_off() {
         let raw = Raw::start(&cluster);
         let session = raw.logged_in(&cluster);
         let keys = Keys::make(&session);
-        let (report, ()) = sign_while(&raw, keys, 16, || {
+        let (report, ()) = under_load(&raw, keys, 16, |load| {
             for node in [0, 1, 2, 0] {
                 cluster.cut(node);
                 assert_eq!(cluster.node(node).state, "cut");
@@ -30,7 +29,7 @@ fn calls_go_on_by_the_other_nodes_while_one_is_cut_off() {
                 let made = session.aes(true, "made meanwhile").expect("a token key");
                 assert_eq!(cluster.node(node).revision, revision, "the node has heard of a change");
                 session.destroy(made).expect("C_DestroyObject");
-                thread::sleep(Duration::from_millis(300));
+                load.go_on(300);
                 cluster.heal(node);
                 wait_until("the node has caught up", Duration::from_secs(5), || {
                     let nodes = cluster.nodes();

@@ -1,16 +1,17 @@
 //! Nodes that are added and removed while programs run.
 
 use std::fs;
+use std::os::unix::net::UnixStream;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use strongroom_model::ReturnCode;
-use strongroom_testkit::{Cluster, run};
-use strongroom_tests::alone;
+use strongroom_testkit::{Cluster, run, wait_until};
 use strongroom_tests::raw::{Raw, Template};
+use strongroom_tests::{alone, wait_for_requests};
 
 use crate::failover::direct::Direct;
-use crate::failover::signers::{Keys, sign_while};
+use crate::failover::signers::{Keys, under_load};
 
 /// How long a running client may take to use a node that was added.
 const FOLLOWED: Duration = Duration::from_secs(1);
@@ -21,15 +22,15 @@ fn a_node_that_is_added_gets_calls_within_a_second() {
         let mut cluster = Cluster::builder().nodes(2).start();
         let raw = Raw::start(&cluster);
         let keys = Keys::make(&raw.logged_in(&cluster));
-        let (report, took) = sign_while(&raw, keys, 16, || {
-            thread::sleep(Duration::from_millis(300));
+        let (report, took) = under_load(&raw, keys, 16, |load| {
+            load.go_on(500);
             let begun = Instant::now();
             let node = cluster.add_node();
             let added = Instant::now();
             while cluster.node(node).requests == 0 {
                 assert!(added.elapsed() < FOLLOWED, "nobody has come to the new node in {FOLLOWED:?}");
             }
-            thread::sleep(Duration::from_millis(300));
+            load.go_on(500);
             let status = cluster.node(node);
             assert!(status.connections > 0 && status.requests > 20, "{status:?}");
             (added - begun, added.elapsed())
@@ -72,14 +73,15 @@ fn a_node_that_is_removed_takes_no_call_with_it() {
         let keys = Keys::make(&session);
         let own = session.p256(false, "session").expect("a key pair");
         let socket = cluster.sockets()[0].to_path_buf();
-        let (report, ()) = sign_while(&raw, keys, 16, || {
+        let (report, ()) = under_load(&raw, keys, 16, |load| {
             // The first in client.toml goes, then the first that's left, while new ones come.
             for node in 0..2 {
-                thread::sleep(Duration::from_millis(300));
+                load.go_on(300);
                 cluster.remove_node(node);
                 let added = cluster.add_node();
                 assert_eq!(added, 3 + node, "a number was given out again");
             }
+            load.go_on(300);
         });
         eprintln!("two nodes were removed and two added; 16 threads signing meanwhile: {report}");
         report.expect_no_failure();
@@ -116,8 +118,9 @@ fn the_node_that_one_talks_to_answers_what_it_was_asked_before_it_goes() {
         assert!(direct.login("app:app-secret").result.is_ok());
         // Every answer takes a while, so the node is removed in the middle of a call.
         cluster.delay(0, Duration::from_millis(600));
+        let before = cluster.node(0).requests;
         let asking = thread::spawn(move || direct.find("anything").result);
-        thread::sleep(Duration::from_millis(200));
+        wait_for_requests(&cluster, 0, before + 1);
         let begun = Instant::now();
         cluster.remove_node(0);
         asking.join().expect("a thread").expect("the answer");
@@ -138,15 +141,18 @@ fn a_node_that_takes_long_to_leave_holds_up_nobody_who_wants_another_cluster() {
                 direct
             })
             .collect();
+        let before = cluster.node(0).requests;
         toiling.iter_mut().for_each(Direct::toil);
-        thread::sleep(Duration::from_millis(200));
+        wait_for_requests(&cluster, 0, before + 4);
         let begun = Instant::now();
         let mut remove = cluster.strongroom(&["node", "remove", "0", "--cluster", "default"]);
         let removal = thread::spawn(move || {
             run(&mut remove);
             begun.elapsed()
         });
-        thread::sleep(Duration::from_millis(200));
+        wait_until("the node has begun to leave", Duration::from_secs(30), || {
+            UnixStream::connect(cluster.sockets()[0]).is_err()
+        });
         run(&mut cluster.strongroom(&["status"]));
         run(&mut cluster.strongroom(&["fault", "node", "stop", "0", "--cluster", "second"]));
         let others = begun.elapsed();
@@ -162,11 +168,13 @@ fn the_last_node_and_one_that_is_not_there_are_not_removed() {
         let raw = Raw::start(&cluster);
         let keys = Keys::make(&raw.logged_in(&cluster));
         let before = fs::read(cluster.config()).expect("client.toml");
-        let (report, ()) = sign_while(&raw, keys, 4, || {
+        let (report, ()) = under_load(&raw, keys, 4, |load| {
+            load.go_on(20);
             let refused = cluster.try_remove_node(0).expect_failure();
             assert!(refused.stdout().contains("is the last of cluster default"), "{}", refused.report());
             let unknown = cluster.try_remove_node(7).expect_failure();
             assert!(unknown.stdout().contains("has no node 7; its nodes are 0"), "{}", unknown.report());
+            load.go_on(20);
         });
         report.expect_no_failure();
         assert_eq!(fs::read(cluster.config()).expect("client.toml"), before);
@@ -184,11 +192,13 @@ fn the_only_node_that_serves_is_not_removed() {
         let keys = Keys::make(&raw.logged_in(&cluster));
         cluster.stop_node(1);
         cluster.cut(2);
-        let (report, ()) = sign_while(&raw, keys, 4, || {
+        let (report, ()) = under_load(&raw, keys, 4, |load| {
+            load.go_on(20);
             let refused = cluster.try_remove_node(0).expect_failure();
             let why = "node 0 is the only working node of cluster default (node 1 is stopped, node 2 is disconnected), so it \
                        can't be removed: run `strongroom fault node clear 1` first";
             assert!(refused.stdout().contains(why), "{}", refused.report());
+            load.go_on(20);
         });
         report.expect_no_failure();
         assert_eq!(cluster.nodes().len(), 3);

@@ -1,29 +1,19 @@
 //! What the retry mode hides and what not: lost answers, busy nodes, slow and silent ones.
 
-use std::fs;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use cryptoki_sys::CKA_LABEL;
 use strongroom_model::ReturnCode;
 use strongroom_testkit::Cluster;
-use strongroom_tests::alone;
-use strongroom_tests::raw::{Raw, Template};
+use strongroom_tests::raw::{Raw, Template, add_settings};
+use strongroom_tests::{alone, wait_for_requests};
 
-use crate::failover::signers::{Keys, sign_while};
+use crate::failover::signers::{Keys, sign_while, under_load};
 
 /// Has the module never send a request twice.
 fn without_retries(cluster: &Cluster) {
-    with(cluster, "retry = \"off\"");
-}
-
-/// Has the module's file say more.
-fn with(cluster: &Cluster, more: &str) {
-    let own = cluster.folder().join("own.toml");
-    let config = fs::read_to_string(cluster.config()).expect("client.toml");
-    fs::write(&own, format!("{config}\n{more}\n")).expect("a file");
-    // SAFETY: no other thread of this process runs yet.
-    unsafe { std::env::set_var("STRONGROOM_CONFIG", &own) };
+    add_settings(cluster, "retry = \"off\"");
 }
 
 #[test]
@@ -36,8 +26,8 @@ fn without_retries_the_application_sees_calls_that_a_crash_cuts_off() {
         let keys = Keys::make(&raw.logged_in(&cluster));
         let mut failures = 0;
         for round in 0..30 {
-            let (report, ()) = sign_while(&raw, keys, 32, || {
-                thread::sleep(Duration::from_millis(200));
+            let (report, ()) = under_load(&raw, keys, 32, |load| {
+                load.go_on(200);
                 cluster.stop_node(round % 3);
             });
             cluster.start_node(round % 3);
@@ -61,7 +51,7 @@ fn busy_nodes_are_asked_again_and_without_retries_seen() {
         let raw = Raw::start(&cluster);
         let keys = Keys::make(&raw.logged_in(&cluster));
         [0, 1].into_iter().for_each(|node| cluster.throttle(node, 50));
-        let (report, ()) = sign_while(&raw, keys, 8, || thread::sleep(Duration::from_secs(1)));
+        let (report, ()) = under_load(&raw, keys, 8, |load| load.go_on(1000));
         report.expect_no_failure();
         eprintln!("two nodes that answer half of their calls by busy: {report}");
 
@@ -86,9 +76,10 @@ fn busy_nodes_are_asked_again_and_without_retries_seen() {
         let session = raw.logged_in(&cluster);
         cluster.throttle(0, 100);
         cluster.throttle(1, 100);
-        let begun = Instant::now();
+        let requests = || cluster.nodes().iter().map(|node| node.requests).sum::<u64>();
+        let before = requests();
         assert_eq!(keys.sign(&session, 1).unwrap_err(), ReturnCode::FUNCTION_FAILED);
-        assert!(begun.elapsed() < Duration::from_secs(2), "{:?}: it was asked again", begun.elapsed());
+        assert_eq!(requests() - before, 1, "it was asked again");
         let status = cluster.node(1);
         assert_eq!(status.faults, ["answers 100 % of calls by busy"]);
         assert!(cluster.log().contains("WARN"), "the log says nothing of faults");
@@ -113,7 +104,11 @@ fn slow_nodes_are_slow_and_broken_connections_are_hidden() {
 
         // One of two nodes breaks connections: what may be repeated is, on the other.
         cluster.drop_calls(1, 30);
-        let (report, ()) = sign_while(&raw, keys, 8, || thread::sleep(Duration::from_secs(2)));
+        let (report, ()) = under_load(&raw, keys, 8, |load| {
+            // The client avoids the node after each broken connection, so it takes time to meet several.
+            thread::sleep(Duration::from_secs(2));
+            load.go_on(200);
+        });
         eprintln!("a node that breaks 30 % of its connections: {report}");
         report.expect_no_failure();
         cluster.clear_faults(1);
@@ -140,10 +135,14 @@ fn a_node_that_hangs_holds_its_calls_until_it_goes_on_and_new_connections_go_els
         });
         assert!(begun.elapsed() >= Duration::from_millis(700), "{:?}", begun.elapsed());
         // A node that's stopped while it hangs doesn't hold anybody.
+        // Enough for connections to both: a client that has none to a node that hangs goes elsewhere.
+        (0..300).for_each(|round| drop(keys.sign(&session, round).expect("a signature")));
         cluster.hang(0);
-        let (report, ()) = sign_while(&raw, keys, 4, || {
-            thread::sleep(Duration::from_millis(300));
+        let before = cluster.node(0).requests;
+        let (report, ()) = under_load(&raw, keys, 4, |load| {
+            wait_for_requests(&cluster, 0, before + 1);
             cluster.stop_node(0);
+            load.go_on(20);
         });
         report.expect_no_failure();
         cluster.clear_faults(0);
@@ -159,7 +158,7 @@ fn a_node_that_hangs_is_given_up_after_the_time_that_the_file_allows() {
     alone(|| {
         let cluster = Cluster::builder().nodes(2).start();
         let raw = Raw::load(&cluster);
-        with(&cluster, "call_timeout_ms = 800");
+        add_settings(&cluster, "call_timeout_ms = 800");
         raw.initialize().expect("C_Initialize");
         let session = raw.logged_in(&cluster);
         let keys = Keys::make(&session);
@@ -204,7 +203,7 @@ fn what_was_given_up_on_a_node_that_hangs_is_not_done_later() {
     alone(|| {
         let cluster = Cluster::builder().nodes(2).start();
         let raw = Raw::load(&cluster);
-        with(&cluster, "call_timeout_ms = 1500");
+        add_settings(&cluster, "call_timeout_ms = 1500");
         raw.initialize().expect("C_Initialize");
         let session = raw.logged_in(&cluster);
         let key = session.aes(true, "first").expect("a token key");
@@ -239,7 +238,7 @@ fn without_retries_a_node_that_hangs_is_seen() {
     alone(|| {
         let cluster = Cluster::builder().nodes(1).start();
         let raw = Raw::load(&cluster);
-        with(&cluster, "call_timeout_ms = 500\nretry = \"off\"\nreconnect_ms = 0");
+        add_settings(&cluster, "call_timeout_ms = 500\nretry = \"off\"\nreconnect_ms = 0");
         raw.initialize().expect("C_Initialize");
         let session = raw.logged_in(&cluster);
         let keys = Keys::make(&session);

@@ -1,12 +1,12 @@
 //! What a node alone had: session keys, operations, and what doesn't depend on it: logins.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use cryptoki_sys::*;
 use strongroom_model::{Handle, ObjectLocation, ReturnCode};
 use strongroom_testkit::Cluster;
 use strongroom_tests::alone;
-use strongroom_tests::raw::{Mechanism, P256, Raw, Template};
+use strongroom_tests::raw::{AT_ONCE, Mechanism, P256, Raw, Template};
 
 /// The node that has an object.
 #[track_caller]
@@ -21,7 +21,7 @@ fn node_of(object: CK_OBJECT_HANDLE) -> u16 {
 fn session_keys_go_with_their_node_and_their_handles_lead_nowhere() {
     alone(|| {
         let cluster = Cluster::builder().nodes(3).start();
-        let raw = Raw::start(&cluster);
+        let raw = Raw::start_patient(&cluster);
         let session = raw.logged_in(&cluster);
         let token = session.p256(true, "token").expect("a key pair");
         let mut gone: Vec<CK_OBJECT_HANDLE> = Vec::new();
@@ -48,7 +48,7 @@ fn session_keys_go_with_their_node_and_their_handles_lead_nowhere() {
                 assert_eq!(session.find(&Template::new()).map(|found| found.len()), Ok(2));
                 assert!(session.ecdsa(token.private, &[1; 32]).is_ok());
                 let took = begun.elapsed();
-                assert!(took < Duration::from_secs(2), "it took {took:?} to say that keys are gone");
+                assert!(took < AT_ONCE, "it took {took:?} to say that keys are gone");
             };
             expect_gone();
             if round % 2 == 0 {
@@ -70,7 +70,7 @@ fn session_keys_go_with_their_node_and_their_handles_lead_nowhere() {
 fn a_search_goes_on_at_once_while_the_node_of_a_session_key_is_cut_off() {
     alone(|| {
         let cluster = Cluster::builder().nodes(3).start();
-        let raw = Raw::start(&cluster);
+        let raw = Raw::start_patient(&cluster);
         let session = raw.logged_in(&cluster);
         session.p256(true, "key").expect("a key pair");
         let own = session.p256(false, "key").expect("a key pair");
@@ -81,7 +81,7 @@ fn a_search_goes_on_at_once_while_the_node_of_a_session_key_is_cut_off() {
             assert_eq!(found.map(|found| found.len()), Ok(4));
         }
         let took = begun.elapsed();
-        assert!(took < Duration::from_secs(2), "three searches took {took:?}");
+        assert!(took < AT_ONCE, "three searches took {took:?}");
     });
 }
 

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use cryptoki_sys::CKM_SHA256_RSA_PKCS;
 use strongroom_model::ReturnCode;
+use strongroom_testkit::wait_until;
 use strongroom_tests::raw::{Mechanism, Pair, Raw, Rv, Session};
 
 /// Every so often a signature is verified, too.
@@ -19,6 +20,14 @@ const VERIFIED: usize = 16;
 pub(crate) struct Keys {
     rsa: Pair,
     p256: Pair,
+}
+
+/// The threads that sign.
+#[derive(Default)]
+pub(crate) struct Load {
+    /// How many of their calls have ended, with a signature or an error.
+    answers: AtomicUsize,
+    stop: AtomicBool,
 }
 
 /// Calls that were made.
@@ -68,33 +77,54 @@ impl Keys {
     }
 }
 
+impl Load {
+    /// Waits for so many further answers. In a fixed time, a busy machine might make no call at all.
+    #[track_caller]
+    pub(crate) fn go_on(&self, answers: usize) {
+        let wanted = self.answers.load(Ordering::Relaxed) + answers;
+        wait_until("the threads have their answers", Duration::from_secs(60), || {
+            self.answers.load(Ordering::Relaxed) >= wanted
+        });
+    }
+}
+
 /// Has threads sign in sessions of their own, RSA-2048 and P-256 in turn, until `act` is done.
 pub(crate) fn sign_while<T>(raw: &Raw, keys: Keys, threads: usize, act: impl FnOnce() -> T) -> (Report, T) {
-    let (stop, calls, begun) = (AtomicBool::new(false), Mutex::new(Calls::default()), Instant::now());
+    under_load(raw, keys, threads, |_| act())
+}
+
+/// As [`sign_while`], for an `act` that waits for answers.
+pub(crate) fn under_load<T>(
+    raw: &Raw,
+    keys: Keys,
+    threads: usize,
+    act: impl FnOnce(&Load) -> T,
+) -> (Report, T) {
+    let (load, calls, begun) = (Load::default(), Mutex::new(Calls::default()), Instant::now());
     let outcome = thread::scope(|scope| {
         for number in 0..threads {
-            let (stop, calls) = (&stop, &calls);
+            let (load, calls) = (&load, &calls);
             scope.spawn(move || {
-                let own = sign_until(raw, keys, number, stop, begun);
+                let own = sign_until(raw, keys, number, load, begun);
                 let mut calls = calls.lock().expect("calls");
                 calls.done.extend(own.done);
                 calls.failures.extend(own.failures);
             });
         }
         // What panics in here shall end the threads, or the test never would.
-        let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(act));
-        stop.store(true, Ordering::Relaxed);
+        let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| act(&load)));
+        load.stop.store(true, Ordering::Relaxed);
         outcome
     });
     let report = Report::of(calls.into_inner().expect("calls"), begun.elapsed());
     (report, outcome.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
 }
 
-fn sign_until(raw: &Raw, keys: Keys, number: usize, stop: &AtomicBool, begun: Instant) -> Calls {
+fn sign_until(raw: &Raw, keys: Keys, number: usize, load: &Load, begun: Instant) -> Calls {
     let session = raw.open().expect("C_OpenSession");
     let mut calls = Calls::default();
     for round in number.. {
-        if stop.load(Ordering::Relaxed) {
+        if load.stop.load(Ordering::Relaxed) {
             break;
         }
         let start = Instant::now();
@@ -107,6 +137,7 @@ fn sign_until(raw: &Raw, keys: Keys, number: usize, stop: &AtomicBool, begun: In
             }
             Err(code) => calls.failures.push(code),
         }
+        load.answers.fetch_add(1, Ordering::Relaxed);
     }
     session.close().expect("C_CloseSession");
     calls

@@ -6,8 +6,8 @@ use std::time::Duration;
 use cryptoki_sys::*;
 use strongroom_model::ReturnCode;
 use strongroom_testkit::Cluster;
-use strongroom_tests::alone;
 use strongroom_tests::raw::{Raw, Rv, Session, call};
+use strongroom_tests::{alone, wait_for_requests};
 
 fn log_in(raw: &Raw, session: Session<'_>, user: CK_USER_TYPE, pin: &str, name: &str) -> Rv<()> {
     let (pin_at, pin_len) = (pin.as_ptr().cast_mut(), pin.len() as u64);
@@ -46,11 +46,12 @@ fn a_login_ends_if_the_only_session_is_closed_while_it_is_under_way() {
         let cluster = Cluster::builder().nodes(1).start();
         let raw = Raw::start(&cluster);
         let session = raw.open().expect("C_OpenSession");
-        cluster.delay(0, Duration::from_secs(1));
+        cluster.delay(0, Duration::from_secs(4));
+        let before = cluster.node(0).requests;
         let pin = cluster.pin();
         let login = thread::scope(|scope| {
             let login = scope.spawn(|| session.login(pin));
-            thread::sleep(Duration::from_millis(300));
+            wait_for_requests(&cluster, 0, before + 1);
             session.close().expect("C_CloseSession");
             login.join().expect("a thread")
         });

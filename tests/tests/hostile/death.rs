@@ -69,7 +69,7 @@ fn session_objects_go_with_their_client_and_not_with_one_of_its_connections() {
         // It breaks off in the middle of a message.
         one.send(&frame(&login())[..10]);
         drop(one);
-        thread::sleep(Duration::from_millis(200));
+        wait_until("one connection is left", Duration::from_secs(10), || cluster.node(0).connections == 1);
         assert_eq!(count(&mut other), 1);
         // The last one ends in the middle of a call.
         let request = Request::Random { len: 1024 * 1024 };

@@ -2,13 +2,15 @@
 //! comes, the module goes on by itself.
 
 use std::fs;
+use std::os::unix::net::UnixListener;
+use std::thread;
 use std::time::{Duration, Instant};
 
 use cryptoki_sys::*;
 use strongroom_model::ReturnCode;
 use strongroom_testkit::Cluster;
 use strongroom_tests::alone;
-use strongroom_tests::raw::{Raw, Template};
+use strongroom_tests::raw::{AT_ONCE, PATIENT, Raw, Template, add_settings};
 
 /// Sets variables of this process.
 fn set(variables: &[(&str, &std::ffi::OsStr)]) {
@@ -16,6 +18,25 @@ fn set(variables: &[(&str, &std::ffi::OsStr)]) {
         // SAFETY: no other thread of this process runs yet.
         unsafe { std::env::set_var(name, value) };
     }
+}
+
+/// Returns how often `act` connects to each socket of a stopped daemon. Each connection is closed without an answer.
+fn attempts(cluster: &Cluster, act: impl FnOnce() + Send) -> Vec<usize> {
+    let sockets = cluster.sockets();
+    let listeners: Vec<_> = sockets.iter().map(|path| UnixListener::bind(path).expect("a socket")).collect();
+    listeners.iter().for_each(|listener| listener.set_nonblocking(true).expect("a socket"));
+    let mut attempts = vec![0; listeners.len()];
+    thread::scope(|scope| {
+        let acting = scope.spawn(act);
+        while !acting.is_finished() {
+            for (listener, count) in listeners.iter().zip(&mut attempts) {
+                *count += usize::from(listener.accept().is_ok());
+            }
+            thread::sleep(Duration::from_millis(1));
+        }
+    });
+    sockets.iter().for_each(|path| fs::remove_file(path).expect("a socket"));
+    attempts
 }
 
 #[test]
@@ -26,6 +47,7 @@ fn the_module_waits_for_its_daemon_and_its_log_says_how_to_start_it() {
         let log = cluster.folder().join("module.log");
         let raw = Raw::load(&cluster);
         set(&[("STRONGROOM_LOG", "warn".as_ref()), ("STRONGROOM_LOG_FILE", log.as_os_str())]);
+        add_settings(&cluster, PATIENT);
         let begun = Instant::now();
         raw.initialize().expect("C_Initialize");
         assert_eq!(raw.slots(true), Ok(vec![]));
@@ -33,7 +55,7 @@ fn the_module_waits_for_its_daemon_and_its_log_says_how_to_start_it() {
         assert_eq!(raw.slot_info(0).expect("C_GetSlotInfo").flags & CKF_TOKEN_PRESENT, 0);
         assert_eq!(raw.token_info(0).unwrap_err(), ReturnCode::TOKEN_NOT_PRESENT);
         assert_eq!(raw.open().unwrap_err(), ReturnCode::TOKEN_NOT_PRESENT);
-        assert!(begun.elapsed() < Duration::from_secs(1), "{:?} is long to find nobody", begun.elapsed());
+        assert!(begun.elapsed() < AT_ONCE, "{:?} is long to find nobody", begun.elapsed());
         let said = fs::read_to_string(&log).expect("a log");
         assert!(said.contains("strongroom up"), "{said}");
 
@@ -59,10 +81,12 @@ fn a_daemon_that_stays_away_is_an_error_in_time_and_one_that_comes_back_is_not_t
         assert!(begun.elapsed() < Duration::from_secs(8), "{:?} is long to give up", begun.elapsed());
         assert_eq!(raw.slots(true), Ok(vec![]));
         // Who has looked for it once in vain is told at once from then on.
-        let begun = Instant::now();
-        assert_eq!(raw.slots(true), Ok(vec![]));
-        assert_eq!(raw.token_info(0).unwrap_err(), ReturnCode::TOKEN_NOT_PRESENT);
-        assert!(begun.elapsed() < Duration::from_secs(1), "{:?} is long to find nobody", begun.elapsed());
+        let attempts = attempts(&cluster, || {
+            assert_eq!(raw.slots(true), Ok(vec![]));
+            assert_eq!(raw.token_info(0).unwrap_err(), ReturnCode::TOKEN_NOT_PRESENT);
+        });
+        // Listing the slots takes two calls.
+        assert_eq!(attempts, [3, 3], "each call tries each node once");
         assert_eq!(session.find(&Template::new()).unwrap_err(), ReturnCode::DEVICE_ERROR);
 
         cluster.start_again();
@@ -86,9 +110,9 @@ fn a_token_is_there_while_its_daemon_restarts() {
         ];
         for look in looks {
             cluster.stop();
-            std::thread::scope(|scope| {
+            thread::scope(|scope| {
                 scope.spawn(|| {
-                    std::thread::sleep(Duration::from_millis(300));
+                    thread::sleep(Duration::from_millis(300));
                     cluster.start_again();
                 });
                 assert!(look(&raw), "it's gone while the daemon restarts");

@@ -11,7 +11,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use strongroom_model::ReturnCode;
 use strongroom_testkit::{Cluster, wait_until};
 use strongroom_tests::alone;
-use strongroom_tests::raw::{Raw, Template};
+use strongroom_tests::raw::{Raw, Template, add_settings};
 
 /// How long the daemon doesn't run.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -44,30 +44,25 @@ impl Drop for Frozen {
     }
 }
 
-/// Has the module's file say more.
-fn with(cluster: &Cluster, more: &str) {
-    let own = cluster.folder().join("own.toml");
-    let config = fs::read_to_string(cluster.config()).expect("client.toml");
-    fs::write(&own, format!("{config}\n{more}\n")).expect("a file");
-    // SAFETY: no other thread of this process runs yet.
-    unsafe { std::env::set_var("STRONGROOM_CONFIG", &own) };
-}
-
 /// Has threads sign and make token keys while the daemon stops and goes on. No call fails, since it has a minute; what was acknowledged
 /// is there, also after a crash.
 fn calls_wait_for_it(retry: &str, threads: u8) {
     let mut cluster = Cluster::start();
     let raw = Raw::load(&cluster);
-    with(&cluster, &format!("retry = \"{retry}\""));
+    add_settings(&cluster, &format!("retry = \"{retry}\""));
     raw.initialize().expect("C_Initialize");
     let session = raw.logged_in(&cluster);
     let pair = session.p256(true, "signs").expect("a key pair");
     let (stop, made, slowest) = (AtomicBool::new(false), Mutex::new(Vec::new()), Mutex::new(Duration::ZERO));
-    let begun = Instant::now();
-    let after = Mutex::new(0);
+    // One key for each thread may be under way already.
+    let go_on = || {
+        let keys = || made.lock().expect("keys").len();
+        let wanted = keys() + 4 * usize::from(threads);
+        wait_until("the threads go on", Duration::from_secs(60), || keys() >= wanted);
+    };
     thread::scope(|scope| {
         for number in 0..threads {
-            let (raw, stop, made, slowest, after) = (&raw, &stop, &made, &slowest, &after);
+            let (raw, stop, made, slowest) = (&raw, &stop, &made, &slowest);
             scope.spawn(move || {
                 let session = raw.open().expect("C_OpenSession");
                 while !stop.load(Ordering::Relaxed) {
@@ -78,27 +73,19 @@ fn calls_wait_for_it(retry: &str, threads: u8) {
                     made.lock().expect("keys").push(key);
                     let mut slowest = slowest.lock().expect("a time");
                     *slowest = start.elapsed().max(*slowest);
-                    if begun.elapsed() > PAUSE + Duration::from_millis(500) {
-                        *after.lock().expect("a count") += 1;
-                    }
                 }
             });
         }
-        thread::sleep(Duration::from_millis(300));
+        go_on();
         let frozen = Frozen::new(&cluster);
         thread::sleep(PAUSE);
         drop(frozen);
-        thread::sleep(Duration::from_secs(1));
+        go_on();
         stop.store(true, Ordering::Relaxed);
     });
     let (made, slowest) = (made.into_inner().expect("keys"), slowest.into_inner().expect("a time"));
-    let after = after.into_inner().expect("a count");
-    eprintln!(
-        "{threads} threads, retry {retry}: {} keys, {after} of them afterwards, longest {slowest:?}",
-        made.len()
-    );
+    eprintln!("{threads} threads, retry {retry}: {} keys, longest {slowest:?}", made.len());
     assert!(slowest >= PAUSE / 2, "{slowest:?}: the daemon wasn't stopped");
-    assert!(after > 0, "nobody went on");
 
     cluster.kill();
     cluster.start_again();
@@ -132,7 +119,7 @@ fn without_retries_sixteen_threads_wait_and_go_on() {
 fn calls_end_in_time(retry: &str, threads: u8, bound: Duration) {
     let cluster = Cluster::start();
     let raw = Raw::load(&cluster);
-    with(&cluster, &format!("call_timeout_ms = 500\nretry = \"{retry}\"\nreconnect_ms = 500"));
+    add_settings(&cluster, &format!("call_timeout_ms = 500\nretry = \"{retry}\"\nreconnect_ms = 500"));
     raw.initialize().expect("C_Initialize");
     let session = raw.logged_in(&cluster);
     let pair = session.p256(true, "signs").expect("a key pair");
@@ -191,7 +178,7 @@ fn who_comes_meanwhile_is_told_in_time_and_served_afterwards() {
     alone(|| {
         let cluster = Cluster::start();
         let raw = Raw::load(&cluster);
-        with(&cluster, "call_timeout_ms = 500");
+        add_settings(&cluster, "call_timeout_ms = 500");
         let frozen = Frozen::new(&cluster);
         let begun = Instant::now();
         raw.initialize().expect("C_Initialize");
@@ -218,7 +205,7 @@ fn one_that_never_goes_on_is_killed_and_its_successor_serves_who_waited() {
     alone(|| {
         let mut cluster = Cluster::start();
         let raw = Raw::load(&cluster);
-        with(&cluster, "reconnect_ms = 20000");
+        add_settings(&cluster, "reconnect_ms = 20000");
         raw.initialize().expect("C_Initialize");
         let session = raw.logged_in(&cluster);
         let pair = session.p256(true, "signs").expect("a key pair");

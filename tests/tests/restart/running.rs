@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cryptoki_sys::*;
 use strongroom_model::ReturnCode;
-use strongroom_testkit::Cluster;
+use strongroom_testkit::{Cluster, wait_until};
 use strongroom_tests::alone;
 use strongroom_tests::raw::{Raw, Template};
 
@@ -26,6 +26,12 @@ fn threads_that_sign_do_not_notice_ten_restarts() {
         let raw = Raw::start(&cluster);
         let pair = raw.logged_in(&cluster).p256(true, "token").expect("a key pair");
         let (stop, signatures) = (AtomicBool::new(false), AtomicU64::new(0));
+        let go_on = || {
+            let wanted = signatures.load(Ordering::Relaxed) + 100;
+            wait_until("the threads sign", Duration::from_secs(60), || {
+                signatures.load(Ordering::Relaxed) >= wanted
+            });
+        };
         thread::scope(|scope| {
             for number in 0..4 {
                 let (raw, stop, signatures) = (&raw, &stop, &signatures);
@@ -39,10 +45,10 @@ fn threads_that_sign_do_not_notice_ten_restarts() {
                 });
             }
             for restart in [restart_gently, restart_by_kill].iter().cycle().take(10) {
-                thread::sleep(Duration::from_millis(100));
+                go_on();
                 restart(&mut cluster);
             }
-            thread::sleep(Duration::from_millis(100));
+            go_on();
             stop.store(true, Ordering::Relaxed);
         });
         eprintln!("4 threads over 10 restarts: {signatures:?} signatures, none failed");

@@ -1,15 +1,14 @@
 //! What works by TLS as it does by sockets.
 
-use std::thread;
 use std::time::{Duration, Instant};
 
 use strongroom_testkit::{Cluster, run};
-use strongroom_tests::alone;
 use strongroom_tests::programs::{build, play};
 use strongroom_tests::raw::Raw;
 use strongroom_tests::workbench::Workbench;
+use strongroom_tests::{alone, wait_for_requests};
 
-use crate::failover::signers::{Keys, sign_while};
+use crate::failover::signers::{Keys, under_load};
 
 #[test]
 fn pkcs11_tool_signs_by_tls() {
@@ -37,23 +36,20 @@ fn a_node_that_fails_costs_no_call_and_its_neighbour_takes_over() {
         let cluster = Cluster::builder().nodes(3).by_tls().start();
         let raw = Raw::start(&cluster);
         let keys = Keys::make(&raw.logged_in(&cluster));
-        let (report, ()) = sign_while(&raw, keys, 4, || {
+        let (report, ()) = under_load(&raw, keys, 4, |load| {
             for node in [0, 1, 2, 0] {
-                thread::sleep(Duration::from_millis(200));
+                load.go_on(200);
                 cluster.stop_node(node);
-                thread::sleep(Duration::from_millis(300));
+                load.go_on(200);
                 cluster.start_node(node);
+                wait_for_requests(&cluster, node, 1);
             }
         });
         eprintln!("nodes stopped in turn, 4 threads signing by TLS: {report}");
         report.expect_no_failure();
         assert!(report.signatures() > 50, "{report}");
-        // Node 0 has only just come back, and counts from its start.
         let nodes = cluster.nodes();
-        assert!(
-            nodes[1..].iter().all(|node| node.requests > 0),
-            "those that came back have calls: {nodes:?}"
-        );
+        assert!(nodes.iter().all(|node| node.requests > 0), "those that came back have calls: {nodes:?}");
     });
 }
 
@@ -64,8 +60,8 @@ fn members_come_and_go_without_an_edit() {
         let before = std::fs::read(cluster.config()).expect("a configuration");
         let raw = Raw::start(&cluster);
         let keys = Keys::make(&raw.logged_in(&cluster));
-        let (report, ()) = sign_while(&raw, keys, 4, || {
-            thread::sleep(Duration::from_millis(200));
+        let (report, ()) = under_load(&raw, keys, 4, |load| {
+            load.go_on(200);
             let node = cluster.add_node();
             assert!(cluster.node(node).address.is_some(), "it has an address of its own");
             let added = Instant::now();
@@ -74,7 +70,7 @@ fn members_come_and_go_without_an_edit() {
             }
             // The one that the configuration names.
             cluster.remove_node(0);
-            thread::sleep(Duration::from_millis(300));
+            load.go_on(200);
         });
         report.expect_no_failure();
         assert_eq!(std::fs::read(cluster.config()).expect("a configuration"), before);

@@ -53,8 +53,17 @@ class BadInput(Case):
             port = free.getsockname()[1]
         server = f"""
 import os, socket, sys, time
-with socket.create_server(("127.0.0.1", {port})):
-    time.sleep(0.5)
+first, collided = (os.path.join(os.environ["ROOT"], name) for name in ("first", "collided"))
+try:
+    server = socket.create_server(("127.0.0.1", {port}))
+except OSError:
+    open(collided, "w").close()
+    raise
+with server:
+    # The first run is alone, and so is its repetition, which finds its token. The next keeps the port until another has tried.
+    while os.path.exists(first) and not os.path.exists("token.bin") and not os.path.exists(collided):
+        time.sleep(0.01)
+    open(first, "w").close()
     sys.exit(os.system("{api_token("correct")}") != 0)
 """
         options = ["--jobs", "3", "--calls", "C_GenerateRandom,C_Log*", "--failures", "error"]
@@ -86,9 +95,10 @@ with socket.create_server(("127.0.0.1", {port})):
 
     def test_a_server_or_a_command_that_takes_longer_than_the_budget(self):
         began = time.monotonic()
-        message = self.refuse(f"{api_token('correct')}; sleep 3600", "--budget", "6s")
+        message = self.refuse(f"{api_token('correct')}; sleep 3600", "--budget", "15s")
         self.assertRegex(message, r"would take more than .*--budget.*server")
-        self.assertLess(time.monotonic() - began, 9)
+        # The baseline gets a third of the budget.
+        self.assertLess(time.monotonic() - began, 15)
 
 
 if __name__ == "__main__":

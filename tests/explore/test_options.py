@@ -2,7 +2,6 @@
 
 import itertools
 import json
-import time
 
 from sandbox import MAX_BASELINES, Case, main, names, results, shell
 from twelve import BY_NAME, ONE_PLAN, api_token, build
@@ -122,17 +121,6 @@ class Runs(Case):
     def test_expect_success_makes_a_clean_error_a_finding(self):
         report = self.explore("--expect", "success", *ONE_PLAN, *shell(api_token("correct")), code=2)
         self.assertEqual(results(report), ["error"])
-
-    def test_the_budget_is_announced_and_kept(self):
-        command = shell(api_token("correct"))
-        began = time.monotonic()
-        report = self.explore("--budget", "10s", "--jobs", "1", "--failures", "slow", *command)
-        self.assertLess(time.monotonic() - began, 12)
-        self.assertIn("budget", self.box.stderr)
-        counts = report["counts"]
-        self.assertFalse(report["complete"])
-        self.assertTrue(0 < counts["runs"] < counts["plans"], counts)
-        self.assertEqual((counts["left"], len(report["left"])), (counts["plans"] - counts["runs"],) * 2)
 
     def test_jobs_says_how_many_runs_go_on_at_once(self):
         options = ["--calls", "C_GenerateRandom,C_Log*,C_OpenSession", "--failures", "slow"]

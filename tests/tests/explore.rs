@@ -18,6 +18,11 @@ fn options_choose_plans_and_shape_runs() {
 }
 
 #[test]
+fn an_exploration_keeps_its_budget() {
+    pass("explore/test_budget.py");
+}
+
+#[test]
 fn reports_serve_scripts_and_people() {
     pass("explore/test_reports.py");
 }

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::compile::{FEATURES, with_lints};
 use crate::step::{Failure, announce, cannot_write, cargo, json, output, took, without_package_variables};
-use crate::table::{self, ALONE, FIRST, VERY_LONG};
+use crate::table::{self, ALONE, FIRST, QUIET, VERY_LONG};
 use crate::{conda, target};
 
 /// The package of end-to-end tests.
@@ -182,6 +182,10 @@ threads-required = "num-test-threads"
 priority = -1
 
 [[profile.default.overrides]]
+filter = '{quiet}'
+priority = -2
+
+[[profile.default.overrides]]
 filter = '{first}'
 priority = 1
 "#,
@@ -189,6 +193,7 @@ priority = 1
         full = filterset(jobs.iter().filter(|job| job.full)),
         very_long = listed(VERY_LONG),
         alone = listed(ALONE),
+        quiet = listed(QUIET),
         first = listed(FIRST),
     )
 }

@@ -384,15 +384,26 @@ pub(crate) const ALONE: &[&str] = &[
     "explore::whole_catalog",
     "failover::blackout",
     "failover::membership::a_node_that_is_added_gets_calls_within_a_second",
-    "failover::retries::a_node_that_hangs_is_given_up_after_the_time_that_the_file_allows",
     "several_machines::failures",
     "several_machines::figures",
     "several_machines::logouts",
+    "several_machines::moves",
     "shared_memory::a_host_that_puts_its_own_descriptors_in_the_place_of_ours_keeps_them_and_calls_go_on",
     "strongroom-crypto contract rsa_timing::",
     "strongroom-crypto contract seal_timing::",
     "strongroom-node sharing hidden_handles::a_handle_one_may_not_see_takes_as_long_as_none",
     "threads::c_finalize_while_others_are_in_calls_ends_their_sessions_and_nothing_else",
+];
+
+/// Tests that bound the time of a wait, and compute little. They run together, after all others.
+pub(crate) const QUIET: &[&str] = &[
+    "explore::an_exploration_keeps_its_budget",
+    "failover::retries::a_node_that_hangs_is_given_up_after_the_time_that_the_file_allows",
+    "failover::retries::what_was_given_up_on_a_node_that_hangs_is_not_done_later",
+    "failover::retries::without_retries_a_node_that_hangs_is_seen",
+    "functions::events::a_call_that_blocks_returns",
+    "restart::frozen",
+    "strongroom-client timeouts",
 ];
 
 /// Long tests. They start first, so that no core waits for them at the end.
@@ -414,7 +425,7 @@ pub(crate) fn any_matches(patterns: impl IntoIterator<Item = impl AsRef<str>>, i
 
 /// Returns all patterns of this file.
 pub(crate) fn patterns() -> impl Iterator<Item = &'static str> {
-    TABLE.iter().map(|group| group.tests).chain([ALONE, FIRST, VERY_LONG]).flatten().copied()
+    TABLE.iter().map(|group| group.tests).chain([ALONE, QUIET, FIRST, VERY_LONG]).flatten().copied()
 }
 
 /// Returns the subjects in alphabetical order.

@@ -17,7 +17,7 @@ impl Checkout {
     fn new() -> Self {
         let folder = tempfile::Builder::new().prefix("sr").tempdir().expect("a temporary folder");
         fs::create_dir(folder.path().join("target")).expect("a folder");
-        symlink(bin_dir(), folder.path().join("target/release")).expect("a link");
+        symlink(bin_dir(), folder.path().join("target/debug")).expect("a link");
         Self { folder }
     }
 
@@ -46,7 +46,7 @@ fn what_it_tells_to_type_works() {
         .lines()
         // Built already; nobody to log in to; and no agent.
         .filter(|line| {
-            *line != "cargo build --release" && !line.starts_with("ssh -I") && !line.starts_with("ssh-add")
+            !line.starts_with("cargo build") && !line.starts_with("ssh -I") && !line.starts_with("ssh-add")
         })
         .map(str::to_string)
         .collect();

@@ -28,7 +28,7 @@ pub(crate) const FEATURES: &[&str] = &["--features", "strongroom/etcd,external-t
 /// Also a run of a few tests builds all packages, since another selection changes the features of dependencies, and cargo would then
 /// compile nearly everything again.
 pub(crate) fn workspace(incremental: bool) -> Result<(), Failure> {
-    let mut build = cargo(&["build", "--workspace", "--all-targets"]);
+    let mut build = cargo(&["build", "--workspace", "--all-targets", "--keep-going"]);
     // With large pages, the allocator of rustc causes fewer page faults, which are slow in virtual machines.
     build.args(FEATURES).env("MALLOC_CONF", "thp:always,metadata_thp:always");
     if incremental {

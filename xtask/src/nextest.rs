@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Instant;
 use std::{fs, thread};
@@ -93,7 +93,10 @@ impl Nextest {
         announce("tests");
         let began = Instant::now();
         let mut run = self.command("run");
-        run.arg("--config-file").arg(self.write("nextest.toml", &configuration(jobs))?);
+        run.arg("--config-file").arg(self.write("nextest.toml", &configuration(jobs, &self.folder))?);
+        if jobs.len() == 1 {
+            run.args(["--success-output", "immediate"]);
+        }
         run.args(["--message-format", "libtest-json"]).env("NEXTEST_EXPERIMENTAL_LIBTEST_JSON", "1");
         run.env("STRONGROOM_BIN_DIR", target().join("debug")).env_remove(FULL);
         let lost = |error| Failure::new(format!("cargo-nextest can't be run: {error}"));
@@ -150,13 +153,16 @@ fn event(line: &str) -> Option<(String, (bool, f64))> {
 }
 
 /// Returns nextest's configuration. For each setting, the first override that matches a test counts.
-fn configuration(jobs: &[Job]) -> String {
+fn configuration(jobs: &[Job], folder: &Path) -> String {
     let listed =
         |patterns: &[&str]| filterset(jobs.iter().filter(|job| table::any_matches(patterns, &job.test.id)));
     // Most tests wait for much of their time.
     let threads = 2 * thread::available_parallelism().map_or(2, usize::from);
     format!(
         r#"experimental = ["wrapper-scripts"]
+
+[store]
+dir = {folder}
 
 [scripts.wrapper.full]
 command = "env {FULL}=1"
@@ -189,6 +195,7 @@ priority = -2
 filter = '{first}'
 priority = 1
 "#,
+        folder = Value::from(folder.to_string_lossy()),
         all = filterset(jobs),
         full = filterset(jobs.iter().filter(|job| job.full)),
         very_long = listed(VERY_LONG),

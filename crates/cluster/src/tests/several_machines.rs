@@ -209,7 +209,8 @@ fn under_cloudhsm_users_differ_between_machines_that_were_apart() {
 fn a_machine_that_starts_again_has_its_nodes_and_what_it_missed() {
     let machines = Machines::default();
     let (store, clock) = (machines.store(1), Arc::<HandClock>::clone(&machines.clock));
-    let one = Cluster::create(Arc::clone(&store), &empty(), &Machines::root(), clock).unwrap();
+    let one =
+        Cluster::create(Arc::clone(&store), &empty(), &Machines::root(), clock, HashCost::Fast).unwrap();
     // A commit waits for these, and for no others.
     let awaited = || store.shared().unwrap().others().len();
     let two = machines.open(2);

@@ -17,7 +17,7 @@ from pathlib import Path
 
 BIN = Path(os.environ["STRONGROOM_BIN_DIR"]).resolve()
 # The full level of `cargo xtask test` has more versions and counts. xtask/src/table.rs must list each test that asks.
-FULL = bool(os.environ.get("STRONGROOM_TEST_FULL"))
+FULL = "STRONGROOM_TEST_FULL" in os.environ
 LIMIT = 60
 USER, PASSWORD = "web", "never-print-this"
 PIN = f"{USER}:{PASSWORD}"
@@ -184,7 +184,9 @@ def end(process):
 
 
 def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as server:
+    """Leaves the port in the state TIME_WAIT, so that the system gives it to no other test."""
+    with socket.create_server(("127.0.0.1", 0)) as server, socket.create_connection(server.getsockname()):
+        server.accept()[0].close()
         return server.getsockname()[1]
 
 

@@ -282,10 +282,15 @@ fn tests_named(shown: &str) -> usize {
     let file = names.next().unwrap_or_default();
     let text = fs::read_to_string(root().join(file)).unwrap_or_default();
     let tests: Vec<&str> = names.collect();
-    let is_test = |name: &str| text.contains(&format!("#[test]\nfn {name}("));
-    let inner = |name: &str| text.contains(&format!("    #[test]\n    fn {name}("));
+    let is_test = |name: &str| {
+        let mut first_lines = text
+            .split("#[test]\n")
+            .skip(1)
+            .filter_map(|test| test.lines().map(str::trim).find(|line| !line.starts_with("#[cfg_attr(")));
+        first_lines.any(|line| line.starts_with(&format!("fn {name}(")))
+    };
     let found = match file.ends_with(".rs") {
-        true => !tests.is_empty() && tests.iter().all(|name| is_test(name) || inner(name)),
+        true => !tests.is_empty() && tests.iter().all(|name| is_test(name)),
         false => file.starts_with("tests/transcripts/") && !text.is_empty() && tests.is_empty(),
     };
     if found { tests.len().max(1) } else { 0 }

@@ -104,6 +104,12 @@ pub(crate) const TABLE: &[Group] = &[
         paths: &["crates/crypto/src/", "tests/tests/wycheproof/"],
     },
     Group {
+        subject: "module", level: Level::Larger("the four slowest parameter sets of SLH-DSA, and a new DH group of 1,536 bits"),
+        tests: &["strongroom-crypto quantum", "strongroom-crypto strongroom_crypto dh::"],
+        needs: &[],
+        paths: &["crates/crypto/src/dh", "crates/crypto/tests/quantum/", "crates/slhdsa/"],
+    },
+    Group {
         subject: "fuzz", level: Level::Default,
         tests: &["fuzz", "strongroom-pkcs11"],
         needs: &[BASICS],
@@ -213,13 +219,13 @@ pub(crate) const TABLE: &[Group] = &[
         paths: &["crates/client/src/", "tests/tests/failover/blackout.rs"],
     },
     Group {
-        subject: "failover", level: Level::Larger("300 kills of the daemon, instead of 70"),
-        tests: &["audit::kill", "durability::kill"],
+        subject: "failover", level: Level::Larger("420 kills of the daemon and the store, instead of 94"),
+        tests: &["audit::kill", "durability::kill", "strongroom-store kill"],
         needs: &[],
         paths: &["crates/cluster/src/", "crates/server/src/audit/", "crates/store/src/", "*/kill.rs"],
     },
     Group {
-        subject: "failover", level: Level::Larger("10,000 seeds of the simulator, instead of 1,000"),
+        subject: "failover", level: Level::Larger("10,000 seeds of the simulator, instead of 1,500"),
         tests: &["strongroom-cluster simulator no_seed_breaks_an_invariant"],
         needs: &[],
         paths: &["crates/cluster/src/", "crates/node/src/"],
@@ -318,6 +324,12 @@ pub(crate) const TABLE: &[Group] = &[
         paths: &["docs/metrics.md"],
     },
     Group {
+        subject: "faults", level: Level::Larger("1,000 repetitions of a fault plan, instead of 50"),
+        tests: &["harness::plans::the_same_plan"],
+        needs: &[],
+        paths: &["crates/faults/"],
+    },
+    Group {
         subject: "explore", level: Level::Default,
         tests: &["explore", "strongroom-testkit exploration"],
         needs: &[BASICS, JAVA, Python],
@@ -356,6 +368,12 @@ pub(crate) const TABLE: &[Group] = &[
             "crates/strongroom/src/commands/run", "docs/java.md", "docs/python.md", "kits/go/", "kits/java/", "kits/node/", "kits/python/",
             "kits/rust/", "pyproject.toml",
         ],
+    },
+    Group {
+        subject: "kits", level: Level::Full("the sample in Rust, which has to be compiled"),
+        tests: &["kits::rust"],
+        needs: &[],
+        paths: &["crates/testkit/src/", "kits/rust/", "tests/tests/kits.rs"],
     },
     Group {
         subject: "packages", level: Level::Default,

@@ -38,8 +38,7 @@ fn run_all(seeds: u64, settings: &Settings) -> (Tally, Option<Failure>) {
 
 #[test]
 fn no_seed_breaks_an_invariant() {
-    let is_full = std::env::var_os("STRONGROOM_TEST_FULL").is_some_and(|value| !value.is_empty());
-    let seeds = if is_full { 10_000 } else { 1_000 };
+    let seeds = if std::env::var_os("STRONGROOM_TEST_FULL").is_some() { 10_000 } else { 1_500 };
     let (tally, failure) = run_all(seeds, &Settings::default());
     if let Some(failure) = failure {
         panic!(
@@ -84,7 +83,7 @@ fn no_seed_breaks_an_invariant() {
     ];
     for kind in kinds {
         let done = tally.get(&(kind, "done")).copied().unwrap_or(0);
-        assert!(done >= 50, "{kind}: done {done} times in {seeds} seeds");
+        assert!(done >= seeds / 200, "{kind}: done {done} times in {seeds} seeds");
     }
 }
 

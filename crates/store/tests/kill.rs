@@ -11,12 +11,11 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use strongroom_store::{Revision, SledStore, Store, StoreError};
 
-const ROUNDS: u32 = 120;
-
 /// All rounds go on with one database.
 #[test]
 fn killed_at_any_moment_it_keeps_what_was_acknowledged() {
     be_writer();
+    let rounds: u32 = if std::env::var_os("STRONGROOM_TEST_FULL").is_some() { 120 } else { 24 };
     let seed = rand::random();
     eprintln!("seed {seed}");
     let mut rng = StdRng::seed_from_u64(seed);
@@ -24,7 +23,7 @@ fn killed_at_any_moment_it_keeps_what_was_acknowledged() {
     let dir = home.path().join("store");
     let mut model = Model::default();
     let (mut before_first, mut unacknowledged) = (0, 0);
-    for round in 0..ROUNDS {
+    for round in 0..rounds {
         let acknowledged = write_and_kill(&mut rng, seed, &dir);
         before_first += u32::from(acknowledged.is_none());
         let acknowledged = acknowledged.unwrap_or(model.revision);
@@ -37,11 +36,11 @@ fn killed_at_any_moment_it_keeps_what_was_acknowledged() {
         assert!(model.is(&snapshot), "round {round}: wrong content at revision {}", snapshot.revision);
     }
     eprintln!(
-        "{ROUNDS} rounds, revision {}; {before_first} ended before the first commit, \
+        "{rounds} rounds, revision {}; {before_first} ended before the first commit, \
          {unacknowledged} found a commit that wasn't acknowledged",
         model.revision
     );
-    assert!(model.revision > u64::from(ROUNDS), "the writer hardly wrote");
+    assert!(model.revision > u64::from(rounds), "the writer hardly wrote");
 }
 
 /// Runs a writer, kills it, and returns the last revision that it acknowledged, if any.

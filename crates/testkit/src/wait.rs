@@ -1,6 +1,6 @@
 //! Waits for conditions, always with a time limit.
 
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::os::fd::BorrowedFd;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -8,21 +8,25 @@ use std::time::{Duration, Instant};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 
-/// Calls `done` every 10 ms until it returns true.
+/// Calls `done` until it returns true: every 10 ms at first, and every 100 ms after two seconds.
 ///
 /// # Panics
 ///
 /// When it doesn't within `limit`; the message names `what`.
 #[track_caller]
 pub fn wait_until(what: &str, limit: Duration, mut done: impl FnMut() -> bool) {
-    let deadline = Instant::now() + limit;
+    let began = Instant::now();
     while !done() {
-        assert!(Instant::now() < deadline, "waited {limit:?} in vain until {what}");
-        thread::sleep(Duration::from_millis(10));
+        assert!(began.elapsed() < limit, "waited {limit:?} in vain until {what}");
+        // Many conditions start a process, which would keep a core busy during a long wait.
+        thread::sleep((began.elapsed() / 20).clamp(Duration::from_millis(10), Duration::from_millis(100)));
     }
 }
 
 /// Returns a TCP port of the loopback interface that is free now.
+///
+/// The port is left in the state `TIME_WAIT`, so for a minute the system gives it to nobody else. A server that sets `SO_REUSEADDR`
+/// can listen there, as nearly all do.
 ///
 /// # Panics
 ///
@@ -30,7 +34,11 @@ pub fn wait_until(what: &str, limit: Duration, mut done: impl FnMut() -> bool) {
 #[track_caller]
 pub fn free_port() -> u16 {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a free port on the loopback");
-    listener.local_addr().expect("the port just bound").port()
+    let address = listener.local_addr().expect("the port just bound");
+    let _client = TcpStream::connect(address).expect("a connection on the loopback");
+    // The side that closes first waits.
+    drop(listener.accept().expect("the connection just made"));
+    address.port()
 }
 
 /// Waits until a process has ended. Returns false after `limit`. A zombie counts as ended.

@@ -86,6 +86,16 @@ final class Churn {
         }
     }
 
+    /** The lowest of several counts, because the JVM's own threads open files for a moment. */
+    private static int openFiles() throws InterruptedException {
+        int fewest = Integer.MAX_VALUE;
+        for (int i = 0; i < 20; i++) {
+            fewest = Math.min(fewest, new File("/proc/self/fd").list().length);
+            Thread.sleep(20);
+        }
+        return fewest;
+    }
+
     private void report() throws Exception {
         int keys = hsm.count();
         long connections = Admin.metric("connections");
@@ -96,7 +106,7 @@ final class Churn {
                         + " \"connections\": %d, \"logins\": %d}%n",
                 (Runtime.getRuntime().totalMemory() - Runtime.getRuntime().freeMemory()) / 1024,
                 Admin.all("VmRSS:\\s*(\\d+)", status).get(0),
-                new File("/proc/self/fd").list().length,
+                openFiles(),
                 Thread.activeCount(),
                 keys,
                 connections,

@@ -44,14 +44,16 @@ impl Service {
         // There may be secrets in it.
         fs::set_permissions(file, Permissions::from_mode(0o600)).expect("one's own file");
         let daemon = serve(folder.path());
-        let service = Self { daemon, folder, port };
+        let mut service = Self { daemon, folder, port };
         service.wait();
         service
     }
 
-    fn wait(&self) {
+    fn wait(&mut self) {
         let address = SocketAddr::from(([127, 0, 0, 1], self.port));
         wait_until("the control plane to listen", Duration::from_secs(20), || {
+            let printed = || fs::read_to_string(self.folder.path().join("daemon.out")).unwrap_or_default();
+            assert!(self.daemon.is_running(), "the daemon has ended: {}", printed());
             TcpStream::connect_timeout(&address, Duration::from_secs(1)).is_ok()
         });
     }

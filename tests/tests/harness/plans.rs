@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use strongroom_server::control::{ControlRequest, call};
 use strongroom_testkit::{Background, Cluster, run_any, run_with, wait_until};
-use strongroom_tests::alone;
 use strongroom_tests::raw::Raw;
+use strongroom_tests::{alone, level};
 
 use super::{cluster_with_key, data, play, refusal};
 
@@ -24,7 +24,7 @@ fn the_same_plan_gives_the_same_results() {
         let plan = "seed = 5\n[[fault]]\nfunction = \"C_Sign\"\nprobability = 0.3\nreturn = \"CKR_DEVICE_ERROR\"\n\
                     [[fault]]\nnode = 1\nevery = 3\nreturn = \"CKR_FUNCTION_FAILED\"\n";
         let mut first = None;
-        for round in 0..1000 {
+        for round in 0..if level::is_full() { 1000 } else { 50 } {
             cluster.load_plan(plan);
             let results: Vec<_> = (0..12).map(|_| session.ecdsa(key, &[7; 32]).map(drop)).collect();
             let expected = first.get_or_insert_with(|| results.clone());

@@ -91,7 +91,7 @@ fn unknown_file_selects_the_whole_default_level() {
         assert!(selection.whole, "{file}");
         assert_eq!(selection.runs_in_full(SYSTEMD), None, "{file}");
     }
-    assert!(!affected("docs/new-page.md").whole);
+    assert!(!affected("docs/storage.md").whole);
 }
 
 #[test]

@@ -20,7 +20,7 @@
 //! Keys, salts and ids are random and don't depend on the seed. They influence no decision, so a seed always leads to the same
 //! steps.
 //!
-//! A seed has 1 to 6 nodes, three programs, and one of the profiles. `tests/simulator.rs` runs 1,000 seeds, or 10,000 at the full
+//! A seed has 1 to 6 nodes, three programs, and one of the profiles. `tests/simulator.rs` runs 1,500 seeds, or 10,000 at the full
 //! level, and checks that the simulator finds each fault of `planted.rs` within 500. A failure prints the seed, the step and the
 //! broken rule. `examples/simulate.rs` runs more seeds, shows the steps of one, or plants one fault.
 //!

@@ -56,7 +56,10 @@ fn a_short_group_is_new() {
     assert_eq!(prime(&one).bits(), 1024);
     let half = prime(&one).minus(1).unwrap().halved().unwrap();
     assert!(ffi::is_prime(&prime(&one), 20).unwrap() && ffi::is_prime(&half, 20).unwrap());
-    assert_eq!(prime(&group(1536)).bits(), 1536);
+    // The search for this safe prime can take a minute.
+    if std::env::var_os("STRONGROOM_TEST_FULL").is_some() {
+        assert_eq!(prime(&group(1536)).bits(), 1536);
+    }
     let mechanism = Mechanism::plain(MechanismType::DH_PKCS_PARAMETER_GEN);
     for bits in [512, 1023, 1537, 2047] {
         let template = Attributes::new().with(AttributeType::PRIME_BITS, bits);

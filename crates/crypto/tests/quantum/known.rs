@@ -52,6 +52,9 @@ fn slh_dsa_signs_as_nist_does() {
     {
         let number: u64 = number.parse().expect("a number");
         sets[number as usize - 1] += 1;
+        if !crate::common::is_tested(number) {
+            continue;
+        }
         // PK.seed and PK.root are at the end.
         let public = set(number).with(A::VALUE, &private[private.len() / 2..]);
         let private = set(number).with(A::VALUE, private);

@@ -61,7 +61,9 @@ fn sets() -> [(u64, usize, usize, (Signs, Verifies)); 12] {
 /// All twelve parameter sets agree with the other implementation; those with fast signatures also over digests.
 #[test]
 fn signatures_are_those_of_the_second_implementation() {
-    for (number, n, signature_len, (signs, verifies)) in sets() {
+    for (number, n, signature_len, (signs, verifies)) in
+        sets().into_iter().filter(|set| crate::common::is_tested(set.0))
+    {
         let pair = made(MechanismType::SLH_DSA_KEY_PAIR_GEN, number);
         let (public, private) = (pair.public.bytes(A::VALUE).unwrap(), pair.private.bytes(A::VALUE).unwrap());
         assert_eq!((public.len(), private.len()), (2 * n, 4 * n));

@@ -6,7 +6,7 @@ use crate::step::Failure;
 use crate::{conda, dist, lint, packages, suites, target};
 
 /// What every run needs: the compilers of C and of etcd's protocol, and Python for the client of conda-forge.
-const BUILD: &[&str] = &["gcc", "libc6-dev", "libprotobuf-dev", "protobuf-compiler", "python3-venv"];
+const BUILD: [&[&str]; 2] = [&["gcc", "libc6-dev", "python3-venv"], packages::ETCD];
 
 /// Something that tests need.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -76,7 +76,7 @@ pub(crate) fn check(needs: &BTreeSet<Need>) -> Result<(), Failure> {
 
 /// Installs what compiling needs.
 pub(crate) fn install_for_build() -> Result<(), Failure> {
-    packages::install(BUILD)
+    packages::install(&BUILD.concat())
 }
 
 /// Installs the test runner and the needs. After that, nothing needs the network.
@@ -99,6 +99,6 @@ pub(crate) fn pack(needs: &BTreeSet<Need>) -> Result<(), Failure> {
 }
 
 fn debian(needs: &BTreeSet<Need>) -> Vec<&'static str> {
-    let all: BTreeSet<_> = needs.iter().flat_map(|need| need.debian()).chain(BUILD).copied().collect();
+    let all: BTreeSet<_> = needs.iter().map(|need| need.debian()).chain(BUILD).flatten().copied().collect();
     all.into_iter().collect()
 }

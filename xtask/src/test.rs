@@ -64,9 +64,12 @@ pub(crate) fn check(since: Option<&str>) -> Result<(), Failure> {
     run(&Plan { selection, lint, examples, incremental: true })
 }
 
-/// Installs what the tests of a level need.
+/// Installs what a level needs.
 pub(crate) fn tools(full: bool) -> Result<(), Failure> {
-    needs::install(&Selection::level(full).needs())
+    let mut needs = Selection::level(full).needs();
+    needs.insert(Need::Linters);
+    needs::install(&needs)?;
+    step("download crates", &mut cargo(&["fetch", "--locked"]))
 }
 
 fn run(plan: &Plan) -> Result<(), Failure> {

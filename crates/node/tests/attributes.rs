@@ -213,10 +213,11 @@ fn ed25519_keys_have_bare_points_under_standard() {
 
 #[test]
 fn without_a_login_session_objects_are_public_unless_the_template_says_otherwise() {
-    let generate = |template: Attributes| Request::GenerateKey {
-        mechanism: Mechanism::plain(MechanismType::AES_KEY_GEN),
-        template: template.with(A::VALUE_LEN, 16),
-    };
+    // Not a closure: in an optimized build, two calls of one with the same constant would share that value.
+    fn generate(template: Attributes) -> Request {
+        let mechanism = Mechanism::plain(MechanismType::AES_KEY_GEN);
+        Request::GenerateKey { mechanism, template: template.with(A::VALUE_LEN, 16) }
+    }
     let standard = world(Profile::Standard);
     let mut nobody = standard.client(1);
     let made = nobody.object(generate(Attributes::new()));

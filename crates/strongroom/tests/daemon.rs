@@ -5,6 +5,7 @@ mod common;
 mod password_hashes;
 
 use std::fs;
+use std::io::ErrorKind;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
@@ -108,7 +109,8 @@ fn another_cluster_is_another_slot_and_slots_stay() {
 #[test]
 fn a_daemon_that_is_stopped_holds_nobody_up() {
     let cluster = Cluster::start();
-    let signal = |name: &str| run(Command::new("kill").args([name, &cluster.daemon_pid().to_string()]));
+    let signal =
+        |name: &str| run(Command::new("sh").arg("-c").arg(format!("kill {name} {}", cluster.daemon_pid())));
     signal("-STOP");
     let begun = Instant::now();
     let sentence = refusal(&mut cluster.strongroom(&["status"]));
@@ -257,5 +259,12 @@ fn a_daemon_survives_the_end_of_whoever_started_it() {
     // After the name in brackets: state, parent, process group, session (proc(5)).
     let fields: Vec<&str> = stat.rsplit(") ").next().unwrap().split(' ').collect();
     assert_eq!(fields[3], cluster.daemon_pid().to_string(), "the daemon leads its own session");
-    assert_eq!(fs::read_link(format!("/proc/{}/cwd", cluster.daemon_pid())).unwrap(), Path::new("/"));
+    // The daemon forbids tracing, so only root can see its working directory.
+    let expected = if rustix::process::geteuid().is_root() {
+        Ok(Path::new("/"))
+    } else {
+        Err(ErrorKind::PermissionDenied)
+    };
+    let directory = fs::read_link(format!("/proc/{}/cwd", cluster.daemon_pid()));
+    assert_eq!(directory.as_deref().map_err(std::io::Error::kind), expected);
 }

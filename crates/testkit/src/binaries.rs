@@ -71,7 +71,10 @@ fn build_in_own_workspace() -> Option<PathBuf> {
     };
     // Build scripts that read these variables would run again, and all that depends on them would be compiled again.
     for (name, _) in env::vars_os() {
-        if ["CARGO_PKG_", "CARGO_MANIFEST_"].iter().any(|start| name.to_string_lossy().starts_with(start)) {
+        if ["CARGO_PKG_", "CARGO_MANIFEST_", "OUT_DIR"]
+            .iter()
+            .any(|start| name.to_string_lossy().starts_with(start))
+        {
             build.env_remove(name);
         }
     }

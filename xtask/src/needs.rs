@@ -70,7 +70,7 @@ impl Need {
 
 /// Fails if something is missing that this user or this system can't install.
 pub(crate) fn check(needs: &BTreeSet<Need>) -> Result<(), Failure> {
-    let advice = "Plain `cargo test` needs none of them, and runs most tests of the crates.";
+    let advice = "Plain `cargo test` needs only a C compiler, and runs most tests of the crates.";
     packages::check(&debian(needs)).map_err(|failure| Failure::new(format!("{failure}\n{advice}")))
 }
 

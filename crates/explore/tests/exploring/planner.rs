@@ -46,7 +46,8 @@ fn every_plan_is_valid_and_the_rounds_are_in_order() {
     for plan in &plans {
         assert_eq!(strongroom_faults::Plan::parse(plan.text.as_bytes()).err(), None, "{}", plan.text);
     }
-    assert!(plans.is_sorted_by_key(|plan| plan.failure.round()));
+    // Within a round, the failures that mostly test the module come after the codes.
+    assert!(plans.is_sorted_by_key(|plan| (plan.failure.round(), plan.failure > FailureKind::Code)));
     assert!(FailureKind::ALL.iter().all(|failure| plans.iter().any(|plan| plan.failure == *failure)));
 }
 

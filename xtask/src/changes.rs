@@ -5,7 +5,7 @@ use std::process::Command;
 
 use crate::nextest::END_TO_END;
 use crate::root;
-use crate::step::{Failure, cargo, json, output};
+use crate::step::{Failure, metadata, output};
 
 /// A package of the workspace.
 #[derive(Debug)]
@@ -19,7 +19,7 @@ pub(crate) struct Crate {
 
 /// Returns the packages of the workspace, except that of the end-to-end tests.
 pub(crate) fn crates() -> Result<Vec<Crate>, Failure> {
-    let metadata = json(&mut cargo(&["metadata", "--no-deps", "--format-version", "1"]))?;
+    let metadata = metadata()?;
     let root = metadata["workspace_root"].as_str().map_or_else(root, Into::into);
     let read = |package: &serde_json::Value| {
         let folder = Path::new(package["manifest_path"].as_str()?).parent()?.strip_prefix(&root).ok()?;

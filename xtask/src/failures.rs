@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use crate::nextest::{Outcome, Test};
-use crate::step::{Failure, cannot_write};
+use crate::step::{Failure, cannot};
 use crate::target;
 
 /// Returns the ID of each test, and whether it failed at the full level.
@@ -20,7 +20,7 @@ pub(crate) fn update(tests: &[Test], outcomes: &[Outcome]) -> Result<(), Failure
     failures.retain(|(id, _)| tests.iter().any(|test| test.id == *id));
     let line = |(id, full): &(String, bool)| format!("{} {id}\n", if *full { "full" } else { "default" });
     let text: String = after(failures, outcomes).iter().map(line).collect();
-    fs::write(file(), text).map_err(|error| cannot_write(&file(), &error))
+    fs::write(file(), text).map_err(|error| cannot("write", &file(), &error))
 }
 
 fn after(mut failures: Vec<(String, bool)>, outcomes: &[Outcome]) -> Vec<(String, bool)> {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::conda::RATTLER;
-use crate::step::{Failure, output, step};
+use crate::step::{Failure, cannot, output, step};
 use crate::{packages, target};
 
 /// The files that are older than these checks, one in each line.
@@ -53,8 +53,7 @@ fn folder() -> PathBuf {
 
 /// Returns the files of the workspace that aren't exempt, also those that git doesn't have yet.
 fn new_files() -> Result<Vec<String>, Failure> {
-    let list = fs::read_to_string(EXEMPT)
-        .map_err(|error| Failure::new(format!("{EXEMPT} can't be read: {error}")))?;
+    let list = fs::read_to_string(EXEMPT).map_err(|error| cannot("read", Path::new(EXEMPT), &error))?;
     let exempt: BTreeSet<_> = list.lines().filter(|line| !line.starts_with('#')).collect();
     if let Some(gone) = exempt.iter().find(|file| !Path::new(file).is_file()) {
         return Err(Failure::new(format!("{EXEMPT} lists {gone}, which doesn't exist: remove that line")));

@@ -10,7 +10,7 @@ use std::{fs, thread};
 use serde_json::Value;
 
 use crate::compile::{FEATURES, with_lints};
-use crate::step::{Failure, announce, cannot_write, cargo, json, output, took, without_package_variables};
+use crate::step::{Failure, announce, cannot, json, metadata, output, took, without_package_variables};
 use crate::table::{self, ALONE, FIRST, QUIET, VERY_LONG};
 use crate::{conda, target};
 
@@ -62,8 +62,7 @@ impl Nextest {
     /// Describes the last build.
     pub(crate) fn new() -> Result<Self, Failure> {
         let nextest = Self { folder: target().join("nextest") };
-        let metadata = output(&mut cargo(&["metadata", "--no-deps", "--format-version", "1"]))?;
-        let metadata = nextest.write("cargo.json", &metadata)?;
+        let metadata = nextest.write("cargo.json", &metadata()?.to_string())?;
         let mut list = program("list");
         list.args(["--workspace", "--list-type", "binaries-only", "--message-format", "json"]).args(FEATURES);
         nextest.write("binaries.json", &output(with_lints(list.arg("--cargo-metadata").arg(metadata)))?)?;
@@ -128,7 +127,7 @@ impl Nextest {
     fn write(&self, name: &str, text: &str) -> Result<PathBuf, Failure> {
         let file = self.folder.join(name);
         let written = fs::create_dir_all(&self.folder).and_then(|()| fs::write(&file, text));
-        written.map_err(|error| cannot_write(&file, &error))?;
+        written.map_err(|error| cannot("write", &file, &error))?;
         Ok(file)
     }
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::step::{Failure, cannot_write, output, step};
+use crate::step::{Failure, cannot, output, step};
 use crate::target;
 
 /// What `quickstart` uses.
@@ -120,7 +120,7 @@ pub(crate) fn make_system() -> Result<(), Failure> {
             &["--variant=minbase", &include, SLIM],
             &archive,
         )?;
-        fs::write(&list, include).map_err(|error| cannot_write(&list, &error))?;
+        fs::write(&list, include).map_err(|error| cannot("write", &list, &error))?;
     }
     Ok(())
 }
@@ -130,7 +130,7 @@ pub(crate) fn bootstrap(what: &str, options: &[&str], archive: &Path) -> Result<
     // Another name, so that an interrupted run leaves no archive that looks complete.
     let part = archive.with_extension("part.tar");
     step(what, as_root("mmdebstrap")?.arg("--quiet").args(options).arg(DEBIAN).arg(&part))?;
-    fs::rename(&part, archive).map_err(|error| cannot_write(archive, &error))
+    fs::rename(&part, archive).map_err(|error| cannot("move", archive, &error))
 }
 
 /// Unpacks Debian's Prometheus in the folder `prometheus` of the target directory. Installing it would start a service that
@@ -143,9 +143,8 @@ pub(crate) fn unpack_prometheus() -> Result<(), Failure> {
         files.find(|file| file.extension().is_some_and(|extension| extension == "deb"))
     };
     if package().is_some() || !folder.join("usr/bin/promtool").is_file() {
-        let cannot = |error| Failure::new(format!("{} can't be changed: {error}", folder.display()));
         let _ = fs::remove_dir_all(&folder);
-        fs::create_dir_all(&folder).map_err(cannot)?;
+        fs::create_dir_all(&folder).map_err(|error| cannot("create", &folder, &error))?;
         let mut download = Command::new("apt-get");
         download.args(["-qq", "download", "prometheus"]).current_dir(&folder);
         // The lists of packages may be missing or old.
@@ -156,7 +155,7 @@ pub(crate) fn unpack_prometheus() -> Result<(), Failure> {
         let package =
             package().ok_or_else(|| Failure::new("`apt-get download prometheus` has left no package"))?;
         step("unpack Prometheus", Command::new("dpkg-deb").arg("--extract").arg(&package).arg(&folder))?;
-        fs::remove_file(package).map_err(cannot)?;
+        fs::remove_file(&package).map_err(|error| cannot("remove", &package, &error))?;
     }
     Ok(())
 }
@@ -174,8 +173,8 @@ pub(crate) fn install_python() -> Result<(), Failure> {
 /// Puts the wheels that `kits/python/check.sh` installs into the folder `wheels` of the target directory.
 pub(crate) fn download_wheels() -> Result<(), Failure> {
     const REQUIREMENTS: &str = "kits/python/tests/requirements.txt";
-    let wanted = fs::read_to_string(REQUIREMENTS)
-        .map_err(|error| Failure::new(format!("{REQUIREMENTS} can't be read: {error}")))?;
+    let wanted =
+        fs::read_to_string(REQUIREMENTS).map_err(|error| cannot("read", Path::new(REQUIREMENTS), &error))?;
     fill_once(&target().join("wheels"), &wanted, |folder| {
         let mut pip = Command::new(python());
         pip.args([
@@ -202,9 +201,9 @@ pub(crate) fn fill_once(
         return Ok(());
     }
     let _ = fs::remove_dir_all(folder);
-    fs::create_dir_all(folder).map_err(|error| cannot_write(folder, &error))?;
+    fs::create_dir_all(folder).map_err(|error| cannot("create", folder, &error))?;
     fill(folder)?;
-    fs::write(&mark, source).map_err(|error| cannot_write(&mark, &error))
+    fs::write(&mark, source).map_err(|error| cannot("write", &mark, &error))
 }
 
 /// Makes a Python environment with these packages, unless it's there.
@@ -234,8 +233,7 @@ pub(crate) fn install_node() -> Result<(), Failure> {
         if output(Command::new("npm").arg("--version")).is_err() {
             install(&["nodejs", "npm", "libnode-dev"])?;
         }
-        fs::create_dir_all(&folder)
-            .map_err(|error| Failure::new(format!("{} can't be made: {error}", folder.display())))?;
+        fs::create_dir_all(&folder).map_err(|error| cannot("create", &folder, &error))?;
         let wanted: Vec<String> = NODE.iter().map(|(name, version)| format!("{name}@{version}")).collect();
         let mut npm = Command::new("npm");
         npm.args(["install", "--no-audit", "--no-fund", "--silent", "--prefix"]).arg(&folder).args(&wanted);

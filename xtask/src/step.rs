@@ -103,8 +103,14 @@ pub(crate) fn json(command: &mut Command) -> Result<Value, Failure> {
         .map_err(|error| Failure::new(format!("`{}` printed no JSON: {error}", describe(command))))
 }
 
-pub(crate) fn cannot_write(path: &Path, error: &std::io::Error) -> Failure {
-    Failure::new(format!("{} can't be written: {error}", path.display()))
+/// Returns cargo's description of the workspace's own packages.
+pub(crate) fn metadata() -> Result<Value, Failure> {
+    json(&mut cargo(&["metadata", "--no-deps", "--format-version", "1"]))
+}
+
+/// Returns the failure of a file operation, such as `read` or `create`.
+pub(crate) fn cannot(verb: &str, path: &Path, error: &std::io::Error) -> Failure {
+    Failure::new(format!("cannot {verb} {}: {error}", path.display()))
 }
 
 fn cannot_start(command: &Command, error: &std::io::Error) -> Failure {

@@ -7,7 +7,7 @@ use std::process::Command;
 
 use crate::compile::test_programs;
 use crate::packages::{PYTHON_PKCS11, fill_once, python};
-use crate::step::{Failure, cannot_write, cargo, json, step};
+use crate::step::{Failure, cannot, cargo, json, step};
 use crate::target;
 
 /// What the tests of python-pkcs11 import beyond what our tests do.
@@ -37,7 +37,7 @@ fn install_python_pkcs11(folder: &Path) -> Result<(), Failure> {
         &format!("download the source of {PYTHON_PKCS11}"),
         &mut pip(&["download", "--no-deps", "--no-binary", "python-pkcs11", PYTHON_PKCS11, "--dest"]),
     )?;
-    let entries = fs::read_dir(folder).map_err(|error| cannot_write(folder, &error))?;
+    let entries = fs::read_dir(folder).map_err(|error| cannot("read", folder, &error))?;
     let archive = entries.flatten().map(|entry| entry.path()).find(|path| path.extension().is_some());
     let archive =
         archive.ok_or_else(|| Failure::new(format!("pip left no archive in {}", folder.display())))?;
@@ -56,14 +56,14 @@ fn install_cryptoki(folder: &Path, manifest: &Path) -> Result<(), Failure> {
     let original = manifest.parent().unwrap_or(manifest);
     step("copy the source of cryptoki", Command::new("cp").arg("-r").arg(original).arg(&package))?;
     let manifest = package.join("Cargo.toml");
-    let text = fs::read_to_string(&manifest).map_err(|error| cannot_write(&manifest, &error))?;
-    fs::write(&manifest, text + "\n[workspace]\n").map_err(|error| cannot_write(&manifest, &error))?;
+    let text = fs::read_to_string(&manifest).map_err(|error| cannot("read", &manifest, &error))?;
+    fs::write(&manifest, text + "\n[workspace]\n").map_err(|error| cannot("write", &manifest, &error))?;
     let mut build = cargo(&["build", "--test", "*", "--manifest-path"]);
     build.arg(&manifest).arg("--target-dir").arg(target());
     build.envs([("CARGO_INCREMENTAL", "0"), ("CARGO_PROFILE_DEV_DEBUG", "0")]);
     for program in test_programs("build the tests of cryptoki", &mut build)? {
         let copy = folder.join(&program.name);
-        fs::copy(&program.path, &copy).map_err(|error| cannot_write(&copy, &error))?;
+        fs::copy(&program.path, &copy).map_err(|error| cannot("copy", &copy, &error))?;
     }
     Ok(())
 }

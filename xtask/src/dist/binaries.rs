@@ -8,8 +8,8 @@ use std::{env, iter};
 
 use super::processor::Processor;
 use super::stage::Stage;
-use super::{cannot, python_folder, write};
-use crate::step::{Failure, cargo, output, step};
+use super::{python_folder, write};
+use crate::step::{Failure, cannot, cargo, output, step};
 use crate::{packages, target};
 
 /// The names of the files.
@@ -90,7 +90,7 @@ impl Binaries {
             step(&format!("strip {file}"), &mut strip)?;
         }
         stage.compress(&name)?;
-        fs::remove_dir_all(&symbols).map_err(|error| cannot(&symbols, &error))
+        fs::remove_dir_all(&symbols).map_err(|error| cannot("remove", &symbols, &error))
     }
 }
 

@@ -14,9 +14,9 @@ use serde_json::{Value, json};
 use super::binaries::{COMMAND, MODULE};
 use super::processor::Processor;
 use super::stage::Stage;
-use super::{Dist, cannot, copy, create_folder, write};
+use super::{Dist, copy, create_folder, write};
 use crate::packages::bootstrap;
-use crate::step::{Failure, announce, output};
+use crate::step::{Failure, announce, cannot, output};
 use crate::target;
 
 /// The user of the daemon in the image.
@@ -77,9 +77,9 @@ impl Layout {
 
     /// Moves a file into the image, and returns its descriptor.
     fn add(&self, media_type: &str, file: &Path) -> Result<Value, Failure> {
-        let size = fs::metadata(file).map_err(|error| cannot(file, &error))?.len();
+        let size = fs::metadata(file).map_err(|error| cannot("read", file, &error))?.len();
         let descriptor = json!({ "mediaType": media_type, "digest": digest(file)?, "size": size });
-        fs::rename(file, self.0.join(path(&descriptor))).map_err(|error| cannot(file, &error))?;
+        fs::rename(file, self.0.join(path(&descriptor))).map_err(|error| cannot("move", file, &error))?;
         Ok(descriptor)
     }
 
@@ -144,7 +144,7 @@ fn add_files(stage: &Stage, folder: &Path) -> Result<(), Failure> {
     for (path, mode) in [("tmp", 0o1777), ("var/lib/strongroom", 0o711)] {
         let path = folder.join(path);
         fs::set_permissions(&path, fs::Permissions::from_mode(mode))
-            .map_err(|error| cannot(&path, &error))?;
+            .map_err(|error| cannot("write", &path, &error))?;
     }
     Ok(())
 }

@@ -7,12 +7,11 @@ mod stage;
 
 use std::env::consts::ARCH;
 use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::packages;
-use crate::step::{Failure, announce, cargo, json, step};
+use crate::step::{Failure, announce, cannot, metadata, step};
 use crate::{USAGE, target};
 use binaries::{Binaries, JCE};
 use processor::Processor;
@@ -112,7 +111,7 @@ fn pack(binaries: &[Binaries]) -> Result<(), Failure> {
         Command::new("kits/java/build.sh").arg(&dist.folder).arg(&dist.version),
     )?;
     image::build(&dist, &stages)?;
-    fs::remove_dir_all(&dist.work).map_err(|error| cannot(&dist.work, &error))?;
+    fs::remove_dir_all(&dist.work).map_err(|error| cannot("remove", &dist.work, &error))?;
     let names: Vec<&str> = processors.iter().map(|one| one.name).collect();
     announce(&format!("packages for {}: {}", names.join(" and "), dist.folder.display()));
     if let Some(moved) = moved {
@@ -137,7 +136,7 @@ fn clear(folder: &Path, processors: &[Processor]) -> Result<Option<PathBuf>, Fai
     };
     let place = folder.with_file_name(format!("dist-earlier-{}", other.name));
     let _ = fs::remove_dir_all(&place);
-    fs::rename(folder, &place).map_err(|error| cannot(folder, &error))?;
+    fs::rename(folder, &place).map_err(|error| cannot("move", folder, &error))?;
     Ok(Some(place))
 }
 
@@ -156,14 +155,14 @@ fn python_folder() -> PathBuf {
 
 /// The workspace's version.
 fn version() -> Result<String, Failure> {
-    let metadata = json(&mut cargo(&["metadata", "--format-version", "1", "--no-deps"]))?;
+    let metadata = metadata()?;
     let version = metadata["packages"][0]["version"].as_str();
     version.map(str::to_owned).ok_or_else(|| Failure::new("`cargo metadata` told no version"))
 }
 
 /// The files in a folder, sorted.
 fn files(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
-    let entries = fs::read_dir(folder).map_err(|error| cannot(folder, &error))?;
+    let entries = fs::read_dir(folder).map_err(|error| cannot("read", folder, &error))?;
     let mut files: Vec<PathBuf> =
         entries.flatten().map(|entry| entry.path()).filter(|path| path.is_file()).collect();
     files.sort();
@@ -171,24 +170,20 @@ fn files(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
 }
 
 fn create_folder(path: PathBuf) -> Result<PathBuf, Failure> {
-    fs::create_dir_all(&path).map_err(|error| cannot(&path, &error))?;
+    fs::create_dir_all(&path).map_err(|error| cannot("create", &path, &error))?;
     Ok(path)
 }
 
 fn read(path: &Path) -> Result<String, Failure> {
-    fs::read_to_string(path).map_err(|error| cannot(path, &error))
+    fs::read_to_string(path).map_err(|error| cannot("read", path, &error))
 }
 
 fn write(path: &Path, text: &str) -> Result<(), Failure> {
-    fs::write(path, text).map_err(|error| cannot(path, &error))
+    fs::write(path, text).map_err(|error| cannot("write", path, &error))
 }
 
 fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
-    fs::copy(from, to).map(drop).map_err(|error| cannot(from, &error))
-}
-
-fn cannot(path: &Path, error: &io::Error) -> Failure {
-    Failure::new(format!("{} can't be read or written: {error}", path.display()))
+    fs::copy(from, to).map(drop).map_err(|error| cannot("copy", from, &error))
 }
 
 #[cfg(test)]

@@ -7,8 +7,8 @@ use std::process::Command;
 
 use super::binaries::{Binaries, COMMAND, MODULE, OPENSSL};
 use super::processor::Processor;
-use super::{Dist, cannot, copy, create_folder, files, python_folder, read, write};
-use crate::step::{Failure, output, step};
+use super::{Dist, copy, create_folder, files, python_folder, read, write};
+use crate::step::{Failure, cannot, output, step};
 
 /// The Java provider in other packages. Its name has no version, so that links to it outlast an upgrade.
 const JAR: &str = "strongroom-jce.jar";
@@ -98,7 +98,7 @@ impl<'a> Stage<'a> {
         ];
         for (from, to) in content {
             let to = self.folder.join(&name).join(to);
-            fs::create_dir_all(to.parent().unwrap_or(&to)).map_err(|error| cannot(&to, &error))?;
+            fs::create_dir_all(to.parent().unwrap_or(&to)).map_err(|error| cannot("create", &to, &error))?;
             copy(&self.folder.join(from), &to)?;
         }
         self.add_libraries(&self.folder.join(&name))?;
@@ -109,12 +109,12 @@ impl<'a> Stage<'a> {
     /// `OPENSSL_MODULES` can name it.
     pub(super) fn add_libraries(&self, prefix: &Path) -> Result<(), Failure> {
         let folder = prefix.join("lib/strongroom");
-        fs::create_dir_all(&folder).map_err(|error| cannot(&folder, &error))?;
+        fs::create_dir_all(&folder).map_err(|error| cannot("create", &folder, &error))?;
         for file in [OPENSSL, JAR, "cloudhsm-links"] {
             copy(&self.folder.join(file), &folder.join(file))?;
         }
         let link = folder.join("cloudhsm.so");
-        symlink(OPENSSL, &link).map_err(|error| cannot(&link, &error))
+        symlink(OPENSSL, &link).map_err(|error| cannot("create", &link, &error))
     }
 
     /// Packs a subfolder into an archive of that name.

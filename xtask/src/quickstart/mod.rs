@@ -10,7 +10,7 @@ use std::process::Command;
 use serde_json::Value;
 
 use crate::packages;
-use crate::step::{Failure, announce, cargo, output, step};
+use crate::step::{Failure, announce, cannot, cargo, output, step};
 use crate::target;
 
 const RSA_KEY: &str = "quickstart-rsa";
@@ -34,7 +34,7 @@ pub(crate) fn run(home: Option<&Path>) -> Result<(), Failure> {
     // The same command as in the README, which then has nothing left to compile.
     step("build", &mut cargo(&["build"]))?;
     let folder = target().join("quickstart");
-    fs::create_dir_all(&folder).map_err(|error| cannot("make", &folder, &error))?;
+    fs::create_dir_all(&folder).map_err(|error| cannot("create", &folder, &error))?;
     announce("bring up a cluster of two nodes");
     let home = match home {
         Some(home) => home.to_path_buf(),
@@ -203,8 +203,4 @@ fn write_private(path: &Path, content: &str) -> Result<(), Failure> {
         std::io::Write::write_all(&mut file, content.as_bytes())
     };
     write().map_err(|error| cannot("write", path, &error))
-}
-
-fn cannot(what: &str, path: &Path, error: &std::io::Error) -> Failure {
-    Failure::new(format!("cannot {what} {}: {error}", path.display()))
 }

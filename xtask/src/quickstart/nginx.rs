@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::{Cluster, RSA_KEY, cannot, write_private};
-use crate::step::{Failure, output};
+use super::{Cluster, RSA_KEY, write_private};
+use crate::step::{Failure, cannot, output};
 
 const START_LIMIT: Duration = Duration::from_secs(20);
 

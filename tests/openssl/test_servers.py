@@ -1,9 +1,12 @@
 """Apache, HAProxy and stunnel with reference PEMs."""
 
+import contextlib
 import os
 import signal
+import socket
 from pathlib import Path
 
+from cluster import LIMIT
 from load import PAGE, Load
 from servers import WORKER_GROUP, WORKER_USER, Case, Server, main_as_root, network_configuration, program
 
@@ -50,11 +53,20 @@ class HaProxy(Server):
         for key, port in self.ports.items():
             combined = cluster.file(key.certificate.read_bytes() + key.path.read_bytes())
             lines += [f"bind 127.0.0.1:{port} ssl crt {combined}"]
-        self.line = [program("haproxy"), "-W", "-p", self.pid_file, "-f", cluster.file("\n".join([*lines, ""]))]
+        self.socket = self.folder / "master"
+        self.line = [program("haproxy"), "-W", "-S", self.socket, "-p", self.pid_file]
+        self.line += ["-f", cluster.file("\n".join([*lines, ""]))]
         self.reloads = 0
 
     def is_ready(self):
-        return self.log().count("Loading success") > self.reloads
+        # The master writes this line before it installs its signal handlers, and answers on its socket after that.
+        if self.log().count("Loading success") > self.reloads:
+            with contextlib.suppress(ConnectionError, FileNotFoundError), socket.socket(socket.AF_UNIX) as master:
+                master.settimeout(LIMIT)
+                master.connect(str(self.socket))
+                master.sendall(b"show proc\n")
+                return bool(master.recv(1))
+        return False
 
     def reload(self):
         self.reloads += 1

@@ -73,6 +73,7 @@ pub(crate) fn cluster(daemon: &Cluster, region: &str, id: &str) -> Value {
     answer["Clusters"][0].clone()
 }
 
+/// Returns the backups that match the filters, oldest first.
 pub(crate) fn backups(daemon: &Cluster, region: &str, filters: Value) -> Vec<Value> {
     let input = json!({"SortAscending": true, "Filters": filters});
     done(daemon, region, "DescribeBackups", input)["Backups"].as_array().unwrap().clone()

@@ -81,7 +81,7 @@ fn what_was_begun_goes_on_when_the_daemon_was_killed_in_the_middle() {
     }
 
     let all = backups(&daemon, HERE, json!({"clusterIds": [id]}));
-    let newest = all.iter().max_by_key(|backup| backup["CreateTimestamp"].as_u64()).unwrap();
+    let newest = all.last().expect("a backup");
     wait_until("the backup is there", PATIENCE, || {
         backups(&daemon, HERE, json!({"backupIds": [newest["BackupId"]]}))[0]["BackupState"] == "READY"
     });

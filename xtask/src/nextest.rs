@@ -45,12 +45,14 @@ pub(crate) struct Job {
 }
 
 /// How a test ended.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Outcome {
     pub(crate) id: String,
     pub(crate) full: bool,
     pub(crate) passed: bool,
     pub(crate) seconds: f64,
+    /// What it printed, if it failed.
+    pub(crate) output: String,
 }
 
 /// The last build. Nextest reads its description from files, so the build's environment doesn't reach the tests.
@@ -102,13 +104,14 @@ impl Nextest {
         let mut child = run.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().map_err(lost)?;
         let mut events = BTreeMap::new();
         for line in BufReader::new(child.stdout.take().expect("a pipe")).lines() {
-            events.extend(event(&line.map_err(lost)?));
+            events.extend(event(&line.map_err(lost)?).map(|outcome| (outcome.id.clone(), outcome)));
         }
         let status = child.wait().map_err(lost)?;
         took("tests", began);
-        let outcome = |job: &Job| {
-            let (passed, seconds) = events.get(&job.test.id).copied().unwrap_or_default();
-            Outcome { id: job.test.id.clone(), full: job.full, passed, seconds }
+        let outcome = |job: &Job| Outcome {
+            id: job.test.id.clone(),
+            full: job.full,
+            ..events.remove(&job.test.id).unwrap_or_default()
         };
         let outcomes: Vec<_> = jobs.iter().map(outcome).collect();
         if !status.success() && outcomes.iter().all(|outcome| outcome.passed) {
@@ -142,13 +145,18 @@ fn id(package: &str, program: &str, name: &str) -> String {
     if package == END_TO_END { name.to_owned() } else { format!("{package} {program} {name}") }
 }
 
-/// Reads the ID of a test that has ended, whether it passed, and its seconds. Its name is `PACKAGE::PROGRAM$NAME`.
-fn event(line: &str) -> Option<(String, (bool, f64))> {
+/// Reads the outcome of a test that has ended, apart from its level. Its name is `PACKAGE::PROGRAM$NAME`.
+fn event(line: &str) -> Option<Outcome> {
     let event: Value = serde_json::from_str(line).ok()?;
     let (binary, name) = event["name"].as_str()?.split_once('$')?;
     let (package, program) = binary.split_once("::")?;
-    let seconds = event["exec_time"].as_f64()?;
-    Some((id(package, program, name), (event["event"] == "ok", seconds)))
+    Some(Outcome {
+        id: id(package, program, name),
+        passed: event["event"] == "ok",
+        seconds: event["exec_time"].as_f64()?,
+        output: event["stdout"].as_str().unwrap_or_default().to_owned(),
+        ..Outcome::default()
+    })
 }
 
 /// Returns nextest's configuration. For each setting, the first override that matches a test counts.
@@ -218,20 +226,19 @@ fn filterset<'a>(jobs: impl IntoIterator<Item = &'a Job>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::event;
-
     #[test]
     fn only_ended_tests_are_events() {
+        let event = |line: &str| super::event(line).map(|one| (one.id, one.passed, one.seconds, one.output));
         let line = |event: &str, rest: &str| format!(r#"{{"type":"test","event":"{event}","name":{rest}}}"#);
         assert_eq!(event(&line("started", r#""strongroom-tests::aws$kms::a""#)), None);
         assert_eq!(event(r#"{"type":"suite","event":"ok","exec_time":1.0}"#), None);
         assert_eq!(
             event(&line("ok", r#""strongroom-tests::aws$kms::a","exec_time":1.5"#)),
-            Some(("kms::a".to_owned(), (true, 1.5)))
+            Some(("kms::a".to_owned(), true, 1.5, String::new()))
         );
         assert_eq!(
-            event(&line("failed", r#""strongroom-node::keys$a","exec_time":0.5"#)),
-            Some(("strongroom-node keys a".to_owned(), (false, 0.5)))
+            event(&line("failed", r#""strongroom-node::keys$a","exec_time":0.5,"stdout":"why""#)),
+            Some(("strongroom-node keys a".to_owned(), false, 0.5, "why".to_owned()))
         );
     }
 }

@@ -151,10 +151,10 @@ fn conclude(selection: &Selection, mut outcomes: Vec<Outcome>) -> Result<(), Fai
             eprintln!("{}: {what}", group.subject);
         }
     }
-    let failed: Vec<&str> = outcomes.iter().filter(|one| !one.passed).map(|one| one.id.as_str()).collect();
+    let failed: Vec<_> = outcomes.iter().filter(|one| !one.passed).map(failures::summary).collect();
     eprintln!("\n{} passed, {} failed", outcomes.len() - failed.len(), failed.len());
     if failed.is_empty() {
         return Ok(());
     }
-    Err(Failure::new(format!("\nFailed: tests; `cargo xtask check` repeats them\n  {}", failed.join("\n  "))))
+    Err(Failure::new(format!("\nFailed: tests; `cargo xtask check` repeats them\n{}", failed.join("\n"))))
 }

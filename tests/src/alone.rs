@@ -83,7 +83,8 @@ fn run_alone(name: &str, within: impl Fn(Command) -> Command, test: impl FnOnce(
     // A short path, since sockets will be below it.
     let folder = tempfile::Builder::new().prefix("a").tempdir().expect("a temporary folder");
     let mut command = Command::new(env::current_exe().expect("the path of the running program"));
-    command.args([name, "--exact", "--nocapture", "--test-threads=1"]);
+    // Without `--quiet`, the line about a failure looks like the end of this process's own output to nextest.
+    command.args([name, "--exact", "--nocapture", "--test-threads=1", "--quiet"]);
     let mut command = within(command);
     command.env(ALONE, "1").env("TMPDIR", folder.path());
     let _daemons = EndDaemons(folder.path());

@@ -7,12 +7,13 @@ use std::mem::forget;
 use std::os::fd::{FromRawFd, OwnedFd, RawFd};
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use cryptoki_sys::{CKA_DECRYPT, CKA_ENCRYPT, CKA_VALUE, CKK_AES, CKO_SECRET_KEY};
 use strongroom_model::{MechanismType, Params, ReturnCode};
-use strongroom_testkit::Cluster;
+use strongroom_testkit::{Cluster, wait_until};
 use strongroom_tests::alone;
-use strongroom_tests::raw::{Mechanism, Raw, Session, Template};
+use strongroom_tests::raw::{Mechanism, Pair, Raw, Session, Template};
 
 /// What the memory is called.
 const NAME: &str = "memfd:strongroom";
@@ -35,11 +36,15 @@ fn descriptors(what: &str) -> Vec<RawFd> {
 
 fn sign_a_few(session: Session<'_>) {
     let pair = session.p256(false, "shared").expect("a key pair");
+    sign_with(session, pair);
+    session.destroy(pair.private).expect("C_DestroyObject");
+}
+
+fn sign_with(session: Session<'_>, pair: Pair) {
     for round in 0..100 {
         let signature = session.ecdsa(pair.private, &[round; 32]).expect("C_Sign");
         session.check_ecdsa(pair.public, &[round; 32], &signature).expect("C_Verify");
     }
-    session.destroy(pair.private).expect("C_DestroyObject");
 }
 
 #[test]
@@ -106,28 +111,42 @@ fn long_data_of_more_threads_than_cores_gives_each_its_own_result() {
 fn a_host_that_puts_its_own_descriptors_in_the_place_of_ours_keeps_them_and_calls_go_on() {
     alone(|| {
         let cluster = Cluster::start();
-        let before = descriptors("socket:");
+        let (stranger, far) = UnixStream::pair().expect("a pair of sockets");
+        let mut hosts = descriptors("socket:");
+        let mut replace_ours = || {
+            let mut ours = descriptors("socket:");
+            ours.retain(|socket| !hosts.contains(socket));
+            ours.extend(descriptors(NAME));
+            assert!(ours.len() >= 2, "a socket and the memory: {ours:?}");
+            for number in ours {
+                // SAFETY: the number is a descriptor's, which is replaced, and forgotten instead of closed.
+                let mut place = unsafe { OwnedFd::from_raw_fd(number) };
+                rustix::io::dup2(&stranger, &mut place).expect("dup2");
+                forget(place);
+                hosts.push(number);
+            }
+        };
         let raw = Raw::start(&cluster);
         let session = raw.logged_in(&cluster);
-        sign_a_few(session);
-        let mut ours = descriptors("socket:");
-        ours.retain(|socket| !before.contains(socket));
-        ours.extend(descriptors(NAME));
-        assert!(ours.len() >= 2, "a socket and the memory: {ours:?}");
+        let token = session.p256(true, "token").expect("a key pair");
+        sign_with(session, token);
 
-        let (stranger, far) = UnixStream::pair().expect("a pair of sockets");
-        for number in &ours {
-            // SAFETY: the number is a descriptor's, which is replaced, and forgotten instead of closed.
-            let mut place = unsafe { OwnedFd::from_raw_fd(*number) };
-            rustix::io::dup2(&stranger, &mut place).expect("dup2");
-            forget(place);
-        }
-        drop(stranger);
+        replace_ours();
+        wait_until("the connections have ended", Duration::from_secs(30), || {
+            cluster.nodes().iter().all(|node| node.connections == 0)
+        });
         sign_a_few(session);
+
+        // A connection lasts until one end sleeps at its socket, and session keys end with it. So these calls use a token key.
+        replace_ours();
+        sign_with(session, token);
         // Long enough for either end to sleep at its socket.
-        std::thread::sleep(std::time::Duration::from_millis(50));
-        sign_a_few(session);
+        std::thread::sleep(Duration::from_millis(50));
+        sign_with(session, token);
         raw.finalize().expect("C_Finalize");
+        let open = descriptors("socket:");
+        assert!(hosts.iter().all(|socket| open.contains(socket)), "of {hosts:?}, only {open:?} are left");
+        drop(stranger);
         far.set_nonblocking(true).expect("O_NONBLOCK");
         let said = std::io::Read::read(&mut &far, &mut [0; 1]).expect_err("a word from the module");
         assert_eq!(said.kind(), ErrorKind::WouldBlock, "the host's descriptors were closed");

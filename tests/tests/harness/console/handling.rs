@@ -23,6 +23,10 @@ pub(super) fn the_page_asks_for_the_token_and_keeps_it_out_of_the_address(consol
     browser.wait_for("document.title === 'All 2 clusters are healthy · Strongroom'");
 }
 
+pub(super) fn header_names_fast_password_hashes(console: &Console) {
+    console.browser.wait_to_see("p.daemon", "insecure fast password hashes");
+}
+
 pub(super) fn the_whole_line_of_a_cluster_leads_to_it(console: &Console) {
     let browser = &console.browser;
     for cluster in ["archive", "default"] {

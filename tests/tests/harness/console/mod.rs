@@ -50,6 +50,7 @@ fn an_operator_finds_and_causes_troubles_in_the_console() {
     alone_with_own_network(|| {
         let mut console = Console::start();
         handling::the_page_asks_for_the_token_and_keeps_it_out_of_the_address(&console);
+        handling::header_names_fast_password_hashes(&console);
         handling::the_whole_line_of_a_cluster_leads_to_it(&console);
         handling::labels_stay_texts(&console);
         handling::a_keyboard_stops_and_starts_a_node(&console);

@@ -16,7 +16,6 @@ async def install(package: str, release: str, folder: str) -> None:
     # With conda's libgcc in the folder, the library under test could use that one instead of the system's.
     wanted = [record for record in records if record.name.normalized == package]
     # On the folder's file system, the client links the files instead of copying them.
-    Path(folder).mkdir(parents=True)
     with tempfile.TemporaryDirectory(dir=folder) as cache:
         await rattler.install(wanted, folder, cache_dir=Path(cache), show_progress=False)
 

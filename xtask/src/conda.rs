@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::packages::install_python_in;
+use crate::packages::{fill_once, install_python_in};
 use crate::step::{Failure, step};
 use crate::target;
 
@@ -79,25 +79,21 @@ impl Package {
     /// Installs it, unless it's there.
     pub(crate) fn install(&self) -> Result<(), Failure> {
         let folder = target().join(self.folder);
-        // The client writes this record last.
-        let record = format!("{}-{}-", self.name, self.release);
-        let mut records = fs::read_dir(folder.join("conda-meta")).into_iter().flatten().flatten();
-        if records.any(|file| file.file_name().to_string_lossy().starts_with(&record))
-            && self.program().exists()
-        {
-            return Ok(());
+        if !self.program().exists() {
+            let _ = fs::remove_dir_all(&folder);
         }
-        let client = target().join("rattler");
-        install_python_in(&client, &[RATTLER])?;
-        // The client would trust the records of a damaged installation.
-        let _ = fs::remove_dir_all(&folder);
-        let mut python = Command::new(client.join("bin/python3"));
-        python.args(["xtask/install_from_conda.py", self.name, self.release]).arg(&folder);
-        step(&format!("install {} {}", self.name, self.release), &mut python)?;
-        for path in UNUSED.map(|path| folder.join(path)) {
-            // Each release has only some of them.
-            let _ = fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path));
-        }
-        Ok(())
+        // Conda writes the folder's path into the programs, so a checkout that was moved needs them again.
+        fill_once(&folder, &format!("{} {} {}", self.name, self.release, folder.display()), |folder| {
+            let client = target().join("rattler");
+            install_python_in(&client, &[RATTLER])?;
+            let mut python = Command::new(client.join("bin/python3"));
+            python.args(["xtask/install_from_conda.py", self.name, self.release]).arg(folder);
+            step(&format!("install {} {}", self.name, self.release), &mut python)?;
+            for path in UNUSED.map(|path| folder.join(path)) {
+                // Each release has only some of them.
+                let _ = fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path));
+            }
+            Ok(())
+        })
     }
 }

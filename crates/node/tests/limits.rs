@@ -187,6 +187,27 @@ fn connections_without_login_use_at_most_half_of_the_memory() {
 }
 
 #[test]
+fn multi_part_operations_are_limited_per_process() {
+    let world = world(Profile::Standard);
+    let (mut app, mut other) = (world.app(1), world.app(2));
+    let open = |client: &mut Client, key| {
+        let operation = common::operation(MechanismType::AES_ECB, key, &[]);
+        match client.ask(Request::Open { kind: StreamKind::Encrypt, operation })? {
+            Response::Streaming { stream, .. } => Result::Ok(stream),
+            other => panic!("{other:?}"),
+        }
+    };
+    let key = app.object(aes(true)).handle;
+    let begun: Vec<u64> = (0..limits::MAX_OPERATIONS).map(|_| open(&mut app, key).unwrap()).collect();
+    let full = open(&mut app, key).unwrap_err();
+    assert_eq!(full.code, ReturnCode::DEVICE_MEMORY, "{full}");
+    assert!(full.message.contains("4096 multi-part operations"), "{full}");
+    open(&mut other, key).unwrap();
+    app.ask(Request::Abandon { stream: begun[0] }).unwrap();
+    open(&mut app, key).unwrap();
+}
+
+#[test]
 fn no_object_grows_beyond_what_it_may_have_at_first() {
     let world = world(Profile::Standard);
     let mut app = world.app(1);

@@ -85,9 +85,9 @@ impl Signer {
 pub(crate) const SIGNERS: [&str; 7] = ["admin", "olga", "otto", "oscar", "app", "other", "spare"];
 
 pub(crate) fn signer(user: &str) -> &'static Signer {
-    static SIGNERS_MADE: OnceLock<Vec<Signer>> = OnceLock::new();
-    let signers = SIGNERS_MADE.get_or_init(|| SIGNERS.iter().map(|_| new_signer(2048)).collect());
-    &signers[SIGNERS.iter().position(|other| *other == user).unwrap()]
+    // One by one, because nextest runs each test in a process of its own, and most tests need few keys.
+    static MADE: [OnceLock<Signer>; SIGNERS.len()] = [const { OnceLock::new() }; SIGNERS.len()];
+    MADE[SIGNERS.iter().position(|other| *other == user).unwrap()].get_or_init(|| new_signer(2048))
 }
 
 pub(crate) fn new_signer(bits: u64) -> Signer {

@@ -40,10 +40,7 @@ fn client_with(world: &World, availability: Availability) -> Client {
 
 fn open(client: &mut Client, key: Handle) -> u64 {
     let operation = operation(MechanismType::AES_ECB, key, &[1; 16]);
-    match client.ask(Request::Open { kind: StreamKind::Encrypt, operation }) {
-        Ok(Response::Streaming { stream, .. }) => stream,
-        other => panic!("{other:?}"),
-    }
+    client.open(StreamKind::Encrypt, operation).unwrap()
 }
 
 /// If the client requires it, a token key must be on two nodes to be created, used or managed. The node checks that for each call.

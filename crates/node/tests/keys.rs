@@ -243,10 +243,8 @@ fn the_number_of_an_operation_means_nothing_after_a_restart() {
         let mut app = world.app(1);
         let key = app.aes(Attributes::new());
         let operation = operation(MechanismType::AES_ECB, key, &[1; 16]);
-        match app.ask(Request::Open { kind: StreamKind::Encrypt, operation }) {
-            Ok(Response::Streaming { stream, .. }) => (app, stream),
-            other => panic!("{other:?}"),
-        }
+        let stream = app.open(StreamKind::Encrypt, operation).unwrap();
+        (app, stream)
     };
     let (before, after) = (world(Profile::Standard), world(Profile::Standard));
     let (_, old) = stream_of(&before);

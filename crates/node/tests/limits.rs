@@ -171,10 +171,7 @@ fn connections_without_login_use_at_most_half_of_the_memory() {
         let params = Params::Gcm { iv: Blob::from([1; 12]), aad: Blob::new(), tag_bits: 128 };
         let mechanism = Mechanism { kind: MechanismType::AES_GCM, params };
         let operation = Operation { key, mechanism, data: Blob::zeroed(limits::MAX_DATA) };
-        match client.ask(Request::Open { kind: StreamKind::Decrypt, operation })? {
-            Response::Streaming { stream, .. } => Ok(stream),
-            other => panic!("{other:?}"),
-        }
+        client.open(StreamKind::Decrypt, operation)
     };
     // The keys use some memory, so the last operation doesn't fit.
     let most = limits::MAX_HELD / 2 / limits::MAX_DATA - 1;
@@ -191,11 +188,7 @@ fn multi_part_operations_are_limited_per_process() {
     let world = world(Profile::Standard);
     let (mut app, mut other) = (world.app(1), world.app(2));
     let open = |client: &mut Client, key| {
-        let operation = common::operation(MechanismType::AES_ECB, key, &[]);
-        match client.ask(Request::Open { kind: StreamKind::Encrypt, operation })? {
-            Response::Streaming { stream, .. } => Result::Ok(stream),
-            other => panic!("{other:?}"),
-        }
+        client.open(StreamKind::Encrypt, common::operation(MechanismType::AES_ECB, key, &[]))
     };
     let key = app.object(aes(true)).handle;
     let begun: Vec<u64> = (0..limits::MAX_OPERATIONS).map(|_| open(&mut app, key).unwrap()).collect();
@@ -300,11 +293,7 @@ fn what_was_encrypted_within_the_vendors_limit_is_decrypted() {
     for (len, code) in [(16_272, ReturnCode::OK), (16_273, ReturnCode::DATA_LEN_RANGE)] {
         let mechanism = Mechanism { kind: MechanismType::AES_CBC, params: Params::Iv(Blob::from([9; 16])) };
         let operation = Operation { key, mechanism, data: Blob::new() };
-        let open = Request::Open { kind: StreamKind::Encrypt, operation };
-        let stream = match app.ask(open) {
-            Ok(Response::Streaming { stream, .. }) => stream,
-            other => panic!("{other:?}"),
-        };
+        let stream = app.open(StreamKind::Encrypt, operation).unwrap();
         assert_eq!(app.code(Request::Update { stream, data: Blob::zeroed(len) }), code, "{len}");
     }
 }

@@ -7,7 +7,7 @@ use strongroom_model::{
     AttributeType as A, Attributes, Handle, Mechanism, MechanismType, NodeId, ObjectLocation, Profile,
     ReturnCode,
 };
-use strongroom_wire::{Answer, Envelope, Request, Response, StreamKind};
+use strongroom_wire::{Answer, Envelope, Request, StreamKind};
 
 fn encrypt(key: Handle) -> Request {
     Request::Encrypt(operation(MechanismType::AES_ECB, key, &[7; 16]))
@@ -26,11 +26,7 @@ fn a_session_key_becomes_a_token_key_in_one_step() {
         let session = app.aes(usage);
         let ciphertext = app.bytes(encrypt(session));
         let operation = operation(MechanismType::AES_ECB, session, &[1; 16]);
-        let Ok(Response::Streaming { stream, .. }) =
-            app.ask(Request::Open { kind: StreamKind::Encrypt, operation })
-        else {
-            panic!()
-        };
+        let stream = app.open(StreamKind::Encrypt, operation).unwrap();
         let before = world.node.revision();
         let token = persist(&mut app, session);
         assert_eq!(world.node.revision(), before + 1);

@@ -264,6 +264,14 @@ impl Client {
         }
     }
 
+    /// Begins a multi-part operation, and returns its number.
+    pub(crate) fn open(&mut self, kind: StreamKind, operation: Operation) -> Result<u64> {
+        match self.ask(Request::Open { kind, operation })? {
+            Response::Streaming { stream, .. } => Ok(stream),
+            other => panic!("{other:?}"),
+        }
+    }
+
     pub(crate) fn pair(
         &mut self,
         mechanism: Mechanism,

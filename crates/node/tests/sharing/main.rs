@@ -170,10 +170,7 @@ fn unsharing_bites_at_the_next_use_and_in_the_middle_of_an_operation() {
     let streams: Vec<u64> = (0..3)
         .map(|_| {
             let operation = operation(MechanismType::AES_ECB, key, &[1; 16]);
-            match ben.ask(Request::Open { kind: StreamKind::Encrypt, operation }) {
-                Ok(Response::Streaming { stream, .. }) => stream,
-                other => panic!("{other:?}"),
-            }
+            ben.open(StreamKind::Encrypt, operation).unwrap()
         })
         .collect();
     ann.ask(share(key, "ben", false)).unwrap();

@@ -13,8 +13,8 @@ const LONGEST: usize = 4000;
 /// If a message to the caller doesn't name the operation or is too long, or if something is left that the operation doesn't know.
 pub(crate) fn request(body: &[u8]) {
     let apis = [
-        (&strongroom_control_plane::API, strongroom_control_plane::OPERATIONS),
-        (&strongroom_kms::API, strongroom_kms::OPERATIONS),
+        (&strongroom_aws_cloudhsm::API, strongroom_aws_cloudhsm::OPERATIONS),
+        (&strongroom_aws_kms::API, strongroom_aws_kms::OPERATIONS),
     ];
     for protocol in [Protocol::Json, Protocol::Cbor, Protocol::Query] {
         let request = match protocol.read(body) {

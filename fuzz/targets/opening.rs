@@ -8,12 +8,12 @@ use base64ct::{Base64, Encoding};
 use ciborium::Value as Cbor;
 use serde_json::{Value, json};
 use strongroom_aws::{AccountId, Caller, Exception, Protocol, Region, Service, SystemClock};
+use strongroom_aws_kms::{Clusters, CustomerCluster, KMS_CLUSTER, KMS_USER, Kms, KmsConfig};
 use strongroom_client::{ClusterConfig, Endpoint};
 use strongroom_crypto::seal::SealingKey;
-use strongroom_kms::{Clusters, CustomerCluster, KMS_CLUSTER, KMS_USER, Kms, KmsConfig};
+use strongroom_daemon::control::CreateCluster;
+use strongroom_daemon::{Daemon, Home};
 use strongroom_model::{Blob, NodeId, Profile};
-use strongroom_server::control::CreateCluster;
-use strongroom_server::{Daemon, Home};
 use strongroom_store::MemoryStore;
 
 /// The exceptions that blame the caller's bytes.
@@ -176,7 +176,7 @@ fn call(kms: &Kms, operation: &str, request: Value) -> Result<Value, Exception> 
     let caller =
         Caller::new("111111111111".parse().expect("an account"), "us-east-1".parse().expect("a region"), "");
     let operation = kms.operation(operation).expect("an operation");
-    let request = operation.check(&strongroom_kms::API, request)?;
+    let request = operation.check(&strongroom_aws_kms::API, request)?;
     Ok(serde_json::from_slice(&kms.perform(&caller, operation, request, Protocol::Json)?).expect("JSON"))
 }
 

@@ -34,7 +34,9 @@ impl Selection {
     pub(crate) fn named(name: &str, full: bool) -> Self {
         let mut selection = Self::default();
         let of_subject = TABLE.iter().filter(|group| group.subject == name).flat_map(|group| group.tests);
-        for pattern in of_subject.copied().chain([name, &format!("strongroom-{name}")]) {
+        let crates =
+            ["strongroom", "strongroom-aws", "strongroom-daemon"].map(|prefix| format!("{prefix}-{name}"));
+        for pattern in of_subject.copied().chain([name]).chain(crates.iter().map(String::as_str)) {
             // Whoever names a test that only the full level has wants to run it.
             selection.add(pattern, full || (pattern == name && name.contains("::") && is_only_full(name)));
         }

@@ -198,13 +198,13 @@ pub(crate) const TABLE: &[Group] = &[
         subject: "audit", level: Level::Default,
         tests: &["audit", "cli"],
         needs: &[BASICS],
-        paths: &["crates/server/src/audit/", "crates/strongroom/src/commands/audit/"],
+        paths: &["crates/daemon/src/audit/", "crates/strongroom/src/commands/audit/"],
     },
     Group {
         subject: "backups", level: Level::Default,
         tests: &["backups", "bucket", "cli", "lifecycle", "machines::backups", "released", "typed_pages::backups"],
         needs: &[BASICS, Python],
-        paths: &["crates/server/src/backups/", "crates/strongroom/src/commands/backup", "tests/released/"],
+        paths: &["crates/daemon/src/backups/", "crates/strongroom/src/commands/backup", "tests/released/"],
     },
     Group {
         subject: "failover", level: Level::Default,
@@ -222,7 +222,7 @@ pub(crate) const TABLE: &[Group] = &[
         subject: "failover", level: Level::Larger("420 kills of the daemon and the store, instead of 94"),
         tests: &["audit::kill", "durability::kill", "strongroom-store kill"],
         needs: &[],
-        paths: &["crates/cluster/src/", "crates/server/src/audit/", "crates/store/src/", "*/kill.rs"],
+        paths: &["crates/cluster/src/", "crates/daemon/src/audit/", "crates/store/src/", "*/kill.rs"],
     },
     Group {
         subject: "failover", level: Level::Larger("10,000 seeds of the simulator, instead of 1,500"),
@@ -240,7 +240,7 @@ pub(crate) const TABLE: &[Group] = &[
         subject: "etcd", level: Level::Default,
         tests: &["machines", "several_machines"],
         needs: &[BASICS, ETCD, Python],
-        paths: &["crates/etcd/", "crates/server/src/machines/", "crates/strongroom/src/commands/machines.rs", "crates/tls/"],
+        paths: &["crates/etcd/", "crates/daemon/src/machines/", "crates/strongroom/src/commands/machines.rs", "crates/tls/"],
     },
     Group {
         subject: "etcd", level: Level::Full("random failures of three machines, and their speed"),
@@ -250,16 +250,16 @@ pub(crate) const TABLE: &[Group] = &[
     },
     // The AWS APIs.
     Group {
-        subject: "control-plane", level: Level::Default,
+        subject: "cloudhsm", level: Level::Default,
         tests: &["control_plane", "kms::key_stores", "lifecycle", "machines", "step_by_step"],
         needs: &[AWS_CLI, BASICS, Python],
         paths: &[
-            "crates/aws/", "crates/control-plane/", "crates/http/", "crates/server/src/aws", "tests/python/control_plane/",
+            "crates/aws/", "crates/aws-cloudhsm/", "crates/http/", "crates/daemon/src/aws", "tests/python/control_plane/",
             "tests/tests/control_plane/",
         ],
     },
     Group {
-        subject: "control-plane", level: Level::Default,
+        subject: "cloudhsm", level: Level::Default,
         tests: &["step_by_step"],
         needs: &[],
         paths: &["docs/aws-api.md"],
@@ -269,7 +269,7 @@ pub(crate) const TABLE: &[Group] = &[
         tests: &["fuzz", "kms", "machines::the_apis", "machines::an_installation", "released"],
         needs: &[AWS_CLI, BASICS, Python],
         paths: &[
-            "crates/aws/", "crates/crypto-user/", "crates/http/", "crates/kms/", "crates/server/src/kms.rs", "crates/server/src/xks.rs",
+            "crates/aws/", "crates/crypto-user/", "crates/http/", "crates/aws-kms/", "crates/daemon/src/kms.rs", "crates/daemon/src/xks.rs",
             "tests/python/kms/", "tests/tests/control_plane/service.rs",
         ],
     },
@@ -284,7 +284,7 @@ pub(crate) const TABLE: &[Group] = &[
         tests: &["fuzz", "machines::the_apis", "private_ca", "released", "strongroom-pki"],
         needs: &[AWS_CLI, BASICS, GO, JAVA, NGINX, Python],
         paths: &[
-            "crates/aws/", "crates/crypto-user/", "crates/http/", "crates/pki/", "crates/private-ca/", "tests/go/", "tests/java/Revocation",
+            "crates/aws/", "crates/crypto-user/", "crates/http/", "crates/pki/", "crates/aws-private-ca/", "tests/go/", "tests/java/Revocation",
             "tests/python/private_ca/", "tests/terraform/", "tests/tests/control_plane/service.rs",
         ],
     },
@@ -298,7 +298,7 @@ pub(crate) const TABLE: &[Group] = &[
         subject: "private-ca", level: Level::Full("Terraform with versions 5 and 6 of its provider"),
         tests: &["private_ca::clients::terraform"],
         needs: &[Conda(TERRAFORM)],
-        paths: &["crates/private-ca/", "tests/python/private_ca/with_terraform.py", "tests/terraform/"],
+        paths: &["crates/aws-private-ca/", "tests/python/private_ca/with_terraform.py", "tests/terraform/"],
     },
     // Faults and monitoring.
     Group {
@@ -306,7 +306,7 @@ pub(crate) const TABLE: &[Group] = &[
         tests: &["fuzz", "harness", "strongroom-testkit"],
         needs: &[BASICS, JAVA, NGINX, Prometheus, Python, Debian(&["chromium", "chromium-driver"])],
         paths: &[
-            "crates/faults/", "crates/http/", "crates/monitor/", "crates/server/src/fault_plans/", "crates/server/src/monitoring",
+            "crates/faults/", "crates/http/", "crates/monitor/", "crates/daemon/src/fault_plans/", "crates/daemon/src/monitoring",
             "crates/strongroom/src/commands/console.rs", "crates/strongroom/src/commands/fault.rs", "crates/strongroom/src/commands/trace/",
             "packaging/monitoring/", "tests/python/harness.py",
         ],

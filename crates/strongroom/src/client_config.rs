@@ -3,8 +3,8 @@
 
 use std::fs;
 
-use strongroom_server::control::{ClusterStatus, NodeStatus};
-use strongroom_server::{Home, is_of_service};
+use strongroom_daemon::control::{ClusterStatus, NodeStatus};
+use strongroom_daemon::{Home, is_of_service};
 use toml::{Table, Value};
 
 use crate::failure::{ErrorCode, Failure};
@@ -163,8 +163,8 @@ fn damaged(home: &Home, problem: &str) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use strongroom_daemon::control::NodeState;
     use strongroom_model::{NodeId, Profile};
-    use strongroom_server::control::NodeState;
 
     fn cluster(name: &str, socket: &str) -> ClusterStatus {
         let node = NodeStatus {

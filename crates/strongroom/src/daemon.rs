@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
-use strongroom_server::Home;
-use strongroom_server::control::{ControlError, ControlRequest, ControlResponse, Status, call};
+use strongroom_daemon::Home;
+use strongroom_daemon::control::{ControlError, ControlRequest, ControlResponse, Status, call};
 
 pub(crate) use self::service::{OPTIONS, Service};
 pub(crate) use self::start::{

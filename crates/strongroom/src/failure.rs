@@ -3,8 +3,8 @@
 use std::fmt;
 
 use strongroom_client::ConfigError;
+use strongroom_daemon::ServeError;
 use strongroom_model::{Error, ReturnCode};
-use strongroom_server::ServeError;
 
 macro_rules! error_codes {
     ($($(#[doc = $meaning:literal])+ $name:ident = $code:literal,)*) => {

@@ -20,18 +20,18 @@ const CONFIGURATION: [(&str, &str); 11] = [
     ("cloudhsm-pkcs11.cfg", "crates/client/src/config/cloudhsm.rs"),
     ("cloudhsm-pkcs11.cfg", "crates/client/src/config/logging.rs"),
     ("config.toml", "crates/aws/src/config.rs"),
-    ("config.toml", "crates/control-plane/src/resources/config.rs"),
-    ("config.toml", "crates/server/src/aws/config.rs"),
-    ("config.toml", "crates/server/src/backups/bucket/mod.rs"),
-    ("config.toml", "crates/server/src/backups/policy.rs"),
-    ("config.toml", "crates/server/src/config.rs"),
-    ("config.toml", "crates/server/src/network.rs"),
-    ("config.toml", "crates/server/src/xks.rs"),
+    ("config.toml", "crates/aws-cloudhsm/src/resources/config.rs"),
+    ("config.toml", "crates/daemon/src/aws/config.rs"),
+    ("config.toml", "crates/daemon/src/backups/bucket/mod.rs"),
+    ("config.toml", "crates/daemon/src/backups/policy.rs"),
+    ("config.toml", "crates/daemon/src/config.rs"),
+    ("config.toml", "crates/daemon/src/network.rs"),
+    ("config.toml", "crates/daemon/src/xks.rs"),
 ];
 
 /// Crates that read environment variables.
 const READERS: [&str; 5] =
-    ["crates/client", "crates/server", "crates/strongroom", "crates/testkit", "pkcs11-shim"];
+    ["crates/client", "crates/daemon", "crates/strongroom", "crates/testkit", "pkcs11-shim"];
 
 /// How the names of environment variables begin.
 const VARIABLES: [&str; 5] = ["AWS_", "CLOUDHSM_", "DESTINATION_", "STRONGROOM_", "XDG_"];

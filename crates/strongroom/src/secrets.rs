@@ -6,8 +6,8 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 
 use serde::{Deserialize, Serialize};
+use strongroom_daemon::Home;
 use strongroom_model::{Role, UserName};
-use strongroom_server::Home;
 use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
 use crate::failure::{ErrorCode, Failure};

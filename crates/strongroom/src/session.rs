@@ -11,9 +11,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use strongroom_client::{Client, ClusterConfig, Patience, Route, SendOptions};
+use strongroom_daemon::Home;
+use strongroom_daemon::control::NodeState;
 use strongroom_model::{Error, Handle, NodeId, Profile, ReturnCode, Role, UserName};
-use strongroom_server::Home;
-use strongroom_server::control::NodeState;
 use strongroom_wire::{Extras, Login, Request, Response, SignedChallenge};
 
 use self::identity::{Identity, Password};

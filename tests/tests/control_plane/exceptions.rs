@@ -8,7 +8,7 @@ use aws_sdk_cloudhsmv2::operation::tag_resource::TagResourceError;
 use aws_sdk_cloudhsmv2::types::Tag as SdkTag;
 use serde_json::Value;
 use strongroom_aws::{Api, ApiConfig, ApiServer, Caller, Exception, Operation, Protocol, Service};
-use strongroom_control_plane::{API, OPERATIONS};
+use strongroom_aws_cloudhsm::{API, OPERATIONS};
 use strongroom_testkit::{python, run, run_any};
 
 use crate::control_plane::echo::exceptions;

@@ -5,8 +5,8 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::{Value, json};
+use strongroom_daemon::control::{ControlRequest, ControlResponse, call};
 use strongroom_model::ObjectClass;
-use strongroom_server::control::{ControlRequest, ControlResponse, call};
 use strongroom_testkit::{Cluster, python, run, run_any};
 
 use super::{application, cluster_with_key, play};

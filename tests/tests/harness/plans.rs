@@ -3,7 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
-use strongroom_server::control::{ControlRequest, call};
+use strongroom_daemon::control::{ControlRequest, call};
 use strongroom_testkit::{Background, Cluster, run_any, run_with, wait_until};
 use strongroom_tests::raw::Raw;
 use strongroom_tests::{alone, level};

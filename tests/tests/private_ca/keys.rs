@@ -7,10 +7,10 @@ use serde_json::{Value, json};
 use strongroom_client::{ClusterConfig, Endpoint, Route};
 use strongroom_crypto::seal::SealingKey;
 use strongroom_crypto_user::{Hsm, KeyName};
+use strongroom_daemon::Home;
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, Mechanism, MechanismType, NodeId, ObjectClass, ReturnCode, hex,
 };
-use strongroom_server::Home;
 use strongroom_testkit::run;
 use strongroom_tests::program;
 use strongroom_wire::{Answer, Request, Response};

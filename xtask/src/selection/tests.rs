@@ -37,15 +37,19 @@ fn full_level_leaves_nothing_out() {
 
 #[test]
 fn subject_selects_its_crate_and_its_end_to_end_tests() {
-    for (name, test) in [
-        ("openssl", "cloudhsm_openssl::any"),
-        ("jce", "cloudhsm_jce::any"),
-        ("kms", "kms::keys::any"),
-        ("private-ca", "private_ca::any"),
+    for (name, package, test) in [
+        ("openssl", "openssl", "cloudhsm_openssl::any"),
+        ("jce", "jce", "cloudhsm_jce::any"),
+        ("kms", "aws-kms", "kms::keys::any"),
+        ("private-ca", "aws-private-ca", "private_ca::any"),
     ] {
         let selection = Selection::named(name, false);
         assert_eq!(selection.runs_in_full(test), Some(false), "{name}");
-        assert_eq!(selection.runs_in_full(&format!("strongroom-{name} program any")), Some(false), "{name}");
+        assert_eq!(
+            selection.runs_in_full(&format!("strongroom-{package} program any")),
+            Some(false),
+            "{name}"
+        );
         assert_eq!(selection.runs_in_full("nginx::any"), None, "{name}");
     }
     assert!(Selection::named("text", false).needs().is_empty());
@@ -56,8 +60,10 @@ fn subject_selects_its_crate_and_its_end_to_end_tests() {
 
 #[test]
 fn changed_crate_selects_dependents_and_its_subject() {
-    let selection = affected("crates/kms/src/aliases.rs");
-    for test in ["strongroom-kms program any", "strongroom-server life any", "kms::keys::any", "tidy::any"] {
+    let selection = affected("crates/aws-kms/src/aliases.rs");
+    for test in
+        ["strongroom-aws-kms program any", "strongroom-daemon life any", "kms::keys::any", "tidy::any"]
+    {
         assert_eq!(selection.runs_in_full(test), Some(false), "{test}");
     }
     for test in ["strongroom-node keys any", "private_ca::any"] {

@@ -4,8 +4,8 @@ use std::env;
 use std::path::PathBuf;
 
 use clap::Args;
+use strongroom_daemon::Home;
 use strongroom_model::{Role, UserName};
-use strongroom_server::Home;
 
 use super::parse;
 

@@ -8,12 +8,12 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
-use strongroom_explore::report::count;
-use strongroom_server::Home;
-use strongroom_server::control::{
+use strongroom_daemon::Home;
+use strongroom_daemon::control::{
     BackupCommand as Ask, BackupInfo, BackupSource, ControlError, ControlRequest, ControlResponse, KeyCopies,
     Restored, VerifiedBackup, call,
 };
+use strongroom_explore::report::count;
 
 use self::text::{content, deleted, table};
 use super::{node, up};

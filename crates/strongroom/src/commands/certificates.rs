@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use serde_json::{Map, Value, json};
-use strongroom_server::control::{ClusterCertificates, ControlRequest, ControlResponse, call};
+use strongroom_daemon::control::{ClusterCertificates, ControlRequest, ControlResponse, call};
 
 use super::node::select;
 use crate::args::{ClusterSelector, Initialize};

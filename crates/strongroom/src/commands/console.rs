@@ -3,8 +3,8 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use serde_json::{Value, json};
-use strongroom_server::Home;
-use strongroom_server::control::{ControlError, ControlRequest, ControlResponse, MonitorStatus, call};
+use strongroom_daemon::Home;
+use strongroom_daemon::control::{ControlError, ControlRequest, ControlResponse, MonitorStatus, call};
 
 use crate::args::{self, METRICS_ADDRESS};
 use crate::daemon::{self, refused};

@@ -4,13 +4,13 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use serde_json::json;
+use strongroom_daemon::Home;
+use strongroom_daemon::control::{
+    ControlRequest, ControlResponse, Fault, FaultPlanCommand, FaultPlanStatus, call,
+};
 use strongroom_explore::report::{count, duration};
 use strongroom_faults::{Inventory, MAX_PLAN, Plan, Problem};
 use strongroom_model::NodeId;
-use strongroom_server::Home;
-use strongroom_server::control::{
-    ControlRequest, ControlResponse, Fault, FaultPlanCommand, FaultPlanStatus, call,
-};
 
 use super::node::{cluster_of, show};
 use crate::args::{FaultCommand, NodeArgs, NodeFault};

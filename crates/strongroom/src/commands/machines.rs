@@ -3,9 +3,9 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::json;
+use strongroom_daemon::control::{ControlRequest, ControlResponse, Status, call};
+use strongroom_daemon::{Home, accept_older, is_managed, is_of_service, join as join_installation};
 use strongroom_explore::report::{count, duration};
-use strongroom_server::control::{ControlRequest, ControlResponse, Status, call};
-use strongroom_server::{Home, accept_older, is_managed, is_of_service, join as join_installation};
 
 use super::{node, status, up};
 use crate::args::{HomeOption, Join, MoveStore, StoreCommand};

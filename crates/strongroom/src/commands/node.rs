@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 use strongroom_client::Config;
-use strongroom_model::NodeId;
-use strongroom_server::Home;
-use strongroom_server::control::{
+use strongroom_daemon::Home;
+use strongroom_daemon::control::{
     ClusterStatus, ControlError, ControlRequest, ControlResponse, NodeState, NodeStatus, call,
 };
+use strongroom_model::NodeId;
 
 use crate::args::{ClusterArgs, HomeOption, NodeArgs, NodeCommand};
 use crate::daemon::{self, refused};

@@ -23,7 +23,7 @@ use signal_hook::iterator::SignalsInfo;
 use signal_hook::iterator::exfiltrator::WithOrigin;
 use signal_hook::low_level::siginfo::Cause;
 use strongroom_client::Config;
-use strongroom_server::Home;
+use strongroom_daemon::Home;
 use tempfile::TempDir;
 
 use super::{console, up};

@@ -3,7 +3,7 @@
 use std::env;
 use std::io::{self, Write};
 
-use strongroom_server::ServeOptions;
+use strongroom_daemon::ServeOptions;
 
 use crate::args::Serve;
 use crate::daemon;
@@ -30,6 +30,6 @@ pub(crate) fn run(arguments: Serve) -> Result<Output, Failure> {
         is_temporary: arguments.temporary,
         insecure_fast_password_hashes: arguments.insecure_fast_password_hashes,
     };
-    strongroom_server::serve(&options).map_err(Failure::from)?;
+    strongroom_daemon::serve(&options).map_err(Failure::from)?;
     Ok(Output::Nothing)
 }

@@ -3,12 +3,12 @@
 mod text;
 
 use serde_json::{Value, json};
-use strongroom_model::{CloudHsmOptions, Profile, Quirk};
-use strongroom_server::Home;
-use strongroom_server::control::{
+use strongroom_daemon::Home;
+use strongroom_daemon::control::{
     About, ClusterStatus, ClusterTroubles, ControlRequest, ControlResponse, NodeState, NodeStatus, Severity,
     Status, Trouble, UnservedCluster, call,
 };
+use strongroom_model::{CloudHsmOptions, Profile, Quirk};
 
 use super::node;
 use crate::args;

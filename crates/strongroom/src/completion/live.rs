@@ -7,8 +7,8 @@ use std::thread;
 use std::time::Duration;
 
 use strongroom_client::Config;
+use strongroom_daemon::control::{BackupCommand, BackupInfo, ControlRequest, ControlResponse, call};
 use strongroom_model::{Handle, Role};
-use strongroom_server::control::{BackupCommand, BackupInfo, ControlRequest, ControlResponse, call};
 use strongroom_text::visible;
 use strongroom_wire::{Request, Response};
 

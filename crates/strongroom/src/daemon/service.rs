@@ -12,7 +12,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use rustix::process::{Gid, Uid};
 use rustix::thread::{set_thread_gid, set_thread_res_uid};
-use strongroom_server::Home;
+use strongroom_daemon::Home;
 
 use crate::failure::{ErrorCode, Failure};
 

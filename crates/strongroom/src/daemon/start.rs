@@ -12,8 +12,8 @@ use std::time::{Duration, Instant, SystemTime};
 use rustix::io::Errno;
 use rustix::process::test_kill_process;
 use serde_json::Value;
-use strongroom_server::Home;
-use strongroom_server::control::Status;
+use strongroom_daemon::Home;
+use strongroom_daemon::control::Status;
 
 use super::{Service, end_with_service, process_id, status};
 use crate::failure::{ErrorCode, Failure};

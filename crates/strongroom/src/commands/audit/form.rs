@@ -2,8 +2,8 @@
 
 use std::fmt::Write;
 
+use strongroom_daemon::audit::Record;
 use strongroom_model::DateTime;
-use strongroom_server::audit::Record;
 
 use crate::output::visible;
 

@@ -10,8 +10,8 @@ use std::path::Path;
 
 use serde_json::json;
 use strongroom_client::Config;
+use strongroom_daemon::{Home, audit};
 use strongroom_model::NodeId;
-use strongroom_server::{Home, audit};
 
 use crate::args::{AuditCommand, AuditFormat, AuditLogs, Form};
 use crate::failure::{ErrorCode, Failure};

@@ -4,9 +4,9 @@ use std::io::{self, Write};
 use std::thread;
 use std::time::Duration;
 
+use strongroom_daemon::audit::{Record, Tail, stored};
 use strongroom_explore::report::count;
 use strongroom_model::NodeId;
-use strongroom_server::audit::{Record, Tail, stored};
 
 use super::{LogLocation, form};
 use crate::args::AuditFormat;

@@ -5,10 +5,10 @@ use std::fs;
 use std::path::Path;
 
 use serde_json::{Value, json};
+use strongroom_daemon::Home;
+use strongroom_daemon::audit::{self, Anchor, AuditHead, ChainKey, Report};
+use strongroom_daemon::control::{ControlError, ControlRequest, ControlResponse, call};
 use strongroom_model::NodeId;
-use strongroom_server::Home;
-use strongroom_server::audit::{self, Anchor, AuditHead, ChainKey, Report};
-use strongroom_server::control::{ControlError, ControlRequest, ControlResponse, call};
 
 use super::LogLocation;
 use crate::args::AuditLogs;

@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use strongroom_daemon::Home;
 use strongroom_explore::Ended;
-use strongroom_server::Home;
 
 use super::supervisor::{Program, Request};
 use super::workdir::Workdir;

@@ -8,9 +8,9 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
+use strongroom_daemon::Home;
+use strongroom_daemon::control::FaultPlanCommand;
 use strongroom_explore::plan_source;
-use strongroom_server::Home;
-use strongroom_server::control::FaultPlanCommand;
 
 use super::{file_failure, tree};
 use crate::commands::fault;

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use strongroom_server::control::Status;
+use strongroom_daemon::control::Status;
 
 use super::job::{self, Job};
 use super::stop::Stop;

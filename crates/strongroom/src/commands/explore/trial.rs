@@ -6,13 +6,13 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use strongroom_daemon::control::{
+    ClusterStatus, ControlRequest, ControlResponse, FaultPlanCommand, NodeState, Status, call,
+};
 use strongroom_explore::{
     Ended, Exit, Object, Observation, Plan, Recording, SecondRun, State, failed_tests, matches, plan_source,
 };
 use strongroom_model::ObjectClass;
-use strongroom_server::control::{
-    ClusterStatus, ControlRequest, ControlResponse, FaultPlanCommand, NodeState, Status, call,
-};
 
 use super::job::{self, Job};
 use super::supervisor::Request;

@@ -6,9 +6,9 @@ mod target;
 mod text;
 
 use serde_json::{Value, json};
+use strongroom_daemon::Home;
+use strongroom_daemon::control::Status;
 use strongroom_model::FIRST_OFFICER;
-use strongroom_server::Home;
-use strongroom_server::control::Status;
 
 use self::objects::Imported;
 use self::source::Source;

@@ -3,11 +3,11 @@
 //! While it's being filled, it has a data object that marks it as unfinished. If the command fails, the next one finds the mark
 //! and begins anew, so no object is imported twice.
 
+use strongroom_daemon::Home;
+use strongroom_daemon::control::{ClusterStatus, CreateCluster, Status};
 use strongroom_model::{
     AttributeType as A, Attributes, CloudHsmOptions, ObjectClass, Profile, Role, UserName,
 };
-use strongroom_server::Home;
-use strongroom_server::control::{ClusterStatus, CreateCluster, Status};
 use strongroom_wire::{Extras, Request, Response};
 
 use super::objects::{self, Imported};

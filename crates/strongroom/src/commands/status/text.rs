@@ -2,8 +2,8 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
+use strongroom_daemon::control::{ClusterStatus, ClusterTroubles, NodeState, Severity, Status, Trouble};
 use strongroom_explore::report::{count, duration};
-use strongroom_server::control::{ClusterStatus, ClusterTroubles, NodeState, Severity, Status, Trouble};
 
 use crate::commands::node;
 use crate::output::Column::{Label, Prose, Whole};

@@ -10,8 +10,8 @@ use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
-use strongroom_server::Home;
-use strongroom_server::control::{ControlRequest, ControlResponse, RecordedCalls, call};
+use strongroom_daemon::Home;
+use strongroom_daemon::control::{ControlRequest, ControlResponse, RecordedCalls, call};
 
 use super::node::select;
 use crate::args::TraceCommand;

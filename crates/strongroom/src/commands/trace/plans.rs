@@ -6,9 +6,9 @@ use std::path::Path;
 use std::thread;
 
 use serde_json::json;
+use strongroom_daemon::Home;
 use strongroom_explore::report::count;
 use strongroom_explore::{FailureKind, MAX_CALLS, Plan, Planner, Recording, Selection};
-use strongroom_server::Home;
 
 use super::{PAUSE, fetch};
 use crate::args::Choice;

@@ -1,8 +1,8 @@
 //! `up` for a cluster that exists. It changes nothing, and fails if an option asks for something else.
 
+use strongroom_daemon::Home;
+use strongroom_daemon::control::ClusterStatus;
 use strongroom_model::{Role, UserName};
-use strongroom_server::Home;
-use strongroom_server::control::ClusterStatus;
 use zeroize::Zeroizing;
 
 use crate::args::NewCluster;

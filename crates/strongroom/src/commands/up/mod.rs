@@ -15,11 +15,11 @@ use rustix::thread::{set_thread_gid, set_thread_groups, set_thread_res_uid};
 use serde_json::{Value, json};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
-use strongroom_model::{CloudHsmOptions, Profile, UserName};
-use strongroom_server::control::{
+use strongroom_daemon::control::{
     ClusterStatus, ControlError, ControlRequest, ControlResponse, CreateCluster, Status, call,
 };
-use strongroom_server::{Home, use_etcd};
+use strongroom_daemon::{Home, use_etcd};
+use strongroom_model::{CloudHsmOptions, Profile, UserName};
 
 use super::explore::own_clusters;
 use super::fault::FaultPlanFile;

@@ -19,7 +19,7 @@ use rustix::process::{Pid, Resource, Rlimit, geteuid, getpid, set_child_subreape
 use serde::{Deserialize, Serialize};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
-use strongroom_server::Home;
+use strongroom_daemon::Home;
 
 use super::tree;
 use crate::daemon::{self, StartOptions};

@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 use strongroom_aws::{ApiConfig, Credential, Secret};
+use strongroom_aws_kms::{XksCluster, XksServer};
 use strongroom_client::{ClusterConfig, Endpoint};
 use strongroom_http::{Limits, Server};
-use strongroom_kms::{XksCluster, XksServer};
 use strongroom_model::{Blob, Role, UserName};
 use strongroom_tls::{ClientTrust, Pair, ServerTls, TlsError};
 

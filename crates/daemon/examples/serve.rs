@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use strongroom_server::{ServeOptions, serve};
+use strongroom_daemon::{ServeOptions, serve};
 
 fn main() -> ExitCode {
     let home = std::env::args_os().nth(1).map(Into::into);

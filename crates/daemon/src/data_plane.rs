@@ -3,8 +3,8 @@
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use strongroom_control_plane::resources::{DataPlane, DataPlaneError, PlacedNode};
-use strongroom_control_plane::shapes;
+use strongroom_aws_cloudhsm::resources::{DataPlane, DataPlaneError, PlacedNode};
+use strongroom_aws_cloudhsm::shapes;
 use strongroom_model::{CloudHsmOptions, NodeId};
 
 use crate::Daemon;

@@ -3,10 +3,10 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
+use strongroom_aws_kms::{KMS_CLUSTER, KMS_USER};
+use strongroom_aws_private_ca::{CA_CLUSTER, CA_USER};
 use strongroom_client::{ClusterConfig, Endpoint, Tls, TlsFiles};
-use strongroom_kms::{KMS_CLUSTER, KMS_USER};
 use strongroom_model::{Blob, CloudHsmOptions, Profile, UserName};
-use strongroom_private_ca::{CA_CLUSTER, CA_USER};
 use strongroom_tls::TlsError;
 
 use crate::control::{ClusterStatus, CreateCluster, NodeStatus};

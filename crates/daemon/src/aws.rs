@@ -10,10 +10,10 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
 use strongroom_aws::{ApiServer, Clock, Service, StartError, Timestamp};
-use strongroom_control_plane::resources::{ResourceManager, SystemClock};
+use strongroom_aws_cloudhsm::resources::{ResourceManager, SystemClock};
+use strongroom_aws_kms::{Kms, KmsConfig};
+use strongroom_aws_private_ca::{PrivateCa, PrivateCaConfig};
 use strongroom_crypto_user::Hsm;
-use strongroom_kms::{Kms, KmsConfig};
-use strongroom_private_ca::{PrivateCa, PrivateCaConfig};
 use strongroom_store::{RecordsError, SledStore, Store, StoreError, StoreFollower};
 
 use crate::data_plane::RealPlane;

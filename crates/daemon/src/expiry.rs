@@ -4,9 +4,9 @@ use std::fmt;
 use std::path::Path;
 use std::sync::{Arc, OnceLock, Weak};
 
+use strongroom_aws_private_ca::PrivateCa;
 use strongroom_cluster::Cluster;
 use strongroom_crypto::x509::Certificate;
-use strongroom_private_ca::PrivateCa;
 
 /// The end of a certificate. It's displayed as the certificate's name in a sentence.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -9,11 +9,11 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use common::{Client, Process, TestHome, cluster, create};
 use rustix::process::Signal;
 use strongroom_crypto::password::HashCost;
-use strongroom_model::{AttributeType as A, Attributes, Mechanism, MechanismType, NodeId, Params};
-use strongroom_server::control::{
+use strongroom_daemon::control::{
     BackupCommand, BackupSource, ControlError, ControlRequest, ControlResponse, Fault, Refusal, call,
 };
-use strongroom_server::{BackupPolicy, Daemon, Home, Network};
+use strongroom_daemon::{BackupPolicy, Daemon, Home, Network};
+use strongroom_model::{AttributeType as A, Attributes, Mechanism, MechanismType, NodeId, Params};
 use strongroom_wire::{Numbered, Reply, Request, Response};
 
 #[test]

@@ -7,9 +7,9 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde::de::{Deserializer, Error as _};
 use strongroom_aws::ApiConfig;
-use strongroom_control_plane::resources::ResourceConfig;
-use strongroom_kms::ProxyAddress;
-use strongroom_private_ca::RevocationUrl;
+use strongroom_aws_cloudhsm::resources::ResourceConfig;
+use strongroom_aws_kms::ProxyAddress;
+use strongroom_aws_private_ca::RevocationUrl;
 use toml::{Table, Value};
 
 use crate::https;

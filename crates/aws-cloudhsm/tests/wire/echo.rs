@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 use strongroom_aws::{Api, Caller, Exception, Operation, Protocol, Service};
-use strongroom_control_plane::shapes::*;
-use strongroom_control_plane::{API, OPERATIONS, answer, errors};
+use strongroom_aws_cloudhsm::shapes::*;
+use strongroom_aws_cloudhsm::{API, OPERATIONS, answer, errors};
 
 /// The recorded calls, and the next answer.
 #[derive(Default)]

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use strongroom_aws::{AccountId, Caller, Region};
+use strongroom_aws_cloudhsm::resources::ResourceManager;
+use strongroom_aws_cloudhsm::shapes::{ClusterState, DescribeClustersInput, HsmState};
+use strongroom_aws_kms::{Clusters, CustomerCluster};
 use strongroom_client::ClusterConfig;
-use strongroom_control_plane::resources::ResourceManager;
-use strongroom_control_plane::shapes::{ClusterState, DescribeClustersInput, HsmState};
-use strongroom_kms::{Clusters, CustomerCluster};
 use strongroom_model::{Blob, Role};
 
 use crate::Daemon;

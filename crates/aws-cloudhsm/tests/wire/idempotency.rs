@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use strongroom_control_plane::errors;
+use strongroom_aws_cloudhsm::errors;
 
 use crate::http::{Reply, Server, json_request};
 

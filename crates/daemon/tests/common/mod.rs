@@ -8,9 +8,9 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use strongroom_crypto::password::HashCost;
+use strongroom_daemon::control::{ControlRequest, ControlResponse, CreateCluster, call};
+use strongroom_daemon::{BackupPolicy, Daemon, Home, Network};
 use strongroom_model::{AttributeType as A, Attributes, Blob, NodeId, ObjectClass, Profile, Role};
-use strongroom_server::control::{ControlRequest, ControlResponse, CreateCluster, call};
-use strongroom_server::{BackupPolicy, Daemon, Home, Network};
 use strongroom_wire::{
     Envelope, Frames, Hello, InstanceId, Login, Numbered, Reply, Request, Response, Stream, Welcome, decode,
     encode,

@@ -1,4 +1,4 @@
-//! Decodes what a client or node may send: frames, messages and attributes. `tests/tests/fuzz.rs` runs this without a
+//! Decodes what a client or node may send: frames, messages and attributes. `tests/workspace/fuzz.rs` runs this without a
 //! fuzzer.
 
 #![allow(dead_code, reason = "each target uses a part")]

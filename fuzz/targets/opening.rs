@@ -1,5 +1,5 @@
 //! Gives KMS changed ciphertexts, and the other bytes that it reads from callers: signatures, MACs, public keys and attestation
-//! documents. Its keys are in a real cluster. `tests/tests/fuzz.rs` runs this without a fuzzer.
+//! documents. Its keys are in a real cluster. `tests/workspace/fuzz.rs` runs this without a fuzzer.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Reads files and texts that users give: key policies, PEM files, and tokens of SoftHSM. `tests/tests/fuzz.rs` runs this without a
+//! Reads files and texts that users give: key policies, PEM files, and tokens of SoftHSM. `tests/workspace/fuzz.rs` runs this without a
 //! fuzzer.
 
 use std::fs;

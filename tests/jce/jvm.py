@@ -13,7 +13,7 @@ from typing import NamedTuple
 import tomllib
 
 HERE = Path(__file__).resolve().parent
-sys.path.append(str(HERE.parent / "python"))
+sys.path.append(str(HERE.parent / "support"))
 from daemon import BIN, FULL, LIMIT, PASSWORD, PIN, USER, Daemon, DaemonCase, end, free_port, main, wait_until
 
 __all__ = ["BIN", "FULL", "LIMIT", "PASSWORD", "PIN", "USER", "end", "free_port", "main", "wait_until"]

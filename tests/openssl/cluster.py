@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 from typing import NamedTuple
 
-sys.path.append(str(Path(__file__).resolve().parent.parent / "python"))
+sys.path.append(str(Path(__file__).resolve().parent.parent / "support"))
 from daemon import BIN, FULL, LIMIT, PASSWORD, PIN, USER, Daemon, DaemonCase, end, free_port, main, wait_until
 
 __all__ = ["BIN", "LIMIT", "PASSWORD", "PIN", "USER", "end", "free_port", "main", "wait_until"]

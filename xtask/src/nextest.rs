@@ -22,7 +22,7 @@ const FULL: &str = "STRONGROOM_TEST_FULL";
 /// A compiled test.
 #[derive(Clone, Debug)]
 pub(crate) struct Test {
-    /// The name in the table: that of an end-to-end test, or `PACKAGE PROGRAM NAME`.
+    /// The name in the table: `PROGRAM::NAME` for an end-to-end test, or `PACKAGE PROGRAM NAME`.
     pub(crate) id: String,
     /// Nextest's ID of its program.
     binary: String,
@@ -32,7 +32,7 @@ pub(crate) struct Test {
 
 impl Test {
     pub(crate) fn is_end_to_end(&self) -> bool {
-        self.id == self.name
+        !self.id.contains(' ')
     }
 }
 
@@ -142,7 +142,7 @@ fn program(subcommand: &str) -> Command {
 }
 
 fn id(package: &str, program: &str, name: &str) -> String {
-    if package == END_TO_END { name.to_owned() } else { format!("{package} {program} {name}") }
+    if package == END_TO_END { format!("{program}::{name}") } else { format!("{package} {program} {name}") }
 }
 
 /// Reads the outcome of a test that has ended, apart from its level. Its name is `PACKAGE::PROGRAM$NAME`.
@@ -234,7 +234,7 @@ mod tests {
         assert_eq!(event(r#"{"type":"suite","event":"ok","exec_time":1.0}"#), None);
         assert_eq!(
             event(&line("ok", r#""strongroom-tests::aws$kms::a","exec_time":1.5"#)),
-            Some(("kms::a".to_owned(), true, 1.5, String::new()))
+            Some(("aws::kms::a".to_owned(), true, 1.5, String::new()))
         );
         assert_eq!(
             event(&line("failed", r#""strongroom-node::keys$a","exec_time":0.5,"stdout":"why""#)),

@@ -4,12 +4,11 @@ use std::collections::BTreeSet;
 
 use crate::changes::Crate;
 use crate::needs::Need;
+use crate::root;
 use crate::table::{Group, Level, TABLE, any_matches, matches};
 
 /// The tests that any file can break.
-const ALWAYS: &str = "tidy";
-/// The folder whose files and subfolders are the modules of end-to-end tests.
-const END_TO_END: &str = "tests/tests/";
+const ALWAYS: &str = "workspace::tidy";
 
 /// The chosen tests.
 #[derive(Debug, Default)]
@@ -99,10 +98,9 @@ impl Selection {
             // The full level only adds to the tests of a file.
             is_known |= group.level == Level::Default;
         }
-        if let Some(module) = file.strip_prefix(END_TO_END).and_then(|rest| rest.split(['/', '.']).next()) {
-            // A file that no pattern names is a program's list of modules.
-            is_known |= TABLE.iter().flat_map(|group| group.tests).any(|pattern| matches(module, pattern));
-            self.add(module, false);
+        if let Some(pattern) = end_to_end_tests_of(file) {
+            self.add(&pattern, false);
+            is_known = true;
         }
         for changed in crates.iter().filter(|one| file.starts_with(&one.folder)) {
             self.add(&changed.name, false);
@@ -120,6 +118,21 @@ impl Selection {
 /// Returns whether a path of the table stands for a file: `*.md` by its end, any other by its beginning.
 pub(crate) fn covers(path: &str, file: &str) -> bool {
     path.strip_prefix('*').map_or_else(|| file.starts_with(path), |end| file.ends_with(end))
+}
+
+/// Returns the pattern for the tests that a file in `tests/` belongs to: those of its module, or else those of its program.
+fn end_to_end_tests_of(file: &str) -> Option<String> {
+    let (program, rest) = file.strip_prefix("tests/")?.split_once('/')?;
+    let folder = root().join("tests").join(program);
+    if !folder.join("main.rs").is_file() {
+        return None;
+    }
+    let first = rest.split('/').next()?;
+    let module = match first.strip_suffix(".rs") {
+        Some(name) => Some(name).filter(|name| *name != "main"),
+        None => Some(first).filter(|name| folder.join(name).join("mod.rs").is_file()),
+    };
+    Some(module.map_or_else(|| program.to_owned(), |module| format!("{program}::{module}::")))
 }
 
 fn is_only_full(test: &str) -> bool {

@@ -1,5 +1,5 @@
 //! Fetches the test suites that other projects ship with their packages, in the folder `suites` of the target directory.
-//! `tests/tests/suites.rs` runs them.
+//! `tests/clients/suites/mod.rs` runs them.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,6 +1,6 @@
 //! Which tests belong to which level, what they need, and which files they cover.
 //!
-//! A pattern names tests by the beginning of their ID: `kms` and `kms::keys` for end-to-end tests, and `strongroom-node` or
+//! A pattern names tests by the beginning of their ID: `aws` and `aws::kms::keys` for end-to-end tests, and `strongroom-node` or
 //! `strongroom-node sharing` for a crate and one of its test programs. The tests of a crate need no group. They belong to the default
 //! level, and run when the crate or one of its direct dependencies changes.
 //!
@@ -20,8 +20,8 @@ pub(crate) struct Group {
     pub(crate) tests: &'static [&'static str],
     /// A group of the full level names only what it needs beyond the default group of its tests.
     pub(crate) needs: &'static [Need],
-    /// The files whose change selects the group: by the beginning of their path, or after `*` by its end. A file in `tests/tests` also
-    /// selects its own module.
+    /// The files whose change selects the group: by the beginning of their path, or after `*` by its end. A file in `tests/` also
+    /// selects the tests of its own folder.
     pub(crate) paths: &'static [&'static str],
 }
 
@@ -67,14 +67,14 @@ pub(crate) const TABLE: &[Group] = &[
     // The workspace and its manual.
     Group {
         subject: "tidy", level: Level::Default,
-        tests: &["tidy"],
+        tests: &["workspace::tidy"],
         needs: &[],
-        paths: &["benches/", "LICENSE", "rustfmt.toml", ".gitignore", "tests/platforms/", "tests/released/README.md", "xtask/unlinted.txt"],
+        paths: &["benches/", "LICENSE", "rustfmt.toml", ".gitignore", "xtask/unlinted.txt"],
     },
     Group {
         subject: "docs", level: Level::Default,
         tests: &[
-            "functions::documented", "readme", "typed_pages", "strongroom strongroom", "strongroom-node peers", "strongroom-node tables",
+            "pkcs11::functions::documented", "manual::readme", "manual::typed_pages", "strongroom strongroom", "strongroom-node peers", "strongroom-node tables",
             "strongroom-node strongroom_node audit::",
         ],
         needs: &[BASICS, JAVA, Python, SSH],
@@ -91,17 +91,17 @@ pub(crate) const TABLE: &[Group] = &[
     Group {
         subject: "module", level: Level::Default,
         tests: &[
-            "bad_input", "drawn_iv", "exit", "fork", "functions", "key_limits", "mechanisms", "profile_at_init", "profiles", "quantum",
-            "shared_memory", "threads", "unique_ids", "vendor_limits", "vendor_templates", "wycheproof",
+            "pkcs11::bad_input", "pkcs11::drawn_iv", "pkcs11::exit", "pkcs11::fork", "pkcs11::functions", "pkcs11::key_limits", "pkcs11::mechanisms", "pkcs11::profile_at_init", "pkcs11::profiles", "pkcs11::quantum",
+            "pkcs11::shared_memory", "pkcs11::threads", "pkcs11::unique_ids", "pkcs11::vendor_limits", "pkcs11::vendor_templates", "pkcs11::wycheproof",
         ],
         needs: &[BASICS, Python, SOFTHSM, Debian(&["valgrind"])],
-        paths: &["crates/slhdsa/", "tests/profiles/", "tests/python/mechanisms/"],
+        paths: &["crates/slhdsa/"],
     },
     Group {
         subject: "module", level: Level::Larger("Wycheproof's vectors for all curves and key sizes"),
-        tests: &["wycheproof"],
+        tests: &["pkcs11::wycheproof"],
         needs: &[],
-        paths: &["crates/crypto/src/", "tests/tests/wycheproof/"],
+        paths: &["crates/crypto/src/", "tests/pkcs11/wycheproof/"],
     },
     Group {
         subject: "module", level: Level::Larger("the four slowest parameter sets of SLH-DSA, and a new DH group of 1,536 bits"),
@@ -111,76 +111,76 @@ pub(crate) const TABLE: &[Group] = &[
     },
     Group {
         subject: "fuzz", level: Level::Default,
-        tests: &["fuzz", "strongroom-pkcs11"],
+        tests: &["workspace::fuzz", "strongroom-pkcs11"],
         needs: &[BASICS],
         paths: &["fuzz/"],
     },
     // Clients of PKCS#11.
     Group {
         subject: "clients", level: Level::Default,
-        tests: &["cryptoki", "graphene", "java", "nginx", "nss", "openssh", "p11tool", "pkcs11_tool", "python", "python_pkcs11", "stunnel"],
+        tests: &["clients::cryptoki", "clients::graphene", "clients::java", "clients::nginx", "clients::nss", "clients::openssh", "clients::p11tool", "clients::pkcs11_tool", "clients::python", "clients::stunnel"],
         needs: &[BASICS, JAVA, NGINX, Node, Python, SSH, Debian(&["gnutls-bin", "libnss3-tools", "stunnel4"])],
-        paths: &["tests/java/", "tests/javascript/", "tests/python/with_", "tests/python/newer_", "tests/python/initialization.py"],
+        paths: &[],
     },
     Group {
         subject: "clients", level: Level::Default,
-        tests: &["suites"],
+        tests: &["clients::suites"],
         needs: &[BASICS, Python, PythonSuite],
-        paths: &["tests/python/suite.py"],
+        paths: &[],
     },
     Group {
         subject: "clients", level: Level::Full("the test suite of the crate cryptoki, which has to be compiled"),
-        tests: &["suites::cryptoki"],
+        tests: &["clients::suites::cryptoki"],
         needs: &[RustSuite],
-        paths: &["pkcs11-shim/src/", "tests/tests/suites.rs", "xtask/src/suites.rs"],
+        paths: &["pkcs11-shim/src/", "tests/clients/suites/mod.rs", "xtask/src/suites.rs"],
     },
     Group {
         subject: "softhsm", level: Level::Default,
-        tests: &["softhsm_import", "fuzz"],
+        tests: &["command::softhsm_import", "workspace::fuzz"],
         needs: &[BASICS, SOFTHSM],
         paths: &["crates/softhsm/", "crates/strongroom/src/commands/import/"],
     },
     // OpenSSL.
     Group {
         subject: "openssl", level: Level::Default,
-        tests: &["cloudhsm_openssl", "openssl", "strongroom-reference-pem", "typed_pages::the_engine_and_the_provider"],
+        tests: &["openssl", "clients::libp11", "strongroom-reference-pem", "manual::typed_pages::the_engine_and_the_provider"],
         needs: &[BASICS, NGINX, Python, Conda(&[OPENSSL_3_5]), Debian(&["apache2-bin", "haproxy", "stunnel4"])],
         paths: &["crates/openssl/", "crates/reference-pem/", "tests/openssl/"],
     },
     Group {
         subject: "openssl", level: Level::Larger("OpenSSL 1.1.1, 3.2 and 4.0"),
-        tests: &["cloudhsm_openssl"],
+        tests: &["openssl"],
         needs: &[Conda(OTHER_OPENSSLS)],
         paths: &["crates/openssl/", "tests/openssl/"],
     },
     // The provider for Java.
     Group {
         subject: "jce", level: Level::Default,
-        tests: &["cloudhsm_jce"],
+        tests: &["jce"],
         needs: &[BASICS, Jar, Python, Debian(&["junit5", "libbcpkix-java", "libtomcat10-java"])],
         paths: &["crates/jce/", "kits/jce/", "tests/jce/"],
     },
     Group {
         subject: "jce", level: Level::Default,
-        tests: &["cloudhsm_jce::keytool"],
+        tests: &["jce::keytool"],
         needs: &[],
         paths: &["docs/jce.md"],
     },
     Group {
         subject: "jce", level: Level::Larger("Java 8, 11, 21 and 25"),
-        tests: &["cloudhsm_jce::a_process", "cloudhsm_jce::each_service", "cloudhsm_jce::logins"],
+        tests: &["jce::a_process", "jce::each_service", "jce::logins"],
         needs: &[Conda(OTHER_JDKS)],
         paths: &["crates/jce/", "kits/jce/", "tests/jce/"],
     },
     Group {
         subject: "jce", level: Level::Larger("all files of Wycheproof"),
-        tests: &["cloudhsm_jce::wycheproof"],
+        tests: &["jce::wycheproof"],
         needs: &[],
         paths: &["tests/jce/vectors", "tests/jce/test_vectors.py"],
     },
     Group {
         subject: "jce", level: Level::Full("the collection of dropped providers, which needs Java 25"),
-        tests: &["cloudhsm_jce::dropped"],
+        tests: &["jce::dropped"],
         needs: &[Conda(OTHER_JDKS)],
         paths: &["crates/jce/", "kits/jce/", "tests/jce/"],
     },
@@ -188,39 +188,39 @@ pub(crate) const TABLE: &[Group] = &[
     Group {
         subject: "security", level: Level::Default,
         tests: &[
-            "accounts", "attacks", "attacks_on_keys", "attacks_on_wrapping", "hostile", "key_rules", "permissions", "quorum_rules",
-            "secrecy", "sharing", "two_users", "written_down",
+            "cluster::accounts", "cluster::attacks", "cluster::attacks_on_keys", "cluster::attacks_on_wrapping", "cluster::hostile", "cluster::key_rules", "cluster::permissions", "cluster::quorum_rules",
+            "cluster::secrecy", "cluster::sharing", "cluster::two_users", "command::saved_settings",
         ],
         needs: &[BASICS],
         paths: &[],
     },
     Group {
         subject: "audit", level: Level::Default,
-        tests: &["audit", "cli"],
+        tests: &["cluster::audit", "command::transcripts"],
         needs: &[BASICS],
         paths: &["crates/daemon/src/audit/", "crates/strongroom/src/commands/audit/"],
     },
     Group {
         subject: "backups", level: Level::Default,
-        tests: &["backups", "bucket", "cli", "lifecycle", "machines::backups", "released", "typed_pages::backups"],
+        tests: &["cluster::backups", "aws::bucket", "command::transcripts", "aws::lifecycle", "aws::machines::backups", "released", "manual::typed_pages::backups"],
         needs: &[BASICS, Python],
         paths: &["crates/daemon/src/backups/", "crates/strongroom/src/commands/backup", "tests/released/"],
     },
     Group {
         subject: "failover", level: Level::Default,
-        tests: &["durability", "failover", "restart"],
+        tests: &["cluster::durability", "cluster::failover", "cluster::restart"],
         needs: &[BASICS],
         paths: &[],
     },
     Group {
         subject: "failover", level: Level::Larger("60 seconds of stopping nodes under load, instead of 9"),
-        tests: &["failover::blackout"],
+        tests: &["cluster::failover::blackout"],
         needs: &[],
-        paths: &["crates/client/src/", "tests/tests/failover/blackout.rs"],
+        paths: &["crates/client/src/", "tests/cluster/failover/blackout.rs"],
     },
     Group {
         subject: "failover", level: Level::Larger("420 kills of the daemon and the store, instead of 94"),
-        tests: &["audit::kill", "durability::kill", "strongroom-store kill"],
+        tests: &["cluster::audit::kill", "cluster::durability::kill", "strongroom-store kill"],
         needs: &[],
         paths: &["crates/cluster/src/", "crates/daemon/src/audit/", "crates/store/src/", "*/kill.rs"],
     },
@@ -232,83 +232,82 @@ pub(crate) const TABLE: &[Group] = &[
     },
     Group {
         subject: "tls", level: Level::Default,
-        tests: &["tls", "cli"],
+        tests: &["cluster::tls", "command::transcripts"],
         needs: &[BASICS],
         paths: &["crates/tls/", "crates/strongroom/src/commands/configure/", "crates/strongroom/src/commands/mtls.rs"],
     },
     Group {
         subject: "etcd", level: Level::Default,
-        tests: &["machines", "several_machines"],
+        tests: &["aws::machines", "cluster::several_machines"],
         needs: &[BASICS, ETCD, Python],
         paths: &["crates/etcd/", "crates/daemon/src/machines/", "crates/strongroom/src/commands/machines.rs", "crates/tls/"],
     },
     Group {
         subject: "etcd", level: Level::Full("random failures of three machines, and their speed"),
-        tests: &["several_machines::failures", "several_machines::figures"],
+        tests: &["cluster::several_machines::failures", "cluster::several_machines::figures"],
         needs: &[],
-        paths: &["crates/cluster/src/", "crates/etcd/", "crates/store/src/", "tests/tests/several_machines/"],
+        paths: &["crates/cluster/src/", "crates/etcd/", "crates/store/src/", "tests/cluster/several_machines/"],
     },
     // The AWS APIs.
     Group {
         subject: "cloudhsm", level: Level::Default,
-        tests: &["control_plane", "kms::key_stores", "lifecycle", "machines", "step_by_step"],
+        tests: &["aws::cloudhsm", "aws::kms::key_stores", "aws::lifecycle", "aws::machines", "aws::step_by_step"],
         needs: &[AWS_CLI, BASICS, Python],
         paths: &[
-            "crates/aws/", "crates/aws-cloudhsm/", "crates/http/", "crates/daemon/src/aws", "tests/python/control_plane/",
-            "tests/tests/control_plane/",
+            "crates/aws/", "crates/aws-cloudhsm/", "crates/http/", "crates/daemon/src/aws",
         ],
     },
     Group {
         subject: "cloudhsm", level: Level::Default,
-        tests: &["step_by_step"],
+        tests: &["aws::step_by_step"],
         needs: &[],
         paths: &["docs/aws-api.md"],
     },
     Group {
         subject: "kms", level: Level::Default,
-        tests: &["fuzz", "kms", "machines::the_apis", "machines::an_installation", "released"],
+        tests: &["workspace::fuzz", "aws::kms", "aws::machines::the_apis", "aws::machines::an_installation", "released"],
         needs: &[AWS_CLI, BASICS, Python],
         paths: &[
             "crates/aws/", "crates/crypto-user/", "crates/http/", "crates/aws-kms/", "crates/daemon/src/kms.rs", "crates/daemon/src/xks.rs",
-            "tests/python/kms/", "tests/tests/control_plane/service.rs",
+            "tests/aws/cloudhsm/service.rs",
         ],
     },
     Group {
         subject: "kms", level: Level::Default,
-        tests: &["kms::page"],
+        tests: &["aws::kms::page"],
         needs: &[],
         paths: &["docs/kms.md"],
     },
     Group {
         subject: "private-ca", level: Level::Default,
-        tests: &["fuzz", "machines::the_apis", "private_ca", "released", "strongroom-pki"],
+        tests: &["workspace::fuzz", "aws::machines::the_apis", "aws::private_ca", "released", "strongroom-pki"],
         needs: &[AWS_CLI, BASICS, GO, JAVA, NGINX, Python],
         paths: &[
-            "crates/aws/", "crates/crypto-user/", "crates/http/", "crates/pki/", "crates/aws-private-ca/", "tests/go/", "tests/java/Revocation",
-            "tests/python/private_ca/", "tests/terraform/", "tests/tests/control_plane/service.rs",
+            "crates/aws/", "crates/crypto-user/", "crates/http/", "crates/pki/", "crates/aws-private-ca/",
+            "tests/aws/cloudhsm/service.rs",
         ],
     },
     Group {
         subject: "private-ca", level: Level::Default,
-        tests: &["private_ca::page"],
+        tests: &["aws::private_ca::page"],
         needs: &[],
         paths: &["docs/private-ca.md"],
     },
     Group {
         subject: "private-ca", level: Level::Full("Terraform with versions 5 and 6 of its provider"),
-        tests: &["private_ca::clients::terraform"],
+        tests: &["aws::private_ca::clients::terraform"],
         needs: &[Conda(TERRAFORM)],
-        paths: &["crates/aws-private-ca/", "tests/python/private_ca/with_terraform.py", "tests/terraform/"],
+        paths: &["crates/aws-private-ca/", "tests/aws/private_ca/with_terraform.py", "tests/aws/private_ca/private_ca.tf"],
     },
     // Faults and monitoring.
     Group {
         subject: "faults", level: Level::Default,
-        tests: &["fuzz", "harness", "strongroom-testkit"],
+        tests: &["workspace::fuzz", "harness", "strongroom-testkit"],
         needs: &[BASICS, JAVA, NGINX, Prometheus, Python, Debian(&["chromium", "chromium-driver"])],
         paths: &[
             "crates/faults/", "crates/http/", "crates/monitor/", "crates/daemon/src/fault_plans/", "crates/daemon/src/monitoring",
             "crates/strongroom/src/commands/console.rs", "crates/strongroom/src/commands/fault.rs", "crates/strongroom/src/commands/trace/",
-            "packaging/monitoring/", "tests/python/harness.py",
+            "packaging/monitoring/", "tests/clients/java/Pool.java",
         ],
     },
     Group {
@@ -356,13 +355,13 @@ pub(crate) const TABLE: &[Group] = &[
     // The command, and what users install.
     Group {
         subject: "command", level: Level::Default,
-        tests: &["cli", "released", "run"],
+        tests: &["command::transcripts", "released", "command::run"],
         needs: &[BASICS, Python],
-        paths: &["crates/strongroom/", "tests/transcripts/"],
+        paths: &["crates/strongroom/"],
     },
     Group {
         subject: "kits", level: Level::Default,
-        tests: &["kits"],
+        tests: &["packages::kits"],
         needs: &[BASICS, GO, Node, Packages, Python, Wheels],
         paths: &[
             "crates/strongroom/src/commands/run", "docs/java.md", "docs/python.md", "kits/go/", "kits/java/", "kits/node/", "kits/python/",
@@ -371,9 +370,9 @@ pub(crate) const TABLE: &[Group] = &[
     },
     Group {
         subject: "kits", level: Level::Full("the sample in Rust, which has to be compiled"),
-        tests: &["kits::rust"],
+        tests: &["packages::kits::rust"],
         needs: &[],
-        paths: &["crates/testkit/src/", "kits/rust/", "tests/tests/kits.rs"],
+        paths: &["crates/testkit/src/", "kits/rust/", "tests/packages/kits.rs"],
     },
     Group {
         subject: "packages", level: Level::Default,
@@ -391,47 +390,46 @@ pub(crate) const TABLE: &[Group] = &[
         subject: "packages", level: Level::Full("the service under systemd, and upgrades of the .deb under full load"),
         tests: &["packages::the_service", "packages::without_systemd_the_debian"],
         needs: &[Debian(&["systemd-container"])],
-        paths: &["crates/strongroom/src/daemon", "docs/backups.md", "packaging/", "tests/packages/", "tests/tests/packages.rs", "xtask/src/dist/"],
+        paths: &["crates/strongroom/src/daemon", "docs/backups.md", "packaging/", "tests/packages/", "xtask/src/dist/"],
     },
 ];
 
 /// Tests that measure time or fill all cores. They run one by one, after the others.
 pub(crate) const ALONE: &[&str] = &[
-    "attacks::a_hidden_handle_takes_as_long_as_none",
-    "durability::kill",
+    "cluster::attacks::a_hidden_handle_takes_as_long_as_none",
+    "cluster::durability::kill",
     "explore::whole_catalog",
-    "failover::blackout",
-    "failover::membership::a_node_that_is_added_gets_calls_within_a_second",
-    "several_machines::failures",
-    "several_machines::figures",
-    "several_machines::logouts",
-    "several_machines::moves",
-    "shared_memory::a_host_that_puts_its_own_descriptors_in_the_place_of_ours_keeps_them_and_calls_go_on",
+    "cluster::failover::blackout",
+    "cluster::failover::membership::a_node_that_is_added_gets_calls_within_a_second",
+    "cluster::several_machines::failures",
+    "cluster::several_machines::figures",
+    "cluster::several_machines::logouts",
+    "cluster::several_machines::moves",
+    "pkcs11::shared_memory::a_host_that_puts_its_own_descriptors_in_the_place_of_ours_keeps_them_and_calls_go_on",
     "strongroom-crypto contract rsa_timing::",
     "strongroom-crypto contract seal_timing::",
     "strongroom-node sharing hidden_handles::a_handle_one_may_not_see_takes_as_long_as_none",
-    "threads::c_finalize_while_others_are_in_calls_ends_their_sessions_and_nothing_else",
+    "pkcs11::threads::c_finalize_while_others_are_in_calls_ends_their_sessions_and_nothing_else",
 ];
 
 /// Tests that bound the time of a wait, and compute little. They run together, after all others.
 pub(crate) const QUIET: &[&str] = &[
     "explore::an_exploration_keeps_its_budget",
-    "failover::retries::a_node_that_hangs_is_given_up_after_the_time_that_the_file_allows",
-    "failover::retries::what_was_given_up_on_a_node_that_hangs_is_not_done_later",
-    "failover::retries::without_retries_a_node_that_hangs_is_seen",
-    "functions::events::a_call_that_blocks_returns",
-    "restart::frozen",
+    "cluster::failover::retries::a_node_that_hangs_is_given_up_after_the_time_that_the_file_allows",
+    "cluster::failover::retries::what_was_given_up_on_a_node_that_hangs_is_not_done_later",
+    "cluster::failover::retries::without_retries_a_node_that_hangs_is_seen",
+    "pkcs11::functions::events::a_call_that_blocks_returns",
+    "cluster::restart::frozen",
     "strongroom-client timeouts",
 ];
 
 /// Long tests. They start first, so that no core waits for them at the end.
-pub(crate) const FIRST: &[&str] =
-    &["cloudhsm_jce", "explore", "kits", "packages", "strongroom-cluster simulator"];
+pub(crate) const FIRST: &[&str] = &["jce", "explore", "packages", "strongroom-cluster simulator"];
 
 /// Tests that may take an hour. Any other may take ten minutes.
-pub(crate) const VERY_LONG: &[&str] = &["explore::whole_catalog", "private_ca::clients::terraform"];
+pub(crate) const VERY_LONG: &[&str] = &["explore::whole_catalog", "aws::private_ca::clients::terraform"];
 
-/// Returns whether a pattern names a test. Only one with `::` may end within a word, so that `python` isn't `python_pkcs11`.
+/// Returns whether a pattern names a test. Only one with `::` may end within a word, so that `strongroom` isn't `strongroom-node`.
 pub(crate) fn matches(pattern: &str, id: &str) -> bool {
     id.strip_prefix(pattern)
         .is_some_and(|rest| pattern.contains("::") || rest.is_empty() || rest.starts_with([' ', ':']))

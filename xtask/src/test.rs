@@ -14,7 +14,7 @@ use crate::{USAGE, changes, failures, lint};
 const SLOWEST: usize = 10;
 /// How many of the files that select the whole default level are named.
 const NAMED_FILES: usize = 5;
-/// The only crate with examples in its documentation; a test in `tests/tests/tidy.rs` checks that.
+/// The only crate with examples in its documentation; a test in `tests/workspace/tidy.rs` checks that.
 const WITH_EXAMPLES: &str = "crates/testkit/";
 
 /// What a run does.

@@ -79,7 +79,7 @@ pub(crate) fn only_java_provider(binaries: &Path) -> Result<(), Failure> {
 /// Installs each package in `target/dist` in a clean system, and prints its size and the time to the first signature.
 pub(crate) fn try_packages() -> Result<(), Failure> {
     packages::install(&["crun", "iproute2", "mmdebstrap", "podman", "qemu-user-static"])?;
-    step("try the packages", packages::as_root("tests/platforms/try.sh")?.arg(target()))
+    step("try the packages", packages::as_root("tests/packages/platforms/try.sh")?.arg(target()))
 }
 
 fn build_and_pack(wanted: &[Processor]) -> Result<(), Failure> {

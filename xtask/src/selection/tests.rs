@@ -30,7 +30,7 @@ fn default_level_names_all_that_it_leaves_out() {
 fn full_level_leaves_nothing_out() {
     let selection = Selection::level(true);
     assert_eq!([SIMULATOR, SYSTEMD].map(|test| selection.runs_in_full(test)), [Some(true); 2]);
-    assert!(selection.runs_in_full("kms::keys::any").is_some());
+    assert!(selection.runs_in_full("aws::kms::keys::any").is_some());
     assert!(TABLE.iter().flat_map(|group| group.needs).all(|need| selection.needs().contains(need)));
     assert_eq!(selection.left_out().count(), 0);
 }
@@ -38,10 +38,10 @@ fn full_level_leaves_nothing_out() {
 #[test]
 fn subject_selects_its_crate_and_its_end_to_end_tests() {
     for (name, package, test) in [
-        ("openssl", "openssl", "cloudhsm_openssl::any"),
-        ("jce", "jce", "cloudhsm_jce::any"),
-        ("kms", "aws-kms", "kms::keys::any"),
-        ("private-ca", "aws-private-ca", "private_ca::any"),
+        ("openssl", "openssl", "openssl::any"),
+        ("jce", "jce", "jce::any"),
+        ("kms", "aws-kms", "aws::kms::keys::any"),
+        ("private-ca", "aws-private-ca", "aws::private_ca::any"),
     ] {
         let selection = Selection::named(name, false);
         assert_eq!(selection.runs_in_full(test), Some(false), "{name}");
@@ -50,7 +50,7 @@ fn subject_selects_its_crate_and_its_end_to_end_tests() {
             Some(false),
             "{name}"
         );
-        assert_eq!(selection.runs_in_full("nginx::any"), None, "{name}");
+        assert_eq!(selection.runs_in_full("clients::nginx::any"), None, "{name}");
     }
     assert!(Selection::named("text", false).needs().is_empty());
     assert!(!Selection::named("private-ca", false).needs().contains(&Need::Conda(TERRAFORM)));
@@ -61,12 +61,15 @@ fn subject_selects_its_crate_and_its_end_to_end_tests() {
 #[test]
 fn changed_crate_selects_dependents_and_its_subject() {
     let selection = affected("crates/aws-kms/src/aliases.rs");
-    for test in
-        ["strongroom-aws-kms program any", "strongroom-daemon life any", "kms::keys::any", "tidy::any"]
-    {
+    for test in [
+        "strongroom-aws-kms program any",
+        "strongroom-daemon life any",
+        "aws::kms::keys::any",
+        "workspace::tidy::any",
+    ] {
         assert_eq!(selection.runs_in_full(test), Some(false), "{test}");
     }
-    for test in ["strongroom-node keys any", "private_ca::any"] {
+    for test in ["strongroom-node keys any", "aws::private_ca::any"] {
         assert_eq!(selection.runs_in_full(test), None, "{test}");
     }
 }
@@ -76,10 +79,14 @@ fn changed_test_selects_only_itself() {
     let selection = affected("crates/node/tests/keys.rs");
     assert_eq!(selection.runs_in_full("strongroom-node keys any"), Some(false));
     assert_eq!(selection.runs_in_full("strongroom-cluster program any"), None);
-    let selection = affected("tests/tests/python.rs");
-    assert_eq!(selection.runs_in_full("python::any"), Some(false));
-    assert_eq!(selection.runs_in_full("python_pkcs11::any"), None);
+    let selection = affected("tests/clients/python/mod.rs");
+    assert_eq!(selection.runs_in_full("clients::python::any"), Some(false));
+    assert_eq!(selection.runs_in_full("clients::nginx::any"), None);
     assert!(selection.needs().contains(&Need::Python));
+    let selection = affected("tests/aws/kms/regions.py");
+    assert_eq!(selection.runs_in_full("aws::kms::regions::any"), Some(false));
+    assert_eq!(selection.runs_in_full("aws::private_ca::any"), None);
+    assert_eq!(affected("tests/aws/main.rs").runs_in_full("aws::private_ca::any"), Some(false));
 }
 
 #[test]
@@ -90,9 +97,7 @@ fn changed_file_selects_tests_of_the_full_level() {
 
 #[test]
 fn unknown_file_selects_the_whole_default_level() {
-    for file in
-        ["new/file.rs", "Cargo.lock", "crates/node/src/lib.rs", "tests/src/lib.rs", "tests/tests/aws.rs"]
-    {
+    for file in ["new/file.rs", "Cargo.lock", "crates/node/src/lib.rs", "tests/support/lib.rs"] {
         let selection = affected(file);
         assert!(selection.whole, "{file}");
         assert_eq!(selection.runs_in_full(SYSTEMD), None, "{file}");

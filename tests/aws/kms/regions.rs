@@ -1,0 +1,9 @@
+//! Keys in several regions.
+
+use crate::cloudhsm::service::Service;
+use crate::kms::play;
+
+#[test]
+fn replicas_stay_in_their_partition_and_obey_their_own_policies() {
+    play(&Service::configured("transition_delay_seconds = 1\n"), "regions.py", &[]);
+}

@@ -1,0 +1,98 @@
+//! The keys of authorities, as a client with the password of Private CA sees them.
+
+use std::fs;
+use std::process::Command;
+
+use serde_json::{Value, json};
+use strongroom_client::{ClusterConfig, Endpoint, Route};
+use strongroom_crypto::seal::SealingKey;
+use strongroom_crypto_user::{Hsm, KeyName};
+use strongroom_daemon::Home;
+use strongroom_model::{
+    AttributeType as A, Attributes, Blob, Mechanism, MechanismType, NodeId, ObjectClass, ReturnCode, hex,
+};
+use strongroom_testkit::run;
+use strongroom_tests::program;
+use strongroom_wire::{Answer, Request, Response};
+
+use crate::cloudhsm::service::Service;
+
+const CLUSTER: &str = "aws-private-ca";
+
+#[test]
+fn even_its_crypto_user_cant_export_a_key() {
+    let service = Service::start();
+    for (algorithm, signing, secret) in [
+        ("RSA_2048", "SHA256WITHRSA", A::PRIVATE_EXPONENT),
+        ("EC_prime256v1", "SHA256WITHECDSA", A::VALUE),
+        ("ML_DSA_44", "ML_DSA_44", A::VALUE),
+    ] {
+        let label = create(&service, algorithm, signing);
+        let hsm = log_in(&Home::new(service.home()));
+        let handle = hsm.find(&key(label)).unwrap();
+        let send = |request| hsm.send(Route::Of(handle), &request);
+
+        let types = vec![secret, A::NEVER_EXTRACTABLE, A::ALWAYS_SENSITIVE];
+        let Ok(Response::Answers(found)) = send(Request::GetAttributes { handle, types }) else {
+            panic!("{algorithm}")
+        };
+        assert_eq!(
+            found,
+            [Answer::Sensitive, Answer::Value(true.into()), Answer::Value(true.into())],
+            "{algorithm}"
+        );
+        for (attribute, value) in [(A::EXTRACTABLE, true), (A::SENSITIVE, false)] {
+            let template = Attributes::new().with(attribute, value);
+            let refused = send(Request::SetAttributes { handle, template }).unwrap_err();
+            assert_eq!(refused.code, ReturnCode::ATTRIBUTE_READ_ONLY, "{algorithm}");
+        }
+    }
+}
+
+#[test]
+fn after_a_restore_no_other_key_signs_for_a_lost_one() {
+    let mut service = Service::start();
+    let home = Home::new(service.home());
+    let create = |service: &Service| key(create(service, "EC_prime256v1", "SHA256WITHECDSA"));
+    let kept = create(&service);
+    let backup = service.strongroom(&["backup", "create", "--cluster", CLUSTER]);
+    let (lost, hsm) = (create(&service), log_in(&home));
+    let sign = |key| hsm.sign(key, &Mechanism::plain(MechanismType::ECDSA_SHA256), &Blob::new(), false);
+    assert!(sign(&kept).is_ok() && sign(&lost).is_ok());
+    let handle = hsm.find(&lost).unwrap();
+
+    fs::remove_dir_all(home.cluster(CLUSTER)).unwrap();
+    fs::remove_file(home.cluster(CLUSTER).with_extension("witness")).unwrap();
+    service.crash();
+    service.strongroom(&["backup", "restore", "--id", backup["id"].as_str().unwrap(), "--name", CLUSTER]);
+    let newer = create(&service);
+
+    assert!(sign(&kept).is_ok());
+    assert_eq!(hsm.find(&newer).unwrap(), handle);
+    assert_eq!(sign(&lost).unwrap_err().code, ReturnCode::KEY_HANDLE_INVALID);
+}
+
+fn key(label: String) -> KeyName {
+    KeyName { class: ObjectClass::PrivateKey, label, id: String::new() }
+}
+
+/// Creates an authority, and returns its ARN.
+fn create(service: &Service, algorithm: &str, signing: &str) -> String {
+    let configuration =
+        json!({"KeyAlgorithm": algorithm, "SigningAlgorithm": signing, "Subject": {"CommonName": "Root"}});
+    let request =
+        json!({"CertificateAuthorityType": "ROOT", "CertificateAuthorityConfiguration": configuration});
+    let mut curl = Command::new(program("curl", "curl"));
+    curl.args(["-sS", "--noproxy", "*", "-H", "X-Amz-Target: ACMPrivateCA.CreateCertificateAuthority", "-d"]);
+    let answer: Value =
+        serde_json::from_str(&run(curl.arg(request.to_string()).arg(service.endpoint())).stdout()).unwrap();
+    answer["CertificateAuthorityArn"].as_str().unwrap_or_else(|| panic!("{answer}")).to_owned()
+}
+
+/// Existing clusters have this user and this password, so neither may change.
+fn log_in(home: &Home) -> Hsm {
+    let root = SealingKey::from_bytes(Blob::from(fs::read(home.root_key()).unwrap())).unwrap();
+    let password = Blob::from(hex(&root.derive("private-ca").to_bytes()[..16]).into_bytes());
+    let node = Endpoint::Unix(home.socket(CLUSTER, NodeId(1)));
+    Hsm::new(ClusterConfig::new(CLUSTER, vec![node]), "causer".parse().unwrap(), password)
+}

@@ -1,9 +1,0 @@
-//! Keys in several regions.
-
-use crate::control_plane::service::Service;
-use crate::kms::play;
-
-#[test]
-fn replicas_stay_in_their_partition_and_obey_their_own_policies() {
-    play(&Service::configured("transition_delay_seconds = 1\n"), "regions.py", &[]);
-}

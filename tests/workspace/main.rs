@@ -1,0 +1,4 @@
+//! The rules of the workspace, and its fuzz targets.
+
+mod fuzz;
+mod tidy;

@@ -10,10 +10,10 @@ use strongroom_text::NotText;
 
 use crate::ServeError;
 use crate::aws::AwsConfig;
+use crate::aws::xks::XksConfig;
 use crate::backups::BackupPolicy;
+use crate::cluster::addresses::Network;
 use crate::monitoring::MonitorError;
-use crate::network::Network;
-use crate::xks::XksConfig;
 
 /// The port of the metrics.
 pub const METRICS_PORT: u16 = 9464;

@@ -4,14 +4,14 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use crate::authorities::AuthorityError;
 use crate::aws::AwsError;
+use crate::aws::xks::XksError;
 use crate::backups::BucketError;
-use crate::cluster_service::ServiceError;
+use crate::cluster::ServiceError;
 use crate::config::ConfigError;
+use crate::home::root_keys::KeyFileError;
 use crate::machines::MachinesError;
-use crate::root_key::KeyFileError;
-use crate::xks::XksError;
+use crate::manager::authorities::AuthorityError;
 
 /// Why the daemon doesn't start, or had to stop. Each message says what failed, why, and what to do.
 #[derive(Debug, thiserror::Error)]

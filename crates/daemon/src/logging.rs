@@ -1,7 +1,9 @@
 //! Sets up logging.
 
 use std::fs::{File, OpenOptions};
-use std::io::{self, Write};
+use std::io::{
+    Write, {self},
+};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -14,8 +14,8 @@ use strongroom_crypto::password::HashCost;
 use crate::aws::Aws;
 use crate::config::{Config, ConfigError};
 use crate::control::{Control, ControlRequest, ControlResponse, FaultPlanCommand, Handler, Status};
-use crate::daemon::{Daemon, DaemonError, Followed};
 use crate::logging::LogFile;
+use crate::manager::{Daemon, DaemonError, Followed};
 use crate::monitoring::Monitors;
 use crate::{Home, ServeError, default_home, logging, process, temporary};
 

@@ -1,6 +1,8 @@
 //! A daemon that lives as long as the process that started it, for `strongroom run`.
 
-use std::io::{self, BufRead};
+use std::io::{
+    BufRead, {self},
+};
 use std::os::fd::OwnedFd;
 use std::sync::mpsc::Sender;
 

@@ -25,8 +25,8 @@ const CONFIGURATION: [(&str, &str); 11] = [
     ("config.toml", "crates/daemon/src/backups/bucket/mod.rs"),
     ("config.toml", "crates/daemon/src/backups/policy.rs"),
     ("config.toml", "crates/daemon/src/config.rs"),
-    ("config.toml", "crates/daemon/src/network.rs"),
-    ("config.toml", "crates/daemon/src/xks.rs"),
+    ("config.toml", "crates/daemon/src/cluster/addresses.rs"),
+    ("config.toml", "crates/daemon/src/aws/xks.rs"),
 ];
 
 /// Crates that read environment variables.

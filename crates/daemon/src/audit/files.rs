@@ -1,8 +1,7 @@
 //! Reads the files of streams.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use strongroom_model::NodeId;
 

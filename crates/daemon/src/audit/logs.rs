@@ -15,8 +15,8 @@ use strongroom_node::audit::{AuditSink, Beginning, log_damaged};
 use super::chain::ChainKey;
 use super::settler::Settler;
 use super::sink::{FileSink, Found};
-use crate::disk_space::DiskSpace;
 use crate::home::make_directory;
+use crate::manager::disk_space::DiskSpace;
 use crate::{Home, ServeError};
 
 /// The highest revision of a cluster that may have no logs yet, because the daemon was killed before it wrote any. Only

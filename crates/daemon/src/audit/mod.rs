@@ -28,7 +28,7 @@ pub(crate) use logs::Logs;
 pub use record::{Record, stored};
 pub use verify::{Anchor, Problem, Report, verify, verify_export};
 
-use crate::root_key::KeyFileError;
+use crate::home::root_keys::KeyFileError;
 use crate::{Home, ServeError};
 
 /// The size at which a new file begins, in bytes. The last group of records can exceed it.

@@ -1,7 +1,11 @@
 //! Writes a stream.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
+use std::fs::{
+    File, OpenOptions, {self},
+};
+use std::io::{
+    Write, {self},
+};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -14,14 +18,16 @@ use strongroom_model::{Error, Result, ReturnCode};
 use strongroom_node::audit::{AuditSink, Event, log_damaged};
 
 use super::chain::{ChainKey, Hash, Head, START, hash, hex};
-use super::files::{self, HEAD};
+use super::files::{
+    HEAD, {self},
+};
 use super::line::{Description, RecordPosition};
 use super::settler::Settler;
 use super::verify::{Anchor, Checker};
 use super::{MAX_FILE, MAX_FILES, MAX_GROUP, MAX_PENDING};
 use crate::ServeError;
-use crate::disk_space::DiskSpace;
 use crate::home::make_directory;
+use crate::manager::disk_space::DiskSpace;
 
 /// The space that is reserved in the file for the records of requests that have begun, in bytes.
 const MARGIN: u64 = 256 * 1024;

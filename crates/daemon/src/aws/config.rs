@@ -12,7 +12,7 @@ use strongroom_aws_kms::ProxyAddress;
 use strongroom_aws_private_ca::RevocationUrl;
 use toml::{Table, Value};
 
-use crate::https;
+use crate::aws::https;
 
 /// The member of `[aws]` that configures KMS.
 const OF_KMS: &str = "xks_proxies";

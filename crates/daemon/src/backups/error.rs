@@ -7,7 +7,7 @@ use strongroom_store::RecordsError;
 
 use super::bucket::BucketError;
 use super::entry::EntryError;
-use crate::files::FileError;
+use crate::home::files::FileError;
 use crate::machines::MachinesError;
 
 /// Why a backup can't be made, read or changed.

@@ -3,8 +3,12 @@
 //! An image is written to the folder first, which is quick and needs nobody, so that a backup never fails for a
 //! service that doesn't answer; it leaves the folder when the bucket has it. Other machines can have further images.
 
-use std::fs::{self, File};
-use std::io::{self, Read};
+use std::fs::{
+    File, {self},
+};
+use std::io::{
+    Read, {self},
+};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
@@ -13,7 +17,9 @@ use strongroom_cluster::MAX_IMAGE;
 
 use super::BackupError;
 use super::bucket::Bucket;
-use crate::files::{self, FileError};
+use crate::home::files::{
+    FileError, {self},
+};
 
 /// Disk space that an image leaves, in bytes: twice what a store wants to be free before it commits. One that runs out of space in
 /// the middle of a commit takes no more until the daemon is started again.

@@ -12,9 +12,10 @@ use super::BackupError;
 use super::bucket::Bucket;
 use super::entry::{Entry, EntryError};
 use super::images::Images;
+use crate::ServeError;
 use crate::control::BackupInfo;
-use crate::files::FileError;
-use crate::{ServeError, files};
+use crate::home::files;
+use crate::home::files::FileError;
 
 /// The backups that this machine knows.
 pub(super) struct LocalList {

@@ -26,9 +26,10 @@ use strongroom_model::Profile;
 use strongroom_store::Store;
 
 use crate::control::{BackupInfo, BackupOrigin, BackupReason, BackupSource, BackupState, VerifiedBackup};
-use crate::daemon::SystemClock;
-use crate::root_key::RootKeys;
-use crate::{Home, ServeError, files};
+use crate::home::files;
+use crate::home::root_keys::RootKeys;
+use crate::manager::SystemClock;
+use crate::{Home, ServeError};
 use bucket::Bucket;
 use catalogue::Catalogue;
 

@@ -12,8 +12,8 @@ use super::policy::{BackupPolicy, DELETION_WINDOW};
 use super::{BackupError, Backups};
 use crate::Home;
 use crate::control::{BackupInfo, BackupReason, BackupState};
-use crate::daemon::SystemClock;
-use crate::root_key::RootKeys;
+use crate::home::root_keys::RootKeys;
+use crate::manager::SystemClock;
 
 const DAY: u64 = 24 * 3600;
 

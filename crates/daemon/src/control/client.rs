@@ -1,9 +1,8 @@
 //! The client of the control socket.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use std::{fs, io};
 
 use rustix::io::Errno;
 use serde::Deserialize;

@@ -14,8 +14,8 @@ use strongroom_wire::{Frames, Stream, decode};
 
 use super::client::{send, version};
 use super::message::{Call, ControlRequest, ControlResponse, MAX_REQUEST, Refusal, VERSION};
+use crate::home::socket_file::SocketFile;
 use crate::home::{check_private, check_socket_path};
-use crate::socket_file::SocketFile;
 use crate::{DaemonError, Home, ServeError};
 
 /// How long a client may take to send its request or to read the answer. Also how long requests may take when the daemon

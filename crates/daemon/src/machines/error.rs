@@ -9,7 +9,7 @@ use strongroom_store::StoreError;
 use super::invitation::OtherVersion;
 use super::settings::ConnectError;
 use crate::backups::BackupError;
-use crate::files::FileError;
+use crate::home::files::FileError;
 use crate::{DaemonError, ServeError};
 
 /// Why this machine can't use what it shares with others.

@@ -14,7 +14,7 @@ use strongroom_store::etcd::{EtcdRecord, Operation, Transaction};
 
 use super::{MachinesError, SharedStores, StoreSettings};
 use crate::Home;
-use crate::files::FileError;
+use crate::home::files::FileError;
 
 /// How long an invitation is valid, in seconds.
 const VALID: u64 = 3600;

@@ -11,8 +11,9 @@ use strongroom_store::etcd::{Answer, EtcdClient, EtcdError, EtcdRevision, Operat
 use super::StoreSettings;
 use super::invitation::{InvitationError, InvitationText, OtherVersion, State, decode, encode, proof};
 use super::settings::ConnectError;
-use crate::files::FileError;
-use crate::{Home, ServeError, files};
+use crate::home::files;
+use crate::home::files::FileError;
+use crate::{Home, ServeError};
 
 /// How long the other machines may take to answer.
 const PATIENCE: Duration = Duration::from_secs(30);

@@ -9,7 +9,7 @@ use strongroom_store::etcd::{Operation, Transaction};
 
 use super::records::{KMS, MANAGED, PRIVATE_CA, copy_missing};
 use super::{MachinesError, SharedStores};
-use crate::files::FileError;
+use crate::home::files::FileError;
 use crate::{Home, ServeError};
 
 /// Exists while the next start is to leave etcd.

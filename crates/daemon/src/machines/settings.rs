@@ -10,7 +10,8 @@ use strongroom_crypto::random;
 use strongroom_store::etcd::{DaemonId, EtcdClient};
 
 use crate::config::ConfigError;
-use crate::{Home, ServeError, files};
+use crate::home::files;
+use crate::{Home, ServeError};
 
 /// The address of etcd, and the certificates for it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -28,7 +28,7 @@ use strongroom_store::etcd::{
 use strongroom_store::{Store, StoreError};
 
 use super::{MachinesError, StoreSettings};
-use crate::expiry::{CertificateKind, Expiry};
+use crate::manager::expiry::{CertificateKind, Expiry};
 use crate::{Home, ServeError, home};
 
 /// The length of a tag.

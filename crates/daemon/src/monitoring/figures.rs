@@ -4,9 +4,11 @@ use strongroom_monitor::{CertificateFigures, ClientFigures, ClusterFigures, Figu
 use strongroom_node::state::Replica;
 use strongroom_node::{Node, Occupancy};
 
-use crate::cluster_service::{ClusterService, Condition};
+use crate::cluster::{ClusterService, Condition};
 use crate::control::{NodeState, NodeStatus};
-use crate::expiry::{self, Expiry};
+use crate::manager::expiry::{
+    Expiry, {self},
+};
 use crate::{Daemon, audit};
 
 /// Returns the present figures.

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use strongroom_monitor::{Moment, Totals};
 
 use crate::Daemon;
-use crate::cluster_service::ClusterService;
+use crate::cluster::ClusterService;
 use crate::control::{About, ClusterTroubles, NodeState, Trouble};
 
 pub(super) fn of(daemon: &Daemon) -> Value {

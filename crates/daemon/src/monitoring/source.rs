@@ -7,9 +7,9 @@ use strongroom_model::NodeId;
 use strongroom_monitor::{Action, Figures, Moment, Part, Refusal, Source, short};
 
 use super::{figures, inventory, overview};
-use crate::cluster_service::ClusterService;
+use crate::cluster::ClusterService;
 use crate::control::Fault;
-use crate::fault_plans::{CONSOLE_PLAN, PlanError};
+use crate::listener::faults::plan::{CONSOLE_PLAN, PlanError};
 use crate::{Daemon, DaemonError};
 
 /// Looks into a daemon, as long as it runs.

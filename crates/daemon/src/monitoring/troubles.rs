@@ -9,9 +9,11 @@ use strongroom_monitor::{Errors, Moment, short};
 use strongroom_node::state::Replica;
 
 use crate::Daemon;
-use crate::cluster_service::{ClusterService, Condition};
+use crate::cluster::{ClusterService, Condition};
 use crate::control::{About, ClusterTroubles, NodeState, Severity, Trouble};
-use crate::expiry::{self, Expiry};
+use crate::manager::expiry::{
+    Expiry, {self},
+};
 
 /// The codes by which a cluster fails. With other codes it refuses an application's mistake.
 const OF_CLUSTER: [ReturnCode; 7] = [

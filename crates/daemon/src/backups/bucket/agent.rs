@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use ureq::Agent;
 
-use crate::https::{self, CaFileError};
+use crate::aws::https::{
+    CaFileError, {self},
+};
 
 /// How long connecting may take.
 const CONNECT: Duration = Duration::from_secs(10);

@@ -5,7 +5,7 @@ use ureq::http::StatusCode;
 use super::MAX_PREFIX;
 use super::credentials::CredentialsError;
 use super::location::EndpointError;
-use crate::https::CaFileError;
+use crate::aws::https::CaFileError;
 
 /// Why a bucket can't be used.
 #[derive(Debug, thiserror::Error)]

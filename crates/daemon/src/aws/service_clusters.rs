@@ -1,0 +1,131 @@
+//! The clusters in which KMS and Private CA have their keys, and how these services reach a cluster's nodes.
+
+use std::fs;
+use std::time::{Duration, Instant};
+
+use strongroom_aws_kms::{KMS_CLUSTER, KMS_USER};
+use strongroom_aws_private_ca::{CA_CLUSTER, CA_USER};
+use strongroom_client::{ClusterConfig, Endpoint, Tls, TlsFiles};
+use strongroom_model::{Blob, CloudHsmOptions, Profile, UserName};
+use strongroom_tls::TlsError;
+
+use crate::control::{ClusterStatus, CreateCluster, NodeStatus};
+use crate::home::files;
+use crate::home::files::FileError;
+use crate::{Daemon, DaemonError};
+
+/// The number of nodes of a service's cluster: one can fail.
+const NODES: u16 = 2;
+/// How long a machine may need to open a cluster that another has created.
+const PATIENCE: Duration = Duration::from_secs(20);
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// The cluster of a service of AWS.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ServiceCluster {
+    name: &'static str,
+    user: &'static str,
+}
+
+/// Why a service can't reach a cluster.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ReachError {
+    #[error("it was removed")]
+    Removed,
+    #[error(transparent)]
+    AnchorFile(#[from] FileError),
+    #[error(transparent)]
+    Anchor(#[from] TlsError),
+    #[error(transparent)]
+    Daemon(#[from] DaemonError),
+}
+
+/// Returns whether a cluster has the keys of KMS or Private CA, and so isn't for applications.
+pub fn is_of_service(cluster: &str) -> bool {
+    [KMS_CLUSTER, CA_CLUSTER].contains(&cluster)
+}
+
+impl ServiceCluster {
+    pub(crate) const KMS: Self = Self { name: KMS_CLUSTER, user: KMS_USER };
+    pub(crate) const PRIVATE_CA: Self = Self { name: CA_CLUSTER, user: CA_USER };
+
+    /// Returns the service's crypto user.
+    pub(crate) fn user(self) -> UserName {
+        self.user.parse().expect("the constants are valid names")
+    }
+
+    /// Returns how to reach the cluster. Creates it with this password, and a node on this machine, if they don't exist.
+    pub(crate) fn open(self, daemon: &Daemon, password: &Blob) -> Result<ClusterConfig, ReachError> {
+        if daemon.served(self.name).is_none() {
+            let wanted = CreateCluster {
+                name: self.name.to_owned(),
+                nodes: NODES,
+                profile: Profile::Standard,
+                cloudhsm_options: CloudHsmOptions::default(),
+                officer_password: Some(password.clone()),
+                crypto_users: vec![(self.user(), password.clone())],
+                uninitialized: false,
+                own_ca: false,
+            };
+            match daemon.create_cluster(wanted) {
+                Ok(_) | Err(DaemonError::Exists) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        let mut status = self.wait(daemon)?;
+        if !status.nodes.iter().any(|node| node.machine.is_none()) {
+            // Each machine has a node, so that its calls don't need the network.
+            daemon.add_managed(self.name, None)?;
+            status = self.wait(daemon)?;
+        }
+        Ok(client_config(daemon, self.name, &status.nodes, None))
+    }
+
+    /// Waits until the cluster is served here, which another machine has just created.
+    fn wait(self, daemon: &Daemon) -> Result<ClusterStatus, ReachError> {
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            match daemon.status_of(self.name) {
+                Some(status) => return Ok(status),
+                None if Instant::now() < deadline => std::thread::sleep(PAUSE),
+                None => return Err(ReachError::Removed),
+            }
+        }
+    }
+}
+
+/// Returns how to reach the nodes of a cluster: by sockets those on this machine, and by TLS others, which `anchor` certifies.
+pub(crate) fn client_config(
+    daemon: &Daemon,
+    name: &str,
+    nodes: &[NodeStatus],
+    anchor: Option<&str>,
+) -> ClusterConfig {
+    let endpoint = |node: &NodeStatus| match (&node.machine, node.address) {
+        (None, _) => Some(Endpoint::Unix(daemon.home().socket(name, node.node))),
+        (Some(_), Some(address)) if anchor.is_some() => {
+            Some(Endpoint::Tcp { host: address.ip().to_string(), port: address.port() })
+        }
+        _ => None,
+    };
+    let nodes: Vec<_> = nodes.iter().filter_map(endpoint).collect();
+    let is_remote = nodes.iter().any(|node| matches!(node, Endpoint::Tcp { .. }));
+    let tls = anchor.filter(|_| is_remote).and_then(|anchor| {
+        let tls = tls(daemon, name, anchor);
+        tls.inspect_err(|problem| {
+            tracing::warn!("the certificate of cluster {name} can't be used: {problem}")
+        })
+        .ok()
+    });
+    ClusterConfig { tls, ..ClusterConfig::new(name, nodes) }
+}
+
+/// Returns the settings for nodes that a customer's certificate certifies. The client reads it from a file.
+fn tls(daemon: &Daemon, name: &str, anchor: &str) -> Result<Tls, ReachError> {
+    let path = daemon.home().shared().join(name).with_extension("crt");
+    if fs::read(&path).ok().as_deref() != Some(anchor.as_bytes()) {
+        files::replace(&path, anchor.as_bytes(), files::PRIVATE)
+            .map_err(|error| FileError::Replace { path: path.clone(), error })?;
+    }
+    Ok(Tls::load(TlsFiles { ca: path, own: None, tls12: false })?)
+}

@@ -1,0 +1,173 @@
+//! Stopping a cluster that is being removed.
+
+use std::time::{Duration, Instant};
+
+use super::{ClusterService, REMOVAL_GRACE, Running, ServiceError};
+use crate::backups::Backups;
+use crate::control::BackupReason;
+
+impl ClusterService {
+    /// Stops accepting calls, waits for those that were accepted, calls `last`, and removes the nodes with their addresses. If
+    /// `last` fails, the cluster serves as before.
+    pub(crate) fn end<E: From<ServiceError>>(&self, last: impl FnOnce() -> Result<(), E>) -> Result<(), E> {
+        self.end_within(REMOVAL_GRACE, last)
+    }
+
+    /// Ends the cluster here, because another machine has removed it.
+    pub(crate) fn end_at_once(&self) -> Result<(), ServiceError> {
+        self.end_within(Duration::ZERO, || Ok(()))
+    }
+
+    fn end_within<E: From<ServiceError>>(
+        &self,
+        grace: Duration,
+        last: impl FnOnce() -> Result<(), E>,
+    ) -> Result<(), E> {
+        let mut change_lock = self.change_lock()?;
+        self.stop();
+        let left = self.wait(Instant::now() + grace);
+        if left > 0 {
+            // The last backup may lack what these calls still change, so no client may see them acknowledged.
+            self.sever();
+            tracing::warn!(
+                "cluster {}: {left} connections were still busy after {} s and were closed",
+                self.cluster.name(),
+                grace.as_secs()
+            );
+        }
+        if let Err(error) = last() {
+            self.open_again();
+            return Err(error);
+        }
+        change_lock.has_ended = true;
+        let node_entries = std::mem::take(&mut *self.node_entries.lock());
+        for (id, node_entry) in node_entries {
+            if let Some(Running { node, .. }) = node_entry.running {
+                self.logs.end(self.cluster.name(), &node);
+            }
+            self.addresses.free(self.cluster.name(), id);
+        }
+        Ok(())
+    }
+
+    /// Makes the last backup, for the `last` of [`Self::end`].
+    pub(crate) fn back_up_last(&self, backups: &Backups) -> Result<(), ServiceError> {
+        self.make_backup(backups, BackupReason::NodeRemoved).map(drop)
+    }
+
+    /// Closes all connections. Calls that aren't answered yet never will be.
+    fn sever(&self) {
+        let node_entries = self.node_entries.lock();
+        let running = node_entries.values().filter_map(|node_entry| node_entry.running.as_ref());
+        running.for_each(|running| running.listener.connections().sever());
+    }
+
+    /// Starts listening on all nodes again.
+    fn open_again(&self) {
+        let ids: Vec<_> = self.node_entries.lock().keys().copied().collect();
+        for id in ids {
+            if let Err(problem) = self.listen_again(id) {
+                tracing::error!("{} can't listen any more: {problem}", self.name_of(id));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::thread;
+
+    use parking_lot::Mutex;
+    use strongroom_cluster::{Cluster, CreateOptions};
+    use strongroom_crypto::password::HashCost;
+    use strongroom_crypto::seal::SealingKey;
+    use strongroom_model::{Blob, NodeId, Profile};
+    use strongroom_store::{MemoryStore, Revision, Snapshot, Store, StoreError};
+    use strongroom_wire::Request;
+
+    use super::*;
+    use crate::Home;
+    use crate::audit::Logs;
+    use crate::cluster::addresses::{Addresses, Network};
+    use crate::listener::tests::Client;
+    use crate::manager::SystemClock;
+
+    /// A store that commits when the test allows it.
+    #[derive(Default)]
+    struct Slow {
+        memory: MemoryStore,
+        gate: Mutex<()>,
+    }
+
+    impl Store for Slow {
+        fn copy(
+            &self,
+            base: Revision,
+            writes: Vec<strongroom_store::Write>,
+            revision: Revision,
+        ) -> Result<(), StoreError> {
+            self.memory.copy(base, writes, revision)
+        }
+
+        fn load(&self) -> Result<Snapshot, StoreError> {
+            self.memory.load()
+        }
+
+        fn commit(
+            &self,
+            base: Revision,
+            changes: &[Vec<strongroom_store::Write>],
+        ) -> Result<Revision, StoreError> {
+            let _open = self.gate.lock();
+            self.memory.commit(base, changes)
+        }
+    }
+
+    #[test]
+    fn a_call_that_is_cut_off_is_not_acknowledged_after_the_last_backup() {
+        let dir = tempfile::tempdir().unwrap();
+        let home = Home::new(dir.path().join("home"));
+        home.prepare().unwrap();
+        let (store, root) = (Arc::new(Slow::default()), SealingKey::generate());
+        let options = CreateOptions {
+            name: "default".to_owned(),
+            nodes: 1,
+            first_node: 0,
+            profile: Profile::Standard,
+            cloudhsm_options: Default::default(),
+            officer_password: None,
+            crypto_users: Vec::new(),
+            uninitialized: true,
+            certificates: Default::default(),
+        };
+        let cluster = Cluster::create(
+            Arc::<Slow>::clone(&store),
+            &options,
+            &root,
+            Arc::new(SystemClock),
+            HashCost::Fast,
+        )
+        .unwrap();
+        let logs = Arc::new(Logs::new(&home, &root, &Arc::default()).unwrap());
+        let addresses = Arc::new(Addresses::open(&home, Network::default()).unwrap());
+        let service =
+            ClusterService::start(&home, cluster, false, &Arc::default(), &logs, &addresses).unwrap();
+
+        let mut client = Client::connect(&home.socket("default", NodeId(0)));
+        let closed = store.gate.lock();
+        let asking = thread::spawn(move || {
+            client.ask(Request::InitToken { password: Blob::from(*b"password"), label: "t".to_owned() })
+        });
+        while service.status().nodes[0].requests == 0 {
+            thread::sleep(Duration::from_millis(1));
+        }
+        let last = || {
+            drop(closed);
+            let answer = asking.join().unwrap();
+            assert!(answer.is_none(), "what the last backup may lack was acknowledged: {answer:?}");
+            Ok(())
+        };
+        service.end_within::<ServiceError>(Duration::ZERO, last).unwrap();
+    }
+}

@@ -1,0 +1,80 @@
+//! The errors of a cluster that the daemon serves.
+
+use strongroom_cluster::ClusterError;
+use strongroom_model::NodeId;
+
+use super::free_the_port;
+use crate::ServeError;
+use crate::backups::BackupError;
+use crate::cluster::addresses::AddressError;
+use crate::listener::faults::node::MAX_DELAY_MS;
+
+/// Why a cluster or one of its nodes can't be changed.
+#[derive(Debug, thiserror::Error)]
+pub enum ServiceError {
+    #[error("cluster {cluster} was removed meanwhile")]
+    Removed { cluster: String },
+    #[error("cluster {cluster} has no node {}; its nodes are {}", node.0, numbers(nodes))]
+    NoNode { cluster: String, node: NodeId, nodes: Vec<NodeId> },
+    #[error(
+        "cluster {cluster} was created by an earlier version and has no key for TLS: create a new cluster for clients that connect \
+         over TCP"
+    )]
+    NoTlsKey { cluster: String },
+    #[error(
+        "node {} is the last of cluster {cluster}, so it can't be removed: run `strongroom node add` first",
+        node.0
+    )]
+    LastNode { cluster: String, node: NodeId },
+    #[error(
+        "node {} is the only working node of cluster {cluster} ({}), so it can't be removed: run `strongroom fault node clear {}` first",
+        node.0,
+        states(others),
+        others.first().map_or(0, |other| other.node.0)
+    )]
+    OnlyWorkingNode { cluster: String, node: NodeId, others: Vec<FaultyNode> },
+    #[error(
+        "node {} of cluster {cluster} wasn't removed: {error}{}",
+        node.0,
+        listening.as_ref().map(|error| format!("; it can't listen any more either: {error}")).unwrap_or_default()
+    )]
+    NodeNotRemoved {
+        cluster: String,
+        node: NodeId,
+        error: Box<ClusterError>,
+        listening: Option<Box<ServeError>>,
+    },
+    #[error("answers can be delayed by at most {MAX_DELAY_MS} ms, not {ms}")]
+    DelayTooLong { ms: u32 },
+    #[error("{percent} % is more than all calls: give 0 to 100")]
+    PercentTooHigh { percent: u8 },
+    #[error("{error}: {}", free_the_port(*node))]
+    PortTaken { node: NodeId, error: Box<ServeError> },
+    /// A node can't listen, or can't open its audit log.
+    #[error(transparent)]
+    Start(#[from] ServeError),
+    #[error(transparent)]
+    Address(#[from] AddressError),
+    #[error(transparent)]
+    Backup(#[from] BackupError),
+    #[error(transparent)]
+    Cluster(#[from] ClusterError),
+}
+
+/// A node that is stopped, or else disconnected.
+#[derive(Debug)]
+pub struct FaultyNode {
+    pub(super) node: NodeId,
+    pub(super) is_stopped: bool,
+}
+
+fn numbers(nodes: &[NodeId]) -> String {
+    nodes.iter().map(|node| node.0.to_string()).collect::<Vec<_>>().join(", ")
+}
+
+fn states(nodes: &[FaultyNode]) -> String {
+    let state = |FaultyNode { node, is_stopped }: &FaultyNode| {
+        format!("node {} is {}", node.0, if *is_stopped { "stopped" } else { "disconnected" })
+    };
+    nodes.iter().map(state).collect::<Vec<_>>().join(", ")
+}

@@ -1,0 +1,351 @@
+//! A cluster that the daemon serves: its nodes, their sockets, and the faults injected into them.
+
+pub(crate) mod addresses;
+mod conditions;
+mod ending;
+mod error;
+mod fault_injection;
+mod members;
+pub(crate) mod tls_policy;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddrV4;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::{Mutex, MutexGuard};
+use strongroom_cluster::{Certificates, Cluster};
+use strongroom_model::NodeId;
+use strongroom_monitor::{Mark, MarkKind, Moment};
+use strongroom_node::Node;
+use strongroom_wire::Member;
+
+use crate::ServeError;
+use crate::audit::Logs;
+use crate::backups::Backups;
+use crate::cluster::addresses::Addresses;
+use crate::control::{BackupInfo, BackupReason, ClusterStatus, NodeState, NodeStatus};
+use crate::home::{Home, check_socket_path};
+use crate::listener::faults::interceptor::{ClusterInterceptor, Interceptor};
+use crate::listener::tls::TlsPolicy;
+use crate::listener::{Common, Listener};
+
+pub(crate) use conditions::Condition;
+pub(crate) use error::ServiceError;
+
+/// How long a removed node may take to finish the calls that it has.
+const REMOVAL_GRACE: Duration = Duration::from_secs(30);
+
+/// A cluster with the sockets of its nodes.
+pub(crate) struct ClusterService {
+    home: Home,
+    common: Arc<Common>,
+    logs: Arc<Logs>,
+    addresses: Arc<Addresses>,
+    cluster: Arc<Cluster>,
+    tls_policy: Arc<TlsPolicy>,
+    interceptor: Arc<ClusterInterceptor>,
+    node_entries: Mutex<BTreeMap<NodeId, NodeEntry>>,
+    /// What the timeline knows of the nodes. Taken before `node_entries`.
+    conditions: Mutex<BTreeMap<NodeId, Condition>>,
+    /// Held while a fault is injected, so that nobody notes the change without its cause. Taken before `conditions`.
+    injecting: Mutex<()>,
+    /// Held while nodes are added or removed, or a backup is made. That can take half a minute, and reading the status doesn't
+    /// wait for it. Taken before `node_entries`.
+    change_lock: Mutex<ChangeLock>,
+}
+
+/// The state that a change checks first.
+#[derive(Default)]
+struct ChangeLock {
+    has_ended: bool,
+}
+
+/// A node and its socket.
+struct NodeEntry {
+    /// `None` while the node is stopped.
+    running: Option<Running>,
+    is_disconnected: bool,
+    interceptor: Arc<Interceptor>,
+}
+
+struct Running {
+    node: Arc<Node>,
+    listener: Listener,
+}
+
+impl ClusterService {
+    /// Starts listening on all nodes. `is_restored` says whether the cluster was just created from a backup.
+    pub(crate) fn start(
+        home: &Home,
+        cluster: Cluster,
+        is_restored: bool,
+        common: &Arc<Common>,
+        logs: &Arc<Logs>,
+        addresses: &Arc<Addresses>,
+    ) -> Result<Self, ServeError> {
+        // Clients of other machines must reach the nodes here, too.
+        if (addresses.network().enabled || cluster.is_shared()) && cluster.certificates().is_some() {
+            for node in cluster.own_nodes() {
+                addresses.allot(cluster.name(), node, None).map_err(|error| ServeError::Cluster {
+                    name: cluster.name().to_owned(),
+                    path: home.cluster(cluster.name()),
+                    problem: Box::new(error.into()),
+                })?;
+            }
+        }
+        let nodes = cluster.nodes();
+        let (home, common, logs) = (home.clone(), Arc::clone(common), Arc::clone(logs));
+        let (addresses, cluster) = (Arc::clone(addresses), Arc::new(cluster));
+        // All audit logs start before any node serves, because an action on one node is logged by the others too.
+        nodes.iter().try_for_each(|node| logs.attach(cluster.name(), node, is_restored))?;
+        let tls_policy = tls_policy::of(&cluster, addresses.network().tls12);
+        let interceptor = Arc::new(ClusterInterceptor::new(cluster.name()));
+        let service = Self {
+            home,
+            common,
+            logs,
+            addresses,
+            cluster,
+            tls_policy,
+            interceptor,
+            node_entries: Mutex::default(),
+            conditions: Mutex::default(),
+            injecting: Mutex::default(),
+            change_lock: Mutex::default(),
+        };
+        service.publish();
+        for node in nodes {
+            service.start_listening(node)?;
+        }
+        service.interceptor.timeline.mark(Mark::new(MarkKind::Start, "The cluster started"), Moment::now());
+        service.note_conditions(None);
+        Ok(service)
+    }
+
+    /// Publishes the nodes' addresses for clients.
+    fn publish(&self) {
+        let (home, name) = (self.home.clone(), self.cluster.name().to_owned());
+        let addresses = Arc::clone(&self.addresses);
+        let published = self.cluster.set_sockets(move |node| Member {
+            node,
+            socket: home.socket(&name, node).to_string_lossy().into_owned(),
+            address: addresses.of(&name, node).map(|address| address.to_string()),
+        });
+        if let Err(error) = published {
+            tracing::warn!("other machines don't know the addresses of the nodes here: {error}");
+        }
+    }
+
+    /// Returns the cluster.
+    pub(crate) fn cluster(&self) -> &Cluster {
+        &self.cluster
+    }
+
+    /// Returns the cluster's certificates, or `None` if it has no key.
+    pub(crate) fn certificates(&self) -> Option<Certificates> {
+        self.cluster.certificates()
+    }
+
+    /// Installs the certificate that the customer signed.
+    pub(crate) fn initialize(&self, signed_cert: &str, trust_anchor: &str) -> Result<(), ServiceError> {
+        Ok(self.cluster.initialize(signed_cert, trust_anchor)?)
+    }
+
+    /// Makes a backup.
+    pub(crate) fn back_up(
+        &self,
+        backups: &Backups,
+        reason: BackupReason,
+    ) -> Result<BackupInfo, ServiceError> {
+        let _turn = self.change_lock()?;
+        self.make_backup(backups, reason)
+    }
+
+    /// Makes a backup unless there is one for the same reason, which it returns then.
+    pub(crate) fn back_up_once(
+        &self,
+        backups: &Backups,
+        reason: BackupReason,
+    ) -> Result<BackupInfo, ServiceError> {
+        let _turn = self.change_lock()?;
+        let serial = self.cluster.info().serial;
+        let same = |info: &BackupInfo| info.reason == reason && info.serial == serial;
+        match backups.list(Some(self.cluster.name())).into_iter().find(same) {
+            Some(info) => Ok(info),
+            None => self.make_backup(backups, reason),
+        }
+    }
+
+    /// Makes a backup if one is due. Does nothing while the cluster is being changed.
+    pub(crate) fn back_up_if_due(&self, backups: &Backups, now: u64) -> Result<(), ServiceError> {
+        let Some(_turn) = self.change_lock.try_lock().filter(|change_lock| !change_lock.has_ended) else {
+            return Ok(());
+        };
+        // One machine makes the backup for all.
+        if let Some(reason) = backups.due(&self.cluster, now)
+            && self.cluster.claim_backup(now, backups.interval())?
+        {
+            self.make_backup(backups, reason)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the cluster's status.
+    pub(crate) fn status(&self) -> ClusterStatus {
+        let info = self.cluster.info();
+        ClusterStatus {
+            label: info.label,
+            serial: info.serial,
+            profile: info.profile,
+            cloudhsm_options: info.cloudhsm_options,
+            initialized: info.initialized,
+            revision: info.revision,
+            objects: info.objects as u64,
+            is_shared: self.cluster.is_shared(),
+            nodes: self.node_statuses(),
+            name: info.name,
+        }
+    }
+
+    fn node_statuses(&self) -> Vec<NodeStatus> {
+        let own = |(id, node_entry): (&NodeId, &NodeEntry)| self.node_status(*id, node_entry);
+        let mut nodes: Vec<_> = self.node_entries.lock().iter().map(own).collect();
+        nodes.extend(self.cluster.other_nodes().into_iter().map(|other| NodeStatus {
+            node: other.node,
+            socket: PathBuf::new(),
+            state: if other.connected { NodeState::Running } else { NodeState::Disconnected },
+            faults: Vec::new(),
+            revision: 0,
+            connections: 0,
+            requests: 0,
+            stale_records: 0,
+            address: other.address.and_then(|address| address.parse().ok()),
+            machine: Some(other.machine),
+        }));
+        nodes.sort_by_key(|node| node.node);
+        nodes
+    }
+
+    /// Stops accepting calls. [`Self::wait`] waits for those that were accepted.
+    pub(crate) fn stop(&self) {
+        let mut node_entries = self.node_entries.lock();
+        node_entries
+            .values_mut()
+            .filter_map(|node_entry| node_entry.running.as_mut())
+            .for_each(|running| running.listener.stop());
+    }
+
+    /// Waits until all connections have ended, or for the deadline. Returns how many are left.
+    pub(crate) fn wait(&self, deadline: Instant) -> usize {
+        let node_entries = self.node_entries.lock();
+        let running = node_entries.values().filter_map(|node_entry| node_entry.running.as_ref());
+        let leaving: Vec<_> = running.map(|running| running.listener.connections()).collect();
+        drop(node_entries);
+        leaving.iter().map(|connections| connections.wait(deadline)).sum()
+    }
+
+    /// Waits until no other thread changes the cluster, and locks it.
+    fn change_lock(&self) -> Result<MutexGuard<'_, ChangeLock>, ServiceError> {
+        let change_lock = self.change_lock.lock();
+        if change_lock.has_ended {
+            return Err(ServiceError::Removed { cluster: self.name() });
+        }
+        Ok(change_lock)
+    }
+
+    fn make_backup(&self, backups: &Backups, reason: BackupReason) -> Result<BackupInfo, ServiceError> {
+        let backup = backups.make(&self.cluster, reason)?;
+        let mark = Mark::new(MarkKind::Backup, format!("The daemon made {}", backup.id));
+        let cause = match reason {
+            BackupReason::Requested | BackupReason::Copied => "Somebody requested it",
+            BackupReason::Activated => "The cluster had none",
+            BackupReason::NodeAdded => "A node was about to be added",
+            BackupReason::NodeRemoved => "A node was about to be removed",
+            BackupReason::Scheduled => "It was due",
+        };
+        self.interceptor.timeline.mark(mark.because(cause), Moment::now());
+        Ok(backup)
+    }
+
+    /// Starts listening on a node.
+    fn start_listening(&self, node: Arc<Node>) -> Result<(), ServeError> {
+        let id = node.id();
+        let path = self.socket(id);
+        check_socket_path(&path)?;
+        let known = self.node_entries.lock().get(&id).map(|node_entry| Arc::clone(&node_entry.interceptor));
+        let interceptor = known.unwrap_or_else(|| Arc::new(Interceptor::new(&self.interceptor)));
+        self.watch_requests_of(&interceptor);
+        node.set_limited(self.capacity().is_some());
+        let mut listener = Listener::start(self.cluster.name(), &node, &path, &interceptor, &self.common)?;
+        // Another program may have taken the port while the daemon was down. The node's socket and the other nodes still work.
+        if let Some(address) = self.address(id)
+            && let Err(error) = listener.start_tls(address, &self.tls_policy)
+        {
+            tracing::error!("{} can't be reached over TCP: {error}; {}", self.name_of(id), free_the_port(id));
+        }
+        let mut node_entries = self.node_entries.lock();
+        let node_entry = node_entries.entry(id).or_insert(NodeEntry {
+            running: None,
+            is_disconnected: false,
+            interceptor,
+        });
+        node_entry.running = Some(Running { node, listener });
+        Ok(())
+    }
+
+    fn node_status(&self, id: NodeId, node_entry: &NodeEntry) -> NodeStatus {
+        let running = node_entry.running.as_ref();
+        let state = match running {
+            None => NodeState::Stopped,
+            Some(_) if node_entry.is_disconnected => NodeState::Disconnected,
+            Some(_) => NodeState::Running,
+        };
+        let address = self.address(id);
+        let tls_fault = address.filter(|_| running.is_some_and(|running| running.listener.lacks_tls()));
+        let tls_fault = tls_fault.map(|address| format!("can't listen at {address}: {}", free_the_port(id)));
+        NodeStatus {
+            node: id,
+            socket: self.socket(id),
+            state,
+            faults: node_entry.faults_in_words().into_iter().chain(tls_fault).collect(),
+            revision: running.map_or(0, |running| running.node.revision()),
+            connections: running.map_or(0, |running| running.listener.connection_count() as u64),
+            requests: running.map_or(0, |running| running.listener.request_count()),
+            stale_records: self.cluster.node_status(id).map_or(0, |status| status.stale_records as u64),
+            address,
+            machine: None,
+        }
+    }
+
+    fn socket(&self, id: NodeId) -> PathBuf {
+        self.home.socket(self.cluster.name(), id)
+    }
+
+    /// Returns the TCP address of a node, if it has one.
+    fn address(&self, id: NodeId) -> Option<SocketAddrV4> {
+        self.addresses.of(self.cluster.name(), id)
+    }
+
+    fn has(&self, id: NodeId) -> bool {
+        self.node_entries.lock().contains_key(&id)
+    }
+
+    fn name(&self) -> String {
+        self.cluster.name().to_owned()
+    }
+
+    fn name_of(&self, id: NodeId) -> String {
+        format!("node {} of cluster {}", id.0, self.cluster.name())
+    }
+
+    fn no_such(&self, id: NodeId) -> ServiceError {
+        ServiceError::NoNode { cluster: self.name(), node: id, nodes: self.node_ids() }
+    }
+}
+
+/// Returns the advice for a node whose port another program uses.
+fn free_the_port(id: NodeId) -> String {
+    format!("end the program that uses the port, then run `strongroom fault node start {}`", id.0)
+}

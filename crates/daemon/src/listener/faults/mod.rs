@@ -1,0 +1,5 @@
+//! The faults that requests meet: those injected into a node, and those of a fault plan.
+
+pub(crate) mod interceptor;
+pub(crate) mod node;
+pub(crate) mod plan;

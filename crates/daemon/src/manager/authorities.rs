@@ -1,0 +1,190 @@
+//! The certificate authorities in the home directory: two roots for the emulated hardware, and one that acts as the customer's.
+//! Each is created when it's first needed.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::path::Path;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use strongroom_cluster::{Authority, AuthorityKind, HardwareRoots};
+use strongroom_crypto::seal::SealingKey;
+use strongroom_node::Clock;
+
+use crate::home::{check_private, files};
+use crate::manager::SystemClock;
+use crate::{Home, ServeError};
+
+/// The authorities. Their certificates are files for users to install. Their keys are beside them, encrypted under the root
+/// key.
+pub(crate) struct Authorities {
+    home: Home,
+    loaded: Mutex<LoadedAuthorities>,
+}
+
+struct LoadedAuthorities {
+    sealing: SealingKey,
+    customer: Option<Arc<Authority>>,
+    hardware: Option<Arc<HardwareRoots>>,
+}
+
+/// Why an authority can't be used. The message follows the name of its key's file.
+#[derive(Debug, thiserror::Error)]
+pub enum AuthorityError {
+    #[error("{}", .0.message)]
+    NotCreated(strongroom_model::Error),
+    /// The file is damaged, or another root key has encrypted it.
+    #[error(
+        "{}; if you have replaced root.key, move this file away, and the same command makes a new authority",
+        .0.message
+    )]
+    NotOpened(strongroom_model::Error),
+}
+
+impl Authorities {
+    pub(crate) fn new(home: &Home, root: &SealingKey) -> Self {
+        Self { home: home.clone(), loaded: Mutex::new(LoadedAuthorities::new(root)) }
+    }
+
+    /// Begins anew under another root key, after the files were moved away.
+    pub(crate) fn renew(&self, root: &SealingKey) {
+        *self.loaded.lock() = LoadedAuthorities::new(root);
+    }
+
+    /// Returns the authority for clusters that no customer initializes.
+    pub(crate) fn customer(&self) -> Result<Arc<Authority>, ServeError> {
+        let mut loaded = self.loaded.lock();
+        let customer = match loaded.customer.take() {
+            Some(customer) => customer,
+            None => Arc::new(self.load(AuthorityKind::Customer, &loaded.sealing)?),
+        };
+        loaded.customer = Some(Arc::clone(&customer));
+        Ok(customer)
+    }
+
+    /// Returns the hardware roots for clusters that a customer initializes.
+    pub(crate) fn hardware(&self) -> Result<Arc<HardwareRoots>, ServeError> {
+        let mut loaded = self.loaded.lock();
+        let hardware = match loaded.hardware.take() {
+            Some(hardware) => hardware,
+            None => Arc::new(HardwareRoots {
+                aws: self.load(AuthorityKind::AwsRoot, &loaded.sealing)?,
+                manufacturer: self.load(AuthorityKind::ManufacturerRoot, &loaded.sealing)?,
+            }),
+        };
+        loaded.hardware = Some(Arc::clone(&hardware));
+        Ok(hardware)
+    }
+
+    /// Reads an authority, or creates it.
+    fn load(&self, kind: AuthorityKind, sealing: &SealingKey) -> Result<Authority, ServeError> {
+        let path = self.home.authorities().join(format!("{}.key", name(kind)));
+        let problem =
+            |error| ServeError::Authority { path: path.clone(), problem: AuthorityError::NotCreated(error) };
+        let authority = match fs::read(&path) {
+            Ok(sealed) => {
+                check_private(&path, 0o077, 0o600)?;
+                let opened = sealing.open(name(kind).as_bytes(), &sealed);
+                let opened = opened.and_then(|bytes| Authority::from_bytes(&bytes));
+                opened.map_err(|error| ServeError::Authority {
+                    path: path.clone(),
+                    problem: AuthorityError::NotOpened(error),
+                })?
+            }
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                let authority = Authority::make(kind, SystemClock.now()).map_err(problem)?;
+                let sealed = sealing.seal(name(kind).as_bytes(), &authority.to_bytes().map_err(problem)?);
+                write(&path, &sealed, 0o600)?;
+                authority
+            }
+            Err(error) => return Err(ServeError::io("read", &path, error)),
+        };
+        // Users may have moved or changed the certificate's file.
+        let path = self.home.authorities().join(format!("{}.crt", name(kind)));
+        let text = authority.certificate().to_pem();
+        if fs::read_to_string(&path).ok().as_ref() != Some(&text) {
+            write(&path, text.as_bytes(), 0o644)?;
+            tracing::info!("wrote the certificate {}", path.display());
+        }
+        Ok(authority)
+    }
+}
+
+impl LoadedAuthorities {
+    fn new(root: &SealingKey) -> Self {
+        Self { sealing: root.derive("authorities"), customer: None, hardware: None }
+    }
+}
+
+fn write(path: &Path, content: &[u8], mode: u32) -> Result<(), ServeError> {
+    files::replace(path, content, mode).map_err(|error| ServeError::io("write", path, error))
+}
+
+/// Returns the name of an authority's files without their extension.
+const fn name(kind: AuthorityKind) -> &'static str {
+    match kind {
+        AuthorityKind::AwsRoot => "AWS_CloudHSM_EMULATOR_Root-G1",
+        AuthorityKind::ManufacturerRoot => "manufacturer_EMULATOR_root",
+        AuthorityKind::Customer => "customerCA",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+
+    fn home() -> (tempfile::TempDir, Home) {
+        let dir = tempfile::tempdir().unwrap();
+        let home = Home::new(dir.path().join("home"));
+        home.prepare().unwrap();
+        (dir, home)
+    }
+
+    fn mode(path: &Path) -> u32 {
+        fs::metadata(path).unwrap().permissions().mode() & 0o777
+    }
+
+    #[test]
+    fn an_authority_is_made_once_and_its_key_is_nobodys_to_read() {
+        let (_dir, home) = home();
+        let root = SealingKey::generate();
+        let made = Authorities::new(&home, &root).customer().unwrap();
+        let again = Authorities::new(&home, &root);
+        assert_eq!(again.customer().unwrap().certificate(), made.certificate());
+        assert_eq!(fs::read_to_string(home.customer_ca()).unwrap(), made.certificate().to_pem());
+        let key = home.authorities().join("customerCA.key");
+        assert_eq!((mode(&key), mode(&home.customer_ca())), (0o600, 0o644));
+        let secret = made.to_bytes().unwrap();
+        let sealed = fs::read(&key).unwrap();
+        assert!(!sealed.windows(32).any(|part| secret.windows(32).any(|other| part == other)));
+        // The roots are made when they're needed.
+        assert!(!home.authorities().join("manufacturer_EMULATOR_root.key").exists());
+        let roots = again.hardware().unwrap();
+        let aws = fs::read_to_string(home.authorities().join("AWS_CloudHSM_EMULATOR_Root-G1.crt")).unwrap();
+        assert_eq!(aws, roots.aws.certificate().to_pem());
+
+        fs::remove_file(home.customer_ca()).unwrap();
+        Authorities::new(&home, &root).customer().unwrap();
+        assert!(home.customer_ca().exists());
+    }
+
+    #[test]
+    fn an_authority_that_is_exposed_damaged_or_anothers_is_refused() {
+        let (_dir, home) = home();
+        let root = SealingKey::generate();
+        Authorities::new(&home, &root).customer().unwrap();
+        let key = home.authorities().join("customerCA.key");
+        fs::set_permissions(&key, fs::Permissions::from_mode(0o640)).unwrap();
+        let refusal = |root: &SealingKey| Authorities::new(&home, root).customer().unwrap_err();
+        let is_not_opened = |error| matches!(error, ServeError::Authority { path, problem: AuthorityError::NotOpened(_) } if path == key);
+        assert!(matches!(refusal(&root), ServeError::Exposed { wanted: 0o600, .. }));
+        fs::set_permissions(&key, fs::Permissions::from_mode(0o600)).unwrap();
+        assert!(is_not_opened(refusal(&SealingKey::generate())));
+        let mut sealed = fs::read(&key).unwrap();
+        sealed[40] ^= 1;
+        fs::write(&key, sealed).unwrap();
+        assert!(is_not_opened(refusal(&root)));
+    }
+}

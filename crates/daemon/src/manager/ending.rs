@@ -1,0 +1,94 @@
+//! Deleting a cluster's files. If a crash interrupts this, the next start finishes it before it opens any cluster.
+
+use std::fs::{
+    File, {self},
+};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use crate::{Home, ServeError};
+
+/// The extension of the file that marks a cluster as removed.
+const MARK: &str = "removing";
+
+/// Marks a cluster as removed. From then on no start opens it.
+pub(super) fn mark(home: &Home, name: &str) -> io::Result<()> {
+    File::create(mark_of(home, name))?.sync_all()?;
+    sync(&home.clusters())
+}
+
+/// Removes the mark.
+pub(super) fn unmark(home: &Home, name: &str) -> io::Result<()> {
+    fs::remove_file(mark_of(home, name))?;
+    sync(&home.clusters())
+}
+
+/// Deletes a cluster's files, and then its mark. The audit logs stay.
+pub(super) fn remove(home: &Home, name: &str) -> io::Result<()> {
+    gone(fs::remove_file(home.commit_marker(name)))?;
+    gone(fs::remove_dir_all(home.cluster(name)))?;
+    sync(&home.clusters())?;
+    unmark(home, name)
+}
+
+/// Deletes what is left of a removed cluster, before another with this name is created. Otherwise its mark would make the next
+/// start delete the new cluster.
+pub(super) fn make_way(home: &Home, name: &str) -> io::Result<()> {
+    if mark_of(home, name).try_exists()? { remove(home, name) } else { Ok(()) }
+}
+
+/// Deletes the files of all clusters that are marked as removed.
+pub(super) fn finish(home: &Home) -> Result<(), ServeError> {
+    let dir = home.clusters();
+    let unreadable = |error| ServeError::io("read", &dir, error);
+    for entry in fs::read_dir(&dir).map_err(unreadable)? {
+        let name = entry.map_err(unreadable)?.file_name();
+        let name = name.to_str().and_then(|name| name.strip_suffix(MARK)?.strip_suffix('.'));
+        if let Some(name) = name {
+            remove(home, name).map_err(|error| ServeError::io("remove", &home.cluster(name), error))?;
+            tracing::info!("deleted the files of the removed cluster {name}");
+        }
+    }
+    Ok(())
+}
+
+fn mark_of(home: &Home, name: &str) -> PathBuf {
+    home.clusters().join(format!("{name}.{MARK}"))
+}
+
+fn gone(result: io::Result<()>) -> io::Result<()> {
+    result.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}
+
+fn sync(dir: &Path) -> io::Result<()> {
+    File::open(dir)?.sync_all()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_marked_is_gone_after_a_start_and_what_is_not_stays() {
+        let dir = tempfile::tempdir().unwrap();
+        let home = Home::new(dir.path().join("home"));
+        home.prepare().unwrap();
+        for name in ["going", "half-gone", "staying"] {
+            fs::create_dir(home.cluster(name)).unwrap();
+            fs::write(home.cluster(name).join("db"), "content").unwrap();
+            fs::write(home.commit_marker(name), "marker").unwrap();
+        }
+        mark(&home, "going").unwrap();
+        mark(&home, "half-gone").unwrap();
+        fs::remove_dir_all(home.cluster("half-gone")).unwrap();
+        mark(&home, "staying").unwrap();
+        unmark(&home, "staying").unwrap();
+        finish(&home).unwrap();
+        let mut left: Vec<_> = fs::read_dir(home.clusters())
+            .unwrap()
+            .map(|entry| entry.unwrap().file_name().into_string().unwrap())
+            .collect();
+        left.sort();
+        assert_eq!(left, ["staying", "staying.witness"]);
+    }
+}

@@ -1,0 +1,121 @@
+//! The errors of a running daemon.
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use strongroom_cluster::ClusterError;
+use strongroom_store::StoreError;
+
+use super::machines::MoveError;
+use super::opening::Unserved;
+use super::restoring::RestoreError;
+use crate::ServeError;
+use crate::backups::BackupError;
+use crate::cluster::ServiceError;
+use crate::cluster::addresses::AddressError;
+use crate::home::root_keys::OtherKeysError;
+use crate::listener::faults::plan::PlanError;
+use crate::machines::MachinesError;
+use crate::monitoring::MonitorError;
+
+/// Why the daemon didn't carry out a request. Each message says what failed, why, and what to do.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum DaemonError {
+    /// A cluster with this name exists. It wasn't changed.
+    #[error("a cluster with this name exists already")]
+    Exists,
+    /// No cluster has this name.
+    #[error(
+        "there is no cluster {name}; the clusters are: {}",
+        if served.is_empty() { "none".to_owned() } else { served.join(", ") }
+    )]
+    NoCluster {
+        /// The name.
+        name: String,
+        /// The names of the clusters that are served.
+        served: Vec<String>,
+    },
+    /// The cluster with this name can't be served.
+    #[error(transparent)]
+    Unserved(Arc<Unserved>),
+    /// The daemon accepts no new clusters.
+    #[error("the daemon is stopping: start it again with `strongroom up`")]
+    Stopping,
+    /// The options of a new cluster have both users and the customer's authority.
+    #[error(
+        "a cluster that needs its customer's certificate can't have users yet: leave their passwords out"
+    )]
+    UsersBeforeCertificate,
+    /// The cluster with this name has no certificates.
+    #[error("cluster {0} was created by an earlier version and has no key for TLS: create a new cluster")]
+    NoCertificates(String),
+    /// The files of a removed cluster are where a new one belongs.
+    #[error(
+        "the files of a removed cluster {name} can't be deleted from {}: {error}; repair the disk, and try again",
+        path.display()
+    )]
+    LeftOver {
+        /// The name of both clusters.
+        name: String,
+        /// The directory.
+        path: PathBuf,
+        /// The system's error.
+        error: io::Error,
+    },
+    /// The cluster with this name stays, because its last backup failed.
+    #[error("cluster {0} wasn't removed: can't make its last backup: {1}")]
+    NoLastBackup(String, Box<ServiceError>),
+    /// The cluster with this name stays, because the file that marks it as removed can't be written.
+    #[error("cluster {0} wasn't removed: can't mark its directory as removed: {1}")]
+    NotMarked(String, io::Error),
+    /// The cluster with this name stays in its store.
+    #[error("cluster {0} wasn't moved: {1}")]
+    NotMoved(String, Box<MoveError>),
+    /// The request needs etcd, and the daemon uses none.
+    #[error(
+        "the clusters here aren't in etcd, so no other machine can serve them: start with `strongroom up --store etcd://HOST:PORT`"
+    )]
+    NoEtcd,
+    /// Other machines need the records of the AWS APIs, which are in this home directory.
+    #[error(
+        "the records of the AWS APIs are still in {}: run `strongroom down` and `strongroom up`, which moves them to etcd, and \
+         then `strongroom invite`",
+        .0.display()
+    )]
+    RecordsNotShared(PathBuf),
+    /// A node gets no TCP address.
+    #[error(transparent)]
+    Address(#[from] AddressError),
+    /// A backup can't be read or changed.
+    #[error(transparent)]
+    Backup(#[from] BackupError),
+    /// A cluster can't be created or changed.
+    #[error(transparent)]
+    Cluster(#[from] ClusterError),
+    /// What the machines share can't be used.
+    #[error(transparent)]
+    Machines(#[from] MachinesError),
+    /// The console or the server for metrics can't start.
+    #[error(transparent)]
+    Monitor(#[from] MonitorError),
+    /// Other root keys can't be used.
+    #[error(transparent)]
+    OtherKeys(#[from] OtherKeysError),
+    /// A fault plan can't be loaded.
+    #[error(transparent)]
+    Plan(#[from] PlanError),
+    /// A backup can't take the place of a cluster.
+    #[error(transparent)]
+    Restore(#[from] RestoreError),
+    /// A file or a socket in the home directory can't be used.
+    #[error(transparent)]
+    Serve(#[from] ServeError),
+    /// A cluster that is served, or one of its nodes, can't be changed.
+    #[error(transparent)]
+    Service(#[from] ServiceError),
+    /// The store of a new cluster can't be opened.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+}

@@ -1,0 +1,182 @@
+//! Loads and clears plans, limits the capacity of nodes, and carries out events.
+
+use std::fs;
+use std::os::unix::fs::FileExt;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use strongroom_faults::{Capacity, DueEvent, Event, Inventory, Nodes, Plan};
+use strongroom_model::HsmType;
+use strongroom_monitor::{Mark, MarkKind, Moment};
+
+use crate::cluster::{ClusterService, ServiceError};
+use crate::control::{ClusterStatus, Fault, FaultPlanStatus};
+use crate::home::files::FileError;
+use crate::listener::faults::plan::{EventError, PlanError, RunningPlan};
+use crate::{Daemon, DaemonError};
+
+impl Daemon {
+    /// Loads a fault plan for a cluster, in place of the one that it has.
+    ///
+    /// # Errors
+    ///
+    /// [`DaemonError`] with the place of the first mistake. Then the earlier plan stays.
+    pub fn load_plan(
+        self: &Arc<Self>,
+        cluster: &str,
+        source: String,
+        text: &[u8],
+    ) -> Result<FaultPlanStatus, DaemonError> {
+        let plan = self.check_plan(cluster, text)?;
+        let service = self.cluster_of(cluster)?;
+        self.clear_plan(cluster)?;
+        let (daemon, of) = (Arc::downgrade(self), Arc::downgrade(&service));
+        let act = move |plan: &RunningPlan, due: &DueEvent, begins| {
+            // Without them, both are stopping.
+            let (Some(daemon), Some(service)) = (daemon.upgrade(), of.upgrade()) else { return Ok(()) };
+            let cause = if begins { plan.cause_of(due) } else { "The plan's fault has ended".to_owned() };
+            daemon.act(&service, &due.event, begins, &cause)?;
+            if begins {
+                service.interceptor().note_happened(plan.fault_of(due));
+            }
+            Ok(())
+        };
+        let text = strongroom_text::decode(text).map(|text| text.to_string()).unwrap_or_default();
+        let running = RunningPlan::start(plan, source, text, Box::new(act)).map_err(PlanError::NoThread)?;
+        let mark = Mark::new(MarkKind::Plan, "A fault plan was loaded");
+        let mark = mark.because(format!("It comes from {}", running.origin()));
+        service.interceptor().timeline.mark(mark, running.loaded());
+        let other = service.interceptor().plan.write().replace(running);
+        // Somebody may have loaded another plan since.
+        if let Some(other) = other {
+            other.end();
+        }
+        self.common().recorder.count_plan();
+        self.watch_requests();
+        tracing::warn!("cluster {cluster} has a fault plan");
+        Ok(service.plan_status())
+    }
+
+    /// Reads a plan, and checks that it fits a cluster.
+    pub(crate) fn check_plan(&self, cluster: &str, text: &[u8]) -> Result<Plan, DaemonError> {
+        self.check_allows_plans()?;
+        let plan = Plan::parse(text).map_err(PlanError::Invalid)?;
+        let service = self.cluster_of(cluster)?;
+        let inventory = Inventory {
+            cluster: cluster.to_owned(),
+            nodes: service.node_ids(),
+            has_backup: self.newest_image(cluster).is_some(),
+            uses_disk: !service.cluster().is_shared(),
+        };
+        plan.check(&inventory).map_err(PlanError::Invalid)?;
+        Ok(plan)
+    }
+
+    /// Returns the state of a cluster's fault plan.
+    ///
+    /// # Errors
+    ///
+    /// [`DaemonError`] if there is no such cluster.
+    pub fn plan_status(&self, cluster: &str) -> Result<FaultPlanStatus, DaemonError> {
+        Ok(self.cluster_of(cluster)?.plan_status())
+    }
+
+    /// Removes a cluster's fault plan, and ends everything that it causes. Calls are numbered from 1 again, also if there was no plan.
+    ///
+    /// # Errors
+    ///
+    /// [`DaemonError`] if there is no such cluster.
+    pub fn clear_plan(&self, cluster: &str) -> Result<FaultPlanStatus, DaemonError> {
+        let service = self.cluster_of(cluster)?;
+        let ended = service.interceptor().plan.write().take();
+        if let Some(ended) = ended {
+            let mark = Mark::new(MarkKind::Plan, "The fault plan was cleared");
+            service.interceptor().timeline.mark(mark, Moment::now());
+            ended.end();
+            self.watch_requests();
+        }
+        service.interceptor().forget_calls();
+        Ok(service.plan_status())
+    }
+
+    /// Limits each node of a cluster to the capacity of one HSM of a type.
+    ///
+    /// # Errors
+    ///
+    /// [`DaemonError`] if there is no such cluster.
+    pub fn limit_capacity(
+        &self,
+        cluster: &str,
+        hsm_type: Option<HsmType>,
+    ) -> Result<ClusterStatus, DaemonError> {
+        self.check_allows_plans()?;
+        let service = self.cluster_of(cluster)?;
+        *service.interceptor().capacity.write() = hsm_type.map(Capacity);
+        self.watch_requests();
+        Ok(service.status())
+    }
+
+    /// Makes the nodes look at each request if something needs that, and tells modules whether to announce calls.
+    pub(crate) fn watch_requests(&self) {
+        let services = self.services();
+        let has_plan = services.iter().any(|service| service.interceptor().plan.read().is_some());
+        self.common().recorder.set_has_plan(has_plan);
+        services.iter().for_each(|service| service.watch_requests());
+    }
+
+    /// Begins or ends an event.
+    fn act(
+        &self,
+        service: &ClusterService,
+        event: &Event,
+        begins: bool,
+        cause: &str,
+    ) -> Result<(), EventError> {
+        match event {
+            Event::Stop(nodes) => {
+                inject(service, nodes, if begins { Fault::Stop } else { Fault::Start }, cause)?
+            }
+            Event::Disconnect(nodes) => {
+                inject(service, nodes, if begins { Fault::Cut } else { Fault::Heal }, cause)?
+            }
+            // The cluster may have moved to etcd since the plan was loaded.
+            Event::FullDisk if begins && service.cluster().is_shared() => {
+                return Err(EventError::NoDisk { cluster: service.cluster().name().to_owned() });
+            }
+            Event::FullDisk => self.disk_space().is_full_for_changes.store(begins, Ordering::Relaxed),
+            Event::FullAuditLog => self.disk_space().is_full_for_audit.store(begins, Ordering::Relaxed),
+            Event::Clock(seconds) => self.hsm_clock().move_by(if begins { *seconds } else { 0 }),
+            Event::RemoveToken => {
+                service.interceptor().is_removed.store(begins, Ordering::Relaxed);
+                service.watch_requests();
+            }
+            Event::DamageBackup if begins => self.damage_backup(service.cluster().name())?,
+            Event::DamageBackup => {}
+        }
+        Ok(())
+    }
+
+    /// Changes a byte in the middle of a cluster's newest backup.
+    fn damage_backup(&self, cluster: &str) -> Result<(), EventError> {
+        let newest =
+            self.newest_image(cluster).ok_or_else(|| EventError::NoBackup { cluster: cluster.to_owned() })?;
+        let damage = || {
+            let file = fs::OpenOptions::new().read(true).write(true).open(&newest)?;
+            let middle = file.metadata()?.len() / 2;
+            let mut byte = [0];
+            file.read_exact_at(&mut byte, middle)?;
+            file.write_all_at(&[!byte[0]], middle)
+        };
+        damage().map_err(|error| FileError::Change { path: newest, error }.into())
+    }
+}
+
+/// Injects a fault into nodes. Returns the first error after it has tried all, so that a removed node doesn't keep others stopped.
+fn inject(service: &ClusterService, nodes: &Nodes, fault: Fault, cause: &str) -> Result<(), ServiceError> {
+    let nodes = match nodes {
+        Nodes::All => service.node_ids(),
+        Nodes::Listed(nodes) => nodes.clone(),
+    };
+    let results: Vec<_> = nodes.into_iter().map(|node| service.fault(node, fault, cause)).collect();
+    results.into_iter().collect()
+}

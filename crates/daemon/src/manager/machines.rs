@@ -1,0 +1,396 @@
+//! Clusters in etcd, which other machines serve, too.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use std::{fs, io};
+
+use strongroom_cluster::{Cluster, ClusterError};
+use strongroom_crypto::password::HashCost;
+use strongroom_crypto::seal::SealingKey;
+use strongroom_store::{StoreError, StoreFollower};
+
+use super::opening::{OpenError, Opened, cluster_names};
+use super::{Daemon, DaemonError, ending};
+use crate::aws::data_plane::is_managed;
+use crate::backups::Backups;
+use crate::cluster::{ClusterService, ServiceError};
+use crate::control::ClusterStatus;
+use crate::home::root_keys::RootKeys;
+use crate::machines::{
+    MachinesError, Messages, SharedStores, forget_acknowledged, leave_at_next_start, own_address,
+};
+use crate::manager::clock::HsmClock;
+use crate::manager::disk_space::{DiskSpace, open_store};
+use crate::{Home, Invited, ServeError, StoreSettings, is_of_service};
+
+/// How long opening a cluster isn't tried again after it failed, or while another machine creates it.
+const RETRY: Duration = Duration::from_secs(5);
+/// The interval at which old invitations are deleted.
+const TIDY_EVERY: Duration = Duration::from_secs(3600);
+
+/// What a thread remembers that follows other machines.
+#[derive(Default)]
+pub(crate) struct Followed {
+    /// When clusters that can't be opened are tried again.
+    later: BTreeMap<String, Instant>,
+    next_tidying: Option<Instant>,
+    /// The clusters that this daemon has stopped serving, because they need somebody's attention.
+    stopped: Vec<String>,
+}
+
+/// Why a cluster can't move to another store.
+#[derive(Debug, thiserror::Error)]
+pub enum MoveError {
+    #[error("another machine has a cluster with this name in etcd")]
+    NameTaken,
+    #[error("the AWS APIs of other machines use it: run `strongroom down` there first")]
+    UsedByOthers,
+    /// The files of a removed cluster with this name can't be deleted.
+    #[error(transparent)]
+    LeftOver(io::Error),
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error(transparent)]
+    Cluster(#[from] ClusterError),
+    #[error(transparent)]
+    Service(#[from] ServiceError),
+    #[error(transparent)]
+    Machines(#[from] MachinesError),
+}
+
+/// Opens a cluster in etcd.
+pub(super) fn open_shared(
+    home: &Home,
+    stores: &SharedStores,
+    name: &str,
+    root: &SealingKey,
+    hsm_clock: &Arc<HsmClock>,
+    hash_cost: HashCost,
+) -> Result<Opened, ServeError> {
+    let problem = |error| MachinesError::Cluster {
+        name: name.to_owned(),
+        etcd: stores.settings().etcd.clone(),
+        error: Box::new(error),
+    };
+    let store = stores.store(name, false).map_err(|error| problem(ClusterError::Store(error)))?;
+    let cluster = match Cluster::open(store, root, Arc::<HsmClock>::clone(hsm_clock), hash_cost) {
+        Err(ClusterError::Empty) => return Ok(Opened::Incomplete),
+        // Other clusters there can be intact.
+        Err(
+            error @ (ClusterError::Damaged { .. }
+            | ClusterError::Store(StoreError::Damaged { .. })
+            | ClusterError::OtherRoot
+            | ClusterError::WornOut { .. }),
+        ) => {
+            return Ok(Opened::Unserved(OpenError::InEtcd(problem(error))));
+        }
+        cluster => cluster.map_err(problem)?,
+    };
+    let accepted = accepted(home, name);
+    if accepted.exists() {
+        // Objects and nodes that were lost with the newer state had these numbers.
+        cluster.skip_numbers().map_err(problem)?;
+        fs::remove_file(&accepted).map_err(|error| ServeError::io("remove", &accepted, error))?;
+    }
+    let info = cluster.info();
+    tracing::info!(
+        "opened cluster {name} in etcd: {} nodes here, {} in all, {} token objects, revision {}",
+        cluster.own_nodes().len(),
+        cluster.members().len(),
+        info.objects,
+        info.revision
+    );
+    Ok(Opened::Cluster(Box::new(cluster)))
+}
+
+/// Decides for each cluster that is in both places where it belongs, because a move was interrupted. Returns the names of the
+/// clusters that are only in etcd.
+pub(super) fn finish_moves(
+    home: &Home,
+    stores: &SharedStores,
+    disk_space: &Arc<DiskSpace>,
+) -> Result<Vec<String>, ServeError> {
+    let mut shared = stores.look()?.clusters;
+    for name in &cluster_names(home)?.present {
+        if !shared.contains(name) {
+            continue;
+        }
+        let failed = |error: io::Error| ServeError::io("remove", &home.cluster(name), error);
+        let store = stores.store(name, false).map_err(MachinesError::Store)?;
+        let snapshot = store.load().map_err(MachinesError::Store)?;
+        let local = open_store(&home.cluster(name), disk_space).and_then(|local| local.load());
+        let Ok(local) = local else {
+            // Opening it again tells what is wrong.
+            shared.retain(|other| other != name);
+            continue;
+        };
+        if !Cluster::is_left_over(&snapshot, &local) {
+            tracing::warn!("another machine has created a cluster {name}, too: this one serves its own");
+            shared.retain(|other| other != name);
+            continue;
+        }
+        if moved(home, name).exists() && Cluster::is_complete(&snapshot) {
+            ending::mark(home, name).map_err(failed)?;
+            ending::remove(home, name).map_err(failed)?;
+        } else {
+            tracing::warn!(
+                "the move of cluster {name} was interrupted: it's still in {}",
+                home.path().display()
+            );
+            drop(store);
+            stores.remove(name)?;
+            shared.retain(|other| other != name);
+        }
+        let _ = fs::remove_file(moved(home, name));
+    }
+    Ok(shared)
+}
+
+/// Exists while the last step of a move to etcd is under way.
+fn moved(home: &Home, name: &str) -> PathBuf {
+    home.clusters().join(format!("{name}.moved"))
+}
+
+/// Exists after somebody has accepted an older state of a cluster in etcd.
+fn accepted(home: &Home, name: &str) -> PathBuf {
+    home.shared().join(format!("{name}.accepted"))
+}
+
+/// Makes the next start accept the state that etcd has of a cluster, even if it's older than what this machine has acknowledged.
+/// The daemon must not run.
+///
+/// # Errors
+///
+/// [`ServeError`], also if this machine has acknowledged nothing of such a cluster.
+pub fn accept_older(home: &Home, cluster: &str) -> Result<(), ServeError> {
+    let _lock = home.take()?;
+    let commit_marker = home.shared_commit_marker(cluster);
+    if !commit_marker.exists() {
+        return Err(MachinesError::NothingAcknowledged { cluster: cluster.to_owned() }.into());
+    }
+    let mark = accepted(home, cluster);
+    fs::write(&mark, "").map_err(|error| ServeError::io("write", &mark, error))?;
+    forget_acknowledged(home)?;
+    fs::remove_file(&commit_marker).map_err(|error| ServeError::io("remove", &commit_marker, error))
+}
+
+/// Shares the backups with other machines. Returns the thread that follows their list.
+pub(super) fn share_backups(
+    backups: &Arc<Backups>,
+    stores: &Arc<SharedStores>,
+) -> Result<Option<StoreFollower>, MachinesError> {
+    let store = stores.records("backups")?;
+    backups
+        .share(Arc::clone(&store), Arc::<SharedStores>::clone(stores))
+        .map_err(|error| MachinesError::Backups(Box::new(error)))?;
+    let followed = Arc::clone(backups);
+    StoreFollower::start(&store, move || followed.catch_up()).map_err(MachinesError::Follower)
+}
+
+/// Puts new clusters of a home directory into etcd. The daemon must not run: [`Daemon::use_etcd`] is for one that does.
+///
+/// # Errors
+///
+/// [`ServeError`], if etcd can't be used. Then nothing has changed.
+pub fn use_etcd(home: &Home, settings: &StoreSettings) -> Result<(), ServeError> {
+    let _lock = home.take()?;
+    let keys = RootKeys::load_or_make(home)?;
+    SharedStores::begin(home, &keys.root, settings).map(drop).map_err(ServeError::Etcd)
+}
+
+impl Daemon {
+    /// Puts new clusters into etcd from now on, where other machines can serve them.
+    ///
+    /// # Errors
+    ///
+    /// [`DaemonError`] if etcd can't be used, or the home directory uses another one. Then nothing has changed.
+    pub fn use_etcd(&self, settings: &StoreSettings) -> Result<(), DaemonError> {
+        let mut stores = self.stores.write();
+        if stores.as_ref().is_some_and(|stores| stores.settings() == settings) {
+            return Ok(());
+        }
+        let begun = SharedStores::begin(&self.home, &self.keys().root, settings)?;
+        if let Some(address) = own_address(settings) {
+            self.addresses.set_machine(address);
+        }
+        let begun = Arc::new(begun);
+        *self.backup_follower.lock() = share_backups(&self.backups, &begun)?;
+        *stores = Some(begun);
+        Ok(())
+    }
+
+    /// Returns the stores in etcd, if new clusters are there.
+    pub(crate) fn stores(&self) -> Option<Arc<SharedStores>> {
+        self.stores.read().clone()
+    }
+
+    fn need_stores(&self) -> Result<Arc<SharedStores>, DaemonError> {
+        self.stores().ok_or(DaemonError::NoEtcd)
+    }
+
+    /// Creates an invitation for another machine.
+    ///
+    /// # Errors
+    ///
+    /// [`DaemonError`] if the clusters aren't in etcd, or it doesn't answer.
+    pub fn invite(&self) -> Result<Invited, DaemonError> {
+        if self.home.has_aws_records() {
+            return Err(DaemonError::RecordsNotShared(self.home.path().to_owned()));
+        }
+        // The new machine gets its certificates, too.
+        self.authorities.customer()?;
+        self.authorities.hardware()?;
+        Ok(self.need_stores()?.invite()?)
+    }
+
+    /// Moves a cluster to etcd, or back into the home directory, while its nodes answer. Returns its new status.
+    ///
+    /// # Errors
+    ///
+    /// [`DaemonError`]. Then the cluster stays where it is.
+    pub fn move_store(&self, name: &str, to_etcd: bool) -> Result<ClusterStatus, DaemonError> {
+        let service = self.clusters.get(name)?;
+        if service.cluster().is_shared() == to_etcd {
+            return Ok(service.status());
+        }
+        let stores = self.need_stores()?;
+        let moved =
+            if to_etcd { self.move_to_etcd(&service, &stores) } else { self.move_home(&service, &stores) };
+        moved.map_err(|error| DaemonError::NotMoved(name.to_owned(), Box::new(error)))?;
+        tracing::info!("moved cluster {name} to {}", if to_etcd { "etcd" } else { "the home directory" });
+        Ok(service.status())
+    }
+
+    fn move_to_etcd(&self, service: &ClusterService, stores: &SharedStores) -> Result<(), MoveError> {
+        let name = service.cluster().name();
+        let mark = moved(&self.home, name);
+        let store = stores.store(name, true)?;
+        let before_last = || fs::write(&mark, "").map_err(|error| error.to_string());
+        if let Err(error) = service.cluster().move_to(store, before_last) {
+            // What was copied is incomplete. The next move replaces it, or the next start deletes it.
+            let _ = fs::remove_file(&mark);
+            return Err(match error {
+                ClusterError::Exists => MoveError::NameTaken,
+                error => error.into(),
+            });
+        }
+        let removed = ending::mark(&self.home, name).and_then(|()| ending::remove(&self.home, name));
+        if let Err(error) = removed.and_then(|()| fs::remove_file(&mark)) {
+            tracing::warn!("the next start deletes what is left of cluster {name} here: {error}");
+        }
+        Ok(service.listen()?)
+    }
+
+    fn move_home(&self, service: &ClusterService, stores: &SharedStores) -> Result<(), MoveError> {
+        let name = service.cluster().name();
+        if (is_managed(name) || is_of_service(name)) && service.cluster().has_other_machines() {
+            return Err(MoveError::UsedByOthers);
+        }
+        ending::make_way(&self.home, name).map_err(MoveError::LeftOver)?;
+        let store = open_store(&self.home.cluster(name), &self.disk_space)?;
+        service.cluster().move_to(store, || Ok(()))?;
+        stores.remove(name)?;
+        let is_last = stores.look().is_ok_and(|found| found.clusters.is_empty());
+        if is_last && let Err(problem) = leave_at_next_start(&self.home) {
+            tracing::warn!("this daemon still needs etcd: {problem}");
+        }
+        Ok(())
+    }
+
+    /// Moves the clusters of the AWS APIs to etcd, where other machines use them as well.
+    pub(crate) fn share_managed(&self) -> Result<(), MachinesError> {
+        for service in self.clusters.all() {
+            let name = service.cluster().name();
+            if !service.cluster().is_shared() && (is_managed(name) || is_of_service(name)) {
+                self.move_store(name, true).map_err(|error| MachinesError::Managed(Box::new(error)))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Does what the work of other machines requires here. To be called every second, and more often after this has returned true.
+    pub(crate) fn follow_machines(&self, followed: &mut Followed) -> bool {
+        let Some(stores) = self.stores() else { return false };
+        let mut is_copied = false;
+        match stores.look() {
+            Ok(Messages { clusters, joining, images }) => {
+                for message in joining {
+                    if let Err(problem) = stores.answer(&self.home, &message) {
+                        tracing::warn!("a machine can't join: {problem}");
+                    }
+                }
+                for request in images {
+                    match stores.send_part(&self.backups, &request) {
+                        Ok(was_sent) => is_copied |= was_sent,
+                        Err(problem) => tracing::warn!("another machine can't copy a backup: {problem}"),
+                    }
+                }
+                self.follow_clusters(&stores, &clusters, followed);
+            }
+            // The nodes notice that by themselves.
+            Err(problem) => tracing::debug!("{problem}"),
+        }
+        for service in self.clusters.all().iter().filter(|service| service.cluster().is_shared()) {
+            service.end_removed();
+            let name = service.cluster().name();
+            if let Some(why) = service.cluster().stopped()
+                && !followed.stopped.iter().any(|stopped| stopped == name)
+            {
+                tracing::error!("cluster {name} isn't served here any more: {why}");
+                service.stop();
+                followed.stopped.push(name.to_owned());
+            }
+        }
+        if followed.next_tidying.is_none_or(|next| Instant::now() >= next) {
+            followed.next_tidying = Some(Instant::now() + TIDY_EVERY);
+            let _ = stores.delete_old_invitations();
+        }
+        is_copied
+    }
+
+    /// Serves clusters that other machines have created, and ends those that they have removed.
+    fn follow_clusters(&self, stores: &SharedStores, names: &[String], followed: &mut Followed) {
+        for service in self.clusters.all() {
+            let name = service.cluster().name().to_owned();
+            if service.cluster().is_shared() && !names.contains(&name) {
+                tracing::info!("another machine has removed cluster {name}");
+                // A move or a removal by this daemon may just have done the same.
+                if service.end_at_once().is_ok() {
+                    drop(service);
+                    self.clusters.clear_away(&name, || stores.forget(&name));
+                }
+            }
+        }
+        for name in names {
+            let is_later = followed.later.get(name).is_some_and(|later| Instant::now() < *later);
+            if is_later || self.clusters.served(name).is_some() {
+                continue;
+            }
+            if let Err(problem) = self.serve_shared(stores, name) {
+                tracing::warn!("{problem}");
+                followed.later.insert(name.clone(), Instant::now() + RETRY);
+            }
+        }
+    }
+
+    fn serve_shared(&self, stores: &SharedStores, name: &str) -> Result<(), OpenError> {
+        // One that couldn't be served may have been repaired.
+        let Ok(reservation) = self.clusters.reserve_again(name) else { return Ok(()) };
+        if reservation.is_of_unserved() && self.home.cluster(name).exists() {
+            return Ok(());
+        }
+        let opened =
+            open_shared(&self.home, stores, name, &self.keys().root, &self.hsm_clock, self.hash_cost)?;
+        let cluster = match opened {
+            Opened::Cluster(cluster) => *cluster,
+            Opened::Incomplete => return Ok(()),
+            Opened::Unserved(problem) => return Err(problem),
+        };
+        let service =
+            ClusterService::start(&self.home, cluster, false, &self.common, &self.logs, &self.addresses)?;
+        reservation.fill(service);
+        Ok(())
+    }
+}

@@ -1,0 +1,197 @@
+//! Clusters that the AWS API creates and removes.
+
+use std::fs;
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+
+use strongroom_cluster::{CreateOptions, Issue, RestoreOptions};
+use strongroom_model::{CloudHsmOptions, NodeId, Profile};
+
+use super::{Daemon, DaemonError, ending};
+use crate::backups::Backups;
+use crate::cluster::ClusterService;
+use crate::cluster::addresses::AddressError;
+use crate::control::{BackupInfo, BackupReason, BackupSource, ClusterStatus};
+
+impl Daemon {
+    /// Returns a cluster, without waiting for one that is being created or removed.
+    pub(crate) fn served(&self, cluster: &str) -> Option<Arc<ClusterService>> {
+        self.clusters.served(cluster)
+    }
+
+    /// Returns the status of a cluster, as [`Self::served`] does.
+    pub(crate) fn status_of(&self, cluster: &str) -> Option<ClusterStatus> {
+        self.served(cluster).map(|service| service.status())
+    }
+
+    /// Returns an address at which a new node can listen, without reserving it.
+    pub(crate) fn find_address(
+        &self,
+        cluster: &str,
+        requested: Option<Ipv4Addr>,
+        promised: &[Ipv4Addr],
+    ) -> Result<Ipv4Addr, AddressError> {
+        self.addresses.find(cluster, requested, promised)
+    }
+
+    /// Creates a cluster with one node as CloudHSM does: without users, and with a key for the customer to certify.
+    pub(crate) fn create_managed(
+        &self,
+        name: &str,
+        cloudhsm_options: CloudHsmOptions,
+        address: Option<Ipv4Addr>,
+    ) -> Result<NodeId, DaemonError> {
+        self.follow_key_files(true)?;
+        let hardware = self.authorities.hardware()?;
+        let first_node = self.fresh_number(name);
+        let options = CreateOptions {
+            name: name.to_owned(),
+            nodes: 1,
+            first_node,
+            profile: Profile::CloudHsm,
+            cloudhsm_options,
+            officer_password: None,
+            crypto_users: Vec::new(),
+            uninitialized: true,
+            certificates: Issue::Awaiting(hardware),
+        };
+        self.at_address(name, first_node, address, || self.create(options))
+    }
+
+    /// Creates a cluster with one node from a backup.
+    pub(crate) fn restore_managed(
+        &self,
+        name: &str,
+        cloudhsm_options: CloudHsmOptions,
+        image: &str,
+        address: Option<Ipv4Addr>,
+    ) -> Result<NodeId, DaemonError> {
+        let first_node = self.fresh_number(name);
+        let options = RestoreOptions {
+            name: name.to_owned(),
+            nodes: 1,
+            first_node,
+            cloudhsm_options: Some(cloudhsm_options),
+        };
+        self.at_address(name, first_node, address, || {
+            self.restore(&BackupSource::Id(image.to_owned()), &options, None, false)
+                .map(|restored| restored.cluster)
+        })
+    }
+
+    /// Adds a node without making a backup.
+    pub(crate) fn add_managed(
+        &self,
+        cluster: &str,
+        address: Option<Ipv4Addr>,
+    ) -> Result<NodeId, DaemonError> {
+        self.with(cluster, |service| service.add_node(address, None))
+    }
+
+    /// Removes a node without making a backup.
+    pub(crate) fn remove_managed(&self, cluster: &str, node: NodeId) -> Result<(), DaemonError> {
+        self.with(cluster, |service| service.remove_node(node, None))
+    }
+
+    /// Makes a backup of a cluster; for [`BackupReason::Activated`] only if there is none yet.
+    pub(crate) fn back_up(&self, cluster: &str, reason: BackupReason) -> Result<BackupInfo, DaemonError> {
+        self.with(cluster, |service| match reason {
+            BackupReason::Activated => service.back_up_once(&self.backups, reason),
+            _ => service.back_up(&self.backups, reason),
+        })
+    }
+
+    /// Removes a cluster. With `keep`, makes a backup after its nodes have stopped taking calls.
+    pub(crate) fn end_cluster(&self, name: &str, keep: bool) -> Result<(), DaemonError> {
+        let service = self.clusters.get(name)?;
+        let last = || {
+            if keep {
+                service
+                    .back_up_last(&self.backups)
+                    .map_err(|error| DaemonError::NoLastBackup(name.to_owned(), Box::new(error)))?;
+            }
+            if service.cluster().is_shared() {
+                return Ok(self
+                    .stores()
+                    .expect("a cluster in etcd was opened from these stores")
+                    .remove(name)?);
+            }
+            // Without a complete mark, the next start must not remove the cluster.
+            ending::mark(&self.home, name).map_err(|error| {
+                let _ = ending::unmark(&self.home, name);
+                DaemonError::NotMarked(name.to_owned(), error)
+            })
+        };
+        service.end(last)?;
+        drop(service);
+        self.clusters.clear_away(name, || self.remove_ended(name));
+        Ok(())
+    }
+
+    /// Removes a cluster that was created and can't be served. The caller gets an error and discards the generated passwords.
+    pub(super) fn unmake(&self, name: &str, last_node: u16, had_logs: bool) {
+        (0..=last_node).for_each(|node| self.free_address(name, NodeId(node)));
+        self.logs.forget(name, !had_logs);
+        if let Some(stores) = self.stores() {
+            if let Err(problem) = stores.remove(name) {
+                tracing::error!("cluster {name} can't be served and can't be removed: {problem}");
+            }
+            return;
+        }
+        match ending::mark(&self.home, name) {
+            Ok(()) => self.remove_ended(name),
+            Err(error) => tracing::error!(
+                "cluster {name} can't be served, and {} can't be removed: {error}",
+                self.home.cluster(name).display()
+            ),
+        }
+    }
+
+    /// Removes the files of a cluster that is marked as removed.
+    fn remove_ended(&self, name: &str) {
+        if !self.home.cluster(name).exists() {
+            return;
+        }
+        match ending::remove(&self.home, name) {
+            Ok(()) => tracing::info!("removed cluster {name}"),
+            Err(error) => tracing::warn!(
+                "cluster {name} was removed, but {} can't be deleted; the next start tries again: {error}",
+                self.home.cluster(name).display()
+            ),
+        }
+    }
+
+    /// Changes the CloudHSM options of a cluster.
+    pub(crate) fn set_cloudhsm_options(
+        &self,
+        cluster: &str,
+        cloudhsm_options: CloudHsmOptions,
+    ) -> Result<(), DaemonError> {
+        Ok(self.clusters.get(cluster)?.cluster().set_cloudhsm_options(cloudhsm_options)?)
+    }
+
+    /// Returns the backups in the home directory.
+    pub(crate) fn backups(&self) -> &Backups {
+        &self.backups
+    }
+
+    /// Reserves an address for a node, makes it, and frees the address if that fails.
+    fn at_address(
+        &self,
+        cluster: &str,
+        node: u16,
+        address: Option<Ipv4Addr>,
+        make: impl FnOnce() -> Result<ClusterStatus, DaemonError>,
+    ) -> Result<NodeId, DaemonError> {
+        let node = NodeId(node);
+        self.reserve_address(cluster, node, address)?;
+        make().map(|_| node).inspect_err(|_| self.free_address(cluster, node))
+    }
+
+    /// Returns a number that no node of a cluster with this name has had. Each node has left an audit log.
+    fn fresh_number(&self, cluster: &str) -> u16 {
+        let Ok(entries) = fs::read_dir(self.home.audit_of(cluster)) else { return 0 };
+        let numbers = entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse::<u16>().ok());
+        numbers.max().map_or(0, |last| last.saturating_add(1))
+    }
+}

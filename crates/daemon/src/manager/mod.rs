@@ -1,0 +1,396 @@
+//! The daemon, which serves the clusters of a home directory.
+
+pub(crate) mod authorities;
+mod backup_schedule;
+mod certificates;
+pub(crate) mod clock;
+mod clusters;
+mod damaged_in_etcd;
+pub(crate) mod disk_space;
+mod ending;
+mod error;
+pub(crate) mod expiry;
+pub(crate) mod fault_plans;
+mod machines;
+mod managed;
+mod members;
+mod opening;
+mod restoring;
+mod root_keys;
+mod testing;
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use parking_lot::{Mutex, RwLock};
+use strongroom_cluster::{Cluster, ClusterError, CreateOptions, Issue};
+use strongroom_crypto::password::HashCost;
+use strongroom_model::NodeId;
+use strongroom_node::Clock;
+use strongroom_store::{Store, StoreFollower};
+
+use crate::audit::{AuditHead, Logs};
+use crate::backups::{BackupPolicy, Backups};
+use crate::cluster::addresses::{Addresses, Network};
+use crate::cluster::{ClusterService, ServiceError};
+use crate::control::{ClusterStatus, CreateCluster, Fault, Status};
+use crate::home::check_socket_path;
+use crate::home::root_keys::RootKeys;
+use crate::listener::Common;
+use crate::machines::{SharedStores, leave, own_address};
+use crate::manager::authorities::Authorities;
+use crate::manager::clock::HsmClock;
+use crate::manager::disk_space::{DiskSpace, open_store};
+use crate::manager::expiry::ServiceCertificates;
+use crate::{Home, ServeError};
+use backup_schedule::BackupProblem;
+use clusters::{Clusters, NameReservation};
+use machines::{finish_moves, open_shared, share_backups};
+use opening::{OpenError, Opened, cluster_names, open, unserved};
+use root_keys::KeyFiles;
+
+pub use error::DaemonError;
+pub(crate) use machines::Followed;
+pub use machines::{accept_older, use_etcd};
+
+/// How long calls may take when the daemon stops.
+const GRACE: Duration = Duration::from_secs(2);
+
+/// A daemon that serves a home directory until it's stopped or dropped.
+pub struct Daemon {
+    home: Home,
+    keys: RwLock<Arc<RootKeys>>,
+    key_files: Mutex<KeyFiles>,
+    authorities: Authorities,
+    service_certificates: ServiceCertificates,
+    common: Arc<Common>,
+    logs: Arc<Logs>,
+    addresses: Arc<Addresses>,
+    clusters: Clusters,
+    backups: Arc<Backups>,
+    /// The thread that follows the list of backups of all machines.
+    backup_follower: Mutex<Option<StoreFollower>>,
+    disk_space: Arc<DiskSpace>,
+    hsm_clock: Arc<HsmClock>,
+    hash_cost: HashCost,
+    /// The stores in etcd, if new clusters are there.
+    stores: RwLock<Option<Arc<SharedStores>>>,
+    /// Whether fault plans may be loaded.
+    allows_plans: AtomicBool,
+    /// Why scheduled backups fail, if they do.
+    backup_problem: Mutex<Option<BackupProblem>>,
+    // Fields are dropped in order, so the lock is released last.
+    lock: File,
+}
+
+impl Daemon {
+    /// Locks a home directory, opens its clusters, and serves them.
+    ///
+    /// # Errors
+    ///
+    /// See [`ServeError`]. A damaged cluster isn't one: the others are served, and [`Status::unserved`] has it.
+    pub fn start(home: &Home) -> Result<Self, ServeError> {
+        Self::start_with(home, BackupPolicy::default(), Network::default(), HashCost::Secure)
+    }
+
+    /// Starts a daemon as [`Daemon::start`] does, with a policy for [`Daemon::keep_backups`], a configuration of the nodes'
+    /// TCP addresses, and the cost of the password hashes of all clusters.
+    ///
+    /// # Errors
+    ///
+    /// See [`Daemon::start`].
+    pub fn start_with(
+        home: &Home,
+        policy: BackupPolicy,
+        network: Network,
+        hash_cost: HashCost,
+    ) -> Result<Self, ServeError> {
+        home.prepare()?;
+        let lock = home.take()?;
+        let keys = RootKeys::load_or_make(home)?;
+        let root = &keys.root;
+        let backups = Arc::new(Backups::open(home, &keys, policy)?);
+        ending::finish(home)?;
+        // As late as possible, since an older version can't read the home directory any more. Each cluster notes its start.
+        home.raise_format()?;
+        leave(home, root)?;
+        let (disk_space, hsm_clock) = (Arc::default(), Arc::default());
+        let mut opened = Vec::new();
+        let stores = SharedStores::open(home, root)?.map(Arc::new);
+        let mut backup_follower = None;
+        if let Some(stores) = &stores {
+            backup_follower = share_backups(&backups, stores)?;
+            for name in finish_moves(home, stores, &disk_space)? {
+                let cluster = open_shared(home, stores, &name, root, &hsm_clock, hash_cost)?;
+                opened.push((name, cluster));
+            }
+        }
+        let names = cluster_names(home)?;
+        for name in names.present {
+            let cluster = open(home, &name, root, &disk_space, &hsm_clock, hash_cost)?;
+            opened.push((name, cluster));
+        }
+        opened.extend(names.missing.into_iter().map(|name| {
+            let problem = OpenError::Missing { path: home.cluster(&name), name: name.clone() };
+            (name, Opened::Unserved(problem))
+        }));
+        home.remove_sockets();
+        let addresses = Arc::new(Addresses::open(home, network)?);
+        if let Some(address) = stores.as_ref().and_then(|stores| own_address(stores.settings())) {
+            addresses.set_machine(address);
+        }
+        let common: Arc<Common> = Arc::default();
+        common.recorder.publish(home)?;
+        let logs = Arc::new(Logs::new(home, root, &disk_space)?);
+        let (mut served, mut not_served) = (BTreeMap::new(), BTreeMap::new());
+        for (name, cluster) in opened {
+            let problem = match cluster {
+                Opened::Cluster(cluster) => {
+                    match ClusterService::start(home, *cluster, false, &common, &logs, &addresses) {
+                        Ok(service) => {
+                            served.insert(name, service);
+                            continue;
+                        }
+                        Err(error) => {
+                            logs.forget(&name, false);
+                            OpenError::Start(error)
+                        }
+                    }
+                }
+                Opened::Incomplete => continue,
+                Opened::Unserved(problem) => problem,
+            };
+            not_served.insert(name.clone(), unserved(name, problem, &backups));
+        }
+        Ok(Self {
+            home: home.clone(),
+            authorities: Authorities::new(home, root),
+            service_certificates: ServiceCertificates::default(),
+            keys: RwLock::new(Arc::new(keys)),
+            key_files: Mutex::default(),
+            common,
+            logs,
+            addresses,
+            clusters: Clusters::new(served, not_served),
+            backups,
+            backup_follower: Mutex::new(backup_follower),
+            disk_space,
+            hsm_clock,
+            hash_cost,
+            stores: RwLock::new(stores),
+            allows_plans: AtomicBool::new(true),
+            backup_problem: Mutex::default(),
+            lock,
+        })
+    }
+
+    /// Creates a cluster and serves it.
+    ///
+    /// # Errors
+    ///
+    /// [`DaemonError`]. Then there is no new cluster.
+    pub fn create_cluster(&self, wanted: CreateCluster) -> Result<ClusterStatus, DaemonError> {
+        let CreateCluster {
+            name,
+            nodes,
+            profile,
+            cloudhsm_options,
+            officer_password,
+            crypto_users,
+            uninitialized,
+            own_ca,
+        } = wanted;
+        if own_ca && !uninitialized {
+            return Err(DaemonError::UsersBeforeCertificate);
+        }
+        self.follow_key_files(true)?;
+        let certificates = if own_ca {
+            Issue::Awaiting(self.authorities.hardware()?)
+        } else {
+            Issue::SelfIssued(self.authorities.customer()?)
+        };
+        let options = CreateOptions {
+            name,
+            nodes,
+            first_node: 0,
+            profile,
+            cloudhsm_options,
+            officer_password,
+            crypto_users,
+            uninitialized,
+            certificates,
+        };
+        self.create(options)
+    }
+
+    /// Creates a new cluster and serves it.
+    fn create(&self, options: CreateOptions) -> Result<ClusterStatus, DaemonError> {
+        options.check()?;
+        let reservation = self.clusters.reserve(&options.name)?;
+        self.make(reservation, options.first_node + options.nodes - 1, false, |store| {
+            Cluster::create(
+                store,
+                &options,
+                &self.keys().root,
+                Arc::<HsmClock>::clone(&self.hsm_clock),
+                self.hash_cost,
+            )
+        })
+    }
+
+    /// Creates a cluster in a new store by `make`, and serves it.
+    fn make(
+        &self,
+        reservation: NameReservation<'_>,
+        last_node: u16,
+        is_restored: bool,
+        make: impl FnOnce(Arc<dyn Store>) -> Result<Cluster, ClusterError>,
+    ) -> Result<ClusterStatus, DaemonError> {
+        let name = reservation.name();
+        let stores = self.stores();
+        check_socket_path(&self.home.socket(name, NodeId(last_node)))?;
+        ending::make_way(&self.home, name).map_err(|error| DaemonError::LeftOver {
+            name: name.to_owned(),
+            path: self.home.cluster(name),
+            error,
+        })?;
+        let (was_there, had_logs) = (self.home.cluster(name).exists(), self.home.audit_of(name).exists());
+        let store = match &stores {
+            Some(stores) => stores.store(name, true),
+            None => open_store(&self.home.cluster(name), &self.disk_space),
+        };
+        let cluster = make(store?).map_err(|error| match error {
+            ClusterError::Exists => DaemonError::Exists,
+            error => {
+                // The error may have come after the cluster was written. In etcd, another machine may have written it.
+                if !was_there && stores.is_none() {
+                    self.unmake(name, last_node, had_logs);
+                }
+                error.into()
+            }
+        })?;
+        let service = ClusterService::start(
+            &self.home,
+            cluster,
+            is_restored,
+            &self.common,
+            &self.logs,
+            &self.addresses,
+        );
+        let service = service.inspect_err(|_| self.unmake(name, last_node, had_logs))?;
+        let status = service.status();
+        tracing::info!("created cluster {name}: {} nodes, profile {}", status.nodes.len(), status.profile);
+        reservation.fill(service);
+        Ok(status)
+    }
+
+    /// Injects a fault into a node, or ends one. Returns the cluster's new status.
+    ///
+    /// # Errors
+    ///
+    /// [`DaemonError`]. Then nothing has changed.
+    pub fn fault(&self, cluster: &str, node: NodeId, fault: Fault) -> Result<ClusterStatus, DaemonError> {
+        self.cause_fault(cluster, node, fault, "Somebody ran `strongroom fault node`")
+    }
+
+    /// Does the same as [`Self::fault`]. `cause` says who wants it, for the console.
+    pub(crate) fn cause_fault(
+        &self,
+        cluster: &str,
+        node: NodeId,
+        fault: Fault,
+        cause: &str,
+    ) -> Result<ClusterStatus, DaemonError> {
+        self.with(cluster, |service| {
+            service.fault(node, fault, cause)?;
+            // The other faults count for each call that meets them.
+            match fault {
+                Fault::Stop => service.interceptor().count_fault("stop"),
+                Fault::Cut => service.interceptor().count_fault("disconnect"),
+                _ => {}
+            }
+            Ok(service.status())
+        })
+    }
+
+    /// Returns the root keys of the home directory.
+    fn keys(&self) -> Arc<RootKeys> {
+        Arc::clone(&self.keys.read())
+    }
+
+    /// Calls `act` with a cluster.
+    fn with<T>(
+        &self,
+        cluster: &str,
+        act: impl FnOnce(&ClusterService) -> Result<T, ServiceError>,
+    ) -> Result<T, DaemonError> {
+        Ok(act(&*self.clusters.get(cluster)?)?)
+    }
+
+    /// Returns whether the home directory is still there, and still this daemon's.
+    pub(crate) fn has_home(&self) -> bool {
+        self.home.is_still(&self.lock)
+    }
+
+    /// Returns whether the daemon hashes passwords at the lowest cost.
+    pub(crate) fn has_fast_password_hashes(&self) -> bool {
+        self.hash_cost == HashCost::Fast
+    }
+
+    /// Returns the last record of each audit log.
+    pub fn audit_heads(&self) -> Vec<AuditHead> {
+        self.logs.heads()
+    }
+
+    /// Returns the daemon's status.
+    pub fn status(&self) -> Status {
+        Status {
+            pid: std::process::id(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            home: self.home.path().to_owned(),
+            clusters: self.clusters.all().iter().map(|service| service.status()).collect(),
+            aws: None,
+            etcd: self.stores().map(|stores| stores.settings().etcd.clone()),
+            unserved: self.clusters.unserved(),
+        }
+    }
+
+    /// Stops accepting calls, waits up to two seconds for those that were accepted, and closes the stores.
+    pub fn stop(&self) {
+        let clusters = self.clusters.close();
+        clusters.iter().for_each(|service| service.stop());
+        let deadline = Instant::now() + GRACE;
+        let left: usize = clusters.iter().map(|service| service.wait(deadline)).sum();
+        if left > 0 {
+            tracing::warn!("{left} connections were still busy after {} s and were closed", GRACE.as_secs());
+        }
+        // Other machines needn't wait for this one any more.
+        drop(self.backup_follower.lock().take());
+        self.logs.settle();
+    }
+}
+
+impl Drop for Daemon {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+/// The system's time.
+pub(crate) struct SystemClock;
+
+impl SystemClock {
+    /// Returns the time since 1970.
+    pub(crate) fn instant() -> Duration {
+        SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
+    }
+}
+
+impl Clock for SystemClock {
+    fn now(&self) -> u64 {
+        Self::instant().as_secs()
+    }
+}

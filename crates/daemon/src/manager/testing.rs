@@ -1,0 +1,167 @@
+//! What fault plans, recordings and the console need from the daemon.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use strongroom_crypto::seal::SealingKey;
+use strongroom_model::{Blob, Handle, hex};
+use strongroom_node::StoredObject;
+
+use super::{Daemon, DaemonError};
+use crate::Home;
+use crate::cluster::ClusterService;
+use crate::control::{BackupInfo, ObjectSummary, RecordedCalls, UnservedCluster};
+use crate::listener::Common;
+use crate::listener::faults::plan::PlanError;
+use crate::manager::clock::HsmClock;
+use crate::manager::disk_space::DiskSpace;
+
+/// The most calls in a response about a recording.
+const MAX_CALLS: usize = 10_000;
+/// The most characters of a label in a list of objects.
+const MAX_LABEL: usize = 256;
+/// Enough bytes for one character more.
+const LABEL_BYTES: usize = 4 * (MAX_LABEL + 1);
+/// The most keys that completion offers.
+const MAX_KEYS: usize = 200;
+
+impl Daemon {
+    /// Sets whether fault plans may be loaded, and the capacity of nodes limited. At first they may.
+    pub fn allow_plans(&self, allowed: bool) {
+        self.allows_plans.store(allowed, Ordering::Relaxed);
+    }
+
+    /// Returns calls of PKCS#11 functions from a number on, or from the next call. Calls are recorded as long as this is called every few
+    /// seconds.
+    ///
+    /// # Errors
+    ///
+    /// [`DaemonError`] if there is no such cluster.
+    pub fn recorded_calls(&self, cluster: &str, from: Option<u64>) -> Result<RecordedCalls, DaemonError> {
+        self.clusters.get(cluster)?;
+        let was_on = self.common.recorder.is_on();
+        let recorded = self.common.recorder.follow(cluster, from, MAX_CALLS);
+        if !was_on {
+            self.watch_requests();
+        }
+        Ok(RecordedCalls { lines: recorded.lines, next: recorded.next, lost: recorded.lost })
+    }
+
+    /// Returns the token objects of all users.
+    ///
+    /// # Errors
+    ///
+    /// [`DaemonError`] if fault plans aren't allowed, there is no such cluster, or none of its nodes runs.
+    pub fn object_summaries(&self, cluster: &str) -> Result<Vec<ObjectSummary>, DaemonError> {
+        self.check_allows_plans()?;
+        let nodes = self.clusters.get(cluster)?.cluster().nodes();
+        // A disconnected node may have missed changes.
+        let newest = nodes.iter().max_by_key(|node| node.revision());
+        let newest = newest.ok_or_else(|| PlanError::NoNode { cluster: cluster.to_owned() })?;
+        Ok(newest.read(|state| {
+            state.objects_after(None).map(|(handle, object)| summary(handle, object)).collect()
+        }))
+    }
+
+    /// Returns the first token keys whose labels or references begin with a text, and the last one.
+    ///
+    /// # Errors
+    ///
+    /// [`DaemonError`] if there is no such cluster.
+    pub fn keys_beginning(
+        &self,
+        cluster: &str,
+        by_label: bool,
+        begins: &str,
+    ) -> Result<Vec<ObjectSummary>, DaemonError> {
+        let fits = |(handle, object): &(Handle, &Arc<StoredObject>)| {
+            let label = object.label(LABEL_BYTES);
+            // Nobody could use a label that was cut.
+            let fits_label = || label.starts_with(begins) && label.chars().nth(MAX_LABEL).is_none();
+            object.kind().1.is_some()
+                && if by_label { fits_label() } else { handle.reference().starts_with(begins) }
+        };
+        let mut keys: Vec<_> = self.clusters.get(cluster)?.cluster().read(|state| {
+            state.objects_after(None).filter(fits).map(|(handle, object)| summary(handle, object)).collect()
+        });
+        if by_label {
+            keys.sort_unstable_by(|one, other| one.label.cmp(&other.label));
+            keys.dedup_by(|one, other| one.label == other.label);
+        }
+        if keys.len() > MAX_KEYS {
+            keys.drain(MAX_KEYS - 1..keys.len() - 1);
+        }
+        Ok(keys)
+    }
+
+    /// Ends the recording if nobody wants it any more.
+    pub(crate) fn end_idle_recording(&self) {
+        if self.common.recorder.is_on() {
+            self.common.recorder.end_if_idle();
+            self.watch_requests();
+        }
+    }
+
+    pub(crate) fn check_allows_plans(&self) -> Result<(), PlanError> {
+        if self.allows_plans.load(Ordering::Relaxed) { Ok(()) } else { Err(PlanError::NotAllowed) }
+    }
+
+    pub(crate) fn cluster_of(&self, name: &str) -> Result<Arc<ClusterService>, DaemonError> {
+        self.clusters.get(name)
+    }
+
+    pub(crate) fn services(&self) -> Vec<Arc<ClusterService>> {
+        self.clusters.all()
+    }
+
+    pub(crate) fn unserved(&self) -> Vec<UnservedCluster> {
+        self.clusters.unserved()
+    }
+
+    pub(crate) fn common(&self) -> &Common {
+        &self.common
+    }
+
+    pub(crate) fn disk_space(&self) -> &DiskSpace {
+        &self.disk_space
+    }
+
+    pub(crate) fn hsm_clock(&self) -> &HsmClock {
+        &self.hsm_clock
+    }
+
+    pub(crate) fn home(&self) -> &Home {
+        &self.home
+    }
+
+    /// Returns the key that seals the secrets of KMS.
+    pub(crate) fn kms_key(&self) -> SealingKey {
+        self.keys().root.derive("kms")
+    }
+
+    /// Returns the password of Private CA in its cluster. It's the same on all machines, and after a restore of that cluster.
+    pub(crate) fn private_ca_password(&self) -> Blob {
+        Blob::from(hex(&self.keys().root.derive("private-ca").to_bytes()[..16]).into_bytes())
+    }
+
+    pub(crate) fn backups_of(&self, cluster: &str) -> Vec<BackupInfo> {
+        self.backups.list(Some(cluster))
+    }
+
+    /// Returns the seconds between scheduled backups; 0 if there are none.
+    pub(crate) fn backup_interval(&self) -> u64 {
+        self.backups.interval()
+    }
+
+    /// Returns the file of a cluster's newest backup.
+    pub(crate) fn newest_image(&self, cluster: &str) -> Option<PathBuf> {
+        let newest = self.backups.list(Some(cluster)).pop()?;
+        Some(self.home.backups().join(newest.id).with_extension("image"))
+    }
+}
+
+fn summary(handle: Handle, object: &StoredObject) -> ObjectSummary {
+    let label = object.label(LABEL_BYTES).chars().take(MAX_LABEL).collect();
+    ObjectSummary { handle: handle.0, class: object.kind().0, label }
+}

@@ -8,12 +8,13 @@ use base64ct::{Base64, Encoding};
 use ciborium::Value as Cbor;
 use serde_json::{Value, json};
 use strongroom_aws::{AccountId, Caller, Exception, Protocol, Region, Service, SystemClock};
-use strongroom_aws_kms::{Clusters, CustomerCluster, KMS_CLUSTER, KMS_USER, Kms, KmsConfig};
+use strongroom_aws_kms::{Clusters, CustomerCluster, KMS_USER, Kms, KmsConfig};
 use strongroom_client::{ClusterConfig, Endpoint};
 use strongroom_crypto::seal::SealingKey;
-use strongroom_daemon::control::CreateCluster;
-use strongroom_daemon::{Daemon, Home};
-use strongroom_model::{Blob, NodeId, Profile};
+use strongroom_daemon::ClusterManager;
+use strongroom_daemon_control::CreateCluster;
+use strongroom_daemon_home::Home;
+use strongroom_model::{Blob, KMS_CLUSTER, NodeId, Profile};
 use strongroom_store::MemoryStore;
 
 /// The exceptions that blame the caller's bytes.
@@ -43,7 +44,7 @@ struct Call {
 }
 
 /// A daemon in this process.
-struct OwnCluster(Daemon, Home);
+struct OwnCluster(ClusterManager, Home);
 
 impl Clusters for OwnCluster {
     fn own(&self, password: &str) -> Result<ClusterConfig, String> {
@@ -71,7 +72,7 @@ impl Keys {
     /// Starts a daemon in a new home directory, and creates the keys.
     pub(crate) fn new(folder: &Path) -> Self {
         let home = Home::new(folder);
-        let cluster = Arc::new(OwnCluster(Daemon::start(&home).expect("a daemon"), home));
+        let cluster = Arc::new(OwnCluster(ClusterManager::start(&home).expect("a daemon"), home));
         let config = KmsConfig {
             regions: Vec::new(),
             transition_delay_seconds: 0,

@@ -5,7 +5,8 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::{Value, json};
-use strongroom_daemon::control::{ControlRequest, ControlResponse, call};
+use strongroom_daemon_control::{ControlRequest, ObjectSummary, call};
+use strongroom_daemon_home::Home;
 use strongroom_model::ObjectClass;
 use strongroom_testkit::{Cluster, python, run, run_any};
 
@@ -111,13 +112,18 @@ fn an_initialization_and_a_fork_begin_a_process_with_and_without_a_recording() {
 #[test]
 fn the_daemon_lists_private_objects_without_a_login_while_a_node_runs() {
     let cluster = cluster_with_key();
-    let list = || call(&cluster.home(), ControlRequest::Objects { cluster: "default".to_owned() });
-    let Ok(ControlResponse::Objects(objects)) = list() else { panic!("there is no list") };
+    let list = || {
+        call::<Vec<ObjectSummary>>(
+            &Home::new(cluster.home()),
+            ControlRequest::Objects { cluster: "default".to_owned() },
+        )
+    };
+    let objects = list().unwrap();
     assert_eq!(objects.iter().map(|object| object.label.as_str()).collect::<Vec<_>>(), ["tls"; 2]);
     assert!(objects.iter().any(|object| object.class == ObjectClass::PrivateKey));
     cluster.load_plan("[[fault]]\nstop = [0, 1]");
     let refused = list().expect_err("no node runs").to_string();
     assert!(refused.contains("none of its nodes runs"), "{refused}");
     cluster.clear_plan();
-    assert!(matches!(list(), Ok(ControlResponse::Objects(again)) if again == objects));
+    assert_eq!(list().unwrap(), objects);
 }

@@ -3,7 +3,8 @@
 use std::fs;
 use std::time::Duration;
 
-use strongroom_daemon::control::{ControlRequest, call};
+use strongroom_daemon_control::{ControlRequest, call};
+use strongroom_daemon_home::Home;
 use strongroom_testkit::{Background, Cluster, run_any, run_with, wait_until};
 use strongroom_tests::raw::Raw;
 use strongroom_tests::{alone, level};
@@ -71,7 +72,8 @@ fn a_daemon_for_real_keys_allows_no_plans_unless_it_says_so() {
     let daemon = serve();
     let said = refusal(&cluster, &load);
     assert!(said.contains("fault_plans = true"), "{said}");
-    let objects = call(&cluster.home(), ControlRequest::Objects { cluster: "default".to_owned() });
+    let objects =
+        call::<()>(&Home::new(cluster.home()), ControlRequest::Objects { cluster: "default".to_owned() });
     assert!(objects.is_err_and(|error| error.to_string().contains("fault_plans = true")));
     drop(daemon);
     fs::write(cluster.home().join("config.toml"), "fault_plans = true\n").expect("a file");

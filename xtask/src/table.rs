@@ -198,13 +198,13 @@ pub(crate) const TABLE: &[Group] = &[
         subject: "audit", level: Level::Default,
         tests: &["cluster::audit", "command::transcripts"],
         needs: &[BASICS],
-        paths: &["crates/daemon/src/audit/", "crates/strongroom/src/commands/audit/"],
+        paths: &["crates/daemon-audit/src/", "crates/strongroom/src/commands/audit/"],
     },
     Group {
         subject: "backups", level: Level::Default,
         tests: &["cluster::backups", "aws::bucket", "command::transcripts", "aws::lifecycle", "aws::machines::backups", "released", "manual::typed_pages::backups"],
         needs: &[BASICS, Python],
-        paths: &["crates/daemon/src/backups/", "crates/strongroom/src/commands/backup", "tests/released/"],
+        paths: &["crates/daemon-backups/src/", "crates/strongroom/src/commands/backup", "tests/released/"],
     },
     Group {
         subject: "failover", level: Level::Default,
@@ -222,7 +222,7 @@ pub(crate) const TABLE: &[Group] = &[
         subject: "failover", level: Level::Larger("420 kills of the daemon and the store, instead of 94"),
         tests: &["cluster::audit::kill", "cluster::durability::kill", "strongroom-store kill"],
         needs: &[],
-        paths: &["crates/cluster/src/", "crates/daemon/src/audit/", "crates/store/src/", "*/kill.rs"],
+        paths: &["crates/cluster/src/", "crates/daemon-audit/src/", "crates/store/src/", "*/kill.rs"],
     },
     Group {
         subject: "failover", level: Level::Larger("10,000 seeds of the simulator, instead of 1,500"),
@@ -240,7 +240,7 @@ pub(crate) const TABLE: &[Group] = &[
         subject: "etcd", level: Level::Default,
         tests: &["aws::machines", "cluster::several_machines"],
         needs: &[BASICS, ETCD, Python],
-        paths: &["crates/etcd/", "crates/daemon/src/machines/", "crates/strongroom/src/commands/machines.rs", "crates/tls/"],
+        paths: &["crates/etcd/", "crates/daemon-machines/src/", "crates/strongroom/src/commands/machines.rs", "crates/tls/"],
     },
     Group {
         subject: "etcd", level: Level::Full("random failures of three machines, and their speed"),

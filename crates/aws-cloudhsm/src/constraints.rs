@@ -51,6 +51,7 @@ mod tests {
     #[test]
     fn patterns_are_of_the_whole_text() {
         assert_eq!(CLUSTER_ID.fault("cluster-abcdefg2345"), None);
+        assert!(strongroom_model::is_managed_cluster("cluster-abcdefg2345"));
         for bad in [
             "cluster-abcdefg2345\n",
             " cluster-abcdefg2345",
@@ -59,6 +60,7 @@ mod tests {
             "Cluster-abcdefg2345",
         ] {
             assert!(CLUSTER_ID.fault(bad).is_some(), "{bad:?}");
+            assert!(!strongroom_model::is_managed_cluster(bad), "{bad:?}");
         }
         assert_eq!(TAG_VALUE.fault("Zürich 名 1_.:/=+-@"), None);
         assert!(TAG_VALUE.fault("a#b").is_some());

@@ -3,8 +3,6 @@
 use strongroom_aws::{AccountId, Region};
 use strongroom_client::ClusterConfig;
 
-/// The name of the cluster with the key material that KMS generates itself.
-pub const KMS_CLUSTER: &str = "aws-kms";
 /// The crypto user of KMS, in its own cluster and in those of custom key stores.
 pub const KMS_USER: &str = "kmsuser";
 

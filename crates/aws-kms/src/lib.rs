@@ -61,7 +61,7 @@ use state::State;
 use trail::Trail;
 use worker::NextLook;
 
-pub use clusters::{Clusters, CustomerCluster, KMS_CLUSTER, KMS_USER};
+pub use clusters::{Clusters, CustomerCluster, KMS_USER};
 pub use proxy::ProxyAddress;
 pub use service::{API, OPERATIONS};
 pub use xks::{XksCluster, XksServer};

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use strongroom_aws::Exception;
 use strongroom_crypto::x509::{PemKind, to_pem};
 use strongroom_crypto_user::{Hsm, KeyName, is_missing, is_unreachable};
-use strongroom_model::{AttributeType as A, Blob, Error, ObjectClass};
+use strongroom_model::{AttributeType as A, Blob, CA_CLUSTER, Error, ObjectClass};
 use strongroom_pki::{Configuration, ToSign, Unsigned};
 
 use crate::arn::AuthorityArn;
@@ -14,8 +14,6 @@ use crate::errors;
 use crate::model::MAX_PEM;
 use crate::records::{Bytes, PublicKey};
 
-/// The name of the cluster with the keys.
-pub const CA_CLUSTER: &str = "aws-private-ca";
 /// The crypto user who owns the keys.
 pub const CA_USER: &str = "causer";
 

@@ -40,7 +40,7 @@ use reports::LastReport;
 use state::State;
 use worker::Closing;
 
-pub use keys::{CA_CLUSTER, CA_USER, Connect};
+pub use keys::{CA_USER, Connect};
 pub use revocation::RevocationUrl;
 pub use service::{API, OPERATIONS};
 

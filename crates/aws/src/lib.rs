@@ -14,6 +14,7 @@ mod config;
 mod exception;
 mod expected_signature;
 mod front;
+pub mod https;
 mod idempotency;
 pub mod marker;
 mod parameters;

@@ -12,7 +12,7 @@
 //!   the next request of that kind, then for the next two, four, up to [`MAX_SKIPPED`]. One success resets that. So
 //!   it doesn't spin for RSA.
 //!
-//! The node's side (`crates/daemon/src/listener/busy_wait.rs`) has code of its own, since it decides by other facts: it sees the
+//! The node's side (`crates/daemon-listener/src/busy_wait.rs`) has code of its own, since it decides by other facts: it sees the
 //! requests of all clients, and doesn't know whether another request will come. `benches/echo.rs` measures this side.
 
 use std::io::{self, Read};

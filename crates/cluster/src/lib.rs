@@ -39,6 +39,7 @@ pub mod simulator;
 mod slow_commits;
 mod stale_records;
 mod stored;
+mod system_clock;
 #[cfg(test)]
 mod tests;
 mod transport;
@@ -56,3 +57,4 @@ pub use key_cipher::RecordKeyCipher;
 pub use nodes::{NodeStatus, OtherNode};
 pub use sealed_store::SealedStore;
 pub use slow_commits::SlowCommit;
+pub use system_clock::SystemClock;

@@ -1,22 +1,19 @@
 //! The daemon's configuration file.
 
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
+use strongroom_daemon_backups::{BackupPolicy, RetentionError};
+use strongroom_daemon_home::HomeError;
 use strongroom_text::NotText;
 
 use crate::ServeError;
 use crate::aws::AwsConfig;
 use crate::aws::xks::XksConfig;
-use crate::backups::BackupPolicy;
-use crate::cluster::addresses::Network;
-use crate::monitoring::MonitorError;
-
-/// The port of the metrics.
-pub const METRICS_PORT: u16 = 9464;
+use crate::cluster::addresses::{InterfaceError, Network};
+use crate::monitoring::{MetricsConfig, MonitorError};
 
 /// The daemon's configuration, in TOML.
 #[derive(Debug, Default, PartialEq, Eq, Deserialize)]
@@ -46,16 +43,7 @@ pub(crate) struct Config {
     pub(crate) xks: Option<XksConfig>,
 }
 
-/// `[metrics]` in the configuration.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct MetricsConfig {
-    /// The address to listen at.
-    #[serde(default = "metrics_address")]
-    pub(crate) listen: SocketAddr,
-}
-
-/// Why the configuration can't be used, or a file with settings that the daemon has written. The message follows the file's name.
+/// Why the configuration can't be used. The message follows the file's name.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     #[error("can't be read: {0}")]
@@ -65,30 +53,15 @@ pub enum ConfigError {
     /// The parser's message. Its error isn't kept, because that holds the whole file, which can have secrets.
     #[error("{0}")]
     Toml(String),
-    #[error("backups.retention_days is 7 to 379, not {0}")]
-    RetentionDays(u32),
-    #[error("network.addresses: {0} can't be the address of an interface")]
-    NoInterface(Ipv4Addr),
+    #[error(transparent)]
+    Backups(#[from] RetentionError),
+    #[error(transparent)]
+    Network(#[from] InterfaceError),
     /// The text is that of [`strongroom_aws::ApiConfig::problem`].
     #[error("{0}")]
     Api(String),
     #[error(transparent)]
     Metrics(MonitorError),
-    #[error(
-        "it isn't a valid list of nodes' addresses ({0}): repair it, or remove it to give the nodes new addresses"
-    )]
-    DamagedAddresses(serde_json::Error),
-    #[error("it doesn't say which format the home directory has ({0}): restore a copy of it")]
-    DamagedFormat(serde_json::Error),
-    #[error("it doesn't say where etcd is ({0}): restore a copy of it")]
-    DamagedStoreSettings(serde_json::Error),
-    #[error("{0:?} isn't the id of a daemon: restore a copy of the file")]
-    DamagedDaemonId(String),
-}
-
-/// The address of the metrics unless the configuration has another.
-fn metrics_address() -> SocketAddr {
-    SocketAddr::from(([127, 0, 0, 1], METRICS_PORT))
 }
 
 impl Config {
@@ -101,9 +74,17 @@ impl Config {
         if config.has_secrets() {
             check_is_private(file)?;
         }
-        let wrong = config.backups.problem().or_else(|| config.network.problem());
-        let wrong = wrong.or_else(|| config.aws.as_ref()?.api.problem().map(ConfigError::Api));
-        wrong.map_or(Ok(config), |wrong| Err(problem(wrong)))
+        config.validate().map_err(problem)?;
+        Ok(config)
+    }
+
+    fn validate(&self) -> Result<(), ConfigError> {
+        self.backups.validate()?;
+        self.network.validate()?;
+        self.aws
+            .as_ref()
+            .and_then(|aws| aws.api.problem())
+            .map_or(Ok(()), |problem| Err(ConfigError::Api(problem)))
     }
 
     fn has_secrets(&self) -> bool {
@@ -115,13 +96,13 @@ impl Config {
 }
 
 /// Checks that no other user can read a file with secrets.
-fn check_is_private(file: &Path) -> Result<(), ServeError> {
-    let found = std::fs::metadata(file).map_err(|error| ServeError::io("read", file, error))?;
+fn check_is_private(file: &Path) -> Result<(), HomeError> {
+    let found = std::fs::metadata(file).map_err(|error| HomeError::io("read", file, error))?;
     let mode = found.permissions().mode() & 0o777;
     if mode & 0o077 == 0 {
         return Ok(());
     }
-    Err(ServeError::Exposed { path: file.to_owned(), mode, wanted: 0o600 })
+    Err(HomeError::Exposed { path: file.to_owned(), mode, wanted: 0o600 })
 }
 
 #[cfg(test)]
@@ -150,10 +131,13 @@ mod tests {
         assert_eq!(read("\u{feff}log = \"debug\"\r\n").unwrap().log.as_deref(), Some("debug"));
         assert!(matches!(problem(b"log = \"\xe4\""), ConfigError::NotText(_)));
         assert_eq!(read("[backups]\nevery_hours = 0\n").unwrap().backups.retention_days, 90);
-        assert!(matches!(problem("[backups]\nretention_days = 6\n"), ConfigError::RetentionDays(6)));
+        assert!(matches!(
+            problem("[backups]\nretention_days = 6\n"),
+            ConfigError::Backups(RetentionError(6))
+        ));
         let network = read("[network]\nenabled = true\naddresses = [\"10.0.0.5\"]\n").unwrap().network;
         assert_eq!((network.enabled, network.port, network.addresses.len()), (true, 2223, 1));
-        assert!(matches!(problem("[network]\naddresses = [\"224.0.0.1\"]\n"), ConfigError::NoInterface(_)));
+        assert!(matches!(problem("[network]\naddresses = [\"224.0.0.1\"]\n"), ConfigError::Network(_)));
         let bucket = "[backups.bucket]\nendpoint = \"http://localhost:9\"\nname = \"b\"\nregion = \"r\"\n";
         assert_eq!(read(bucket).unwrap().backups.bucket.unwrap().name, "b");
         assert!(matches!(problem("hom = \"/srv\""), ConfigError::Toml(_)));
@@ -183,7 +167,10 @@ mod tests {
             let config = Config::read(file.path()).unwrap();
             assert!(!format!("{config:?}").contains("very secret"));
             std::fs::set_permissions(file.path(), std::fs::Permissions::from_mode(0o640)).unwrap();
-            assert!(matches!(Config::read(file.path()), Err(ServeError::Exposed { wanted: 0o600, .. })));
+            assert!(matches!(
+                Config::read(file.path()),
+                Err(ServeError::Home(HomeError::Exposed { wanted: 0o600, .. }))
+            ));
         }
     }
 }

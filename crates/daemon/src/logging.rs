@@ -9,13 +9,25 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use strongroom_daemon_home::{Home, HomeError};
 use tracing_subscriber::EnvFilter;
-
-use crate::{Home, ServeError};
+use tracing_subscriber::filter::ParseError;
 
 /// The environment variable with the log filter.
 const VARIABLE: &str = "STRONGROOM_LOG";
 const DEFAULT: &str = "info";
+
+/// Targets that filters for version 0.2 can name, and their names now. A target also selects those that begin with it.
+const RENAMED_TARGETS: [(&str, &str); 8] = [
+    ("strongroom_server::audit", "strongroom_daemon_audit"),
+    ("strongroom_server::backups", "strongroom_daemon_backups"),
+    ("strongroom_server::control", "strongroom_daemon_control"),
+    ("strongroom_server::machines", "strongroom_daemon_machines"),
+    ("strongroom_server", "strongroom_daemon"),
+    ("strongroom_control_plane", "strongroom_aws_cloudhsm"),
+    ("strongroom_kms", "strongroom_aws_kms"),
+    ("strongroom_private_ca", "strongroom_aws_private_ca"),
+];
 
 /// The log file. It can be renamed while the daemon runs; [`LogFile::reopen`] then creates another.
 #[derive(Clone, Debug)]
@@ -30,9 +42,9 @@ pub(crate) fn start(
     home: &Home,
     to_file: bool,
     configured: Option<&str>,
-) -> Result<Option<LogFile>, ServeError> {
+) -> Result<Option<LogFile>, HomeError> {
     let wanted = std::env::var(VARIABLE).ok().filter(|value| !value.is_empty());
-    let (filter, bad) = match wanted.as_deref().or(configured).map(EnvFilter::try_new) {
+    let (filter, bad) = match wanted.as_deref().or(configured).map(parse_filter) {
         None => (EnvFilter::new(DEFAULT), None),
         Some(Ok(filter)) => (filter, None),
         // The daemon must start although the filter is wrong.
@@ -60,9 +72,14 @@ pub(crate) fn start(
     Ok(file)
 }
 
+fn parse_filter(filter: &str) -> Result<EnvFilter, ParseError> {
+    let rename = |filter: String, (old, new): &(&str, &str)| filter.replace(old, new);
+    EnvFilter::try_new(RENAMED_TARGETS.iter().fold(filter.to_owned(), rename))
+}
+
 impl LogFile {
-    fn open(path: PathBuf) -> Result<Self, ServeError> {
-        let file = append_to(&path).map_err(|error| ServeError::io("open", &path, error))?;
+    fn open(path: PathBuf) -> Result<Self, HomeError> {
+        let file = append_to(&path).map_err(|error| HomeError::io("open", &path, error))?;
         Ok(Self { path, file: Arc::new(Mutex::new(file)) })
     }
 
@@ -107,4 +124,21 @@ fn log_panics() {
             .unwrap_or("no message");
         tracing::error!("panic at {place}: {message}; this is a bug in strongroom, please report it");
     }));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn filter_accepts_former_crate_names() {
+        for (filter, parsed) in [
+            ("strongroom_server=debug", "strongroom_daemon=debug"),
+            ("strongroom_server::audit=trace", "strongroom_daemon_audit=trace"),
+            ("strongroom_kms=debug", "strongroom_aws_kms=debug"),
+            ("strongroom_node=debug", "strongroom_node=debug"),
+        ] {
+            assert_eq!(parse_filter(filter).unwrap().to_string(), parsed);
+        }
+    }
 }

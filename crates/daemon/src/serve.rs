@@ -10,17 +10,19 @@ use std::time::Duration;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 use strongroom_crypto::password::HashCost;
+use strongroom_daemon_control::ControlServer;
+use strongroom_daemon_home::{Home, HomeError, default_home};
 
 use crate::aws::Aws;
 use crate::config::{Config, ConfigError};
-use crate::control::{Control, ControlRequest, ControlResponse, FaultPlanCommand, Handler, Status};
 use crate::logging::LogFile;
-use crate::manager::{Daemon, DaemonError, Followed};
-use crate::monitoring::Monitors;
-use crate::{Home, ServeError, default_home, logging, process, temporary};
+use crate::manager::{ClusterManager, Followed};
+use crate::monitoring::{Monitors, keep_timelines};
+use crate::requests::RequestHandler;
+use crate::{ServeError, logging, process, temporary};
 
 /// How often the daemon looks whether a backup is due, and whether it still has its home directory.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The options of `strongroom serve`.
 #[derive(Clone, Debug, Default)]
@@ -58,49 +60,49 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     let (end, ended) = channel();
     if options.is_temporary {
         temporary::watch_input(end.clone())
-            .map_err(|error| ServeError::io("start a thread for", home.path(), error))?;
+            .map_err(|error| HomeError::io("start a thread for", home.path(), error))?;
     }
     watch_signals(end.clone(), log)
-        .map_err(|error| ServeError::io("watch signals for", home.path(), error))?;
+        .map_err(|error| HomeError::io("watch signals for", home.path(), error))?;
     let hash_cost = if options.insecure_fast_password_hashes || config.insecure_fast_password_hashes {
         tracing::info!("password hashes are fast and insecure, so use this daemon only for tests");
         HashCost::Fast
     } else {
         HashCost::Secure
     };
-    let daemon = Arc::new(Daemon::start_with(&home, config.backups, config.network, hash_cost)?);
+    let manager = Arc::new(ClusterManager::start_with(&home, config.backups, config.network, hash_cost)?);
     // `strongroom up` and `run` log to a file. They are for tests, `serve` is also for keys that matter.
-    daemon.allow_plans(options.log_to_file || config.fault_plans);
+    manager.allow_plans(options.log_to_file || config.fault_plans);
     let mut aws = config.aws;
     if let Some(address) = options.aws {
         let api = &mut aws.get_or_insert_default().api;
         api.listen = address.unwrap_or(api.listen);
     }
-    let aws = Aws::start(&home, &daemon, aws)?;
+    let aws = Aws::start(&home, &manager, aws)?;
     let address = aws.as_ref().and_then(Aws::address);
-    let xks = config.xks.map(|xks| xks.start(&daemon)).transpose()?;
-    let monitors = Arc::<Monitors>::default();
-    monitors.resume_console(&daemon);
+    let xks = config.xks.map(|xks| xks.start(&manager)).transpose()?;
+    let monitors = Arc::new(Monitors::new(&manager));
+    monitors.resume_console();
     let metrics = config.metrics.map(|metrics| metrics.listen);
-    monitors.start(&daemon, None, metrics).map_err(|error| ServeError::Config {
+    monitors.start(None, metrics).map_err(|error| ServeError::Config {
         file: options.config.clone().unwrap_or_else(|| home.config()),
         problem: ConfigError::Metrics(error),
     })?;
-    let commands = Commands {
-        daemon: Arc::clone(&daemon),
+    let handler = RequestHandler {
+        manager: Arc::clone(&manager),
         aws: address,
         monitors: Arc::clone(&monitors),
         end: end.clone(),
     };
-    let control = Control::start(&home, Arc::new(commands))?;
+    let control = ControlServer::start(&home, Arc::new(handler))?;
     tracing::info!("serving {}", home.path().display());
     // Backups have their own thread, because a bucket's service can be slow. One that is being written when the process ends is
     // complete or doesn't exist.
-    each_second("backups", &daemon, Daemon::keep_backups)
-        .and_then(|()| follow_machines(&daemon))
-        .and_then(|()| each_second("timelines", &daemon, Daemon::keep_timelines))
-        .and_then(|()| watch_home(&daemon, end))
-        .map_err(|error| ServeError::io("start a thread for", home.path(), error))?;
+    each_second("backups", &manager, ClusterManager::keep_backups)
+        .and_then(|()| follow_machines(&manager))
+        .and_then(|()| each_second("timelines", &manager, keep_timelines))
+        .and_then(|()| watch_home(&manager, end))
+        .map_err(|error| HomeError::io("start a thread for", home.path(), error))?;
     // This fails only if the control socket has gone, which ends the daemon as well.
     let _ = ended.recv();
 
@@ -110,7 +112,7 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     // Calls of the API that are being answered need the clusters.
     drop(aws);
     drop(xks);
-    daemon.stop();
+    manager.stop();
     tracing::info!("stopped");
     if options.is_temporary {
         // The process that started this one deletes it, too, if both live.
@@ -132,89 +134,6 @@ fn configure(options: &ServeOptions) -> Result<(Home, Config), ServeError> {
     Ok((home, config))
 }
 
-/// Carries out the requests of the control socket.
-struct Commands {
-    daemon: Arc<Daemon>,
-    /// The address of the AWS API.
-    aws: Option<SocketAddr>,
-    monitors: Arc<Monitors>,
-    end: Sender<()>,
-}
-
-impl Handler for Commands {
-    fn handle(&self, request: ControlRequest) -> Result<ControlResponse, DaemonError> {
-        match request {
-            ControlRequest::Status => {
-                Ok(ControlResponse::Status(Status { aws: self.aws, ..self.daemon.status() }))
-            }
-            ControlRequest::AuditHeads => Ok(ControlResponse::AuditHeads(self.daemon.audit_heads())),
-            ControlRequest::CreateCluster(wanted) => {
-                self.daemon.create_cluster(wanted).map(ControlResponse::Created)
-            }
-            ControlRequest::Fault { cluster, node, fault } => {
-                self.daemon.fault(&cluster, node, fault).map(ControlResponse::Cluster)
-            }
-            ControlRequest::AddNode { cluster } => {
-                let (node, cluster) = self.daemon.add_node(&cluster)?;
-                Ok(ControlResponse::Added { node, cluster })
-            }
-            ControlRequest::RemoveNode { cluster, node } => {
-                self.daemon.remove_node(&cluster, node).map(ControlResponse::Cluster)
-            }
-            ControlRequest::Backup(command) => self.daemon.backup(command),
-            ControlRequest::Certificates { cluster } => {
-                self.daemon.certificates(&cluster).map(ControlResponse::Certificates)
-            }
-            ControlRequest::Initialize { cluster, signed_cert, trust_anchor } => self
-                .daemon
-                .initialize_cluster(&cluster, &signed_cert, &trust_anchor)
-                .map(ControlResponse::Certificates),
-            ControlRequest::Listen { cluster } => self.daemon.listen(&cluster).map(ControlResponse::Cluster),
-            ControlRequest::FaultPlan { cluster, command } => match command {
-                FaultPlanCommand::Load { source, text } => self.daemon.load_plan(&cluster, source, &text),
-                FaultPlanCommand::Status => self.daemon.plan_status(&cluster),
-                FaultPlanCommand::Clear => self.daemon.clear_plan(&cluster),
-            }
-            .map(ControlResponse::FaultPlan),
-            ControlRequest::LimitCapacity { cluster, hsm_type } => {
-                self.daemon.limit_capacity(&cluster, hsm_type).map(ControlResponse::Cluster)
-            }
-            ControlRequest::Calls { cluster, from } => {
-                self.daemon.recorded_calls(&cluster, from).map(ControlResponse::Calls)
-            }
-            ControlRequest::Objects { cluster } => {
-                self.daemon.object_summaries(&cluster).map(ControlResponse::Objects)
-            }
-            ControlRequest::Monitor { console, metrics } => {
-                Ok(ControlResponse::Monitor(self.monitors.start(&self.daemon, console, metrics)?))
-            }
-            ControlRequest::StopConsole => {
-                Ok(ControlResponse::Monitor(self.monitors.stop_console(&self.daemon)?))
-            }
-            ControlRequest::Troubles => Ok(ControlResponse::Troubles(self.daemon.troubles())),
-            ControlRequest::FastPasswordHashes => {
-                Ok(ControlResponse::FastPasswordHashes(self.daemon.has_fast_password_hashes()))
-            }
-            ControlRequest::Keys { cluster, by_label, begins } => {
-                self.daemon.keys_beginning(&cluster, by_label, &begins).map(ControlResponse::Objects)
-            }
-            ControlRequest::UseEtcd(settings) => {
-                self.daemon.use_etcd(&settings)?;
-                self.handle(ControlRequest::Status)
-            }
-            ControlRequest::MoveStore { cluster, to_etcd } => {
-                self.daemon.move_store(&cluster, to_etcd).map(ControlResponse::Cluster)
-            }
-            ControlRequest::Invite => self.daemon.invite().map(ControlResponse::Invited),
-            ControlRequest::Shutdown => {
-                // This fails only if the daemon is stopping already.
-                let _ = self.end.send(());
-                Ok(ControlResponse::Ending { pid: std::process::id() })
-            }
-        }
-    }
-}
-
 fn watch_signals(end: Sender<()>, log: Option<LogFile>) -> std::io::Result<()> {
     let mut signals = Signals::new([SIGTERM, SIGINT, SIGHUP])?;
     std::thread::Builder::new().name("signals".to_owned()).spawn(move || {
@@ -233,12 +152,12 @@ fn watch_signals(end: Sender<()>, log: Option<LogFile>) -> std::io::Result<()> {
 
 /// Stops the daemon when its home directory has been deleted: nothing that it accepts would last, and it would write into the home
 /// directory of a later daemon.
-fn watch_home(daemon: &Arc<Daemon>, end: Sender<()>) -> std::io::Result<()> {
-    let daemon = Arc::clone(daemon);
+fn watch_home(manager: &Arc<ClusterManager>, end: Sender<()>) -> std::io::Result<()> {
+    let manager = Arc::clone(manager);
     std::thread::Builder::new().name("home".to_owned()).spawn(move || {
-        while daemon.has_home() {
-            daemon.end_idle_recording();
-            std::thread::sleep(LOOK_EVERY);
+        while manager.has_home() {
+            manager.end_idle_recording();
+            std::thread::sleep(POLL_INTERVAL);
         }
         tracing::error!("the home directory was deleted, so the daemon stops");
         let _ = end.send(());
@@ -247,16 +166,16 @@ fn watch_home(daemon: &Arc<Daemon>, end: Sender<()>) -> std::io::Result<()> {
 }
 
 /// Follows the other machines that serve the same clusters, until the process ends.
-fn follow_machines(daemon: &Arc<Daemon>) -> std::io::Result<()> {
-    let daemon = Arc::downgrade(daemon);
+fn follow_machines(manager: &Arc<ClusterManager>) -> std::io::Result<()> {
+    let manager = Arc::downgrade(manager);
     std::thread::Builder::new().name("machines".to_owned()).spawn(move || {
         let mut followed = Followed::default();
         let mut quick_rounds = 0;
         loop {
-            std::thread::sleep(if quick_rounds > 0 { LOOK_EVERY / 20 } else { LOOK_EVERY });
-            let Some(daemon) = daemon.upgrade() else { return };
+            std::thread::sleep(if quick_rounds > 0 { POLL_INTERVAL / 20 } else { POLL_INTERVAL });
+            let Some(manager) = manager.upgrade() else { return };
             // The next request for a part of the same image follows soon.
-            let is_copying = daemon.follow_machines(&mut followed);
+            let is_copying = manager.follow_machines(&mut followed);
             quick_rounds = if is_copying { 20 } else { u32::saturating_sub(quick_rounds, 1) };
         }
     })?;
@@ -264,12 +183,12 @@ fn follow_machines(daemon: &Arc<Daemon>) -> std::io::Result<()> {
 }
 
 /// Does some work in a thread of its own, until the process ends.
-fn each_second(name: &str, daemon: &Arc<Daemon>, work: fn(&Daemon)) -> std::io::Result<()> {
-    let daemon = Arc::clone(daemon);
+fn each_second(name: &str, manager: &Arc<ClusterManager>, work: fn(&ClusterManager)) -> std::io::Result<()> {
+    let manager = Arc::clone(manager);
     std::thread::Builder::new().name(name.to_owned()).spawn(move || {
         loop {
-            std::thread::sleep(LOOK_EVERY);
-            work(&daemon);
+            std::thread::sleep(POLL_INTERVAL);
+            work(&manager);
         }
     })?;
     Ok(())

@@ -5,9 +5,10 @@ mod common;
 use std::io::Write;
 use std::time::{Duration, Instant};
 
-use common::{Client, TestHome, create, wait_until};
 use strongroom_model::{AttributeType as A, Attributes, ObjectClass, limits};
 use strongroom_wire::{PROTOCOL, Rejection, Request, Welcome, encode};
+
+use common::{Client, TestHome, create, wait_until};
 
 /// The reply to a client's first message.
 type Answer = Result<Welcome, Rejection>;

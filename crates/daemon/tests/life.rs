@@ -2,36 +2,42 @@
 
 mod common;
 
-use std::fs::{self, File};
+use std::fs::{
+    File, {self},
+};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::os::unix::fs::{PermissionsExt, symlink};
 
-use common::{Client, Process, TestHome, cluster, create};
 use rustix::process::Signal;
 use strongroom_crypto::password::HashCost;
-use strongroom_daemon::control::{
-    BackupCommand, BackupSource, ControlError, ControlRequest, ControlResponse, Fault, Refusal, call,
+use strongroom_daemon::{ClusterManager, Network};
+use strongroom_daemon_backups::BackupPolicy;
+use strongroom_daemon_control::{
+    BackupCommand, BackupSource, ControlError, ControlRequest, ControlResponse, Fault, RequestError, Status,
+    call,
 };
-use strongroom_daemon::{BackupPolicy, Daemon, Home, Network};
+use strongroom_daemon_home::Home;
 use strongroom_model::{AttributeType as A, Attributes, Mechanism, MechanismType, NodeId, Params};
 use strongroom_wire::{Numbered, Reply, Request, Response};
+
+use common::{Client, Process, TestHome, cluster, create};
 
 #[test]
 fn a_daemon_is_controlled_by_its_socket() {
     let home = TestHome::new();
-    let error = call(home.path(), ControlRequest::Status).unwrap_err();
+    let error = call::<()>(&home.home, ControlRequest::Status).unwrap_err();
     assert!(matches!(error, ControlError::NotRunning { .. }), "{error}");
     assert!(error.to_string().contains("strongroom up"), "{error}");
 
     let mut daemon = home.spawn();
     create(&home.home, "default");
     create(&home.home, "second");
-    let twice = call(home.path(), ControlRequest::CreateCluster(cluster("default"))).unwrap_err();
+    let twice = call::<()>(&home.home, ControlRequest::CreateCluster(cluster("default"))).unwrap_err();
     assert!(matches!(twice, ControlError::Exists), "{twice}");
-    let nonsense = call(home.path(), ControlRequest::CreateCluster(cluster("a/b"))).unwrap_err();
+    let nonsense = call::<()>(&home.home, ControlRequest::CreateCluster(cluster("a/b"))).unwrap_err();
     assert!(matches!(nonsense, ControlError::Refused(_)), "{nonsense}");
 
-    let Ok(ControlResponse::Status(status)) = call(home.path(), ControlRequest::Status) else { panic!() };
+    let status: Status = call(&home.home, ControlRequest::Status).unwrap();
     assert_eq!(status.pid, daemon.id());
     assert_eq!(
         status.clusters.iter().map(|cluster| cluster.name.as_str()).collect::<Vec<_>>(),
@@ -45,8 +51,8 @@ fn a_daemon_is_controlled_by_its_socket() {
     assert_eq!(mode(home.home.log()), 0o600);
     assert_eq!(mode(home.home.cluster("default")), 0o700);
 
-    let ending = call(home.path(), ControlRequest::Shutdown).unwrap();
-    assert!(matches!(ending, ControlResponse::Ending { pid } if pid == daemon.id()));
+    let pid: u32 = call(&home.home, ControlRequest::Shutdown).unwrap();
+    assert_eq!(pid, daemon.id());
     assert_eq!(daemon.wait(), Some(0));
 }
 
@@ -107,7 +113,7 @@ fn a_daemon_whose_log_cannot_be_written_serves_on() {
     let mut daemon = Process(home.command().stderr(full).spawn().unwrap());
     common::wait_until("the daemon serves", || {
         assert_eq!(daemon.0.try_wait().unwrap(), None, "the daemon ended");
-        call(home.path(), ControlRequest::Status).is_ok()
+        call::<()>(&home.home, ControlRequest::Status).is_ok()
     });
     create(&home.home, "default");
     assert!(Client::login(&home.socket(0), 1).is_served());
@@ -120,7 +126,7 @@ fn a_path_that_no_socket_can_have_is_refused() {
     let home = TestHome::new();
     // The path is short enough for the control socket (13 bytes more), but not for a node's socket (17 bytes more).
     let long = Home::new(home.path().join("x".repeat(91 - home.path().as_os_str().len())));
-    let daemon = Daemon::start(&long).unwrap();
+    let daemon = ClusterManager::start(&long).unwrap();
     let refused = daemon.create_cluster(cluster("default")).unwrap_err();
     let sentence = refused.to_string();
     assert!(sentence.contains("shorter directory"), "{sentence}");
@@ -134,7 +140,8 @@ fn a_cluster_that_cannot_be_served_is_not_there() {
     // No machine has this address (RFC 5737).
     let addresses = vec![Ipv4Addr::new(192, 0, 2, 1)];
     let network = Network { enabled: true, addresses, ..Network::default() };
-    let daemon = Daemon::start_with(&home.home, BackupPolicy::default(), network, HashCost::Fast).unwrap();
+    let daemon =
+        ClusterManager::start_with(&home.home, BackupPolicy::default(), network, HashCost::Fast).unwrap();
     let refused = daemon.create_cluster(cluster("default")).unwrap_err().to_string();
     assert!(refused.contains("192.0.2.1"), "{refused}");
     assert_eq!(fs::read_dir(home.home.clusters()).unwrap().count(), 0);
@@ -145,7 +152,7 @@ fn a_cluster_that_cannot_be_served_is_not_there() {
 #[test]
 fn a_cluster_is_not_taken_for_an_earlier_one_of_its_name_that_ended() {
     let home = TestHome::new();
-    let daemon = Daemon::start(&home.home).unwrap();
+    let daemon = ClusterManager::start(&home.home).unwrap();
     // This is the state after an interrupted removal of the earlier cluster.
     fs::create_dir(home.home.cluster("default")).unwrap();
     fs::write(home.home.cluster("default").join("db"), "what is left of it").unwrap();
@@ -185,7 +192,7 @@ fn a_port_that_somebody_took_costs_one_node_its_tcp_address_alone() {
     let home = TestHome::new();
     let start = || {
         let network = Network { enabled: true, port: 0, ..Network::default() };
-        Daemon::start_with(&home.home, BackupPolicy::default(), network, HashCost::Fast)
+        ClusterManager::start_with(&home.home, BackupPolicy::default(), network, HashCost::Fast)
     };
     let daemon = start().unwrap();
     daemon.create_cluster(cluster("default")).unwrap();
@@ -254,7 +261,7 @@ fn a_damaged_cluster_does_not_stop_the_others_and_is_replaced_by_its_backup() {
     assert_eq!(fs::read(former.clusters().join("default.witness")).unwrap(), marker);
     assert_eq!(fs::read(former.root_key()).unwrap(), fs::read(home.home.root_key()).unwrap());
     // One that works stays.
-    assert_eq!(Refusal::from(restore("second").unwrap_err()), Refusal::Exists);
+    assert_eq!(RequestError::from(restore("second").unwrap_err()), RequestError::Exists);
 }
 
 #[test]
@@ -311,16 +318,16 @@ fn a_cluster_that_was_moved_or_lost_is_noticed() {
 }
 
 /// Returns why the only cluster that isn't served isn't.
-fn only_problem(daemon: &Daemon, name: &str) -> String {
+fn only_problem(daemon: &ClusterManager, name: &str) -> String {
     let unserved = daemon.status().unserved;
     assert_eq!(unserved.iter().map(|cluster| cluster.name.as_str()).collect::<Vec<_>>(), [name]);
     unserved[0].problem.clone()
 }
 
-fn started_again(home: &Home) -> Daemon {
+fn started_again(home: &Home) -> ClusterManager {
     let mut daemon = None;
     common::wait_until("nobody else has the home", || {
-        daemon = Daemon::start(home).ok();
+        daemon = ClusterManager::start(home).ok();
         daemon.is_some()
     });
     daemon.unwrap()

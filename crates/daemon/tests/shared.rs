@@ -2,16 +2,19 @@
 
 mod common;
 
-use std::io::{self, Read, Write};
+use std::io::{
+    Read, Write, {self},
+};
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
-use common::{Client, LONG, PASSWORD, TestHome, hello_with, wait_until};
 use strongroom_model::{Blob, Role};
 use strongroom_wire::{
     CAPACITY, Envelope, Frames, Login, Numbered, Rejection, Reply, Request, Response, SharedMemoryChannel,
     Stream, Welcome, decode, encode,
 };
+
+use common::{Client, LONG, PASSWORD, TestHome, hello_with, wait_until};
 
 /// A client that is connected by its socket.
 struct Sharing {

@@ -4,10 +4,11 @@ mod common;
 
 use std::io::{Read, Write};
 
-use common::{Client, TestHome};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use strongroom_model::{AttributeType as A, Attributes, Mechanism, MechanismType};
 use strongroom_wire::{Envelope, Frames, Numbered, Reply, Request, Response, decode, encode};
+
+use common::{Client, TestHome};
 
 fn frames(requests: impl IntoIterator<Item = Request>) -> Vec<u8> {
     let mut frames = Vec::new();

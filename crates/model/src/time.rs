@@ -2,6 +2,9 @@
 
 use time::{Date, Month, OffsetDateTime, Time};
 
+/// The seconds of a day.
+pub const SECONDS_PER_DAY: u64 = 24 * 3600;
+
 /// A date and a time of day in the Gregorian calendar, in UTC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DateTime {

@@ -3,8 +3,9 @@
 
 use std::fs;
 
-use strongroom_daemon::control::{ClusterStatus, NodeStatus};
-use strongroom_daemon::{Home, is_of_service};
+use strongroom_daemon_control::{ClusterStatus, NodeStatus};
+use strongroom_daemon_home::Home;
+use strongroom_model::is_service_cluster;
 use toml::{Table, Value};
 
 use crate::failure::{ErrorCode, Failure};
@@ -141,7 +142,7 @@ fn servers(cluster: &ClusterStatus) -> Vec<Value> {
 
 /// Returns whether a cluster gets a slot. That of KMS or Private CA gets one only if a command names it.
 fn is_for_applications(cluster: &ClusterStatus, wanted: Option<&str>) -> bool {
-    !is_of_service(&cluster.name) || wanted == Some(&cluster.name)
+    !is_service_cluster(&cluster.name) || wanted == Some(&cluster.name)
 }
 
 fn is_named(table: &Value, name: &str) -> bool {
@@ -162,9 +163,10 @@ fn damaged(home: &Home, problem: &str) -> Failure {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use strongroom_daemon::control::NodeState;
+    use strongroom_daemon_control::NodeState;
     use strongroom_model::{NodeId, Profile};
+
+    use super::*;
 
     fn cluster(name: &str, socket: &str) -> ClusterStatus {
         let node = NodeStatus {

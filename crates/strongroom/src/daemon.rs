@@ -3,16 +3,15 @@
 mod service;
 mod start;
 
-use std::io;
 use std::os::fd::OwnedFd;
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{io, thread};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
-use strongroom_daemon::Home;
-use strongroom_daemon::control::{ControlError, ControlRequest, ControlResponse, Status, call};
+use strongroom_daemon_control::{ControlError, ControlRequest, Status, call};
+use strongroom_daemon_home::Home;
 
 pub(crate) use self::service::{OPTIONS, Service};
 pub(crate) use self::start::{
@@ -27,41 +26,35 @@ const POLL_INTERVAL: Timespec = Timespec { tv_sec: 1, tv_nsec: 0 };
 
 /// Turns an error of the control socket into a failure. `code` is for what the daemon refuses to do.
 pub(crate) fn refused(code: ErrorCode) -> impl FnOnce(ControlError) -> Failure {
-    move |error| {
-        let code = match &error {
-            ControlError::Refused(_) => code,
-            ControlError::NotRunning { .. } => ErrorCode::NoDaemon,
-            ControlError::Exists => ErrorCode::ClusterExists,
-            ControlError::Version { .. } => ErrorCode::Version,
-            ControlError::PathTooLong(_) => ErrorCode::Home,
-            _ => ErrorCode::Daemon,
-        };
-        Failure::new(code, error.to_string())
+    move |error| match error {
+        ControlError::Refused(message) => Failure::new(code, message),
+        error => error.into(),
     }
 }
 
 /// Returns the state of the daemon that serves a home directory, or `None` if none does.
 pub(crate) fn status(home: &Home) -> Result<Option<Status>, Failure> {
-    let mut answer = call(home.path(), ControlRequest::Status);
+    let mut answer = call(home, ControlRequest::Status);
     // A daemon that is stopping accepts the request but can't answer it.
     if matches!(&answer, Err(ControlError::Io { error, .. }) if is_end(error)) {
         thread::sleep(Duration::from_millis(50));
-        answer = call(home.path(), ControlRequest::Status);
+        answer = call(home, ControlRequest::Status);
     }
     match answer {
-        Ok(ControlResponse::Status(status)) => Ok(Some(status)),
-        Ok(_) => Err(unexpected()),
+        Ok(status) => Ok(Some(status)),
         Err(ControlError::NotRunning { .. }) => Ok(None),
-        Err(error) => Err(refused(ErrorCode::Daemon)(error)),
+        Err(error) => Err(error.into()),
     }
+}
+
+/// Returns the state of a daemon that has just answered another request.
+pub(crate) fn running_status(home: &Home) -> Result<Status, Failure> {
+    Ok(status(home)?.ok_or(ControlError::UnexpectedResponse)?)
 }
 
 /// Returns whether a running daemon hashes passwords at the lowest cost. An older one doesn't know the request, and never does.
 pub(crate) fn has_fast_password_hashes(home: &Home) -> bool {
-    matches!(
-        call(home.path(), ControlRequest::FastPasswordHashes),
-        Ok(ControlResponse::FastPasswordHashes(true))
-    )
+    matches!(call(home, ControlRequest::FastPasswordHashes), Ok(true))
 }
 
 /// Fails if the daemon can't serve a cluster.
@@ -75,15 +68,6 @@ pub(crate) fn check_served(status: &Status, cluster: &str) -> Result<(), Failure
 fn is_end(error: &io::Error) -> bool {
     use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
     matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof)
-}
-
-/// Returns the failure for an answer of the daemon that doesn't fit the request.
-pub(crate) fn unexpected() -> Failure {
-    Failure::new(
-        ErrorCode::Version,
-        "the daemon's answer can't be read: restart it with `strongroom down` and `strongroom up`, with \
-         the same --home",
-    )
 }
 
 /// Stops the daemon, and the service if the home directory has one. Returns false if no daemon was running.
@@ -106,11 +90,11 @@ pub(crate) fn end(home: &Home) -> Result<bool, Failure> {
     };
     // A handle of the process, because another process can get its number.
     let process = open(status.pid)?;
-    match call(home.path(), ControlRequest::Shutdown) {
-        Ok(_) => {}
+    match call(home, ControlRequest::Shutdown) {
+        Ok(()) => {}
         // Another command has stopped it.
         Err(ControlError::NotRunning { .. }) => {}
-        Err(error) => return Err(refused(ErrorCode::Daemon)(error)),
+        Err(error) => return Err(error.into()),
     }
     wait_for_end(home, status.pid, process.ok())
 }
@@ -153,7 +137,7 @@ fn open(pid: u32) -> Result<rustix::io::Result<OwnedFd>, Failure> {
 }
 
 fn process_id(pid: u32) -> Result<Pid, Failure> {
-    i32::try_from(pid).ok().and_then(Pid::from_raw).ok_or_else(unexpected)
+    i32::try_from(pid).ok().and_then(Pid::from_raw).ok_or_else(|| ControlError::UnexpectedResponse.into())
 }
 
 /// Waits until a daemon has ended. `process` is `None` if it has no process id here.

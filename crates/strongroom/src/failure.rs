@@ -3,7 +3,9 @@
 use std::fmt;
 
 use strongroom_client::ConfigError;
-use strongroom_daemon::ServeError;
+use strongroom_daemon_control::ControlError;
+use strongroom_daemon_home::HomeError;
+use strongroom_daemon_machines::SetupError;
 use strongroom_model::{Error, ReturnCode};
 
 macro_rules! error_codes {
@@ -176,23 +178,39 @@ impl From<ConfigError> for Failure {
     }
 }
 
-impl From<ServeError> for Failure {
-    fn from(error: ServeError) -> Self {
+impl From<HomeError> for Failure {
+    fn from(error: HomeError) -> Self {
         let code = match &error {
-            ServeError::Config { .. } => ErrorCode::Config,
-            ServeError::Exposed { .. }
-            | ServeError::NoHome { .. }
-            | ServeError::NotOurs { .. }
-            | ServeError::PathTooLong { .. }
-            | ServeError::RootKey { .. }
-            | ServeError::Authority { .. } => ErrorCode::Home,
-            ServeError::LaterFormat { .. } => ErrorCode::Version,
-            ServeError::Busy { .. } => ErrorCode::DaemonRuns,
-            ServeError::Cluster { .. } => ErrorCode::Cluster,
-            ServeError::Etcd(_) => ErrorCode::Store,
-            ServeError::Backups(_) => ErrorCode::Backup,
-            ServeError::Aws { .. } | ServeError::Xks { .. } => ErrorCode::Aws,
-            ServeError::Io { .. } => ErrorCode::File,
+            HomeError::DamagedSettings { .. } => ErrorCode::Config,
+            HomeError::Exposed { .. }
+            | HomeError::NoHome { .. }
+            | HomeError::NotOurs { .. }
+            | HomeError::PathTooLong { .. }
+            | HomeError::RootKey { .. } => ErrorCode::Home,
+            HomeError::LaterFormat { .. } => ErrorCode::Version,
+            HomeError::Busy { .. } => ErrorCode::DaemonRuns,
+            HomeError::Io { .. } => ErrorCode::File,
+        };
+        Self::new(code, error.to_string())
+    }
+}
+
+impl From<SetupError> for Failure {
+    fn from(error: SetupError) -> Self {
+        match error {
+            SetupError::Home(error) => error.into(),
+            SetupError::Etcd(error) => Self::new(ErrorCode::Store, error.to_string()),
+        }
+    }
+}
+
+impl From<ControlError> for Failure {
+    fn from(error: ControlError) -> Self {
+        let code = match &error {
+            ControlError::NotRunning { .. } => ErrorCode::NoDaemon,
+            ControlError::Exists => ErrorCode::ClusterExists,
+            ControlError::Version { .. } | ControlError::UnexpectedResponse => ErrorCode::Version,
+            ControlError::PathTooLong(_) => ErrorCode::Home,
             _ => ErrorCode::Daemon,
         };
         Self::new(code, error.to_string())

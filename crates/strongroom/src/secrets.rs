@@ -1,12 +1,14 @@
 //! `secrets.json`: the passwords of users that `up` created. Only the owner of the home directory can read it.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs::{
+    File, {self},
+};
 use std::io;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 
 use serde::{Deserialize, Serialize};
-use strongroom_daemon::Home;
+use strongroom_daemon_home::Home;
 use strongroom_model::{Role, UserName};
 use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 

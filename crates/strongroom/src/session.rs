@@ -11,8 +11,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use strongroom_client::{Client, ClusterConfig, Patience, Route, SendOptions};
-use strongroom_daemon::Home;
-use strongroom_daemon::control::NodeState;
+use strongroom_daemon_control::NodeState;
+use strongroom_daemon_home::Home;
 use strongroom_model::{Error, Handle, NodeId, Profile, ReturnCode, Role, UserName};
 use strongroom_wire::{Extras, Login, Request, Response, SignedChallenge};
 
@@ -21,7 +21,9 @@ use self::selector::{find, load, pick};
 use crate::args::{Access, ClusterSelector, ReplicationClusters};
 use crate::daemon;
 use crate::failure::{ErrorCode, Failure};
-use crate::password::{self, blob};
+use crate::password::{
+    blob, {self},
+};
 use crate::secrets::Secrets;
 
 /// The number of the only PKCS#11 session of this process.

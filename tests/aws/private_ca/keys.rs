@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use strongroom_client::{ClusterConfig, Endpoint, Route};
 use strongroom_crypto::seal::SealingKey;
 use strongroom_crypto_user::{Hsm, KeyName};
-use strongroom_daemon::Home;
+use strongroom_daemon_home::Home;
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, Mechanism, MechanismType, NodeId, ObjectClass, ReturnCode, hex,
 };

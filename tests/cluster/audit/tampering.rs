@@ -1,5 +1,5 @@
 //! What somebody does to the files of a log is found, and named. The same for every byte of a log, and every place to cut
-//! it at, is shown beside the code that checks it (crates/daemon/src/audit/tests.rs).
+//! it at, is shown beside the code that checks it (crates/daemon-audit/src/tests.rs).
 
 use std::fs;
 use std::path::Path;

@@ -6,13 +6,11 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use serde::de::{Deserializer, Error as _};
-use strongroom_aws::ApiConfig;
+use strongroom_aws::{ApiConfig, https};
 use strongroom_aws_cloudhsm::resources::ResourceConfig;
 use strongroom_aws_kms::ProxyAddress;
 use strongroom_aws_private_ca::RevocationUrl;
 use toml::{Table, Value};
-
-use crate::aws::https;
 
 /// The member of `[aws]` that configures KMS.
 const OF_KMS: &str = "xks_proxies";

@@ -5,23 +5,20 @@ use std::sync::Arc;
 
 use strongroom_aws_cloudhsm::resources::{DataPlane, DataPlaneError, PlacedNode};
 use strongroom_aws_cloudhsm::shapes;
+use strongroom_daemon_backups::Backups;
+use strongroom_daemon_control::{
+    BackupInfo, BackupOrigin, BackupReason, ClusterStatus, NodeState, NodeStatus,
+};
 use strongroom_model::{CloudHsmOptions, NodeId};
 
-use crate::Daemon;
-use crate::backups::Backups;
-use crate::control::{BackupInfo, BackupOrigin, BackupReason, ClusterStatus, NodeState, NodeStatus};
-
-/// Returns whether a cluster has its name from the AWS API, which also decides on its nodes.
-pub fn is_managed(cluster: &str) -> bool {
-    cluster.parse::<shapes::ClusterId>().is_ok()
-}
+use crate::ClusterManager;
 
 /// The clusters of a daemon, and the backups in its home directory.
-pub(crate) struct RealPlane(Arc<Daemon>);
+pub(crate) struct RealPlane(Arc<ClusterManager>);
 
 impl RealPlane {
-    pub(crate) fn new(daemon: &Arc<Daemon>) -> Self {
-        Self(Arc::clone(daemon))
+    pub(crate) fn new(manager: &Arc<ClusterManager>) -> Self {
+        Self(Arc::clone(manager))
     }
 
     fn backups(&self) -> &Backups {

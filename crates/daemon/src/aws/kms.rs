@@ -9,26 +9,26 @@ use strongroom_aws_kms::{Clusters, CustomerCluster};
 use strongroom_client::ClusterConfig;
 use strongroom_model::{Blob, Role};
 
-use crate::Daemon;
+use crate::ClusterManager;
 use crate::aws::service_clusters::{ServiceCluster, client_config};
 use crate::cluster::ClusterService;
 
 /// The clusters of a daemon, and the records of the customers' clusters.
 pub(crate) struct KmsClusters {
-    daemon: Arc<Daemon>,
+    manager: Arc<ClusterManager>,
     resources: Arc<ResourceManager>,
 }
 
 impl KmsClusters {
-    pub(crate) fn new(daemon: &Arc<Daemon>, resources: &Arc<ResourceManager>) -> Self {
-        Self { daemon: Arc::clone(daemon), resources: Arc::clone(resources) }
+    pub(crate) fn new(manager: &Arc<ClusterManager>, resources: &Arc<ResourceManager>) -> Self {
+        Self { manager: Arc::clone(manager), resources: Arc::clone(resources) }
     }
 }
 
 impl Clusters for KmsClusters {
     fn own(&self, password: &str) -> Result<ClusterConfig, String> {
         ServiceCluster::KMS
-            .open(&self.daemon, &Blob::from(password.as_bytes()))
+            .open(&self.manager, &Blob::from(password.as_bytes()))
             .map_err(|error| error.to_string())
     }
 
@@ -40,7 +40,7 @@ impl Clusters for KmsClusters {
         let active = cluster.hsms.iter().filter(|hsm| hsm.state == HsmState::Active);
         let zones =
             active.filter_map(|hsm| Some(hsm.availability_zone.as_ref()?.as_str().to_owned())).collect();
-        let service = self.daemon.served(id);
+        let service = self.manager.served(id);
         let certificates = service.as_ref().and_then(|service| service.certificates());
         let nodes = service.as_ref().map(|service| service.status().nodes).unwrap_or_default();
         let anchor = certificates.as_ref().and_then(|known| known.trust_anchor.clone());
@@ -51,7 +51,7 @@ impl Clusters for KmsClusters {
                 ClusterState::Active | ClusterState::UpdateInProgress | ClusterState::Degraded
             ),
             zones,
-            config: client_config(&self.daemon, id, &nodes, anchor.as_deref()),
+            config: client_config(&self.manager, id, &nodes, anchor.as_deref()),
             anchor,
             certificate: certificates.and_then(|known| known.cluster),
             has_user,

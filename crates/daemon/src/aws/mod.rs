@@ -2,31 +2,34 @@
 
 mod config;
 pub(crate) mod data_plane;
-pub(crate) mod https;
 pub(crate) mod kms;
 pub(crate) mod service_clusters;
 pub(crate) mod xks;
 
 use std::io;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
-use strongroom_aws::{ApiServer, Clock, Service, StartError, Timestamp};
+use strongroom_aws::{ApiServer, Clock, Service, Timestamp, https};
 use strongroom_aws_cloudhsm::resources::{ResourceManager, SystemClock};
 use strongroom_aws_kms::{Kms, KmsConfig};
 use strongroom_aws_private_ca::{PrivateCa, PrivateCaConfig};
 use strongroom_crypto_user::Hsm;
+use strongroom_daemon_home::Home;
 use strongroom_store::{RecordsError, SledStore, Store, StoreError, StoreFollower};
 
+use crate::ClusterManager;
 use crate::aws::data_plane::RealPlane;
 use crate::aws::kms::KmsClusters;
 use crate::aws::service_clusters::ServiceCluster;
-use crate::machines::{KMS, MANAGED, PRIVATE_CA};
-use crate::{Daemon, Home, ServeError};
 pub(crate) use config::AwsConfig;
+use strongroom_daemon_home::AwsApi;
+use strongroom_daemon_machines::AdoptError;
+
+use crate::manager::StartError;
 use config::XksProxy;
 
 /// How long the daemon's end waits for a node that is being made or removed.
@@ -35,12 +38,34 @@ const GRACE: Duration = Duration::from_secs(10);
 /// Why the AWS APIs can't be served.
 #[derive(Debug, thiserror::Error)]
 pub enum AwsError {
+    /// An API can't start.
+    #[error("the AWS API with records in {}: {problem}", path.display())]
+    Api {
+        /// The directory of its records.
+        path: PathBuf,
+        /// The error, and what to do.
+        problem: Box<ApiError>,
+    },
+    /// Their clusters or records can't move to etcd.
+    #[error(transparent)]
+    Start(#[from] StartError),
+}
+
+impl AwsError {
+    fn at(path: &Path, problem: impl Into<ApiError>) -> Self {
+        Self::Api { path: path.to_owned(), problem: Box::new(problem.into()) }
+    }
+}
+
+/// Why one API can't start.
+#[derive(Debug, thiserror::Error)]
+pub enum ApiError {
     #[error(transparent)]
     Store(#[from] StoreError),
     #[error(transparent)]
     Records(#[from] RecordsError),
     #[error(transparent)]
-    Server(#[from] StartError),
+    Server(#[from] strongroom_aws::StartError),
     #[error(transparent)]
     ProxyAuthorities(#[from] https::CaFileError),
     #[error(transparent)]
@@ -66,60 +91,60 @@ struct Served {
 
 /// The clock of KMS and Private CA. Fault plans move it with that of the HSMs, so that tests needn't wait for deletions, rotations and
 /// the end of certificates.
-struct MovedClock(Arc<Daemon>);
+struct MovedClock(Arc<ClusterManager>);
 
 impl Aws {
     /// Opens the APIs' records if they exist or the APIs are configured, and starts the server if it's configured.
     pub(crate) fn start(
         home: &Home,
-        daemon: &Arc<Daemon>,
+        manager: &Arc<ClusterManager>,
         config: Option<AwsConfig>,
-    ) -> Result<Option<Self>, ServeError> {
-        let (path, stores) = (home.aws(), daemon.stores());
+    ) -> Result<Option<Self>, AwsError> {
+        let (path, stores) = (home.records_of(AwsApi::CloudHsm), manager.stores());
         // On several machines, each can have HSMs that the API of another creates.
         if config.is_none() && !path.exists() && stores.is_none() {
             return Ok(None);
         }
-        if let Some(stores) = &stores {
+        if stores.is_some() {
             // Other machines use the records and the clusters together.
-            daemon.share_managed().map_err(ServeError::Etcd)?;
-            for (name, path) in [(KMS, home.kms()), (PRIVATE_CA, home.private_ca())] {
-                if config.is_none() && path.exists() {
-                    stores.records_from(name, &path)?;
+            manager.share_managed()?;
+            for api in [AwsApi::Kms, AwsApi::PrivateCa] {
+                if config.is_none() && home.records_of(api).exists() {
+                    open_records(manager, api)?;
                 }
             }
         }
-        let store = open_records(daemon, MANAGED, &path)?;
+        let store = open_records(manager, AwsApi::CloudHsm)?;
         let rules = config.as_ref().map(|config| config.resources.clone()).unwrap_or_default();
-        let plane = Arc::new(RealPlane::new(daemon));
+        let plane = Arc::new(RealPlane::new(manager));
         let resources = ResourceManager::open(Arc::clone(&store), plane, Arc::new(SystemClock), rules)
-            .map_err(|error| ServeError::aws(&path, error))?;
+            .map_err(|error| AwsError::at(&path, error))?;
         let resources = Arc::new(resources);
         let followed = Arc::clone(&resources);
         let follower = StoreFollower::start(&store, move || followed.catch_up());
-        let mut followers = Vec::from_iter(follower.map_err(|error| ServeError::aws(&path, error))?);
+        let mut followers = Vec::from_iter(follower.map_err(|error| AwsError::at(&path, error))?);
         let (running, workers) = channel();
         let mut served = None;
         if let Some(config) = config {
-            let (kms, of_kms) = open_kms(home, daemon, &resources, &config)?;
-            let (private_ca, of_private_ca) = open_private_ca(home, daemon, &config)?;
+            let (kms, of_kms) = open_kms(home, manager, &resources, &config)?;
+            let (private_ca, of_private_ca) = open_private_ca(home, manager, &config)?;
             followers.extend(of_kms.into_iter().chain(of_private_ca));
             let services: Vec<Arc<dyn Service>> = vec![resources.clone(), kms.clone(), private_ca.clone()];
             let server =
-                ApiServer::start(config.api, services).map_err(|error| ServeError::aws(&path, error))?;
+                ApiServer::start(config.api, services).map_err(|error| AwsError::at(&path, error))?;
             private_ca.listens_at(server.local_addr());
-            daemon.service_certificates().add_private_ca(&private_ca);
+            manager.service_certificates().add_private_ca(&private_ca);
             tracing::info!(
                 "serving the AWS APIs of CloudHSM, KMS and Private CA at http://{}",
                 server.local_addr()
             );
             work("kms", &kms, Kms::run, &running)
                 .and_then(|()| work("private-ca", &private_ca, PrivateCa::run, &running))
-                .map_err(|error| ServeError::aws(&path, error))?;
+                .map_err(|error| AwsError::at(&path, error))?;
             served = Some(Served { server, kms, private_ca });
         }
         work("aws-hsms", &resources, ResourceManager::run, &running)
-            .map_err(|error| ServeError::aws(&path, error))?;
+            .map_err(|error| AwsError::at(&path, error))?;
         Ok(Some(Self { followers, resources, served, workers }))
     }
 
@@ -171,12 +196,16 @@ fn work<T: Send + Sync + 'static>(
 }
 
 /// Opens records of the API: in etcd if the clusters are there, else in the home directory.
-fn open_records(daemon: &Daemon, name: &'static str, path: &Path) -> Result<Arc<dyn Store>, ServeError> {
-    match daemon.stores() {
-        Some(stores) => stores.records_from(name, path),
+fn open_records(manager: &ClusterManager, api: AwsApi) -> Result<Arc<dyn Store>, AwsError> {
+    let path = &manager.home().records_of(api);
+    match manager.stores() {
+        Some(stores) => stores.adopt_records(api).map_err(|error| match error {
+            AdoptError::Copy(error) => AwsError::at(path, error),
+            AdoptError::Setup(error) => AwsError::Start(error.into()),
+        }),
         None => {
             let store = SledStore::open(path);
-            let store = store.map_err(|error| ServeError::aws(path, with_remedy(error, path)))?;
+            let store = store.map_err(|error| AwsError::at(path, with_remedy(error, path)))?;
             Ok(Arc::new(store))
         }
     }
@@ -200,52 +229,52 @@ fn with_remedy(error: StoreError, path: &Path) -> StoreError {
 /// Opens KMS, and makes it follow other machines.
 fn open_kms(
     home: &Home,
-    daemon: &Arc<Daemon>,
+    manager: &Arc<ClusterManager>,
     resources: &Arc<ResourceManager>,
     config: &AwsConfig,
-) -> Result<(Arc<Kms>, Option<StoreFollower>), ServeError> {
-    let path = home.kms();
-    let store = open_records(daemon, KMS, &path)?;
+) -> Result<(Arc<Kms>, Option<StoreFollower>), AwsError> {
+    let path = home.records_of(AwsApi::Kms);
+    let store = open_records(manager, AwsApi::Kms)?;
     let proxies = config.xks_proxies.iter().map(XksProxy::read).collect::<Result<_, _>>();
-    let proxies = proxies.map_err(|error| ServeError::aws(&path, error))?;
+    let proxies = proxies.map_err(|error| AwsError::at(&path, error))?;
     let kms_config = KmsConfig {
         regions: config.resources.regions.clone(),
         transition_delay_seconds: config.resources.transition_delay_seconds,
         proxies,
         trail: home.trail(),
     };
-    let clusters = Arc::new(KmsClusters::new(daemon, resources));
-    let clock = Arc::new(MovedClock(Arc::clone(daemon)));
-    let kms = Kms::open(Arc::clone(&store), clusters, clock, daemon.kms_key(), kms_config);
-    let kms = Arc::new(kms.map_err(|error| ServeError::aws(&path, error))?);
+    let clusters = Arc::new(KmsClusters::new(manager, resources));
+    let clock = Arc::new(MovedClock(Arc::clone(manager)));
+    let kms = Kms::open(Arc::clone(&store), clusters, clock, manager.kms_key(), kms_config);
+    let kms = Arc::new(kms.map_err(|error| AwsError::at(&path, error))?);
     let followed = Arc::clone(&kms);
     let catch_up = move || followed.catch_up();
-    let follower = StoreFollower::start(&store, catch_up).map_err(|error| ServeError::aws(&path, error))?;
+    let follower = StoreFollower::start(&store, catch_up).map_err(|error| AwsError::at(&path, error))?;
     Ok((kms, follower))
 }
 
 /// Opens Private CA, and makes it follow other machines.
 fn open_private_ca(
     home: &Home,
-    daemon: &Arc<Daemon>,
+    manager: &Arc<ClusterManager>,
     config: &AwsConfig,
-) -> Result<(Arc<PrivateCa>, Option<StoreFollower>), ServeError> {
-    let path = home.private_ca();
-    let store = open_records(daemon, PRIVATE_CA, &path)?;
+) -> Result<(Arc<PrivateCa>, Option<StoreFollower>), AwsError> {
+    let path = home.records_of(AwsApi::PrivateCa);
+    let store = open_records(manager, AwsApi::PrivateCa)?;
     let config = PrivateCaConfig {
         regions: config.resources.regions.clone(),
         transition_delay_seconds: config.resources.transition_delay_seconds,
         revocation_url: config.revocation_url.clone(),
     };
-    let (clock, daemon) = (Arc::new(MovedClock(Arc::clone(daemon))), Arc::clone(daemon));
+    let (clock, manager) = (Arc::new(MovedClock(Arc::clone(manager))), Arc::clone(manager));
     let connect = Box::new(move || {
-        let (cluster, password) = (ServiceCluster::PRIVATE_CA, daemon.private_ca_password());
-        let config = cluster.open(&daemon, &password).map_err(|error| error.to_string())?;
+        let (cluster, password) = (ServiceCluster::PRIVATE_CA, manager.private_ca_password());
+        let config = cluster.open(&manager, &password).map_err(|error| error.to_string())?;
         Ok(Hsm::new(config, cluster.user(), password))
     });
     let opened = PrivateCa::open(Arc::clone(&store), connect, clock, config);
-    let opened = Arc::new(opened.map_err(|error| ServeError::aws(&path, error))?);
+    let opened = Arc::new(opened.map_err(|error| AwsError::at(&path, error))?);
     let followed = Arc::clone(&opened);
     let follower = StoreFollower::start(&store, move || followed.catch_up());
-    Ok((opened, follower.map_err(|error| ServeError::aws(&path, error))?))
+    Ok((opened, follower.map_err(|error| AwsError::at(&path, error))?))
 }

@@ -3,16 +3,16 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use strongroom_aws_kms::{KMS_CLUSTER, KMS_USER};
-use strongroom_aws_private_ca::{CA_CLUSTER, CA_USER};
+use strongroom_aws_kms::KMS_USER;
+use strongroom_aws_private_ca::CA_USER;
 use strongroom_client::{ClusterConfig, Endpoint, Tls, TlsFiles};
-use strongroom_model::{Blob, CloudHsmOptions, Profile, UserName};
+use strongroom_daemon_control::{ClusterStatus, CreateCluster, NodeStatus};
+use strongroom_daemon_home::files;
+use strongroom_daemon_home::files::FileError;
+use strongroom_model::{Blob, CA_CLUSTER, CloudHsmOptions, KMS_CLUSTER, Profile, UserName};
 use strongroom_tls::TlsError;
 
-use crate::control::{ClusterStatus, CreateCluster, NodeStatus};
-use crate::home::files;
-use crate::home::files::FileError;
-use crate::{Daemon, DaemonError};
+use crate::{ClusterManager, ManagerError};
 
 /// The number of nodes of a service's cluster: one can fail.
 const NODES: u16 = 2;
@@ -37,12 +37,7 @@ pub(crate) enum ReachError {
     #[error(transparent)]
     Anchor(#[from] TlsError),
     #[error(transparent)]
-    Daemon(#[from] DaemonError),
-}
-
-/// Returns whether a cluster has the keys of KMS or Private CA, and so isn't for applications.
-pub fn is_of_service(cluster: &str) -> bool {
-    [KMS_CLUSTER, CA_CLUSTER].contains(&cluster)
+    ClusterManager(#[from] ManagerError),
 }
 
 impl ServiceCluster {
@@ -55,8 +50,8 @@ impl ServiceCluster {
     }
 
     /// Returns how to reach the cluster. Creates it with this password, and a node on this machine, if they don't exist.
-    pub(crate) fn open(self, daemon: &Daemon, password: &Blob) -> Result<ClusterConfig, ReachError> {
-        if daemon.served(self.name).is_none() {
+    pub(crate) fn open(self, manager: &ClusterManager, password: &Blob) -> Result<ClusterConfig, ReachError> {
+        if manager.served(self.name).is_none() {
             let wanted = CreateCluster {
                 name: self.name.to_owned(),
                 nodes: NODES,
@@ -67,25 +62,25 @@ impl ServiceCluster {
                 uninitialized: false,
                 own_ca: false,
             };
-            match daemon.create_cluster(wanted) {
-                Ok(_) | Err(DaemonError::Exists) => {}
+            match manager.create_cluster(wanted) {
+                Ok(_) | Err(ManagerError::Exists) => {}
                 Err(error) => return Err(error.into()),
             }
         }
-        let mut status = self.wait(daemon)?;
+        let mut status = self.wait(manager)?;
         if !status.nodes.iter().any(|node| node.machine.is_none()) {
             // Each machine has a node, so that its calls don't need the network.
-            daemon.add_managed(self.name, None)?;
-            status = self.wait(daemon)?;
+            manager.add_managed(self.name, None)?;
+            status = self.wait(manager)?;
         }
-        Ok(client_config(daemon, self.name, &status.nodes, None))
+        Ok(client_config(manager, self.name, &status.nodes, None))
     }
 
     /// Waits until the cluster is served here, which another machine has just created.
-    fn wait(self, daemon: &Daemon) -> Result<ClusterStatus, ReachError> {
+    fn wait(self, manager: &ClusterManager) -> Result<ClusterStatus, ReachError> {
         let deadline = Instant::now() + PATIENCE;
         loop {
-            match daemon.status_of(self.name) {
+            match manager.status_of(self.name) {
                 Some(status) => return Ok(status),
                 None if Instant::now() < deadline => std::thread::sleep(PAUSE),
                 None => return Err(ReachError::Removed),
@@ -96,13 +91,13 @@ impl ServiceCluster {
 
 /// Returns how to reach the nodes of a cluster: by sockets those on this machine, and by TLS others, which `anchor` certifies.
 pub(crate) fn client_config(
-    daemon: &Daemon,
+    manager: &ClusterManager,
     name: &str,
     nodes: &[NodeStatus],
     anchor: Option<&str>,
 ) -> ClusterConfig {
     let endpoint = |node: &NodeStatus| match (&node.machine, node.address) {
-        (None, _) => Some(Endpoint::Unix(daemon.home().socket(name, node.node))),
+        (None, _) => Some(Endpoint::Unix(manager.home().socket(name, node.node))),
         (Some(_), Some(address)) if anchor.is_some() => {
             Some(Endpoint::Tcp { host: address.ip().to_string(), port: address.port() })
         }
@@ -111,7 +106,7 @@ pub(crate) fn client_config(
     let nodes: Vec<_> = nodes.iter().filter_map(endpoint).collect();
     let is_remote = nodes.iter().any(|node| matches!(node, Endpoint::Tcp { .. }));
     let tls = anchor.filter(|_| is_remote).and_then(|anchor| {
-        let tls = tls(daemon, name, anchor);
+        let tls = tls(manager, name, anchor);
         tls.inspect_err(|problem| {
             tracing::warn!("the certificate of cluster {name} can't be used: {problem}")
         })
@@ -121,8 +116,8 @@ pub(crate) fn client_config(
 }
 
 /// Returns the settings for nodes that a customer's certificate certifies. The client reads it from a file.
-fn tls(daemon: &Daemon, name: &str, anchor: &str) -> Result<Tls, ReachError> {
-    let path = daemon.home().shared().join(name).with_extension("crt");
+fn tls(manager: &ClusterManager, name: &str, anchor: &str) -> Result<Tls, ReachError> {
+    let path = manager.home().shared().join(name).with_extension("crt");
     if fs::read(&path).ok().as_deref() != Some(anchor.as_bytes()) {
         files::replace(&path, anchor.as_bytes(), files::PRIVATE)
             .map_err(|error| FileError::Replace { path: path.clone(), error })?;

@@ -13,7 +13,7 @@ use strongroom_http::{Limits, Server};
 use strongroom_model::{Blob, Role, UserName};
 use strongroom_tls::{ClientTrust, Pair, ServerTls, TlsError};
 
-use crate::{Daemon, ServeError};
+use crate::ClusterManager;
 
 /// The configuration of the proxy.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -40,7 +40,14 @@ pub(crate) struct XksConfig {
 
 /// Why the proxy can't start.
 #[derive(Debug, thiserror::Error)]
-pub enum XksError {
+#[error("the XKS proxy at {address}: {cause}")]
+pub struct XksError {
+    address: SocketAddr,
+    cause: Cause,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum Cause {
     #[error("it needs credentials: add [[xks.credentials]] with access_key and secret_key")]
     NoCredentials,
     /// The text is that of [`ApiConfig::problem`].
@@ -54,36 +61,35 @@ pub enum XksError {
 
 impl XksConfig {
     /// Starts the proxy.
-    pub(crate) fn start(self, daemon: &Arc<Daemon>) -> Result<Server, ServeError> {
+    pub(crate) fn start(self, manager: &Arc<ClusterManager>) -> Result<Server, XksError> {
         let listen = self.listen;
-        let failed = |problem| ServeError::Xks { address: listen, problem };
+        let failed = |cause| XksError { address: listen, cause };
         if self.credentials.is_empty() {
-            return Err(failed(XksError::NoCredentials));
+            return Err(failed(Cause::NoCredentials));
         }
         let api = ApiConfig { listen, credentials: self.credentials, ..ApiConfig::default() };
         if let Some(problem) = api.problem() {
-            return Err(failed(XksError::Api(problem)));
+            return Err(failed(Cause::Api(problem)));
         }
         let pair =
-            Pair::read(&self.certificate, &self.private_key).map_err(|error| failed(XksError::Tls(error)))?;
-        daemon.service_certificates().add_xks_proxy(&self.certificate);
+            Pair::read(&self.certificate, &self.private_key).map_err(|error| failed(Cause::Tls(error)))?;
+        manager.service_certificates().add_xks_proxy(&self.certificate);
         let anybody = ClientTrust { anchors: Vec::new(), enforced: false };
-        let tls =
-            ServerTls::new(pair, &anybody, true).map_err(|error| failed(XksError::Tls(error)))?.config();
-        let (finder, name) = (Arc::clone(daemon), self.cluster.clone());
+        let tls = ServerTls::new(pair, &anybody, true).map_err(|error| failed(Cause::Tls(error)))?.config();
+        let (finder, name) = (Arc::clone(manager), self.cluster.clone());
         let find = move || {
             let status = finder.status_of(&name)?;
             let sockets = status.nodes.iter().map(|node| Endpoint::Unix(node.socket.clone()));
             Some(ClusterConfig::new(name.clone(), sockets.collect()))
         };
-        let (daemon, name, user) = (Arc::clone(daemon), self.cluster, self.user.clone());
-        let epoch = move || daemon.served(&name)?.cluster().user_epoch(Role::CryptoUser, &user);
+        let (manager, name, user) = (Arc::clone(manager), self.cluster, self.user.clone());
+        let epoch = move || manager.served(&name)?.cluster().user_epoch(Role::CryptoUser, &user);
         let password = Blob::from(self.password.expose().as_bytes());
         let cluster = XksCluster { find: Box::new(find), epoch: Box::new(epoch), user: self.user, password };
         let server = XksServer::new(api, &self.path_prefix, cluster);
         let started =
             Server::start_with_tls("the XKS proxy", listen, Limits::default(), Some(tls), Arc::new(server))
-                .map_err(|error| failed(XksError::Listen(error)))?;
+                .map_err(|error| failed(Cause::Listen(error)))?;
         tracing::info!("serving the XKS proxy API at https://{}", started.local_addr());
         Ok(started)
     }

@@ -11,14 +11,9 @@ use std::sync::OnceLock;
 use parking_lot::Mutex;
 use serde::Deserialize;
 use strongroom_crypto::random;
+use strongroom_daemon_home::{Home, HomeError, files};
 use strongroom_model::{DEFAULT_PORT, NodeId, limits};
 
-use crate::config::ConfigError;
-use crate::home::files;
-use crate::{Home, ServeError};
-
-/// The port of CloudHSM's HSMs.
-pub const PORT: u16 = DEFAULT_PORT;
 /// The number of ports, from the configured one on, that nodes use if there are fewer addresses than nodes.
 const SHARED_PORTS: u16 = 1024;
 /// The number of loopback networks to try for a cluster.
@@ -43,17 +38,28 @@ pub struct Network {
 
 impl Default for Network {
     fn default() -> Self {
-        Self { enabled: false, addresses: Vec::new(), port: PORT, tls12: false }
+        Self { enabled: false, addresses: Vec::new(), port: DEFAULT_PORT, tls12: false }
     }
 }
 
 impl Network {
-    /// Returns the section's first error.
-    pub(crate) fn problem(&self) -> Option<ConfigError> {
-        let wrong = self.addresses.iter().find(|address| address.is_multicast() || address.is_broadcast())?;
-        Some(ConfigError::NoInterface(*wrong))
+    /// Checks the section.
+    pub(crate) fn validate(&self) -> Result<(), InterfaceError> {
+        let wrong = self.addresses.iter().find(|address| address.is_multicast() || address.is_broadcast());
+        wrong.map_or(Ok(()), |wrong| Err(InterfaceError(*wrong)))
     }
 }
+
+/// A configured address is a multicast or broadcast address.
+#[derive(Debug, thiserror::Error)]
+#[error("network.addresses: {0} can't be the address of an interface")]
+pub struct InterfaceError(Ipv4Addr);
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "it isn't a valid list of nodes' addresses ({0}): repair it, or remove it to give the nodes new addresses"
+)]
+struct DamagedAddresses(serde_json::Error);
 
 /// The addresses of nodes.
 #[derive(Debug)]
@@ -95,16 +101,14 @@ impl Addresses {
     ///
     /// # Errors
     ///
-    /// [`ServeError::Config`] for a damaged file, [`ServeError::Io`].
-    pub(crate) fn open(home: &Home, network: Network) -> Result<Self, ServeError> {
+    /// [`HomeError::DamagedSettings`] for a damaged file, [`HomeError::Io`].
+    pub(crate) fn open(home: &Home, network: Network) -> Result<Self, HomeError> {
         let file = home.addresses();
         let given = match std::fs::read(&file) {
-            Ok(text) => serde_json::from_slice(&text).map_err(|error| ServeError::Config {
-                file: file.clone(),
-                problem: ConfigError::DamagedAddresses(error),
-            })?,
+            Ok(text) => serde_json::from_slice(&text)
+                .map_err(|error| HomeError::damaged(&file, DamagedAddresses(error)))?,
             Err(error) if error.kind() == ErrorKind::NotFound => Given::new(),
-            Err(error) => return Err(ServeError::io("read", &file, error)),
+            Err(error) => return Err(HomeError::io("read", &file, error)),
         };
         Ok(Self { network, file, machine: OnceLock::new(), given: Mutex::new(given) })
     }
@@ -362,7 +366,7 @@ mod tests {
         std::fs::write(home.addresses(), "{\"a\": 3").unwrap();
         assert!(matches!(
             Addresses::open(&home, Network::default()),
-            Err(ServeError::Config { file, problem: ConfigError::DamagedAddresses(_) }) if file == home.addresses()
+            Err(HomeError::DamagedSettings { file, problem }) if problem.is::<DamagedAddresses>() && file == home.addresses()
         ));
     }
 }

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use strongroom_daemon_control::{NodeState, NodeStatus};
 use strongroom_model::NodeId;
 use strongroom_monitor::{Mark, MarkKind, Moment};
 
 use super::ClusterService;
-use crate::control::{NodeState, NodeStatus};
 
 /// The condition of a node.
 #[derive(Clone, Debug)]

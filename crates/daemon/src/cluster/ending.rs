@@ -2,9 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use strongroom_daemon_backups::Backups;
+use strongroom_daemon_control::BackupReason;
+
 use super::{ClusterService, REMOVAL_GRACE, Running, ServiceError};
-use crate::backups::Backups;
-use crate::control::BackupReason;
 
 impl ClusterService {
     /// Stops accepting calls, waits for those that were accepted, calls `last`, and removes the nodes with their addresses. If
@@ -79,19 +80,18 @@ mod tests {
     use std::thread;
 
     use parking_lot::Mutex;
-    use strongroom_cluster::{Cluster, CreateOptions};
+    use strongroom_cluster::{Cluster, CreateOptions, SystemClock};
     use strongroom_crypto::password::HashCost;
     use strongroom_crypto::seal::SealingKey;
+    use strongroom_daemon_audit::Logs;
+    use strongroom_daemon_home::Home;
     use strongroom_model::{Blob, NodeId, Profile};
     use strongroom_store::{MemoryStore, Revision, Snapshot, Store, StoreError};
     use strongroom_wire::Request;
 
     use super::*;
-    use crate::Home;
-    use crate::audit::Logs;
     use crate::cluster::addresses::{Addresses, Network};
-    use crate::listener::tests::Client;
-    use crate::manager::SystemClock;
+    use crate::cluster::test_client::Client;
 
     /// A store that commits when the test allows it.
     #[derive(Default)]
@@ -149,7 +149,7 @@ mod tests {
             HashCost::Fast,
         )
         .unwrap();
-        let logs = Arc::new(Logs::new(&home, &root, &Arc::default()).unwrap());
+        let logs = Arc::new(Logs::new(&home, &root).unwrap());
         let addresses = Arc::new(Addresses::open(&home, Network::default()).unwrap());
         let service =
             ClusterService::start(&home, cluster, false, &Arc::default(), &logs, &addresses).unwrap();

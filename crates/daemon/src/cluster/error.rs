@@ -1,13 +1,15 @@
 //! The errors of a cluster that the daemon serves.
 
+use std::path::PathBuf;
+
 use strongroom_cluster::ClusterError;
+use strongroom_daemon_backups::BackupError;
+use strongroom_daemon_home::HomeError;
+use strongroom_daemon_listener::MAX_DELAY_MS;
 use strongroom_model::NodeId;
 
 use super::free_the_port;
-use crate::ServeError;
-use crate::backups::BackupError;
 use crate::cluster::addresses::AddressError;
-use crate::listener::faults::node::MAX_DELAY_MS;
 
 /// Why a cluster or one of its nodes can't be changed.
 #[derive(Debug, thiserror::Error)]
@@ -42,23 +44,34 @@ pub enum ServiceError {
         cluster: String,
         node: NodeId,
         error: Box<ClusterError>,
-        listening: Option<Box<ServeError>>,
+        listening: Option<Box<HomeError>>,
     },
     #[error("answers can be delayed by at most {MAX_DELAY_MS} ms, not {ms}")]
     DelayTooLong { ms: u32 },
     #[error("{percent} % is more than all calls: give 0 to 100")]
     PercentTooHigh { percent: u8 },
     #[error("{error}: {}", free_the_port(*node))]
-    PortTaken { node: NodeId, error: Box<ServeError> },
+    PortTaken { node: NodeId, error: Box<HomeError> },
     /// A node can't listen, or can't open its audit log.
     #[error(transparent)]
-    Start(#[from] ServeError),
+    Start(#[from] HomeError),
+    #[error(transparent)]
+    NotServed(#[from] NotServedError),
     #[error(transparent)]
     Address(#[from] AddressError),
     #[error(transparent)]
     Backup(#[from] BackupError),
     #[error(transparent)]
     Cluster(#[from] ClusterError),
+}
+
+/// A cluster can't be served.
+#[derive(Debug, thiserror::Error)]
+#[error("cluster {name} in {}: {problem}", path.display())]
+pub struct NotServedError {
+    pub(crate) name: String,
+    pub(crate) path: PathBuf,
+    pub(crate) problem: Box<ServiceError>,
 }
 
 /// A node that is stopped, or else disconnected.

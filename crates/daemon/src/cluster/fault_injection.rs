@@ -2,14 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use strongroom_daemon_control::{Fault, FaultPlanStatus};
+use strongroom_daemon_listener::{ClusterInterceptor, InjectedFaults, Interceptor, MAX_DELAY_MS};
 use strongroom_model::{HsmType, NodeId};
 use strongroom_monitor::OperationFigures;
 
 use super::conditions::{DISCONNECTED, STOPPED};
 use super::{ClusterService, NodeEntry, ServiceError};
-use crate::control::{Fault, FaultPlanStatus};
-use crate::listener::faults::interceptor::{ClusterInterceptor, Interceptor};
-use crate::listener::faults::node::{InjectedFaults, MAX_DELAY_MS};
 
 impl ClusterService {
     /// Injects a fault into a node, or ends one. `cause` says who wants that, for the console.

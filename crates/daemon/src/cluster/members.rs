@@ -5,14 +5,14 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Instant;
 
+use strongroom_daemon_backups::Backups;
+use strongroom_daemon_control::BackupReason;
+use strongroom_daemon_home::HomeError;
+use strongroom_daemon_listener::Connections;
 use strongroom_model::NodeId;
 
 use super::error::FaultyNode;
 use super::{ClusterService, NodeEntry, REMOVAL_GRACE, Running, ServiceError};
-use crate::ServeError;
-use crate::backups::Backups;
-use crate::control::BackupReason;
-use crate::listener::connections::Connections;
 
 impl ClusterService {
     /// Starts listening for TLS on all nodes. Nodes without an address get one.
@@ -176,7 +176,7 @@ impl ClusterService {
     }
 
     /// Starts listening again on a node that stopped listening.
-    pub(super) fn listen_again(&self, id: NodeId) -> Result<(), ServeError> {
+    pub(super) fn listen_again(&self, id: NodeId) -> Result<(), HomeError> {
         let stopped = self.node_entries.lock().get_mut(&id).and_then(|node_entry| node_entry.running.take());
         match stopped {
             Some(Running { node, listener }) => {

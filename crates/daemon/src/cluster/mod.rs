@@ -6,6 +6,9 @@ mod ending;
 mod error;
 mod fault_injection;
 mod members;
+#[cfg(test)]
+#[path = "../../../daemon-listener/src/test_client.rs"]
+mod test_client;
 pub(crate) mod tls_policy;
 
 use std::collections::BTreeMap;
@@ -16,23 +19,20 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
 use strongroom_cluster::{Certificates, Cluster};
+use strongroom_daemon_audit::Logs;
+use strongroom_daemon_backups::Backups;
+use strongroom_daemon_control::{BackupInfo, BackupReason, ClusterStatus, NodeState, NodeStatus};
+use strongroom_daemon_home::{Home, HomeError, check_socket_path};
+use strongroom_daemon_listener::{ClusterInterceptor, Interceptor, Listener, SharedState, TlsPolicy};
 use strongroom_model::NodeId;
 use strongroom_monitor::{Mark, MarkKind, Moment};
 use strongroom_node::Node;
 use strongroom_wire::Member;
 
-use crate::ServeError;
-use crate::audit::Logs;
-use crate::backups::Backups;
 use crate::cluster::addresses::Addresses;
-use crate::control::{BackupInfo, BackupReason, ClusterStatus, NodeState, NodeStatus};
-use crate::home::{Home, check_socket_path};
-use crate::listener::faults::interceptor::{ClusterInterceptor, Interceptor};
-use crate::listener::tls::TlsPolicy;
-use crate::listener::{Common, Listener};
 
 pub(crate) use conditions::Condition;
-pub(crate) use error::ServiceError;
+pub(crate) use error::{NotServedError, ServiceError};
 
 /// How long a removed node may take to finish the calls that it has.
 const REMOVAL_GRACE: Duration = Duration::from_secs(30);
@@ -40,7 +40,7 @@ const REMOVAL_GRACE: Duration = Duration::from_secs(30);
 /// A cluster with the sockets of its nodes.
 pub(crate) struct ClusterService {
     home: Home,
-    common: Arc<Common>,
+    common: Arc<SharedState>,
     logs: Arc<Logs>,
     addresses: Arc<Addresses>,
     cluster: Arc<Cluster>,
@@ -81,14 +81,14 @@ impl ClusterService {
         home: &Home,
         cluster: Cluster,
         is_restored: bool,
-        common: &Arc<Common>,
+        common: &Arc<SharedState>,
         logs: &Arc<Logs>,
         addresses: &Arc<Addresses>,
-    ) -> Result<Self, ServeError> {
+    ) -> Result<Self, ServiceError> {
         // Clients of other machines must reach the nodes here, too.
         if (addresses.network().enabled || cluster.is_shared()) && cluster.certificates().is_some() {
             for node in cluster.own_nodes() {
-                addresses.allot(cluster.name(), node, None).map_err(|error| ServeError::Cluster {
+                addresses.allot(cluster.name(), node, None).map_err(|error| NotServedError {
                     name: cluster.name().to_owned(),
                     path: home.cluster(cluster.name()),
                     problem: Box::new(error.into()),
@@ -270,7 +270,7 @@ impl ClusterService {
     }
 
     /// Starts listening on a node.
-    fn start_listening(&self, node: Arc<Node>) -> Result<(), ServeError> {
+    fn start_listening(&self, node: Arc<Node>) -> Result<(), HomeError> {
         let id = node.id();
         let path = self.socket(id);
         check_socket_path(&path)?;

@@ -4,9 +4,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use strongroom_cluster::{Cluster, TrustedClients};
+use strongroom_daemon_listener::{AcceptError, TlsPolicy};
 use strongroom_tls::{ClientTrust, Pair, ServerTls};
-
-use crate::listener::tls::{AcceptError, TlsPolicy};
 
 /// Returns the policy of a cluster. Each handshake calls it, because the trusted certificates can change.
 pub(crate) fn of(cluster: &Arc<Cluster>, tls12: bool) -> Arc<TlsPolicy> {

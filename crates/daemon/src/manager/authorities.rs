@@ -3,17 +3,14 @@
 
 use std::fs;
 use std::io::ErrorKind;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use strongroom_cluster::{Authority, AuthorityKind, HardwareRoots};
+use strongroom_cluster::{Authority, AuthorityKind, HardwareRoots, SystemClock};
 use strongroom_crypto::seal::SealingKey;
+use strongroom_daemon_home::{Home, HomeError, check_private, files};
 use strongroom_node::Clock;
-
-use crate::home::{check_private, files};
-use crate::manager::SystemClock;
-use crate::{Home, ServeError};
 
 /// The authorities. Their certificates are files for users to install. Their keys are beside them, encrypted under the root
 /// key.
@@ -28,17 +25,19 @@ struct LoadedAuthorities {
     hardware: Option<Arc<HardwareRoots>>,
 }
 
-/// Why an authority can't be used. The message follows the name of its key's file.
+/// Why an authority can't be used.
 #[derive(Debug, thiserror::Error)]
 pub enum AuthorityError {
-    #[error("{}", .0.message)]
-    NotCreated(strongroom_model::Error),
+    #[error("{}: {}", path.display(), error.message)]
+    NotCreated { path: PathBuf, error: strongroom_model::Error },
     /// The file is damaged, or another root key has encrypted it.
     #[error(
-        "{}; if you have replaced root.key, move this file away, and the same command makes a new authority",
-        .0.message
+        "{}: {}; if you have replaced root.key, move this file away, and the same command makes a new authority",
+        path.display(), error.message
     )]
-    NotOpened(strongroom_model::Error),
+    NotOpened { path: PathBuf, error: strongroom_model::Error },
+    #[error(transparent)]
+    Home(#[from] HomeError),
 }
 
 impl Authorities {
@@ -47,12 +46,12 @@ impl Authorities {
     }
 
     /// Begins anew under another root key, after the files were moved away.
-    pub(crate) fn renew(&self, root: &SealingKey) {
+    pub(crate) fn switch_root_keys(&self, root: &SealingKey) {
         *self.loaded.lock() = LoadedAuthorities::new(root);
     }
 
     /// Returns the authority for clusters that no customer initializes.
-    pub(crate) fn customer(&self) -> Result<Arc<Authority>, ServeError> {
+    pub(crate) fn customer(&self) -> Result<Arc<Authority>, AuthorityError> {
         let mut loaded = self.loaded.lock();
         let customer = match loaded.customer.take() {
             Some(customer) => customer,
@@ -63,7 +62,7 @@ impl Authorities {
     }
 
     /// Returns the hardware roots for clusters that a customer initializes.
-    pub(crate) fn hardware(&self) -> Result<Arc<HardwareRoots>, ServeError> {
+    pub(crate) fn hardware(&self) -> Result<Arc<HardwareRoots>, AuthorityError> {
         let mut loaded = self.loaded.lock();
         let hardware = match loaded.hardware.take() {
             Some(hardware) => hardware,
@@ -77,19 +76,15 @@ impl Authorities {
     }
 
     /// Reads an authority, or creates it.
-    fn load(&self, kind: AuthorityKind, sealing: &SealingKey) -> Result<Authority, ServeError> {
+    fn load(&self, kind: AuthorityKind, sealing: &SealingKey) -> Result<Authority, AuthorityError> {
         let path = self.home.authorities().join(format!("{}.key", name(kind)));
-        let problem =
-            |error| ServeError::Authority { path: path.clone(), problem: AuthorityError::NotCreated(error) };
+        let problem = |error| AuthorityError::NotCreated { path: path.clone(), error };
         let authority = match fs::read(&path) {
             Ok(sealed) => {
                 check_private(&path, 0o077, 0o600)?;
                 let opened = sealing.open(name(kind).as_bytes(), &sealed);
                 let opened = opened.and_then(|bytes| Authority::from_bytes(&bytes));
-                opened.map_err(|error| ServeError::Authority {
-                    path: path.clone(),
-                    problem: AuthorityError::NotOpened(error),
-                })?
+                opened.map_err(|error| AuthorityError::NotOpened { path: path.clone(), error })?
             }
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 let authority = Authority::make(kind, SystemClock.now()).map_err(problem)?;
@@ -97,7 +92,7 @@ impl Authorities {
                 write(&path, &sealed, 0o600)?;
                 authority
             }
-            Err(error) => return Err(ServeError::io("read", &path, error)),
+            Err(error) => return Err(HomeError::io("read", &path, error).into()),
         };
         // Users may have moved or changed the certificate's file.
         let path = self.home.authorities().join(format!("{}.crt", name(kind)));
@@ -116,8 +111,8 @@ impl LoadedAuthorities {
     }
 }
 
-fn write(path: &Path, content: &[u8], mode: u32) -> Result<(), ServeError> {
-    files::replace(path, content, mode).map_err(|error| ServeError::io("write", path, error))
+fn write(path: &Path, content: &[u8], mode: u32) -> Result<(), HomeError> {
+    files::replace(path, content, mode).map_err(|error| HomeError::io("write", path, error))
 }
 
 /// Returns the name of an authority's files without their extension.
@@ -178,8 +173,8 @@ mod tests {
         let key = home.authorities().join("customerCA.key");
         fs::set_permissions(&key, fs::Permissions::from_mode(0o640)).unwrap();
         let refusal = |root: &SealingKey| Authorities::new(&home, root).customer().unwrap_err();
-        let is_not_opened = |error| matches!(error, ServeError::Authority { path, problem: AuthorityError::NotOpened(_) } if path == key);
-        assert!(matches!(refusal(&root), ServeError::Exposed { wanted: 0o600, .. }));
+        let is_not_opened = |error| matches!(error, AuthorityError::NotOpened { path, .. } if path == key);
+        assert!(matches!(refusal(&root), AuthorityError::Home(HomeError::Exposed { wanted: 0o600, .. })));
         fs::set_permissions(&key, fs::Permissions::from_mode(0o600)).unwrap();
         assert!(is_not_opened(refusal(&SealingKey::generate())));
         let mut sealed = fs::read(&key).unwrap();

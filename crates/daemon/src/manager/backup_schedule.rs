@@ -2,14 +2,14 @@
 
 use std::time::{Duration, Instant};
 
-use strongroom_cluster::RestoreOptions;
+use strongroom_cluster::{RestoreOptions, SystemClock};
+use strongroom_daemon_control::{BackupCommand, BackupReason, ControlResponse};
+use strongroom_daemon_home::RootKeys;
 use strongroom_monitor::Moment;
 use strongroom_node::Clock;
 
-use super::{Daemon, DaemonError, SystemClock};
+use super::{ClusterManager, ManagerError};
 use crate::cluster::{ClusterService, ServiceError};
-use crate::control::{BackupCommand, BackupReason, ControlResponse};
-use crate::home::root_keys::RootKeys;
 
 /// The delay before scheduled backups are tried again after an error.
 const RETRY_BACKUPS: Duration = Duration::from_secs(60);
@@ -22,13 +22,13 @@ pub(super) struct BackupProblem {
     next_try: Instant,
 }
 
-impl Daemon {
+impl ClusterManager {
     /// Carries out a request about backups.
     ///
     /// # Errors
     ///
-    /// [`DaemonError`]. Then nothing has changed.
-    pub fn backup(&self, command: BackupCommand) -> Result<ControlResponse, DaemonError> {
+    /// [`ManagerError`]. Then nothing has changed.
+    pub fn backup(&self, command: BackupCommand) -> Result<ControlResponse, ManagerError> {
         let (backups, now) = (&self.backups, SystemClock.now());
         let info = match command {
             BackupCommand::Create { cluster } => {
@@ -39,7 +39,8 @@ impl Daemon {
                 return Ok(ControlResponse::Backups(backups.list(cluster.as_deref())));
             }
             BackupCommand::Verify { source, keys } => {
-                let keys = keys.as_ref().map(RootKeys::given).transpose()?;
+                let keys =
+                    keys.as_ref().map(|keys| RootKeys::from_copies(&keys.root, &keys.maker)).transpose()?;
                 return Ok(ControlResponse::Verified(backups.verify(&source, keys.as_ref())?));
             }
             BackupCommand::Restore { source, name, nodes, keys, replace } => {

@@ -1,19 +1,20 @@
 //! Reading and installing the certificates of clusters, and when those of services end.
 
-use super::{Daemon, DaemonError};
-use crate::control::ClusterCertificates;
+use strongroom_daemon_control::ClusterCertificates;
+
+use super::{ClusterManager, ManagerError};
 use crate::manager::expiry::{Expiry, ServiceCertificates};
 
-impl Daemon {
+impl ClusterManager {
     /// Returns a cluster's certificates. Until the customer initializes it, these include the roots of the hardware's
     /// certificates.
     ///
     /// # Errors
     ///
-    /// [`DaemonError`] if there is no such cluster, or it has no key.
-    pub fn certificates(&self, cluster: &str) -> Result<ClusterCertificates, DaemonError> {
+    /// [`ManagerError`] if there is no such cluster, or it has no key.
+    pub fn certificates(&self, cluster: &str) -> Result<ClusterCertificates, ManagerError> {
         let known = self.clusters.get(cluster)?.certificates();
-        let known = known.ok_or_else(|| DaemonError::NoCertificates(cluster.to_owned()))?;
+        let known = known.ok_or_else(|| ManagerError::NoCertificates(cluster.to_owned()))?;
         let roots = if known.csr.is_some() { Some(self.authorities.hardware()?) } else { None };
         Ok(ClusterCertificates {
             aws_root: roots.as_ref().map(|roots| roots.aws.certificate().to_pem()),
@@ -26,13 +27,13 @@ impl Daemon {
     ///
     /// # Errors
     ///
-    /// [`DaemonError`] says what to correct. Then nothing has changed.
+    /// [`ManagerError`] says what to correct. Then nothing has changed.
     pub fn initialize_cluster(
         &self,
         cluster: &str,
         signed_cert: &str,
         trust_anchor: &str,
-    ) -> Result<ClusterCertificates, DaemonError> {
+    ) -> Result<ClusterCertificates, ManagerError> {
         self.with(cluster, |service| service.initialize(signed_cert, trust_anchor))?;
         tracing::info!("cluster {cluster} was initialized with its customer's certificate");
         self.certificates(cluster)
@@ -45,7 +46,6 @@ impl Daemon {
 
     /// Returns the ends of the certificates that belong to no cluster.
     pub(crate) fn own_expiries(&self) -> Vec<Expiry> {
-        let for_etcd = self.stores().and_then(|stores| stores.certificate.clone());
-        for_etcd.into_iter().chain(self.service_certificates.ends()).collect()
+        self.service_certificates.ends()
     }
 }

@@ -2,9 +2,8 @@
 
 use std::sync::atomic::{AtomicI64, Ordering};
 
+use strongroom_cluster::SystemClock;
 use strongroom_node::Clock;
-
-use crate::manager::SystemClock;
 
 /// The system's time, moved by some seconds.
 #[derive(Debug, Default)]

@@ -2,15 +2,15 @@
 
 use base64ct::{Base64, Encoding};
 use serde_json::json;
+use strongroom_daemon_machines::{MachinesError, SharedStores};
 use strongroom_store::etcd::EtcdRecord;
 
-use super::Daemon;
 use super::machines::open_shared;
 use super::opening::Opened;
 use super::restoring::{RestoreError, SetAside};
-use crate::machines::{MachinesError, SharedStores};
+use super::{ClusterManager, StartError};
 
-impl Daemon {
+impl ClusterManager {
     /// Moves the records of a cluster from etcd into a file, if the cluster is there and can't be served.
     pub(super) fn take_from_etcd(&self, name: &str, files: &mut SetAside) -> Result<(), RestoreError> {
         let Some(stores) = self.stores() else { return Ok(()) };
@@ -26,17 +26,17 @@ impl Daemon {
         stores: &SharedStores,
         name: &str,
         files: &mut SetAside,
-    ) -> Result<(), MachinesError> {
-        let store = stores.store_of(name)?;
-        let records = store.read_abandoned()?;
+    ) -> Result<(), StartError> {
+        let store = stores.store_of(name).map_err(MachinesError::Store)?;
+        let records = store.read_abandoned().map_err(MachinesError::Store)?;
         // Another machine may have repaired it. A repair after this look makes the deletion fail.
         let opened =
             open_shared(&self.home, stores, name, &self.keys().root, &self.hsm_clock, self.hash_cost);
         if !matches!(opened?, Opened::Unserved(_)) {
             return Ok(());
         }
-        files.keep(&format!("{name}.etcd.jsonl"), &lines(&records))?;
-        Ok(store.discard(&records)?)
+        files.keep(&format!("{name}.etcd.jsonl"), &lines(&records)).map_err(MachinesError::File)?;
+        Ok(store.discard(&records).map_err(MachinesError::Store)?)
     }
 }
 

@@ -9,11 +9,10 @@ use strongroom_store::{Revision, SledStore, Snapshot, Store, StoreError, Write};
 /// The space that a full disk lacks, in bytes, for the message.
 const NEEDED: u64 = 1024 * 1024;
 
-/// For what the disk is full. All clusters of a daemon share it.
+/// Whether the disk is full for changes. All clusters of a daemon share it.
 #[derive(Debug, Default)]
 pub(crate) struct DiskSpace {
-    pub(crate) is_full_for_changes: AtomicBool,
-    pub(crate) is_full_for_audit: AtomicBool,
+    pub(crate) is_full: AtomicBool,
 }
 
 /// A store on that disk.
@@ -39,7 +38,7 @@ impl Store for LimitedStore {
     }
 
     fn commit(&self, base: Revision, changes: &[Vec<Write>]) -> Result<Revision, StoreError> {
-        if self.disk_space.is_full_for_changes.load(Ordering::Relaxed) {
+        if self.disk_space.is_full.load(Ordering::Relaxed) {
             return Err(StoreError::Full { dir: self.dir.clone(), needed: NEEDED, free: 0 });
         }
         self.store.commit(base, changes)

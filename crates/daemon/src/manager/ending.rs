@@ -6,7 +6,7 @@ use std::fs::{
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::{Home, ServeError};
+use strongroom_daemon_home::{Home, HomeError};
 
 /// The extension of the file that marks a cluster as removed.
 const MARK: &str = "removing";
@@ -38,14 +38,14 @@ pub(super) fn make_way(home: &Home, name: &str) -> io::Result<()> {
 }
 
 /// Deletes the files of all clusters that are marked as removed.
-pub(super) fn finish(home: &Home) -> Result<(), ServeError> {
+pub(super) fn finish(home: &Home) -> Result<(), HomeError> {
     let dir = home.clusters();
-    let unreadable = |error| ServeError::io("read", &dir, error);
+    let unreadable = |error| HomeError::io("read", &dir, error);
     for entry in fs::read_dir(&dir).map_err(unreadable)? {
         let name = entry.map_err(unreadable)?.file_name();
         let name = name.to_str().and_then(|name| name.strip_suffix(MARK)?.strip_suffix('.'));
         if let Some(name) = name {
-            remove(home, name).map_err(|error| ServeError::io("remove", &home.cluster(name), error))?;
+            remove(home, name).map_err(|error| HomeError::io("remove", &home.cluster(name), error))?;
             tracing::info!("deleted the files of the removed cluster {name}");
         }
     }

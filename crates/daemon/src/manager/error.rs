@@ -1,28 +1,28 @@
-//! The errors of a running daemon.
+//! The errors of the manager of clusters.
 
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use strongroom_cluster::ClusterError;
+use strongroom_daemon_backups::{BackupError, BucketError, OpenError};
+use strongroom_daemon_control::RequestError;
+use strongroom_daemon_home::{HomeError, OtherKeysError};
+use strongroom_daemon_machines::{MachinesError, SetupError};
 use strongroom_store::StoreError;
 
+use super::authorities::AuthorityError;
 use super::machines::MoveError;
 use super::opening::Unserved;
 use super::restoring::RestoreError;
-use crate::ServeError;
-use crate::backups::BackupError;
-use crate::cluster::ServiceError;
 use crate::cluster::addresses::AddressError;
-use crate::home::root_keys::OtherKeysError;
-use crate::listener::faults::plan::PlanError;
-use crate::machines::MachinesError;
-use crate::monitoring::MonitorError;
+use crate::cluster::{NotServedError, ServiceError};
+use crate::manager::fault_plans::PlanError;
 
 /// Why the daemon didn't carry out a request. Each message says what failed, why, and what to do.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-pub enum DaemonError {
+pub enum ManagerError {
     /// A cluster with this name exists. It wasn't changed.
     #[error("a cluster with this name exists already")]
     Exists,
@@ -97,9 +97,6 @@ pub enum DaemonError {
     /// What the machines share can't be used.
     #[error(transparent)]
     Machines(#[from] MachinesError),
-    /// The console or the server for metrics can't start.
-    #[error(transparent)]
-    Monitor(#[from] MonitorError),
     /// Other root keys can't be used.
     #[error(transparent)]
     OtherKeys(#[from] OtherKeysError),
@@ -111,11 +108,61 @@ pub enum DaemonError {
     Restore(#[from] RestoreError),
     /// A file or a socket in the home directory can't be used.
     #[error(transparent)]
-    Serve(#[from] ServeError),
+    Home(#[from] HomeError),
+    /// A certificate authority in the home directory can't be used.
+    #[error(transparent)]
+    Authority(#[from] AuthorityError),
     /// A cluster that is served, or one of its nodes, can't be changed.
     #[error(transparent)]
     Service(#[from] ServiceError),
     /// The store of a new cluster can't be opened.
     #[error(transparent)]
     Store(#[from] StoreError),
+}
+
+impl From<ManagerError> for RequestError {
+    fn from(error: ManagerError) -> Self {
+        match error {
+            ManagerError::Exists => Self::Exists,
+            error => Self::Failed(error.to_string()),
+        }
+    }
+}
+
+/// Why the clusters of a home directory can't be opened.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// The home directory can't be used.
+    #[error(transparent)]
+    Home(#[from] HomeError),
+    /// A cluster that may be intact can't be opened now.
+    #[error(transparent)]
+    Cluster(#[from] NotServedError),
+    /// The clusters are in etcd, which can't be used.
+    #[error(transparent)]
+    Etcd(#[from] MachinesError),
+    /// The clusters of the AWS APIs can't move to etcd.
+    #[error(transparent)]
+    NotShared(Box<ManagerError>),
+    /// The configuration of the bucket can't be used.
+    #[error(transparent)]
+    Bucket(BucketError),
+}
+
+impl From<SetupError> for StartError {
+    fn from(error: SetupError) -> Self {
+        match error {
+            SetupError::Home(error) => Self::Home(error),
+            SetupError::Etcd(error) => Self::Etcd(error),
+        }
+    }
+}
+
+impl From<OpenError> for StartError {
+    fn from(error: OpenError) -> Self {
+        match error {
+            OpenError::Home(error) => Self::Home(error),
+            OpenError::Bucket(error) => Self::Bucket(error),
+        }
+    }
 }

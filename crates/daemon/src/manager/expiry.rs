@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use strongroom_aws_private_ca::PrivateCa;
 use strongroom_cluster::Cluster;
 use strongroom_crypto::x509::Certificate;
+use strongroom_daemon_control::StoreSettings;
 
 /// The end of a certificate. It's displayed as the certificate's name in a sentence.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,6 +33,7 @@ pub(crate) enum CertificateKind {
 /// The certificates of services that start after the daemon.
 #[derive(Default)]
 pub(crate) struct ServiceCertificates {
+    etcd: OnceLock<Option<Expiry>>,
     xks_proxy: OnceLock<Option<Expiry>>,
     /// Weak, because Private CA holds the daemon.
     private_ca: OnceLock<Weak<PrivateCa>>,
@@ -90,6 +92,11 @@ impl CertificateKind {
 }
 
 impl ServiceCertificates {
+    /// Notes the certificate with which the daemon has just connected to etcd, if there is one.
+    pub(crate) fn add_etcd(&self, settings: &StoreSettings) {
+        self.etcd.get_or_init(|| Expiry::of_file(CertificateKind::EtcdClient, settings.cert_file.as_ref()?));
+    }
+
     /// Notes the certificate that the XKS proxy has just read.
     pub(crate) fn add_xks_proxy(&self, file: &Path) {
         self.xks_proxy.get_or_init(|| Expiry::of_file(CertificateKind::XksProxy, file));
@@ -106,7 +113,11 @@ impl ServiceCertificates {
         let authorities = private_ca.iter().flat_map(|private_ca| private_ca.ends()).map(|(id, end)| {
             Expiry { kind: CertificateKind::PrivateCa, id, end: u64::try_from(end).unwrap_or_default() }
         });
-        self.xks_proxy.get().cloned().flatten().into_iter().chain(authorities).collect()
+        [&self.etcd, &self.xks_proxy]
+            .into_iter()
+            .filter_map(|end| end.get()?.clone())
+            .chain(authorities)
+            .collect()
     }
 }
 

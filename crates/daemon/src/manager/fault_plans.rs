@@ -1,41 +1,72 @@
 //! Loads and clears plans, limits the capacity of nodes, and carries out events.
 
-use std::fs;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::{fs, io};
 
-use strongroom_faults::{Capacity, DueEvent, Event, Inventory, Nodes, Plan};
+use strongroom_daemon_control::{ClusterStatus, Fault, FaultPlanStatus};
+use strongroom_daemon_home::files::FileError;
+use strongroom_daemon_listener::RunningPlan;
+use strongroom_faults::{Capacity, DueEvent, Event, Inventory, Nodes, Plan, Problem};
 use strongroom_model::HsmType;
 use strongroom_monitor::{Mark, MarkKind, Moment};
 
 use crate::cluster::{ClusterService, ServiceError};
-use crate::control::{ClusterStatus, Fault, FaultPlanStatus};
-use crate::home::files::FileError;
-use crate::listener::faults::plan::{EventError, PlanError, RunningPlan};
-use crate::{Daemon, DaemonError};
+use crate::{ClusterManager, ManagerError};
 
-impl Daemon {
+/// Why a plan can't be loaded, or its effects can't be shown.
+#[derive(Debug, thiserror::Error)]
+pub enum PlanError {
+    #[error(
+        "the daemon was started by `strongroom serve`, where faults can't be planned: write `fault_plans = true` to its \
+         configuration and restart it, or test with `strongroom up` or `strongroom run`"
+    )]
+    NotAllowed,
+    #[error("the fault plan: {0}")]
+    Invalid(Problem),
+    #[error("can't start a thread for the plan: {0}")]
+    NoThread(io::Error),
+    #[error(
+        "can't list the objects of cluster {cluster}, since none of its nodes runs: run `strongroom fault clear`, or start a node"
+    )]
+    NoNode { cluster: String },
+}
+
+/// Why an event of a plan can't begin or end.
+#[derive(Debug, thiserror::Error)]
+enum EventError {
+    #[error("cluster {cluster} has its changes in etcd")]
+    NoDisk { cluster: String },
+    #[error("cluster {cluster} has no backup")]
+    NoBackup { cluster: String },
+    #[error(transparent)]
+    Image(#[from] FileError),
+    #[error(transparent)]
+    Node(#[from] ServiceError),
+}
+
+impl ClusterManager {
     /// Loads a fault plan for a cluster, in place of the one that it has.
     ///
     /// # Errors
     ///
-    /// [`DaemonError`] with the place of the first mistake. Then the earlier plan stays.
+    /// [`ManagerError`] with the place of the first mistake. Then the earlier plan stays.
     pub fn load_plan(
         self: &Arc<Self>,
         cluster: &str,
         source: String,
         text: &[u8],
-    ) -> Result<FaultPlanStatus, DaemonError> {
+    ) -> Result<FaultPlanStatus, ManagerError> {
         let plan = self.check_plan(cluster, text)?;
         let service = self.cluster_of(cluster)?;
         self.clear_plan(cluster)?;
-        let (daemon, of) = (Arc::downgrade(self), Arc::downgrade(&service));
+        let (manager, of) = (Arc::downgrade(self), Arc::downgrade(&service));
         let act = move |plan: &RunningPlan, due: &DueEvent, begins| {
             // Without them, both are stopping.
-            let (Some(daemon), Some(service)) = (daemon.upgrade(), of.upgrade()) else { return Ok(()) };
+            let (Some(manager), Some(service)) = (manager.upgrade(), of.upgrade()) else { return Ok(()) };
             let cause = if begins { plan.cause_of(due) } else { "The plan's fault has ended".to_owned() };
-            daemon.act(&service, &due.event, begins, &cause)?;
+            manager.act(&service, &due.event, begins, &cause).map_err(|error| error.to_string())?;
             if begins {
                 service.interceptor().note_happened(plan.fault_of(due));
             }
@@ -58,7 +89,7 @@ impl Daemon {
     }
 
     /// Reads a plan, and checks that it fits a cluster.
-    pub(crate) fn check_plan(&self, cluster: &str, text: &[u8]) -> Result<Plan, DaemonError> {
+    pub(crate) fn check_plan(&self, cluster: &str, text: &[u8]) -> Result<Plan, ManagerError> {
         self.check_allows_plans()?;
         let plan = Plan::parse(text).map_err(PlanError::Invalid)?;
         let service = self.cluster_of(cluster)?;
@@ -76,8 +107,8 @@ impl Daemon {
     ///
     /// # Errors
     ///
-    /// [`DaemonError`] if there is no such cluster.
-    pub fn plan_status(&self, cluster: &str) -> Result<FaultPlanStatus, DaemonError> {
+    /// [`ManagerError`] if there is no such cluster.
+    pub fn plan_status(&self, cluster: &str) -> Result<FaultPlanStatus, ManagerError> {
         Ok(self.cluster_of(cluster)?.plan_status())
     }
 
@@ -85,8 +116,8 @@ impl Daemon {
     ///
     /// # Errors
     ///
-    /// [`DaemonError`] if there is no such cluster.
-    pub fn clear_plan(&self, cluster: &str) -> Result<FaultPlanStatus, DaemonError> {
+    /// [`ManagerError`] if there is no such cluster.
+    pub fn clear_plan(&self, cluster: &str) -> Result<FaultPlanStatus, ManagerError> {
         let service = self.cluster_of(cluster)?;
         let ended = service.interceptor().plan.write().take();
         if let Some(ended) = ended {
@@ -103,12 +134,12 @@ impl Daemon {
     ///
     /// # Errors
     ///
-    /// [`DaemonError`] if there is no such cluster.
+    /// [`ManagerError`] if there is no such cluster.
     pub fn limit_capacity(
         &self,
         cluster: &str,
         hsm_type: Option<HsmType>,
-    ) -> Result<ClusterStatus, DaemonError> {
+    ) -> Result<ClusterStatus, ManagerError> {
         self.check_allows_plans()?;
         let service = self.cluster_of(cluster)?;
         *service.interceptor().capacity.write() = hsm_type.map(Capacity);
@@ -143,8 +174,8 @@ impl Daemon {
             Event::FullDisk if begins && service.cluster().is_shared() => {
                 return Err(EventError::NoDisk { cluster: service.cluster().name().to_owned() });
             }
-            Event::FullDisk => self.disk_space().is_full_for_changes.store(begins, Ordering::Relaxed),
-            Event::FullAuditLog => self.disk_space().is_full_for_audit.store(begins, Ordering::Relaxed),
+            Event::FullDisk => self.disk_space.is_full.store(begins, Ordering::Relaxed),
+            Event::FullAuditLog => self.logs.simulate_full_disk(begins),
             Event::Clock(seconds) => self.hsm_clock().move_by(if begins { *seconds } else { 0 }),
             Event::RemoveToken => {
                 service.interceptor().is_removed.store(begins, Ordering::Relaxed);

@@ -9,21 +9,20 @@ use std::{fs, io};
 use strongroom_cluster::{Cluster, ClusterError};
 use strongroom_crypto::password::HashCost;
 use strongroom_crypto::seal::SealingKey;
+use strongroom_daemon_backups::Backups;
+use strongroom_daemon_control::{ClusterStatus, Invited, StoreSettings};
+use strongroom_daemon_home::{Home, HomeError};
+use strongroom_daemon_machines::{
+    MachinesError, Messages, SharedStores, accepted_marker, leave_at_next_start, own_address,
+};
+use strongroom_model::{is_managed_cluster, is_service_cluster};
 use strongroom_store::{StoreError, StoreFollower};
 
 use super::opening::{OpenError, Opened, cluster_names};
-use super::{Daemon, DaemonError, ending};
-use crate::aws::data_plane::is_managed;
-use crate::backups::Backups;
+use super::{ClusterManager, ManagerError, StartError, ending};
 use crate::cluster::{ClusterService, ServiceError};
-use crate::control::ClusterStatus;
-use crate::home::root_keys::RootKeys;
-use crate::machines::{
-    MachinesError, Messages, SharedStores, forget_acknowledged, leave_at_next_start, own_address,
-};
 use crate::manager::clock::HsmClock;
 use crate::manager::disk_space::{DiskSpace, open_store};
-use crate::{Home, Invited, ServeError, StoreSettings, is_of_service};
 
 /// How long opening a cluster isn't tried again after it failed, or while another machine creates it.
 const RETRY: Duration = Duration::from_secs(5);
@@ -68,7 +67,7 @@ pub(super) fn open_shared(
     root: &SealingKey,
     hsm_clock: &Arc<HsmClock>,
     hash_cost: HashCost,
-) -> Result<Opened, ServeError> {
+) -> Result<Opened, StartError> {
     let problem = |error| MachinesError::Cluster {
         name: name.to_owned(),
         etcd: stores.settings().etcd.clone(),
@@ -88,11 +87,11 @@ pub(super) fn open_shared(
         }
         cluster => cluster.map_err(problem)?,
     };
-    let accepted = accepted(home, name);
+    let accepted = accepted_marker(home, name);
     if accepted.exists() {
         // Objects and nodes that were lost with the newer state had these numbers.
         cluster.skip_numbers().map_err(problem)?;
-        fs::remove_file(&accepted).map_err(|error| ServeError::io("remove", &accepted, error))?;
+        fs::remove_file(&accepted).map_err(|error| HomeError::io("remove", &accepted, error))?;
     }
     let info = cluster.info();
     tracing::info!(
@@ -111,13 +110,13 @@ pub(super) fn finish_moves(
     home: &Home,
     stores: &SharedStores,
     disk_space: &Arc<DiskSpace>,
-) -> Result<Vec<String>, ServeError> {
+) -> Result<Vec<String>, StartError> {
     let mut shared = stores.look()?.clusters;
     for name in &cluster_names(home)?.present {
         if !shared.contains(name) {
             continue;
         }
-        let failed = |error: io::Error| ServeError::io("remove", &home.cluster(name), error);
+        let failed = |error: io::Error| HomeError::io("remove", &home.cluster(name), error);
         let store = stores.store(name, false).map_err(MachinesError::Store)?;
         let snapshot = store.load().map_err(MachinesError::Store)?;
         let local = open_store(&home.cluster(name), disk_space).and_then(|local| local.load());
@@ -153,29 +152,6 @@ fn moved(home: &Home, name: &str) -> PathBuf {
     home.clusters().join(format!("{name}.moved"))
 }
 
-/// Exists after somebody has accepted an older state of a cluster in etcd.
-fn accepted(home: &Home, name: &str) -> PathBuf {
-    home.shared().join(format!("{name}.accepted"))
-}
-
-/// Makes the next start accept the state that etcd has of a cluster, even if it's older than what this machine has acknowledged.
-/// The daemon must not run.
-///
-/// # Errors
-///
-/// [`ServeError`], also if this machine has acknowledged nothing of such a cluster.
-pub fn accept_older(home: &Home, cluster: &str) -> Result<(), ServeError> {
-    let _lock = home.take()?;
-    let commit_marker = home.shared_commit_marker(cluster);
-    if !commit_marker.exists() {
-        return Err(MachinesError::NothingAcknowledged { cluster: cluster.to_owned() }.into());
-    }
-    let mark = accepted(home, cluster);
-    fs::write(&mark, "").map_err(|error| ServeError::io("write", &mark, error))?;
-    forget_acknowledged(home)?;
-    fs::remove_file(&commit_marker).map_err(|error| ServeError::io("remove", &commit_marker, error))
-}
-
 /// Shares the backups with other machines. Returns the thread that follows their list.
 pub(super) fn share_backups(
     backups: &Arc<Backups>,
@@ -189,24 +165,13 @@ pub(super) fn share_backups(
     StoreFollower::start(&store, move || followed.catch_up()).map_err(MachinesError::Follower)
 }
 
-/// Puts new clusters of a home directory into etcd. The daemon must not run: [`Daemon::use_etcd`] is for one that does.
-///
-/// # Errors
-///
-/// [`ServeError`], if etcd can't be used. Then nothing has changed.
-pub fn use_etcd(home: &Home, settings: &StoreSettings) -> Result<(), ServeError> {
-    let _lock = home.take()?;
-    let keys = RootKeys::load_or_make(home)?;
-    SharedStores::begin(home, &keys.root, settings).map(drop).map_err(ServeError::Etcd)
-}
-
-impl Daemon {
+impl ClusterManager {
     /// Puts new clusters into etcd from now on, where other machines can serve them.
     ///
     /// # Errors
     ///
-    /// [`DaemonError`] if etcd can't be used, or the home directory uses another one. Then nothing has changed.
-    pub fn use_etcd(&self, settings: &StoreSettings) -> Result<(), DaemonError> {
+    /// [`ManagerError`] if etcd can't be used, or the home directory uses another one. Then nothing has changed.
+    pub fn use_etcd(&self, settings: &StoreSettings) -> Result<(), ManagerError> {
         let mut stores = self.stores.write();
         if stores.as_ref().is_some_and(|stores| stores.settings() == settings) {
             return Ok(());
@@ -215,6 +180,7 @@ impl Daemon {
         if let Some(address) = own_address(settings) {
             self.addresses.set_machine(address);
         }
+        self.service_certificates.add_etcd(settings);
         let begun = Arc::new(begun);
         *self.backup_follower.lock() = share_backups(&self.backups, &begun)?;
         *stores = Some(begun);
@@ -226,18 +192,18 @@ impl Daemon {
         self.stores.read().clone()
     }
 
-    fn need_stores(&self) -> Result<Arc<SharedStores>, DaemonError> {
-        self.stores().ok_or(DaemonError::NoEtcd)
+    fn need_stores(&self) -> Result<Arc<SharedStores>, ManagerError> {
+        self.stores().ok_or(ManagerError::NoEtcd)
     }
 
     /// Creates an invitation for another machine.
     ///
     /// # Errors
     ///
-    /// [`DaemonError`] if the clusters aren't in etcd, or it doesn't answer.
-    pub fn invite(&self) -> Result<Invited, DaemonError> {
+    /// [`ManagerError`] if the clusters aren't in etcd, or it doesn't answer.
+    pub fn invite(&self) -> Result<Invited, ManagerError> {
         if self.home.has_aws_records() {
-            return Err(DaemonError::RecordsNotShared(self.home.path().to_owned()));
+            return Err(ManagerError::RecordsNotShared(self.home.path().to_owned()));
         }
         // The new machine gets its certificates, too.
         self.authorities.customer()?;
@@ -249,8 +215,8 @@ impl Daemon {
     ///
     /// # Errors
     ///
-    /// [`DaemonError`]. Then the cluster stays where it is.
-    pub fn move_store(&self, name: &str, to_etcd: bool) -> Result<ClusterStatus, DaemonError> {
+    /// [`ManagerError`]. Then the cluster stays where it is.
+    pub fn move_store(&self, name: &str, to_etcd: bool) -> Result<ClusterStatus, ManagerError> {
         let service = self.clusters.get(name)?;
         if service.cluster().is_shared() == to_etcd {
             return Ok(service.status());
@@ -258,7 +224,7 @@ impl Daemon {
         let stores = self.need_stores()?;
         let moved =
             if to_etcd { self.move_to_etcd(&service, &stores) } else { self.move_home(&service, &stores) };
-        moved.map_err(|error| DaemonError::NotMoved(name.to_owned(), Box::new(error)))?;
+        moved.map_err(|error| ManagerError::NotMoved(name.to_owned(), Box::new(error)))?;
         tracing::info!("moved cluster {name} to {}", if to_etcd { "etcd" } else { "the home directory" });
         Ok(service.status())
     }
@@ -285,7 +251,7 @@ impl Daemon {
 
     fn move_home(&self, service: &ClusterService, stores: &SharedStores) -> Result<(), MoveError> {
         let name = service.cluster().name();
-        if (is_managed(name) || is_of_service(name)) && service.cluster().has_other_machines() {
+        if (is_managed_cluster(name) || is_service_cluster(name)) && service.cluster().has_other_machines() {
             return Err(MoveError::UsedByOthers);
         }
         ending::make_way(&self.home, name).map_err(MoveError::LeftOver)?;
@@ -300,11 +266,11 @@ impl Daemon {
     }
 
     /// Moves the clusters of the AWS APIs to etcd, where other machines use them as well.
-    pub(crate) fn share_managed(&self) -> Result<(), MachinesError> {
+    pub(crate) fn share_managed(&self) -> Result<(), StartError> {
         for service in self.clusters.all() {
             let name = service.cluster().name();
-            if !service.cluster().is_shared() && (is_managed(name) || is_of_service(name)) {
-                self.move_store(name, true).map_err(|error| MachinesError::Managed(Box::new(error)))?;
+            if !service.cluster().is_shared() && (is_managed_cluster(name) || is_service_cluster(name)) {
+                self.move_store(name, true).map_err(|error| StartError::NotShared(Box::new(error)))?;
             }
         }
         Ok(())

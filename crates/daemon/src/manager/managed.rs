@@ -5,15 +5,15 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use strongroom_cluster::{CreateOptions, Issue, RestoreOptions};
+use strongroom_daemon_backups::Backups;
+use strongroom_daemon_control::{BackupInfo, BackupReason, BackupSource, ClusterStatus};
 use strongroom_model::{CloudHsmOptions, NodeId, Profile};
 
-use super::{Daemon, DaemonError, ending};
-use crate::backups::Backups;
+use super::{ClusterManager, ManagerError, ending};
 use crate::cluster::ClusterService;
 use crate::cluster::addresses::AddressError;
-use crate::control::{BackupInfo, BackupReason, BackupSource, ClusterStatus};
 
-impl Daemon {
+impl ClusterManager {
     /// Returns a cluster, without waiting for one that is being created or removed.
     pub(crate) fn served(&self, cluster: &str) -> Option<Arc<ClusterService>> {
         self.clusters.served(cluster)
@@ -40,7 +40,7 @@ impl Daemon {
         name: &str,
         cloudhsm_options: CloudHsmOptions,
         address: Option<Ipv4Addr>,
-    ) -> Result<NodeId, DaemonError> {
+    ) -> Result<NodeId, ManagerError> {
         self.follow_key_files(true)?;
         let hardware = self.authorities.hardware()?;
         let first_node = self.fresh_number(name);
@@ -65,7 +65,7 @@ impl Daemon {
         cloudhsm_options: CloudHsmOptions,
         image: &str,
         address: Option<Ipv4Addr>,
-    ) -> Result<NodeId, DaemonError> {
+    ) -> Result<NodeId, ManagerError> {
         let first_node = self.fresh_number(name);
         let options = RestoreOptions {
             name: name.to_owned(),
@@ -84,17 +84,17 @@ impl Daemon {
         &self,
         cluster: &str,
         address: Option<Ipv4Addr>,
-    ) -> Result<NodeId, DaemonError> {
+    ) -> Result<NodeId, ManagerError> {
         self.with(cluster, |service| service.add_node(address, None))
     }
 
     /// Removes a node without making a backup.
-    pub(crate) fn remove_managed(&self, cluster: &str, node: NodeId) -> Result<(), DaemonError> {
+    pub(crate) fn remove_managed(&self, cluster: &str, node: NodeId) -> Result<(), ManagerError> {
         self.with(cluster, |service| service.remove_node(node, None))
     }
 
     /// Makes a backup of a cluster; for [`BackupReason::Activated`] only if there is none yet.
-    pub(crate) fn back_up(&self, cluster: &str, reason: BackupReason) -> Result<BackupInfo, DaemonError> {
+    pub(crate) fn back_up(&self, cluster: &str, reason: BackupReason) -> Result<BackupInfo, ManagerError> {
         self.with(cluster, |service| match reason {
             BackupReason::Activated => service.back_up_once(&self.backups, reason),
             _ => service.back_up(&self.backups, reason),
@@ -102,13 +102,13 @@ impl Daemon {
     }
 
     /// Removes a cluster. With `keep`, makes a backup after its nodes have stopped taking calls.
-    pub(crate) fn end_cluster(&self, name: &str, keep: bool) -> Result<(), DaemonError> {
+    pub(crate) fn end_cluster(&self, name: &str, keep: bool) -> Result<(), ManagerError> {
         let service = self.clusters.get(name)?;
         let last = || {
             if keep {
                 service
                     .back_up_last(&self.backups)
-                    .map_err(|error| DaemonError::NoLastBackup(name.to_owned(), Box::new(error)))?;
+                    .map_err(|error| ManagerError::NoLastBackup(name.to_owned(), Box::new(error)))?;
             }
             if service.cluster().is_shared() {
                 return Ok(self
@@ -119,7 +119,7 @@ impl Daemon {
             // Without a complete mark, the next start must not remove the cluster.
             ending::mark(&self.home, name).map_err(|error| {
                 let _ = ending::unmark(&self.home, name);
-                DaemonError::NotMarked(name.to_owned(), error)
+                ManagerError::NotMarked(name.to_owned(), error)
             })
         };
         service.end(last)?;
@@ -166,7 +166,7 @@ impl Daemon {
         &self,
         cluster: &str,
         cloudhsm_options: CloudHsmOptions,
-    ) -> Result<(), DaemonError> {
+    ) -> Result<(), ManagerError> {
         Ok(self.clusters.get(cluster)?.cluster().set_cloudhsm_options(cloudhsm_options)?)
     }
 
@@ -181,8 +181,8 @@ impl Daemon {
         cluster: &str,
         node: u16,
         address: Option<Ipv4Addr>,
-        make: impl FnOnce() -> Result<ClusterStatus, DaemonError>,
-    ) -> Result<NodeId, DaemonError> {
+        make: impl FnOnce() -> Result<ClusterStatus, ManagerError>,
+    ) -> Result<NodeId, ManagerError> {
         let node = NodeId(node);
         self.reserve_address(cluster, node, address)?;
         make().map(|_| node).inspect_err(|_| self.free_address(cluster, node))

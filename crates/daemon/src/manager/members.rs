@@ -2,31 +2,31 @@
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 
+use strongroom_daemon_control::ClusterStatus;
 use strongroom_model::NodeId;
 
-use super::{Daemon, DaemonError};
-use crate::control::ClusterStatus;
+use super::{ClusterManager, ManagerError};
 
-impl Daemon {
+impl ClusterManager {
     /// Adds a node to a cluster, after a backup. Returns its number and the cluster's new status.
     ///
     /// # Errors
     ///
-    /// [`DaemonError`]. Then nothing has changed.
-    pub fn add_node(&self, cluster: &str) -> Result<(NodeId, ClusterStatus), DaemonError> {
+    /// [`ManagerError`]. Then nothing has changed.
+    pub fn add_node(&self, cluster: &str) -> Result<(NodeId, ClusterStatus), ManagerError> {
         self.add_node_at(cluster, None)
     }
 
-    /// Adds a node as [`Daemon::add_node`] does, at a given address.
+    /// Adds a node as [`ClusterManager::add_node`] does, at a given address.
     ///
     /// # Errors
     ///
-    /// [`DaemonError`], also if the address isn't free on this machine. Then nothing has changed.
+    /// [`ManagerError`], also if the address isn't free on this machine. Then nothing has changed.
     pub fn add_node_at(
         &self,
         cluster: &str,
         address: Option<Ipv4Addr>,
-    ) -> Result<(NodeId, ClusterStatus), DaemonError> {
+    ) -> Result<(NodeId, ClusterStatus), ManagerError> {
         self.with(cluster, |service| {
             let node = service.add_node(address, Some(&self.backups))?;
             Ok((node, service.status()))
@@ -43,13 +43,13 @@ impl Daemon {
     ///
     /// # Errors
     ///
-    /// [`DaemonError`] if another node has the address, or it isn't free on this machine. Then nothing has changed.
+    /// [`ManagerError`] if another node has the address, or it isn't free on this machine. Then nothing has changed.
     pub fn reserve_address(
         &self,
         cluster: &str,
         node: NodeId,
         wanted: Option<Ipv4Addr>,
-    ) -> Result<SocketAddrV4, DaemonError> {
+    ) -> Result<SocketAddrV4, ManagerError> {
         let address = self.addresses.allot(cluster, node, wanted)?;
         if let Some(service) = self.clusters.find(cluster) {
             service.listen_at_addresses()?;
@@ -61,8 +61,8 @@ impl Daemon {
     ///
     /// # Errors
     ///
-    /// [`DaemonError`].
-    pub fn listen(&self, cluster: &str) -> Result<ClusterStatus, DaemonError> {
+    /// [`ManagerError`].
+    pub fn listen(&self, cluster: &str) -> Result<ClusterStatus, ManagerError> {
         self.with(cluster, |service| {
             service.listen()?;
             Ok(service.status())
@@ -78,8 +78,8 @@ impl Daemon {
     ///
     /// # Errors
     ///
-    /// [`DaemonError`], also if it's the last node. Then nothing has changed.
-    pub fn remove_node(&self, cluster: &str, node: NodeId) -> Result<ClusterStatus, DaemonError> {
+    /// [`ManagerError`], also if it's the last node. Then nothing has changed.
+    pub fn remove_node(&self, cluster: &str, node: NodeId) -> Result<ClusterStatus, ManagerError> {
         self.with(cluster, |service| {
             service.remove_node(node, Some(&self.backups))?;
             Ok(service.status())

@@ -1,10 +1,9 @@
-//! The daemon, which serves the clusters of a home directory.
+//! All clusters of a home directory: opens, creates, backs up, restores and moves them.
 
 pub(crate) mod authorities;
 mod backup_schedule;
 mod certificates;
 pub(crate) mod clock;
-mod clusters;
 mod damaged_in_etcd;
 pub(crate) mod disk_space;
 mod ending;
@@ -15,6 +14,7 @@ mod machines;
 mod managed;
 mod members;
 mod opening;
+mod registry;
 mod restoring;
 mod root_keys;
 mod testing;
@@ -23,53 +23,49 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
 use strongroom_cluster::{Cluster, ClusterError, CreateOptions, Issue};
 use strongroom_crypto::password::HashCost;
+use strongroom_daemon_audit::Logs;
+use strongroom_daemon_backups::{BackupPolicy, Backups};
+use strongroom_daemon_control::{AuditHead, ClusterStatus, CreateCluster, Fault, Status};
+use strongroom_daemon_home::{Home, RootKeys, check_socket_path};
+use strongroom_daemon_listener::SharedState;
+use strongroom_daemon_machines::{SharedStores, leave, own_address};
 use strongroom_model::NodeId;
-use strongroom_node::Clock;
 use strongroom_store::{Store, StoreFollower};
 
-use crate::audit::{AuditHead, Logs};
-use crate::backups::{BackupPolicy, Backups};
 use crate::cluster::addresses::{Addresses, Network};
 use crate::cluster::{ClusterService, ServiceError};
-use crate::control::{ClusterStatus, CreateCluster, Fault, Status};
-use crate::home::check_socket_path;
-use crate::home::root_keys::RootKeys;
-use crate::listener::Common;
-use crate::machines::{SharedStores, leave, own_address};
 use crate::manager::authorities::Authorities;
 use crate::manager::clock::HsmClock;
 use crate::manager::disk_space::{DiskSpace, open_store};
 use crate::manager::expiry::ServiceCertificates;
-use crate::{Home, ServeError};
 use backup_schedule::BackupProblem;
-use clusters::{Clusters, NameReservation};
 use machines::{finish_moves, open_shared, share_backups};
 use opening::{OpenError, Opened, cluster_names, open, unserved};
+use registry::{NameReservation, Registry};
 use root_keys::KeyFiles;
 
-pub use error::DaemonError;
+pub use error::{ManagerError, StartError};
 pub(crate) use machines::Followed;
-pub use machines::{accept_older, use_etcd};
 
 /// How long calls may take when the daemon stops.
 const GRACE: Duration = Duration::from_secs(2);
 
-/// A daemon that serves a home directory until it's stopped or dropped.
-pub struct Daemon {
+/// Serves the clusters of a home directory until it's stopped or dropped.
+pub struct ClusterManager {
     home: Home,
     keys: RwLock<Arc<RootKeys>>,
     key_files: Mutex<KeyFiles>,
     authorities: Authorities,
     service_certificates: ServiceCertificates,
-    common: Arc<Common>,
+    common: Arc<SharedState>,
     logs: Arc<Logs>,
     addresses: Arc<Addresses>,
-    clusters: Clusters,
+    clusters: Registry,
     backups: Arc<Backups>,
     /// The thread that follows the list of backups of all machines.
     backup_follower: Mutex<Option<StoreFollower>>,
@@ -86,28 +82,28 @@ pub struct Daemon {
     lock: File,
 }
 
-impl Daemon {
+impl ClusterManager {
     /// Locks a home directory, opens its clusters, and serves them.
     ///
     /// # Errors
     ///
-    /// See [`ServeError`]. A damaged cluster isn't one: the others are served, and [`Status::unserved`] has it.
-    pub fn start(home: &Home) -> Result<Self, ServeError> {
+    /// See [`StartError`]. A damaged cluster isn't one: the others are served, and [`Status::unserved`] has it.
+    pub fn start(home: &Home) -> Result<Self, StartError> {
         Self::start_with(home, BackupPolicy::default(), Network::default(), HashCost::Secure)
     }
 
-    /// Starts a daemon as [`Daemon::start`] does, with a policy for [`Daemon::keep_backups`], a configuration of the nodes'
+    /// Starts as [`ClusterManager::start`] does, with a policy for [`ClusterManager::keep_backups`], a configuration of the nodes'
     /// TCP addresses, and the cost of the password hashes of all clusters.
     ///
     /// # Errors
     ///
-    /// See [`Daemon::start`].
+    /// See [`ClusterManager::start`].
     pub fn start_with(
         home: &Home,
         policy: BackupPolicy,
         network: Network,
         hash_cost: HashCost,
-    ) -> Result<Self, ServeError> {
+    ) -> Result<Self, StartError> {
         home.prepare()?;
         let lock = home.take()?;
         let keys = RootKeys::load_or_make(home)?;
@@ -121,7 +117,9 @@ impl Daemon {
         let mut opened = Vec::new();
         let stores = SharedStores::open(home, root)?.map(Arc::new);
         let mut backup_follower = None;
+        let service_certificates = ServiceCertificates::default();
         if let Some(stores) = &stores {
+            service_certificates.add_etcd(stores.settings());
             backup_follower = share_backups(&backups, stores)?;
             for name in finish_moves(home, stores, &disk_space)? {
                 let cluster = open_shared(home, stores, &name, root, &hsm_clock, hash_cost)?;
@@ -142,9 +140,9 @@ impl Daemon {
         if let Some(address) = stores.as_ref().and_then(|stores| own_address(stores.settings())) {
             addresses.set_machine(address);
         }
-        let common: Arc<Common> = Arc::default();
+        let common: Arc<SharedState> = Arc::default();
         common.recorder.publish(home)?;
-        let logs = Arc::new(Logs::new(home, root, &disk_space)?);
+        let logs = Arc::new(Logs::new(home, root)?);
         let (mut served, mut not_served) = (BTreeMap::new(), BTreeMap::new());
         for (name, cluster) in opened {
             let problem = match cluster {
@@ -156,7 +154,7 @@ impl Daemon {
                         }
                         Err(error) => {
                             logs.forget(&name, false);
-                            OpenError::Start(error)
+                            OpenError::Service(error)
                         }
                     }
                 }
@@ -168,13 +166,13 @@ impl Daemon {
         Ok(Self {
             home: home.clone(),
             authorities: Authorities::new(home, root),
-            service_certificates: ServiceCertificates::default(),
+            service_certificates,
             keys: RwLock::new(Arc::new(keys)),
             key_files: Mutex::default(),
             common,
             logs,
             addresses,
-            clusters: Clusters::new(served, not_served),
+            clusters: Registry::new(served, not_served),
             backups,
             backup_follower: Mutex::new(backup_follower),
             disk_space,
@@ -191,8 +189,8 @@ impl Daemon {
     ///
     /// # Errors
     ///
-    /// [`DaemonError`]. Then there is no new cluster.
-    pub fn create_cluster(&self, wanted: CreateCluster) -> Result<ClusterStatus, DaemonError> {
+    /// [`ManagerError`]. Then there is no new cluster.
+    pub fn create_cluster(&self, wanted: CreateCluster) -> Result<ClusterStatus, ManagerError> {
         let CreateCluster {
             name,
             nodes,
@@ -204,7 +202,7 @@ impl Daemon {
             own_ca,
         } = wanted;
         if own_ca && !uninitialized {
-            return Err(DaemonError::UsersBeforeCertificate);
+            return Err(ManagerError::UsersBeforeCertificate);
         }
         self.follow_key_files(true)?;
         let certificates = if own_ca {
@@ -227,7 +225,7 @@ impl Daemon {
     }
 
     /// Creates a new cluster and serves it.
-    fn create(&self, options: CreateOptions) -> Result<ClusterStatus, DaemonError> {
+    fn create(&self, options: CreateOptions) -> Result<ClusterStatus, ManagerError> {
         options.check()?;
         let reservation = self.clusters.reserve(&options.name)?;
         self.make(reservation, options.first_node + options.nodes - 1, false, |store| {
@@ -248,11 +246,11 @@ impl Daemon {
         last_node: u16,
         is_restored: bool,
         make: impl FnOnce(Arc<dyn Store>) -> Result<Cluster, ClusterError>,
-    ) -> Result<ClusterStatus, DaemonError> {
+    ) -> Result<ClusterStatus, ManagerError> {
         let name = reservation.name();
         let stores = self.stores();
         check_socket_path(&self.home.socket(name, NodeId(last_node)))?;
-        ending::make_way(&self.home, name).map_err(|error| DaemonError::LeftOver {
+        ending::make_way(&self.home, name).map_err(|error| ManagerError::LeftOver {
             name: name.to_owned(),
             path: self.home.cluster(name),
             error,
@@ -263,7 +261,7 @@ impl Daemon {
             None => open_store(&self.home.cluster(name), &self.disk_space),
         };
         let cluster = make(store?).map_err(|error| match error {
-            ClusterError::Exists => DaemonError::Exists,
+            ClusterError::Exists => ManagerError::Exists,
             error => {
                 // The error may have come after the cluster was written. In etcd, another machine may have written it.
                 if !was_there && stores.is_none() {
@@ -291,8 +289,8 @@ impl Daemon {
     ///
     /// # Errors
     ///
-    /// [`DaemonError`]. Then nothing has changed.
-    pub fn fault(&self, cluster: &str, node: NodeId, fault: Fault) -> Result<ClusterStatus, DaemonError> {
+    /// [`ManagerError`]. Then nothing has changed.
+    pub fn fault(&self, cluster: &str, node: NodeId, fault: Fault) -> Result<ClusterStatus, ManagerError> {
         self.cause_fault(cluster, node, fault, "Somebody ran `strongroom fault node`")
     }
 
@@ -303,7 +301,7 @@ impl Daemon {
         node: NodeId,
         fault: Fault,
         cause: &str,
-    ) -> Result<ClusterStatus, DaemonError> {
+    ) -> Result<ClusterStatus, ManagerError> {
         self.with(cluster, |service| {
             service.fault(node, fault, cause)?;
             // The other faults count for each call that meets them.
@@ -326,7 +324,7 @@ impl Daemon {
         &self,
         cluster: &str,
         act: impl FnOnce(&ClusterService) -> Result<T, ServiceError>,
-    ) -> Result<T, DaemonError> {
+    ) -> Result<T, ManagerError> {
         Ok(act(&*self.clusters.get(cluster)?)?)
     }
 
@@ -373,24 +371,8 @@ impl Daemon {
     }
 }
 
-impl Drop for Daemon {
+impl Drop for ClusterManager {
     fn drop(&mut self) {
         self.stop();
-    }
-}
-
-/// The system's time.
-pub(crate) struct SystemClock;
-
-impl SystemClock {
-    /// Returns the time since 1970.
-    pub(crate) fn instant() -> Duration {
-        SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
-    }
-}
-
-impl Clock for SystemClock {
-    fn now(&self) -> u64 {
-        Self::instant().as_secs()
     }
 }

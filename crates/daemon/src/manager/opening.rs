@@ -9,14 +9,16 @@ use std::time::Instant;
 use strongroom_cluster::{Cluster, ClusterError};
 use strongroom_crypto::password::HashCost;
 use strongroom_crypto::seal::SealingKey;
+use strongroom_daemon_backups::Backups;
+use strongroom_daemon_control::BackupState;
+use strongroom_daemon_home::{Home, HomeError};
+use strongroom_daemon_machines::MachinesError;
 use strongroom_store::StoreError;
 
-use crate::backups::Backups;
-use crate::control::BackupState;
-use crate::machines::MachinesError;
+use super::StartError;
+use crate::cluster::{NotServedError, ServiceError};
 use crate::manager::clock::HsmClock;
 use crate::manager::disk_space::{DiskSpace, open_store};
-use crate::{Home, ServeError};
 
 /// The result of opening a cluster.
 pub(super) enum Opened {
@@ -46,9 +48,11 @@ pub enum OpenError {
     Unreadable { path: PathBuf, error: ClusterError },
     #[error(transparent)]
     InEtcd(MachinesError),
-    /// Its nodes can't start, or a file in the home directory can't be changed.
+    /// Its nodes can't start.
     #[error(transparent)]
-    Start(#[from] ServeError),
+    Service(#[from] ServiceError),
+    #[error(transparent)]
+    Start(#[from] StartError),
 }
 
 /// A cluster that keeps its name without being served. Whoever asks for it gets this error.
@@ -77,7 +81,7 @@ pub(super) fn open(
     disk_space: &Arc<DiskSpace>,
     hsm_clock: &Arc<HsmClock>,
     hash_cost: HashCost,
-) -> Result<Opened, ServeError> {
+) -> Result<Opened, StartError> {
     let path = home.cluster(name);
     let started = Instant::now();
     let opened = open_store(&path, disk_space)
@@ -103,16 +107,16 @@ pub(super) fn open(
             Ok(Opened::Incomplete)
         }
         Err(error @ ClusterError::Store(StoreError::Full { .. } | StoreError::Locked { .. })) => {
-            Err(ServeError::Cluster { name: name.to_owned(), path, problem: Box::new(error.into()) })
+            Err(NotServedError { name: name.to_owned(), path, problem: Box::new(error.into()) }.into())
         }
         Err(error) => Ok(Opened::Unserved(OpenError::Unreadable { path, error })),
     }
 }
 
 /// Returns the names of all clusters in the home directory.
-pub(super) fn cluster_names(home: &Home) -> Result<Names, ServeError> {
+pub(super) fn cluster_names(home: &Home) -> Result<Names, HomeError> {
     let dir = home.clusters();
-    let unreadable = |error| ServeError::io("read", &dir, error);
+    let unreadable = |error| HomeError::io("read", &dir, error);
     let mut present = Vec::new();
     let mut missing = Vec::new();
     for entry in fs::read_dir(&dir).map_err(unreadable)? {

@@ -10,17 +10,15 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use strongroom_cluster::{Cluster, RestoreOptions};
+use strongroom_cluster::{Cluster, RestoreOptions, SystemClock};
+use strongroom_daemon_control::{BackupSource, KeyCopies, Restored};
+use strongroom_daemon_home::files::FileError;
+use strongroom_daemon_home::{Home, OtherKeysError, RootKeys, files};
+use strongroom_daemon_machines::MachinesError;
 use strongroom_node::Clock;
 
-use super::clusters::NameReservation;
-use super::{Daemon, DaemonError, SystemClock, ending};
-use crate::Home;
-use crate::control::{BackupSource, KeyCopies, Restored};
-use crate::home::files;
-use crate::home::files::FileError;
-use crate::home::root_keys::{OtherKeysError, RootKeys};
-use crate::machines::MachinesError;
+use super::registry::NameReservation;
+use super::{ClusterManager, ManagerError, StartError, ending};
 use crate::manager::clock::HsmClock;
 
 /// Why a backup can't take the place of a cluster.
@@ -37,7 +35,7 @@ pub enum RestoreError {
     #[error("the files of the former cluster {name} can't be moved away: {error}")]
     NotSetAside { name: String, error: io::Error },
     #[error("cluster {name} in etcd wasn't replaced: {error}")]
-    NotDiscarded { name: String, error: Box<MachinesError> },
+    NotDiscarded { name: String, error: Box<StartError> },
     /// The daemon can't find out whether etcd has such a cluster.
     #[error(transparent)]
     Machines(#[from] MachinesError),
@@ -121,7 +119,7 @@ impl SetAside {
     }
 }
 
-impl Daemon {
+impl ClusterManager {
     /// Creates a cluster from a backup, and serves it. `keys` are the root keys of the home directory where the backup was made, if
     /// it's another one. With `replace`, the cluster may take the place of one without objects.
     pub(super) fn restore(
@@ -130,9 +128,10 @@ impl Daemon {
         options: &RestoreOptions,
         keys: Option<&KeyCopies>,
         replace: bool,
-    ) -> Result<Restored, DaemonError> {
+    ) -> Result<Restored, ManagerError> {
         options.check()?;
-        let given = keys.map(RootKeys::given).transpose()?.map(Arc::new);
+        let given =
+            keys.map(|keys| RootKeys::from_copies(&keys.root, &keys.maker)).transpose()?.map(Arc::new);
         let copied = self.follow_key_files(true)?;
         let keys = given.or(copied);
         // The whole image is checked before anything is created or moved.
@@ -183,7 +182,7 @@ impl Daemon {
         &'a self,
         name: &'a str,
         replace: bool,
-    ) -> Result<(NameReservation<'a>, bool), DaemonError> {
+    ) -> Result<(NameReservation<'a>, bool), ManagerError> {
         let Some(service) = self.clusters.find(name).filter(|_| replace) else {
             let reservation = self.clusters.reserve_again(name)?;
             let is_replaced = reservation.is_of_unserved();
@@ -195,7 +194,9 @@ impl Daemon {
         // An application may create a key until the last call has ended.
         service.end(|| match service.cluster().info().objects {
             0 => Ok(()),
-            objects => Err(DaemonError::Restore(RestoreError::HasObjects { name: name.to_owned(), objects })),
+            objects => {
+                Err(ManagerError::Restore(RestoreError::HasObjects { name: name.to_owned(), objects }))
+            }
         })?;
         drop(service);
         Ok((self.clusters.replace(name), true))
@@ -255,9 +256,9 @@ impl Daemon {
             self.keys().write(self.home.path())?;
             return Err(error);
         }
-        self.authorities.renew(&keys.root);
-        self.logs.renew(&keys.root);
-        self.backups.renew(keys);
+        self.authorities.switch_root_keys(&keys.root);
+        self.logs.switch_root_keys(&keys.root);
+        self.backups.switch_root_keys(keys);
         *self.keys.write() = Arc::clone(keys);
         tracing::info!(
             "the home directory has the root keys of a backup now; the former ones are in {}",

@@ -4,9 +4,10 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use strongroom_daemon_home::{OtherKeysError, RootKeys};
+
 use super::restoring::SetAside;
-use super::{Daemon, DaemonError};
-use crate::home::root_keys::{OtherKeysError, RootKeys};
+use super::{ClusterManager, ManagerError};
 
 /// What the daemon knows of the files.
 #[derive(Default)]
@@ -19,7 +20,7 @@ pub(super) struct KeyFiles {
     saved: Option<PathBuf>,
 }
 
-impl Daemon {
+impl ClusterManager {
     /// Looks whether somebody has replaced the files of the root keys since the daemon read them.
     ///
     /// - If a cluster works, it needs the daemon's keys, so the daemon puts them back. The copied keys are returned, for reading backups.
@@ -27,7 +28,7 @@ impl Daemon {
     /// - If there are only clusters that can't be served, the new keys may be the right ones: the next start uses them.
     ///
     /// Unless `at_once` is set, it waits for the next call before it changes anything.
-    pub(super) fn follow_key_files(&self, at_once: bool) -> Result<Option<Arc<RootKeys>>, DaemonError> {
+    pub(super) fn follow_key_files(&self, at_once: bool) -> Result<Option<Arc<RootKeys>>, ManagerError> {
         let mut key_files = self.key_files.lock();
         let (own, found) = (self.keys(), RootKeys::load(&self.home));
         if found.as_ref().is_ok_and(|found| found.is_same(&own)) {

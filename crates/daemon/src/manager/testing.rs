@@ -5,17 +5,16 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use strongroom_crypto::seal::SealingKey;
+use strongroom_daemon_control::{BackupInfo, ObjectSummary, RecordedCalls, UnservedCluster};
+use strongroom_daemon_home::Home;
+use strongroom_daemon_listener::SharedState;
 use strongroom_model::{Blob, Handle, hex};
 use strongroom_node::StoredObject;
 
-use super::{Daemon, DaemonError};
-use crate::Home;
+use super::{ClusterManager, ManagerError};
 use crate::cluster::ClusterService;
-use crate::control::{BackupInfo, ObjectSummary, RecordedCalls, UnservedCluster};
-use crate::listener::Common;
-use crate::listener::faults::plan::PlanError;
 use crate::manager::clock::HsmClock;
-use crate::manager::disk_space::DiskSpace;
+use crate::manager::fault_plans::PlanError;
 
 /// The most calls in a response about a recording.
 const MAX_CALLS: usize = 10_000;
@@ -26,7 +25,7 @@ const LABEL_BYTES: usize = 4 * (MAX_LABEL + 1);
 /// The most keys that completion offers.
 const MAX_KEYS: usize = 200;
 
-impl Daemon {
+impl ClusterManager {
     /// Sets whether fault plans may be loaded, and the capacity of nodes limited. At first they may.
     pub fn allow_plans(&self, allowed: bool) {
         self.allows_plans.store(allowed, Ordering::Relaxed);
@@ -37,8 +36,8 @@ impl Daemon {
     ///
     /// # Errors
     ///
-    /// [`DaemonError`] if there is no such cluster.
-    pub fn recorded_calls(&self, cluster: &str, from: Option<u64>) -> Result<RecordedCalls, DaemonError> {
+    /// [`ManagerError`] if there is no such cluster.
+    pub fn recorded_calls(&self, cluster: &str, from: Option<u64>) -> Result<RecordedCalls, ManagerError> {
         self.clusters.get(cluster)?;
         let was_on = self.common.recorder.is_on();
         let recorded = self.common.recorder.follow(cluster, from, MAX_CALLS);
@@ -52,8 +51,8 @@ impl Daemon {
     ///
     /// # Errors
     ///
-    /// [`DaemonError`] if fault plans aren't allowed, there is no such cluster, or none of its nodes runs.
-    pub fn object_summaries(&self, cluster: &str) -> Result<Vec<ObjectSummary>, DaemonError> {
+    /// [`ManagerError`] if fault plans aren't allowed, there is no such cluster, or none of its nodes runs.
+    pub fn object_summaries(&self, cluster: &str) -> Result<Vec<ObjectSummary>, ManagerError> {
         self.check_allows_plans()?;
         let nodes = self.clusters.get(cluster)?.cluster().nodes();
         // A disconnected node may have missed changes.
@@ -68,13 +67,13 @@ impl Daemon {
     ///
     /// # Errors
     ///
-    /// [`DaemonError`] if there is no such cluster.
+    /// [`ManagerError`] if there is no such cluster.
     pub fn keys_beginning(
         &self,
         cluster: &str,
         by_label: bool,
         begins: &str,
-    ) -> Result<Vec<ObjectSummary>, DaemonError> {
+    ) -> Result<Vec<ObjectSummary>, ManagerError> {
         let fits = |(handle, object): &(Handle, &Arc<StoredObject>)| {
             let label = object.label(LABEL_BYTES);
             // Nobody could use a label that was cut.
@@ -107,7 +106,7 @@ impl Daemon {
         if self.allows_plans.load(Ordering::Relaxed) { Ok(()) } else { Err(PlanError::NotAllowed) }
     }
 
-    pub(crate) fn cluster_of(&self, name: &str) -> Result<Arc<ClusterService>, DaemonError> {
+    pub(crate) fn cluster_of(&self, name: &str) -> Result<Arc<ClusterService>, ManagerError> {
         self.clusters.get(name)
     }
 
@@ -119,12 +118,8 @@ impl Daemon {
         self.clusters.unserved()
     }
 
-    pub(crate) fn common(&self) -> &Common {
+    pub(crate) fn common(&self) -> &SharedState {
         &self.common
-    }
-
-    pub(crate) fn disk_space(&self) -> &DiskSpace {
-        &self.disk_space
     }
 
     pub(crate) fn hsm_clock(&self) -> &HsmClock {

@@ -1,28 +1,30 @@
 //! Collects the figures of a daemon for its metrics.
 
+use strongroom_daemon_audit as audit;
+use strongroom_daemon_control::{NodeState, NodeStatus};
 use strongroom_monitor::{CertificateFigures, ClientFigures, ClusterFigures, Figures, NodeFigures};
 use strongroom_node::state::Replica;
 use strongroom_node::{Node, Occupancy};
 
+use crate::ClusterManager;
 use crate::cluster::{ClusterService, Condition};
-use crate::control::{NodeState, NodeStatus};
 use crate::manager::expiry::{
     Expiry, {self},
 };
-use crate::{Daemon, audit};
 
 /// Returns the present figures.
-pub(super) fn of(daemon: &Daemon) -> Figures {
-    let unserved: Vec<_> = daemon.unserved().into_iter().map(|cluster| cluster.name).collect();
-    let mut clusters: Vec<_> = daemon.services().iter().map(|service| of_cluster(daemon, service)).collect();
+pub(super) fn of(manager: &ClusterManager) -> Figures {
+    let unserved: Vec<_> = manager.unserved().into_iter().map(|cluster| cluster.name).collect();
+    let mut clusters: Vec<_> =
+        manager.services().iter().map(|service| of_cluster(manager, service)).collect();
     // A restore may have ended in between, and no series may appear twice.
     clusters.retain(|cluster| !unserved.contains(&cluster.name));
-    Figures { clusters, unserved, certificates: of_certificates(daemon.own_expiries()) }
+    Figures { clusters, unserved, certificates: of_certificates(manager.own_expiries()) }
 }
 
-fn of_cluster(daemon: &Daemon, service: &ClusterService) -> ClusterFigures {
+fn of_cluster(manager: &ClusterManager, service: &ClusterService) -> ClusterFigures {
     let (status, conditions) = (service.status(), service.conditions());
-    let backups = daemon.backups_of(&status.name);
+    let backups = manager.backups_of(&status.name);
     let users = service.cluster().read(Replica::user_overview);
     ClusterFigures {
         commits: status.revision,
@@ -30,8 +32,8 @@ fn of_cluster(daemon: &Daemon, service: &ClusterService) -> ClusterFigures {
         locked_users: users.iter().filter(|user| user.is_locked()).count() as u64,
         backups: backups.len() as u64,
         last_backup: backups.last().map(|backup| backup.created),
-        backup_interval: Some(daemon.backup_interval()).filter(|seconds| *seconds > 0 && status.initialized),
-        audit_bytes: audit::size(daemon.home(), &status.name),
+        backup_interval: Some(manager.backup_interval()).filter(|seconds| *seconds > 0 && status.initialized),
+        audit_bytes: audit::size(manager.home(), &status.name),
         active_faults: service.active_faults(),
         faults_happened: service.faults_happened(),
         certificates: of_certificates(expiry::of_cluster(service.cluster())),

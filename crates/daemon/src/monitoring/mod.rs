@@ -17,10 +17,29 @@ use strongroom_crypto::random;
 use strongroom_model::hex;
 use strongroom_monitor::{Console, Mark, MarkKind, Metrics, Moment};
 
-use self::source::DaemonSource;
-use crate::Daemon;
-use crate::control::MonitorStatus;
-use crate::home::files;
+use self::source::ManagerSource;
+pub(crate) use self::troubles::troubles;
+use strongroom_daemon_control::{MonitorStatus, RequestError};
+use strongroom_daemon_home::files;
+
+use crate::ClusterManager;
+
+/// The port of the metrics.
+const METRICS_PORT: u16 = 9464;
+
+/// `[metrics]` in the configuration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct MetricsConfig {
+    /// The address to listen at.
+    #[serde(default = "metrics_address")]
+    pub(crate) listen: SocketAddr,
+}
+
+/// The address of the metrics unless the configuration has another.
+fn metrics_address() -> SocketAddr {
+    SocketAddr::from(([127, 0, 0, 1], METRICS_PORT))
+}
 
 /// The console or the server for metrics can't start or stop.
 #[derive(Debug, thiserror::Error)]
@@ -45,9 +64,15 @@ pub enum MonitorError {
     },
 }
 
+impl From<MonitorError> for RequestError {
+    fn from(error: MonitorError) -> Self {
+        Self::Failed(error.to_string())
+    }
+}
+
 /// The console and the server for metrics of a daemon, if they run.
-#[derive(Default)]
 pub(crate) struct Monitors {
+    manager: Arc<ClusterManager>,
     console: Mutex<Option<RunningConsole>>,
     metrics: Mutex<Option<Metrics>>,
 }
@@ -67,13 +92,17 @@ struct SavedConsole {
 }
 
 impl Monitors {
+    pub(crate) fn new(manager: &Arc<ClusterManager>) -> Self {
+        Self { manager: Arc::clone(manager), console: Mutex::default(), metrics: Mutex::default() }
+    }
+
     /// Starts what isn't running yet, and returns the addresses of both.
     pub(crate) fn start(
         &self,
-        daemon: &Arc<Daemon>,
         console: Option<SocketAddr>,
         metrics: Option<SocketAddr>,
     ) -> Result<MonitorStatus, MonitorError> {
+        let manager = &self.manager;
         let failed = |server, address, error| MonitorError::Listen { server, address, error };
         let mut running_console = self.console.lock();
         if let Some(listen) = console {
@@ -82,20 +111,21 @@ impl Monitors {
             match &mut *running_console {
                 Some(running) => running.is_resumed = false,
                 None => {
-                    let started = RunningConsole::start(daemon, listen, hex(&random::bytes::<16>()), false);
+                    let started = RunningConsole::start(manager, listen, hex(&random::bytes::<16>()), false);
                     let running = started.map_err(|error| failed("the console", listen, error))?;
-                    running.save(daemon);
+                    running.save(manager);
                     *running_console = Some(running);
                 }
             }
         }
         let mut running_metrics = self.metrics.lock();
         if let (Some(listen), None) = (metrics, &*running_metrics) {
-            let started = Metrics::start(listen, source(daemon));
+            let started = Metrics::start(listen, source(manager));
             *running_metrics =
                 Some(started.map_err(|error| failed("the server for metrics", listen, error))?);
         }
-        daemon.measure(running_console.is_some(), running_metrics.is_some());
+        manager.common().set_measured(running_console.is_some() || running_metrics.is_some());
+        manager.common().recorder.set_wants_refusals(running_console.is_some());
         Ok(MonitorStatus {
             console: running_console
                 .as_ref()
@@ -105,13 +135,14 @@ impl Monitors {
     }
 
     /// Starts the console where it ran before the daemon's restart, if it did. The daemon also works without it.
-    pub(crate) fn resume_console(&self, daemon: &Arc<Daemon>) {
-        let path = daemon.home().console();
+    pub(crate) fn resume_console(&self) {
+        let manager = &self.manager;
+        let path = manager.home().console();
         let Ok(content) = fs::read(&path) else { return };
         let saved =
             serde_json::from_slice::<SavedConsole>(&content).ok().filter(|saved| saved.token.len() >= 32);
         let saved = saved.ok_or_else(|| io::Error::other("the file is damaged"));
-        match saved.and_then(|saved| RunningConsole::start(daemon, saved.address, saved.token, true)) {
+        match saved.and_then(|saved| RunningConsole::start(manager, saved.address, saved.token, true)) {
             Ok(running) => *self.console.lock() = Some(running),
             Err(error) => {
                 tracing::warn!(
@@ -125,10 +156,10 @@ impl Monitors {
     }
 
     /// Stops the console, and forgets its address and its token.
-    pub(crate) fn stop_console(&self, daemon: &Arc<Daemon>) -> Result<MonitorStatus, MonitorError> {
+    pub(crate) fn stop_console(&self) -> Result<MonitorStatus, MonitorError> {
         self.console.lock().take();
-        let status = self.start(daemon, None, None)?;
-        let path = daemon.home().console();
+        let status = self.start(None, None)?;
+        let path = self.manager.home().console();
         files::remove(&path).map_err(|error| MonitorError::Remove { path, error })?;
         Ok(status)
     }
@@ -141,14 +172,19 @@ impl Monitors {
 }
 
 impl RunningConsole {
-    fn start(daemon: &Arc<Daemon>, listen: SocketAddr, token: String, is_resumed: bool) -> io::Result<Self> {
-        let server = Console::start(listen, token.clone(), hex(&random::bytes::<16>()), source(daemon))?;
+    fn start(
+        manager: &Arc<ClusterManager>,
+        listen: SocketAddr,
+        token: String,
+        is_resumed: bool,
+    ) -> io::Result<Self> {
+        let server = Console::start(listen, token.clone(), hex(&random::bytes::<16>()), source(manager))?;
         Ok(Self { server, token, is_resumed })
     }
 
     /// Saves the address and the token. On a full disk the console is needed most, so it also runs without that.
-    fn save(&self, daemon: &Daemon) {
-        let (path, token) = (daemon.home().console(), self.token.clone());
+    fn save(&self, manager: &ClusterManager) {
+        let (path, token) = (manager.home().console(), self.token.clone());
         let content =
             serde_json::json!(SavedConsole { address: self.server.local_addr(), token }).to_string();
         if let Err(error) = files::replace(&path, content.as_bytes(), 0o600) {
@@ -160,29 +196,21 @@ impl RunningConsole {
     }
 }
 
-fn source(daemon: &Arc<Daemon>) -> Arc<DaemonSource> {
-    Arc::new(DaemonSource(Arc::downgrade(daemon)))
+fn source(manager: &Arc<ClusterManager>) -> Arc<ManagerSource> {
+    Arc::new(ManagerSource(Arc::downgrade(manager)))
 }
 
-impl Daemon {
-    /// Measures all calls if the console or the metrics need that.
-    fn measure(&self, has_console: bool, has_metrics: bool) {
-        self.common().set_measured(has_console || has_metrics);
-        self.common().recorder.set_wants_refusals(has_console);
-    }
-
-    /// Marks what has happened without a request: to the clock, to nodes and to commits. The daemon calls this each second.
-    pub(crate) fn keep_timelines(&self) {
-        let jump = self.common().clock.follow();
-        for service in self.services() {
-            service.follow();
-            if let Some(distance) = &jump {
-                let mark = Mark::new(MarkKind::Clock, format!("The system's clock jumped {distance}"));
-                service
-                    .interceptor()
-                    .timeline
-                    .mark(mark.because("All earlier times moved with it"), Moment::now());
-            }
+/// Marks what has happened without a request: to the clock, to nodes and to commits. The daemon calls this each second.
+pub(crate) fn keep_timelines(manager: &ClusterManager) {
+    let jump = manager.common().clock.follow();
+    for service in manager.services() {
+        service.follow();
+        if let Some(distance) = &jump {
+            let mark = Mark::new(MarkKind::Clock, format!("The system's clock jumped {distance}"));
+            service
+                .interceptor()
+                .timeline
+                .mark(mark.because("All earlier times moved with it"), Moment::now());
         }
     }
 }

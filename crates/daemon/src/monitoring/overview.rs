@@ -1,31 +1,32 @@
 //! Describes all clusters for the console's first lines.
 
 use serde_json::{Value, json};
+use strongroom_daemon_control::{About, ClusterTroubles, NodeState, Trouble};
 use strongroom_monitor::{Moment, Totals};
 
-use crate::Daemon;
+use crate::ClusterManager;
 use crate::cluster::ClusterService;
-use crate::control::{About, ClusterTroubles, NodeState, Trouble};
 
-pub(super) fn of(daemon: &Daemon) -> Value {
-    let (common, now) = (daemon.common(), Moment::now());
+pub(super) fn of(manager: &ClusterManager) -> Value {
+    let (common, now) = (manager.common(), Moment::now());
     let epoch = common.clock.epoch();
-    let clusters: Vec<_> = daemon.troubles().iter().map(|troubles| cluster(daemon, troubles, now)).collect();
+    let clusters: Vec<_> =
+        super::troubles(manager).iter().map(|troubles| cluster(manager, troubles, now)).collect();
     json!({
         "now": epoch.time(now),
         "started": epoch.time(Moment::default()),
         "measured_since": common.measured_since().map(|since| epoch.time(since)),
         "version": env!("CARGO_PKG_VERSION"),
-        "home": daemon.home().path().to_string_lossy(),
-        "allows_plans": daemon.check_allows_plans().is_ok(),
-        "insecure_fast_password_hashes": daemon.has_fast_password_hashes(),
+        "home": manager.home().path().to_string_lossy(),
+        "allows_plans": manager.check_allows_plans().is_ok(),
+        "insecure_fast_password_hashes": manager.has_fast_password_hashes(),
         "clusters": clusters,
     })
 }
 
-fn cluster(daemon: &Daemon, troubles: &ClusterTroubles, now: Moment) -> Value {
-    let mut described = match daemon.cluster_of(&troubles.name) {
-        Ok(service) => served(daemon, &service, now),
+fn cluster(manager: &ClusterManager, troubles: &ClusterTroubles, now: Moment) -> Value {
+    let mut described = match manager.cluster_of(&troubles.name) {
+        Ok(service) => served(manager, &service, now),
         Err(_) => {
             let unserved =
                 json!({ "is_served": false, "objects": 0, "revision": 0, "faults": 0, "nodes": [] });
@@ -38,8 +39,8 @@ fn cluster(daemon: &Daemon, troubles: &ClusterTroubles, now: Moment) -> Value {
     described
 }
 
-fn served(daemon: &Daemon, service: &ClusterService, now: Moment) -> Value {
-    let (status, conditions, common) = (service.status(), service.conditions(), daemon.common());
+fn served(manager: &ClusterManager, service: &ClusterService, now: Moment) -> Value {
+    let (status, conditions, common) = (service.status(), service.conditions(), manager.common());
     let recent = service.interceptor().timeline.recent(common.measured_since().unwrap_or(now), now);
     let nodes = status.nodes.iter().filter_map(|node| {
         let condition = conditions.get(&node.node)?;
@@ -66,7 +67,7 @@ fn served(daemon: &Daemon, service: &ClusterService, now: Moment) -> Value {
         "objects": status.objects,
         "revision": status.revision,
         "faults": service.active_faults(),
-        "last_backup": daemon.backups_of(&status.name).last().map(|backup| backup.created.saturating_mul(1000)),
+        "last_backup": manager.backups_of(&status.name).last().map(|backup| backup.created.saturating_mul(1000)),
         "nodes": nodes.collect::<Vec<_>>(),
     });
     with_rates(described, Some(&recent.all), recent.seconds)

@@ -3,33 +3,34 @@
 use std::sync::{Arc, Weak};
 
 use serde_json::{Value, json};
+use strongroom_daemon_control::Fault;
+use strongroom_daemon_listener::CONSOLE_PLAN;
 use strongroom_model::NodeId;
 use strongroom_monitor::{Action, Figures, Moment, Part, Refusal, Source, short};
 
 use super::{figures, inventory, overview};
 use crate::cluster::ClusterService;
-use crate::control::Fault;
-use crate::listener::faults::plan::{CONSOLE_PLAN, PlanError};
-use crate::{Daemon, DaemonError};
+use crate::manager::fault_plans::PlanError;
+use crate::{ClusterManager, ManagerError};
 
 /// Looks into a daemon, as long as it runs.
-pub(super) struct DaemonSource(pub(super) Weak<Daemon>);
+pub(super) struct ManagerSource(pub(super) Weak<ClusterManager>);
 
-impl DaemonSource {
-    fn daemon(&self) -> Result<Arc<Daemon>, Refusal> {
+impl ManagerSource {
+    fn manager(&self) -> Result<Arc<ClusterManager>, Refusal> {
         self.0.upgrade().ok_or_else(|| Refusal::Failed("the daemon is stopping".to_owned()))
     }
 }
 
-impl Source for DaemonSource {
+impl Source for ManagerSource {
     fn overview(&self) -> Result<Value, Refusal> {
-        Ok(overview::of(&*self.daemon()?))
+        Ok(overview::of(&*self.manager()?))
     }
 
     fn part(&self, cluster: &str, part: &Part) -> Result<Value, Refusal> {
-        let daemon = self.daemon()?;
-        let service = daemon.cluster_of(cluster).map_err(|error| Refusal::Missing(error.to_string()))?;
-        let (timeline, common) = (&service.interceptor().timeline, daemon.common());
+        let manager = self.manager()?;
+        let service = manager.cluster_of(cluster).map_err(|error| Refusal::Missing(error.to_string()))?;
+        let (timeline, common) = (&service.interceptor().timeline, manager.common());
         let (epoch, now) = (common.clock.epoch(), Moment::now());
         Ok(match part {
             Part::Timeline { seconds } => timeline.plots(*seconds, common.measured_since(), epoch, now),
@@ -39,14 +40,14 @@ impl Source for DaemonSource {
             }
             Part::Object(handle) => inventory::object(service.cluster(), *handle)?,
             Part::Users => inventory::users(service.cluster()),
-            Part::Plan => plan(&daemon, &service),
+            Part::Plan => plan(&manager, &service),
         })
     }
 
     fn act(&self, cluster: &str, action: Action) -> Result<(), Refusal> {
-        let daemon = self.daemon()?;
+        let manager = self.manager()?;
         let fault = |node, fault| {
-            daemon.cause_fault(cluster, NodeId(node), fault, "Somebody did that in the console").map(drop)
+            manager.cause_fault(cluster, NodeId(node), fault, "Somebody did that in the console").map(drop)
         };
         let done = match action {
             Action::Stop { node } => fault(node, Fault::Stop),
@@ -56,13 +57,13 @@ impl Source for DaemonSource {
             Action::Delay { node, ms } => fault(node, Fault::Delay { ms }),
             Action::Clear { node } => fault(node, Fault::Clear),
             Action::LoadPlan { plan } => {
-                daemon.load_plan(cluster, CONSOLE_PLAN.to_owned(), plan.as_bytes()).map(drop)
+                manager.load_plan(cluster, CONSOLE_PLAN.to_owned(), plan.as_bytes()).map(drop)
             }
-            Action::CheckPlan { plan } => daemon.check_plan(cluster, plan.as_bytes()).map(drop),
-            Action::ClearPlan {} => daemon.clear_plan(cluster).map(drop),
+            Action::CheckPlan { plan } => manager.check_plan(cluster, plan.as_bytes()).map(drop),
+            Action::ClearPlan {} => manager.clear_plan(cluster).map(drop),
         };
         done.map_err(|error| match error {
-            DaemonError::Plan(PlanError::Invalid(problem)) => Refusal::Mistake {
+            ManagerError::Plan(PlanError::Invalid(problem)) => Refusal::Mistake {
                 message: problem.message,
                 line: problem.place.line,
                 column: problem.place.column,
@@ -72,17 +73,17 @@ impl Source for DaemonSource {
     }
 
     fn figures(&self) -> Figures {
-        self.0.upgrade().map(|daemon| figures::of(&daemon)).unwrap_or_default()
+        self.0.upgrade().map(|manager| figures::of(&manager)).unwrap_or_default()
     }
 }
 
-fn plan(daemon: &Daemon, service: &ClusterService) -> Value {
+fn plan(manager: &ClusterManager, service: &ClusterService) -> Value {
     let plan = service.interceptor().plan.read().clone();
     let plan = plan.as_deref();
     json!({
         "source": plan.map(|plan| short(&plan.origin())),
         "text": plan.map(|plan| &plan.text),
-        "loaded": plan.map(|plan| daemon.common().clock.epoch().time(plan.loaded())),
+        "loaded": plan.map(|plan| manager.common().clock.epoch().time(plan.loaded())),
         "faults": plan.map(|plan| plan.judge.status()).unwrap_or_default(),
         "problems": plan.map(|plan| plan.judge.problems()).unwrap_or_default(),
     })

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use strongroom_daemon_control::{About, ClusterTroubles, NodeState, Severity, Trouble};
 use strongroom_faults::Event;
-use strongroom_model::{NodeId, ReturnCode};
+use strongroom_model::{NodeId, ReturnCode, SECONDS_PER_DAY};
 use strongroom_monitor::{Errors, Moment, short};
 use strongroom_node::state::Replica;
 
-use crate::Daemon;
+use crate::ClusterManager;
 use crate::cluster::{ClusterService, Condition};
-use crate::control::{About, ClusterTroubles, NodeState, Severity, Trouble};
 use crate::manager::expiry::{
     Expiry, {self},
 };
@@ -31,82 +31,76 @@ const STILL_FAILS: Duration = Duration::from_secs(60);
 const MAX_OF_KIND: usize = 5;
 /// A certificate is a trouble for so many days before its end.
 const WARNING_DAYS: u64 = 30;
-const DAY: u64 = 24 * 3600;
 
-impl Daemon {
-    /// Returns the troubles of each cluster. The worst come first, among clusters too.
-    pub fn troubles(&self) -> Vec<ClusterTroubles> {
-        let served = self.services().into_iter().map(|service| ClusterTroubles {
-            name: service.cluster().name().to_owned(),
-            troubles: self.troubles_of(&service),
-        });
-        let unserved = self.unserved().into_iter().map(|cluster| {
-            let text = "The daemon can't serve the cluster".to_owned();
-            let trouble = Trouble::new(Severity::Bad, text, About::Cluster);
-            ClusterTroubles {
-                name: cluster.name,
-                troubles: vec![Trouble { cause: Some(cluster.problem), ..trouble }],
-            }
-        });
-        let mut all: Vec<_> = served.chain(unserved).collect();
-        all.sort_by_cached_key(|cluster| (std::cmp::Reverse(cluster.severity()), cluster.name.clone()));
-        all
-    }
+/// Returns the troubles of each cluster. The worst come first, among clusters too.
+pub(crate) fn troubles(manager: &ClusterManager) -> Vec<ClusterTroubles> {
+    let served = manager.services().into_iter().map(|service| ClusterTroubles {
+        name: service.cluster().name().to_owned(),
+        troubles: troubles_of(manager, &service),
+    });
+    let unserved = manager.unserved().into_iter().map(|cluster| {
+        let text = "The daemon can't serve the cluster".to_owned();
+        let trouble = Trouble::new(Severity::Bad, text, About::Cluster);
+        ClusterTroubles {
+            name: cluster.name,
+            troubles: vec![Trouble { cause: Some(cluster.problem), ..trouble }],
+        }
+    });
+    let mut all: Vec<_> = served.chain(unserved).collect();
+    all.sort_by_cached_key(|cluster| (std::cmp::Reverse(cluster.severity()), cluster.name.clone()));
+    all
+}
 
-    fn troubles_of(&self, service: &ClusterService) -> Vec<Trouble> {
-        let (now, epoch) = (Moment::now(), self.common().clock.epoch());
-        let since = |trouble: Trouble, moment: Option<Moment>| Trouble {
-            since_ms: moment.map(|moment| epoch.time(moment) as u64),
-            ..trouble
+fn troubles_of(manager: &ClusterManager, service: &ClusterService) -> Vec<Trouble> {
+    let (now, epoch) = (Moment::now(), manager.common().clock.epoch());
+    let since = |trouble: Trouble, moment: Option<Moment>| Trouble {
+        since_ms: moment.map(|moment| epoch.time(moment) as u64),
+        ..trouble
+    };
+    let mut troubles: Vec<_> =
+        of_nodes(service.conditions()).into_iter().map(|(trouble, moment)| since(trouble, moment)).collect();
+
+    let plan = service.interceptor().plan.read().clone();
+    for (event, begun, cause) in plan.iter().flat_map(|plan| plan.lasting()) {
+        let (severity, text) = match event {
+            Event::FullDisk => (Severity::Bad, "The disk has no space for changes"),
+            Event::FullAuditLog => (Severity::Bad, "The disk has no space for the audit log"),
+            Event::RemoveToken => (Severity::Bad, "The token is removed from its slot"),
+            Event::DamageBackup => (Severity::Warning, "A backup is damaged"),
+            Event::Clock(_) => (Severity::Warning, "The clock of the HSMs is wrong"),
+            Event::Stop(_) | Event::Disconnect(_) => continue,
         };
-        let mut troubles: Vec<_> = of_nodes(service.conditions())
-            .into_iter()
-            .map(|(trouble, moment)| since(trouble, moment))
-            .collect();
-
-        let plan = service.interceptor().plan.read().clone();
-        for (event, begun, cause) in plan.iter().flat_map(|plan| plan.lasting()) {
-            let (severity, text) = match event {
-                Event::FullDisk => (Severity::Bad, "The disk has no space for changes"),
-                Event::FullAuditLog => (Severity::Bad, "The disk has no space for the audit log"),
-                Event::RemoveToken => (Severity::Bad, "The token is removed from its slot"),
-                Event::DamageBackup => (Severity::Warning, "A backup is damaged"),
-                Event::Clock(_) => (Severity::Warning, "The clock of the HSMs is wrong"),
-                Event::Stop(_) | Event::Disconnect(_) => continue,
-            };
-            let trouble =
-                Trouble { cause: Some(cause), ..Trouble::new(severity, text.to_owned(), About::Plan) };
-            troubles.push(since(trouble, Some(begun)));
-        }
-
-        let errors = service.interceptor().timeline.errors(now);
-        let users = service.cluster().read(Replica::user_overview);
-        for user in users.iter().filter(|user| user.is_locked()).take(MAX_OF_KIND) {
-            let (name, role) = (user.name.as_str().to_owned(), user.role.to_string());
-            let text = format!("The user {name} is locked");
-            let cause = format!("{} logins failed. An officer must set a new password", user.failed_logins);
-            let trouble = Trouble::new(Severity::Bad, text, About::User { name, role });
-            let moment = service.interceptor().timeline.last_wrong_password(user.name.as_str(), now);
-            troubles.push(since(Trouble { cause: Some(cause), ..trouble }, moment));
-        }
-        troubles.extend(
-            errors.iter().take(MAX_OF_KIND).map(|errors| since(of_errors(errors, now), Some(errors.since))),
-        );
-
-        let today = epoch.time(now) as u64 / 1000;
-        troubles.extend(expiry::of_cluster(service.cluster()).iter().filter_map(|end| of_expiry(end, today)));
-        if let Some((moment, problem)) = self.backup_problem() {
-            let trouble = Trouble::new(Severity::Warning, "Backups fail".to_owned(), About::Cluster);
-            troubles.push(since(Trouble { cause: Some(problem), ..trouble }, Some(moment)));
-        }
-        if let Some(plan) = plan.filter(|plan| !plan.judge.plan().faults.is_empty()) {
-            let trouble = Trouble::new(Severity::Warning, "A fault plan is loaded".to_owned(), About::Plan);
-            let cause = Some(format!("It comes from {}", plan.origin()));
-            troubles.push(since(Trouble { cause, ..trouble }, Some(plan.loaded())));
-        }
-        troubles.sort_by_key(|trouble| std::cmp::Reverse(trouble.severity));
-        troubles
+        let trouble = Trouble { cause: Some(cause), ..Trouble::new(severity, text.to_owned(), About::Plan) };
+        troubles.push(since(trouble, Some(begun)));
     }
+
+    let errors = service.interceptor().timeline.errors(now);
+    let users = service.cluster().read(Replica::user_overview);
+    for user in users.iter().filter(|user| user.is_locked()).take(MAX_OF_KIND) {
+        let (name, role) = (user.name.as_str().to_owned(), user.role.to_string());
+        let text = format!("The user {name} is locked");
+        let cause = format!("{} logins failed. An officer must set a new password", user.failed_logins);
+        let trouble = Trouble::new(Severity::Bad, text, About::User { name, role });
+        let moment = service.interceptor().timeline.last_wrong_password(user.name.as_str(), now);
+        troubles.push(since(Trouble { cause: Some(cause), ..trouble }, moment));
+    }
+    troubles.extend(
+        errors.iter().take(MAX_OF_KIND).map(|errors| since(of_errors(errors, now), Some(errors.since))),
+    );
+
+    let today = epoch.time(now) as u64 / 1000;
+    troubles.extend(expiry::of_cluster(service.cluster()).iter().filter_map(|end| of_expiry(end, today)));
+    if let Some((moment, problem)) = manager.backup_problem() {
+        let trouble = Trouble::new(Severity::Warning, "Backups fail".to_owned(), About::Cluster);
+        troubles.push(since(Trouble { cause: Some(problem), ..trouble }, Some(moment)));
+    }
+    if let Some(plan) = plan.filter(|plan| !plan.judge.plan().faults.is_empty()) {
+        let trouble = Trouble::new(Severity::Warning, "A fault plan is loaded".to_owned(), About::Plan);
+        let cause = Some(format!("It comes from {}", plan.origin()));
+        troubles.push(since(Trouble { cause, ..trouble }, Some(plan.loaded())));
+    }
+    troubles.sort_by_key(|trouble| std::cmp::Reverse(trouble.severity));
+    troubles
 }
 
 fn of_nodes(conditions: BTreeMap<NodeId, Condition>) -> Vec<(Trouble, Option<Moment>)> {
@@ -130,7 +124,7 @@ fn of_nodes(conditions: BTreeMap<NodeId, Condition>) -> Vec<(Trouble, Option<Mom
 
 /// Warns of a certificate's end. `now` is in seconds since 1970.
 fn of_expiry(expiry: &Expiry, now: u64) -> Option<Trouble> {
-    let (severity, when) = match expiry.end.checked_sub(now).map(|left| left / DAY) {
+    let (severity, when) = match expiry.end.checked_sub(now).map(|left| left / SECONDS_PER_DAY) {
         None => (Severity::Bad, "has expired".to_owned()),
         Some(0) => (Severity::Warning, "expires within a day".to_owned()),
         Some(days @ ..WARNING_DAYS) => (Severity::Warning, format!("expires within {} days", days + 1)),

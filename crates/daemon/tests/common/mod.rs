@@ -2,14 +2,18 @@
 
 #![allow(dead_code, reason = "not every test uses all of it")]
 
-use std::io::{self, Write};
+use std::io::{
+    Write, {self},
+};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use strongroom_crypto::password::HashCost;
-use strongroom_daemon::control::{ControlRequest, ControlResponse, CreateCluster, call};
-use strongroom_daemon::{BackupPolicy, Daemon, Home, Network};
+use strongroom_daemon::{ClusterManager, Network};
+use strongroom_daemon_backups::BackupPolicy;
+use strongroom_daemon_control::{ClusterStatus, ControlRequest, CreateCluster, call};
+use strongroom_daemon_home::Home;
 use strongroom_model::{AttributeType as A, Attributes, Blob, NodeId, ObjectClass, Profile, Role};
 use strongroom_wire::{
     Envelope, Frames, Hello, InstanceId, Login, Numbered, Reply, Request, Response, Stream, Welcome, decode,
@@ -41,10 +45,14 @@ impl TestHome {
     }
 
     /// Starts a daemon in this process with the cluster `default`.
-    pub(crate) fn start(&self) -> Daemon {
-        let daemon =
-            Daemon::start_with(&self.home, BackupPolicy::default(), Network::default(), HashCost::Fast)
-                .unwrap();
+    pub(crate) fn start(&self) -> ClusterManager {
+        let daemon = ClusterManager::start_with(
+            &self.home,
+            BackupPolicy::default(),
+            Network::default(),
+            HashCost::Fast,
+        )
+        .unwrap();
         daemon.create_cluster(cluster("default")).unwrap();
         daemon
     }
@@ -54,7 +62,7 @@ impl TestHome {
         let mut process = Process(self.command().spawn().unwrap());
         wait_until("the daemon serves", || {
             assert_eq!(process.0.try_wait().unwrap(), None, "the daemon ended: {}", self.log());
-            call(self.path(), ControlRequest::Status).is_ok()
+            call::<()>(&self.home, ControlRequest::Status).is_ok()
         });
         process
     }
@@ -114,8 +122,7 @@ pub(crate) fn cluster(name: &str) -> CreateCluster {
 }
 
 pub(crate) fn create(home: &Home, name: &str) {
-    let made = call(home.path(), ControlRequest::CreateCluster(cluster(name))).unwrap();
-    assert!(matches!(made, ControlResponse::Created(_)));
+    let _: ClusterStatus = call(home, ControlRequest::CreateCluster(cluster(name))).unwrap();
 }
 
 /// A client's connection.

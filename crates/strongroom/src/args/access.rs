@@ -4,7 +4,7 @@ use std::env;
 use std::path::PathBuf;
 
 use clap::Args;
-use strongroom_daemon::Home;
+use strongroom_daemon_home::Home;
 use strongroom_model::{Role, UserName};
 
 use super::parse;

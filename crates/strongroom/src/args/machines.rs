@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use strongroom_daemon::StoreSettings;
+use strongroom_daemon_control::StoreSettings;
 
 use super::HomeOption;
 use crate::password::PasswordArg;

@@ -2,23 +2,29 @@
 
 mod text;
 
-use std::fs::{self, File};
-use std::io::{self, ErrorKind, Seek};
+use std::fs::{
+    File, {self},
+};
+use std::io::{
+    ErrorKind, Seek, {self},
+};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
-use strongroom_daemon::Home;
-use strongroom_daemon::control::{
-    BackupCommand as Ask, BackupInfo, BackupSource, ControlError, ControlRequest, ControlResponse, KeyCopies,
-    Restored, VerifiedBackup, call,
+use strongroom_daemon_control::{
+    BackupCommand as Ask, BackupInfo, BackupSource, ControlError, ControlRequest, KeyCopies, Restored,
+    VerifiedBackup, call,
 };
+use strongroom_daemon_home::Home;
 use strongroom_explore::report::count;
 
 use self::text::{content, deleted, table};
 use super::{node, up};
 use crate::args::{BackupCommand, BackupImage};
-use crate::daemon::{self, refused};
+use crate::daemon::{
+    refused, {self},
+};
 use crate::failure::{ErrorCode, Failure};
 use crate::output::{Output, say};
 use crate::{client_config, files, module_path, secrets};
@@ -64,14 +70,9 @@ pub(crate) fn run(command: &BackupCommand) -> Result<Output, Failure> {
 }
 
 fn list(home: &Home, cluster: Option<String>) -> Result<Output, Failure> {
-    match call(home.path(), ControlRequest::Backup(Ask::List { cluster }))
-        .map_err(refused(ErrorCode::Backup))?
-    {
-        ControlResponse::Backups(all) => {
-            Ok(table(&all).with(json!({ "backups": all.iter().map(json).collect::<Vec<_>>() })))
-        }
-        _ => Err(daemon::unexpected()),
-    }
+    let all: Vec<BackupInfo> =
+        call(home, ControlRequest::Backup(Ask::List { cluster })).map_err(refused(ErrorCode::Backup))?;
+    Ok(table(&all).with(json!({ "backups": all.iter().map(json).collect::<Vec<_>>() })))
 }
 
 fn verify(home: &Home, selection: &BackupImage) -> Result<Output, Failure> {
@@ -79,20 +80,17 @@ fn verify(home: &Home, selection: &BackupImage) -> Result<Output, Failure> {
     let _alone = lock(home)?;
     let (source, _staged) = given.source(home)?;
     let request = Ask::Verify { source, keys: given.keys };
-    match call(home.path(), ControlRequest::Backup(request)).map_err(refused(ErrorCode::Backup))? {
-        ControlResponse::Verified(VerifiedBackup { id, serial, created, users, objects }) => {
-            let text = say(format!("Verified {id}: every byte is what was written."));
-            Ok(text.fields(content(created, users, objects)).with(json!({
-                "message": "Every byte of the backup is what was written",
-                "id": id,
-                "cluster-serial": serial,
-                "created": created,
-                "users": users,
-                "objects": objects,
-            })))
-        }
-        _ => Err(daemon::unexpected()),
-    }
+    let VerifiedBackup { id, serial, created, users, objects } =
+        call(home, ControlRequest::Backup(request)).map_err(refused(ErrorCode::Backup))?;
+    let text = say(format!("Verified {id}: every byte is what was written."));
+    Ok(text.fields(content(created, users, objects)).with(json!({
+        "message": "Every byte of the backup is what was written",
+        "id": id,
+        "cluster-serial": serial,
+        "created": created,
+        "users": users,
+        "objects": objects,
+    })))
 }
 
 /// The options of a restore.
@@ -122,14 +120,13 @@ fn restore(home: &Home, selection: &BackupImage, options: &Restore<'_>) -> Resul
             keys: given.keys.clone(),
             replace: options.replace,
         };
-        match call(home.path(), ControlRequest::Backup(request)) {
-            Ok(ControlResponse::Restored(restored)) => Ok(restored),
-            Ok(_) => Err(daemon::unexpected()),
+        match call(home, ControlRequest::Backup(request)) {
+            Ok(restored) => Ok(restored),
             Err(ControlError::Exists) => Err(taken(home, options.name)?),
             Err(error) => Err(refused(ErrorCode::Backup)(error)),
         }
     };
-    let restored = if is_running {
+    let restored: Restored = if is_running {
         restore()
     } else {
         daemon::start_for(home, daemon::StartOptions::default(), |_| restore())
@@ -198,10 +195,7 @@ fn changed(home: &Home, ask: Ask, sentence: impl Fn(&BackupInfo) -> String) -> R
 }
 
 fn one(home: &Home, ask: Ask) -> Result<BackupInfo, Failure> {
-    match call(home.path(), ControlRequest::Backup(ask)).map_err(refused(ErrorCode::Backup))? {
-        ControlResponse::Backup(info) => Ok(info),
-        _ => Err(daemon::unexpected()),
-    }
+    call(home, ControlRequest::Backup(ask)).map_err(refused(ErrorCode::Backup))
 }
 
 /// A backup and root keys that a user has named, opened with the rights of that user.

@@ -4,11 +4,11 @@ use std::fs;
 use std::path::Path;
 
 use serde_json::{Map, Value, json};
-use strongroom_daemon::control::{ClusterCertificates, ControlRequest, ControlResponse, call};
+use strongroom_daemon_control::{ClusterCertificates, ControlRequest, call};
 
 use super::node::select;
 use crate::args::{ClusterSelector, Initialize};
-use crate::daemon::{self, refused};
+use crate::daemon::refused;
 use crate::failure::{ErrorCode, Failure};
 use crate::files;
 use crate::key_file::KeyFile;
@@ -17,9 +17,7 @@ use crate::output::{Output, Text, say};
 /// Returns the certificates of a cluster, and writes them into a directory if one is given.
 pub(crate) fn show(selector: &ClusterSelector, save: Option<&Path>) -> Result<Output, Failure> {
     let (home, cluster) = select(&selector.home, selector.cluster.as_deref())?;
-    let found = certificates(
-        call(home.path(), ControlRequest::Certificates { cluster }).map_err(refused(ErrorCode::Cluster))?,
-    )?;
+    let found = call(&home, ControlRequest::Certificates { cluster }).map_err(refused(ErrorCode::Cluster))?;
     let parts = parts(&found);
     let mut text = Text::new();
     if let Some(folder) = save {
@@ -59,15 +57,8 @@ pub(crate) fn initialize(arguments: &Initialize) -> Result<Output, Failure> {
         signed_cert: KeyFile::read(&arguments.signed_cert)?.certificate()?.to_pem(),
         trust_anchor: KeyFile::read(&arguments.trust_anchor)?.certificate()?.to_pem(),
     };
-    certificates(call(home.path(), request).map_err(refused(ErrorCode::Cluster))?)?;
+    call::<()>(&home, request).map_err(refused(ErrorCode::Cluster))?;
     Ok(text.with(json!({"message": "Cluster initialization successful"})))
-}
-
-fn certificates(response: ControlResponse) -> Result<ClusterCertificates, Failure> {
-    match response {
-        ControlResponse::Certificates(certificates) => Ok(certificates),
-        _ => Err(daemon::unexpected()),
-    }
 }
 
 /// Returns the member name, file name and text of each certificate that exists.

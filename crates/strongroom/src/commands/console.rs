@@ -3,11 +3,13 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use serde_json::{Value, json};
-use strongroom_daemon::Home;
-use strongroom_daemon::control::{ControlError, ControlRequest, ControlResponse, MonitorStatus, call};
+use strongroom_daemon_control::{ControlError, ControlRequest, MonitorStatus, call};
+use strongroom_daemon_home::Home;
 
-use crate::args::{self, METRICS_ADDRESS};
-use crate::daemon::{self, refused};
+use crate::args::{
+    METRICS_ADDRESS, {self},
+};
+use crate::daemon::refused;
 use crate::failure::{ErrorCode, Failure};
 use crate::output::{Output, say};
 
@@ -18,7 +20,7 @@ pub(super) const ANY: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOS
 pub(crate) fn run(arguments: &args::Console) -> Result<Output, Failure> {
     let home = super::home(&arguments.home);
     if arguments.stop {
-        call(home.path(), ControlRequest::StopConsole).map_err(refused(ErrorCode::Daemon))?;
+        call::<()>(&home, ControlRequest::StopConsole).map_err(refused(ErrorCode::Daemon))?;
         return Ok(
             say("The console is stopped, and its token is no longer valid.").with(json!({ "url": null }))
         );
@@ -36,9 +38,8 @@ pub(super) fn start(
     metrics: Option<SocketAddr>,
 ) -> Result<MonitorStatus, Failure> {
     let request = ControlRequest::Monitor { console, metrics };
-    let status = match call(home.path(), request) {
-        Ok(ControlResponse::Monitor(status)) => status,
-        Ok(_) => return Err(daemon::unexpected()),
+    let status: MonitorStatus = match call(home, request) {
+        Ok(status) => status,
         Err(error @ ControlError::Refused(_)) => {
             let option = if metrics.is_some() { "--metrics" } else { "--listen" };
             let remedy = format!("Choose another address, or a free port with `{option} 127.0.0.1:0`");

@@ -1,20 +1,22 @@
 //! `strongroom fault ...`.
 
-use std::io::{self, Read};
+use std::io::{
+    Read, {self},
+};
 use std::path::Path;
 
 use serde_json::json;
-use strongroom_daemon::Home;
-use strongroom_daemon::control::{
-    ControlRequest, ControlResponse, Fault, FaultPlanCommand, FaultPlanStatus, call,
+use strongroom_daemon_control::{
+    ClusterStatus, ControlRequest, Fault, FaultPlanCommand, FaultPlanStatus, call,
 };
+use strongroom_daemon_home::Home;
 use strongroom_explore::report::{count, duration};
 use strongroom_faults::{Inventory, MAX_PLAN, Plan, Problem};
 use strongroom_model::NodeId;
 
 use super::node::{cluster_of, show};
 use crate::args::{FaultCommand, NodeArgs, NodeFault};
-use crate::daemon::{self, refused};
+use crate::daemon::refused;
 use crate::failure::{ErrorCode, Failure};
 use crate::files;
 use crate::output::Column::{Extra, Prose, Whole};
@@ -111,10 +113,7 @@ pub(super) fn send(
     command: FaultPlanCommand,
 ) -> Result<FaultPlanStatus, Failure> {
     let request = ControlRequest::FaultPlan { cluster: cluster.to_owned(), command };
-    match call(home.path(), request).map_err(refused(ErrorCode::FaultPlan))? {
-        ControlResponse::FaultPlan(status) => Ok(status),
-        _ => Err(daemon::unexpected()),
-    }
+    call(home, request).map_err(refused(ErrorCode::FaultPlan))
 }
 
 /// Describes the faults of a plan, below a text.
@@ -131,14 +130,9 @@ fn describe(mut text: Text, status: &FaultPlanStatus) -> Output {
 fn node(fault: &NodeFault) -> Result<Output, Failure> {
     let (of, fault, done) = translate(fault);
     let (home, cluster) = cluster_of(&of.selection)?;
-    match call(home.path(), ControlRequest::Fault { cluster, node: NodeId(of.node), fault })
-        .map_err(refused(ErrorCode::Node))?
-    {
-        ControlResponse::Cluster(cluster) => {
-            Ok(show(say(format!("{done} node {} of cluster {}.", of.node, cluster.name)), &cluster))
-        }
-        _ => Err(daemon::unexpected()),
-    }
+    let cluster: ClusterStatus = call(&home, ControlRequest::Fault { cluster, node: NodeId(of.node), fault })
+        .map_err(refused(ErrorCode::Node))?;
+    Ok(show(say(format!("{done} node {} of cluster {}.", of.node, cluster.name)), &cluster))
 }
 
 /// Returns the node, the request, and the words with which the sentence about it begins.

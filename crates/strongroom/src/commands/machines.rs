@@ -3,13 +3,17 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::json;
-use strongroom_daemon::control::{ControlRequest, ControlResponse, Status, call};
-use strongroom_daemon::{Home, accept_older, is_managed, is_of_service, join as join_installation};
+use strongroom_daemon_control::{ClusterStatus, ControlRequest, Invited, Status, call};
+use strongroom_daemon_home::Home;
+use strongroom_daemon_machines::{accept_older, join as join_installation};
 use strongroom_explore::report::{count, duration};
+use strongroom_model::{is_managed_cluster, is_service_cluster};
 
 use super::{node, status, up};
 use crate::args::{HomeOption, Join, MoveStore, StoreCommand};
-use crate::daemon::{self, refused};
+use crate::daemon::{
+    refused, {self},
+};
 use crate::failure::{ErrorCode, Failure};
 use crate::output::{Output, say};
 use crate::{client_config, module_path, secrets};
@@ -20,19 +24,15 @@ const HOME: &str = "home";
 /// Creates an invitation for another machine.
 pub(crate) fn invite(option: &HomeOption) -> Result<Output, Failure> {
     let home = super::home(option);
-    match call(home.path(), ControlRequest::Invite).map_err(refused(ErrorCode::Store))? {
-        ControlResponse::Invited(invited) => {
-            let text = String::from_utf8_lossy(&invited.invitation).into_owned();
-            let expires = UNIX_EPOCH + Duration::from_secs(invited.expires);
-            let seconds = expires.elapsed().map_or_else(|early| early.duration().as_secs(), |_| 0);
-            let sentence = format!(
-                "Give this invitation to `strongroom join` on the other machine within {}, and keep it secret:",
-                duration(seconds as f64)
-            );
-            Ok(say(sentence).copyable(&text).with(json!({ "invitation": text, "valid_seconds": seconds })))
-        }
-        _ => Err(daemon::unexpected()),
-    }
+    let invited: Invited = call(&home, ControlRequest::Invite).map_err(refused(ErrorCode::Store))?;
+    let text = String::from_utf8_lossy(&invited.invitation).into_owned();
+    let expires = UNIX_EPOCH + Duration::from_secs(invited.expires);
+    let seconds = expires.elapsed().map_or_else(|early| early.duration().as_secs(), |_| 0);
+    let sentence = format!(
+        "Give this invitation to `strongroom join` on the other machine within {}, and keep it secret:",
+        duration(seconds as f64)
+    );
+    Ok(say(sentence).copyable(&text).with(json!({ "invitation": text, "valid_seconds": seconds })))
 }
 
 /// Adds this machine to an installation.
@@ -54,14 +54,14 @@ pub(crate) fn join(arguments: &Join) -> Result<Output, Failure> {
         .map_err(|error| Failure::new(ErrorCode::Store, error.to_string()))?;
     let _alone = secrets::lock(&home)?;
     daemon::start_for(&home, daemon::StartOptions::default(), |status| {
-        let is_own = |name: &str| !is_of_service(name) && !is_managed(name);
+        let is_own = |name: &str| !is_service_cluster(name) && !is_managed_cluster(name);
         for cluster in status.clusters.iter().filter(|cluster| is_own(&cluster.name)) {
             for _ in 0..arguments.nodes {
                 let request = ControlRequest::AddNode { cluster: cluster.name.clone() };
-                call(home.path(), request).map_err(refused(ErrorCode::Node))?;
+                call::<()>(&home, request).map_err(refused(ErrorCode::Node))?;
             }
         }
-        let status = daemon::status(&home)?.ok_or_else(daemon::unexpected)?;
+        let status = daemon::running_status(&home)?;
         enter(&home, &status)?;
         let text =
             say(format!("This machine has joined, and serves {}.", count(status.clusters.len(), "cluster")))
@@ -80,7 +80,7 @@ pub(crate) fn join(arguments: &Join) -> Result<Output, Failure> {
 
 /// Writes the clusters to client.toml.
 fn enter(home: &Home, status: &Status) -> Result<(), Failure> {
-    match status.clusters.iter().find(|cluster| !is_of_service(&cluster.name)) {
+    match status.clusters.iter().find(|cluster| !is_service_cluster(&cluster.name)) {
         Some(first) => client_config::update(home, &status.clusters, &first.name).map(drop),
         None => Ok(()),
     }
@@ -106,17 +106,13 @@ fn move_store(arguments: &MoveStore) -> Result<Output, Failure> {
     let to_etcd = !arguments.to.trim().eq_ignore_ascii_case(HOME);
     if to_etcd {
         let settings = arguments.certificates.settings(&arguments.to);
-        call(home.path(), ControlRequest::UseEtcd(settings)).map_err(refused(ErrorCode::Store))?;
+        call::<()>(&home, ControlRequest::UseEtcd(settings)).map_err(refused(ErrorCode::Store))?;
     }
     let request = ControlRequest::MoveStore { cluster, to_etcd };
-    match call(home.path(), request).map_err(refused(ErrorCode::Store))? {
-        ControlResponse::Cluster(cluster) => {
-            let _alone = secrets::lock(&home)?;
-            client_config::update(&home, std::slice::from_ref(&cluster), &cluster.name)?;
-            let place = if to_etcd { "etcd" } else { "the home directory" };
-            Ok(say(format!("The state of cluster {} is in {place} now.", cluster.name))
-                .with(status::cluster(&cluster)))
-        }
-        _ => Err(daemon::unexpected()),
-    }
+    let cluster: ClusterStatus = call(&home, request).map_err(refused(ErrorCode::Store))?;
+    let _alone = secrets::lock(&home)?;
+    client_config::update(&home, std::slice::from_ref(&cluster), &cluster.name)?;
+    let place = if to_etcd { "etcd" } else { "the home directory" };
+    Ok(say(format!("The state of cluster {} is in {place} now.", cluster.name))
+        .with(status::cluster(&cluster)))
 }

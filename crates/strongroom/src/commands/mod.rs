@@ -28,7 +28,7 @@ mod trace;
 mod up;
 mod user;
 
-use strongroom_daemon::{Home, default_home};
+use strongroom_daemon_home::{Home, default_home};
 
 pub(crate) use configure::Tool;
 

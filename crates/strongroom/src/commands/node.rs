@@ -2,14 +2,14 @@
 
 use serde_json::{Value, json};
 use strongroom_client::Config;
-use strongroom_daemon::Home;
-use strongroom_daemon::control::{
-    ClusterStatus, ControlError, ControlRequest, ControlResponse, NodeState, NodeStatus, call,
-};
+use strongroom_daemon_control::{ClusterStatus, ControlError, ControlRequest, NodeState, NodeStatus, call};
+use strongroom_daemon_home::Home;
 use strongroom_model::NodeId;
 
 use crate::args::{ClusterArgs, HomeOption, NodeArgs, NodeCommand};
-use crate::daemon::{self, refused};
+use crate::daemon::{
+    refused, {self},
+};
 use crate::failure::{ErrorCode, Failure};
 use crate::output::Column::{Extra, Label, Prose, Whole};
 use crate::output::{Output, Row, Text, say};
@@ -40,28 +40,22 @@ fn list(selection: &ClusterArgs) -> Result<Output, Failure> {
 
 fn add(selection: &ClusterArgs) -> Result<Output, Failure> {
     let (home, cluster) = cluster_of(selection)?;
-    match call(home.path(), ControlRequest::AddNode { cluster }).map_err(refused(ErrorCode::Node))? {
-        ControlResponse::Added { node, cluster } => {
-            enter(&home, &cluster)?;
-            let added = cluster.nodes.iter().find(|status| status.node == node);
-            let added = added.ok_or_else(daemon::unexpected)?;
-            let text = say(format!("Added node {} to cluster {}.", node.0, cluster.name));
-            Ok(table(text.gap(), &cluster).with(json(added)))
-        }
-        _ => Err(daemon::unexpected()),
-    }
+    let (node, cluster): (NodeId, ClusterStatus) =
+        call(&home, ControlRequest::AddNode { cluster }).map_err(refused(ErrorCode::Node))?;
+    enter(&home, &cluster)?;
+    let added = cluster.nodes.iter().find(|status| status.node == node);
+    let added = added.ok_or(ControlError::UnexpectedResponse)?;
+    let text = say(format!("Added node {} to cluster {}.", node.0, cluster.name));
+    Ok(table(text.gap(), &cluster).with(json(added)))
 }
 
 fn remove(of: &NodeArgs) -> Result<Output, Failure> {
     let (home, cluster) = cluster_of(&of.selection)?;
     let node = NodeId(of.node);
-    match call(home.path(), ControlRequest::RemoveNode { cluster, node }).map_err(refused(ErrorCode::Node))? {
-        ControlResponse::Cluster(cluster) => {
-            enter(&home, &cluster)?;
-            Ok(show(say(format!("Removed node {} from cluster {}.", node.0, cluster.name)), &cluster))
-        }
-        _ => Err(daemon::unexpected()),
-    }
+    let cluster: ClusterStatus =
+        call(&home, ControlRequest::RemoveNode { cluster, node }).map_err(refused(ErrorCode::Node))?;
+    enter(&home, &cluster)?;
+    Ok(show(say(format!("Removed node {} from cluster {}.", node.0, cluster.name)), &cluster))
 }
 
 /// Writes the addresses of the cluster's nodes to client.toml.

@@ -6,7 +6,9 @@ pub(super) mod openssl;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::Permissions;
-use std::io::{self, ErrorKind, Write};
+use std::io::{
+    ErrorKind, Write, {self},
+};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::ExitStatusExt;
@@ -23,7 +25,7 @@ use signal_hook::iterator::SignalsInfo;
 use signal_hook::iterator::exfiltrator::WithOrigin;
 use signal_hook::low_level::siginfo::Cause;
 use strongroom_client::Config;
-use strongroom_daemon::Home;
+use strongroom_daemon_home::Home;
 use tempfile::TempDir;
 
 use super::{console, up};

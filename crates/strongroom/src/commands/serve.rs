@@ -1,13 +1,15 @@
 //! `strongroom serve`.
 
 use std::env;
-use std::io::{self, Write};
+use std::io::{
+    Write, {self},
+};
 
-use strongroom_daemon::ServeOptions;
+use strongroom_daemon::{AwsError, ServeError, ServeOptions, StartError};
 
 use crate::args::Serve;
 use crate::daemon;
-use crate::failure::Failure;
+use crate::failure::{ErrorCode, Failure};
 use crate::output::Output;
 
 /// Runs the daemon until it's stopped.
@@ -30,6 +32,23 @@ pub(crate) fn run(arguments: Serve) -> Result<Output, Failure> {
         is_temporary: arguments.temporary,
         insecure_fast_password_hashes: arguments.insecure_fast_password_hashes,
     };
-    strongroom_daemon::serve(&options).map_err(Failure::from)?;
+    strongroom_daemon::serve(&options).map_err(start_failure)?;
     Ok(Output::Nothing)
+}
+
+/// Gives an error of the daemon's start its code.
+fn start_failure(error: ServeError) -> Failure {
+    let message = error.to_string();
+    let code = match error {
+        ServeError::Home(error) => return error.into(),
+        ServeError::Config { .. } => ErrorCode::Config,
+        ServeError::Aws(AwsError::Api { .. }) | ServeError::Xks(_) => ErrorCode::Aws,
+        ServeError::Start(error) | ServeError::Aws(AwsError::Start(error)) => match error {
+            StartError::Home(error) => return error.into(),
+            StartError::Cluster(_) => ErrorCode::Cluster,
+            StartError::Etcd(_) | StartError::NotShared(_) => ErrorCode::Store,
+            StartError::Bucket(_) => ErrorCode::Backup,
+        },
+    };
+    Failure::new(code, message)
 }

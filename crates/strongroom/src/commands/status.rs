@@ -3,19 +3,18 @@
 mod text;
 
 use serde_json::{Value, json};
-use strongroom_daemon::Home;
-use strongroom_daemon::control::{
-    About, ClusterStatus, ClusterTroubles, ControlRequest, ControlResponse, NodeState, NodeStatus, Severity,
-    Status, Trouble, UnservedCluster, call,
+use strongroom_daemon_control::{
+    About, ClusterStatus, ClusterTroubles, ControlRequest, NodeState, NodeStatus, Severity, Status, Trouble,
+    UnservedCluster, call,
 };
+use strongroom_daemon_home::Home;
 use strongroom_model::{CloudHsmOptions, Profile, Quirk};
 
 use super::node;
-use crate::args;
-use crate::daemon;
 use crate::failure::{ErrorCode, Failure};
 use crate::files::quoted;
 use crate::output::{Output, Printer, Text};
+use crate::{args, daemon};
 
 /// Shows the daemon and its clusters. With `--check`, it's a failure if no daemon runs, or if a cluster can't be served.
 pub(crate) fn run(arguments: &args::Status, printer: Printer) -> Result<Output, Failure> {
@@ -46,7 +45,7 @@ pub(crate) fn run(arguments: &args::Status, printer: Printer) -> Result<Output, 
 
 /// Returns the troubles of all clusters, the worst first. An older daemon doesn't know the request, but its status tells some.
 fn troubles(home: &Home, status: &Status) -> Vec<ClusterTroubles> {
-    if let Ok(ControlResponse::Troubles(troubles)) = call(home.path(), ControlRequest::Troubles) {
+    if let Ok(troubles) = call::<Vec<ClusterTroubles>>(home, ControlRequest::Troubles) {
         return troubles;
     }
     let trouble =

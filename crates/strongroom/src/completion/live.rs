@@ -7,7 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use strongroom_client::Config;
-use strongroom_daemon::control::{BackupCommand, BackupInfo, ControlRequest, ControlResponse, call};
+use strongroom_daemon_control::{BackupCommand, BackupInfo, ControlRequest, ObjectSummary, call};
 use strongroom_model::{Handle, Role};
 use strongroom_text::visible;
 use strongroom_wire::{Request, Response};
@@ -51,12 +51,10 @@ fn ask(selector: &ClusterSelector, wanted: Wanted) -> Option<Vec<Word>> {
         Some(config.clusters.into_iter().map(|cluster| cluster.name))
     };
     let cluster = || selector.cluster.clone().or_else(|| configured()?.next());
-    let keys = |by_label, begins| match call(
-        home.path(),
-        ControlRequest::Keys { cluster: cluster()?, by_label, begins },
-    ) {
-        Ok(ControlResponse::Objects(keys)) => Some(keys.into_iter()),
-        _ => None,
+    let keys = |by_label, begins| {
+        let keys: Vec<ObjectSummary> =
+            call(&home, ControlRequest::Keys { cluster: cluster()?, by_label, begins }).ok()?;
+        Some(keys.into_iter())
     };
     Some(match wanted {
         Wanted::Clusters => match status() {
@@ -72,7 +70,7 @@ fn ask(selector: &ClusterSelector, wanted: Wanted) -> Option<Vec<Word>> {
         }
         Wanted::Backups => {
             let request = ControlRequest::Backup(BackupCommand::List { cluster: None });
-            let Ok(ControlResponse::Backups(all)) = call(home.path(), request) else { return None };
+            let all: Vec<BackupInfo> = call(&home, request).ok()?;
             let about = |backup: &BackupInfo| format!("{}, {}", backup.cluster, output::time(backup.created));
             all.iter().map(|backup| Word::new(&backup.id, Some(about(backup)))).collect()
         }

@@ -1,18 +1,21 @@
 //! The packages' service of systemd. It runs the daemon of the packaged home directory, so that upgrades and removals find it.
 
-use std::env;
 use std::ffi::OsString;
-use std::fs::{self, OpenOptions};
-use std::io::{self, Write};
+use std::fs::{
+    OpenOptions, {self},
+};
+use std::io::{
+    Write, {self},
+};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::thread;
 use std::time::{SystemTime, UNIX_EPOCH};
+use std::{env, thread};
 
 use rustix::process::{Gid, Uid};
 use rustix::thread::{set_thread_gid, set_thread_res_uid};
-use strongroom_daemon::Home;
+use strongroom_daemon_home::Home;
 
 use crate::failure::{ErrorCode, Failure};
 

@@ -1,19 +1,20 @@
 //! Starts the daemon: as the packages' service, or as a child of this process.
 
-use std::env;
 use std::fs::{File, OpenOptions};
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{
+    Read, Seek, SeekFrom, Write, {self},
+};
 use std::net::SocketAddr;
 use std::os::unix::fs::OpenOptionsExt;
 use std::process::{Child, Command, Stdio};
-use std::thread;
 use std::time::{Duration, Instant, SystemTime};
+use std::{env, thread};
 
 use rustix::io::Errno;
 use rustix::process::test_kill_process;
 use serde_json::Value;
-use strongroom_daemon::Home;
-use strongroom_daemon::control::Status;
+use strongroom_daemon_control::Status;
+use strongroom_daemon_home::Home;
 
 use super::{Service, end_with_service, process_id, status};
 use crate::failure::{ErrorCode, Failure};

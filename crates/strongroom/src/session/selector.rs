@@ -4,7 +4,7 @@ use std::env;
 use std::path::{Path, PathBuf};
 
 use strongroom_client::{ClusterConfig, Config};
-use strongroom_daemon::{Home, default_home};
+use strongroom_daemon_home::{Home, default_home};
 
 use crate::args::ClusterSelector;
 use crate::client_config;

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use strongroom_daemon::audit::Record;
+use strongroom_daemon_audit::Record;
 use strongroom_model::DateTime;
 
 use crate::output::visible;

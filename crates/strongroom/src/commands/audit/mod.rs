@@ -5,12 +5,15 @@ mod show;
 mod verify;
 
 use std::fs;
-use std::io::{self, Write};
+use std::io::{
+    Write, {self},
+};
 use std::path::Path;
 
 use serde_json::json;
 use strongroom_client::Config;
-use strongroom_daemon::{Home, audit};
+use strongroom_daemon_audit as audit;
+use strongroom_daemon_home::Home;
 use strongroom_model::NodeId;
 
 use crate::args::{AuditCommand, AuditFormat, AuditLogs, Form};

@@ -1,10 +1,12 @@
 //! `strongroom audit show`.
 
-use std::io::{self, Write};
+use std::io::{
+    Write, {self},
+};
 use std::thread;
 use std::time::Duration;
 
-use strongroom_daemon::audit::{Record, Tail, stored};
+use strongroom_daemon_audit::{Record, Tail, stored};
 use strongroom_explore::report::count;
 use strongroom_model::NodeId;
 
@@ -12,7 +14,9 @@ use super::{LogLocation, form};
 use crate::args::AuditFormat;
 use crate::failure::{ErrorCode, Failure};
 use crate::output::Column::{Extra, Label, Whole};
-use crate::output::{self, Output, Row, Text};
+use crate::output::{
+    Output, Row, Text, {self},
+};
 
 /// The time between two searches for new records.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);

@@ -5,14 +5,15 @@ use std::fs;
 use std::path::Path;
 
 use serde_json::{Value, json};
-use strongroom_daemon::Home;
-use strongroom_daemon::audit::{self, Anchor, AuditHead, ChainKey, Report};
-use strongroom_daemon::control::{ControlError, ControlRequest, ControlResponse, call};
+use strongroom_daemon_audit as audit;
+use strongroom_daemon_audit::{Anchor, ChainKey, Report};
+use strongroom_daemon_control::{AuditHead, ControlError, ControlRequest, call};
+use strongroom_daemon_home::Home;
 use strongroom_model::NodeId;
 
 use super::LogLocation;
 use crate::args::AuditLogs;
-use crate::daemon::{self, refused};
+use crate::daemon::refused;
 use crate::failure::{ErrorCode, Failure};
 use crate::output::Column::{Extra, Label, Whole};
 use crate::output::{Output, Row, Text};
@@ -148,9 +149,8 @@ fn ends(key: &ChainKey, file: &Path, from: u64) -> Result<BTreeMap<String, Ancho
 
 /// Asks the daemon for the end of each log, which it then also writes to the log's head. Returns `None` if no daemon runs.
 pub(super) fn heads(home: &Home) -> Result<Option<Vec<AuditHead>>, Failure> {
-    match call(home.path(), ControlRequest::AuditHeads) {
-        Ok(ControlResponse::AuditHeads(heads)) => Ok(Some(heads)),
-        Ok(_) => Err(daemon::unexpected()),
+    match call(home, ControlRequest::AuditHeads) {
+        Ok(heads) => Ok(Some(heads)),
         Err(ControlError::NotRunning { .. }) => Ok(None),
         Err(error) => Err(refused(ErrorCode::Audit)(error)),
     }

@@ -1,6 +1,6 @@
 //! Backups for people.
 
-use strongroom_daemon::control::BackupInfo;
+use strongroom_daemon_control::BackupInfo;
 
 use crate::output::Column::{Extra, Label, Whole};
 use crate::output::{Row, Text, time};

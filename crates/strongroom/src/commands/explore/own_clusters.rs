@@ -4,12 +4,16 @@
 //! number.
 
 use std::env;
-use std::fs::{self, File};
-use std::io::{self, ErrorKind};
+use std::fs::{
+    File, {self},
+};
+use std::io::{
+    ErrorKind, {self},
+};
 use std::path::{Path, PathBuf};
 
-use strongroom_daemon::Home;
-use strongroom_daemon::control::FaultPlanCommand;
+use strongroom_daemon_control::FaultPlanCommand;
+use strongroom_daemon_home::Home;
 use strongroom_explore::plan_source;
 
 use super::{file_failure, tree};

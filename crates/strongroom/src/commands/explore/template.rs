@@ -3,9 +3,11 @@
 use std::fs;
 use std::path::PathBuf;
 
-use strongroom_daemon::control::Status;
+use strongroom_daemon_control::Status;
 
-use super::job::{self, Job};
+use super::job::{
+    Job, {self},
+};
 use super::stop::Stop;
 use super::supervisor::Request;
 use super::{Context, baselines, file_failure, tree, workdir};

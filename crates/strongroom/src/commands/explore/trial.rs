@@ -1,25 +1,31 @@
 //! One run: a copy of the cluster and of the working directory, the plan, the command, the check, and the second run.
 
 use std::ffi::OsString;
-use std::fs::{self, File, Permissions};
+use std::fs::{
+    File, Permissions, {self},
+};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use strongroom_daemon::control::{
-    ClusterStatus, ControlRequest, ControlResponse, FaultPlanCommand, NodeState, Status, call,
+use strongroom_daemon_control::{
+    ClusterStatus, ControlError, ControlRequest, FaultPlanCommand, NodeState, ObjectSummary, Status, call,
 };
 use strongroom_explore::{
     Ended, Exit, Object, Observation, Plan, Recording, SecondRun, State, failed_tests, matches, plan_source,
 };
 use strongroom_model::ObjectClass;
 
-use super::job::{self, Job};
+use super::job::{
+    Job, {self},
+};
 use super::supervisor::Request;
 use super::template::Template;
 use super::{Context, file_failure, own_clusters, tree};
 use crate::commands::{fault, up};
-use crate::daemon::{self, refused};
+use crate::daemon::{
+    refused, {self},
+};
 use crate::failure::{ErrorCode, Failure};
 
 /// The longest file of test results that is read.
@@ -97,7 +103,7 @@ impl Run<'_> {
         fault::send(&self.job.home, self.cluster(), FaultPlanCommand::Clear)?;
 
         let (state, has_written) = self.state()?;
-        let cluster = self.cluster_in(daemon::status(&self.job.home)?.ok_or_else(daemon::unexpected)?)?;
+        let cluster = self.cluster_in(daemon::running_status(&self.job.home)?)?;
         let has_changed_token = cluster.revision != revision;
         let running_nodes = cluster.nodes.iter().filter(|node| node.state == NodeState::Running).count();
         let failed_tests = self
@@ -135,7 +141,7 @@ impl Run<'_> {
             .clusters
             .into_iter()
             .find(|cluster| cluster.name == self.cluster())
-            .ok_or_else(daemon::unexpected)
+            .ok_or_else(|| ControlError::UnexpectedResponse.into())
     }
 
     /// Copies the template, starts the daemon, and returns the cluster's revision.
@@ -198,11 +204,8 @@ impl Run<'_> {
     /// Returns the objects and files, and whether any file may have changed.
     fn state(&self) -> Result<(State, bool), Failure> {
         let request = ControlRequest::Objects { cluster: self.cluster().to_owned() };
-        let ControlResponse::Objects(objects) =
-            call(self.job.home.path(), request).map_err(refused(ErrorCode::Cluster))?
-        else {
-            return Err(daemon::unexpected());
-        };
+        let objects: Vec<ObjectSummary> =
+            call(&self.job.home, request).map_err(refused(ErrorCode::Cluster))?;
         let objects = objects
             .into_iter()
             .map(|object| Object { class: noun(object.class), label: object.label })

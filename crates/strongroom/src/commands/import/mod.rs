@@ -6,8 +6,8 @@ mod target;
 mod text;
 
 use serde_json::{Value, json};
-use strongroom_daemon::Home;
-use strongroom_daemon::control::Status;
+use strongroom_daemon_control::Status;
+use strongroom_daemon_home::Home;
 use strongroom_model::FIRST_OFFICER;
 
 use self::objects::Imported;

@@ -3,22 +3,23 @@
 //! While it's being filled, it has a data object that marks it as unfinished. If the command fails, the next one finds the mark
 //! and begins anew, so no object is imported twice.
 
-use strongroom_daemon::Home;
-use strongroom_daemon::control::{ClusterStatus, CreateCluster, Status};
+use strongroom_daemon_control::{ClusterStatus, CreateCluster, Status};
+use strongroom_daemon_home::Home;
 use strongroom_model::{
     AttributeType as A, Attributes, CloudHsmOptions, ObjectClass, Profile, Role, UserName,
 };
 use strongroom_wire::{Extras, Request, Response};
 
-use super::objects::{self, Imported};
+use super::objects::{
+    Imported, {self},
+};
 use super::source::Source;
 use crate::commands::up::request_cluster;
-use crate::daemon;
 use crate::failure::{ErrorCode, Failure};
 use crate::password::blob;
 use crate::secrets::{ClusterSecrets, Secrets, UserSecret};
 use crate::session::{Session, unexpected};
-use crate::{client_config, password};
+use crate::{client_config, daemon, password};
 
 /// The crypto user who gets the token's user PIN. A PIN without a name is the password of this user.
 pub(super) const USER: &str = "app";
@@ -71,7 +72,7 @@ fn is_unfinished(
 
 /// Creates the cluster without users, unless an interrupted import has left it.
 pub(super) fn create(home: &Home, source: &Source, nodes: u16) -> Result<Target, Failure> {
-    let status = daemon::status(home)?.ok_or_else(daemon::unexpected)?;
+    let status = daemon::running_status(home)?;
     let left = status.clusters.iter().find(|cluster| cluster.name == source.cluster);
     let mut secrets = Secrets::load(home)?;
     let officer = officer(source, left, secrets.of(&source.cluster))?;
@@ -92,7 +93,7 @@ pub(super) fn create(home: &Home, source: &Source, nodes: u16) -> Result<Target,
         };
         request_cluster(home, &mut secrets, request)?;
     }
-    let status = daemon::status(home)?.ok_or_else(daemon::unexpected)?;
+    let status = daemon::running_status(home)?;
     let slot = client_config::update(home, &status.clusters, &source.cluster)?;
     Ok(Target { slot, session: Session::at(home, &source.cluster)?, officer })
 }

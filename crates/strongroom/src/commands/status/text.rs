@@ -2,7 +2,7 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use strongroom_daemon::control::{ClusterStatus, ClusterTroubles, NodeState, Severity, Status, Trouble};
+use strongroom_daemon_control::{ClusterStatus, ClusterTroubles, NodeState, Severity, Status, Trouble};
 use strongroom_explore::report::{count, duration};
 
 use crate::commands::node;

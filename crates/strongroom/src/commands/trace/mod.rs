@@ -5,17 +5,19 @@ pub(super) mod plans;
 mod summary;
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Write};
+use std::io::{
+    BufRead, BufReader, Write, {self},
+};
 use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
-use strongroom_daemon::Home;
-use strongroom_daemon::control::{ControlRequest, ControlResponse, RecordedCalls, call};
+use strongroom_daemon_control::{ControlRequest, RecordedCalls, call};
+use strongroom_daemon_home::Home;
 
 use super::node::select;
 use crate::args::TraceCommand;
-use crate::daemon::{self, refused};
+use crate::daemon::refused;
 use crate::failure::{ErrorCode, Failure};
 use crate::output::{Output, Printer};
 use summary::Summary;
@@ -76,10 +78,7 @@ fn record(home: &Home, cluster: &str) -> Result<Output, Failure> {
 /// Begins to record, or goes on, and returns calls from a number on.
 fn fetch(home: &Home, cluster: &str, from: Option<u64>) -> Result<RecordedCalls, Failure> {
     let request = ControlRequest::Calls { cluster: cluster.to_owned(), from };
-    match call(home.path(), request).map_err(refused(ErrorCode::NoCluster))? {
-        ControlResponse::Calls(calls) => Ok(calls),
-        _ => Err(daemon::unexpected()),
-    }
+    call(home, request).map_err(refused(ErrorCode::NoCluster))
 }
 
 /// Returns what `trace summary` advises for the lines of a recording.

@@ -1,12 +1,14 @@
 //! `strongroom trace plans`: the plans that `explore` would try, for the test kits.
 
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{
+    Read, {self},
+};
 use std::path::Path;
 use std::thread;
 
 use serde_json::json;
-use strongroom_daemon::Home;
+use strongroom_daemon_home::Home;
 use strongroom_explore::report::count;
 use strongroom_explore::{FailureKind, MAX_CALLS, Plan, Planner, Recording, Selection};
 

@@ -1,7 +1,7 @@
 //! `up` for a cluster that exists. It changes nothing, and fails if an option asks for something else.
 
-use strongroom_daemon::Home;
-use strongroom_daemon::control::ClusterStatus;
+use strongroom_daemon_control::ClusterStatus;
+use strongroom_daemon_home::Home;
 use strongroom_model::{Role, UserName};
 use zeroize::Zeroizing;
 

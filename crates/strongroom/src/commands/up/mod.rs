@@ -3,32 +3,38 @@
 mod existing;
 pub(super) mod text;
 
-use std::fs;
 use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::thread;
 use std::time::Duration;
+use std::{fs, thread};
 
 use rustix::process::{Gid, Uid, geteuid};
 use rustix::thread::{set_thread_gid, set_thread_groups, set_thread_res_uid};
 use serde_json::{Value, json};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
-use strongroom_daemon::control::{
-    ClusterStatus, ControlError, ControlRequest, ControlResponse, CreateCluster, Status, call,
-};
-use strongroom_daemon::{Home, use_etcd};
+use strongroom_daemon_control::{ClusterStatus, ControlError, ControlRequest, CreateCluster, Status, call};
+use strongroom_daemon_home::Home;
+use strongroom_daemon_machines::use_etcd;
 use strongroom_model::{CloudHsmOptions, Profile, UserName};
 
 use super::explore::own_clusters;
 use super::fault::FaultPlanFile;
-use crate::args::{self, CryptoUser, NewCluster};
-use crate::daemon::{self, Service, StartOptions, refused};
+use crate::args::{
+    CryptoUser, NewCluster, {self},
+};
+use crate::daemon::{
+    Service, StartOptions, refused, {self},
+};
 use crate::failure::{ErrorCode, Failure};
 use crate::output::{Output, Printer};
-use crate::password::{self, blob};
-use crate::secrets::{self, ClusterSecrets, Secrets, UserSecret};
+use crate::password::{
+    blob, {self},
+};
+use crate::secrets::{
+    ClusterSecrets, Secrets, UserSecret, {self},
+};
 use crate::{client_config, module_path};
 
 const DEFAULT_NODES: u16 = 2;
@@ -92,7 +98,7 @@ fn start(arguments: &args::Up, home: &Home) -> Result<Value, Failure> {
 fn use_store(arguments: &args::Up, home: &Home) -> Result<(), Failure> {
     let Some(address) = &arguments.store else { return Ok(()) };
     let request = ControlRequest::UseEtcd(arguments.certificates.settings(address));
-    call(home.path(), request).map(drop).map_err(refused(ErrorCode::Store))
+    call(home, request).map_err(refused(ErrorCode::Store))
 }
 
 /// Waits until the daemon ends, and ends it at a signal.
@@ -149,7 +155,7 @@ pub(super) fn bring_up(
         }
         create(new, home, &mut secrets)?;
         own_clusters::adopt(home, &new.cluster)?;
-        status = daemon::status(home)?.ok_or_else(daemon::unexpected)?;
+        status = daemon::running_status(home)?;
     }
     if let Some(plan) = plan {
         plan.load(home, &new.cluster)?;
@@ -166,15 +172,15 @@ pub(super) fn put_to_use(
 ) -> Result<Value, Failure> {
     if new.capacity.is_some() {
         let request = ControlRequest::LimitCapacity { cluster: new.cluster.clone(), hsm_type: new.capacity };
-        call(home.path(), request).map_err(refused(ErrorCode::FaultPlan))?;
+        call::<()>(home, request).map_err(refused(ErrorCode::FaultPlan))?;
     }
     if new.listen {
-        call(home.path(), ControlRequest::Listen { cluster: new.cluster.clone() })
+        call::<()>(home, ControlRequest::Listen { cluster: new.cluster.clone() })
             .map_err(refused(ErrorCode::Cluster))?;
-        status = daemon::status(home)?.ok_or_else(daemon::unexpected)?;
+        status = daemon::running_status(home)?;
     }
     let slot = client_config::update(home, &status.clusters, &new.cluster)?;
-    let cluster = find(&status, &new.cluster).ok_or_else(daemon::unexpected)?;
+    let cluster = find(&status, &new.cluster).ok_or(ControlError::UnexpectedResponse)?;
     let secrets = Secrets::load(home)?;
     let secrets = secrets.of(&cluster.name);
     let mut described = describe(home, module, slot, cluster, secrets, status.pid);
@@ -242,9 +248,8 @@ pub(super) fn request_cluster(
     request: CreateCluster,
 ) -> Result<(), Failure> {
     let name = request.name.clone();
-    match call(home.path(), ControlRequest::CreateCluster(request)) {
-        Ok(ControlResponse::Created(_)) => Ok(()),
-        Ok(_) => Err(daemon::unexpected()),
+    match call(home, ControlRequest::CreateCluster(request)) {
+        Ok(()) => Ok(()),
         Err(error) => {
             // After any other error the cluster may exist, and its passwords are needed.
             if matches!(error, ControlError::Refused(_)) {

@@ -6,8 +6,12 @@
 mod children;
 mod program;
 
-use std::fs::{self, File, Permissions};
-use std::io::{self, BufRead, Write};
+use std::fs::{
+    File, Permissions, {self},
+};
+use std::io::{
+    BufRead, Write, {self},
+};
 use std::net::SocketAddr;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
@@ -19,10 +23,12 @@ use rustix::process::{Pid, Resource, Rlimit, geteuid, getpid, set_child_subreape
 use serde::{Deserialize, Serialize};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
-use strongroom_daemon::Home;
+use strongroom_daemon_home::Home;
 
 use super::tree;
-use crate::daemon::{self, StartOptions};
+use crate::daemon::{
+    StartOptions, {self},
+};
 use crate::failure::{ErrorCode, Failure};
 pub(super) use program::{MAX_WRITTEN, Program};
 

@@ -1,0 +1,34 @@
+//! TLS for the HTTP clients of buckets and of XKS proxies.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use strongroom_tls::TlsError;
+use ureq::tls::{Certificate, RootCerts, TlsConfig, TlsProvider};
+
+/// A file with authorities that can't be used.
+#[derive(Debug, thiserror::Error)]
+#[error("{member}: {error}")]
+pub struct CaFileError {
+    /// The member of the configuration that names the file.
+    pub member: &'static str,
+    /// What is wrong with the file.
+    pub error: TlsError,
+}
+
+/// Trusts the authorities in a file, or else those that the system trusts. `member` names the file in the configuration.
+pub fn tls(ca_file: Option<&Path>, member: &'static str) -> Result<TlsConfig, CaFileError> {
+    let roots = match ca_file {
+        None => RootCerts::PlatformVerifier,
+        Some(file) => {
+            let found = strongroom_tls::certificates(file).map_err(|error| CaFileError { member, error })?;
+            let all: Vec<_> = found.iter().map(|der| Certificate::from_der(der).to_owned()).collect();
+            RootCerts::new_with_certs(&all)
+        }
+    };
+    Ok(TlsConfig::builder()
+        .provider(TlsProvider::Rustls)
+        .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        .root_certs(roots)
+        .build())
+}

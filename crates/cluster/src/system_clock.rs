@@ -1,0 +1,22 @@
+//! The clock of clusters outside tests.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use strongroom_node::Clock;
+
+/// The system's time.
+#[derive(Clone, Copy, Debug)]
+pub struct SystemClock;
+
+impl SystemClock {
+    /// Returns the time since 1970.
+    pub fn since_epoch() -> Duration {
+        SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
+    }
+}
+
+impl Clock for SystemClock {
+    fn now(&self) -> u64 {
+        Self::since_epoch().as_secs()
+    }
+}

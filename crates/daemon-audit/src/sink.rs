@@ -1,0 +1,436 @@
+//! Writes a stream.
+
+use std::fs::{
+    File, OpenOptions, {self},
+};
+use std::io::{
+    Write, {self},
+};
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use parking_lot::Mutex;
+use rustix::fs::{FallocateFlags, fallocate};
+use rustix::io::Errno;
+use strongroom_daemon_home::{HomeError, make_directory};
+use strongroom_model::{Error, Result, ReturnCode};
+use strongroom_node::audit::{AuditSink, Event, log_damaged};
+
+use super::chain::{ChainKey, Hash, Head, START, hash, hex};
+use super::files::{
+    HEAD, {self},
+};
+use super::line::{Description, RecordPosition};
+use super::settler::Settler;
+use super::verify::{Anchor, Checker};
+use super::{MAX_FILE, MAX_FILES, MAX_GROUP, MAX_PENDING};
+
+/// The space that is reserved in the file for the records of requests that have begun, in bytes.
+const MARGIN: u64 = 256 * 1024;
+
+/// Writes the stream of a node. One `write` appends each record before its request is answered, so the record survives
+/// the death of the daemon. It may not survive that of the machine, because the stream isn't flushed to the disk.
+pub(crate) struct FileSink {
+    dir: PathBuf,
+    hsm: String,
+    key: ChainKey,
+    reboot_counter: AtomicU64,
+    /// Returns the microseconds since 1970.
+    clock: fn() -> u64,
+    /// Writes the head later. If this is `None`, each group of records writes it.
+    settler: Option<Arc<Settler>>,
+    /// Whether a fault plan makes the disk full.
+    is_disk_full: Arc<AtomicBool>,
+    /// True if all events are written and the file has reserved space, so that a request needn't lock the state to check.
+    is_ready: AtomicBool,
+    state: Mutex<State>,
+}
+
+struct State {
+    file: File,
+    number: u32,
+    /// The end of the last complete record in the file.
+    len: u64,
+    /// The end of the reserved space in the file.
+    reserved: u64,
+    /// True if the file has something after `len`.
+    torn: bool,
+    /// The sequence number of the next record.
+    next: u64,
+    /// The hash of the last record.
+    previous: Hash,
+    head: File,
+    /// The number of records since the head.
+    behind: usize,
+    /// The events that couldn't be written yet, with their times.
+    pending: Vec<(u64, Description)>,
+    /// The number of events that didn't fit into `pending`.
+    lost: u64,
+}
+
+/// The content of a stream when it was opened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Found {
+    /// The stream didn't exist.
+    Nothing,
+    /// The stream has no records.
+    Empty,
+    /// The stream has records.
+    Records,
+}
+
+impl FileSink {
+    /// Opens or creates a stream. Leaves damaged files as they are, and continues in a new one, whose first record
+    /// reports the damage.
+    pub(crate) fn open(
+        dir: &Path,
+        hsm: &str,
+        key: &ChainKey,
+        reboot_counter: u64,
+        clock: fn() -> u64,
+    ) -> std::result::Result<(Self, Found), HomeError> {
+        make_directory(dir, 0o700)?;
+        let numbers = files::numbers(dir)?;
+        let head_line = files::read_head(dir)?;
+        let io = |action, path: &Path, error: io::Error| HomeError::io(action, path, error);
+        let head_path = dir.join(HEAD);
+        let open_head = || open(&head_path, false).map_err(|error| io("open", &head_path, error));
+
+        let end = End::find(dir, hsm, key, &numbers, head_line.as_deref())?;
+        let is_new = head_line.is_none() && !end.has_records && numbers.len() <= 1;
+        let found = match (is_new, end.next) {
+            (true, _) => Found::Nothing,
+            (false, 0) => Found::Empty,
+            _ => Found::Records,
+        };
+        let damage = end.damage.filter(|_| !is_new);
+        let last = numbers.last().copied();
+        let number = match (last, &damage) {
+            (None, _) => 0,
+            (Some(last), None) => last,
+            (Some(last), Some(_)) => last.saturating_add(1),
+        };
+        let path = files::path(dir, number);
+        let file = open(&path, true).map_err(|error| io("open", &path, error))?;
+        let len = if damage.is_some() || last.is_none() { 0 } else { end.len };
+        // What a killed daemon hadn't finished was never acknowledged.
+        file.set_len(len).map_err(|error| io("shorten", &path, error))?;
+        let state = State {
+            file,
+            number,
+            len,
+            reserved: 0,
+            torn: false,
+            next: end.next,
+            previous: end.previous,
+            head: open_head()?,
+            behind: 0,
+            pending: Vec::new(),
+            lost: 0,
+        };
+        let sink = Self {
+            dir: dir.to_owned(),
+            hsm: hsm.to_owned(),
+            key: key.clone(),
+            reboot_counter: AtomicU64::new(reboot_counter),
+            clock,
+            settler: None,
+            is_disk_full: Arc::default(),
+            is_ready: AtomicBool::new(false),
+            state: Mutex::new(state),
+        };
+        if damage.is_none() {
+            sink.write_head(&mut sink.state.lock()).map_err(|error| io("write", &head_path, error))?;
+        }
+        if let Some(what) = damage {
+            tracing::error!(
+                "the audit log {} isn't as it was written: {what}; see  strongroom audit verify",
+                dir.display()
+            );
+            let told = sink.write(&[log_damaged(what)]);
+            told.map_err(|error| io("write", &path, io::Error::other(error.message)))?;
+        }
+        Ok((sink, found))
+    }
+
+    /// Records that the node has started again.
+    pub(crate) fn restarted(&self, reboot_counter: u64) {
+        self.reboot_counter.store(reboot_counter, Ordering::Relaxed);
+    }
+
+    /// Returns the name of the stream.
+    pub(crate) fn hsm(&self) -> &str {
+        &self.hsm
+    }
+
+    /// Returns the last record.
+    pub(crate) fn last(&self) -> Option<Anchor> {
+        let state = self.state.lock();
+        let sequence = state.next.checked_sub(1)?;
+        Some(Anchor { sequence, hash: hex(&state.previous) })
+    }
+
+    /// Exchanges the file for one that can't be written, and back.
+    #[cfg(test)]
+    pub(super) fn break_for_test(&self, broken: bool) {
+        let mut state = self.state.lock();
+        let path = files::path(&self.dir, state.number);
+        state.file = if broken { File::open(&path) } else { open(&path, true) }.unwrap();
+    }
+
+    /// Writes the pending events, in groups.
+    fn flush(&self, state: &mut State) -> io::Result<()> {
+        while !state.pending.is_empty() {
+            if state.len >= MAX_FILE {
+                self.turn(state)?;
+            }
+            let count = state.pending.len().min(MAX_GROUP);
+            // A head that is further behind isn't the daemon's.
+            if state.behind + count > MAX_GROUP {
+                self.write_head(state)?;
+            }
+            let (mut lines, mut next, mut previous) = (Vec::new(), state.next, state.previous);
+            for (time_usecs, description) in &state.pending[..count] {
+                let place = RecordPosition {
+                    hsm: &self.hsm,
+                    time_usecs: *time_usecs,
+                    sequence: next,
+                    reboot_counter: self.reboot_counter.load(Ordering::Relaxed),
+                    previous: &previous,
+                };
+                let line = self.key.seal(description, &place);
+                previous = hash(&line);
+                next += 1;
+                if lines.is_empty() {
+                    lines = line;
+                } else {
+                    lines.extend_from_slice(&line);
+                }
+                lines.push(b'\n');
+            }
+            state.append(&lines)?;
+            (state.next, state.previous) = (next, previous);
+            state.pending.drain(..count);
+            state.behind += count;
+            if self.settler.is_none() {
+                self.write_head(state)?;
+            }
+        }
+        match &self.settler {
+            Some(settler) if state.behind > 0 => settler.wake(),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Names the disk, which a fault plan can make full.
+    pub(crate) fn with_disk_flag(self, is_disk_full: &Arc<AtomicBool>) -> Self {
+        Self { is_disk_full: Arc::clone(is_disk_full), ..self }
+    }
+
+    /// Lets a settler write the head.
+    pub(crate) fn settled_by(self, settler: &Arc<Settler>) -> Self {
+        Self { settler: Some(Arc::clone(settler)), ..self }
+    }
+
+    /// Writes the pending events, and the head if it's behind.
+    pub(crate) fn settle(&self) {
+        let mut state = self.state.lock();
+        let settled = self
+            .flush(&mut state)
+            .and_then(|()| if state.behind > 0 { self.write_head(&mut state) } else { Ok(()) });
+        if let Err(error) = settled {
+            tracing::error!("the audit log {} can't be written: {error}", self.dir.display());
+        }
+    }
+
+    fn write_head(&self, state: &mut State) -> io::Result<()> {
+        let head = Head { hsm: self.hsm.clone(), sequence: state.next.checked_sub(1), hash: state.previous };
+        state.head.write_all_at(&self.key.seal_head(&head), 0)?;
+        state.behind = 0;
+        Ok(())
+    }
+
+    /// Continues in the next file.
+    fn turn(&self, state: &mut State) -> io::Result<()> {
+        let number = state.number + 1;
+        if number >= MAX_FILES {
+            let what = format!("it has {MAX_FILES} files, which is the most: move the cluster to a new home");
+            return Err(io::Error::new(io::ErrorKind::StorageFull, what));
+        }
+        let file = open(&files::path(&self.dir, number), true)?;
+        // The old one gives back what it was promised and didn't need.
+        state.file.set_len(state.len)?;
+        state.file = file;
+        (state.number, state.len, state.reserved) = (number, 0, 0);
+        Ok(())
+    }
+
+    fn refusal(&self, error: &io::Error) -> Error {
+        let dir = self.dir.display();
+        if is_full(error) {
+            let message = format!(
+                "there's no room for the audit log {dir}, so nothing is done that it must tell of: free some disk space; \
+                 uses of keys go on meanwhile"
+            );
+            return Error::new(ReturnCode::DEVICE_MEMORY, message);
+        }
+        let message = format!(
+            "the audit log {dir} can't be written ({error}), so nothing is done that it must tell of: look at the disk"
+        );
+        Error::new(ReturnCode::DEVICE_ERROR, message)
+    }
+}
+
+impl AuditSink for FileSink {
+    fn reserve(&self) -> Result<()> {
+        if self.is_disk_full.load(Ordering::Relaxed) {
+            return Err(self.refusal(&io::ErrorKind::StorageFull.into()));
+        }
+        if self.is_ready.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        let mut state = self.state.lock();
+        let mut make_ready = || {
+            self.flush(&mut state)?;
+            if state.len >= MAX_FILE {
+                self.turn(&mut state)?;
+            }
+            state.reserve()
+        };
+        make_ready().map_err(|error| self.refusal(&error))?;
+        self.is_ready.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    fn write(&self, events: &[Event]) -> Result<()> {
+        let now = (self.clock)();
+        let descriptions: Vec<_> = events.iter().map(Description::of).collect();
+        let mut state = self.state.lock();
+        let room = MAX_PENDING.saturating_sub(state.pending.len()).min(events.len());
+        state.pending.extend(descriptions.into_iter().take(room).map(|description| (now, description)));
+        state.lost += (events.len() - room) as u64;
+        let written = self.flush(&mut state).and_then(|()| {
+            let lost = std::mem::take(&mut state.lost);
+            if lost > 0 {
+                let note =
+                    format!("{lost} events weren't kept, since the log couldn't be written for too long");
+                state.pending.push((now, Description::of(&log_damaged(note))));
+            }
+            self.flush(&mut state)
+        });
+        if written.is_err() || state.len >= MAX_FILE || !state.has_margin() {
+            self.is_ready.store(false, Ordering::Relaxed);
+        }
+        written.map_err(|error| {
+            let Error { code, message, .. } = self.refusal(&error);
+            Error::new(code, format!("this was done, but isn't in the audit log yet: {message}"))
+        })
+    }
+}
+
+impl State {
+    /// Appends complete lines with one `write`.
+    fn append(&mut self, lines: &[u8]) -> io::Result<()> {
+        if self.torn {
+            self.file.set_len(self.len)?;
+            self.torn = false;
+        }
+        let written = self.file.write(lines);
+        if matches!(written, Ok(len) if len == lines.len()) {
+            self.len += lines.len() as u64;
+            return Ok(());
+        }
+        self.torn = self.file.set_len(self.len).is_err();
+        Err(written.err().unwrap_or_else(|| io::ErrorKind::StorageFull.into()))
+    }
+
+    const fn has_margin(&self) -> bool {
+        self.len + MARGIN <= self.reserved
+    }
+
+    /// Reserves space in the file for the next records.
+    fn reserve(&mut self) -> io::Result<()> {
+        if self.has_margin() {
+            return Ok(());
+        }
+        match fallocate(&self.file, FallocateFlags::KEEP_SIZE, self.len, 2 * MARGIN) {
+            Ok(()) => self.reserved = self.len + 2 * MARGIN,
+            // File systems that can't promise: what's full is then found too late to refuse, but not to tell.
+            Err(Errno::OPNOTSUPP | Errno::NOSYS) => self.reserved = u64::MAX,
+            Err(error) => return Err(error.into()),
+        }
+        Ok(())
+    }
+}
+
+/// The end of an existing stream, and its damage.
+struct End {
+    next: u64,
+    previous: Hash,
+    /// The end of the last complete record in the last file.
+    len: u64,
+    has_records: bool,
+    damage: Option<String>,
+}
+
+impl End {
+    fn find(
+        dir: &Path,
+        hsm: &str,
+        key: &ChainKey,
+        numbers: &[u32],
+        head_line: Option<&[u8]>,
+    ) -> std::result::Result<Self, HomeError> {
+        let head = head_line.map(|line| key.open_head(line));
+        let mut checker = Checker::of_end(key, hsm, head.clone());
+        // The last file has no record if the daemon was killed after it had begun it. Otherwise the files before it needn't be
+        // read: problems in them have been reported.
+        let mut end = Vec::new();
+        for number in numbers.iter().rev().take(2) {
+            let path = files::path(dir, *number);
+            let content = files::contents(&path).map_err(|error| HomeError::io("read", &path, error))?;
+            let whole = content.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
+            end.push((path, content, whole));
+            if whole > 0 {
+                break;
+            }
+        }
+        for (at, (path, content, _)) in end.iter().enumerate().rev() {
+            checker.file(&path.to_string_lossy(), content, at == 0);
+        }
+        let len = end.first().map_or(0, |(.., whole)| *whole as u64);
+        let has_records = end.iter().any(|(.., whole)| *whole > 0);
+        let last = checker.last();
+        let report = checker.finish();
+        let damage = report.problems.first().map(|problem| format!("{}: {}", problem.file, problem.what));
+        let of_head = head.flatten().and_then(|head| head.sequence.map(|sequence| (sequence, head.hash)));
+        // No number comes twice, whichever of the two is right.
+        let end = last.max(of_head);
+        Ok(Self {
+            next: end.map_or(0, |(sequence, _)| sequence + 1),
+            previous: end.map_or(START, |(_, hash)| hash),
+            len,
+            has_records,
+            damage,
+        })
+    }
+}
+
+fn is_full(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::FileTooLarge
+    )
+}
+
+fn open(path: &Path, append: bool) -> io::Result<File> {
+    let file =
+        OpenOptions::new().write(true).append(append).create(true).truncate(false).mode(0o600).open(path)?;
+    let mut permissions = file.metadata()?.permissions();
+    std::os::unix::fs::PermissionsExt::set_mode(&mut permissions, 0o600);
+    fs::set_permissions(path, permissions)?;
+    Ok(file)
+}

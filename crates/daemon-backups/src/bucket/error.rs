@@ -1,0 +1,54 @@
+//! The errors of a bucket.
+
+use strongroom_aws::https::CaFileError;
+use ureq::http::StatusCode;
+
+use super::MAX_PREFIX;
+use super::credentials::CredentialsError;
+use super::location::EndpointError;
+
+/// Why a bucket can't be used.
+#[derive(Debug, thiserror::Error)]
+pub enum BucketError {
+    /// The configured prefix is too long.
+    #[error("backups.bucket.prefix has {MAX_PREFIX} bytes at most")]
+    LongPrefix,
+    /// The configured endpoint is invalid.
+    #[error("backups.bucket.endpoint {endpoint}: {error}")]
+    Endpoint {
+        /// The configured endpoint.
+        endpoint: String,
+        /// The cause.
+        error: EndpointError,
+    },
+    /// A request failed.
+    #[error("the bucket {bucket} doesn't {action} {key}: {error}; see [backups.bucket] of the configuration")]
+    Request {
+        /// The bucket's name.
+        bucket: String,
+        /// What the request does: `take`, `give` or `delete`.
+        action: &'static str,
+        /// The image's key in the bucket.
+        key: String,
+        /// The cause.
+        error: Box<RequestError>,
+    },
+    /// The configured CA file can't be used.
+    #[error(transparent)]
+    CaFile(#[from] CaFileError),
+    /// There are no usable credentials.
+    #[error(transparent)]
+    Credentials(#[from] CredentialsError),
+}
+
+/// Why a request to a bucket failed.
+#[derive(Debug, thiserror::Error)]
+pub enum RequestError {
+    /// `reason` is the service's code and message after a space, or empty.
+    #[error("{status}{reason}")]
+    Refused { status: StatusCode, reason: String },
+    #[error("it has too many versions, and the rest will be deleted later")]
+    TooManyVersions,
+    #[error(transparent)]
+    Connection(#[from] ureq::Error),
+}

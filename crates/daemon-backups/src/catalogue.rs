@@ -1,0 +1,202 @@
+//! The backups of a home directory, and the rules for changing them. Other machines may share the list.
+
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::Mutex;
+use strongroom_crypto::random;
+use strongroom_daemon_control::{BackupInfo, BackupState};
+use strongroom_daemon_home::HomeError;
+use strongroom_store::{Attempt, Records, Store};
+
+use super::BackupError;
+use super::bucket::Bucket;
+use super::images::Images;
+use super::local_list::LocalList;
+use super::shared_list::{Change, SharedList};
+
+/// The characters of ids, as in AWS's.
+const ALPHABET: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
+const ID_LEN: usize = 16;
+/// The size of the largest images that machines copy from each other through etcd, in bytes.
+const MAX_COPIED: u64 = 64 * 1024 * 1024;
+
+/// The backups of a home directory.
+pub(super) struct Catalogue {
+    local: Arc<LocalList>,
+    /// Locked while a backup is changed, from reading its entry to writing it. Once the list is shared, `shared` does that.
+    changing: Mutex<()>,
+    /// The list of all machines, if there are several.
+    shared: OnceLock<Records<SharedList>>,
+}
+
+/// Generates the id of a backup.
+pub(super) fn new_id() -> String {
+    let letters = random::bytes::<ID_LEN>().map(|byte| char::from(ALPHABET[usize::from(byte % 32)]));
+    format!("backup-{}", letters.iter().collect::<String>())
+}
+
+impl Catalogue {
+    /// Reads the list of a home directory.
+    pub(super) fn open(folder: &Path, bucket: Option<Bucket>) -> Result<Self, HomeError> {
+        let local = Arc::new(LocalList::open(folder, bucket)?);
+        Ok(Self { local, changing: Mutex::default(), shared: OnceLock::new() })
+    }
+
+    /// Shares the list with other machines from now on.
+    pub(super) fn share(&self, store: Arc<dyn Store>) -> Result<(), BackupError> {
+        let changing = self.changing.lock();
+        self.shared.get_or_init(|| Records::new(store, SharedList::new(&self.local)));
+        drop(changing);
+        self.catch_up()
+    }
+
+    /// Applies what other machines have changed, and adds the backups to their list that it lacks.
+    pub(super) fn catch_up(&self) -> Result<(), BackupError> {
+        let Some(shared) = self.shared.get() else { return Ok(()) };
+        shared.change_unsettled(|list| {
+            list.lacking().into_iter().try_for_each(|info| commit(list, Change::Put(Box::new(info))))
+        })?
+    }
+
+    /// Makes the change that `plan` decides on, here and for other machines, and returns its result.
+    fn change<T>(
+        &self,
+        plan: impl Fn() -> Result<(Option<Change>, T), BackupError>,
+    ) -> Result<T, BackupError> {
+        let changing = self.changing.lock();
+        let Some(shared) = self.shared.get() else {
+            let (change, result) = plan()?;
+            match change {
+                Some(Change::Put(info)) => self.local.put(*info)?,
+                Some(Change::Deleted(id)) => self.local.forget(&id),
+                None => {}
+            }
+            return Ok(result);
+        };
+        drop(changing);
+        shared.change(|list| {
+            let (change, result) = plan()?;
+            change.map_or(Ok(()), |change| commit(list, change)).map(|()| result)
+        })?
+    }
+
+    /// Changes the properties of a backup.
+    fn modify(
+        &self,
+        id: &str,
+        modify: impl Fn(BackupInfo) -> Result<BackupInfo, BackupError>,
+    ) -> Result<BackupInfo, BackupError> {
+        self.change(|| {
+            let info = modify(self.find(id)?)?;
+            Ok((Some(Change::Put(Box::new(info.clone()))), info))
+        })
+    }
+
+    pub(super) fn images(&self) -> &Images {
+        &self.local.images
+    }
+
+    /// Forgets all backups, whose files were moved away.
+    pub(super) fn forget_all(&self) {
+        let _changing = self.changing.lock();
+        self.local.forget_all();
+    }
+
+    /// Returns all backups, the oldest first.
+    pub(super) fn list(&self) -> Vec<BackupInfo> {
+        self.local.list()
+    }
+
+    /// Returns a number that is higher than those of all other backups.
+    pub(super) fn next_number(&self) -> u64 {
+        self.local.next_number()
+    }
+
+    /// Adds a backup. It exists when both the image and the entry are written.
+    pub(super) fn add(&self, info: &BackupInfo, image: &[u8]) -> Result<(), BackupError> {
+        self.images().add(&info.id, image)?;
+        self.local.put(info.clone()).inspect_err(|_| {
+            let _ = self.images().remove(&info.id);
+        })?;
+        if let Err(problem) = self.catch_up() {
+            tracing::warn!("other machines don't know {} yet: {problem}", info.id);
+        } else if let Some(shared) = self.shared.get() {
+            shared.settle();
+        }
+        Ok(())
+    }
+
+    /// Adds an image that another machine has sent.
+    pub(super) fn add_copy(&self, id: &str, image: &[u8]) -> Result<(), BackupError> {
+        self.images().add(id, image)?;
+        // The backup may have been deleted meanwhile. Otherwise its later deletion removes the image.
+        if self.find(id).is_err() { self.images().remove_here(id) } else { Ok(()) }
+    }
+
+    pub(super) fn image(&self, id: &str) -> Result<Vec<u8>, BackupError> {
+        self.find(id)?;
+        self.images().read(id)
+    }
+
+    /// Returns the backups whose images aren't here, although they could be.
+    pub(super) fn without_image(&self) -> Vec<BackupInfo> {
+        let mut all = self.list();
+        all.retain(|info| info.bytes <= MAX_COPIED && self.images().is_missing(&info.id));
+        all
+    }
+
+    /// Returns a backup whose deletion isn't scheduled.
+    pub(super) fn ready(&self, id: &str) -> Result<BackupInfo, BackupError> {
+        check_ready(self.find(id)?)
+    }
+
+    pub(super) fn delete(&self, id: &str, at: u64) -> Result<BackupInfo, BackupError> {
+        self.modify(id, |info| {
+            let info = check_ready(info)?;
+            Ok(BackupInfo { state: BackupState::PendingDeletion, delete_at: Some(at), ..info })
+        })
+    }
+
+    pub(super) fn undelete(&self, id: &str) -> Result<BackupInfo, BackupError> {
+        self.modify(id, |info| {
+            if info.state == BackupState::Ready {
+                return Err(BackupError::NotBeingDeleted { id: info.id });
+            }
+            Ok(BackupInfo { state: BackupState::Ready, delete_at: None, ..info })
+        })
+    }
+
+    pub(super) fn keep(&self, id: &str, never_expires: bool) -> Result<BackupInfo, BackupError> {
+        self.modify(id, |info| Ok(BackupInfo { never_expires, ..check_ready(info)? }))
+    }
+
+    /// Deletes the image, then the entry. Returns false if the backup has changed meanwhile: its deletion may have been
+    /// cancelled.
+    pub(super) fn purge(&self, info: &BackupInfo) -> Result<bool, BackupError> {
+        // Nobody can have it back from here on, however long the service of a bucket takes.
+        let is_deleted = self.change(|| {
+            let is_same = self.local.has(info);
+            Ok((is_same.then(|| Change::Deleted(info.id.clone())), is_same))
+        })?;
+        if is_deleted {
+            self.local.remove_everywhere(info)?;
+        }
+        Ok(is_deleted)
+    }
+
+    fn find(&self, id: &str) -> Result<BackupInfo, BackupError> {
+        self.local.get(id).ok_or_else(|| BackupError::Unknown { id: id.to_owned() })
+    }
+}
+
+fn commit(list: &mut Attempt<'_, SharedList>, change: Change) -> Result<(), BackupError> {
+    list.commit(vec![change]).map_err(|error| BackupError::ListUnchanged(Box::new(error)))
+}
+
+fn check_ready(info: BackupInfo) -> Result<BackupInfo, BackupError> {
+    match info.state {
+        BackupState::Ready => Ok(info),
+        BackupState::PendingDeletion => Err(BackupError::BeingDeleted { id: info.id }),
+    }
+}

@@ -1,0 +1,100 @@
+//! The errors of backups.
+
+use std::path::PathBuf;
+
+use strongroom_cluster::ClusterError;
+use strongroom_daemon_home::HomeError;
+use strongroom_daemon_home::files::FileError;
+use strongroom_store::RecordsError;
+
+use super::bucket::BucketError;
+use super::entry::EntryError;
+
+/// Why a backup can't be made, read or changed.
+#[derive(Debug, thiserror::Error)]
+pub enum BackupError {
+    /// No backup has this ID.
+    #[error("there is no backup {id}; `strongroom backup list` shows those there are")]
+    Unknown {
+        /// The backup's ID.
+        id: String,
+    },
+    /// The backup's deletion is scheduled.
+    #[error("{id} is being deleted: `strongroom backup undelete --id {id}` first")]
+    BeingDeleted {
+        /// The backup's ID.
+        id: String,
+    },
+    /// There is no deletion to cancel.
+    #[error("{id} isn't being deleted: there is nothing to take back")]
+    NotBeingDeleted {
+        /// The backup's ID.
+        id: String,
+    },
+    /// An expired backup can't be deleted.
+    #[error("{id} should go, but can't: {error}")]
+    NotPurged {
+        /// The backup's ID.
+        id: String,
+        /// The cause.
+        error: Box<Self>,
+    },
+    /// The image is missing.
+    #[error(
+        "{} isn't there; if it was moved to a bucket, name that in [backups.bucket] of the configuration",
+        path.display()
+    )]
+    NoImage {
+        /// The file.
+        path: PathBuf,
+    },
+    /// The machine with the image is unreachable.
+    #[error("{id} is on another machine, which doesn't answer: start the daemon there")]
+    MachineUnreachable {
+        /// The backup's ID.
+        id: String,
+    },
+    /// The image changed during its transfer.
+    #[error("{id} changed while it was copied: try again")]
+    ChangedWhileCopied {
+        /// The backup's ID.
+        id: String,
+    },
+    /// The backup's entry in the list is damaged.
+    #[error("the properties of {id} can't be read: {error}")]
+    UnreadableEntry {
+        /// The backup's ID.
+        id: String,
+        /// The cause.
+        error: EntryError,
+    },
+    /// The list of backups can't be written.
+    #[error("the list of backups can't be changed: {0}")]
+    ListUnchanged(Box<Self>),
+    /// The list in etcd can't be used.
+    #[error(transparent)]
+    List(#[from] RecordsError),
+    /// An image can't be made, or isn't intact.
+    #[error(transparent)]
+    Image(#[from] ClusterError),
+    /// A request to the bucket failed.
+    #[error(transparent)]
+    Bucket(#[from] BucketError),
+    /// A file can't be read or written.
+    #[error(transparent)]
+    File(#[from] FileError),
+    /// An image can't be requested from other machines.
+    #[error(transparent)]
+    OtherMachines(Box<dyn std::error::Error + Send + Sync>),
+}
+
+/// Why the backups of a home directory can't be opened.
+#[derive(Debug, thiserror::Error)]
+pub enum OpenError {
+    /// The folder of the backups can't be used.
+    #[error(transparent)]
+    Home(#[from] HomeError),
+    /// The configuration of the bucket can't be used.
+    #[error(transparent)]
+    Bucket(#[from] BucketError),
+}

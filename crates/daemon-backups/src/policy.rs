@@ -1,0 +1,86 @@
+//! The schedule and the retention of backups.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use strongroom_daemon_control::{BackupInfo, BackupReason, BackupState};
+use strongroom_model::SECONDS_PER_DAY;
+
+use super::BucketConfig;
+
+/// How long the deletion of a backup can be cancelled, in seconds.
+pub(super) const DELETION_WINDOW: u64 = 7 * SECONDS_PER_DAY;
+
+/// The schedule and the retention of backups: `[backups]` of the daemon's configuration.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct BackupPolicy {
+    /// The hours between backups of a cluster. 0 turns them off, also the one after the activation.
+    pub every_hours: u32,
+    /// The days after which a backup expires: 7 to 379. The last backup of a cluster, copies and those that are marked
+    /// don't expire.
+    pub retention_days: u32,
+    /// The bucket for images; `None` for the home directory.
+    pub bucket: Option<BucketConfig>,
+}
+
+/// The retention is out of the range that CloudHSM allows.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("backups.retention_days is 7 to 379, not {0}")]
+pub struct RetentionError(pub u32);
+
+impl Default for BackupPolicy {
+    fn default() -> Self {
+        Self { every_hours: 24, retention_days: 90, bucket: None }
+    }
+}
+
+impl BackupPolicy {
+    /// Checks the section.
+    pub fn validate(&self) -> Result<(), RetentionError> {
+        let days = self.retention_days;
+        if (7..=379).contains(&days) { Ok(()) } else { Err(RetentionError(days)) }
+    }
+
+    /// Returns the reason for a backup of a cluster, if one is due.
+    pub(super) fn due(
+        &self,
+        all: &[BackupInfo],
+        serial: &str,
+        initialized: bool,
+        now: u64,
+    ) -> Option<BackupReason> {
+        if !initialized || self.every_hours == 0 {
+            return None;
+        }
+        let own = || all.iter().filter(|info| info.serial == serial && info.source.is_none());
+        if own().next().is_none() {
+            return Some(BackupReason::Activated);
+        }
+        // A backup from the future was made with a wrong clock, so it doesn't count as recent.
+        let is_recent = |info: &BackupInfo| now.abs_diff(info.created) < u64::from(self.every_hours) * 3600;
+        if own().any(is_recent) { None } else { Some(BackupReason::Scheduled) }
+    }
+
+    /// Returns the backups that have expired. The last good one of a cluster never does.
+    pub(super) fn expired(&self, all: &[BackupInfo], now: u64) -> Vec<String> {
+        let mut last: BTreeMap<&str, (u64, u64, &str)> = BTreeMap::new();
+        for info in all.iter().filter(|info| info.state == BackupState::Ready && info.source.is_none()) {
+            let newest = last.entry(&info.serial).or_default();
+            *newest = (*newest).max((info.number, info.created, &info.id));
+        }
+        let is_last =
+            |info: &BackupInfo| last.get(info.serial.as_str()).is_some_and(|(.., id)| *id == info.id);
+        let gone = |info: &&BackupInfo| match info.state {
+            BackupState::PendingDeletion => info.delete_at.is_some_and(|at| now >= at),
+            BackupState::Ready => {
+                let age = now.saturating_sub(info.created);
+                age >= u64::from(self.retention_days) * SECONDS_PER_DAY
+                    && !info.never_expires
+                    && info.source.is_none()
+                    && !is_last(info)
+            }
+        };
+        all.iter().filter(gone).map(|info| info.id.clone()).collect()
+    }
+}

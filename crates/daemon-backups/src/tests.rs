@@ -1,0 +1,170 @@
+//! What is made when, what goes when, and what can be had back.
+
+use std::sync::Arc;
+
+use strongroom_cluster::{Cluster, CreateOptions, SystemClock};
+use strongroom_crypto::password::HashCost;
+use strongroom_daemon_control::{BackupInfo, BackupReason, BackupState};
+use strongroom_daemon_home::{Home, RootKeys};
+use strongroom_model::{Blob, Profile};
+use strongroom_store::MemoryStore;
+
+use super::catalogue::{Catalogue, new_id};
+use super::policy::{BackupPolicy, DELETION_WINDOW};
+use super::{BackupError, Backups};
+
+const DAY: u64 = 24 * 3600;
+
+fn backup(serial: &str, created: u64) -> BackupInfo {
+    BackupInfo {
+        id: new_id(),
+        state: BackupState::Ready,
+        cluster: "default".to_owned(),
+        serial: serial.to_owned(),
+        created,
+        millis: 0,
+        reason: BackupReason::Scheduled,
+        never_expires: false,
+        delete_at: None,
+        source: None,
+        bytes: 1,
+        users: 2,
+        objects: 3,
+        number: 0,
+        cloudhsm_options: None,
+        origin: None,
+    }
+}
+
+#[test]
+fn a_cluster_is_backed_up_when_it_has_users_and_once_a_day() {
+    let policy = BackupPolicy::default();
+    let all = [backup("other", 50 * DAY)];
+    assert_eq!(policy.due(&all, "mine", false, 50 * DAY), None);
+    assert_eq!(policy.due(&all, "mine", true, 50 * DAY), Some(BackupReason::Activated));
+    let all = [backup("mine", DAY), backup("mine", 50 * DAY)];
+    assert_eq!(policy.due(&all, "mine", true, 51 * DAY - 1), None);
+    assert_eq!(policy.due(&all, "mine", true, 51 * DAY), Some(BackupReason::Scheduled));
+    assert_eq!(BackupPolicy { every_hours: 0, ..policy.clone() }.due(&[], "mine", true, 9), None);
+    assert!(policy.validate().is_ok());
+    assert!(BackupPolicy { retention_days: 6, ..policy.clone() }.validate().is_err());
+    assert!(BackupPolicy { retention_days: 380, ..policy.clone() }.validate().is_err());
+}
+
+#[test]
+fn the_last_backup_of_a_cluster_a_copy_and_what_never_expires_stay() {
+    let policy = BackupPolicy::default();
+    let [old, older] = [backup("mine", 2 * DAY), backup("mine", DAY)];
+    let kept = BackupInfo { never_expires: true, ..backup("mine", 0) };
+    let copy = BackupInfo { source: Some(old.id.clone()), ..backup("mine", 0) };
+    let only = backup("gone", 0);
+    let all = [old.clone(), older.clone(), kept, copy, only];
+    assert_eq!(policy.expired(&all, 90 * DAY), Vec::<String>::new());
+    assert_eq!(policy.expired(&all, 91 * DAY), std::slice::from_ref(&older.id));
+    // The newest is the last, however old it is.
+    assert_eq!(policy.expired(&all, 9_000 * DAY), [older.id]);
+
+    let deleted = BackupInfo { state: BackupState::PendingDeletion, delete_at: Some(9 * DAY), ..old };
+    assert_eq!(policy.expired(std::slice::from_ref(&deleted), 9 * DAY - 1), Vec::<String>::new());
+    assert_eq!(policy.expired(std::slice::from_ref(&deleted), 9 * DAY), [deleted.id]);
+}
+
+/// Or else a cluster would come back as it was earlier, and nothing would be backed up until the clock is there again.
+#[test]
+fn a_clock_that_was_set_back_makes_no_old_backup_the_newest() {
+    let policy = BackupPolicy::default();
+    let early = BackupInfo { number: 1, ..backup("mine", 900 * DAY) };
+    let late = BackupInfo { number: 2, ..backup("mine", 50 * DAY) };
+    assert_eq!(
+        policy.due(std::slice::from_ref(&early), "mine", true, 50 * DAY),
+        Some(BackupReason::Scheduled)
+    );
+    let all = [early.clone(), late.clone()];
+    assert_eq!(policy.due(&all, "mine", true, 50 * DAY + 1), None);
+    assert_eq!(policy.expired(&all, 990 * DAY), std::slice::from_ref(&early.id));
+
+    let folder = tempfile::tempdir().unwrap();
+    let catalogue = Catalogue::open(folder.path(), None).unwrap();
+    all.iter().for_each(|info| catalogue.add(info, b"image").unwrap());
+    assert_eq!(catalogue.list(), [early, late]);
+}
+
+/// Or else a cluster without nodes would come back as it was when the copy's source was made.
+#[test]
+fn a_copy_is_no_newer_than_its_source() {
+    let dir = tempfile::tempdir().unwrap();
+    let home = Home::new(dir.path().join("home"));
+    home.prepare().unwrap();
+    let keys = RootKeys::load_or_make(&home).unwrap();
+    let options = CreateOptions {
+        name: "default".to_owned(),
+        nodes: 1,
+        first_node: 0,
+        profile: Profile::Standard,
+        cloudhsm_options: Default::default(),
+        officer_password: Some(Blob::from(*b"officer-password")),
+        crypto_users: vec![("app".parse().unwrap(), Blob::from(*b"app-password"))],
+        uninitialized: false,
+        certificates: Default::default(),
+    };
+    let store = Arc::new(MemoryStore::default());
+    let cluster =
+        Cluster::create(store, &options, &keys.root, Arc::new(SystemClock), HashCost::Fast).unwrap();
+    let backups = Backups::open(&home, &keys, BackupPolicy::default()).unwrap();
+    let [old, new] = [0, 1].map(|_| backups.make(&cluster, BackupReason::Requested).unwrap());
+    backups.copy(&old.id, None).unwrap();
+    let all = backups.list(None);
+    assert_eq!((all.len(), all.last()), (3, Some(&new)));
+}
+
+#[test]
+fn a_catalogue_is_what_it_was_after_a_restart() {
+    let folder = tempfile::tempdir().unwrap();
+    let catalogue = Catalogue::open(folder.path(), None).unwrap();
+    let (first, second) = (backup("mine", 2), backup("mine", 1));
+    catalogue.add(&first, b"image one").unwrap();
+    catalogue.add(&second, b"image two").unwrap();
+    catalogue.delete(&first.id, 5 + DELETION_WINDOW).unwrap();
+    catalogue.keep(&second.id, true).unwrap();
+    std::fs::write(folder.path().join("backup-x.new"), b"half").unwrap();
+    std::fs::write(folder.path().join("backup-y.json"), b"{}").unwrap();
+
+    let again = Catalogue::open(folder.path(), None).unwrap();
+    assert_eq!(again.list(), catalogue.list());
+    assert_eq!(again.list()[0].id, second.id);
+    assert_eq!(again.image(&second.id).unwrap(), b"image two");
+    assert!(!folder.path().join("backup-x.new").exists());
+    assert!(folder.path().join("backup-y.json").exists());
+
+    assert!(matches!(again.delete(&first.id, 1), Err(BackupError::BeingDeleted { .. })));
+    assert!(matches!(again.keep(&first.id, true), Err(BackupError::BeingDeleted { .. })));
+    assert!(matches!(again.undelete(&second.id), Err(BackupError::NotBeingDeleted { .. })));
+    assert!(matches!(again.delete("backup-none", 1), Err(BackupError::Unknown { .. })));
+    again.undelete(&first.id).unwrap();
+    assert_eq!(again.ready(&first.id).unwrap(), first);
+    assert!(again.purge(&first).unwrap());
+    assert!(again.image(&first.id).is_err());
+    assert_eq!(Catalogue::open(folder.path(), None).unwrap().list().len(), 1);
+}
+
+/// Its time may come just when somebody has it back.
+#[test]
+fn a_backup_that_was_had_back_stays() {
+    let folder = tempfile::tempdir().unwrap();
+    let catalogue = Catalogue::open(folder.path(), None).unwrap();
+    let made = backup("mine", 1);
+    catalogue.add(&made, b"image").unwrap();
+    let deleted = catalogue.delete(&made.id, 2).unwrap();
+    catalogue.undelete(&made.id).unwrap();
+    assert!(!catalogue.purge(&deleted).unwrap());
+    assert_eq!(catalogue.image(&made.id).unwrap(), b"image");
+}
+
+#[test]
+fn ids_look_like_those_of_aws() {
+    let id = new_id();
+    let letters = id.strip_prefix("backup-").unwrap();
+    assert!((11..=16).contains(&letters.len()));
+    assert!(letters.bytes().all(|byte| byte.is_ascii_lowercase() || (b'2'..=b'7').contains(&byte)));
+    assert_ne!(new_id(), id);
+}

@@ -1,0 +1,148 @@
+//! The client of the control socket.
+
+use std::path::PathBuf;
+use std::time::Duration;
+use std::{fs, io};
+
+use rustix::io::Errno;
+use serde::Deserialize;
+use strongroom_daemon_home::{Home, HomeError, check_socket_path};
+use strongroom_model::limits;
+use strongroom_wire::{Frames, Stream, decode, encode};
+use zeroize::Zeroize;
+
+use super::FromResponse;
+use super::message::{ControlRequest, ControlResponse, RequestError, VERSION, Versioned};
+
+/// How long a daemon may take to answer. Creating a cluster takes long, because password hashes are slow on purpose.
+const TIMEOUT: Duration = Duration::from_secs(120);
+/// How long it may take to return its status, or to accept a shutdown. It does both at once.
+const SHORT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Why a call of the daemon failed.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ControlError {
+    /// No daemon serves this home directory.
+    #[error("no daemon serves {}: start one with `strongroom up --home {}`", home.display(), home.display())]
+    NotRunning {
+        /// The home directory.
+        home: PathBuf,
+    },
+    /// A cluster with this name exists. It wasn't changed.
+    #[error("a cluster with this name exists already")]
+    Exists,
+    /// The daemon returned an error, with this message.
+    #[error("{0}")]
+    Refused(String),
+    /// The daemon has another version.
+    #[error("the daemon of {0} has another version than this command: stop it with `kill {1}`, which loses no acknowledged change, and start this version with `strongroom up --home {0}`", home.display(), pid.as_deref().unwrap_or("PID"))]
+    Version {
+        /// The home directory.
+        home: PathBuf,
+        /// The daemon's process id, as the daemon sees it, if known.
+        pid: Option<String>,
+    },
+    /// The response doesn't fit the request.
+    #[error(
+        "the daemon's answer can't be read: restart it with `strongroom down` and `strongroom up`, with the same --home"
+    )]
+    UnexpectedResponse,
+    /// The home directory's path is too long for a socket in it.
+    #[error(transparent)]
+    PathTooLong(HomeError),
+    /// The daemon doesn't answer.
+    #[error("the daemon of {} ({}) hasn't answered within {} seconds: end it with `kill -9`, which loses no acknowledged change, and start it again",
+        home.display(), who.as_deref().unwrap_or("process id unknown"), timeout.as_secs())]
+    Timeout {
+        /// The home directory.
+        home: PathBuf,
+        /// Its process, if known.
+        who: Option<String>,
+        /// How long the command waited.
+        timeout: Duration,
+    },
+    /// The connection failed.
+    #[error("can't reach the daemon at {}: {error}", socket.display())]
+    Io {
+        /// The control socket.
+        socket: PathBuf,
+        /// The system's error.
+        #[source]
+        error: io::Error,
+    },
+}
+
+/// Sends a request to the daemon of a home directory, and returns the content of the response. [`ControlRequest`] names
+/// the response to each request, and `()` accepts any.
+///
+/// # Errors
+///
+/// [`ControlError::NotRunning`] if there is none. See [`ControlError`].
+pub fn call<T: FromResponse>(home: &Home, request: ControlRequest) -> Result<T, ControlError> {
+    let socket = home.control();
+    check_socket_path(&socket).map_err(ControlError::PathTooLong)?;
+    let timeout = match request {
+        ControlRequest::Status | ControlRequest::Shutdown => SHORT_TIMEOUT,
+        _ => TIMEOUT,
+    };
+    let failed = |error: io::Error| match error.kind() {
+        io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => {
+            let pid = fs::read_to_string(home.lock()).ok();
+            let who = pid.map(|pid| format!("process {}", pid.trim()));
+            ControlError::Timeout { home: home.path().to_owned(), who, timeout }
+        }
+        _ => ControlError::Io { socket: socket.clone(), error },
+    };
+    let mut stream = match Stream::connect(&socket) {
+        Ok(stream) => stream,
+        Err(error) if is_absent(&error) => {
+            return Err(ControlError::NotRunning { home: home.path().to_owned() });
+        }
+        Err(error) => return Err(failed(error)),
+    };
+    stream.set_read_timeout(Some(timeout)).map_err(failed)?;
+    stream.set_write_timeout(Some(timeout)).map_err(failed)?;
+
+    send(&mut stream, &Versioned { version: VERSION, body: request }).map_err(failed)?;
+    let mut frames = Frames::new();
+    let body = frames.next(&mut stream, limits::MAX_FRAME).map_err(failed)?;
+    let body = body.ok_or_else(|| failed(io::ErrorKind::UnexpectedEof.into()))?;
+    let other_version = || {
+        let pid = fs::read_to_string(home.lock()).ok().map(|pid| pid.trim().to_owned());
+        ControlError::Version { home: home.path().to_owned(), pid }
+    };
+    if version(body) != Some(VERSION) {
+        return Err(other_version());
+    }
+    let answer: Versioned<Result<ControlResponse, RequestError>> =
+        decode(body).map_err(|_| other_version())?;
+    let response = answer.body.map_err(|refusal| match refusal {
+        RequestError::Exists => ControlError::Exists,
+        RequestError::Failed(message) => ControlError::Refused(message),
+    })?;
+    T::from_response(response).ok_or(ControlError::UnexpectedResponse)
+}
+
+/// Sends a message and wipes its buffer.
+pub(super) fn send(stream: &mut Stream, message: &impl serde::Serialize) -> io::Result<()> {
+    let mut frame = Vec::new();
+    encode(message, &mut frame)?;
+    let sent = io::Write::write_all(stream, &frame);
+    frame.zeroize();
+    sent
+}
+
+/// Returns the protocol version at the beginning of a message.
+pub(super) fn version(body: &[u8]) -> Option<u16> {
+    #[derive(Deserialize)]
+    struct Version(u16);
+
+    // A version has one to three bytes in postcard's encoding.
+    (1..=3).find_map(|len| decode::<Version>(body.get(..len)?).ok()).map(|Version(version)| version)
+}
+
+fn is_absent(error: &io::Error) -> bool {
+    let code = error.raw_os_error().map(Errno::from_raw_os_error);
+    matches!(code, Some(Errno::NOENT | Errno::CONNREFUSED | Errno::NOTDIR))
+}

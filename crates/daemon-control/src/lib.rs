@@ -1,0 +1,31 @@
+//! The control socket, over which the `strongroom` command manages a running daemon.
+//!
+//! Only the daemon's user and root can connect. A connection carries one request and its response, in frames.
+
+#![forbid(unsafe_code)]
+
+mod backup;
+mod client;
+mod fault_plan;
+mod machines;
+mod message;
+mod response;
+mod server;
+mod trouble;
+
+pub use backup::{
+    BackupCommand, BackupInfo, BackupOrigin, BackupReason, BackupSource, BackupState, KeyCopies, Restored,
+    UnservedCluster, VerifiedBackup,
+};
+pub use client::{ControlError, call};
+pub use fault_plan::{
+    FaultPlanCommand, FaultPlanStatus, FaultStatus, MonitorStatus, ObjectSummary, RecordedCalls,
+};
+pub use machines::{Invited, StoreSettings};
+pub use message::{
+    AuditHead, ClusterCertificates, ClusterStatus, ControlRequest, ControlResponse, CreateCluster, Fault,
+    NodeState, NodeStatus, RequestError, Status,
+};
+pub use response::FromResponse;
+pub use server::{ControlServer, Handler};
+pub use trouble::{About, ClusterTroubles, Severity, Trouble};

@@ -1,0 +1,370 @@
+//! The messages of the control socket.
+
+use std::fmt;
+use std::net::{SocketAddr, SocketAddrV4};
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+use strongroom_model::{Blob, CloudHsmOptions, HsmType, NodeId, Profile, UserName};
+
+use super::backup::{BackupCommand, BackupInfo, Restored, UnservedCluster, VerifiedBackup};
+use super::fault_plan::{FaultPlanCommand, FaultPlanStatus, MonitorStatus, ObjectSummary, RecordedCalls};
+use super::machines::{Invited, StoreSettings};
+use super::trouble::ClusterTroubles;
+
+pub use strongroom_cluster::Certificates as ClusterCertificates;
+
+/// The version of these messages. A command and a daemon with different versions return an error.
+pub(crate) const VERSION: u16 = 10;
+/// The greatest length of a request, in bytes. Responses can have the length of a frame, because they list thousands of
+/// backups.
+pub(crate) const MAX_REQUEST: usize = 1024 * 1024;
+
+/// A request of a command. The type of the response is named with each.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum ControlRequest {
+    /// Returns the daemon's status: [`ControlResponse::Status`].
+    Status,
+    /// Creates a cluster and serves it: [`ControlResponse::Created`].
+    CreateCluster(CreateCluster),
+    /// Injects a fault into a node, or ends one: [`ControlResponse::Cluster`].
+    Fault {
+        /// The cluster's name.
+        cluster: String,
+        /// The node.
+        node: NodeId,
+        /// The fault.
+        fault: Fault,
+    },
+    /// Adds a node to a cluster: [`ControlResponse::Added`].
+    AddNode {
+        /// The cluster's name.
+        cluster: String,
+    },
+    /// Removes a node after its calls have ended: [`ControlResponse::Cluster`].
+    RemoveNode {
+        /// The cluster's name.
+        cluster: String,
+        /// The node.
+        node: NodeId,
+    },
+    /// Returns the last record of each audit log: [`ControlResponse::AuditHeads`].
+    AuditHeads,
+    /// Manages backups: see [`BackupCommand`].
+    Backup(BackupCommand),
+    /// Returns a cluster's certificates: [`ControlResponse::Certificates`].
+    Certificates {
+        /// The cluster's name.
+        cluster: String,
+    },
+    /// Installs the certificate that the customer signed for a cluster: [`ControlResponse::Certificates`].
+    Initialize {
+        /// The cluster's name.
+        cluster: String,
+        /// The certificate, as PEM.
+        signed_cert: String,
+        /// The customer's own certificate, which signed it, as PEM.
+        trust_anchor: String,
+    },
+    /// Starts listening for TLS on a cluster's nodes: [`ControlResponse::Cluster`].
+    Listen {
+        /// The cluster's name.
+        cluster: String,
+    },
+    /// Manages a cluster's fault plan: [`ControlResponse::FaultPlan`].
+    FaultPlan {
+        /// The cluster's name.
+        cluster: String,
+        /// What to do.
+        command: FaultPlanCommand,
+    },
+    /// Limits each node of a cluster to the capacity of one HSM of a type, until the daemon stops: [`ControlResponse::Cluster`].
+    LimitCapacity {
+        /// The cluster's name.
+        cluster: String,
+        /// The type; `None` ends the limit.
+        hsm_type: Option<HsmType>,
+    },
+    /// Records calls, and returns them: [`ControlResponse::Calls`].
+    Calls {
+        /// The cluster's name.
+        cluster: String,
+        /// The number of the first call, from an earlier response; `None` begins with the next call.
+        from: Option<u64>,
+    },
+    /// Starts the console and the server for metrics, unless they run: [`ControlResponse::Monitor`].
+    Monitor {
+        /// The address of the console, if it's wanted.
+        console: Option<SocketAddr>,
+        /// The address of the metrics, if they are wanted.
+        metrics: Option<SocketAddr>,
+    },
+    /// Puts new clusters into etcd from now on: [`ControlResponse::Status`].
+    UseEtcd(StoreSettings),
+    /// Moves a cluster to etcd, or back into the home directory: [`ControlResponse::Cluster`].
+    MoveStore {
+        /// The cluster's name.
+        cluster: String,
+        /// Whether to move it to etcd.
+        to_etcd: bool,
+    },
+    /// Creates an invitation for another machine: [`ControlResponse::Invited`].
+    Invite,
+    /// Stops the daemon after the calls that it has: [`ControlResponse::Ending`], which comes before that.
+    Shutdown,
+    /// Returns the token objects of all users, if the daemon allows fault plans: [`ControlResponse::Objects`].
+    Objects {
+        /// The cluster's name.
+        cluster: String,
+    },
+    /// Returns some token keys of all users, for completion: [`ControlResponse::Objects`]. They are sorted by label, or else by
+    /// handle. The last of them is the last of all that fit, so they have the same beginning in common as all that fit.
+    Keys {
+        /// The cluster's name.
+        cluster: String,
+        /// Whether `begins` is about labels. Otherwise it's about key references.
+        by_label: bool,
+        /// What the keys begin with.
+        begins: String,
+    },
+    /// Returns what is wrong with each cluster: [`ControlResponse::Troubles`].
+    Troubles,
+    /// Stops the console, and forgets its address and its token: [`ControlResponse::Monitor`].
+    StopConsole,
+    /// Returns whether the daemon hashes passwords at the lowest cost: [`ControlResponse::FastPasswordHashes`]. It isn't part of
+    /// [`Status`], whose encoding older commands and daemons rely on.
+    FastPasswordHashes,
+}
+
+/// A fault to inject into a node, for testing applications. All faults end when the daemon stops.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Fault {
+    /// Stops the node at once, as a crash does: connections break, and session objects and multi-part operations are lost.
+    Stop,
+    /// Starts the node again. Its other faults continue.
+    Start,
+    /// Disconnects the node from its cluster. Clients still reach it.
+    Cut,
+    /// Connects the node to its cluster again.
+    Heal,
+    /// Delays each answer; 0 ends this.
+    Delay {
+        /// Milliseconds, at most 60,000.
+        ms: u32,
+    },
+    /// Breaks the connections of some calls, before or after the node carries them out; 0 ends this.
+    Drop {
+        /// The share of calls, in percent.
+        percent: u8,
+    },
+    /// Answers some calls with `CKR_FUNCTION_FAILED` and the response code 187, which CloudHSM uses for "busy"; 0 ends this.
+    Throttle {
+        /// The share of calls, in percent.
+        percent: u8,
+    },
+    /// Accepts connections and requests, and never answers.
+    Hang,
+    /// Ends all faults of the node.
+    Clear,
+}
+
+/// The parameters of a new cluster.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct CreateCluster {
+    /// Its name, which is also the token's first label: 1 to 32 letters, digits, `_` or `-`.
+    pub name: String,
+    /// The number of nodes, from 1 to [`strongroom_model::limits::MAX_NODES`].
+    pub nodes: u16,
+    /// Its profile.
+    pub profile: Profile,
+    /// The HSM type, mode and quirks that it emulates under the profile `cloudhsm`.
+    pub cloudhsm_options: CloudHsmOptions,
+    /// The password of the officer `admin`. It's `None` exactly if `uninitialized` is set.
+    pub officer_password: Option<Blob>,
+    /// Crypto users and their passwords. The first is the default user.
+    pub crypto_users: Vec<(UserName, Blob)>,
+    /// Whether to create no users, so that `C_InitToken` creates the officer.
+    pub uninitialized: bool,
+    /// Whether the customer's authority signs the cluster's certificate. Otherwise the authority in the home directory does.
+    pub own_ca: bool,
+}
+
+impl fmt::Debug for CreateCluster {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("CreateCluster")
+            .field("name", &self.name)
+            .field("nodes", &self.nodes)
+            .field("profile", &self.profile)
+            .field("uninitialized", &self.uninitialized)
+            .finish_non_exhaustive()
+    }
+}
+
+/// The response of the daemon.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum ControlResponse {
+    /// The daemon's status.
+    Status(Status),
+    /// The status of the new cluster, whose nodes listen.
+    Created(ClusterStatus),
+    /// The status of the cluster after the change.
+    Cluster(ClusterStatus),
+    /// A node was added, and it listens.
+    Added {
+        /// Its number.
+        node: NodeId,
+        /// The cluster's new status.
+        cluster: ClusterStatus,
+    },
+    /// The last record of each audit log.
+    AuditHeads(Vec<AuditHead>),
+    /// The backup after the change.
+    Backup(BackupInfo),
+    /// Backups, the oldest first.
+    Backups(Vec<BackupInfo>),
+    /// The cluster that was created from a backup, and what it replaced.
+    Restored(Restored),
+    /// The content of an image that is intact.
+    Verified(VerifiedBackup),
+    /// A cluster's certificates.
+    Certificates(ClusterCertificates),
+    /// The state of the fault plan after the change.
+    FaultPlan(FaultPlanStatus),
+    /// Recorded calls.
+    Calls(RecordedCalls),
+    /// The addresses of the console and of the metrics.
+    Monitor(MonitorStatus),
+    /// An invitation for another machine.
+    Invited(Invited),
+    /// The daemon is stopping.
+    Ending {
+        /// The process to wait for.
+        pid: u32,
+    },
+    /// The token objects of a cluster, by handle.
+    Objects(Vec<ObjectSummary>),
+    /// The troubles of all clusters, those with the worst first.
+    Troubles(Vec<ClusterTroubles>),
+    /// Whether the daemon hashes passwords at the lowest cost.
+    FastPasswordHashes(bool),
+}
+
+/// The status of a daemon.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Status {
+    /// Its process id.
+    pub pid: u32,
+    /// Its version.
+    pub version: String,
+    /// Its home directory.
+    pub home: PathBuf,
+    /// Its clusters, by name.
+    pub clusters: Vec<ClusterStatus>,
+    /// The address of the AWS API, if the daemon serves it.
+    pub aws: Option<SocketAddr>,
+    /// The address of etcd, if new clusters are there.
+    pub etcd: Option<String>,
+    /// The clusters that it can't serve, by name.
+    pub unserved: Vec<UnservedCluster>,
+}
+
+/// The status of a cluster.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ClusterStatus {
+    /// Its name.
+    pub name: String,
+    /// The token's label.
+    pub label: String,
+    /// The token's serial number, 16 hex digits.
+    pub serial: String,
+    /// Its profile.
+    pub profile: Profile,
+    /// The HSM type, mode and quirks that it emulates under the profile `cloudhsm`.
+    pub cloudhsm_options: CloudHsmOptions,
+    /// Whether the token is initialized, which means that there is an officer.
+    pub initialized: bool,
+    /// The number of the last committed change.
+    pub revision: u64,
+    /// The number of token objects.
+    pub objects: u64,
+    /// Whether its state is in etcd, so that other machines can serve it.
+    pub is_shared: bool,
+    /// Its nodes, by number.
+    pub nodes: Vec<NodeStatus>,
+}
+
+/// The status of a node.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct NodeStatus {
+    /// Its number.
+    pub node: NodeId,
+    /// The path of its socket.
+    pub socket: PathBuf,
+    /// Its state.
+    pub state: NodeState,
+    /// Its faults. Each text continues a sentence that begins with "it": "is stopped", "delays answers by 50 ms".
+    pub faults: Vec<String>,
+    /// The revision of the last change that it has applied, or 0 while it's stopped.
+    pub revision: u64,
+    /// The number of open connections.
+    pub connections: u64,
+    /// The number of requests since its start.
+    pub requests: u64,
+    /// The number of users and policies that it has in an older version than the cluster. Under the profile `cloudhsm` they
+    /// don't catch up by themselves.
+    pub stale_records: u64,
+    /// Its TCP address, if it has one.
+    pub address: Option<SocketAddrV4>,
+    /// The host name of its machine, if another one serves it. Its connections, requests and faults are known only there.
+    pub machine: Option<String>,
+}
+
+/// The end of an audit log that a daemon writes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AuditHead {
+    /// The cluster.
+    pub cluster: String,
+    /// The node.
+    pub node: NodeId,
+    /// The name of the stream.
+    pub hsm: String,
+    /// The sequence number and the hexadecimal hash of the last record; `None` if there is none.
+    pub last: Option<(u64, String)>,
+}
+
+/// Whether a node serves clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum NodeState {
+    /// It runs and is connected to its cluster.
+    Running,
+    /// A fault has stopped it.
+    Stopped,
+    /// A fault has disconnected it from its cluster. Commands print this as `cut`.
+    Disconnected,
+}
+
+impl fmt::Display for NodeState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Running => "running",
+            Self::Stopped => "stopped",
+            Self::Disconnected => "cut",
+        })
+    }
+}
+
+/// Why the daemon didn't carry out a request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RequestError {
+    /// A cluster with this name exists. It wasn't changed.
+    Exists,
+    /// The message for the user: what failed, why, and what to do.
+    Failed(String),
+}
+
+/// A message after the version of the protocol, which is first in all versions.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Versioned<T> {
+    pub(crate) version: u16,
+    pub(crate) body: T,
+}

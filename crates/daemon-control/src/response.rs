@@ -1,0 +1,51 @@
+//! The types that [`call`](crate::call) can return.
+
+use strongroom_model::NodeId;
+
+use super::{
+    AuditHead, BackupInfo, ClusterCertificates, ClusterStatus, ClusterTroubles, ControlResponse,
+    FaultPlanStatus, Invited, MonitorStatus, ObjectSummary, RecordedCalls, Restored, Status, VerifiedBackup,
+};
+
+/// The content of one kind of [`ControlResponse`].
+pub trait FromResponse: Sized {
+    /// Returns the content, or `None` if the response is of another kind.
+    fn from_response(response: ControlResponse) -> Option<Self>;
+}
+
+macro_rules! from_response {
+    ($($type:ty: $pattern:pat => $content:expr,)*) => {$(
+        impl FromResponse for $type {
+            fn from_response(response: ControlResponse) -> Option<Self> {
+                use ControlResponse::*;
+                if let $pattern = response { Some($content) } else { None }
+            }
+        }
+    )*};
+}
+
+from_response! {
+    Status: Status(status) => status,
+    ClusterStatus: Created(cluster) | Cluster(cluster) => cluster,
+    (NodeId, ClusterStatus): Added { node, cluster } => (node, cluster),
+    Vec<AuditHead>: AuditHeads(heads) => heads,
+    BackupInfo: Backup(backup) => backup,
+    Vec<BackupInfo>: Backups(backups) => backups,
+    Restored: Restored(restored) => restored,
+    VerifiedBackup: Verified(verified) => verified,
+    ClusterCertificates: Certificates(certificates) => certificates,
+    FaultPlanStatus: FaultPlan(status) => status,
+    RecordedCalls: Calls(calls) => calls,
+    MonitorStatus: Monitor(status) => status,
+    Invited: Invited(invited) => invited,
+    u32: Ending { pid } => pid,
+    Vec<ObjectSummary>: Objects(objects) => objects,
+    Vec<ClusterTroubles>: Troubles(troubles) => troubles,
+    bool: FastPasswordHashes(is_fast) => is_fast,
+}
+
+impl FromResponse for () {
+    fn from_response(_: ControlResponse) -> Option<Self> {
+        Some(())
+    }
+}

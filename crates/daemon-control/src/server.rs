@@ -1,0 +1,204 @@
+//! The server of the control socket.
+
+use std::io;
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
+use std::sync::Arc;
+use std::thread::{Builder, JoinHandle};
+use std::time::Duration;
+
+use parking_lot::{Condvar, Mutex};
+use rustix::net::Shutdown;
+use strongroom_daemon_home::{Home, HomeError, SocketFile, check_private, check_socket_path};
+use strongroom_wire::{Frames, Stream, decode};
+
+use super::client::{send, version};
+use super::message::{ControlRequest, ControlResponse, MAX_REQUEST, RequestError, VERSION, Versioned};
+
+/// How long a client may take to send its request or to read the answer. Also how long requests may take when the daemon
+/// stops.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// The most requests that are handled at the same time. Others wait.
+const MAX_COMMANDS: usize = 32;
+
+/// Carries out requests.
+pub trait Handler: Send + Sync {
+    /// Carries out a request, and returns its response.
+    fn handle(&self, request: ControlRequest) -> Result<ControlResponse, RequestError>;
+}
+
+/// The control socket of a daemon. Dropping this closes it. Each request has its own thread, because removing a node can take
+/// half a minute.
+pub struct ControlServer {
+    listener: Arc<UnixListener>,
+    file: SocketFile,
+    thread: Option<JoinHandle<()>>,
+    in_flight: Arc<InFlight>,
+}
+
+/// The number of requests that aren't answered yet.
+#[derive(Default)]
+struct InFlight {
+    count: Mutex<usize>,
+    fewer: Condvar,
+}
+
+/// A request that is counted until this is dropped.
+struct Command(Arc<InFlight>);
+
+impl ControlServer {
+    /// Starts listening. The caller holds the lock of the home directory, so an existing socket is a dead daemon's.
+    pub fn start(home: &Home, handler: Arc<dyn Handler>) -> Result<Self, HomeError> {
+        let path = home.control();
+        check_socket_path(&path)?;
+        let (listener, file) = SocketFile::bind(&path, 0o600)?;
+        let listener = Arc::new(listener);
+        let in_flight = Arc::default();
+        let (accepting, commands) = (Arc::clone(&listener), Arc::clone(&in_flight));
+        let at: Arc<Path> = Arc::from(path.as_path());
+        let thread = Builder::new()
+            .name("control".to_owned())
+            .spawn(move || accept(&accepting, &at, &handler, &commands))
+            .map_err(|error| HomeError::io("start a thread for", &path, error))?;
+        Ok(Self { listener, file, thread: Some(thread), in_flight })
+    }
+}
+
+impl Drop for ControlServer {
+    fn drop(&mut self) {
+        // Removed first, so that a client without a socket knows that no daemon runs.
+        self.file.remove();
+        let _ = rustix::net::shutdown(&*self.listener, Shutdown::Both);
+        if let Some(thread) = self.thread.take() {
+            let _ = thread.join();
+        }
+        self.in_flight.wait(0, Some(TIMEOUT));
+    }
+}
+
+impl InFlight {
+    /// Waits until there are at most `most` requests, or until `timeout` has passed.
+    fn wait(&self, most: usize, timeout: Option<Duration>) {
+        let mut count = self.count.lock();
+        match timeout {
+            Some(timeout) => drop(self.fewer.wait_while_for(&mut count, |count| *count > most, timeout)),
+            None => self.fewer.wait_while(&mut count, |count| *count > most),
+        }
+    }
+}
+
+impl Command {
+    fn begin(in_flight: &Arc<InFlight>) -> Self {
+        *in_flight.count.lock() += 1;
+        Self(Arc::clone(in_flight))
+    }
+}
+
+impl Drop for Command {
+    fn drop(&mut self) {
+        *self.0.count.lock() -= 1;
+        self.0.fewer.notify_all();
+    }
+}
+
+fn accept(listener: &UnixListener, at: &Arc<Path>, handler: &Arc<dyn Handler>, in_flight: &Arc<InFlight>) {
+    loop {
+        in_flight.wait(MAX_COMMANDS - 1, None);
+        match listener.accept() {
+            Ok((socket, _)) => {
+                let (at, handler, command) = (Arc::clone(at), Arc::clone(handler), Command::begin(in_flight));
+                let started = Builder::new().name("command".to_owned()).spawn(move || {
+                    if let Err(error) = answer(socket, &at, &*handler) {
+                        tracing::info!("a connection to the control socket failed: {error}");
+                    }
+                    drop(command);
+                });
+                if let Err(error) = started {
+                    tracing::warn!("can't start a thread for a command: {error}");
+                }
+            }
+            // The listener was shut down.
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => return,
+            Err(error) => {
+                tracing::warn!("can't accept a connection to the control socket: {error}");
+                std::thread::sleep(Duration::from_millis(100));
+            }
+        }
+    }
+}
+
+fn answer(socket: UnixStream, at: &Path, handler: &dyn Handler) -> io::Result<()> {
+    socket.set_read_timeout(Some(TIMEOUT))?;
+    socket.set_write_timeout(Some(TIMEOUT))?;
+    let mut stream = Stream::new(socket);
+    let mut frames = Frames::new();
+    let Some(body) = frames.next(&mut stream, MAX_REQUEST)? else { return Ok(()) };
+    // With this mode only the daemon's user and root can connect. The daemon can't check the peer's credentials instead: a
+    // process outside of its container has the id 0, which rustix doesn't accept.
+    let result = if let Err(exposed @ HomeError::Exposed { .. }) = check_private(at, 0o077, 0o600) {
+        Err(RequestError::Failed(exposed.to_string()))
+    } else if version(body) == Some(VERSION) {
+        let call: Versioned<ControlRequest> = decode(body)?;
+        let handled = catch_unwind(AssertUnwindSafe(|| handler.handle(call.body)));
+        handled.unwrap_or_else(|_| {
+            Err(RequestError::Failed(
+                "the daemon has a bug: report it with the panic in the daemon's log".to_owned(),
+            ))
+        })
+    } else {
+        Err(RequestError::Failed(
+            "the command has another version than the daemon: use the version that the daemon has".to_owned(),
+        ))
+    };
+    frames.wipe();
+    send(&mut stream, &Versioned { version: VERSION, body: result })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::os::unix::fs::PermissionsExt;
+
+    use strongroom_model::NodeId;
+
+    use super::*;
+    use crate::{AuditHead, call};
+
+    /// Returns a long answer.
+    struct Talkative;
+
+    const HEADS: usize = 20_000;
+
+    impl Handler for Talkative {
+        fn handle(&self, _: ControlRequest) -> Result<ControlResponse, RequestError> {
+            let last = Some((1, "0".repeat(64)));
+            let head =
+                AuditHead { cluster: "default".to_owned(), node: NodeId(0), hsm: "hsm".to_owned(), last };
+            Ok(ControlResponse::AuditHeads(vec![head; HEADS]))
+        }
+    }
+
+    #[test]
+    fn an_answer_may_be_longer_than_a_request() {
+        let dir = tempfile::tempdir().unwrap();
+        let home = Home::new(dir.path().join("home"));
+        home.prepare().unwrap();
+        let _control = ControlServer::start(&home, Arc::new(Talkative)).unwrap();
+        let heads: Vec<AuditHead> = call(&home, ControlRequest::AuditHeads).unwrap();
+        assert_eq!(heads.len(), HEADS);
+        let mistyped = call::<bool>(&home, ControlRequest::AuditHeads);
+        assert!(matches!(mistyped, Err(crate::ControlError::UnexpectedResponse)));
+    }
+
+    #[test]
+    fn a_socket_that_others_may_use_answers_only_with_the_command_that_helps() {
+        let dir = tempfile::tempdir().unwrap();
+        let home = Home::new(dir.path().join("home"));
+        home.prepare().unwrap();
+        let _control = ControlServer::start(&home, Arc::new(Talkative)).unwrap();
+        fs::set_permissions(home.control(), fs::Permissions::from_mode(0o666)).unwrap();
+        let refused = call::<()>(&home, ControlRequest::AuditHeads).unwrap_err().to_string();
+        assert!(refused.contains("chmod 600"), "{refused}");
+    }
+}

@@ -1,0 +1,359 @@
+//! The daemon's home directory: its files and their modes. `docs/storage.md` lists them.
+
+#![forbid(unsafe_code)]
+
+mod error;
+pub mod files;
+mod format;
+mod lock;
+mod root_keys;
+mod socket_file;
+
+use std::fs::{
+    DirBuilder, {self},
+};
+use std::io::ErrorKind;
+use std::os::unix::fs::{DirBuilderExt, FileTypeExt, MetadataExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+
+use strongroom_model::NodeId;
+
+pub use error::HomeError;
+pub use root_keys::{KeyFileError, OtherKeysError, RootKeys};
+pub use socket_file::SocketFile;
+
+/// The longest path of a Unix socket on Linux: `sun_path` holds 108 bytes with the zero at the end (unix(7)).
+const MAX_SOCKET_PATH: usize = 107;
+/// The mode of the home directory. Other users can reach the sockets, but can't list the files.
+const HOME_MODE: u32 = 0o711;
+
+/// A home directory, by its absolute path.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Home(PathBuf);
+
+/// An AWS API with records of its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AwsApi {
+    /// CloudHSM's API, which manages clusters.
+    CloudHsm,
+    /// KMS.
+    Kms,
+    /// Private CA.
+    PrivateCa,
+}
+
+impl AwsApi {
+    /// All APIs.
+    pub const ALL: [Self; 3] = [Self::CloudHsm, Self::Kms, Self::PrivateCa];
+
+    /// Returns the name of its records in etcd. It's part of the stored format.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::CloudHsm => "cloudhsm",
+            Self::Kms => "kms",
+            Self::PrivateCa => "private-ca",
+        }
+    }
+}
+
+/// Returns the default home directory: `$STRONGROOM_HOME`, else `/var/lib/strongroom` for root, else `strongroom` under
+/// `$XDG_DATA_HOME` or `~/.local/share`.
+pub fn default_home() -> PathBuf {
+    let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+    if let Some(home) = variable("STRONGROOM_HOME") {
+        return home;
+    }
+    if rustix::process::geteuid().is_root() {
+        return PathBuf::from("/var/lib/strongroom");
+    }
+    let data = variable("XDG_DATA_HOME")
+        .or_else(|| variable("HOME").map(|home| home.join(".local/share")))
+        .unwrap_or_else(|| PathBuf::from("/var/lib"));
+    data.join("strongroom")
+}
+
+impl Home {
+    /// Names a home directory, which needn't exist. A relative path begins at the current directory.
+    pub fn new(path: impl AsRef<Path>) -> Self {
+        let path = path.as_ref();
+        Self(std::path::absolute(path).unwrap_or_else(|_| path.to_owned()))
+    }
+
+    /// Returns the path of the directory.
+    pub fn path(&self) -> &Path {
+        &self.0
+    }
+
+    /// The key that encrypts the masking keys of all clusters.
+    pub fn root_key(&self) -> PathBuf {
+        self.0.join("root.key")
+    }
+
+    /// The file that the daemon holds a lock on while it runs; it has the daemon's process id.
+    pub fn lock(&self) -> PathBuf {
+        self.0.join("lock")
+    }
+
+    /// The socket for the `strongroom` command.
+    pub fn control(&self) -> PathBuf {
+        self.0.join("control.sock")
+    }
+
+    /// The passwords that `strongroom up` generated.
+    pub fn secrets(&self) -> PathBuf {
+        self.0.join("secrets.json")
+    }
+
+    /// Returns the file with the address and the token of the console.
+    pub fn console(&self) -> PathBuf {
+        self.path().join("console.json")
+    }
+
+    /// Where the clusters are, if they aren't in the home directory.
+    pub fn store_settings(&self) -> PathBuf {
+        self.0.join("store.json")
+    }
+
+    /// What this machine has acknowledged of clusters that are in etcd.
+    pub fn shared(&self) -> PathBuf {
+        self.0.join("etcd")
+    }
+
+    /// The clients' configuration that `strongroom up` writes.
+    pub fn client_config(&self) -> PathBuf {
+        self.0.join("client.toml")
+    }
+
+    /// The TCP addresses of the nodes.
+    pub fn addresses(&self) -> PathBuf {
+        self.0.join("addresses.json")
+    }
+
+    /// The daemon's configuration, if `--config` doesn't name another file.
+    pub fn config(&self) -> PathBuf {
+        self.0.join("config.toml")
+    }
+
+    /// The log of a daemon in the background.
+    pub fn log(&self) -> PathBuf {
+        self.0.join("daemon.log")
+    }
+
+    /// The clusters' directories, by their names.
+    pub fn clusters(&self) -> PathBuf {
+        self.0.join("clusters")
+    }
+
+    /// A cluster's store.
+    pub fn cluster(&self, name: &str) -> PathBuf {
+        self.clusters().join(name)
+    }
+
+    /// The commit marker of a cluster's store.
+    pub fn commit_marker(&self, name: &str) -> PathBuf {
+        self.clusters().join(format!("{name}.witness"))
+    }
+
+    /// The commit marker of a cluster in etcd.
+    pub fn shared_commit_marker(&self, name: &str) -> PathBuf {
+        self.shared().join(format!("{name}.witness"))
+    }
+
+    /// The clusters' backups.
+    pub fn backups(&self) -> PathBuf {
+        self.0.join("backups")
+    }
+
+    /// What restores have replaced: a folder for each.
+    pub fn replaced(&self) -> PathBuf {
+        self.0.join("replaced")
+    }
+
+    /// The records of an AWS API.
+    pub fn records_of(&self, api: AwsApi) -> PathBuf {
+        self.0.join(if api == AwsApi::CloudHsm { "aws" } else { api.name() })
+    }
+
+    /// Returns whether the records of any AWS API are here, and not in etcd.
+    pub fn has_aws_records(&self) -> bool {
+        AwsApi::ALL.into_iter().any(|api| self.records_of(api).exists())
+    }
+
+    /// The records of the calls of KMS, in the form of AWS CloudTrail.
+    pub fn trail(&self) -> PathBuf {
+        self.0.join("cloudtrail.jsonl")
+    }
+
+    /// One of the two root keys of all backups. The other is derived from the root key.
+    pub fn maker_key(&self) -> PathBuf {
+        self.0.join("maker.key")
+    }
+
+    /// The authorities that certify clusters.
+    pub fn authorities(&self) -> PathBuf {
+        self.0.join("authorities")
+    }
+
+    /// The certificate that clients trust, for clusters that `strongroom up` creates.
+    pub fn customer_ca(&self) -> PathBuf {
+        self.authorities().join("customerCA.crt")
+    }
+
+    /// The clusters' audit logs.
+    pub fn audit(&self) -> PathBuf {
+        self.0.join("audit")
+    }
+
+    /// A cluster's audit logs.
+    pub fn audit_of(&self, cluster: &str) -> PathBuf {
+        self.audit().join(cluster)
+    }
+
+    /// A node's audit log.
+    pub fn audit_of_node(&self, cluster: &str, node: NodeId) -> PathBuf {
+        self.audit_of(cluster).join(node.0.to_string())
+    }
+
+    /// The directory of the nodes' sockets.
+    pub fn sockets(&self) -> PathBuf {
+        self.0.join("s")
+    }
+
+    /// A node's socket.
+    pub fn socket(&self, cluster: &str, node: NodeId) -> PathBuf {
+        self.sockets().join(format!("{cluster}-{}.sock", node.0))
+    }
+
+    /// Removes the sockets that a daemon left that was killed: nobody answers there, and a node may be a member no
+    /// more. The caller holds the home.
+    pub fn remove_sockets(&self) {
+        let Ok(entries) = fs::read_dir(self.sockets()) else { return };
+        let sockets = entries.flatten().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_socket()));
+        for socket in sockets {
+            // One that's in the way is complained about when it's to be made.
+            let _ = fs::remove_file(socket.path());
+        }
+    }
+
+    /// Makes the home and its directories where they're missing, with their modes.
+    ///
+    /// # Errors
+    ///
+    /// [`HomeError::LaterFormat`] if a later version wrote the home; then nothing is touched.
+    /// [`HomeError::Exposed`] if others may read or write the home; [`HomeError::NoHome`] if it was made for something else;
+    /// [`HomeError::NotOurs`] if it's another user's; [`HomeError::PathTooLong`]; [`HomeError::Io`].
+    pub fn prepare(&self) -> Result<(), HomeError> {
+        check_socket_path(&self.control())?;
+        if let Some(parent) = self.0.parent() {
+            fs::create_dir_all(parent).map_err(|error| HomeError::io("make", parent, error))?;
+        }
+        make_directory(&self.0, HOME_MODE)?;
+        // Passing through is fine, looking and changing isn't.
+        match check_private(&self.0, 0o066, HOME_MODE) {
+            // To take the right to it from others would be bad advice.
+            Err(HomeError::Exposed { path, .. }) if self.is_something_else() => {
+                return Err(HomeError::NoHome { path });
+            }
+            checked => checked?,
+        }
+        self.check_format()?;
+        for (path, mode) in [
+            (self.clusters(), 0o700),
+            (self.backups(), 0o700),
+            (self.authorities(), 0o711),
+            (self.sockets(), 0o711),
+        ] {
+            make_directory(&path, mode)?;
+            check_private(&path, !mode & 0o777, mode)?;
+        }
+        Ok(())
+    }
+
+    /// Whether there's something in the directory, and nothing of a home's, or it's no directory.
+    fn is_something_else(&self) -> bool {
+        let own = [self.clusters(), self.lock(), self.root_key(), self.config(), self.client_config()];
+        let is_used = fs::read_dir(&self.0).map_or(true, |mut entries| entries.next().is_some());
+        is_used && !own.iter().any(|path| path.exists())
+    }
+}
+
+/// Refuses a socket's path that is too long for the system.
+pub fn check_socket_path(path: &Path) -> Result<(), HomeError> {
+    let len = path.as_os_str().len();
+    if len > MAX_SOCKET_PATH {
+        return Err(HomeError::PathTooLong { path: path.to_owned(), len, max: MAX_SOCKET_PATH });
+    }
+    Ok(())
+}
+
+/// Refuses a file or directory that has one of the mode bits `forbidden`, or isn't ours.
+pub fn check_private(path: &Path, forbidden: u32, wanted: u32) -> Result<(), HomeError> {
+    let metadata = fs::metadata(path).map_err(|error| HomeError::io("look at", path, error))?;
+    let mode = metadata.mode() & 0o7777;
+    if mode & forbidden != 0 {
+        return Err(HomeError::Exposed { path: path.to_owned(), mode, wanted });
+    }
+    let owner = metadata.uid();
+    if owner != rustix::process::geteuid().as_raw() {
+        return Err(HomeError::NotOurs { path: path.to_owned(), owner });
+    }
+    Ok(())
+}
+
+/// Makes a directory unless it's there; one that's there keeps its mode, which its owner may have chosen.
+pub fn make_directory(path: &Path, mode: u32) -> Result<(), HomeError> {
+    match DirBuilder::new().mode(mode).create(path) {
+        // The mode given above is cut by the umask.
+        Ok(()) => fs::set_permissions(path, fs::Permissions::from_mode(mode))
+            .map_err(|error| HomeError::io("set the mode of", path, error)),
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
+        Err(error) => Err(HomeError::io("make", path, error)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_home_is_made_for_others_to_pass_and_not_to_read() {
+        let dir = tempfile::tempdir().unwrap();
+        let home = Home::new(dir.path().join("deep/home"));
+        home.prepare().unwrap();
+        home.prepare().unwrap();
+        let mode = |path: &Path| fs::metadata(path).unwrap().mode() & 0o7777;
+        assert_eq!(mode(home.path()), 0o711);
+        assert_eq!(mode(&home.clusters()), 0o700);
+        assert_eq!(mode(&home.sockets()), 0o711);
+    }
+
+    #[test]
+    fn a_home_that_others_can_read_is_refused_with_the_command_that_helps() {
+        for mode in [0o755, 0o733, 0o744, 0o750] {
+            let dir = tempfile::tempdir().unwrap();
+            fs::set_permissions(dir.path(), fs::Permissions::from_mode(mode)).unwrap();
+            let error = Home::new(dir.path()).prepare().unwrap_err().to_string();
+            let cure = format!("chmod 711 {}", dir.path().display());
+            assert!(error.contains(&cure), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_directory_of_others_is_no_home_and_stays_as_it_is() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o1777)).unwrap();
+        let file = dir.path().join("file");
+        fs::write(&file, "something").unwrap();
+        for path in [dir.path(), &file] {
+            assert!(matches!(Home::new(path).prepare(), Err(HomeError::NoHome { .. })));
+        }
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn a_long_path_is_refused_before_the_system_cuts_it() {
+        assert!(check_socket_path(Path::new(&"a".repeat(107))).is_ok());
+        let refused = check_socket_path(Path::new(&"a".repeat(108)));
+        assert!(matches!(refused, Err(HomeError::PathTooLong { len: 108, .. })));
+    }
+}

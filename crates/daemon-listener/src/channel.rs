@@ -1,0 +1,189 @@
+//! A connection to a client over a socket, over TLS, or through shared memory.
+
+use std::cell::{OnceCell, RefCell};
+use std::io::{
+    Write, {self},
+};
+use std::time::Duration;
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::{Errno, retry_on_intr};
+use rustix::net::{RecvFlags, recv};
+use strongroom_tls::Session;
+use strongroom_wire::{LONG, Request, Stream, fill_last_data};
+
+use crate::conversation::WRITE_TIMEOUT;
+use crate::shared_memory::PooledChannel;
+
+/// How often the thread checks a connection that the client only keeps open.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// A client's connection, for the thread that serves it.
+#[derive(Debug)]
+pub(crate) struct Channel<'a> {
+    stream: &'a Stream,
+    tls: Option<RefCell<Session>>,
+    memory_channel: OnceCell<RefCell<PooledChannel>>,
+}
+
+impl<'a> Channel<'a> {
+    /// Creates a channel over a socket.
+    pub(crate) const fn plain(stream: &'a Stream) -> Self {
+        Self { stream, tls: None, memory_channel: OnceCell::new() }
+    }
+
+    /// Creates a channel over TLS, after the handshake.
+    pub(crate) const fn secured(stream: &'a Stream, session: Session) -> Self {
+        Self { stream, tls: Some(RefCell::new(session)), memory_channel: OnceCell::new() }
+    }
+
+    pub(crate) const fn stream(&self) -> &'a Stream {
+        self.stream
+    }
+
+    /// Switches to shared memory.
+    pub(crate) fn share(&self, mut memory_channel: PooledChannel) {
+        memory_channel.set_write_timeout(Some(WRITE_TIMEOUT));
+        let _ = self.memory_channel.set(RefCell::new(memory_channel));
+    }
+
+    /// Returns whether messages go through shared memory, where reading doesn't notice a closed socket.
+    pub(crate) fn is_shared(&self) -> bool {
+        self.memory_channel.get().is_some()
+    }
+
+    /// Returns whether the client may be on another machine.
+    pub(crate) const fn is_remote(&self) -> bool {
+        self.tls.is_some()
+    }
+
+    /// Reads without waiting. Returns `None` if there is nothing to read, and 0 at the end.
+    pub(crate) fn try_read(&self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
+        if let Some(memory_channel) = self.memory_channel.get() {
+            return memory_channel.borrow_mut().try_read(|| Some(self.stream), buffer);
+        }
+        let Some(tls) = &self.tls else {
+            return match recv(self.stream, &mut *buffer, RecvFlags::DONTWAIT) {
+                Ok((_, read)) => Ok(Some(read)),
+                Err(Errno::AGAIN | Errno::INTR) => Ok(None),
+                Err(error) => Err(error.into()),
+            };
+        };
+        match tls.borrow_mut().try_read(self.stream, buffer) {
+            // Messages contain their length, so truncation is noticed without TLS's own end.
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(Some(0)),
+            read => read,
+        }
+    }
+
+    /// Reads, and waits as long as necessary.
+    pub(crate) fn read(&self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.tls.is_some() || self.is_shared() {
+            loop {
+                if let Some(read) = self.try_read(buffer)? {
+                    return Ok(read);
+                }
+                self.wait(None)?;
+            }
+        }
+        self.wait(None)?;
+        Ok(retry_on_intr(|| recv(self.stream, &mut *buffer, RecvFlags::empty()))?.1)
+    }
+
+    /// Waits until there may be something to read, or the client has closed the connection, or `limit` has passed.
+    pub(crate) fn wait(&self, limit: Option<Duration>) -> io::Result<()> {
+        match self.memory_channel.get() {
+            Some(memory_channel) => memory_channel.borrow_mut().wait(|| Some(self.stream), limit),
+            None => Stream::wait_readable(self.stream, limit),
+        }
+    }
+
+    /// Returns whether the client sends nothing more: it has closed the connection, or given up its request.
+    pub(crate) fn has_given_up(&self) -> bool {
+        self.sees(PollFlags::RDHUP, Duration::ZERO)
+    }
+
+    /// Waits until a client that has given up closes the connection, or `is_over` returns true. The client keeps the connection
+    /// open for its session objects. Over TCP, a half-closed connection looks like a closed one, so this doesn't wait there.
+    pub(crate) fn wait_for_close(&self, is_over: impl Fn() -> bool) {
+        while !self.is_remote() && self.has_given_up() && !is_over() {
+            if self.sees(PollFlags::empty(), POLL_INTERVAL) {
+                return;
+            }
+        }
+    }
+
+    /// Waits for an event. Returns whether it came in time; the connection's end always counts as one.
+    fn sees(&self, what: PollFlags, within: Duration) -> bool {
+        let within = Timespec::try_from(within).unwrap_or_default();
+        poll(&mut [PollFd::new(self.stream, what)], Some(&within)).is_ok_and(|seen| seen > 0)
+    }
+
+    pub(crate) fn write_all(&self, bytes: &[u8]) -> io::Result<()> {
+        if let Some(memory_channel) = self.memory_channel.get() {
+            return memory_channel.borrow_mut().write_all(|| Some(self.stream), bytes);
+        }
+        match &self.tls {
+            Some(tls) => tls.borrow_mut().write_all(self.stream, bytes),
+            None => {
+                let mut stream = self.stream;
+                stream.write_all(bytes)
+            }
+        }
+    }
+
+    /// Sends two buffers, one after the other, without copying them into one.
+    pub(crate) fn write_both(&self, first: &[u8], second: &[u8]) -> io::Result<()> {
+        if let Some(memory_channel) = self.memory_channel.get() {
+            return memory_channel.borrow_mut().write_both(|| Some(self.stream), first, second);
+        }
+        match &self.tls {
+            Some(tls) => {
+                let mut tls = tls.borrow_mut();
+                tls.write_all(self.stream, first)?;
+                tls.write_all(self.stream, second)
+            }
+            None => self.stream.write_both(first, second),
+        }
+    }
+
+    /// Puts the data from the data area into the request that came with it. Gives a user who sends long data room there.
+    pub(crate) fn add_data(&self, request: &mut Request, speaks_for_user: bool) -> io::Result<()> {
+        let Some(memory_channel) = self.memory_channel.get() else { return Ok(()) };
+        let mut memory_channel = memory_channel.borrow_mut();
+        if let Some(data) = memory_channel.take_data(None)? {
+            fill_last_data(request.last_data(), data)?;
+        }
+        if let Some(data) = request.last_data().filter(|data| speaks_for_user && data.len() >= LONG) {
+            memory_channel.make_data_room(data.len());
+        }
+        Ok(())
+    }
+
+    /// Returns whether the next reply can have so many bytes in the data area.
+    pub(crate) fn has_data_room(&self, len: usize) -> bool {
+        self.memory_channel.get().is_some_and(|memory_channel| len <= memory_channel.borrow().data_room())
+    }
+
+    /// Sends a frame, and data for which [`Self::has_data_room`] is true.
+    pub(crate) fn write_with_data(&self, frame: &[u8], data: &[u8]) -> io::Result<()> {
+        let memory_channel = self.memory_channel.get().ok_or(io::ErrorKind::Unsupported)?;
+        memory_channel.borrow_mut().write_with_data(|| Some(self.stream), frame, data)
+    }
+
+    /// Sends the end of a TLS connection. On a socket, closing it is enough.
+    pub(crate) fn finish(&self) {
+        if let Some(tls) = &self.tls {
+            // The client may have closed the connection.
+            let _ = tls.borrow_mut().close(self.stream);
+        }
+    }
+}
+
+impl Drop for Channel<'_> {
+    fn drop(&mut self) {
+        if let Some(memory_channel) = self.memory_channel.get() {
+            memory_channel.borrow().hang_up();
+        }
+    }
+}

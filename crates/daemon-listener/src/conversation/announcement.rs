@@ -1,0 +1,214 @@
+//! Answers the announcement of a call: numbers the call, and does what the fault plan says about it.
+
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use strongroom_faults::{Call, Forgotten, Judge, MODULE_FUNCTIONS, Outcome, Verdict, can_fail};
+use strongroom_model::{Error, Handle, ReturnCode};
+use strongroom_monitor::Call as Listed;
+use strongroom_node::Connection;
+use strongroom_wire::{
+    AnnouncedCall, CallFacts, CallVerdict, Envelope, Judgement, Numbered, Question, Reply, Request, Response,
+    encode,
+};
+
+use super::interception::{GAVE_UP, LOST};
+use super::listing::named;
+use super::{Conversation, Ended, busy};
+use crate::faults::interceptor::Announced;
+use crate::faults::plan::RunningPlan;
+use crate::statistics::work_of;
+
+/// The longest label in a recording, in bytes. A longer one is left out, since a plan with a part of it would meet no call.
+const MAX_LABEL: usize = 1024;
+/// The most characters of a plan's source in a recording.
+const MAX_SOURCE: usize = 4096;
+
+impl Conversation<'_> {
+    /// Answers an announcement.
+    pub(super) fn answer_announcement(
+        &mut self,
+        connection: &mut Connection,
+        request: Numbered<Envelope>,
+    ) -> Result<(), Ended> {
+        let Numbered { number, message: envelope } = request;
+        let session = envelope.session;
+        let Request::Announce(announced) = envelope.request.clone() else { return Ok(()) };
+        let mut reply = connection.handle(envelope);
+        if let Ok(Response::CallNames { user, key }) = &reply.result {
+            let call = Call {
+                function: &announced.function,
+                mechanism: announced.mechanism,
+                user: user.as_ref().map(|user| user.as_str()),
+                key: key.as_deref(),
+                node: self.node.id(),
+                process: self.instance.0,
+                session,
+            };
+            let answer = match self.judge(connection, &call, &announced) {
+                Some(judgement) => self.reply(Ok(Response::Verdict(Box::new(judgement)))),
+                None => busy(self.node),
+            };
+            reply = Reply { detached: reply.detached, ..answer };
+        }
+        Ok(encode(&Numbered { number, message: reply }, &mut self.out)?)
+    }
+
+    /// Answers a question about a call. Returns `None` if the node is busy.
+    fn judge(
+        &self,
+        connection: &Connection,
+        call: &Call<'_>,
+        announced: &AnnouncedCall,
+    ) -> Option<Judgement> {
+        let cluster = &self.interceptor.cluster;
+        let plan = cluster.plan.read().clone();
+        let plan = plan.as_deref();
+        let session = (self.instance, call.session);
+        let (numbers, line, verdict) = match announced.question {
+            Question::Verdict if can_fail(call.function) => {
+                let outcome = self.with_judge(plan, |judge, now| judge.decide(call, now));
+                if let (Verdict::Busy, Some(line)) = (&outcome.verdict, outcome.line) {
+                    cluster.note_throttled(session, line);
+                    if self.removed_token(call).is_none() {
+                        self.note_happened(plan, Some(line));
+                        let error = busy(self.node).result.err()?;
+                        let listed = listed(call, announced.key, Some(line));
+                        self.count_failure(connection, call.session, listed, &error, Duration::ZERO);
+                        return None;
+                    }
+                }
+                let (numbers, throttled) = (outcome.numbers, cluster.take_throttled(session));
+                // The answer may come too late, or be lost with the node.
+                let is_lengthy = waits(&outcome) || matches!(outcome.verdict, Verdict::Event(_));
+                let (line, verdict) = match is_lengthy.then(|| cluster.keep_waiting(self.instance, &outcome))
+                {
+                    Some(Some(number)) => (outcome.line, CallVerdict::Waits(number)),
+                    _ => self.carry_out(connection, plan, call, announced.key, outcome),
+                };
+                (numbers, line.or(throttled), verdict)
+            }
+            Question::Verdict | Question::Facts => {
+                let numbers = self.with_judge(plan, |judge, _| judge.look_up(call));
+                (numbers, cluster.take_throttled(session), CallVerdict::Begins)
+            }
+            Question::Rest(number) => {
+                let (line, verdict) = match cluster.take_waiting(self.instance, number) {
+                    Some(outcome) => self.carry_out(connection, plan, call, announced.key, outcome),
+                    None => (None, CallVerdict::Begins),
+                };
+                (Default::default(), line, verdict)
+            }
+        };
+        let facts = CallFacts {
+            nth: numbers.nth,
+            process: numbers.process,
+            session: numbers.session,
+            key: call.key.filter(|label| label.len() <= MAX_LABEL).map(str::to_owned),
+            fault: line.map(|line| line as u64),
+            plan: plan.map(|plan| plan.source.chars().take(MAX_SOURCE).collect()),
+        };
+        Some(Judgement { verdict, facts, is_watched: plan.is_some() || self.common.recorder.is_on() })
+    }
+
+    /// Passes on the judge that numbers the cluster's calls, and its time.
+    fn with_judge<T>(&self, plan: Option<&RunningPlan>, ask: impl FnOnce(&Judge, Duration) -> T) -> T {
+        match plan {
+            Some(plan) => ask(&plan.judge, plan.now()),
+            None => ask(&self.interceptor.cluster.without_plan.read(), Duration::ZERO),
+        }
+    }
+
+    /// Does what a plan has decided about a call. Returns the line of the fault that has happened, and how the call goes on.
+    fn carry_out(
+        &self,
+        connection: &Connection,
+        plan: Option<&RunningPlan>,
+        call: &Call<'_>,
+        key: Option<Handle>,
+        outcome: Outcome,
+    ) -> (Option<usize>, CallVerdict) {
+        let Some(plan) = plan else { return (None, CallVerdict::Begins) };
+        // The plan notes its events itself.
+        if !matches!(outcome.verdict, Verdict::Event(_)) {
+            self.note_happened(Some(plan), outcome.line);
+        }
+        let begun = waits(&outcome).then(Instant::now);
+        let has_gone = || self.guard.is_closed() || self.channel.has_given_up();
+        if !outcome.delay.is_zero() {
+            plan.delay(outcome.delay, has_gone);
+        }
+        let (mut line, mut point, mut failure) = (outcome.line, None, None);
+        match outcome.verdict {
+            Verdict::GoOn | Verdict::Busy => {}
+            // Its request loses the connection.
+            Verdict::Drop(at) => point = Some(at),
+            Verdict::Fail(error) => failure = Some(error),
+            Verdict::Hang(limit) => plan.delay(limit, has_gone),
+            Verdict::Forget(Forgotten::SessionKeys) => self.node.lose_session_state(),
+            Verdict::Forget(_) => {
+                // It fails if nobody is logged in.
+                let _ = connection.end_login();
+            }
+            Verdict::Event(due) if plan.cause(&due) => {}
+            Verdict::Event(_) => line = None,
+        }
+        // The plan may have removed the token just now.
+        let failure = self.removed_token(call).or(failure);
+        let delay = begun.map_or(Duration::ZERO, |begun| begun.elapsed());
+        let gave_up = || self.channel.has_given_up().then(|| Error::new(LOST, GAVE_UP));
+        // A call that goes on is counted with its request.
+        match failure.clone().or_else(gave_up) {
+            Some(error) => {
+                self.count_failure(connection, call.session, listed(call, key, line), &error, delay)
+            }
+            // These send no request, and that of a later call must not get their fault.
+            None if matches!(call.function, "C_Initialize" | "C_GetInfo") => {}
+            None => self
+                .interceptor
+                .cluster
+                .announce((self.instance, call.session), Announced { point, delay, line }),
+        }
+        (line, failure.map_or(CallVerdict::Begins, CallVerdict::Fails))
+    }
+
+    /// Returns the error of a call that needs the token, if that isn't in its slot.
+    fn removed_token(&self, call: &Call<'_>) -> Option<Error> {
+        let is_removed = self.interceptor.cluster.is_removed.load(Ordering::Relaxed);
+        (is_removed && !MODULE_FUNCTIONS.contains(&call.function)).then(|| {
+            let code =
+                if call.session == 0 { ReturnCode::TOKEN_NOT_PRESENT } else { ReturnCode::DEVICE_REMOVED };
+            Error::new(code, "the token was removed from its slot (fault plan)")
+        })
+    }
+
+    fn note_happened(&self, plan: Option<&RunningPlan>, line: Option<usize>) {
+        if let Some(fault) = plan.zip(line).and_then(|(plan, line)| plan.fault_in(line)) {
+            self.interceptor.cluster.note_happened(fault);
+        }
+    }
+
+    /// Counts a call that fails at its announcement, and so sends no request.
+    fn count_failure(
+        &self,
+        connection: &Connection,
+        session: u64,
+        call: Listed,
+        error: &Error,
+        delay: Duration,
+    ) {
+        self.guard.count_request();
+        self.interceptor.statistics.count(work_of(&call.function), error.code, delay);
+        self.list_failure(connection, call, error, Some(delay));
+        self.interceptor.cluster.announce((self.instance, session), Announced::default());
+    }
+}
+
+/// Returns a call as the timeline lists it.
+fn listed(call: &Call<'_>, handle: Option<Handle>, fault: Option<usize>) -> Listed {
+    Listed { handle, fault, mechanism: call.mechanism, ..named(call.function, Some(call.node)) }
+}
+
+fn waits(outcome: &Outcome) -> bool {
+    !outcome.delay.is_zero() || matches!(outcome.verdict, Verdict::Hang(_))
+}

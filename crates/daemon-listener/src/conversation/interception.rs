@@ -1,0 +1,188 @@
+//! Answers requests of a node that has faults, a fault plan or a limited capacity.
+
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use strongroom_faults::{Break, Load, Turn};
+use strongroom_model::{AttributeType, Error, KeyType, ReturnCode};
+use strongroom_node::Connection;
+use strongroom_wire::{Envelope, Numbered, Readiness, Reply, Request, Response, Work, encode};
+
+use super::listing::Asked;
+use super::{Conversation, Ended, busy};
+use crate::faults::node::{InjectedFaults, RequestFault};
+
+/// What the application gets if an answer is lost, unless the module can repeat the request.
+pub(super) const LOST: ReturnCode = ReturnCode::DEVICE_ERROR;
+/// Why an answer is lost that took too long.
+pub(super) const GAVE_UP: &str = "the client gave up before the node answered";
+
+impl Conversation<'_> {
+    /// Answers a request. Returns false if the client gave up while the node hung.
+    pub(super) fn answer_intercepted(
+        &mut self,
+        connection: &mut Connection,
+        mut request: Numbered<Envelope>,
+        injected: InjectedFaults,
+    ) -> Result<bool, Ended> {
+        let cluster = &*self.interceptor.cluster;
+        let announced = cluster.take_announced((self.instance, request.message.session));
+        // What a fault plan delays is a part of the call, too.
+        let now = Instant::now();
+        let mut asked =
+            Asked::new(connection, &request.message, Some(now.checked_sub(announced.delay).unwrap_or(now)));
+        asked.fault = announced.line;
+        if injected.hangs {
+            cluster.count_fault("hang");
+        }
+        self.interceptor.faults.hang(|| self.guard.is_closed());
+        // After a timeout the client may have done something else, which this request must not undo.
+        if self.channel.has_given_up() {
+            if injected.hangs {
+                self.note_lost();
+                self.count(self.ended(connection, asked, Some(&Error::new(LOST, GAVE_UP))));
+            }
+            return Ok(false);
+        }
+        let request_fault = match announced.point {
+            Some(Break::Before) => RequestFault::LostBefore,
+            Some(Break::After) => RequestFault::LostAfter,
+            None => {
+                let fault = injected.request_fault();
+                match fault {
+                    RequestFault::None => {}
+                    RequestFault::Busy => cluster.count_fault("rate"),
+                    RequestFault::LostBefore | RequestFault::LostAfter => cluster.count_fault("drop"),
+                }
+                fault
+            }
+        };
+        let lost = |when| {
+            Error::new(LOST, format!("a fault broke the connection {when} the node carried out the call"))
+        };
+        let refusal = match request_fault {
+            RequestFault::LostBefore => {
+                self.count(self.ended(connection, asked, Some(&lost("before"))));
+                return Err(Ended::Broken);
+            }
+            RequestFault::Busy => Some(busy(self.node)),
+            RequestFault::None | RequestFault::LostAfter => self
+                .token_removed(&request.message.request)
+                .or_else(|| self.wait_for_hsm(connection, &mut request)),
+        };
+        let if_lost = (request_fault == RequestFault::LostAfter).then(|| asked.clone());
+        let done = match refusal {
+            Some(refusal) => {
+                let done = self.ended(connection, asked, refusal.result.as_ref().err());
+                encode(&Numbered { number: request.number, message: refusal }, &mut self.out)?;
+                Some(done)
+            }
+            None => self.answer(connection, request, Some(asked))?,
+        };
+        if let Some(asked) = if_lost {
+            self.count(self.ended(connection, asked, Some(&lost("after"))));
+            self.discard();
+            return Err(Ended::Broken);
+        }
+        match injected.delay_ms {
+            0 => done.into_iter().for_each(|done| self.count(done)),
+            _ => {
+                cluster.count_fault("delay");
+                self.delayed.extend(done);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Counts the requests whose answers a fault has delayed until now.
+    pub(super) fn count_delayed(&mut self) {
+        for done in std::mem::take(&mut self.delayed) {
+            self.count(done);
+        }
+    }
+
+    /// Answers a request that only observes the application ([`is_observers`](crate::listener::faults::interceptor::is_observers)), without the node's
+    /// faults. Returns false if the client gave up while a fault plan delayed the call.
+    pub(super) fn answer_observer(
+        &mut self,
+        connection: &mut Connection,
+        request: Numbered<Envelope>,
+    ) -> Result<bool, Ended> {
+        let mut refusal = None;
+        match &request.message.request {
+            Request::Announce(_) => {
+                self.answer_announcement(connection, request)?;
+                self.send()?;
+                return Ok(!self.channel.has_given_up());
+            }
+            Request::Record(record) if record.refusal().is_some() => refusal = Some(record.clone()),
+            Request::Record(record) => self.common.recorder.add(&self.interceptor.cluster.name, record),
+            _ => {}
+        }
+        self.answer(connection, request, None)?;
+        // Only now the connection knows the user, if the request has brought the ticket.
+        if let Some(record) = refusal {
+            self.list_refusal(connection, &record);
+        }
+        self.send()?;
+        Ok(true)
+    }
+
+    /// Returns the answer of a token that isn't in its slot.
+    fn token_removed(&self, request: &Request) -> Option<Reply> {
+        if !self.interceptor.cluster.is_removed.load(Ordering::Relaxed) {
+            return None;
+        }
+        let code = match request {
+            Request::Info | Request::Mechanisms => ReturnCode::TOKEN_NOT_PRESENT,
+            _ => ReturnCode::DEVICE_REMOVED,
+        };
+        Some(self.reply(Err(Error::new(code, "the token was removed from its slot (fault plan)"))))
+    }
+
+    /// Waits until the HSM has done its earlier work, if its capacity is limited. Returns an answer if too much waits.
+    fn wait_for_hsm(&self, connection: &Connection, request: &mut Numbered<Envelope>) -> Option<Reply> {
+        let capacity = (*self.interceptor.cluster.capacity.read())?;
+        let request = &mut request.message.request;
+        let load = match request.properties().work {
+            Work::Sign | Work::Decrypt | Work::Derive | Work::FirstPart => Load::Private,
+            Work::Verify | Work::Encrypt | Work::Wrap | Work::Encapsulate => Load::Public,
+            Work::GenerateKey | Work::GenerateKeyPair => Load::Generate,
+            Work::Records | Work::Password | Work::Objects => return None,
+        };
+        let (key_type, bits) = match load {
+            Load::Generate => generated_key(request)?,
+            _ => connection.key_of(request)?,
+        };
+        let cost = capacity.cost(load, key_type, bits);
+        let now = self.interceptor.began.elapsed();
+        match self.interceptor.queue.enter(now, cost, capacity.patience(), Duration::ZERO) {
+            Turn::After(wait) => {
+                std::thread::sleep(wait);
+                None
+            }
+            Turn::Never => Some(busy(self.node)),
+        }
+    }
+
+    pub(super) fn reply(&self, result: Result<Response, Error>) -> Reply {
+        Reply {
+            revision: self.node.revision(),
+            epoch: 0,
+            detached: false,
+            readiness: Readiness::Ready,
+            result,
+        }
+    }
+}
+
+/// Returns the type of the key that a request generates, and its size in bits.
+fn generated_key(request: &Request) -> Option<(KeyType, u64)> {
+    match request {
+        Request::GeneratePair { mechanism, public, .. } => {
+            let bits = public.ulong(AttributeType::MODULUS_BITS).unwrap_or(256);
+            Some((mechanism.kind.spec()?.key_type?, bits))
+        }
+        _ => Some((KeyType::Aes, 256)),
+    }
+}

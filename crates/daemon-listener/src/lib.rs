@@ -1,0 +1,360 @@
+//! A node's socket. Each client gets a thread.
+
+#![forbid(unsafe_code)]
+
+mod budget;
+mod busy_wait;
+mod channel;
+mod connections;
+mod conversation;
+mod faults;
+mod log_limiter;
+mod reader;
+mod recorder;
+mod shared_memory;
+mod statistics;
+#[cfg(test)]
+mod test_client;
+mod tls;
+
+use std::io;
+use std::net::SocketAddrV4;
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::{Builder, JoinHandle, sleep};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use rustix::net::Shutdown;
+use strongroom_daemon_home::{HomeError, SocketFile};
+use strongroom_model::{Error, ReturnCode, limits};
+use strongroom_monitor::{Clock, Moment};
+use strongroom_node::Node;
+use strongroom_wire::Stream;
+
+use crate::budget::Budget;
+use crate::busy_wait::Activity;
+use crate::channel::Channel;
+use crate::connections::ConnectionGuard;
+use crate::conversation::{Ended, converse, reject};
+use crate::log_limiter::LogLimiter;
+use crate::recorder::Recorder;
+use crate::shared_memory::SharedMemoryPool;
+use crate::tls::{Handshakes, TlsListener};
+
+pub use connections::Connections;
+pub use faults::interceptor::{ClusterInterceptor, Interceptor};
+pub use faults::node::{InjectedFaults, MAX_DELAY_MS};
+pub use faults::plan::{CONSOLE_PLAN, RunningPlan};
+pub use tls::{AcceptError, TlsPolicy};
+
+/// The stack size of a connection's thread, in bytes. Generating an RSA-8192 key and checking a password need less than a
+/// sixteenth of it. Only the part in use takes memory.
+pub(crate) const STACK: usize = 256 * 1024;
+/// The delay after the system had no descriptors or threads left.
+pub(crate) const RECOVER: Duration = Duration::from_millis(50);
+
+/// The state that the connections of all nodes share.
+#[derive(Debug, Default)]
+pub struct SharedState {
+    pub(crate) activity: Activity,
+    pub(crate) budget: Budget,
+    pub(crate) memory_pool: SharedMemoryPool,
+    /// The calls that modules report.
+    pub recorder: Recorder,
+    /// Converts moments to the system's time.
+    pub clock: Clock,
+    /// Whether requests are counted and measured, and since when.
+    is_measured: AtomicBool,
+    measured_since: Mutex<Option<Moment>>,
+}
+
+impl SharedState {
+    pub(crate) fn is_measured(&self) -> bool {
+        self.is_measured.load(Ordering::Relaxed)
+    }
+
+    /// Returns since when requests are counted and measured, if they are.
+    pub fn measured_since(&self) -> Option<Moment> {
+        *self.measured_since.lock()
+    }
+
+    /// Starts or stops counting and measuring requests.
+    pub fn set_measured(&self, is_measured: bool) {
+        let mut since = self.measured_since.lock();
+        *since = is_measured.then(|| since.unwrap_or_else(Moment::now));
+        self.is_measured.store(is_measured, Ordering::Relaxed);
+    }
+}
+
+/// A listening node. Dropping this stops it.
+pub struct Listener {
+    context: Arc<ListenerContext>,
+    socket: Arc<UnixListener>,
+    file: SocketFile,
+    tls: Option<TlsListener>,
+    thread: Option<JoinHandle<()>>,
+}
+
+/// The state that the listeners of a node share.
+pub(crate) struct ListenerContext {
+    /// The names of cluster and node, for the log.
+    pub(crate) name: String,
+    node: Arc<Node>,
+    interceptor: Arc<Interceptor>,
+    pub(crate) connections: Arc<Connections>,
+    pub(crate) handshakes: Handshakes,
+    common: Arc<SharedState>,
+    refusals: LogLimiter,
+}
+
+impl Listener {
+    /// Starts listening. The caller holds the lock of the home directory, so an existing socket is a dead daemon's.
+    pub fn start(
+        cluster: &str,
+        node: &Arc<Node>,
+        path: &Path,
+        interceptor: &Arc<Interceptor>,
+        common: &Arc<SharedState>,
+    ) -> Result<Self, HomeError> {
+        let (socket, file) = SocketFile::bind(path, 0o666)?;
+        let socket = Arc::new(socket);
+        let context = Arc::new(ListenerContext {
+            name: format!("{cluster}-{}", node.id().0),
+            node: Arc::clone(node),
+            interceptor: Arc::clone(interceptor),
+            connections: Arc::default(),
+            handshakes: Handshakes::default(),
+            common: Arc::clone(common),
+            refusals: LogLimiter::default(),
+        });
+        let (accepting, with) = (Arc::clone(&socket), Arc::clone(&context));
+        let thread = Builder::new()
+            .name(context.name.clone())
+            .spawn(move || accept(&accepting, &with))
+            .map_err(|error| HomeError::io("start a thread for", path, error))?;
+        Ok(Self { context, socket, file, tls: None, thread: Some(thread) })
+    }
+
+    /// Starts listening for TLS, unless the node does already.
+    pub fn start_tls(&mut self, address: SocketAddrV4, tls_policy: &Arc<TlsPolicy>) -> Result<(), HomeError> {
+        if self.tls.is_none() && self.thread.is_some() {
+            let started = TlsListener::start(address, &self.context, tls_policy);
+            let started = started
+                .map_err(|error| HomeError::io("listen at", Path::new(&address.to_string()), error))?;
+            self.tls = Some(started);
+        }
+        Ok(())
+    }
+
+    /// Returns whether the node listens at its socket only.
+    pub const fn lacks_tls(&self) -> bool {
+        self.tls.is_none() && self.thread.is_some()
+    }
+
+    /// Returns the number of open connections.
+    pub fn connection_count(&self) -> usize {
+        self.context.connections.count()
+    }
+
+    /// Returns the number of requests since the node's start.
+    pub fn request_count(&self) -> u64 {
+        self.context.connections.requests()
+    }
+
+    /// Stops accepting clients and requests.
+    pub fn stop(&mut self) {
+        self.end(Connections::close);
+    }
+
+    /// Closes all connections at once, as a crash does.
+    pub fn crash(mut self) {
+        self.end(Connections::sever);
+    }
+
+    fn end(&mut self, end: impl Fn(&Connections)) {
+        let Some(thread) = self.thread.take() else { return };
+        // Removed first, so that a client without a socket knows that the node doesn't run.
+        self.file.remove();
+        self.tls = None;
+        end(&self.context.connections);
+        let _ = rustix::net::shutdown(&*self.socket, Shutdown::Both);
+        let _ = thread.join();
+    }
+
+    /// Returns the connections, to wait for their end after [`Self::stop`].
+    pub fn connections(&self) -> Arc<Connections> {
+        Arc::clone(&self.context.connections)
+    }
+}
+
+impl Drop for Listener {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+fn accept(socket: &UnixListener, context: &Arc<ListenerContext>) {
+    loop {
+        match socket.accept() {
+            Ok((client, _)) => context.take_in(client),
+            // The listener was shut down.
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => return,
+            Err(error) => {
+                context.refuse(&format!("the system can't accept a connection: {error}"));
+                sleep(RECOVER);
+            }
+        }
+    }
+}
+
+impl ListenerContext {
+    fn take_in(self: &Arc<Self>, client: UnixStream) {
+        let stream = Stream::new(client);
+        let guard = match self.connections.admit(stream, limits::MAX_CONNECTIONS) {
+            Ok(guard) => guard,
+            Err(stream) => {
+                let message = format!(
+                    "node {} already has {} connections, the maximum: end programs that don't use theirs",
+                    self.name,
+                    limits::MAX_CONNECTIONS
+                );
+                reject(&Channel::plain(&stream), &Error::new(ReturnCode::DEVICE_MEMORY, message));
+                self.refuse(&format!(
+                    "the node already has {} connections, the maximum",
+                    limits::MAX_CONNECTIONS
+                ));
+                return;
+            }
+        };
+        let context = Arc::clone(self);
+        let thread = Builder::new().name(self.name.clone()).stack_size(STACK);
+        if let Err(error) = thread.spawn(move || context.serve(&guard, &Channel::plain(guard.stream()))) {
+            self.refuse(&format!("the system can't start a thread: {error}"));
+            sleep(RECOVER);
+        }
+    }
+
+    /// Serves a client until its connection ends.
+    pub(crate) fn serve(&self, guard: &ConnectionGuard, channel: &Channel<'_>) {
+        match converse(guard, channel, &self.node, &self.interceptor, &self.common) {
+            Ok(()) => channel.finish(),
+            Err(Ended::Broken) => tracing::debug!("node {}: an injected fault broke a connection", self.name),
+            Err(Ended::Gone(error)) => {
+                tracing::debug!("node {}: a client's connection broke: {error}", self.name)
+            }
+            Err(Ended::Full(error)) => self.refuse(&error.to_string()),
+            Err(Ended::Slow) => self.refuse("it was too slow"),
+            Err(Ended::Garbage(error)) => self.refuse(&format!("it sent an invalid message: {error}")),
+            Err(Ended::Refused(error)) => self.refuse(&error.message),
+            Err(Ended::Panicked) => {
+                tracing::error!(
+                    "node {}: a request caused a panic, and its connection was closed",
+                    self.name
+                );
+            }
+        }
+    }
+
+    /// Logs why a client was rejected or disconnected, at a limited rate.
+    pub(crate) fn refuse(&self, why: &str) {
+        if let Some(held_back) = self.refusals.pass() {
+            let more = if held_back > 0 {
+                format!(" ({held_back} more since the last message)")
+            } else {
+                String::new()
+            };
+            tracing::warn!("node {}: a client was disconnected: {why}{more}", self.name);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Instant;
+
+    use strongroom_cluster::{Cluster, CreateOptions, SystemClock};
+    use strongroom_crypto::password::HashCost;
+    use strongroom_crypto::seal::SealingKey;
+    use strongroom_model::{Blob, Profile};
+    use strongroom_store::{MemoryStore, Revision, Snapshot, Store, StoreError};
+    use strongroom_wire::Request;
+
+    use super::test_client::Client;
+    use super::*;
+
+    /// A store with a bug.
+    #[derive(Default)]
+    struct Buggy {
+        memory: MemoryStore,
+        panics: AtomicBool,
+    }
+
+    impl Store for Buggy {
+        fn copy(
+            &self,
+            base: Revision,
+            writes: Vec<strongroom_store::Write>,
+            revision: Revision,
+        ) -> Result<(), StoreError> {
+            self.memory.copy(base, writes, revision)
+        }
+
+        fn load(&self) -> Result<Snapshot, StoreError> {
+            self.memory.load()
+        }
+
+        fn commit(
+            &self,
+            base: Revision,
+            changes: &[Vec<strongroom_store::Write>],
+        ) -> Result<Revision, StoreError> {
+            assert!(!self.panics.load(Ordering::Relaxed), "a bug");
+            self.memory.commit(base, changes)
+        }
+    }
+
+    #[test]
+    fn a_panic_costs_one_connection() {
+        let store = Arc::new(Buggy::default());
+        let options = CreateOptions {
+            name: "default".to_owned(),
+            nodes: 1,
+            first_node: 0,
+            profile: Profile::Standard,
+            cloudhsm_options: Default::default(),
+            officer_password: None,
+            crypto_users: Vec::new(),
+            uninitialized: true,
+            certificates: Default::default(),
+        };
+        let root = SealingKey::generate();
+        let cluster = Cluster::create(
+            Arc::<Buggy>::clone(&store),
+            &options,
+            &root,
+            Arc::new(SystemClock),
+            HashCost::Fast,
+        )
+        .unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("node.sock");
+        let interceptor = Arc::new(Interceptor::new(&Arc::default()));
+        let mut listener =
+            Listener::start("default", &cluster.nodes()[0], &path, &interceptor, &Arc::default()).unwrap();
+        let (mut good, mut bad) = (Client::connect(&path), Client::connect(&path));
+
+        store.panics.store(true, Ordering::Relaxed);
+        let init = || Request::InitToken { password: Blob::from(*b"password"), label: "t".to_owned() };
+        assert!(bad.ask(init()).is_none(), "the connection is dropped");
+        assert!(good.ask(Request::Info).unwrap().result.is_ok());
+        assert!(Client::connect(&path).ask(Request::Info).unwrap().result.is_ok());
+
+        listener.stop();
+        assert!(!path.exists());
+        assert!(good.1.next(&mut good.0, usize::MAX).unwrap().is_none());
+        assert_eq!(listener.connections().wait(Instant::now() + Duration::from_secs(10)), 0);
+    }
+}

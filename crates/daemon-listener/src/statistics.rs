@@ -1,0 +1,177 @@
+//! Counts the requests of a node and measures how long they take, for the console and for metrics.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use strongroom_model::ReturnCode;
+use strongroom_monitor::{OTHER_CODE, OperationFigures};
+use strongroom_wire::Work;
+
+/// The upper limits of the histogram's buckets, in microseconds.
+pub(crate) const BUCKETS: [u64; 14] =
+    [50, 100, 250, 500, 1000, 2500, 5000, 10_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 10_000_000];
+
+/// The kinds of work, by their names in metrics.
+const OPERATIONS: [(Work, &str); 13] = [
+    (Work::Records, "read"),
+    (Work::Sign, "sign"),
+    (Work::Verify, "verify"),
+    (Work::Encrypt, "encrypt"),
+    (Work::Decrypt, "decrypt"),
+    (Work::FirstPart, "begin"),
+    (Work::GenerateKey, "generate_key"),
+    (Work::GenerateKeyPair, "generate_key_pair"),
+    (Work::Wrap, "wrap"),
+    (Work::Derive, "derive"),
+    (Work::Password, "login"),
+    (Work::Objects, "change_object"),
+    (Work::Encapsulate, "encapsulate"),
+];
+
+/// The kinds of work of PKCS#11 functions, by the beginnings of their names. Others read or change attributes, or need no node.
+const FUNCTIONS: [(&str, Work); 18] = [
+    ("Sign", Work::Sign),
+    ("Verify", Work::Verify),
+    ("Encrypt", Work::Encrypt),
+    ("DigestEncrypt", Work::Encrypt),
+    ("Decrypt", Work::Decrypt),
+    ("GenerateKeyPair", Work::GenerateKeyPair),
+    ("GenerateKey", Work::GenerateKey),
+    ("Wrap", Work::Wrap),
+    ("Unwrap", Work::Wrap),
+    ("Derive", Work::Derive),
+    ("Encapsulate", Work::Encapsulate),
+    ("Decapsulate", Work::Encapsulate),
+    ("Login", Work::Password),
+    ("Init", Work::Password),
+    ("SetPIN", Work::Password),
+    ("CreateObject", Work::Objects),
+    ("CopyObject", Work::Objects),
+    ("DestroyObject", Work::Objects),
+];
+
+/// Returns the kind of work of a PKCS#11 function.
+pub(crate) fn work_of(function: &str) -> Work {
+    let name = function.strip_prefix("C_").unwrap_or(function);
+    // As in `C_MessageSignInit`.
+    let name = name.strip_prefix("Message").unwrap_or(name);
+    let found = FUNCTIONS.iter().find(|(start, _)| name.starts_with(start));
+    found.map_or(Work::Records, |(_, work)| *work)
+}
+
+/// The statistics of a node.
+#[derive(Debug, Default)]
+pub struct Statistics([Counters; OPERATIONS.len()]);
+
+#[derive(Debug, Default)]
+struct Counters {
+    requests: AtomicU64,
+    /// The failed requests, by the names of their codes.
+    errors: Mutex<BTreeMap<&'static str, u64>>,
+    micros: AtomicU64,
+    buckets: [AtomicU64; BUCKETS.len()],
+}
+
+impl Statistics {
+    /// Counts a request that was answered.
+    pub(crate) fn count(&self, work: Work, code: ReturnCode, took: Duration) {
+        let counters = &self.0[work as usize];
+        let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
+        counters.requests.fetch_add(1, Ordering::Relaxed);
+        counters.micros.fetch_add(micros, Ordering::Relaxed);
+        // A wrong signature is an answer, not an error.
+        if !matches!(code, ReturnCode::OK | ReturnCode::SIGNATURE_INVALID) {
+            // A fault plan can return any number, and each name is a series in Prometheus.
+            *counters.errors.lock().entry(code.name().unwrap_or(OTHER_CODE)).or_default() += 1;
+        }
+        if let Some(bucket) = BUCKETS.iter().position(|limit| micros <= *limit) {
+            counters.buckets[bucket].fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    /// Returns the figures of each kind of work that there was, by its name.
+    pub fn read(&self) -> BTreeMap<&'static str, OperationFigures> {
+        let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
+        let all = OPERATIONS.iter().map(|(work, name)| {
+            let Counters { requests, errors, micros, buckets } = &self.0[*work as usize];
+            let buckets =
+                BUCKETS.iter().zip(buckets).map(|(limit, count)| (*limit as f64 / 1e6, load(count)));
+            let codes = errors.lock().clone();
+            let figures = OperationFigures {
+                requests: load(requests),
+                errors: codes.values().sum(),
+                codes,
+                seconds: load(micros) as f64 / 1e6,
+                buckets: buckets.collect(),
+            };
+            (*name, figures)
+        });
+        all.filter(|(_, figures)| figures.requests > 0).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn functions_count_as_the_requests_that_they_send() {
+        let names = |functions: &[&str]| {
+            let of = |function: &&str| OPERATIONS[work_of(function) as usize].1;
+            functions.iter().map(of).collect::<Vec<_>>()
+        };
+        assert_eq!(
+            names(&["C_Sign", "C_SignInit", "C_SignFinal", "C_MessageSignInit", "C_SignMessage"]),
+            ["sign"; 5]
+        );
+        assert_eq!(names(&["C_VerifyRecover", "C_VerifySignature"]), ["verify"; 2]);
+        assert_eq!(names(&["C_WrapKey", "C_UnwrapKey", "C_WrapKeyAuthenticated"]), ["wrap"; 3]);
+        assert_eq!(
+            names(&[
+                "C_GenerateKey",
+                "C_GenerateKeyPair",
+                "C_DeriveKey",
+                "C_DecapsulateKey",
+                "C_DecryptUpdate"
+            ]),
+            ["generate_key", "generate_key_pair", "derive", "encapsulate", "decrypt"]
+        );
+        assert_eq!(names(&["C_Login", "C_LoginUser", "C_InitPIN", "C_InitToken", "C_SetPIN"]), ["login"; 5]);
+        assert_eq!(names(&["C_CreateObject", "C_DestroyObject"]), ["change_object"; 2]);
+        assert_eq!(
+            names(&["C_FindObjects", "C_GetAttributeValue", "C_GenerateRandom", "C_OpenSession"]),
+            ["read"; 4]
+        );
+    }
+
+    #[test]
+    fn errors_count_by_their_codes_and_unknown_codes_together() {
+        let statistics = Statistics::default();
+        let known = [ReturnCode::OK, ReturnCode::SIGNATURE_INVALID, ReturnCode::DEVICE_ERROR];
+        for code in known.into_iter().chain((0..1000).map(|number| ReturnCode(0x8000_0000 + number))) {
+            statistics.count(Work::Verify, code, Duration::ZERO);
+        }
+        let figures = &statistics.read()["verify"];
+        assert_eq!(figures.codes, [("CKR_DEVICE_ERROR", 1), ("other", 1000)].into());
+        assert_eq!((figures.requests, figures.errors), (1003, 1001));
+    }
+
+    #[test]
+    fn each_kind_of_work_has_its_place() {
+        for (at, (work, name)) in OPERATIONS.iter().enumerate() {
+            assert_eq!(*work as usize, at, "{name}");
+        }
+        let statistics = Statistics::default();
+        statistics.count(Work::Sign, ReturnCode::OK, Duration::from_micros(100));
+        statistics.count(Work::Sign, ReturnCode::DEVICE_ERROR, Duration::from_secs(100));
+        let read = statistics.read();
+        let figures = &read["sign"];
+        assert_eq!((read.len(), figures.requests, figures.errors), (1, 2, 1));
+        assert_eq!(
+            (figures.buckets[1], figures.buckets.iter().map(|(_, count)| count).sum::<u64>()),
+            ((0.0001, 1), 1)
+        );
+    }
+}

@@ -1,0 +1,198 @@
+//! A node's TCP address, which accepts clients over TLS.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{SocketAddrV4, TcpListener, TcpStream};
+use std::sync::Arc;
+use std::thread::{Builder, JoinHandle, sleep};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use rustix::net::{RecvFlags, Shutdown, recv};
+use strongroom_model::limits;
+use strongroom_tls::{HandshakeError, ServerTls, Session, TlsError};
+use strongroom_wire::Stream;
+
+use crate::channel::Channel;
+use crate::connections::ConnectionGuard;
+use crate::conversation::WRITE_TIMEOUT;
+use crate::{ListenerContext, RECOVER, STACK};
+
+/// How long a client may take for its handshake.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long the node reads from a rejected client, so that the client can read the reason before the connection is reset.
+const LINGER: Duration = Duration::from_millis(500);
+
+/// Returns the cluster's certificate and its rules for clients' certificates, or why there is no certificate.
+pub type TlsPolicy = dyn Fn() -> Result<ServerTls, AcceptError> + Send + Sync;
+
+/// Why a node doesn't accept a client.
+#[derive(Debug, thiserror::Error)]
+pub enum AcceptError {
+    /// The cluster isn't initialized.
+    #[error("cluster {cluster} has no certificate yet: run `strongroom cluster initialize`")]
+    NoCertificate {
+        /// The cluster's name.
+        cluster: String,
+    },
+    /// The cluster's certificate or key is invalid.
+    #[error("cluster {cluster} can't accept clients over TLS: {error}")]
+    UnusableCertificate {
+        /// The cluster's name.
+        cluster: String,
+        /// The cause.
+        error: TlsError,
+    },
+    /// The socket failed.
+    #[error(transparent)]
+    Socket(#[from] io::Error),
+    /// The TLS session can't be created.
+    #[error(transparent)]
+    Session(#[from] TlsError),
+    /// The handshake failed.
+    #[error(transparent)]
+    Handshake(#[from] HandshakeError),
+}
+
+/// A listener for TLS. Dropping this stops it.
+pub(crate) struct TlsListener {
+    socket: Arc<TcpListener>,
+    thread: Option<JoinHandle<()>>,
+}
+
+/// The handshakes that aren't complete.
+#[derive(Debug, Default)]
+pub(crate) struct Handshakes(Mutex<Open>);
+
+#[derive(Debug, Default)]
+struct Open {
+    next: u64,
+    /// By number, so the oldest is first.
+    guards: BTreeMap<u64, Arc<ConnectionGuard>>,
+}
+
+/// A handshake. Dropping this removes it.
+struct Handshake<'a> {
+    all: &'a Handshakes,
+    number: u64,
+}
+
+impl TlsListener {
+    /// Starts listening.
+    pub(crate) fn start(
+        address: SocketAddrV4,
+        context: &Arc<ListenerContext>,
+        tls_policy: &Arc<TlsPolicy>,
+    ) -> io::Result<Self> {
+        let socket = Arc::new(TcpListener::bind(address)?);
+        let (accepting, context, tls_policy) =
+            (Arc::clone(&socket), Arc::clone(context), Arc::clone(tls_policy));
+        let name = format!("{}-tls", context.name);
+        let thread = Builder::new().name(name).spawn(move || accept(&accepting, &context, &tls_policy))?;
+        Ok(Self { socket, thread: Some(thread) })
+    }
+}
+
+impl Drop for TlsListener {
+    fn drop(&mut self) {
+        let _ = rustix::net::shutdown(&*self.socket, Shutdown::Both);
+        if let Some(thread) = self.thread.take() {
+            let _ = thread.join();
+        }
+    }
+}
+
+fn accept(socket: &TcpListener, context: &Arc<ListenerContext>, tls_policy: &Arc<TlsPolicy>) {
+    loop {
+        match socket.accept() {
+            Ok((client, _)) => take_in(client, context, tls_policy),
+            // The listener was shut down.
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => return,
+            Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
+            Err(error) => {
+                context.refuse(&format!("the system can't accept a connection: {error}"));
+                sleep(RECOVER);
+            }
+        }
+    }
+}
+
+fn take_in(client: TcpStream, context: &Arc<ListenerContext>, tls_policy: &Arc<TlsPolicy>) {
+    let Ok(stream) = Stream::of_tcp(client) else { return };
+    let Ok(guard) = context.connections.admit(stream, limits::MAX_CONNECTIONS) else {
+        return context
+            .refuse(&format!("the node already has {} connections, the maximum", limits::MAX_CONNECTIONS));
+    };
+    let (with, tls_policy) = (Arc::clone(context), Arc::clone(tls_policy));
+    let thread = Builder::new().name(context.name.clone()).stack_size(STACK);
+    if let Err(error) = thread.spawn(move || serve(&with, Arc::new(guard), tls_policy)) {
+        context.refuse(&format!("the system can't start a thread: {error}"));
+        sleep(RECOVER);
+    }
+}
+
+fn serve(context: &ListenerContext, guard: Arc<ConnectionGuard>, tls_policy: Arc<TlsPolicy>) {
+    let shaken = shake_hands(context, &guard, &*tls_policy);
+    // The policy holds the cluster, which a long connection must not keep open.
+    drop(tls_policy);
+    match shaken {
+        Ok(session) => {
+            let channel = Channel::secured(guard.stream(), session);
+            context.serve(&guard, &channel);
+        }
+        Err(error) => context.refuse(&error.to_string()),
+    }
+}
+
+fn shake_hands(
+    context: &ListenerContext,
+    guard: &Arc<ConnectionGuard>,
+    tls_policy: &TlsPolicy,
+) -> Result<Session, AcceptError> {
+    let stream = guard.stream();
+    let under_way = context.handshakes.begin(guard);
+    stream.set_write_timeout(Some(WRITE_TIMEOUT))?;
+    let mut session = tls_policy()?.session()?;
+    let done = session.handshake(stream, HANDSHAKE_TIMEOUT);
+    if done.is_err() {
+        linger(stream);
+    }
+    drop(under_way);
+    done?;
+    Ok(session)
+}
+
+/// Reads what a rejected client still sends. If a socket is closed with unread bytes, the system resets the connection, and the
+/// client may lose the reason for its rejection.
+fn linger(stream: &Stream) {
+    let _ = rustix::net::shutdown(stream, Shutdown::Write);
+    let mut waste = [0; 4096];
+    for _ in 0..16 {
+        let ready = Stream::wait_readable(stream, Some(LINGER)).is_ok();
+        if !ready || !recv(stream, &mut waste[..], RecvFlags::DONTWAIT).is_ok_and(|(_, read)| read > 0) {
+            return;
+        }
+    }
+}
+
+impl Handshakes {
+    /// Adds a handshake. If there are too many, closes the oldest: an honest client needs milliseconds.
+    fn begin(&self, guard: &Arc<ConnectionGuard>) -> Handshake<'_> {
+        let mut open = self.0.lock();
+        if open.guards.len() >= limits::MAX_HANDSHAKES
+            && let Some((_, oldest)) = open.guards.pop_first()
+        {
+            let _ = rustix::net::shutdown(oldest.stream(), Shutdown::Both);
+        }
+        let number = open.next;
+        open.next += 1;
+        open.guards.insert(number, Arc::clone(guard));
+        Handshake { all: self, number }
+    }
+}
+
+impl Drop for Handshake<'_> {
+    fn drop(&mut self) {
+        self.all.0.lock().guards.remove(&self.number);
+    }
+}

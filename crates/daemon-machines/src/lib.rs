@@ -1,0 +1,23 @@
+//! Clusters that several machines serve. Their stores are in etcd.
+//!
+//! All machines have the same root keys, so each of them can read all clusters and backups. A new machine gets them with an
+//! invitation ([`invitation`]).
+
+#![forbid(unsafe_code)]
+
+mod error;
+mod images;
+mod invitation;
+mod joining;
+mod leaving;
+mod offline;
+mod records;
+mod settings;
+mod stores;
+
+pub use error::{MachinesError, SetupError};
+pub use joining::{JoinError, join};
+pub use leaving::{leave, leave_at_next_start};
+pub use offline::{accept_older, accepted_marker, use_etcd};
+pub use records::AdoptError;
+pub use stores::{Messages, SharedStores, own_address};

@@ -1,0 +1,44 @@
+//! What the command changes in a home directory while no daemon runs.
+
+use std::fs;
+use std::path::PathBuf;
+
+use strongroom_daemon_control::StoreSettings;
+use strongroom_daemon_home::{Home, HomeError, RootKeys};
+
+use super::records::forget_acknowledged;
+use super::{MachinesError, SetupError, SharedStores};
+
+/// Puts new clusters of a home directory into etcd. The daemon must not run.
+///
+/// # Errors
+///
+/// [`SetupError`], if etcd can't be used. Then nothing has changed.
+pub fn use_etcd(home: &Home, settings: &StoreSettings) -> Result<(), SetupError> {
+    let _lock = home.take()?;
+    let keys = RootKeys::load_or_make(home)?;
+    SharedStores::begin(home, &keys.root, settings).map(drop).map_err(SetupError::Etcd)
+}
+
+/// Returns the file that exists after somebody has accepted an older state of a cluster in etcd.
+pub fn accepted_marker(home: &Home, name: &str) -> PathBuf {
+    home.shared().join(format!("{name}.accepted"))
+}
+
+/// Makes the next start accept the state that etcd has of a cluster, even if it's older than what this machine has acknowledged.
+/// The daemon must not run.
+///
+/// # Errors
+///
+/// [`SetupError`], also if this machine has acknowledged nothing of such a cluster.
+pub fn accept_older(home: &Home, cluster: &str) -> Result<(), SetupError> {
+    let _lock = home.take()?;
+    let commit_marker = home.shared_commit_marker(cluster);
+    if !commit_marker.exists() {
+        return Err(MachinesError::NothingAcknowledged { cluster: cluster.to_owned() }.into());
+    }
+    let mark = accepted_marker(home, cluster);
+    fs::write(&mark, "").map_err(|error| HomeError::io("write", &mark, error))?;
+    forget_acknowledged(home)?;
+    Ok(fs::remove_file(&commit_marker).map_err(|error| HomeError::io("remove", &commit_marker, error))?)
+}

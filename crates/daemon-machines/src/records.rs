@@ -1,0 +1,138 @@
+//! Records beside those of clusters: of the AWS APIs, and of backups. Every machine uses the same.
+
+use std::ffi::OsStr;
+use std::fs;
+use std::io::{
+    ErrorKind, {self},
+};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use strongroom_cluster::SealedStore;
+use strongroom_daemon_home::{AwsApi, Home, HomeError};
+use strongroom_store::etcd::AcknowledgedFile;
+use strongroom_store::{MAX_COMMIT, SledStore, Store, StoreError, Write};
+
+use super::{SetupError, SharedStores};
+
+/// The extension of the files that say what this daemon has acknowledged.
+const MEMO: &str = "records";
+/// The size of the records at which a copy begins another commit, in bytes. All certificates of Private CA may not fit into one.
+const COPIED_AT_ONCE: usize = MAX_COMMIT / 4;
+
+impl SharedStores {
+    /// Opens the records with a name.
+    pub fn records(&self, name: &'static str) -> Result<Arc<dyn Store>, StoreError> {
+        let prefix = self.key("r/", &[name.as_bytes(), b"/"].concat());
+        let memo = AcknowledgedFile::new(&self.home.shared().join(name).with_extension(MEMO));
+        Ok(Arc::new(SealedStore::new(Arc::new(self.open_at(prefix, memo)?), name, &self.records)))
+    }
+
+    /// Opens the records of an AWS API. Those that are in the home directory move to etcd.
+    pub fn adopt_records(&self, api: AwsApi) -> Result<Arc<dyn Store>, AdoptError> {
+        let store = self.records(api.name()).map_err(|error| SetupError::Etcd(error.into()))?;
+        let local = self.home.records_of(api);
+        if local.exists() {
+            let moved = SledStore::open(&local).and_then(|local| copy_missing(&local, &*store));
+            let count = moved.map_err(AdoptError::Copy)?;
+            tracing::info!("moved {count} records from {} to etcd", local.display());
+        }
+        remove(&local).map_err(|error| SetupError::Home(HomeError::io("remove", &local, error)))?;
+        Ok(store)
+    }
+}
+
+/// Why the records of an AWS API can't move to etcd.
+#[derive(Debug, thiserror::Error)]
+pub enum AdoptError {
+    /// They can't be copied.
+    #[error(transparent)]
+    Copy(StoreError),
+    /// The store in etcd can't be opened, or that in the home directory can't be removed.
+    #[error(transparent)]
+    Setup(#[from] SetupError),
+}
+
+/// Copies all records that a store lacks. So a copy that was interrupted can be repeated.
+pub(super) fn copy_missing(from: &dyn Store, to: &dyn Store) -> Result<usize, StoreError> {
+    let (from, present) = (from.load()?, to.load()?);
+    // All records have random ids, so equal keys mean the same.
+    let is_missing = |key: &Vec<u8>| present.records.binary_search_by(|(known, _)| known.cmp(key)).is_err();
+    let missing = from.records.into_iter().filter(|(key, _)| is_missing(key));
+    let mut missing = missing.peekable();
+    let (mut revision, mut count) = (present.revision, 0);
+    while missing.peek().is_some() {
+        let (mut writes, mut size) = (Vec::new(), 0);
+        while let Some((key, value)) = missing.next_if(|_| size < COPIED_AT_ONCE) {
+            size += key.len() + value.len();
+            writes.push(Write { key, value: Some(value) });
+        }
+        count += writes.len();
+        revision = to.commit(revision, &[writes])?;
+    }
+    Ok(count)
+}
+
+/// Removes a store from the home directory. If a crash interrupts this, the next start continues.
+fn remove(local: &Path) -> io::Result<()> {
+    let gone = |result: io::Result<()>| match result {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
+        _ => Ok(()),
+    };
+    let moved = local.with_extension("moved");
+    // Without its commit marker, the store couldn't be opened.
+    gone(fs::rename(local, &moved))?;
+    gone(fs::remove_file(local.with_extension("witness")))?;
+    gone(fs::remove_dir_all(&moved))
+}
+
+/// Forgets what this daemon has acknowledged of all records, after somebody has accepted an older state of etcd.
+pub(crate) fn forget_acknowledged(home: &Home) -> Result<(), HomeError> {
+    let folder = home.shared();
+    let unreadable = |error| HomeError::io("read", &folder, error);
+    for entry in fs::read_dir(&folder).map_err(unreadable)? {
+        let path: PathBuf = entry.map_err(unreadable)?.path();
+        if path.extension() == Some(OsStr::new(MEMO)) {
+            fs::remove_file(&path).map_err(|error| HomeError::io("remove", &path, error))?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use strongroom_store::{MAX_VALUE, MemoryStore};
+
+    use super::*;
+
+    #[test]
+    fn records_move_once_even_if_a_crash_interrupts_that() {
+        let dir = tempfile::tempdir().unwrap();
+        let (local, store) = (dir.path().join("kms"), MemoryStore::new());
+        let write = |key: &[u8]| Write { key: key.to_vec(), value: Some(b"value".to_vec()) };
+        SledStore::open(&local).unwrap().commit(0, &[vec![write(b"a"), write(b"b")]]).unwrap();
+        store.commit(0, &[vec![write(b"c")]]).unwrap();
+        for expected in [2, 0] {
+            assert_eq!(copy_missing(&SledStore::open(&local).unwrap(), &store).unwrap(), expected);
+        }
+        let keys: Vec<_> = store.load().unwrap().records.into_iter().map(|(key, _)| key).collect();
+        assert_eq!(keys, [b"a", b"b", b"c"]);
+
+        fs::rename(&local, local.with_extension("moved")).unwrap();
+        remove(&local).unwrap();
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
+        remove(&local).unwrap();
+    }
+
+    #[test]
+    fn more_records_move_than_one_commit_can_have() {
+        let (from, to) = (MemoryStore::new(), MemoryStore::new());
+        let count = MAX_COMMIT / MAX_VALUE + 1;
+        for number in 0..count {
+            let write = Write { key: number.to_string().into_bytes(), value: Some(vec![0; MAX_VALUE]) };
+            from.commit(number as u64, &[vec![write]]).unwrap();
+        }
+        assert_eq!(copy_missing(&from, &to).unwrap(), count);
+        assert!(to.load().unwrap().records == from.load().unwrap().records);
+    }
+}

@@ -1,0 +1,229 @@
+//! The clusters that the daemon serves, by name. Creating or removing one takes seconds. Meanwhile its name is reserved, and
+//! only callers that need this cluster wait.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::{Condvar, Mutex, MutexGuard};
+use strongroom_daemon_control::UnservedCluster;
+
+use super::ManagerError;
+use super::opening::Unserved;
+use crate::cluster::ClusterService;
+
+/// The clusters of a daemon.
+pub(super) struct Registry {
+    list: Mutex<List>,
+    /// Signals that a cluster was created or removed.
+    changed: Condvar,
+}
+
+struct List {
+    entries: BTreeMap<String, Entry>,
+    /// Whether the daemon is stopping.
+    is_closed: bool,
+}
+
+enum Entry {
+    Creating,
+    Served(Arc<ClusterService>),
+    /// It can't be served, for this reason. Its name stays taken.
+    Unserved(Arc<Unserved>),
+    Removing,
+}
+
+/// The name of a cluster that is being created. Dropping it frees the name, or returns it to the cluster that had it.
+pub(super) struct NameReservation<'a> {
+    clusters: &'a Registry,
+    name: &'a str,
+    /// Why the cluster that had the name can't be served.
+    unserved: Option<Arc<Unserved>>,
+}
+
+impl Registry {
+    pub(super) fn new(
+        served: BTreeMap<String, ClusterService>,
+        unserved: BTreeMap<String, Unserved>,
+    ) -> Self {
+        let served = served.into_iter().map(|(name, service)| (name, Entry::Served(Arc::new(service))));
+        let unserved = unserved.into_iter().map(|(name, problem)| (name, Entry::Unserved(Arc::new(problem))));
+        let entries = served.chain(unserved).collect();
+        Self { list: Mutex::new(List { entries, is_closed: false }), changed: Condvar::new() }
+    }
+
+    /// Returns all clusters that are served.
+    pub(super) fn all(&self) -> Vec<Arc<ClusterService>> {
+        self.list.lock().service().map(|(_, service)| Arc::clone(service)).collect()
+    }
+
+    /// Returns the clusters that can't be served.
+    pub(super) fn unserved(&self) -> Vec<UnservedCluster> {
+        let list = self.list.lock();
+        let unserved = list.entries.iter().filter_map(|(name, entry)| match entry {
+            Entry::Unserved(problem) => {
+                Some(UnservedCluster { name: name.clone(), problem: problem.to_string() })
+            }
+            _ => None,
+        });
+        unserved.collect()
+    }
+
+    /// Returns whether there is a cluster that works.
+    pub(super) fn has_any_served(&self) -> bool {
+        self.list.lock().entries.values().any(|entry| !matches!(entry, Entry::Unserved(_)))
+    }
+
+    /// Returns whether there is another cluster than this one.
+    pub(super) fn has_other(&self, name: &str) -> bool {
+        self.list.lock().entries.keys().any(|other| other != name)
+    }
+
+    /// Returns a cluster, without waiting for one that is being created or removed.
+    pub(super) fn served(&self, name: &str) -> Option<Arc<ClusterService>> {
+        self.list.lock().find(name)
+    }
+
+    /// Returns a cluster. Waits while it's being created or removed.
+    pub(super) fn find(&self, name: &str) -> Option<Arc<ClusterService>> {
+        self.wait_for(name).find(name)
+    }
+
+    /// Returns a cluster as [`Self::find`] does, or an error that says why it can't be served, or lists the clusters.
+    pub(super) fn get(&self, name: &str) -> Result<Arc<ClusterService>, ManagerError> {
+        let list = self.wait_for(name);
+        match list.entries.get(name) {
+            Some(Entry::Served(service)) => Ok(Arc::clone(service)),
+            Some(Entry::Unserved(problem)) => Err(ManagerError::Unserved(Arc::clone(problem))),
+            _ => {
+                let served = list.service().map(|(name, _)| name.clone()).collect();
+                Err(ManagerError::NoCluster { name: name.to_owned(), served })
+            }
+        }
+    }
+
+    /// Reserves the name of a new cluster.
+    pub(super) fn reserve<'a>(&'a self, name: &'a str) -> Result<NameReservation<'a>, ManagerError> {
+        let reservation = self.reserve_again(name)?;
+        match &reservation.unserved {
+            Some(problem) => Err(ManagerError::Unserved(Arc::clone(problem))),
+            None => Ok(reservation),
+        }
+    }
+
+    /// Reserves the name of a new cluster, also if it belongs to one that can't be served.
+    pub(super) fn reserve_again<'a>(&'a self, name: &'a str) -> Result<NameReservation<'a>, ManagerError> {
+        let mut list = self.wait_for(name);
+        if list.is_closed {
+            return Err(ManagerError::Stopping);
+        }
+        if let Some(Entry::Served(_)) = list.entries.get(name) {
+            return Err(ManagerError::Exists);
+        }
+        let unserved = match list.entries.insert(name.to_owned(), Entry::Creating) {
+            Some(Entry::Unserved(problem)) => Some(problem),
+            _ => None,
+        };
+        Ok(NameReservation { clusters: self, name, unserved })
+    }
+
+    /// Takes a cluster that has ended off the list, and reserves its name for another.
+    pub(super) fn replace<'a>(&'a self, name: &'a str) -> NameReservation<'a> {
+        // Closing its store takes time, so it's done without the lock.
+        let ended = self.list.lock().entries.insert(name.to_owned(), Entry::Creating);
+        drop(ended);
+        let unserved = Some(Arc::new(Unserved::NotReplaced { name: name.to_owned() }));
+        NameReservation { clusters: self, name, unserved }
+    }
+
+    /// Takes a cluster off the list, and calls `clear` to delete its files. Its name stays reserved until then.
+    pub(super) fn clear_away<T>(&self, name: &str, clear: impl FnOnce() -> T) -> T {
+        // Closing its store takes time, so it's done without the lock.
+        let ended = self.list.lock().entries.insert(name.to_owned(), Entry::Removing);
+        drop(ended);
+        let cleared = clear();
+        self.forget(name);
+        cleared
+    }
+
+    /// Takes all clusters off the list, and accepts no more.
+    pub(super) fn close(&self) -> Vec<Arc<ClusterService>> {
+        let mut list = self.list.lock();
+        list.is_closed = true;
+        std::mem::take(&mut list.entries)
+            .into_values()
+            .filter_map(|entry| match entry {
+                Entry::Served(service) => Some(service),
+                Entry::Creating | Entry::Unserved(_) | Entry::Removing => None,
+            })
+            .collect()
+    }
+
+    /// Locks the list when nobody is creating or removing this cluster.
+    fn wait_for(&self, name: &str) -> MutexGuard<'_, List> {
+        let mut list = self.list.lock();
+        while matches!(list.entries.get(name), Some(Entry::Creating | Entry::Removing)) {
+            self.changed.wait(&mut list);
+        }
+        list
+    }
+
+    fn forget(&self, name: &str) {
+        self.list.lock().entries.remove(name);
+        self.changed.notify_all();
+    }
+}
+
+impl List {
+    fn find(&self, name: &str) -> Option<Arc<ClusterService>> {
+        match self.entries.get(name) {
+            Some(Entry::Served(service)) => Some(Arc::clone(service)),
+            _ => None,
+        }
+    }
+
+    fn service(&self) -> impl Iterator<Item = (&String, &Arc<ClusterService>)> {
+        self.entries.iter().filter_map(|(name, entry)| match entry {
+            Entry::Served(service) => Some((name, service)),
+            Entry::Creating | Entry::Unserved(_) | Entry::Removing => None,
+        })
+    }
+}
+
+impl<'a> NameReservation<'a> {
+    /// Returns the name.
+    pub(super) const fn name(&self) -> &'a str {
+        self.name
+    }
+
+    /// Returns whether the name belongs to a cluster that can't be served, whose files are still there.
+    pub(super) const fn is_of_unserved(&self) -> bool {
+        self.unserved.is_some()
+    }
+
+    /// Frees the name when this is dropped, because the files of the cluster that had it are gone.
+    pub(super) fn forget_unserved(&mut self) {
+        self.unserved = None;
+    }
+
+    /// Puts the cluster on the list. If the daemon has stopped meanwhile, the cluster is dropped, which stops its nodes.
+    pub(super) fn fill(self, service: ClusterService) {
+        let mut list = self.clusters.list.lock();
+        if !list.is_closed {
+            list.entries.insert(self.name.to_owned(), Entry::Served(Arc::new(service)));
+        }
+    }
+}
+
+impl Drop for NameReservation<'_> {
+    fn drop(&mut self) {
+        let mut list = self.clusters.list.lock();
+        if matches!(list.entries.get(self.name), Some(Entry::Creating)) {
+            match self.unserved.take() {
+                Some(problem) => list.entries.insert(self.name.to_owned(), Entry::Unserved(problem)),
+                None => list.entries.remove(self.name),
+            };
+        }
+        drop(list);
+        self.clusters.changed.notify_all();
+    }
+}

@@ -1,0 +1,94 @@
+//! Passes each request of the control socket to the part that carries it out.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::mpsc::Sender;
+
+use strongroom_daemon_control::{
+    ControlRequest, ControlResponse, FaultPlanCommand, Handler, RequestError, Status,
+};
+
+use crate::ClusterManager;
+use crate::monitoring::{Monitors, troubles};
+
+/// Carries out the requests of the control socket.
+pub(crate) struct RequestHandler {
+    pub(crate) manager: Arc<ClusterManager>,
+    /// The address of the AWS API.
+    pub(crate) aws: Option<SocketAddr>,
+    pub(crate) monitors: Arc<Monitors>,
+    pub(crate) end: Sender<()>,
+}
+
+impl Handler for RequestHandler {
+    fn handle(&self, request: ControlRequest) -> Result<ControlResponse, RequestError> {
+        let response = match request {
+            ControlRequest::Status => {
+                Ok(ControlResponse::Status(Status { aws: self.aws, ..self.manager.status() }))
+            }
+            ControlRequest::AuditHeads => Ok(ControlResponse::AuditHeads(self.manager.audit_heads())),
+            ControlRequest::CreateCluster(wanted) => {
+                self.manager.create_cluster(wanted).map(ControlResponse::Created)
+            }
+            ControlRequest::Fault { cluster, node, fault } => {
+                self.manager.fault(&cluster, node, fault).map(ControlResponse::Cluster)
+            }
+            ControlRequest::AddNode { cluster } => {
+                let (node, cluster) = self.manager.add_node(&cluster)?;
+                Ok(ControlResponse::Added { node, cluster })
+            }
+            ControlRequest::RemoveNode { cluster, node } => {
+                self.manager.remove_node(&cluster, node).map(ControlResponse::Cluster)
+            }
+            ControlRequest::Backup(command) => self.manager.backup(command),
+            ControlRequest::Certificates { cluster } => {
+                self.manager.certificates(&cluster).map(ControlResponse::Certificates)
+            }
+            ControlRequest::Initialize { cluster, signed_cert, trust_anchor } => self
+                .manager
+                .initialize_cluster(&cluster, &signed_cert, &trust_anchor)
+                .map(ControlResponse::Certificates),
+            ControlRequest::Listen { cluster } => self.manager.listen(&cluster).map(ControlResponse::Cluster),
+            ControlRequest::FaultPlan { cluster, command } => match command {
+                FaultPlanCommand::Load { source, text } => self.manager.load_plan(&cluster, source, &text),
+                FaultPlanCommand::Status => self.manager.plan_status(&cluster),
+                FaultPlanCommand::Clear => self.manager.clear_plan(&cluster),
+            }
+            .map(ControlResponse::FaultPlan),
+            ControlRequest::LimitCapacity { cluster, hsm_type } => {
+                self.manager.limit_capacity(&cluster, hsm_type).map(ControlResponse::Cluster)
+            }
+            ControlRequest::Calls { cluster, from } => {
+                self.manager.recorded_calls(&cluster, from).map(ControlResponse::Calls)
+            }
+            ControlRequest::Objects { cluster } => {
+                self.manager.object_summaries(&cluster).map(ControlResponse::Objects)
+            }
+            ControlRequest::Monitor { console, metrics } => {
+                Ok(ControlResponse::Monitor(self.monitors.start(console, metrics)?))
+            }
+            ControlRequest::StopConsole => Ok(ControlResponse::Monitor(self.monitors.stop_console()?)),
+            ControlRequest::Troubles => Ok(ControlResponse::Troubles(troubles(&self.manager))),
+            ControlRequest::FastPasswordHashes => {
+                Ok(ControlResponse::FastPasswordHashes(self.manager.has_fast_password_hashes()))
+            }
+            ControlRequest::Keys { cluster, by_label, begins } => {
+                self.manager.keys_beginning(&cluster, by_label, &begins).map(ControlResponse::Objects)
+            }
+            ControlRequest::UseEtcd(settings) => {
+                self.manager.use_etcd(&settings)?;
+                return self.handle(ControlRequest::Status);
+            }
+            ControlRequest::MoveStore { cluster, to_etcd } => {
+                self.manager.move_store(&cluster, to_etcd).map(ControlResponse::Cluster)
+            }
+            ControlRequest::Invite => self.manager.invite().map(ControlResponse::Invited),
+            ControlRequest::Shutdown => {
+                // This fails only if the daemon is stopping already.
+                let _ = self.end.send(());
+                Ok(ControlResponse::Ending { pid: std::process::id() })
+            }
+        };
+        Ok(response?)
+    }
+}

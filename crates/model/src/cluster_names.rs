@@ -1,0 +1,19 @@
+//! The names of clusters that the AWS APIs own.
+
+/// The cluster with the keys of KMS.
+pub const KMS_CLUSTER: &str = "aws-kms";
+/// The cluster with the keys of Private CA.
+pub const CA_CLUSTER: &str = "aws-private-ca";
+
+/// Returns whether a cluster has the keys of KMS or Private CA, and so isn't for applications.
+pub fn is_service_cluster(name: &str) -> bool {
+    [KMS_CLUSTER, CA_CLUSTER].contains(&name)
+}
+
+/// Returns whether a name is a cluster ID of CloudHSM's API. That API decides on the nodes of such a cluster.
+pub fn is_managed_cluster(name: &str) -> bool {
+    name.strip_prefix("cluster-").is_some_and(|id| {
+        (11..=16).contains(&id.len())
+            && id.bytes().all(|byte| matches!(byte, b'2'..=b'7' | b'a'..=b'z' | b'A'..=b'Z'))
+    })
+}

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use base64ct::{Base64, Encoding};
 use ciborium::Value as Cbor;
 use serde_json::{Value, json};
+use strongroom_aws::hsm::{Hsm, LazyHsm};
 use strongroom_aws::{AccountId, Caller, Exception, Protocol, Region, Service, SystemClock};
 use strongroom_aws_kms::{Clusters, CustomerCluster, KMS_USER, Kms, KmsConfig};
 use strongroom_client::{ClusterConfig, Endpoint};
@@ -14,7 +15,7 @@ use strongroom_crypto::seal::SealingKey;
 use strongroom_daemon::ClusterManager;
 use strongroom_daemon_control::CreateCluster;
 use strongroom_daemon_home::Home;
-use strongroom_model::{Blob, KMS_CLUSTER, NodeId, Profile};
+use strongroom_model::{Blob, KMS_CLUSTER, NodeId, Profile, UserName};
 use strongroom_store::MemoryStore;
 
 /// The exceptions that blame the caller's bytes.
@@ -47,20 +48,22 @@ struct Call {
 struct OwnCluster(ClusterManager, Home);
 
 impl Clusters for OwnCluster {
-    fn own(&self, password: &str) -> Result<ClusterConfig, String> {
-        let password = Blob::from(password.as_bytes());
+    fn own(&self, password: Blob) -> LazyHsm {
+        let user: UserName = KMS_USER.parse().expect("a name");
         let wanted = CreateCluster {
             name: KMS_CLUSTER.to_owned(),
             nodes: 1,
             profile: Profile::Standard,
             cloudhsm_options: Default::default(),
             officer_password: Some(password.clone()),
-            crypto_users: vec![(KMS_USER.parse().expect("a name"), password)],
+            crypto_users: vec![(user.clone(), password.clone())],
             uninitialized: false,
             own_ca: false,
         };
         self.0.create_cluster(wanted).expect("one cluster");
-        Ok(ClusterConfig::new(KMS_CLUSTER, vec![Endpoint::Unix(self.1.socket(KMS_CLUSTER, NodeId(0)))]))
+        let config =
+            ClusterConfig::new(KMS_CLUSTER, vec![Endpoint::Unix(self.1.socket(KMS_CLUSTER, NodeId(0)))]);
+        LazyHsm::new(move || Ok(Hsm::new(config.clone(), user.clone(), password.clone())), || None)
     }
 
     fn find(&self, _: &AccountId, _: &Region, _: &str) -> Option<CustomerCluster> {

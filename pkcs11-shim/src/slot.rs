@@ -10,7 +10,7 @@ use strongroom_model::{
     Error, Handle, Limits, ObjectInfo, ObjectLocation, Profile, ProfileSettings, Quirk, Result, ReturnCode,
     Role,
 };
-use strongroom_wire::{ClusterInfo, MechanismEntry, Request, Response};
+use strongroom_wire::{ClusterInfo, MechanismEntry, Request, Response, UnexpectedResponse};
 
 use crate::events::ReportedPresence;
 use crate::handles::{Logouts, Marked};
@@ -171,7 +171,7 @@ impl Slot {
         let options = SendOptions { route: Route::Of(handle), ..SendOptions::default() };
         match self.client()?.send(&Request::Object { handle }, options).map(|answer| answer.response) {
             Ok(Response::Object(info)) => Ok(info),
-            Ok(_) => Err(unexpected()),
+            Ok(_) => Err(UnexpectedResponse.into()),
             Err(error) if error.code == ReturnCode::OBJECT_HANDLE_INVALID => Err(no_key(error.message)),
             Err(error) => Err(error),
         }
@@ -270,9 +270,7 @@ impl Slot {
             return Ok(known.entries.clone());
         }
         let answer = client.send(&Request::Mechanisms, SendOptions::default())?;
-        let Response::Mechanisms(entries) = answer.response else {
-            return Err(unexpected());
-        };
+        let entries = answer.response.into_mechanisms()?;
         let entries: Arc<[MechanismEntry]> = entries.into();
         *write(&self.mechanisms) = Some(Mechanisms { serial, entries: entries.clone() });
         Ok(entries)
@@ -396,11 +394,6 @@ fn as_key(info: Arc<ObjectInfo>) -> Result<Arc<ObjectInfo>> {
 
 fn no_key(message: String) -> Error {
     Error::new(ReturnCode::KEY_HANDLE_INVALID, message)
-}
-
-/// Returns the error for a node's answer that doesn't match the request.
-pub(crate) fn unexpected() -> Error {
-    Error::new(ReturnCode::DEVICE_ERROR, "the node's answer doesn't match the request")
 }
 
 /// Reads the configuration that the application has named, or searches for one. If there is none any more, returns the first one that

@@ -268,7 +268,7 @@ pub(crate) const TABLE: &[Group] = &[
         tests: &["workspace::fuzz", "aws::kms", "aws::machines::the_apis", "aws::machines::an_installation", "released"],
         needs: &[AWS_CLI, BASICS, Python],
         paths: &[
-            "crates/aws/", "crates/crypto-user/", "crates/http/", "crates/aws-kms/", "crates/daemon/src/aws/kms.rs", "crates/daemon/src/aws/xks.rs",
+            "crates/aws/", "crates/http/", "crates/aws-kms/", "crates/daemon/src/aws/kms.rs", "crates/daemon/src/aws/xks.rs",
             "tests/aws/cloudhsm/service.rs",
         ],
     },
@@ -283,7 +283,7 @@ pub(crate) const TABLE: &[Group] = &[
         tests: &["workspace::fuzz", "aws::machines::the_apis", "aws::private_ca", "released", "strongroom-pki"],
         needs: &[AWS_CLI, BASICS, GO, JAVA, NGINX, Python],
         paths: &[
-            "crates/aws/", "crates/crypto-user/", "crates/http/", "crates/pki/", "crates/aws-private-ca/",
+            "crates/aws/", "crates/http/", "crates/pki/", "crates/aws-private-ca/",
             "tests/aws/cloudhsm/service.rs",
         ],
     },

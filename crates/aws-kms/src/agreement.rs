@@ -5,12 +5,11 @@ use rsa::pkcs8::spki::SubjectPublicKeyInfoRef;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_aws::Exception;
-use strongroom_crypto_user::unexpected;
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, KeyType, Mechanism, MechanismType, ObjectClass, Params,
     Result as HsmResult,
 };
-use strongroom_wire::{Request, Response};
+use strongroom_wire::Request;
 
 use crate::access::{Facts, Found};
 use crate::call::Call;
@@ -68,10 +67,8 @@ impl Kms {
         let mechanism = Mechanism { kind: MechanismType::ECDH1_DERIVE, params };
         let make = |base| Request::Derive { mechanism: mechanism.clone(), base, template: secret() };
         let hsm = self.hsm_of(&found)?;
-        let derived = hsm.with_key(&key, make).and_then(|response| match response {
-            Response::Object(object) => hsm.take(&object, A::VALUE),
-            _ => Err(unexpected()),
-        });
+        let derived =
+            hsm.with_key(&key, make).and_then(|response| hsm.take(&response.into_object()?, A::VALUE));
         let derived = derived.map_err(|error| match error.code {
             strongroom_model::ReturnCode::MECHANISM_PARAM_INVALID => {
                 errors::validation("PublicKey isn't a point of the key's curve.")
@@ -90,9 +87,9 @@ impl Kms {
         let mechanism = Mechanism::plain(MechanismType::ML_KEM);
         let make = |public| Request::Encapsulate { mechanism: mechanism.clone(), public, template: secret() };
         let hsm = self.hsm_of(&found)?;
-        let answer: HsmResult<_> = hsm.with_key(&key, make).and_then(|response| match response {
-            Response::Encapsulated { object, ciphertext } => Ok((hsm.take(&object, A::VALUE)?, ciphertext)),
-            _ => Err(unexpected()),
+        let answer: HsmResult<_> = hsm.with_key(&key, make).and_then(|response| {
+            let (object, ciphertext) = response.into_encapsulated()?;
+            Ok((hsm.take(&object, A::VALUE)?, ciphertext))
         });
         let (shared, ciphertext) = answer.map_err(|error| self.failed(&found, error))?;
         Ok(json!({
@@ -127,10 +124,8 @@ impl Kms {
             template: secret(),
         };
         let hsm = self.hsm_of(&found)?;
-        let shared = hsm.with_key(&key, make).and_then(|response| match response {
-            Response::Object(object) => hsm.take(&object, A::VALUE),
-            _ => Err(unexpected()),
-        });
+        let shared =
+            hsm.with_key(&key, make).and_then(|response| hsm.take(&response.into_object()?, A::VALUE));
         Ok(json!({
             "KeyId": found.arn(),
             "SharedSecret": base64(&shared.map_err(|error| self.failed(&found, error))?),

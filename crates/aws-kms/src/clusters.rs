@@ -1,19 +1,17 @@
 //! The clusters that KMS uses. The daemon has them.
 
+use strongroom_aws::hsm::LazyHsm;
 use strongroom_aws::{AccountId, Region};
 use strongroom_client::ClusterConfig;
+use strongroom_model::Blob;
 
 /// The crypto user of KMS, in its own cluster and in those of custom key stores.
 pub const KMS_USER: &str = "kmsuser";
 
 /// The clusters of a daemon.
 pub trait Clusters: Send + Sync {
-    /// Returns how to reach KMS's own cluster. Creates it if it doesn't exist, with this password for [`KMS_USER`].
-    ///
-    /// # Errors
-    ///
-    /// A message, if the cluster can't be created.
-    fn own(&self, password: &str) -> Result<ClusterConfig, String>;
+    /// Returns KMS's own cluster. Its first use creates it if it doesn't exist, with this password for [`KMS_USER`].
+    fn own(&self, password: Blob) -> LazyHsm;
 
     /// Returns a customer's cluster, or `None` if the account has no such cluster in the region.
     fn find(&self, account: &AccountId, region: &Region, id: &str) -> Option<CustomerCluster>;

@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use strongroom_aws::Exception;
+use strongroom_aws::hsm::{Hsm, KeyName, is_unreachable};
 use strongroom_client::Route;
-use strongroom_crypto_user::{Hsm, KeyName, is_missing, is_unreachable};
+use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{
     AttributeType as A, Blob, Error, ObjectClass, Result as HsmResult, ReturnCode, UserName,
 };
@@ -39,18 +40,9 @@ pub(crate) struct Connection {
 impl Kms {
     /// Returns the connection to KMS's own cluster. Creates the cluster when the first key needs it.
     pub(crate) fn own_hsm(&self) -> Result<Arc<Hsm>, Exception> {
-        let mut own = self.own.lock();
-        if let Some(hsm) = &*own {
-            return Ok(Arc::clone(hsm));
-        }
-        let password = strongroom_model::hex(&self.sealer.derive("kmsuser").to_bytes()[..PASSWORD / 2]);
-        let config = self
-            .clusters
-            .own(&password)
-            .map_err(|problem| errors::internal(format!("KMS's own cluster can't be used: {problem}.")))?;
-        let hsm = Arc::new(Hsm::new(config, kms_user()?, Blob::from(password.into_bytes())));
-        *own = Some(Arc::clone(&hsm));
-        Ok(hsm)
+        self.own
+            .get()
+            .map_err(|problem| errors::internal(format!("KMS's own cluster can't be used: {problem}.")))
     }
 
     /// Returns the connection to the cluster with a key's material.
@@ -86,7 +78,7 @@ impl Kms {
             return self.own_failed(error);
         };
         tracing::warn!("a call of KMS to the cluster of key store {store} failed: {error}");
-        if is_missing(&error) {
+        if error.is_missing_object() {
             return errors::invalid_state(format!(
                 "The key material of {} isn't in the cluster any more: restore a backup of the cluster that has it.",
                 found.arn()
@@ -278,6 +270,11 @@ impl Kms {
             }
         })
     }
+}
+
+/// Returns the password of KMS in its own cluster. It's the same on all machines, and after a restore.
+pub(crate) fn own_password(sealer: &SealingKey) -> Blob {
+    Blob::from(strongroom_model::hex(&sealer.derive("kmsuser").to_bytes()[..PASSWORD / 2]).into_bytes())
 }
 
 fn kms_user() -> Result<UserName, Exception> {

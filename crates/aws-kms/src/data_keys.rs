@@ -3,13 +3,13 @@
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_aws::Exception;
+use strongroom_aws::hsm::Hsm;
 use strongroom_client::Route;
-use strongroom_crypto_user::{Hsm, bytes, unexpected};
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, KeyType, Mechanism, MechanismType, ObjectClass, ObjectInfo,
     Result as HsmResult,
 };
-use strongroom_wire::{Operation, Request, Response};
+use strongroom_wire::{Operation, Request};
 
 use crate::access::Context;
 use crate::call::Call;
@@ -155,9 +155,7 @@ fn generate_pair(hsm: &Hsm, spec: KeySpec) -> HsmResult<Pair> {
     attributes.into_iter().for_each(|(attribute, value)| drop(public.set(attribute, value)));
     let private = session(ObjectClass::PrivateKey).with(A::EXTRACTABLE, true).with(A::SENSITIVE, false);
     let request = Request::GeneratePair { mechanism, public, private };
-    let Response::Pair { public, private } = hsm.send(Route::Any, &request)? else {
-        return Err(unexpected());
-    };
+    let (public, private) = hsm.send(Route::Any, &request)?.into_pair()?;
     let result = hsm
         .attribute(private.handle, A::PUBLIC_HALF)
         .and_then(|public| take_out(hsm, &private).map(|private| Pair { public, private }))
@@ -166,7 +164,7 @@ fn generate_pair(hsm: &Hsm, spec: KeySpec) -> HsmResult<Pair> {
             _ => Ok(pair),
         });
     for object in [public, private] {
-        let _ = hsm.send(Route::Of(object.handle), &Request::Destroy { handle: object.handle });
+        hsm.discard(object.handle);
     }
     result
 }
@@ -181,15 +179,12 @@ fn take_out(hsm: &Hsm, private: &ObjectInfo) -> HsmResult<Blob> {
         .with(A::WRAP, true)
         .with(A::DECRYPT, true);
     let request = Request::GenerateKey { mechanism: Mechanism::plain(MechanismType::AES_KEY_GEN), template };
-    let Response::Object(wrapping) = hsm.send(Route::Any, &request)? else { return Err(unexpected()) };
+    let wrapping = hsm.send(Route::Any, &request)?.into_object()?;
     let key = wrapping.handle;
     let mechanism = Mechanism::plain(MechanismType::AES_KEY_WRAP_KWP);
     let wrap = Request::Wrap { mechanism: mechanism.clone(), wrapping: key, key: private.handle };
-    let result = hsm
-        .send(Route::Of(key), &wrap)
-        .and_then(bytes)
-        .and_then(|data| hsm.send(Route::Of(key), &Request::Decrypt(Operation { key, mechanism, data })))
-        .and_then(bytes);
-    let _ = hsm.send(Route::Of(key), &Request::Destroy { handle: key });
+    let send = |request| -> HsmResult<Blob> { Ok(hsm.send(Route::Of(key), &request)?.into_bytes()?) };
+    let result = send(wrap).and_then(|data| send(Request::Decrypt(Operation { key, mechanism, data })));
+    hsm.discard(key);
     result
 }

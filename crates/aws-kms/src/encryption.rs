@@ -5,21 +5,18 @@ mod opening;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_aws::Exception;
-use strongroom_crypto_user::{KeyName, bytes};
+use strongroom_aws::hsm::KeyName;
 use strongroom_model::{Blob, ObjectClass};
-use strongroom_wire::{Operation, Request};
 
 use crate::access::{Context, Facts, Found};
 use crate::call::Call;
-use crate::ciphertext;
 use crate::identifiers::Names;
 use crate::key_state::StateRule;
 use crate::recipient::{Recipient, add_secret};
 use crate::records::Material;
 use crate::specs::{KeySpec, KeyUsage, oaep};
 use crate::values::{Bytes, base64};
-use crate::{Kms, errors};
-
+use crate::{Kms, ciphertext, errors};
 use opening::Source;
 
 /// The algorithm of symmetric keys.
@@ -173,9 +170,7 @@ impl Kms {
         let hsm = self.hsm_of(found)?;
         let failed = |error| self.failed(found, error);
         if algorithm != SYMMETRIC {
-            let make =
-                |key| Request::Encrypt(Operation { key, mechanism: oaep(algorithm), data: data.clone() });
-            let sealed = hsm.with_key(&key.as_class(ObjectClass::PublicKey), make).and_then(bytes);
+            let sealed = hsm.encrypt(&key.as_class(ObjectClass::PublicKey), &oaep(algorithm), data);
             return Ok((sealed.map_err(failed)?.to_vec(), None));
         }
         let aad = ciphertext::additional_data(&material.id, &found.core.id, context);

@@ -49,12 +49,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use parking_lot::{Condvar, Mutex};
+use strongroom_aws::hsm::LazyHsm;
 use strongroom_aws::{Clock, Exception, Region, Timestamp};
 use strongroom_crypto::seal::SealingKey;
-use strongroom_crypto_user::Hsm;
 use strongroom_store::{Records, RecordsError, Store};
 
-use connections::Connection;
+use connections::{Connection, own_password};
 use proxy::Proxies;
 use records::KeyPlace;
 use state::State;
@@ -64,7 +64,7 @@ use worker::NextLook;
 pub use clusters::{Clusters, CustomerCluster, KMS_USER};
 pub use proxy::ProxyAddress;
 pub use service::{API, OPERATIONS};
-pub use xks::{XksCluster, XksServer};
+pub use xks::XksServer;
 
 /// The configuration of KMS.
 #[derive(Clone, Debug)]
@@ -88,7 +88,7 @@ pub struct Kms {
     /// Seals passwords and tokens.
     sealer: SealingKey,
     /// The connection to KMS's own cluster.
-    own: Mutex<Option<Arc<Hsm>>>,
+    own: LazyHsm,
     /// The connections to the clusters of key stores, by the stores' ids.
     connections: Mutex<HashMap<String, Connection>>,
     proxies: Proxies,
@@ -132,9 +132,9 @@ impl Kms {
     ) -> Result<Self, RecordsError> {
         Ok(Self {
             records: Records::open(store, State::default())?,
+            own: clusters.own(own_password(&sealer)),
             clusters,
             sealer,
-            own: Mutex::default(),
             connections: Mutex::default(),
             proxies: Proxies::new(&config.proxies),
             trail: Trail::new(config.trail.clone()),

@@ -1,6 +1,7 @@
 //! Key specs, and what keys of each spec can do.
 
 use strongroom_aws::choices;
+use strongroom_aws::key_generation::{P256, P384, P521, ec, ml_dsa, ml_kem, rsa};
 use strongroom_model::{AttributeType as A, Attributes, Hash, KeyType, Mechanism, MechanismType, Params};
 
 choices! {
@@ -181,18 +182,12 @@ impl KeySpec {
 
     /// Returns the mechanism that generates keys, and the attributes that it needs: in the public key if there is one.
     pub(crate) fn generation(self) -> (Mechanism, Attributes) {
-        let bits = |bits: u64| {
-            Attributes::new().with(A::MODULUS_BITS, bits).with(A::PUBLIC_EXPONENT, &[1, 0, 1][..])
-        };
-        let set = |number: u64| Attributes::new().with(A::PARAMETER_SET, number);
         let (mechanism, attributes) = match self {
             Self::SymmetricDefault => (MechanismType::AES_KEY_GEN, Attributes::new().with(A::VALUE_LEN, 32)),
-            Self::Rsa2048 => (MechanismType::RSA_PKCS_KEY_PAIR_GEN, bits(2048)),
-            Self::Rsa3072 => (MechanismType::RSA_PKCS_KEY_PAIR_GEN, bits(3072)),
-            Self::Rsa4096 => (MechanismType::RSA_PKCS_KEY_PAIR_GEN, bits(4096)),
-            Self::P256 | Self::P384 | Self::P521 | Self::Secp256k1 => {
-                (MechanismType::EC_KEY_PAIR_GEN, Attributes::new().with(A::EC_PARAMS, self.curve()))
-            }
+            Self::Rsa2048 => rsa(2048),
+            Self::Rsa3072 => rsa(3072),
+            Self::Rsa4096 => rsa(4096),
+            Self::P256 | Self::P384 | Self::P521 | Self::Secp256k1 => ec(self.curve()),
             Self::Ed25519 => {
                 (MechanismType::EC_EDWARDS_KEY_PAIR_GEN, Attributes::new().with(A::EC_PARAMS, self.curve()))
             }
@@ -200,12 +195,12 @@ impl KeySpec {
                 MechanismType::GENERIC_SECRET_KEY_GEN,
                 Attributes::new().with(A::VALUE_LEN, self.secret_len()),
             ),
-            Self::MlDsa44 => (MechanismType::ML_DSA_KEY_PAIR_GEN, set(1)),
-            Self::MlDsa65 => (MechanismType::ML_DSA_KEY_PAIR_GEN, set(2)),
-            Self::MlDsa87 => (MechanismType::ML_DSA_KEY_PAIR_GEN, set(3)),
-            Self::MlKem512 => (MechanismType::ML_KEM_KEY_PAIR_GEN, set(1)),
-            Self::MlKem768 => (MechanismType::ML_KEM_KEY_PAIR_GEN, set(2)),
-            Self::MlKem1024 => (MechanismType::ML_KEM_KEY_PAIR_GEN, set(3)),
+            Self::MlDsa44 => ml_dsa(1),
+            Self::MlDsa65 => ml_dsa(2),
+            Self::MlDsa87 => ml_dsa(3),
+            Self::MlKem512 => ml_kem(1),
+            Self::MlKem768 => ml_kem(2),
+            Self::MlKem1024 => ml_kem(3),
         };
         (Mechanism::plain(mechanism), attributes)
     }
@@ -213,9 +208,9 @@ impl KeySpec {
     /// Returns the object identifier of the curve, in DER.
     pub(crate) fn curve(self) -> &'static [u8] {
         match self {
-            Self::P256 => &[0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07],
-            Self::P384 => &[0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x22],
-            Self::P521 => &[0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x23],
+            Self::P256 => P256,
+            Self::P384 => P384,
+            Self::P521 => P521,
             Self::Secp256k1 => &[0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x0a],
             _ => &[0x06, 0x03, 0x2b, 0x65, 0x70],
         }

@@ -3,9 +3,10 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use strongroom_aws::hsm::LazyHsm;
 use strongroom_aws::{AccountId, Region, SystemClock};
-use strongroom_client::ClusterConfig;
 use strongroom_crypto::seal::SealingKey;
+use strongroom_model::Blob;
 use strongroom_store::MemoryStore;
 
 use crate::records::Core;
@@ -20,8 +21,8 @@ pub(crate) const OTHER: &str = "222222222222";
 struct NoClusters;
 
 impl Clusters for NoClusters {
-    fn own(&self, _password: &str) -> Result<ClusterConfig, String> {
-        Err("these tests have no cluster".to_owned())
+    fn own(&self, _password: Blob) -> LazyHsm {
+        LazyHsm::new(|| Err("these tests have no cluster".to_owned()), || None)
     }
 
     fn find(&self, _account: &AccountId, _region: &Region, _id: &str) -> Option<CustomerCluster> {

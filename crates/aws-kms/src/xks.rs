@@ -4,15 +4,13 @@
 use std::sync::Arc;
 
 use base64ct::{Base64, Encoding};
-use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
+use strongroom_aws::hsm::{Hsm, KeyName, LazyHsm, is_unreachable};
 use strongroom_aws::{Access, Api, ApiConfig, Caller, request_id};
-use strongroom_client::ClusterConfig;
-use strongroom_crypto_user::{Hsm, KeyName, is_missing, is_unreachable};
 use strongroom_http::{Answer, Call, Failure, Handler, HeaderMap};
-use strongroom_model::{AttributeType as A, Blob, Error, KeyType, ObjectClass, ReturnCode, UserName};
+use strongroom_model::{AttributeType as A, Blob, Error, KeyType, ObjectClass, ReturnCode};
 
 use crate::values::Bytes;
 
@@ -35,36 +33,16 @@ static API: Api = Api {
     internal: "InternalException",
 };
 
-/// The cluster whose keys the proxy offers, and the crypto user who owns them.
-pub struct XksCluster {
-    /// Returns how to reach the cluster, or `None` if it doesn't exist.
-    pub find: Box<dyn Fn() -> Option<ClusterConfig> + Send + Sync>,
-    /// Returns the crypto user's epoch, which a new password changes, or `None` if there is no such user.
-    pub epoch: Box<dyn Fn() -> Option<u64> + Send + Sync>,
-    /// The crypto user.
-    pub user: UserName,
-    /// The user's password.
-    pub password: Blob,
-}
-
 /// The proxy, for [`strongroom_http::Server`].
 pub struct XksServer {
     access: Access,
     path: String,
-    cluster: XksCluster,
-    login: Mutex<Option<LoginOutcome>>,
-}
-
-/// The outcome of the login with the user's present password. A wrong password isn't tried again, because that would lock the user.
-struct LoginOutcome {
-    /// The user's epoch before the login.
-    epoch: Option<u64>,
-    hsm: Result<Arc<Hsm>, Refusal>,
+    /// The cluster whose keys the proxy offers.
+    cluster: LazyHsm,
 }
 
 /// An error of the specification: its name, the HTTP status, and a message.
-#[derive(Clone)]
-struct Refusal(&'static str, u16, String);
+struct XksError(&'static str, u16, String);
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -91,46 +69,25 @@ struct Decrypt {
 
 impl XksServer {
     /// Creates the proxy. `config` has the accepted credentials, `prefix` is the part of the path before `/kms/xks/v1`.
-    pub fn new(config: ApiConfig, prefix: &str, cluster: XksCluster) -> Self {
+    pub fn new(config: ApiConfig, prefix: &str, cluster: LazyHsm) -> Self {
         let path = format!("{}{PATH}", prefix.trim_end_matches('/'));
-        Self { access: Access::new(config), path, cluster, login: Mutex::default() }
+        Self { access: Access::new(config), path, cluster }
     }
 
-    /// Returns the connection to the cluster, with a login.
-    fn hsm(&self) -> Result<Arc<Hsm>, Refusal> {
-        let mut last = self.login.lock();
-        let epoch = (self.cluster.epoch)();
-        if let Some(last) = last.as_ref().filter(|last| last.epoch == epoch) {
-            return last.hsm.clone();
-        }
-        let gone = || Refusal("DependencyTimeoutException", 503, "the cluster doesn't exist".to_owned());
-        let config = (self.cluster.find)().ok_or_else(gone)?;
-        let hsm = Hsm::new(config, self.cluster.user.clone(), self.cluster.password.clone());
-        let hsm = match hsm.log_in() {
-            Ok(()) => Ok(Arc::new(hsm)),
-            Err(error) if matches!(error.code, ReturnCode::PIN_INCORRECT | ReturnCode::PIN_LOCKED) => {
-                tracing::error!(
-                    "the XKS proxy can't log in to its cluster: {error}. Correct the password in the section [xks], and restart the \
-                     daemon; or give the user that password."
-                );
-                Err(refusal(error))
-            }
-            Err(error) => return Err(refusal(error)),
-        };
-        *last = Some(LoginOutcome { epoch, hsm: hsm.clone() });
-        hsm
+    fn hsm(&self) -> Result<Arc<Hsm>, XksError> {
+        self.cluster.get().map_err(|problem| XksError("DependencyTimeoutException", 503, problem))
     }
 
-    fn carry_out(&self, call: &Call<'_>) -> Result<Value, Refusal> {
-        let unknown = || Refusal("InvalidUriPathException", 404, format!("the API is below {}", self.path));
+    fn carry_out(&self, call: &Call<'_>) -> Result<Value, XksError> {
+        let unknown = || XksError("InvalidUriPathException", 404, format!("the API is below {}", self.path));
         let rest = call.path.strip_prefix(&self.path).ok_or_else(unknown)?;
         if call.method != "POST" {
-            return Err(Refusal("UnsupportedOperationException", 405, "every request is a POST".to_owned()));
+            return Err(XksError("UnsupportedOperationException", 405, "every request is a POST".to_owned()));
         }
         let caller = self
             .access
             .admit(call, &API, &request_id())
-            .map_err(|error| Refusal("AuthenticationFailedException", 401, error.message))?;
+            .map_err(|error| XksError("AuthenticationFailedException", 401, error.message))?;
         let body: Value = serde_json::from_slice(call.body).map_err(|error| invalid(error.to_string()))?;
         if body["requestMetadata"]["kmsRequestId"].as_str().is_none() {
             return Err(invalid("requestMetadata has no kmsRequestId"));
@@ -146,8 +103,8 @@ impl XksServer {
         answer
     }
 
-    fn health(&self) -> Result<Value, Refusal> {
-        let outcome = self.hsm().and_then(|hsm| hsm.try_out().map_err(refusal));
+    fn health(&self) -> Result<Value, XksError> {
+        let outcome = self.hsm().and_then(|hsm| hsm.self_test().map_err(xks_error));
         let status = if outcome.is_ok() { "ACTIVE" } else { "UNAVAILABLE" };
         Ok(json!({
             "xksProxyFleetSize": 1,
@@ -158,8 +115,8 @@ impl XksServer {
         }))
     }
 
-    fn metadata(&self, key: &str) -> Result<Value, Refusal> {
-        let found = self.hsm()?.describe(&name(key)).map_err(refusal)?;
+    fn metadata(&self, key: &str) -> Result<Value, XksError> {
+        let found = self.hsm()?.find(&name(key)).map_err(xks_error)?;
         let kind = found.key_type.map_or("OTHER", |kind| if kind == KeyType::Aes { "AES" } else { "OTHER" });
         let usages = [
             (A::ENCRYPT, "ENCRYPT"),
@@ -180,7 +137,7 @@ impl XksServer {
         )
     }
 
-    fn encrypt(&self, key: &str, request: Encrypt) -> Result<Value, Refusal> {
+    fn encrypt(&self, key: &str, request: Encrypt) -> Result<Value, XksError> {
         let aad = request.additional_authenticated_data.0;
         check(&request.encryption_algorithm, &aad, request.plaintext.0.len())?;
         let vouches = match request.ciphertext_data_integrity_value_algorithm.as_deref() {
@@ -189,7 +146,7 @@ impl XksServer {
             Some(_) => return Err(invalid("ciphertextDataIntegrityValueAlgorithm must be SHA_256")),
         };
         let (hsm, key) = (self.hsm()?, name(key));
-        let sealed = hsm.seal(&key, &aad, &request.plaintext.0).map_err(refusal)?;
+        let sealed = hsm.seal(&key, &aad, &request.plaintext.0).map_err(xks_error)?;
         let (iv, rest) = sealed.split_at(IV);
         let (ciphertext, tag) = rest.split_at(rest.len() - TAG);
         let mut answer = json!({
@@ -201,25 +158,25 @@ impl XksServer {
             // The digest comes before the trial, so that a later change of the bytes doesn't fit it (Appendix C of the specification).
             let parts = [aad.as_slice(), iv, ciphertext, tag];
             let digest = parts.iter().fold(Sha256::new(), Digest::chain_update).finalize();
-            if hsm.open(&key, &aad, &sealed).map_err(refusal)? != request.plaintext.0 {
+            if hsm.open(&key, &aad, &sealed).map_err(xks_error)? != request.plaintext.0 {
                 let message = "the cluster decrypts its own ciphertext to something else";
-                return Err(Refusal("InternalException", 500, message.to_owned()));
+                return Err(XksError("InternalException", 500, message.to_owned()));
             }
             answer["ciphertextDataIntegrityValue"] = Base64::encode_string(&digest).into();
         }
         Ok(answer)
     }
 
-    fn decrypt(&self, key: &str, request: Decrypt) -> Result<Value, Refusal> {
+    fn decrypt(&self, key: &str, request: Decrypt) -> Result<Value, XksError> {
         let aad = request.additional_authenticated_data.0;
         check(&request.encryption_algorithm, &aad, request.ciphertext.0.len())?;
         let (iv, tag) = (request.initialization_vector.0, request.authentication_tag.0);
         // This proxy gives out no metadata.
         if iv.len() != IV || tag.len() != TAG || !request.ciphertext_metadata.0.is_empty() {
-            return Err(Refusal("InvalidCiphertextException", 400, "it isn't from this proxy".to_owned()));
+            return Err(XksError("InvalidCiphertextException", 400, "it isn't from this proxy".to_owned()));
         }
         let sealed = [iv.as_slice(), &request.ciphertext.0, &tag].concat();
-        let plaintext = self.hsm()?.open(&name(key), &aad, &sealed).map_err(refusal)?;
+        let plaintext = self.hsm()?.open(&name(key), &aad, &sealed).map_err(xks_error)?;
         Ok(json!({"plaintext": Base64::encode_string(&plaintext)}))
     }
 }
@@ -228,7 +185,7 @@ impl Handler for XksServer {
     fn answer(&self, call: &Call<'_>) -> Answer {
         match self.carry_out(call) {
             Ok(answer) => response(200, &answer),
-            Err(Refusal(name, status, message)) => response(status, &error(name, &message)),
+            Err(XksError(name, status, message)) => response(status, &error(name, &message)),
         }
     }
 
@@ -252,31 +209,31 @@ fn error(name: &str, message: &str) -> Value {
     json!({"errorName": name, "errorMessage": message})
 }
 
-fn log(caller: &Caller, path: &str, body: &Value, refusal: Option<&Refusal>) {
+fn log(caller: &Caller, path: &str, body: &Value, xks_error: Option<&XksError>) {
     let metadata = &body["requestMetadata"];
     tracing::info!(
         path,
         access_key = caller.origin.access_key,
         kms_request = metadata["kmsRequestId"].as_str(),
         operation = metadata["kmsOperation"].as_str(),
-        error = refusal.map(|Refusal(name, ..)| name),
+        error = xks_error.map(|XksError(name, ..)| name),
         "call of the XKS proxy"
     );
 }
 
-fn read<T: serde::de::DeserializeOwned>(body: Value) -> Result<T, Refusal> {
+fn read<T: serde::de::DeserializeOwned>(body: Value) -> Result<T, XksError> {
     serde_json::from_value(body).map_err(|error| invalid(error.to_string()))
 }
 
-fn invalid(message: impl Into<String>) -> Refusal {
-    Refusal("ValidationException", 400, message.into())
+fn invalid(message: impl Into<String>) -> XksError {
+    XksError("ValidationException", 400, message.into())
 }
 
 fn name(key: &str) -> KeyName {
     KeyName { class: ObjectClass::SecretKey, label: key.to_owned(), id: String::new() }
 }
 
-fn check(algorithm: &str, aad: &Blob, len: usize) -> Result<(), Refusal> {
+fn check(algorithm: &str, aad: &Blob, len: usize) -> Result<(), XksError> {
     if algorithm != "AES_GCM" {
         return Err(invalid("encryptionAlgorithm must be AES_GCM"));
     }
@@ -289,9 +246,9 @@ fn check(algorithm: &str, aad: &Blob, len: usize) -> Result<(), Refusal> {
 }
 
 /// Converts an error of the cluster.
-fn refusal(error: Error) -> Refusal {
+fn xks_error(error: Error) -> XksError {
     let (name, status) = match error.code {
-        _ if is_missing(&error) => ("KeyNotFoundException", 404),
+        _ if error.is_missing_object() => ("KeyNotFoundException", 404),
         ReturnCode::ENCRYPTED_DATA_INVALID | ReturnCode::ENCRYPTED_DATA_LEN_RANGE => {
             ("InvalidCiphertextException", 400)
         }
@@ -301,6 +258,13 @@ fn refusal(error: Error) -> Refusal {
         _ if is_unreachable(&error) => ("DependencyTimeoutException", 503),
         _ => ("InternalException", 500),
     };
-    tracing::warn!("a call of the XKS proxy failed: {error}");
-    Refusal(name, status, error.message)
+    if matches!(error.code, ReturnCode::PIN_INCORRECT | ReturnCode::PIN_LOCKED) {
+        tracing::error!(
+            "the XKS proxy can't log in to its cluster: {error}. Correct the password in the section [xks], and restart the \
+             daemon; or give the user that password."
+        );
+    } else {
+        tracing::warn!("a call of the XKS proxy failed: {error}");
+    }
+    XksError(name, status, error.message)
 }

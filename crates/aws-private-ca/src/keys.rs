@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use strongroom_aws::Exception;
+use strongroom_aws::hsm::{Hsm, KeyName, LazyHsm, is_unreachable};
 use strongroom_crypto::x509::{PemKind, to_pem};
-use strongroom_crypto_user::{Hsm, KeyName, is_missing, is_unreachable};
-use strongroom_model::{AttributeType as A, Blob, CA_CLUSTER, Error, ObjectClass};
+use strongroom_model::{AttributeType as A, CA_CLUSTER, Error, ObjectClass};
 use strongroom_pki::{Configuration, ToSign, Unsigned};
 
 use crate::arn::AuthorityArn;
@@ -20,20 +20,16 @@ pub const CA_USER: &str = "causer";
 /// How many unused keys wait for their deletion. Further ones stay in the cluster.
 const MAX_UNUSED: usize = 1000;
 
-/// Returns a connection to the cluster, or why there is none. It creates the cluster if that doesn't exist.
-pub type Connect = Box<dyn Fn() -> Result<Hsm, String> + Send + Sync>;
-
 /// The keys. The label of each is the ARN of its authority.
 pub(crate) struct Keys {
-    connect: Connect,
-    hsm: Mutex<Option<Arc<Hsm>>>,
+    hsm: LazyHsm,
     /// The authorities that weren't created after all, and may have a key.
     unused: Mutex<Vec<AuthorityArn>>,
 }
 
 impl Keys {
-    pub(crate) fn new(connect: Connect) -> Self {
-        Self { connect, hsm: Mutex::default(), unused: Mutex::default() }
+    pub(crate) fn new(hsm: LazyHsm) -> Self {
+        Self { hsm, unused: Mutex::default() }
     }
 
     /// Generates the key of a new authority, and its CSR. Returns `None` if clusters don't have the algorithm.
@@ -65,7 +61,7 @@ impl Keys {
     /// Signs something with an authority's key, and returns its DER.
     pub(crate) fn sign(&self, arn: &AuthorityArn, unsigned: Unsigned) -> Result<Vec<u8>, Exception> {
         let ToSign { mechanism, data, digested } = unsigned.to_sign();
-        let signature = self.with(arn, |hsm, key| hsm.sign(key, &mechanism, &Blob::from(data), digested))?;
+        let signature = self.with(arn, |hsm, key| hsm.sign(key, &mechanism, &data, digested))?;
         Ok(unsigned.finish(&signature)?)
     }
 
@@ -98,19 +94,15 @@ impl Keys {
     }
 
     fn hsm(&self) -> Result<Arc<Hsm>, Exception> {
-        let mut known = self.hsm.lock();
-        if let Some(hsm) = &*known {
-            return Ok(Arc::clone(hsm));
-        }
-        let unusable =
-            |problem| errors::internal(format!("The cluster {CA_CLUSTER} can't be used: {problem}."));
-        Ok(Arc::clone(known.insert(Arc::new((self.connect)().map_err(unusable)?))))
+        self.hsm.get().map_err(|problem| {
+            errors::internal(format!("The cluster {CA_CLUSTER} can't be used: {problem}."))
+        })
     }
 }
 
 fn failed(arn: &AuthorityArn, error: &Error) -> Exception {
     tracing::warn!("a call of Private CA to its cluster failed: {error}");
-    if is_missing(error) {
+    if error.is_missing_object() {
         errors::request_failed(format!(
             "The key of {arn} isn't in the cluster {CA_CLUSTER} any more: restore a backup of the cluster that has it."
         ))

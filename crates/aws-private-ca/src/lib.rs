@@ -31,6 +31,7 @@ mod worker;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
+use strongroom_aws::hsm::LazyHsm;
 use strongroom_aws::{Clock, Region, Timestamp};
 use strongroom_store::{Records, RecordsError, Store};
 
@@ -40,7 +41,7 @@ use reports::LastReport;
 use state::State;
 use worker::Closing;
 
-pub use keys::{CA_USER, Connect};
+pub use keys::CA_USER;
 pub use revocation::RevocationUrl;
 pub use service::{API, OPERATIONS};
 
@@ -79,13 +80,13 @@ impl PrivateCa {
     /// [`RecordsError`].
     pub fn open(
         store: Arc<dyn Store>,
-        connect: Connect,
+        hsm: LazyHsm,
         clock: Arc<dyn Clock>,
         config: PrivateCaConfig,
     ) -> Result<Self, RecordsError> {
         Ok(Self {
             records: Records::open(store, State::default())?,
-            keys: Keys::new(connect),
+            keys: Keys::new(hsm),
             clock,
             config,
             revocation_url: OnceLock::new(),

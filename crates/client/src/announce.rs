@@ -6,11 +6,11 @@ use std::time::Instant;
 use strongroom_model::{Error, NodeId, Result, ReturnCode};
 use strongroom_wire::{
     AnnouncedCall, CallFacts, CallRecord, CallVerdict, Extras, Judgement, NEXT_PLAN, Question, Request,
-    Response,
+    Response, UnexpectedResponse,
 };
 
 use crate::choice::{RUN, Route};
-use crate::client::{Client, unexpected};
+use crate::client::Client;
 use crate::send::{NodeResponse, Patience, SendOptions};
 
 /// What a call belongs to.
@@ -105,7 +105,7 @@ impl Client {
                 }
                 Ok((node, *judgement))
             }
-            NodeResponse { response, .. } => Err(unexpected(&response)),
+            _ => Err(UnexpectedResponse.into()),
         }
     }
 

@@ -121,8 +121,8 @@ impl Channel {
     }
 
     #[cfg(test)]
-    pub(crate) fn estrange(&mut self) {
-        self.stream.estrange();
+    pub(crate) fn simulate_replacement(&mut self) {
+        self.stream.simulate_replacement();
     }
 
     /// Reads without waiting. Returns `None` if no bytes have come, and 0 at the end of the connection. With TLS, the

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Instant;
 
-use strongroom_model::{Error, NodeId, Result, ReturnCode};
-use strongroom_wire::{ClusterInfo, InstanceId, Request, Response};
+use strongroom_model::{NodeId, Result, ReturnCode};
+use strongroom_wire::{ClusterInfo, InstanceId, Request};
 
 use crate::bulk::BulkRequests;
 use crate::choice;
@@ -144,10 +144,9 @@ impl Client {
     }
 
     fn ask_for_cluster(&self, patience: Patience) -> Result<Arc<ClusterInfo>> {
-        match self.send(&Request::Info, SendOptions { patience, ..SendOptions::default() })?.response {
-            Response::Cluster(info) => Ok(self.learn(info)),
-            other => Err(unexpected(&other)),
-        }
+        let response =
+            self.send(&Request::Info, SendOptions { patience, ..SendOptions::default() })?.response;
+        Ok(self.learn(response.into_cluster()?))
     }
 
     /// Returns what the client knows about the cluster, if it has reached it before. Does no I/O.
@@ -272,13 +271,6 @@ impl Client {
         }
         info
     }
-}
-
-/// Returns the error for an answer of the wrong kind.
-pub fn unexpected(response: &Response) -> Error {
-    let message =
-        format!("the node's answer doesn't match the request: {:?}", std::mem::discriminant(response));
-    Error::new(ReturnCode::DEVICE_ERROR, message)
 }
 
 /// Returns the first turn. It's different in each process, so that short-lived ones don't all use the first node.

@@ -38,7 +38,7 @@ pub(crate) struct Conn {
     /// The node at the other end.
     pub(crate) node: NodeId,
     /// The login that the node knows.
-    pub(crate) speaks_for: Generation,
+    pub(crate) attached_login: Generation,
     /// The core on which it was last used.
     pub(crate) core: usize,
     /// True if it can't be used any more.
@@ -94,8 +94,8 @@ impl Conn {
     }
 
     #[cfg(test)]
-    pub(crate) fn estrange(&mut self) {
-        self.channel.estrange();
+    pub(crate) fn simulate_replacement(&mut self) {
+        self.channel.simulate_replacement();
     }
 
     /// Sends a request together with a batch, and reads the answers. Those to the batch are stored in it. After a
@@ -230,9 +230,9 @@ impl Conn {
 /// Omits the messages, which may have secrets.
 impl std::fmt::Debug for Conn {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { node, speaks_for, broken, .. } = self;
+        let Self { node, attached_login, broken, .. } = self;
         let mut shown = f.debug_struct("Conn");
-        shown.field("node", node).field("speaks_for", speaks_for).field("broken", broken);
+        shown.field("node", node).field("speaks_for", attached_login).field("broken", broken);
         shown.finish_non_exhaustive()
     }
 }

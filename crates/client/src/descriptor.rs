@@ -29,7 +29,7 @@ impl<T: AsFd> Guarded<T> {
 #[cfg(test)]
 impl<T: AsFd> Guarded<T> {
     /// Acts as if the application had replaced the descriptor.
-    pub(crate) fn estrange(&mut self) {
+    pub(crate) fn simulate_replacement(&mut self) {
         self.identity.1 = !self.identity.1;
     }
 }

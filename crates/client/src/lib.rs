@@ -1,6 +1,7 @@
 //! Connects to the nodes of a cluster: configuration, choice of node, failover, login, fork.
 //!
 //! [`Config`] has the clusters and their nodes' addresses. A [`Client`] sends requests to one cluster ([`Client::send`]).
+//! A [`CryptoUser`] adds a login that lasts, and typed calls.
 //!
 //! Applications load this crate through the PKCS#11 module or the libraries for OpenSSL and Java. So it starts no threads, installs no
 //! signal handlers, and has no thread-local state and no exit handlers. A client writes only to sockets that it opened itself. A forked
@@ -21,6 +22,7 @@ mod choice;
 mod client;
 mod config;
 mod conn;
+mod crypto_user;
 mod delivery_error;
 mod descriptor;
 mod dial;
@@ -43,11 +45,12 @@ mod watch;
 pub use announce::{Announced, Scope};
 pub use call::Call;
 pub use call_start::CallStart;
-pub use client::{Client, NodeResponse, Patience, Route, SendOptions, unexpected};
+pub use client::{Client, NodeResponse, Patience, Route, SendOptions};
 pub use config::{
     CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE, CLOUDHSM_JCE_FILE, CLOUDHSM_PROVIDER_FILE, ClusterConfig, Config,
     ConfigError, EcPoint, Endpoint, Logging, Retry, Tls, TlsFiles, is_privileged,
 };
+pub use crypto_user::{CallError, CryptoUser, KeyQuery, UserOptions};
 pub use json::to_json;
 pub use log::{Level, LogFn};
 pub use refusals::take_request_failure;

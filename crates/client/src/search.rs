@@ -7,7 +7,7 @@ use strongroom_model::{AttributeType, Attributes, Handle, ObjectInfo, ObjectLoca
 use strongroom_wire::{Found, Request, Response};
 
 use crate::choice::Route;
-use crate::client::{Client, unexpected};
+use crate::client::Client;
 use crate::send::Patience;
 
 /// A search. The default one finds nothing.
@@ -56,8 +56,7 @@ impl Search {
             _ => Patience::Reconnect,
         };
         let Found { mut objects, mut more } = match send(&request, route, patience) {
-            Ok(Response::Found(found)) => found,
-            Ok(other) => return Err(unexpected(&other)),
+            Ok(response) => response.into_found()?,
             Err(error) if route == Route::Any => return Err(error),
             // Another node finds the token objects. If this one is only disconnected from its cluster, it still finds
             // its session objects. Otherwise they are lost.

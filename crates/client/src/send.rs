@@ -12,10 +12,10 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use strongroom_model::{NodeId, Result};
-use strongroom_wire::{Destination, Extras, Request, Response};
+use strongroom_wire::{Destination, Extras, Request, Response, UnexpectedResponse};
 
 use crate::choice::{self, Route};
-use crate::client::{Client, unexpected};
+use crate::client::Client;
 use crate::delivery_error::{describe, outcome_unknown};
 use crate::node_pool::NodePool;
 use crate::refusals::note_failure;
@@ -163,7 +163,7 @@ impl Client {
                     let response = reply.result?;
                     return match node_pool.node() {
                         Some(node) => Ok(NodeResponse { node, response }),
-                        None => Err(unexpected(&response)),
+                        None => Err(UnexpectedResponse.into()),
                     };
                 }
                 Ok(None) => {}

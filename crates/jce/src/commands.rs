@@ -1,8 +1,8 @@
 //! Carries out Java's messages. Each begins with a command and the number of a connection; `Hsm.java` writes the rest.
 
-use strongroom_client::{Call, unexpected};
+use strongroom_client::Call;
 use strongroom_model::{AttributeType, Handle, Library, Mechanism, Result, ReturnCode, Value};
-use strongroom_wire::{Answer, Operation, Request, Response};
+use strongroom_wire::{Answer, Operation, Request, Response, UnexpectedResponse};
 
 use crate::connection::Connection;
 use crate::connections;
@@ -106,6 +106,6 @@ fn written(response: Response) -> Result<Writer> {
             [Answer::Sensitive] => return Err(ReturnCode::ATTRIBUTE_SENSITIVE.into()),
             _ => return Err(ReturnCode::ATTRIBUTE_TYPE_INVALID.into()),
         },
-        _ => return Err(unexpected(&response)),
+        _ => return Err(UnexpectedResponse.into()),
     })
 }

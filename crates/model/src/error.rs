@@ -160,7 +160,7 @@ pub struct Error {
 }
 
 /// A result with such an error.
-pub type Result<T> = std::result::Result<T, Error>;
+pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 impl Error {
     /// Creates an error with a message.
@@ -171,6 +171,11 @@ impl Error {
     /// Creates an error with the text that AWS's cloudhsm-cli prints for it.
     pub fn verbatim(code: ReturnCode, message: impl Into<String>) -> Self {
         Self { is_verbatim: true, ..Self::new(code, message) }
+    }
+
+    /// Returns whether the error means that the cluster doesn't have an object, or that the user can't see it.
+    pub fn is_missing_object(&self) -> bool {
+        matches!(self.code, ReturnCode::KEY_HANDLE_INVALID | ReturnCode::OBJECT_HANDLE_INVALID)
     }
 }
 

@@ -10,7 +10,7 @@
 //! The library starts no threads, changes no signal handlers, catches panics, and runs no code at exit.
 
 mod engine;
-mod failure;
+mod error;
 mod hsm;
 mod libcrypto;
 mod provider;

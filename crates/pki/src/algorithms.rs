@@ -2,7 +2,8 @@
 
 use der::Any;
 use strongroom_aws::choices;
-use strongroom_model::{AttributeType, Attributes, Hash, Mechanism, MechanismType, Params};
+use strongroom_aws::key_generation::{P256, P384, P521, ec, ml_dsa, rsa};
+use strongroom_model::{Attributes, Hash, Mechanism, MechanismType, Params};
 
 use crate::asn1::{Algorithm, PssParameters};
 use crate::oid::{self, Oid};
@@ -114,21 +115,13 @@ pub(crate) fn hash_named(oid: &Oid) -> Option<Hash> {
 impl KeyAlgorithm {
     /// Returns the mechanism that generates such a key pair, and the attributes of its public key. Returns `None` for SM2.
     pub fn generation(self) -> Option<(Mechanism, Attributes)> {
-        use AttributeType as A;
-        let rsa = |bits: u64| {
-            let size = Attributes::new().with(A::MODULUS_BITS, bits);
-            (MechanismType::RSA_PKCS_KEY_PAIR_GEN, size.with(A::PUBLIC_EXPONENT, &[1, 0, 1][..]))
-        };
-        let ec = |curve: &[u8]| (MechanismType::EC_KEY_PAIR_GEN, Attributes::new().with(A::EC_PARAMS, curve));
-        let ml_dsa =
-            |set: u64| (MechanismType::ML_DSA_KEY_PAIR_GEN, Attributes::new().with(A::PARAMETER_SET, set));
         let (mechanism, attributes) = match self {
             Self::Rsa2048 => rsa(2048),
             Self::Rsa3072 => rsa(3072),
             Self::Rsa4096 => rsa(4096),
-            Self::P256 => ec(&[0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07]),
-            Self::P384 => ec(&[0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x22]),
-            Self::P521 => ec(&[0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x23]),
+            Self::P256 => ec(P256),
+            Self::P384 => ec(P384),
+            Self::P521 => ec(P521),
             Self::MlDsa44 => ml_dsa(1),
             Self::MlDsa65 => ml_dsa(2),
             Self::MlDsa87 => ml_dsa(3),

@@ -1,7 +1,7 @@
 //! The certificate of an authority, and those above it.
 
 use strongroom_aws::shown;
-use strongroom_crypto::x509::{PemKind, from_pem};
+use strongroom_crypto::x509::{PemKind, from_pem, is_blank};
 use strongroom_text::{blocks, decode, is_der};
 
 use crate::asn1::find;
@@ -216,9 +216,4 @@ fn certificates(text: &str, member: &str) -> Result<Vec<Vec<u8>>> {
         from_pem(PemKind::Certificate, piece).map_err(|error| malformed(member, &error.message))
     };
     pieces.filter(|piece| !piece.is_empty()).map(read).collect()
-}
-
-/// Files that are joined can each have a byte-order mark.
-fn is_blank(character: char) -> bool {
-    character.is_whitespace() || character == '\u{feff}'
 }

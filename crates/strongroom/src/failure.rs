@@ -7,6 +7,7 @@ use strongroom_daemon_control::ControlError;
 use strongroom_daemon_home::HomeError;
 use strongroom_daemon_machines::SetupError;
 use strongroom_model::{Error, ReturnCode};
+use strongroom_wire::UnexpectedResponse;
 
 macro_rules! error_codes {
     ($($(#[doc = $meaning:literal])+ $name:ident = $code:literal,)*) => {
@@ -169,6 +170,15 @@ impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let code = if error.is_verbatim { Code::None } else { Code::Pkcs11(error.code) };
         Self { message: error.message, code }
+    }
+}
+
+impl From<UnexpectedResponse> for Failure {
+    fn from(_: UnexpectedResponse) -> Self {
+        Self::new(
+            ErrorCode::Version,
+            "the node's answer can't be read; it may have another version than this command: run `strongroom status`",
+        )
     }
 }
 

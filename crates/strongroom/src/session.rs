@@ -363,10 +363,7 @@ impl Session {
 
     /// Sends a request whose only result is success.
     pub(crate) fn done(&self, extras: &Extras, request: &Request) -> Result<(), Failure> {
-        match self.call_with(None, extras, request)? {
-            Response::Done => Ok(()),
-            _ => Err(unexpected()),
-        }
+        Ok(self.call_with(None, extras, request)?.into_done()?)
     }
 
     /// Sends a request to several nodes at once, and returns their answers in the same order. The error for a node that can't be
@@ -433,13 +430,4 @@ impl Drop for ClusterSession {
         // Without a login this fails, which doesn't matter.
         let _ = self.client.logout();
     }
-}
-
-/// Returns the failure for an answer of a node that doesn't fit the request.
-pub(crate) fn unexpected() -> Failure {
-    Failure::new(
-        ErrorCode::Version,
-        "the node's answer can't be read; it may have another version than this command: run `strongroom \
-         status`",
-    )
 }

@@ -9,11 +9,11 @@ use strongroom_model::{
     AttributeType, Error, Handle, KeyType, NodeId, ObjectClass, ObjectInfo, ObjectLocation, ReturnCode,
     UserName, Value,
 };
-use strongroom_wire::{Answer, Ownership, Request, Response, UserInfo};
+use strongroom_wire::{Answer, Ownership, Request, Response, UnexpectedResponse, UserInfo};
 
 use crate::attributes;
 use crate::failure::Failure;
-use crate::session::{Session, unexpected};
+use crate::session::Session;
 
 /// The word of cloudhsm-cli for a value that differs between nodes.
 pub(crate) const INCONSISTENT: &str = "inconsistent";
@@ -31,7 +31,7 @@ pub(crate) fn ask_all<T>(
     let nodes = session.nodes()?;
     for (node, answer) in nodes.iter().zip(session.ask_each(&nodes, request)) {
         let view = match answer {
-            Ok(response) => Some(read(response).ok_or_else(unexpected)?),
+            Ok(response) => Some(read(response).ok_or(UnexpectedResponse)?),
             Err(error) if is_unreachable(&error) => {
                 unreachable = Some(error);
                 None
@@ -207,7 +207,7 @@ fn key_view(
         (Ok(Response::Ownership(ownership)), Ok(Response::Answers(attributes))) => {
             Ok(Some(KeyView { ownership, attributes }))
         }
-        (Ok(_), Ok(_)) => Err(unexpected()),
+        (Ok(_), Ok(_)) => Err(UnexpectedResponse.into()),
         (Err(error), _) | (_, Err(error)) if lacks(&error) => Ok(None),
         (Err(error), _) | (_, Err(error)) => Err(error.into()),
     }
@@ -221,8 +221,9 @@ fn lacks(error: &Error) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use strongroom_model::Role;
+
+    use super::*;
 
     fn info(name: &str, role: Role) -> UserInfo {
         UserInfo { name: name.parse().unwrap(), role, locked: false, mfa: false, quorum: true }

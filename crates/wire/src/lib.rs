@@ -23,6 +23,7 @@ mod reply;
 mod request;
 mod request_properties;
 mod request_subject;
+mod response_content;
 mod shared_memory;
 mod stream;
 mod watch_page;
@@ -47,6 +48,7 @@ pub use reply::{Answer, Found, MechanismEntry, Readiness, Reply, Response, Trust
 pub use request::{Login, Operation, Request, StreamKind};
 pub use request_properties::{Properties, SessionState, Work};
 pub use request_subject::Subject;
+pub use response_content::UnexpectedResponse;
 pub use shared_memory::{CAPACITY, DATA_CAPACITY, Destination, SharedMemoryChannel, WakePolicy};
 pub use stream::{CONNECT_LIMIT, Stream, apart_from_standard};
 pub use vm_memory::VolatileSlice;

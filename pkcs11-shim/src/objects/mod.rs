@@ -9,12 +9,11 @@ use strongroom_client::Route;
 use strongroom_model::{
     AttributeType, Error, Handle, ObjectClass, ObjectLocation, Quirk, Result, ReturnCode,
 };
-use strongroom_wire::{Request, Response};
+use strongroom_wire::{Request, Response, UnexpectedResponse};
 
 use crate::abi::Dest;
 use crate::module::Module;
 use crate::session::Session;
-use crate::slot::unexpected;
 use crate::template::Template;
 
 pub(crate) use read::{Answered, get_attributes};
@@ -74,10 +73,8 @@ pub(crate) fn size(
     let session = module.session(session)?;
     size.check()?;
     let handle = existing(object)?;
-    match ask(&session, handle, &Request::ObjectSize { handle })? {
-        Response::Size(bytes) => size.put(bytes),
-        _ => Err(unexpected()),
-    }
+    let bytes = ask(&session, handle, &Request::ObjectSize { handle })?.into_size()?;
+    size.put(bytes)
 }
 
 /// `C_SetAttributeValue`.
@@ -109,16 +106,14 @@ fn check_can_set_attributes(session: &Session, handle: Handle) -> Result<()> {
     match ask(session, handle, &Request::Object { handle })? {
         Response::Object(info) if info.class == ObjectClass::Certificate => Ok(()),
         Response::Object(_) => slot.reject_if_missing_in_cloudhsm("C_SetAttributeValue for keys"),
-        _ => Err(unexpected()),
+        _ => Err(UnexpectedResponse.into()),
     }
 }
 
 /// Writes the handle of a new object.
 fn put_object(result: Result<Response>, object: &Dest<CK_OBJECT_HANDLE>) -> Result<()> {
-    match result.map_err(object_error)? {
-        Response::Object(info) => object.put(info.handle.0),
-        _ => Err(unexpected()),
-    }
+    let info = result.map_err(object_error)?.into_object()?;
+    object.put(info.handle.0)
 }
 
 /// Sends a request about an object.

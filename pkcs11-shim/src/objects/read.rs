@@ -2,12 +2,11 @@
 
 use cryptoki_sys::{CK_OBJECT_HANDLE, CK_SESSION_HANDLE};
 use strongroom_model::{AttributeType, Handle, Result, Value};
-use strongroom_wire::{Answer, Request, Response};
+use strongroom_wire::{Answer, Request, Response, UnexpectedResponse};
 
 use super::{ask, existing, points};
 use crate::module::Module;
 use crate::session::Session;
-use crate::slot::unexpected;
 use crate::sync::lock;
 use crate::template::AttributeQuery;
 
@@ -60,7 +59,7 @@ impl Answered {
                 points::convert(session.slot(), handle, &mut answers);
                 Ok(Self { handle, edition, answers })
             }
-            _ => Err(unexpected()),
+            _ => Err(UnexpectedResponse.into()),
         }
     }
 

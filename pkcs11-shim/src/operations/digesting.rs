@@ -3,13 +3,12 @@
 use strongroom_model::{
     AttributeType, Error, Handle, Hash, MechanismType, ObjectClass, Result, ReturnCode, Value,
 };
-use strongroom_wire::{Answer, Request, Response};
+use strongroom_wire::{Answer, Request};
 
 use super::hasher::Hasher;
 use super::{After, Nodes, Route, Running};
 use crate::abi::{In, Out};
 use crate::params::Parsed;
-use crate::slot::unexpected;
 
 /// The computation of a digest.
 #[derive(Clone)]
@@ -83,9 +82,7 @@ impl Digesting {
             return Err(indigestible());
         }
         let request = Request::GetAttributes { handle, types: vec![AttributeType::VALUE] };
-        let Response::Answers(answers) = nodes.call(Route::Of(handle), &request)? else {
-            return Err(unexpected());
-        };
+        let answers = nodes.call(Route::Of(handle), &request)?.into_attributes()?;
         let Some(Answer::Value(Value::Bytes(value))) = answers.first() else { return Err(indigestible()) };
         self.begun = true;
         self.hasher.update(value);

@@ -2,6 +2,7 @@
 
 use cryptoki_sys::{CK_MECHANISM, CK_OBJECT_HANDLE, CK_SESSION_HANDLE};
 use strongroom_model::{Blob, Handle, Result, ReturnCode, limits};
+use strongroom_wire::UnexpectedResponse;
 
 use super::authenticated::WrapParams;
 use super::hsm_iv::IvWriteback;
@@ -10,7 +11,6 @@ use super::{authenticated, keys, parsed, parsed_with_outputs};
 use crate::abi::{Dest, In, Out, Src};
 use crate::module::Module;
 use crate::params::ParamOutputs;
-use crate::slot::unexpected;
 use crate::template::Template;
 
 /// `C_GenerateKey`.
@@ -129,7 +129,7 @@ fn put_keys(key: &Dest<CK_OBJECT_HANDLE>, outputs: &ParamOutputs, created: Creat
             outputs.fill(further, &created.written)?;
             key.put(first.0)
         }
-        None if outputs.gives_key() => Err(unexpected()),
+        None if outputs.gives_key() => Err(UnexpectedResponse.into()),
         _ => outputs.fill(&created.keys, &created.written),
     }
 }

@@ -9,13 +9,12 @@ use strongroom_model::{
     AttributeType, Attributes, Blob, Error, Handle, KeyType, Mechanism, ObjectInfo, ObjectLocation, Params,
     Result, ReturnCode,
 };
-use strongroom_wire::{Request, Response};
+use strongroom_wire::{Request, Response, UnexpectedResponse};
 
 use super::stream::bytes;
 use super::{Nodes, Route};
 use crate::abi::{Dest, Out};
 use crate::params::Parsed;
-use crate::slot::unexpected;
 
 /// The result of generating or deriving keys.
 pub(super) struct CreatedKeys {
@@ -42,10 +41,8 @@ pub(super) fn generate_pair(
     let mechanism = supporting(parsed, CKF_GENERATE_KEY_PAIR, "generate key pairs")?;
     let templates = [public.clone(), private.clone()];
     let request = Request::GeneratePair { mechanism, public, private };
-    match nodes.make(&templates.each_ref(), &[], &request)? {
-        Response::Pair { public, private } => Ok((public.handle, private.handle)),
-        _ => Err(unexpected()),
-    }
+    let (public, private) = nodes.make(&templates.each_ref(), &[], &request)?.into_pair()?;
+    Ok((public.handle, private.handle))
 }
 
 /// `C_WrapKey`. Wrapping twice does no harm, so the module wraps the key even if the application asks only for the length.
@@ -98,7 +95,7 @@ fn created_keys(response: Response) -> Result<CreatedKeys> {
         Response::Derived { keys, written } => {
             Ok(CreatedKeys { keys: keys.iter().map(|key| key.handle).collect(), written })
         }
-        _ => Err(unexpected()),
+        _ => Err(UnexpectedResponse.into()),
     }
 }
 
@@ -129,13 +126,10 @@ pub(super) fn encapsulate(
         return Ok(());
     }
     let request = Request::Encapsulate { mechanism, public, template: template.clone() };
-    match nodes.make(&[&template], &[public], &request)? {
-        Response::Encapsulated { object, ciphertext } => {
-            out.fill(&ciphertext)?;
-            key.put(object.handle.0)
-        }
-        _ => Err(unexpected()),
-    }
+    let (object, ciphertext) = nodes.make(&[&template], &[public], &request)?.into_encapsulated()?;
+
+    out.fill(&ciphertext)?;
+    key.put(object.handle.0)
 }
 
 /// Returns the ciphertext's length for a public key (FIPS 203, table 3).
@@ -184,8 +178,6 @@ fn make(
     template: Attributes,
     request: impl FnOnce(Attributes) -> Request,
 ) -> Result<Handle> {
-    match nodes.make(&[&template.clone()], uses, &request(template))? {
-        Response::Object(info) => Ok(info.handle),
-        _ => Err(unexpected()),
-    }
+    let info = nodes.make(&[&template.clone()], uses, &request(template))?.into_object()?;
+    Ok(info.handle)
 }

@@ -6,12 +6,11 @@ use std::time::{Duration, Instant};
 use cryptoki_sys::CK_SESSION_HANDLE;
 use strongroom_client::Route;
 use strongroom_model::{Blob, Result, limits};
-use strongroom_wire::Request;
+use strongroom_wire::{Request, UnexpectedResponse};
 
 use super::{Nodes, stream};
 use crate::abi::{In, OutBuffer};
 use crate::module::Module;
-use crate::slot::unexpected;
 use crate::sync::lock;
 
 /// The bytes in a block. A node can still answer a request for so many in a batch.
@@ -58,7 +57,7 @@ fn random(nodes: &dyn Nodes, block: &Mutex<RandomBlock>, room: &OutBuffer) -> Re
 /// Returns random bytes from a node, at most [`limits::MAX_RANDOM`].
 pub(super) fn random_bytes(nodes: &dyn Nodes, len: usize) -> Result<Blob> {
     let bytes = stream::bytes(nodes.call(Route::Any, &Request::Random { len: len as u32 })?)?;
-    if bytes.len() == len { Ok(bytes) } else { Err(unexpected()) }
+    if bytes.len() == len { Ok(bytes) } else { Err(UnexpectedResponse.into()) }
 }
 
 /// Random bytes that a node sent before the application asked for them.

@@ -2,10 +2,9 @@
 
 use strongroom_client::NodeResponse;
 use strongroom_model::{Blob, NodeId, Result};
-use strongroom_wire::{LONG, Operation, Request, Response, StreamKind};
+use strongroom_wire::{LONG, Operation, Request, Response, StreamKind, UnexpectedResponse};
 
 use super::{Nodes, Route};
-use crate::slot::unexpected;
 
 /// The most data in one message of a stream, in bytes.
 pub(super) const CHUNK: usize = 4 * 1024 * 1024;
@@ -38,9 +37,7 @@ impl Stream {
         }
         let request = Request::Open { kind, operation };
         let NodeResponse { node, response } = nodes.send(route, &request, long_data)?;
-        let Response::Streaming { stream: number, mut output } = response else {
-            return Err(unexpected());
-        };
+        let (number, mut output) = response.into_stream()?;
         let stream = Self { node, number };
         if !rest.is_empty() {
             output.extend(&stream.update(nodes, rest)?);
@@ -94,6 +91,6 @@ pub(super) fn bytes(response: Response) -> Result<Blob> {
     match response {
         Response::Bytes(bytes) => Ok(bytes),
         Response::Done => Ok(Blob::new()),
-        _ => Err(unexpected()),
+        _ => Err(UnexpectedResponse.into()),
     }
 }

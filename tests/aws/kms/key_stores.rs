@@ -13,6 +13,11 @@ fn each_failed_connection_has_its_cause() {
     play(&Service::start(), "key_stores.py", &[]);
 }
 
+#[test]
+fn changed_password_does_not_lock_kmsuser() {
+    play(&Service::start(), "changed_password.py", &[]);
+}
+
 /// KMS uses the keys of a cluster through the daemon's own proxy, and finds each fault of another one.
 #[test]
 fn external_key_stores() {

@@ -4,14 +4,14 @@ use std::fs;
 use std::process::Command;
 
 use serde_json::{Value, json};
+use strongroom_aws::hsm::{Hsm, KeyName};
 use strongroom_client::{ClusterConfig, Endpoint, Route};
 use strongroom_crypto::seal::SealingKey;
-use strongroom_crypto_user::{Hsm, KeyName};
 use strongroom_daemon_home::Home;
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, Mechanism, MechanismType, NodeId, ObjectClass, ReturnCode, hex,
 };
-use strongroom_testkit::run;
+use strongroom_testkit::{run, strongroom};
 use strongroom_tests::program;
 use strongroom_wire::{Answer, Request, Response};
 
@@ -29,7 +29,7 @@ fn even_its_crypto_user_cant_export_a_key() {
     ] {
         let label = create(&service, algorithm, signing);
         let hsm = log_in(&Home::new(service.home()));
-        let handle = hsm.find(&key(label)).unwrap();
+        let handle = hsm.find(&key(label)).unwrap().handle;
         let send = |request| hsm.send(Route::Of(handle), &request);
 
         let types = vec![secret, A::NEVER_EXTRACTABLE, A::ALWAYS_SENSITIVE];
@@ -59,7 +59,7 @@ fn after_a_restore_no_other_key_signs_for_a_lost_one() {
     let (lost, hsm) = (create(&service), log_in(&home));
     let sign = |key| hsm.sign(key, &Mechanism::plain(MechanismType::ECDSA_SHA256), &Blob::new(), false);
     assert!(sign(&kept).is_ok() && sign(&lost).is_ok());
-    let handle = hsm.find(&lost).unwrap();
+    let handle = hsm.find(&lost).unwrap().handle;
 
     fs::remove_dir_all(home.cluster(CLUSTER)).unwrap();
     fs::remove_file(home.cluster(CLUSTER).with_extension("witness")).unwrap();
@@ -68,8 +68,45 @@ fn after_a_restore_no_other_key_signs_for_a_lost_one() {
     let newer = create(&service);
 
     assert!(sign(&kept).is_ok());
-    assert_eq!(hsm.find(&newer).unwrap(), handle);
+    assert_eq!(hsm.find(&newer).unwrap().handle, handle);
     assert_eq!(sign(&lost).unwrap_err().code, ReturnCode::KEY_HANDLE_INVALID);
+}
+
+#[test]
+fn service_recovers_when_its_password_is_set_again() {
+    let service = Service::start();
+    let home = Home::new(service.home());
+    create(&service, "EC_prime256v1", "SHA256WITHECDSA");
+    let set_password = |new: &str| {
+        let mut command = Command::new(strongroom());
+        command.args([
+            "user",
+            "change-password",
+            "--cluster",
+            CLUSTER,
+            "--username",
+            "causer",
+            "--role",
+            "crypto-user",
+        ]);
+        command.args(["--password", new]).env("STRONGROOM_CONFIG", service.folder().join("client.toml"));
+        run(command
+            .env("STRONGROOM_ROLE", "admin")
+            .env("STRONGROOM_PIN", format!("admin:{}", password(&home))));
+    };
+    let config = format!(
+        "[[cluster]]\nname = {CLUSTER:?}\nnodes = [\"unix:{}\"]\n",
+        home.socket(CLUSTER, NodeId(0)).display()
+    );
+    fs::write(service.folder().join("client.toml"), config).unwrap();
+
+    set_password("another password");
+    for _ in 0..20 {
+        let refused = try_create(&service, "EC_prime256v1", "SHA256WITHECDSA").to_string();
+        assert!(refused.contains("CKR_PIN_INCORRECT"), "{refused}");
+    }
+    set_password(&password(&home));
+    create(&service, "EC_prime256v1", "SHA256WITHECDSA");
 }
 
 fn key(label: String) -> KeyName {
@@ -78,21 +115,28 @@ fn key(label: String) -> KeyName {
 
 /// Creates an authority, and returns its ARN.
 fn create(service: &Service, algorithm: &str, signing: &str) -> String {
+    let answer = try_create(service, algorithm, signing);
+    answer["CertificateAuthorityArn"].as_str().unwrap_or_else(|| panic!("{answer}")).to_owned()
+}
+
+fn try_create(service: &Service, algorithm: &str, signing: &str) -> Value {
     let configuration =
         json!({"KeyAlgorithm": algorithm, "SigningAlgorithm": signing, "Subject": {"CommonName": "Root"}});
     let request =
         json!({"CertificateAuthorityType": "ROOT", "CertificateAuthorityConfiguration": configuration});
     let mut curl = Command::new(program("curl", "curl"));
     curl.args(["-sS", "--noproxy", "*", "-H", "X-Amz-Target: ACMPrivateCA.CreateCertificateAuthority", "-d"]);
-    let answer: Value =
-        serde_json::from_str(&run(curl.arg(request.to_string()).arg(service.endpoint())).stdout()).unwrap();
-    answer["CertificateAuthorityArn"].as_str().unwrap_or_else(|| panic!("{answer}")).to_owned()
+    serde_json::from_str(&run(curl.arg(request.to_string()).arg(service.endpoint())).stdout()).unwrap()
 }
 
-/// Existing clusters have this user and this password, so neither may change.
-fn log_in(home: &Home) -> Hsm {
+/// Existing clusters have this password, so it must not change.
+fn password(home: &Home) -> String {
     let root = SealingKey::from_bytes(Blob::from(fs::read(home.root_key()).unwrap())).unwrap();
-    let password = Blob::from(hex(&root.derive("private-ca").to_bytes()[..16]).into_bytes());
+    hex(&root.derive("private-ca").to_bytes()[..16])
+}
+
+fn log_in(home: &Home) -> Hsm {
+    let password = Blob::from(password(home).into_bytes());
     let node = Endpoint::Unix(home.socket(CLUSTER, NodeId(1)));
     Hsm::new(ClusterConfig::new(CLUSTER, vec![node]), "causer".parse().unwrap(), password)
 }

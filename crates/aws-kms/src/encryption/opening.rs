@@ -1,9 +1,7 @@
 //! Finds the key that encrypted a ciphertext, and decrypts.
 
 use strongroom_aws::Exception;
-use strongroom_crypto_user::bytes;
 use strongroom_model::{Blob, Error, ObjectClass, ReturnCode};
-use strongroom_wire::{Operation, Request};
 
 use super::{SYMMETRIC, check_use, current, facts};
 use crate::access::{Context, Facts, Found, alias_in};
@@ -113,10 +111,7 @@ impl Kms {
         };
         let Some(material) = &opener.material else {
             let key = self.key_name(found, current(found)?).as_class(ObjectClass::PrivateKey);
-            let make = |key| {
-                Request::Decrypt(Operation { key, mechanism: oaep(&opener.algorithm), data: blob.clone() })
-            };
-            return hsm.with_key(&key, make).and_then(bytes).map_err(failed);
+            return hsm.decrypt(&key, &oaep(&opener.algorithm), blob).map_err(failed);
         };
         let parsed = Ciphertext::read(blob).ok_or_else(not_ours)?;
         let aad = ciphertext::additional_data(&material.id, &found.core.id, source.context);

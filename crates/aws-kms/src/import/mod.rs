@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
+use strongroom_aws::hsm::KeyName;
 use strongroom_aws::{Exception, Timestamp};
-use strongroom_crypto_user::KeyName;
 use strongroom_model::{Blob, ObjectClass, ReturnCode};
 
 use crate::access::Found;
@@ -23,7 +23,6 @@ use crate::specs::KeyOrigin;
 use crate::state::Entry;
 use crate::values::{Bytes, base64, random_hex, time};
 use crate::{Kms, errors};
-
 use rules::{check_members, check_wrapping, has_material, validity, with_import};
 use unwrapping::{generate_wrapping, unwrap, wrapping_name};
 

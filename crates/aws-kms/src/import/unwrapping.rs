@@ -1,13 +1,13 @@
 //! Decrypts imported key material in the cluster.
 
 use sha2::{Digest, Sha256};
+use strongroom_aws::hsm::{Hsm, KeyName};
 use strongroom_client::Route;
-use strongroom_crypto_user::{Hsm, KeyName, bytes, unexpected};
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, Error, Handle, Hash, Mechanism, MechanismType, ObjectClass, Params,
     Result as HsmResult, ReturnCode, hex,
 };
-use strongroom_wire::{Operation, Request, Response};
+use strongroom_wire::{Operation, Request};
 
 use crate::access::Found;
 use crate::records::WrappingKey;
@@ -26,10 +26,9 @@ pub(crate) fn generate_wrapping(hsm: &Hsm, wrapping: &WrappingKey, spec: KeySpec
     let mut public = half(ObjectClass::PublicKey, A::WRAP);
     attributes.into_iter().for_each(|(attribute, value)| drop(public.set(attribute, value)));
     let private = half(ObjectClass::PrivateKey, A::UNWRAP).with(A::DECRYPT, true);
-    match hsm.send(Route::Any, &Request::GeneratePair { mechanism, public, private })? {
-        Response::Pair { private, .. } => hsm.attribute(private.handle, A::PUBLIC_HALF),
-        _ => Err(unexpected()),
-    }
+    let (_, private) =
+        hsm.send(Route::Any, &Request::GeneratePair { mechanism, public, private })?.into_pair()?;
+    hsm.attribute(private.handle, A::PUBLIC_HALF)
 }
 
 /// Decrypts key material in the cluster, and stores it there. Returns its id, which is the same for the same material.
@@ -75,9 +74,7 @@ pub(crate) fn unwrap(
         wrapped: wrapped.clone(),
         template: template(&pending),
     };
-    let Response::Object(object) = hsm.with_key(&wrapping_name(wrapping), make)? else {
-        return Err(unexpected());
-    };
+    let object = hsm.with_key(&wrapping_name(wrapping), make)?.into_object()?;
     let handle = object.handle;
     let finish = || -> HsmResult<String> {
         let fits = match spec.family() {
@@ -123,12 +120,12 @@ fn fingerprint(hsm: &Hsm, found: &Found, key: Handle) -> HsmResult<String> {
             let block = Sha256::digest(data.as_slice());
             let mechanism = Mechanism::plain(MechanismType::AES_ECB);
             let operation = Operation { key, mechanism, data: Blob::from(&block[..]) };
-            bytes(hsm.send(Route::Of(key), &Request::Encrypt(operation))?)?
+            hsm.send(Route::Of(key), &Request::Encrypt(operation))?.into_bytes()?
         }
         Family::Hmac => {
             let mechanism = Mechanism::plain(MechanismType::SHA256_HMAC);
             let operation = Operation { key, mechanism, data };
-            bytes(hsm.send(Route::Of(key), &Request::Sign { operation, digested: false })?)?
+            hsm.send(Route::Of(key), &Request::Sign { operation, digested: false })?.into_bytes()?
         }
         _ => hsm.attribute(key, A::PUBLIC_HALF)?,
     };

@@ -3,9 +3,9 @@
 use std::sync::atomic::Ordering;
 
 use strongroom_model::{Blob, Result, ReturnCode, Role, UserName};
-use strongroom_wire::{EarlierLogin, Extras, Login, Request, Response, SignedChallenge, Ticket};
+use strongroom_wire::{EarlierLogin, Extras, Login, Request, SignedChallenge, Ticket};
 
-use super::{NEVER, unexpected};
+use super::NEVER;
 use crate::choice::Route;
 use crate::client::Client;
 use crate::conn::{Generation, NOBODY};
@@ -52,13 +52,9 @@ impl Client {
     fn log_in(&self, session: u64, role: Role, user: Option<UserName>, request: &Request) -> Result<()> {
         let extras = Extras { earlier_login: self.state.read().earlier_login, ..Extras::default() };
         let options = SendOptions { session, extras: Some(&extras), ..SendOptions::default() };
-        match self.send(request, options)?.response {
-            Response::Ticket(ticket) => {
-                self.state.write(|state| self.adopt(state, role, user, ticket));
-                Ok(())
-            }
-            other => Err(unexpected(&other)),
-        }
+        let ticket = self.send(request, options)?.response.into_ticket()?;
+        self.state.write(|state| self.adopt(state, role, user, ticket));
+        Ok(())
     }
 
     /// Changes the password of the user in `login`, which has the current password (`C_SetPIN`). The cluster then
@@ -173,13 +169,12 @@ impl Client {
             return;
         }
         let generation = self.generation.load(Ordering::Acquire);
-        match self.send(&Request::Renew, PROBE).map(|answer| answer.response) {
-            Ok(Response::Ticket(ticket)) => self.state.write(|state| {
+        match self.send(&Request::Renew, PROBE).and_then(|answer| Ok(answer.response.into_ticket()?)) {
+            Ok(ticket) => self.state.write(|state| {
                 if let Some(login) = state.login.take_if(|login| login.generation == generation) {
                     self.adopt(state, login.role, login.user, ticket);
                 }
             }),
-            Ok(other) => self.log.say(Level::Warn, format_args!("{}", unexpected(&other))),
             Err(error) => self.log.say(Level::Warn, format_args!("the login can't be renewed: {error}")),
         }
     }

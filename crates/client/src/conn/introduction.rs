@@ -62,7 +62,7 @@ impl Conn {
                     out,
                     number: 0,
                     node,
-                    speaks_for: NOBODY,
+                    attached_login: NOBODY,
                     core: 0,
                     broken: false,
                 },

@@ -61,13 +61,13 @@ impl Client {
             }
             if detached && matches!(request, Request::Announce(_) | Request::Record(_)) {
                 // The application's next request sends the ticket again, and gets the answer that it would get without an observer.
-                conn.speaks_for = UNKNOWN;
+                conn.attached_login = UNKNOWN;
             } else if detached {
-                conn.speaks_for = NOBODY;
+                conn.attached_login = NOBODY;
                 self.log.say(Level::Warn, format_args!("the cluster no longer accepts the login"));
                 self.forget_login(generation);
             } else {
-                conn.speaks_for = generation;
+                conn.attached_login = generation;
             }
             // A new revision empties the module's cache, so a recording would cause requests.
             if !self.only_records(request) {
@@ -77,10 +77,10 @@ impl Client {
                 break reply;
             }
             logged_in_again = true;
-            conn.speaks_for = UNKNOWN;
+            conn.attached_login = UNKNOWN;
         };
         if matches!(request, Request::Login(_) | Request::Logout) {
-            conn.speaks_for = UNKNOWN;
+            conn.attached_login = UNKNOWN;
         }
         if request.leaves_session_state() && reply.result.as_ref().is_ok_and(left_on_node) {
             self.state.write(|state| state.note(session, conn.node));
@@ -140,7 +140,7 @@ impl Client {
     /// Returns the client's login, and what to send if the connection doesn't have that login yet.
     fn attach(&self, conn: &Conn) -> (Generation, Option<Attach>) {
         let generation = self.generation.load(Ordering::Acquire);
-        if conn.speaks_for == generation {
+        if conn.attached_login == generation {
             return (generation, None);
         }
         match &self.state.read().login {

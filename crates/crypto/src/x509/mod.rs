@@ -12,5 +12,5 @@ mod tests;
 
 pub use certificate::{Certificate, MAX_CERTIFICATE};
 pub use issue::{CertificateOrder, Issuer, Usage, request};
-pub use pem::{PemKind, from_pem, to_pem};
+pub use pem::{PemKind, from_pem, is_blank, to_pem};
 pub use signature::{ecdsa_der, ecdsa_numbers};

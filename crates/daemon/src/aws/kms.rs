@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use strongroom_aws::hsm::LazyHsm;
 use strongroom_aws::{AccountId, Caller, Region};
 use strongroom_aws_cloudhsm::resources::ResourceManager;
 use strongroom_aws_cloudhsm::shapes::{ClusterState, DescribeClustersInput, HsmState};
 use strongroom_aws_kms::{Clusters, CustomerCluster};
-use strongroom_client::ClusterConfig;
 use strongroom_model::{Blob, Role};
 
 use crate::ClusterManager;
@@ -26,10 +26,8 @@ impl KmsClusters {
 }
 
 impl Clusters for KmsClusters {
-    fn own(&self, password: &str) -> Result<ClusterConfig, String> {
-        ServiceCluster::KMS
-            .open(&self.manager, &Blob::from(password.as_bytes()))
-            .map_err(|error| error.to_string())
+    fn own(&self, password: Blob) -> LazyHsm {
+        ServiceCluster::KMS.lazy_hsm(&self.manager, password)
     }
 
     fn find(&self, account: &AccountId, region: &Region, id: &str) -> Option<CustomerCluster> {

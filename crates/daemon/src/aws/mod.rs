@@ -17,7 +17,6 @@ use strongroom_aws::{ApiServer, Clock, Service, Timestamp, https};
 use strongroom_aws_cloudhsm::resources::{ResourceManager, SystemClock};
 use strongroom_aws_kms::{Kms, KmsConfig};
 use strongroom_aws_private_ca::{PrivateCa, PrivateCaConfig};
-use strongroom_crypto_user::Hsm;
 use strongroom_daemon_home::Home;
 use strongroom_store::{RecordsError, SledStore, Store, StoreError, StoreFollower};
 
@@ -266,12 +265,8 @@ fn open_private_ca(
         transition_delay_seconds: config.resources.transition_delay_seconds,
         revocation_url: config.revocation_url.clone(),
     };
-    let (clock, manager) = (Arc::new(MovedClock(Arc::clone(manager))), Arc::clone(manager));
-    let connect = Box::new(move || {
-        let (cluster, password) = (ServiceCluster::PRIVATE_CA, manager.private_ca_password());
-        let config = cluster.open(&manager, &password).map_err(|error| error.to_string())?;
-        Ok(Hsm::new(config, cluster.user(), password))
-    });
+    let clock = Arc::new(MovedClock(Arc::clone(manager)));
+    let connect = ServiceCluster::PRIVATE_CA.lazy_hsm(manager, manager.private_ca_password());
     let opened = PrivateCa::open(Arc::clone(&store), connect, clock, config);
     let opened = Arc::new(opened.map_err(|error| AwsError::at(&path, error))?);
     let followed = Arc::clone(&opened);

@@ -1,15 +1,17 @@
 //! The clusters in which KMS and Private CA have their keys, and how these services reach a cluster's nodes.
 
 use std::fs;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use strongroom_aws::hsm::{Hsm, LazyHsm};
 use strongroom_aws_kms::KMS_USER;
 use strongroom_aws_private_ca::CA_USER;
 use strongroom_client::{ClusterConfig, Endpoint, Tls, TlsFiles};
 use strongroom_daemon_control::{ClusterStatus, CreateCluster, NodeStatus};
 use strongroom_daemon_home::files;
 use strongroom_daemon_home::files::FileError;
-use strongroom_model::{Blob, CA_CLUSTER, CloudHsmOptions, KMS_CLUSTER, Profile, UserName};
+use strongroom_model::{Blob, CA_CLUSTER, CloudHsmOptions, KMS_CLUSTER, Profile, Role, UserName};
 use strongroom_tls::TlsError;
 
 use crate::{ClusterManager, ManagerError};
@@ -29,7 +31,7 @@ pub(crate) struct ServiceCluster {
 
 /// Why a service can't reach a cluster.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum ReachError {
+enum ReachError {
     #[error("it was removed")]
     Removed,
     #[error(transparent)]
@@ -49,8 +51,18 @@ impl ServiceCluster {
         self.user.parse().expect("the constants are valid names")
     }
 
+    /// Returns the service's connection to the cluster. Its first use creates the cluster with this password.
+    pub(crate) fn lazy_hsm(self, manager: &Arc<ClusterManager>, password: Blob) -> LazyHsm {
+        let opener = Arc::clone(manager);
+        let connect = move || {
+            let config = self.open(&opener, &password).map_err(|error| error.to_string())?;
+            Ok(Hsm::new(config, self.user(), password.clone()))
+        };
+        LazyHsm::new(connect, user_epoch(manager, self.name, self.user()))
+    }
+
     /// Returns how to reach the cluster. Creates it with this password, and a node on this machine, if they don't exist.
-    pub(crate) fn open(self, manager: &ClusterManager, password: &Blob) -> Result<ClusterConfig, ReachError> {
+    fn open(self, manager: &ClusterManager, password: &Blob) -> Result<ClusterConfig, ReachError> {
         if manager.served(self.name).is_none() {
             let wanted = CreateCluster {
                 name: self.name.to_owned(),
@@ -87,6 +99,16 @@ impl ServiceCluster {
             }
         }
     }
+}
+
+/// Returns a function that reads the login epoch of a crypto user.
+pub(crate) fn user_epoch(
+    manager: &Arc<ClusterManager>,
+    cluster: &str,
+    user: UserName,
+) -> impl Fn() -> Option<u64> + use<> {
+    let (manager, cluster) = (Arc::clone(manager), cluster.to_owned());
+    move || manager.served(&cluster)?.cluster().user_epoch(Role::CryptoUser, &user)
 }
 
 /// Returns how to reach the nodes of a cluster: by sockets those on this machine, and by TLS others, which `anchor` certifies.

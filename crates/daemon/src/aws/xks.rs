@@ -6,13 +6,15 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use serde::Deserialize;
+use strongroom_aws::hsm::{Hsm, LazyHsm};
 use strongroom_aws::{ApiConfig, Credential, Secret};
-use strongroom_aws_kms::{XksCluster, XksServer};
+use strongroom_aws_kms::XksServer;
 use strongroom_client::{ClusterConfig, Endpoint};
 use strongroom_http::{Limits, Server};
-use strongroom_model::{Blob, Role, UserName};
+use strongroom_model::{Blob, UserName};
 use strongroom_tls::{ClientTrust, Pair, ServerTls, TlsError};
 
+use super::service_clusters::user_epoch;
 use crate::ClusterManager;
 
 /// The configuration of the proxy.
@@ -76,16 +78,18 @@ impl XksConfig {
         manager.service_certificates().add_xks_proxy(&self.certificate);
         let anybody = ClientTrust { anchors: Vec::new(), enforced: false };
         let tls = ServerTls::new(pair, &anybody, true).map_err(|error| failed(Cause::Tls(error)))?.config();
-        let (finder, name) = (Arc::clone(manager), self.cluster.clone());
-        let find = move || {
-            let status = finder.status_of(&name)?;
+        let epoch = user_epoch(manager, &self.cluster, self.user.clone());
+        let (manager, password) = (Arc::clone(manager), Blob::from(self.password.expose().as_bytes()));
+        let connect = move || {
+            let status = manager.status_of(&self.cluster).ok_or("the cluster doesn't exist")?;
             let sockets = status.nodes.iter().map(|node| Endpoint::Unix(node.socket.clone()));
-            Some(ClusterConfig::new(name.clone(), sockets.collect()))
+            Ok(Hsm::new(
+                ClusterConfig::new(&self.cluster, sockets.collect()),
+                self.user.clone(),
+                password.clone(),
+            ))
         };
-        let (manager, name, user) = (Arc::clone(manager), self.cluster, self.user.clone());
-        let epoch = move || manager.served(&name)?.cluster().user_epoch(Role::CryptoUser, &user);
-        let password = Blob::from(self.password.expose().as_bytes());
-        let cluster = XksCluster { find: Box::new(find), epoch: Box::new(epoch), user: self.user, password };
+        let cluster = LazyHsm::new(connect, epoch);
         let server = XksServer::new(api, &self.path_prefix, cluster);
         let started =
             Server::start_with_tls("the XKS proxy", listen, Limits::default(), Some(tls), Arc::new(server))

@@ -53,5 +53,6 @@ unsafe extern "system" fn Java_com_amazonaws_cloudhsm_jce_internal_Native_call(
 /// Closes all connections. Java calls this when it has collected the provider's class loader.
 #[unsafe(no_mangle)]
 extern "system" fn JNI_OnUnload(_: *mut JavaVM, _: *mut c_void) {
-    connections::close_all();
+    // A panic must not unwind into Java, which would abort.
+    let _ = catch_unwind(connections::close_all);
 }

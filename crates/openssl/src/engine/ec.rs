@@ -7,7 +7,7 @@ use strongroom_model::{Mechanism, MechanismType};
 use strongroom_reference_pem::{Layout, PublicKey};
 
 use super::engine;
-use crate::failure::{Failure, Reason, Result};
+use crate::error::{Error, Reason, Result};
 use crate::hsm::Reference;
 use crate::libcrypto::{Library, Opaque, bytes, functions};
 
@@ -53,7 +53,7 @@ pub(super) struct EcMethod {
 impl EcMethod {
     pub(super) fn new(library: Library) -> Result<Self> {
         let f = Functions::load(library)?;
-        let failed = || Failure::of_openssl("EC_KEY_METHOD_new");
+        let failed = || Error::of_openssl("EC_KEY_METHOD_new");
         // SAFETY: each function gets a method that isn't null. The copy is this function's own.
         unsafe {
             let method = (f.EC_KEY_METHOD_new)((f.EC_KEY_get_default_method)());
@@ -153,7 +153,7 @@ unsafe extern "C" fn sign(digest: *const u8, len: c_int, inverse: Opaque, r: Opa
             let signature = (f.ECDSA_SIG_new)();
             if signature.is_null() {
                 [r, s].into_iter().for_each(|number| (engine.numbers.BN_clear_free)(number));
-                return Err(Failure::of_openssl("ECDSA_SIG_new"));
+                return Err(Error::of_openssl("ECDSA_SIG_new"));
             }
             (f.ECDSA_SIG_set0)(signature, r, s);
             Ok(signature)

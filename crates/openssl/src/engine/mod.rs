@@ -11,7 +11,7 @@ use std::sync::OnceLock;
 
 use self::ec::EcMethod;
 use self::rsa::RsaMethods;
-use crate::failure::{Failure, Reason, Result};
+use crate::error::{Error, Reason, Result};
 use crate::hsm::{self, Interface};
 use crate::libcrypto::{Errors, Library, Numbers, Opaque, functions};
 
@@ -72,9 +72,9 @@ unsafe extern "C" fn bind_engine(structure: Opaque, _id: *const c_char, host: &*
                 (f.ENGINE_set_EC)(structure, ec.method),
             ]
         };
-        if results.contains(&0) { Err(Failure::of_openssl("ENGINE_set_id")) } else { Ok(()) }
+        if results.contains(&0) { Err(Error::of_openssl("ENGINE_set_id")) } else { Ok(()) }
     });
-    bound.inspect_err(Failure::tell).is_ok().into()
+    bound.inspect_err(Error::log).is_ok().into()
 }
 
 impl Engine {

@@ -5,9 +5,10 @@ use std::ptr;
 
 use strongroom_model::{Blob, Hash, Mechanism, MechanismType, Params};
 use strongroom_reference_pem::{Layout, PublicKey};
+use strongroom_wire::UnexpectedResponse;
 
 use super::engine;
-use crate::failure::{Failure, Result};
+use crate::error::{Error, Result};
 use crate::hsm::{self, Reference};
 use crate::libcrypto::padding::{self, unsupported};
 use crate::libcrypto::{Library, Opaque, bytes, functions, put};
@@ -47,7 +48,7 @@ pub(super) struct RsaMethods {
 impl RsaMethods {
     pub(super) fn new(library: Library) -> Result<Self> {
         let f = Functions::load(library)?;
-        let failed = || Failure::of_openssl("RSA_meth_dup");
+        let failed = || Error::of_openssl("RSA_meth_dup");
         // SAFETY: each function gets a method that isn't null. The copies are this function's own.
         unsafe {
             let software = (f.RSA_get_default_method)();
@@ -180,9 +181,9 @@ unsafe extern "C" fn generate(key: Opaque, bits: c_int, exponent: Opaque, _progr
         let Reference { public_key_info, handle } =
             hsm::generate_rsa(u64::try_from(bits).unwrap_or(0), &exponent)?;
         let Some(PublicKey::Rsa { modulus, exponent }) = PublicKey::from_info(&public_key_info) else {
-            return Err(hsm::unexpected());
+            return Err(UnexpectedResponse.into());
         };
-        let private = Layout::RSA.number(handle, modulus.len()).ok_or_else(hsm::unexpected)?;
+        let private = Layout::RSA.number(handle, modulus.len()).ok_or(UnexpectedResponse)?;
         let [n, e, d, p, q, dp, dq, inverse] =
             engine.numbers.create([modulus, exponent, &private, &[], &[], &[], &[], &[]])?;
         let f = &engine.rsa.functions;

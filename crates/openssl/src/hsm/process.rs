@@ -1,35 +1,23 @@
-//! The state of one process: its client, its login, and the keys that it has found.
+//! The crypto user of one process.
 //!
 //! A forked child creates a state of its own at its first call, from the parent's. It never waits for a lock of the parent's state. If a
 //! lock was taken during the fork, the child logs in and finds its keys again.
 
-use std::collections::HashMap;
 use std::sync::atomic::{AtomicPtr, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError, RwLock};
 
-use strongroom_client::{Call, Client, process_log};
-use strongroom_model::{AttributeType, Error, Handle, ReturnCode};
+use rustix::mm::{MapFlags, ProtFlags, mmap_anonymous};
+use strongroom_client::{CallError, Client, CryptoUser, UserOptions, process_log};
+use strongroom_model::ReturnCode;
 
-use super::login_gate::LoginGate;
 use super::settings::{self, Pin};
-use crate::failure::{Failure, Reason, Result};
+use crate::error::{Error, Reason, Result};
 
 /// The state of one process. It's never freed, since a program may use keys until it ends.
 pub(super) struct Process {
-    pub(super) client: Client,
+    pub(super) user: CryptoUser,
     id: ProcessId,
     pin: &'static Pin,
-    gate: LoginGate,
-    /// Held while a thread logs in.
-    logging_in: Mutex<()>,
-    /// The number of the last attempt to log in.
-    login: AtomicU64,
-    keys: RwLock<Keys>,
 }
-
-/// The handles of public keys, each with its usage and the login that found it. A new login may be at another cluster, where the handle
-/// means another key.
-type Keys = HashMap<Vec<u8>, Vec<(AttributeType, u64, Handle)>>;
 
 /// The id of a process, and the forks that led to it. The count tells apart processes that get the same id.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -68,58 +56,26 @@ impl Process {
         let client = Client::new(settings::cluster()?.clone()).log_to(process_log::of_client);
         // SAFETY: the handler is a function of this library, which is linked with `-z nodelete`.
         unsafe { libc::pthread_atfork(None, None, Some(count_fork)) };
-        let (logging_in, login, keys) = Default::default();
-        Ok(Self { client, id, pin, gate: LoginGate::new(), logging_in, login, keys })
+        let options =
+            UserOptions { announces_calls: true, cluster_serial: None, shared_gate: Some(shared_word()) };
+        Ok(Self { user: CryptoUser::new(client, Some(pin.login.clone()), options), id, pin })
     }
 
     fn in_child(&self, id: ProcessId) -> Self {
-        Self {
-            client: self.client.fork_child(),
-            id,
-            pin: self.pin,
-            gate: self.gate,
-            logging_in: Mutex::new(()),
-            login: self.login.load(Ordering::Acquire).into(),
-            keys: self.keys.try_read().map(|keys| keys.clone()).unwrap_or_default().into(),
-        }
+        Self { user: self.user.fork_child(self.pin.login.clone()), id, pin: self.pin }
     }
 
-    /// Runs `work` with the number of a login. If the login ends meanwhile, it logs in and runs `work` once more.
-    pub(super) fn logged_in<T>(&self, work: impl Fn(u64) -> Result<T>) -> Result<T> {
-        let login = self.log_in()?;
-        let result = work(login);
-        if self.running_login() == Some(login) { result } else { work(self.log_in()?) }
-    }
-
-    /// Logs in unless the process is logged in, and returns the number of the login.
-    pub(super) fn log_in(&self) -> Result<u64> {
-        // A forked child has its parent's login, which may have ended.
-        self.client.renew_if_due();
-        if let Some(login) = self.running_login() {
-            return Ok(login);
+    /// Explains why a call failed. `action` completes "can't" in the message.
+    pub(super) fn explain(&self, action: &str, error: CallError) -> Error {
+        match error {
+            CallError::Login(error) => self.login_error(&error),
+            CallError::Search(error) => Error::of_request("find the key", &error),
+            error => Error::of_request(action, &error.into()),
         }
-        let _logging_in = self.logging_in.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(login) = self.running_login() {
-            return Ok(login);
-        }
-        let login = self.login.fetch_add(1, Ordering::AcqRel) + 1;
-        let is_wrong = |error: &Error| error.code == ReturnCode::PIN_INCORRECT;
-        let attempt = |session| {
-            let result = self.gate.attempt(
-                || self.client.login(session, self.pin.login.clone()),
-                |result| result.as_ref().is_err_and(is_wrong),
-            );
-            result.unwrap_or_else(|| Err(ReturnCode::PIN_INCORRECT.into())).map(|()| (None, login))
-        };
-        self.client.watched(Call::of("C_Login"), attempt).map_err(|error| self.login_failure(&error))
-    }
-
-    fn running_login(&self) -> Option<u64> {
-        self.client.identity().map(|_| self.login.load(Ordering::Acquire))
     }
 
     /// Explains why a login failed. It names no user: a password with a colon and without a name would look like one.
-    fn login_failure(&self, error: &Error) -> Failure {
+    fn login_error(&self, error: &strongroom_model::Error) -> Error {
         let advice = match error.code {
             ReturnCode::PIN_INCORRECT | ReturnCode::PIN_LEN_RANGE => {
                 "set it to user:password of a crypto user without a second factor, and restart the program"
@@ -127,7 +83,7 @@ impl Process {
             ReturnCode::PIN_LOCKED => {
                 "the user is locked, and an officer can unlock it with `strongroom user change-password`"
             }
-            _ => return Failure::of_request("log in", error),
+            _ => return Error::of_request("log in", error),
         };
         Reason::Pin.because(format!(
             "the cluster refuses the PIN in {} ({}): {advice}",
@@ -143,38 +99,19 @@ impl Process {
             .user
             .as_ref()
             .map_or_else(|| "the crypto user".to_owned(), |user| format!("user {user}"));
-        format!("{user} of cluster {:?}", self.client.config().name)
+        format!("{user} of cluster {:?}", self.user.client().config().name)
     }
+}
 
-    /// Returns the handle that this login has found for a key.
-    pub(super) fn known_key(
-        &self,
-        login: u64,
-        usage: AttributeType,
-        public_key_info: &[u8],
-    ) -> Option<Handle> {
-        let keys = self.keys.read().unwrap_or_else(PoisonError::into_inner);
-        keys.get(public_key_info)?
-            .iter()
-            .find(|known| (known.0, known.1) == (usage, login))
-            .map(|known| known.2)
-    }
-
-    /// Notes the result of a search.
-    pub(super) fn note_key(
-        &self,
-        login: u64,
-        usage: AttributeType,
-        public_key_info: &[u8],
-        key: Option<Handle>,
-    ) {
-        let mut keys = self.keys.write().unwrap_or_else(PoisonError::into_inner);
-        let Some(key) = key else {
-            keys.remove(public_key_info);
-            return;
-        };
-        let known = keys.entry(public_key_info.to_vec()).or_default();
-        known.retain(|known| known.0 != usage);
-        known.push((usage, login, key));
+/// Returns a zeroed word that forked children share with this process. It's never freed.
+fn shared_word() -> &'static AtomicU64 {
+    let protection = ProtFlags::READ | ProtFlags::WRITE;
+    // SAFETY: a new anonymous mapping at an address of the kernel's choice overlaps no other memory.
+    match unsafe {
+        mmap_anonymous(std::ptr::null_mut(), size_of::<AtomicU64>(), protection, MapFlags::SHARED)
+    } {
+        // SAFETY: the page is zeroed, aligned, and never unmapped.
+        Ok(page) => unsafe { AtomicU64::from_ptr(page.cast()) },
+        Err(_) => Box::leak(Box::default()),
     }
 }

@@ -12,7 +12,7 @@ use strongroom_client::{
 use strongroom_model::{Blob, ReturnCode, Role};
 use strongroom_wire::Login;
 
-use crate::failure::{Reason, Result};
+use crate::error::{Reason, Result};
 
 /// The variables with the PIN: those of AWS's Client SDK 5 and 3.
 const PIN_VARIABLES: [&str; 2] = ["CLOUDHSM_PIN", "n3fips_password"];

@@ -6,7 +6,7 @@ use std::ptr;
 use std::sync::{Mutex, PoisonError};
 
 use super::{Library, Opaque, functions};
-use crate::failure::{Failure, Reason, Result};
+use crate::error::{Error, Reason, Result};
 
 /// `ERR_STRING_DATA`.
 #[repr(C)]
@@ -110,8 +110,8 @@ impl Errors {
             Err(Reason::Internal
                 .because("this is a bug in Strongroom; STRONGROOM_LOG=error shows its location"))
         };
-        catch_unwind(AssertUnwindSafe(body)).unwrap_or_else(bug).unwrap_or_else(|failure| {
-            self.report(&failure);
+        catch_unwind(AssertUnwindSafe(body)).unwrap_or_else(bug).unwrap_or_else(|error| {
+            self.report(&error);
             failed
         })
     }
@@ -131,10 +131,10 @@ impl Errors {
         result
     }
 
-    fn report(&self, failure: &Failure) {
-        failure.tell();
-        let message = CString::new(failure.message.replace('\0', " ")).unwrap_or_default();
-        let reason = failure.reason as c_int;
+    fn report(&self, error: &Error) {
+        error.log();
+        let message = CString::new(error.message.replace('\0', " ")).unwrap_or_default();
+        let reason = error.reason as c_int;
         // SAFETY: the arguments fit the format or the count, and OpenSSL copies the message.
         unsafe {
             match &self.raise {

@@ -12,7 +12,7 @@ use std::mem::MaybeUninit;
 
 pub(crate) use self::errors::Errors;
 pub(crate) use self::numbers::Numbers;
-use crate::failure::{Reason, Result};
+use crate::error::{Reason, Result};
 
 /// A pointer to a structure that only OpenSSL looks into.
 pub(crate) type Opaque = *mut c_void;
@@ -27,7 +27,7 @@ macro_rules! functions {
         }
 
         impl $table {
-            $visibility fn load(library: $crate::libcrypto::Library) -> $crate::failure::Result<Self> {
+            $visibility fn load(library: $crate::libcrypto::Library) -> $crate::error::Result<Self> {
                 Ok(Self {$($name: {
                     let address = library.symbol(concat!(stringify!($name), "\0"))?;
                     // SAFETY: the table declares the function as OpenSSL's headers do.

@@ -5,7 +5,7 @@ use std::ffi::c_int;
 use strongroom_model::Blob;
 
 use super::{Opaque, functions};
-use crate::failure::{Failure, Result};
+use crate::error::{Error, Result};
 
 functions! {
     /// The functions for `BIGNUM`.
@@ -45,7 +45,7 @@ impl Numbers {
         if created.iter().any(|number| number.is_null()) {
             // SAFETY: each is null or a new number.
             created.into_iter().for_each(|number| unsafe { (self.BN_clear_free)(number) });
-            return Err(Failure::of_openssl("BN_bin2bn"));
+            return Err(Error::of_openssl("BN_bin2bn"));
         }
         Ok(created)
     }

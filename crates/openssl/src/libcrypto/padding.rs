@@ -2,7 +2,7 @@
 
 use std::ffi::c_int;
 
-use crate::failure::{Failure, Reason};
+use crate::error::{Error, Reason};
 
 pub(crate) const PKCS1: c_int = 1;
 pub(crate) const NONE: c_int = 3;
@@ -13,7 +13,7 @@ pub(crate) const PKCS1_WITH_TLS: c_int = 7;
 pub(crate) const PKCS1_WITHOUT_IMPLICIT_REJECTION: c_int = 8;
 
 /// Returns the failure for any other padding.
-pub(crate) fn unsupported(padding: c_int) -> Failure {
+pub(crate) fn unsupported(padding: c_int) -> Error {
     Reason::Unsupported.because(format!(
         "a key in a cluster can't do this with RSA padding {padding}: use PKCS#1, PSS or OAEP"
     ))

@@ -10,7 +10,7 @@ use super::abi::{Dispatch, Params, dispatch};
 use super::keys::Key;
 use super::operation::{self, Operation};
 use super::software::Purpose;
-use crate::failure::{Reason, Result};
+use crate::error::{Reason, Result};
 use crate::libcrypto::{bytes, padding};
 
 /// The bytes of the premaster secret of TLS.

@@ -13,7 +13,7 @@ use super::abi::{Callback, Dispatch, Kind, PRIVATE_KEY, PUBLIC_KEY, Param, dispa
 use super::catalogue::{name, of_algorithm};
 use super::keys::{self, Key};
 use super::software::SoftwareKey;
-use crate::failure::Result;
+use crate::error::Result;
 use crate::hsm::Reference;
 use crate::libcrypto::Opaque;
 

@@ -9,7 +9,7 @@ use super::abi::{Dispatch, Params, dispatch, optional};
 use super::keys::Key;
 use super::operation::{self, Operation, not_begun};
 use super::software::{Digest, Purpose};
-use crate::failure::{Reason, Result};
+use crate::error::{Reason, Result};
 use crate::libcrypto::{bytes, padding};
 
 /// The lengths of a salt that depend on the key or the hash (`RSA_PSS_SALTLEN_*`). The other negative ones mean the longest salt.

@@ -9,7 +9,7 @@ use super::abi::{Dispatch, Param, Params, dispatch, optional};
 use super::keys::Key;
 use super::operation::{self, Operation};
 use super::software::Purpose;
-use crate::failure::{Reason, Result};
+use crate::error::{Reason, Result};
 use crate::libcrypto::bytes;
 
 pub(super) const FUNCTIONS: &[Dispatch] = dispatch![

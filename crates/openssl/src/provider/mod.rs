@@ -20,7 +20,7 @@ use std::ptr;
 use self::abi::{Dispatch, Implementation, Kind, Param, Params, dispatch};
 use self::catalogue::Catalogue;
 use self::software::Evp;
-use crate::failure::{Failure, Reason, Result};
+use crate::error::{Error, Reason, Result};
 use crate::hsm::{self, Interface};
 use crate::libcrypto::{Errors, Library, Numbers, Opaque};
 
@@ -64,7 +64,7 @@ unsafe extern "C" fn OSSL_provider_init(
 ) -> c_int {
     // SAFETY: OpenSSL passes its list of functions, and the places for both results.
     unsafe {
-        let Ok(new) = Provider::new(handle, core).inspect_err(Failure::tell) else { return 0 };
+        let Ok(new) = Provider::new(handle, core).inspect_err(Error::log) else { return 0 };
         hsm::load(Interface::Provider);
         functions.write(FUNCTIONS.as_ptr());
         provider.write(Box::into_raw(Box::new(new)));

@@ -9,7 +9,7 @@ use super::abi::{NO_PARAMS, Param, Params};
 use super::keys::Key;
 use super::message_signature::MessageOptions;
 use super::software::{Digest, Purpose, SoftwareKey, SoftwareOperation};
-use crate::failure::{Failure, Reason, Result};
+use crate::error::{Error, Reason, Result};
 use crate::hsm::Reference;
 use crate::libcrypto::{Opaque, bytes, put};
 
@@ -102,7 +102,7 @@ impl Operation {
     }
 }
 
-pub(super) fn not_begun() -> Failure {
+pub(super) fn not_begun() -> Error {
     Reason::Unsupported.because("the program uses an operation that it hasn't begun")
 }
 

@@ -7,7 +7,7 @@ use strongroom_model::{
     Algorithm, AttributeType, Blob, Error, Handle, Hash, KeyType, MECHANISMS, Mechanism, MechanismType,
     ObjectClass, ObjectInfo, Params, ReturnCode, Role, limits,
 };
-use strongroom_wire::{Extras, Operation, Request, Response};
+use strongroom_wire::{Extras, Operation, Request, Response, UnexpectedResponse};
 
 use super::key::find_one;
 use crate::args::{
@@ -17,7 +17,7 @@ use crate::args::{
 use crate::attributes::Filter;
 use crate::failure::{ErrorCode, Failure};
 use crate::output::{Output, say};
-use crate::session::{SessionManager, unexpected};
+use crate::session::SessionManager;
 use crate::tokens::{from_base64, meanings, read_approvals, to_base64};
 
 /// Signs data and verifies signatures. The output is that of cloudhsm-cli.
@@ -106,9 +106,7 @@ fn signed(
     let key = usable(find_one(&session, &filter, "so nothing was signed")?, &mechanism)?;
     let request = Request::Sign { operation: Operation { key, mechanism, data }, digested };
     let extras = Extras { approvals, ..Extras::default() };
-    let Response::Bytes(signature) = session.call_with(Some(key), &extras, &request)? else {
-        return Err(unexpected());
-    };
+    let signature = session.call_with(Some(key), &extras, &request)?.into_bytes()?;
     let (key, signature) = (key.reference(), to_base64(&signature));
     let text = say(format!("Signed with the key {key}. The signature in base64:")).copyable(&signature);
     Ok(text.with(json!({"key-reference": key, "signature": signature})))
@@ -173,7 +171,7 @@ fn verified(
                     let text = say(format!("The signature is valid for the key {}.", key.reference()));
                     return Ok(text.with(json!({"message": "Signature verified successfully"})));
                 }
-                Ok(_) => return Err(unexpected()),
+                Ok(_) => return Err(UnexpectedResponse.into()),
                 Err(Error {
                     code: ReturnCode::SIGNATURE_INVALID | ReturnCode::SIGNATURE_LEN_RANGE, ..
                 }) => {}

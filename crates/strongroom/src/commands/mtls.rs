@@ -6,13 +6,13 @@ use std::path::Path;
 use pem_rfc7468::LineEnding;
 use serde_json::{Value, json};
 use strongroom_model::{Blob, MtlsEnforcement, Role};
-use strongroom_wire::{Extras, Request, Response, TrustAnchorInfo};
+use strongroom_wire::{Extras, Request, Response, TrustAnchorInfo, UnexpectedResponse};
 
 use crate::args::{Access, ApprovalOption, ClusterSelector, MtlsCommand};
 use crate::failure::Failure;
 use crate::key_file::KeyFile;
 use crate::output::{Output, Text, plain, say};
-use crate::session::{Session, SessionManager, unexpected};
+use crate::session::{Session, SessionManager};
 use crate::tokens::read_approvals;
 use crate::views::{self, coverage};
 
@@ -50,7 +50,7 @@ pub(crate) fn run(sessions: &SessionManager, command: &MtlsCommand) -> Result<Ou
                 Response::MtlsEnforcement(level) => {
                     Ok(enforced(level).with(json!({"mtls-enforcement-level": level.to_string()})))
                 }
-                _ => Err(unexpected()),
+                _ => Err(UnexpectedResponse.into()),
             }
         }
     }
@@ -65,10 +65,8 @@ fn register(
     let certificate = Blob::from(KeyFile::read(path)?.certificate()?.der());
     let (session, extras) = officer(sessions, access, approval)?;
     let request = Request::RegisterTrustAnchor { certificate };
-    let Response::TrustAnchors(added) = session.call_with(None, &extras, &request)? else {
-        return Err(unexpected());
-    };
-    let added = added.into_iter().next().ok_or_else(unexpected)?;
+    let added = session.call_with(None, &extras, &request)?.into_trust_anchors()?;
+    let added = added.into_iter().next().ok_or(UnexpectedResponse)?;
     let anchors = seen(&session)?;
     let everywhere = anchors.get(&added.reference).is_some_and(|(_, everywhere)| *everywhere);
     let text = say(format!("Registered the trust anchor {:#04x}.", added.reference));

@@ -14,7 +14,7 @@ use crate::attributes::Filter;
 use crate::failure::{ErrorCode, Failure};
 use crate::output::Column::{Extra, Label, Whole};
 use crate::output::{Output, Row, Text, plain, say};
-use crate::session::{Session, SessionManager, unexpected};
+use crate::session::{Session, SessionManager};
 use crate::tokens::{Form, read_approvals, write_challenges, write_token};
 use crate::views::{self, INCONSISTENT, Views, coverage};
 
@@ -121,9 +121,7 @@ fn ask_for_token(
             ));
         }
     };
-    let Response::Bytes(data) = session.call(&Request::QuorumToken { service, key })? else {
-        return Err(unexpected());
-    };
+    let data = session.call(&Request::QuorumToken { service, key })?.into_bytes()?;
     write_token(token, &data, key.map(|key| (service, key)))
 }
 

@@ -6,7 +6,7 @@ use std::ptr;
 use strongroom_model::Hash;
 
 use super::{created, succeeded};
-use crate::failure::{Reason, Result};
+use crate::error::{Reason, Result};
 use crate::libcrypto::Opaque;
 use crate::provider::Provider;
 

@@ -6,7 +6,7 @@ use std::ptr;
 use strongroom_model::Blob;
 
 use super::{Text, created, succeeded};
-use crate::failure::Result;
+use crate::error::Result;
 use crate::libcrypto::Opaque;
 use crate::provider::Provider;
 use crate::provider::abi::{Callback, PRIVATE_KEY, PUBLIC_KEY, Params};

@@ -13,7 +13,7 @@ pub(super) use self::operation::{Purpose, SoftwareOperation};
 use super::Provider;
 use super::abi::{Callback, Param};
 use super::catalogue::OTHER_PROVIDERS;
-use crate::failure::{Failure, Result};
+use crate::error::{Error, Result};
 use crate::libcrypto::{Opaque, functions};
 
 type Text = *const c_char;
@@ -122,10 +122,10 @@ impl Provider {
 
 /// Checks the result of a function that returns an object.
 fn created(object: Opaque, function: &str) -> Result<Opaque> {
-    if object.is_null() { Err(Failure::of_openssl(function)) } else { Ok(object) }
+    if object.is_null() { Err(Error::of_openssl(function)) } else { Ok(object) }
 }
 
 /// Checks the result of a function that returns 1 for success.
 fn succeeded(status: c_int, function: &str) -> Result<()> {
-    if status > 0 { Ok(()) } else { Err(Failure::of_openssl(function)) }
+    if status > 0 { Ok(()) } else { Err(Error::of_openssl(function)) }
 }

@@ -4,7 +4,7 @@ use std::ffi::{CStr, CString, c_int};
 use std::ptr;
 
 use super::{BeginMessage, Digest, SoftwareKey, created, succeeded};
-use crate::failure::{Failure, Result};
+use crate::error::{Error, Result};
 use crate::libcrypto::{Opaque, bytes};
 use crate::provider::Provider;
 use crate::provider::abi::{Kind, Param, Params};
@@ -164,7 +164,7 @@ impl SoftwareOperation {
         let mut text = [0; MAX_NAME];
         self.get(Param::at(name, Kind::Text, &mut text))?;
         let text =
-            CStr::from_bytes_until_nul(&text).map_err(|_| Failure::of_openssl("EVP_PKEY_CTX_get_params"))?;
+            CStr::from_bytes_until_nul(&text).map_err(|_| Error::of_openssl("EVP_PKEY_CTX_get_params"))?;
         Ok((!text.is_empty()).then(|| text.to_owned()))
     }
 

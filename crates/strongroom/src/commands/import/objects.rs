@@ -8,11 +8,11 @@ use strongroom_model::{
     AttributeType as A, Attributes, Handle, KeyType, ObjectClass, ReturnCode, Value, limits,
 };
 use strongroom_softhsm::Object;
-use strongroom_wire::{Answer, Request, Response};
+use strongroom_wire::{Answer, Request, Response, UnexpectedResponse};
 
 use crate::attributes::{class_name, hex};
 use crate::failure::Failure;
-use crate::session::{Session, unexpected};
+use crate::session::Session;
 
 /// What PKCS#11 doesn't let a client set: the history of a key, and sizes that follow from its value. Only an officer can set
 /// `CKA_TRUSTED`.
@@ -120,7 +120,7 @@ fn create(session: &Session, attributes: &Attributes) -> Result<Handle, Refusal>
     }
     match session.try_call(&Request::Create { template }) {
         Ok(Response::Object(info)) => Ok(info.handle),
-        Ok(_) => Err(Refusal::Failed(unexpected())),
+        Ok(_) => Err(Refusal::Failed(UnexpectedResponse.into())),
         Err(error) if FAILURES.contains(&error.code) => Err(Refusal::Failed(error.into())),
         Err(error) => Err(Refusal::Refused(Failure::from(error).to_string())),
     }
@@ -132,7 +132,7 @@ fn changed(session: &Session, handle: Handle, attributes: &Attributes) -> Result
     let types: Vec<A> =
         types.filter(|attribute| !attribute.is_key_material() && *attribute != A::TRUSTED).collect();
     let request = Request::GetAttributes { handle, types: types.clone() };
-    let Response::Answers(answers) = session.call_about(handle, &request)? else { return Err(unexpected()) };
+    let answers = session.call_about(handle, &request)?.into_attributes()?;
     let differs = |(attribute, answer): &(A, Answer)| match (attributes.get(*attribute), answer) {
         (Some(Value::Bytes(before)), Answer::Value(Value::Bytes(now))) if *attribute == A::EC_POINT => {
             bare_point(before) != bare_point(now)

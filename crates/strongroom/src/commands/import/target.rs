@@ -8,7 +8,7 @@ use strongroom_daemon_home::Home;
 use strongroom_model::{
     AttributeType as A, Attributes, CloudHsmOptions, ObjectClass, Profile, Role, UserName,
 };
-use strongroom_wire::{Extras, Request, Response};
+use strongroom_wire::{Extras, Request};
 
 use super::objects::{
     Imported, {self},
@@ -18,7 +18,7 @@ use crate::commands::up::request_cluster;
 use crate::failure::{ErrorCode, Failure};
 use crate::password::blob;
 use crate::secrets::{ClusterSecrets, Secrets, UserSecret};
-use crate::session::{Session, unexpected};
+use crate::session::Session;
 use crate::{client_config, daemon, password};
 
 /// The crypto user who gets the token's user PIN. A PIN without a name is the password of this user.
@@ -64,10 +64,8 @@ fn is_unfinished(
     }
     client_config::update(home, &status.clusters, &cluster.name)?;
     let find = Request::Find { template: mark(), after: None, limit: 1 };
-    match Session::at(home, &cluster.name)?.call(&find)? {
-        Response::Found(found) => Ok(!found.objects.is_empty()),
-        _ => Err(unexpected()),
-    }
+    let found = Session::at(home, &cluster.name)?.call(&find)?.into_found()?;
+    Ok(!found.objects.is_empty())
 }
 
 /// Creates the cluster without users, unless an interrupted import has left it.
@@ -141,9 +139,7 @@ impl Target {
     pub(super) fn fill(&self, source: &Source) -> Result<Imported, Failure> {
         let label = source.label.clone();
         self.done(&Request::InitToken { password: blob(&self.officer.password), label })?;
-        let Response::Object(mark) = self.session.call(&Request::Create { template: mark() })? else {
-            return Err(unexpected());
-        };
+        let mark = self.session.call(&Request::Create { template: mark() })?.into_object()?;
         self.log_in_officer()?;
         let user = user(source)?;
         self.done(&Request::InitPin { user: Some(user.username.clone()), password: blob(&user.password) })?;

@@ -2,14 +2,14 @@
 
 use serde_json::json;
 use strongroom_model::{AttributeType, Attributes, Role, Value};
-use strongroom_wire::{Extras, Request, Response};
+use strongroom_wire::{Extras, Request};
 
 use super::find_one;
 use crate::args::{ApprovalOption, OneKey};
 use crate::attributes::{self, Filter};
 use crate::failure::Failure;
 use crate::output::{Output, say};
-use crate::session::{SessionManager, unexpected};
+use crate::session::SessionManager;
 use crate::tokens::read_approvals;
 
 /// Changes an attribute of a key. Officers set `trusted`, the key's owner all others.
@@ -34,11 +34,10 @@ pub(super) fn set(
         template.set(attribute, value);
         Request::SetAttributes { handle, template }
     };
-    match session.call_with(Some(handle), &Extras { approvals, ..Extras::default() }, &request)? {
-        Response::Object(changed) => {
-            let text = say(format!("Set the attribute {name} of the key {}.", changed.handle.reference()));
-            Ok(text.with(json!({"message": "Attribute set successfully"})))
-        }
-        _ => Err(unexpected()),
-    }
+    let changed = session
+        .call_with(Some(handle), &Extras { approvals, ..Extras::default() }, &request)?
+        .into_object()?;
+
+    let text = say(format!("Set the attribute {name} of the key {}.", changed.handle.reference()));
+    Ok(text.with(json!({"message": "Attribute set successfully"})))
 }

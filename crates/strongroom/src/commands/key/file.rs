@@ -9,14 +9,14 @@ use strongroom_crypto::Key;
 use strongroom_model::{AttributeType as A, Attributes, Blob, ObjectClass, ObjectInfo, Role, Value};
 use strongroom_reference_pem::der::element;
 use strongroom_reference_pem::{Encoded, encode};
-use strongroom_wire::{Answer, Request, Response};
+use strongroom_wire::{Answer, Request};
 
 use super::{find, find_one};
 use crate::args::{Encoding, OneKey};
 use crate::attributes::{Filter, class_name};
 use crate::failure::{ErrorCode, Failure};
 use crate::output::{Output, say};
-use crate::session::{Session, SessionManager, unexpected};
+use crate::session::{Session, SessionManager};
 use crate::tokens::write_new;
 
 /// The label and version in files of OpenSSL's PKCS#11 provider.
@@ -164,9 +164,7 @@ pub(super) fn bytes<const N: usize>(
     types: [A; N],
 ) -> Result<[Blob; N], Failure> {
     let request = Request::GetAttributes { handle: key.handle, types: types.to_vec() };
-    let Response::Answers(answers) = session.call_about(key.handle, &request)? else {
-        return Err(unexpected());
-    };
+    let answers = session.call_about(key.handle, &request)?.into_attributes()?;
     let mut answers = answers.into_iter();
     Ok(std::array::from_fn(|_| match answers.next() {
         Some(Answer::Value(Value::Bytes(bytes))) => bytes,

@@ -4,16 +4,15 @@ use serde_json::json;
 use strongroom_model::{
     AttributeType as A, Attributes, KeyType, Mechanism, MechanismType, ObjectClass, Role,
 };
-use strongroom_wire::{Extras, Request, Response};
+use strongroom_wire::{Extras, Request};
 
 use super::describe;
 use super::template::{self, KeyOrigin};
 use crate::args::{Pair, PairCommand, Symmetric, SymmetricCommand};
-use crate::attributes;
 use crate::failure::Failure;
 use crate::output::{Output, Text};
-use crate::session::{SessionManager, unexpected};
-use crate::views;
+use crate::session::SessionManager;
+use crate::{attributes, views};
 
 /// Generates a secret key.
 pub(super) fn symmetric(sessions: &SessionManager, command: &SymmetricCommand) -> Result<Output, Failure> {
@@ -79,9 +78,7 @@ fn make_pair(
     extras.terms.use_quorum = pair.use_private_key_quorum_value;
     let session = sessions.login(&pair.access, Role::CryptoUser)?;
     let request = Request::GeneratePair { mechanism: Mechanism::plain(mechanism), public, private };
-    let Response::Pair { public, private } = session.call_with(None, &extras, &request)? else {
-        return Err(unexpected());
-    };
+    let (public, private) = session.call_with(None, &extras, &request)?.into_pair()?;
     let (public, private) = (views::key(&session, &public)?, views::key(&session, &private)?);
     let text = describe::new_key(describe::new_key(Text::new(), "Generated", &public), "Generated", &private);
     Ok(text.with(json!({"public_key": public, "private_key": private})))

@@ -5,7 +5,7 @@ use strongroom_model::{
     AttributeType as A, Attributes, Blob, Hash, KeyType, Mechanism, MechanismType, ObjectClass, ObjectInfo,
     Params, ReturnCode, Role, Value,
 };
-use strongroom_wire::{Extras, Operation, Request, Response};
+use strongroom_wire::{Extras, Operation, Request};
 
 use super::template::{self, KeyOrigin};
 use super::{file, find_one, made};
@@ -14,7 +14,7 @@ use crate::attributes::Filter;
 use crate::failure::{ErrorCode, Failure};
 use crate::key_file::KeyFile;
 use crate::output::Output;
-use crate::session::{Session, SessionManager, unexpected};
+use crate::session::{Session, SessionManager};
 
 /// The mechanism that wraps a private key under an AES key. It accepts any length (RFC 5649).
 const BY: MechanismType = MechanismType::AES_KEY_WRAP_KWP;
@@ -97,10 +97,8 @@ fn by_aes(session: &Session, wrapping: &ObjectInfo, der: &Blob) -> Result<(Mecha
     let mechanism = Mechanism::plain(BY);
     let operation = Operation { key: wrapping.handle, mechanism: mechanism.clone(), data: der.clone() };
     let encrypted = session.call_about(wrapping.handle, &Request::Encrypt(operation));
-    match encrypted.map_err(with_remedy)? {
-        Response::Bytes(wrapped) => Ok((mechanism, wrapped)),
-        _ => Err(unexpected()),
-    }
+    let wrapped = encrypted.map_err(with_remedy)?.into_bytes()?;
+    Ok((mechanism, wrapped))
 }
 
 /// Adds what to do under profiles whose AES key wrap takes only keys, not data.

@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value as Json, json};
 use strongroom_model::{AttributeType, Handle, ObjectInfo, Role};
-use strongroom_wire::{Answer, Request, Response};
+use strongroom_wire::{Answer, Request};
 
 use super::{describe, find};
 use crate::args::Access;
@@ -10,7 +10,7 @@ use crate::attributes::{self, Filter};
 use crate::failure::{ErrorCode, Failure};
 use crate::output::Column::{Extra, Label, Whole};
 use crate::output::{Output, Row, Text, plain};
-use crate::session::{Session, SessionManager, unexpected};
+use crate::session::{Session, SessionManager};
 use crate::views;
 
 /// The number of keys on a page of JSON, as in cloudhsm-cli.
@@ -108,7 +108,7 @@ fn row(session: &Session, key: &ObjectInfo) -> Result<Row, Failure> {
 
 fn values(session: &Session, handle: Handle, types: &[AttributeType]) -> Result<Map<String, Json>, Failure> {
     let request = Request::GetAttributes { handle, types: types.to_vec() };
-    let Response::Answers(answers) = session.call_about(handle, &request)? else { return Err(unexpected()) };
+    let answers = session.call_about(handle, &request)?.into_attributes()?;
     let shown = types.iter().zip(&answers).filter_map(|(attribute, answer)| match answer {
         Answer::Value(value) => attributes::shown(*attribute, value),
         Answer::Sensitive | Answer::Invalid => None,

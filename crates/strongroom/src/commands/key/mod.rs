@@ -12,13 +12,13 @@ mod wrap;
 
 use serde_json::json;
 use strongroom_model::{Handle, ObjectInfo, Role, limits};
-use strongroom_wire::{Extras, Request, Response};
+use strongroom_wire::{Extras, Request, Response, UnexpectedResponse};
 
 use crate::args::{KeyCommand, OneKey, ReplicationClusters, Share};
 use crate::attributes::Filter;
 use crate::failure::{ErrorCode, Failure};
 use crate::output::{Output, Printer, Text, say};
-use crate::session::{Session, SessionManager, unexpected};
+use crate::session::{Session, SessionManager};
 use crate::tokens::read_approvals;
 use crate::views;
 
@@ -76,10 +76,7 @@ fn find_by(
             Some(_) => 1,
             None => u32::try_from(limits::MAX_FOUND).unwrap_or(u32::MAX),
         };
-        let Response::Found(found) = ask(&Request::Find { template: filter.template.clone(), after, limit })?
-        else {
-            return Err(unexpected());
-        };
+        let found = ask(&Request::Find { template: filter.template.clone(), after, limit })?.into_found()?;
         after = found.objects.last().map(|object| object.handle);
         let wanted = |object: &ObjectInfo| {
             object.class.is_key() && filter.reference.is_none_or(|reference| object.handle.0 == reference)
@@ -117,7 +114,7 @@ pub(crate) fn find_one(session: &Session, filter: &Filter, consequence: &str) ->
 
 /// Describes a new key with all attributes. `verb` says how it came to be.
 fn made(verb: &str, session: &Session, response: Response) -> Result<Output, Failure> {
-    let Response::Object(key) = response else { return Err(unexpected()) };
+    let key = response.into_object()?;
     let key = views::key(session, &key)?;
     Ok(describe::new_key(Text::new(), verb, &key).with(json!({"key": key})))
 }
@@ -129,7 +126,7 @@ fn delete(sessions: &SessionManager, OneKey { access, filter }: &OneKey) -> Resu
     match session.call_about(key.handle, &Request::Destroy { handle: key.handle })? {
         Response::Done => Ok(say(format!("Deleted the key {}.", key.handle.reference()))
             .with(json!({"message": "Key deleted successfully"}))),
-        _ => Err(unexpected()),
+        _ => Err(UnexpectedResponse.into()),
     }
 }
 
@@ -154,7 +151,7 @@ fn share(sessions: &SessionManager, arguments: &Share, shared: bool) -> Result<O
             let text = say(format!("The key {} is {state} shared with {username}.", handle.reference()));
             Ok(text.with(json!({"message": message})))
         }
-        _ => Err(unexpected()),
+        _ => Err(UnexpectedResponse.into()),
     }
 }
 
@@ -181,12 +178,8 @@ fn replicate(
         let to = sessions.login_beyond(&source, &destination, Role::CryptoUser)?;
         let (_, serial) = to.token()?;
         let request = Request::ExtractMasked { handle: key.handle, to: serial };
-        let Response::Bytes(masked) = session.call_about(key.handle, &request)? else {
-            return Err(unexpected());
-        };
-        let Response::Object(_) = to.call(&Request::InsertMasked { masked })? else {
-            return Err(unexpected());
-        };
+        let masked = session.call_about(key.handle, &request)?.into_bytes()?;
+        to.call(&Request::InsertMasked { masked })?.into_object()?;
     }
     Ok(say(format!("Replicated the key {}.", key.handle.reference()))
         .with(json!({"message": "Successfully replicated key"})))

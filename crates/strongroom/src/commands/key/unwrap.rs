@@ -1,7 +1,7 @@
 //! `strongroom key unwrap`.
 
 use strongroom_model::{AttributeType as A, Blob, Mechanism, MechanismType, ObjectClass, Role};
-use strongroom_wire::Request;
+use strongroom_wire::{Request, UnexpectedResponse};
 
 use super::template::{self, KeyOrigin};
 use super::wrap::{NO_PAD, PKCS5_PAD, ZERO_PAD, gcm, oaep, rsa_aes};
@@ -11,7 +11,7 @@ use crate::attributes::{Filter, parse_hex};
 use crate::failure::{ErrorCode, Failure};
 use crate::files::read_output;
 use crate::output::Output;
-use crate::session::{SessionManager, unexpected};
+use crate::session::SessionManager;
 use crate::tokens::{from_base64, meanings, read_approvals};
 
 /// Unwraps a key.
@@ -91,5 +91,5 @@ fn with(
             Err(failure) => refused = refused.or(Some(failure)),
         }
     }
-    Err(refused.unwrap_or_else(unexpected))
+    Err(refused.unwrap_or_else(|| UnexpectedResponse.into()))
 }

@@ -2,14 +2,14 @@
 
 use serde_json::json;
 use strongroom_model::{Blob, Mechanism, MechanismType, ObjectLocation, Params, Role};
-use strongroom_wire::{Extras, Request, Response};
+use strongroom_wire::{Extras, Request, UnexpectedResponse};
 
 use super::find_one;
 use crate::args::{Gcm, Oaep, Wrap, WrapCommand};
 use crate::attributes::{Filter, hex, parse_hex};
 use crate::failure::{ErrorCode, Failure};
 use crate::output::{Output, plain, say};
-use crate::session::{SessionManager, unexpected};
+use crate::session::SessionManager;
 use crate::tokens::{read_approvals, to_base64, write_new};
 
 /// The length of the IV that a node generates for AES-GCM (SP 800-38D, section 8.2.2).
@@ -95,15 +95,13 @@ fn with(
     // If one of the keys is a session key, only its node can wrap.
     let at = if payload.location() == ObjectLocation::Cluster { wrapping } else { payload };
     let extras = Extras { approvals, ..Extras::default() };
-    let Response::Bytes(mut wrapped) = session.call_with(Some(at), &extras, &request)? else {
-        return Err(unexpected());
-    };
+    let mut wrapped = session.call_with(Some(at), &extras, &request)?.into_bytes()?;
     let mut data = json!({
         "payload_key_reference": payload.reference(),
         "wrapping_key_reference": wrapping.reference(),
     });
     if iv == Iv::Separate {
-        let (generated, rest) = wrapped.split_at_checked(IV).ok_or_else(unexpected)?;
+        let (generated, rest) = wrapped.split_at_checked(IV).ok_or(UnexpectedResponse)?;
         data["iv"] = hex(generated).into();
         wrapped = Blob::from(rest);
     }

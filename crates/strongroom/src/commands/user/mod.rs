@@ -17,7 +17,7 @@ use crate::output::Column::{Extra, Label, Whole};
 use crate::output::{Output, Row, Text, plain, say};
 use crate::password::{self, blob};
 use crate::secrets::Secrets;
-use crate::session::{Session, SessionManager, unexpected};
+use crate::session::{Session, SessionManager};
 use crate::tokens::read_approvals;
 use crate::views;
 
@@ -156,7 +156,7 @@ fn replicate(
             let to = sessions.login_beyond(&source, &destination, Role::Admin)?;
             let (_, serial) = to.token()?;
             let request = Request::ExtractMaskedUser { role, user: name.clone(), to: serial };
-            let Response::Bytes(masked) = from.call(&request)? else { return Err(unexpected()) };
+            let masked = from.call(&request)?.into_bytes()?;
             to.done(&extras, &Request::InsertMaskedUser { role, user: name, masked })?;
         }
     }

@@ -1,30 +1,31 @@
-//! Failures, and how the user learns of them.
+//! Errors, and how the user learns of them.
 
 use std::ffi::CStr;
 use std::sync::Mutex;
 
 use strongroom_client::process_log::{self, Level};
-use strongroom_model::{Error, ReturnCode};
+use strongroom_model::ReturnCode;
+use strongroom_wire::UnexpectedResponse;
 
 /// The most messages that a process prints. Clients of a server can cause any number of failures.
 const MAX_PRINTED: usize = 32;
 
 /// The reason why a call failed.
 #[derive(Clone, Debug)]
-pub(crate) struct Failure {
+pub(crate) struct Error {
     pub(crate) reason: Reason,
     /// What failed, why, and what to do. It never contains the PIN.
     pub(crate) message: String,
 }
 
-pub(crate) type Result<T> = std::result::Result<T, Failure>;
+pub(crate) type Result<T> = std::result::Result<T, Error>;
 
 /// The reason codes in OpenSSL's errors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reason {
     Pin = 100,
     Configuration,
-    ClusterAway,
+    Unreachable,
     KeyNotFound,
     Refused,
     WrongData,
@@ -37,7 +38,7 @@ impl Reason {
     pub(crate) const TEXTS: [(Self, &CStr); 8] = [
         (Self::Pin, c"CLOUDHSM_PIN is missing or wrong"),
         (Self::Configuration, c"configuration of the cluster is missing or wrong"),
-        (Self::ClusterAway, c"cluster doesn't answer"),
+        (Self::Unreachable, c"cluster doesn't answer"),
         (Self::KeyNotFound, c"key isn't in the cluster"),
         (Self::Refused, c"cluster refuses the operation"),
         (Self::WrongData, c"data doesn't fit the key"),
@@ -45,21 +46,21 @@ impl Reason {
         (Self::Internal, c"internal error"),
     ];
 
-    pub(crate) fn because(self, message: impl Into<String>) -> Failure {
-        Failure { reason: self, message: message.into() }
+    pub(crate) fn because(self, message: impl Into<String>) -> Error {
+        Error { reason: self, message: message.into() }
     }
 }
 
-impl Failure {
+impl Error {
     /// Returns the failure of a function of OpenSSL, which has put its own reason into the error queue.
     pub(crate) fn of_openssl(function: &str) -> Self {
         Reason::Internal.because(format!("OpenSSL's {function} failed"))
     }
 
     /// Returns the failure of a request. `action` completes "can't".
-    pub(crate) fn of_request(action: &str, error: &Error) -> Self {
+    pub(crate) fn of_request(action: &str, error: &strongroom_model::Error) -> Self {
         let reason = match error.code {
-            ReturnCode::TOKEN_NOT_PRESENT | ReturnCode::DEVICE_ERROR => Reason::ClusterAway,
+            ReturnCode::TOKEN_NOT_PRESENT | ReturnCode::DEVICE_ERROR => Reason::Unreachable,
             ReturnCode::KEY_HANDLE_INVALID | ReturnCode::OBJECT_HANDLE_INVALID => Reason::KeyNotFound,
             ReturnCode::DATA_INVALID
             | ReturnCode::DATA_LEN_RANGE
@@ -72,7 +73,7 @@ impl Failure {
 
     /// Logs the failure, and prints it once if the user must correct something. Many programs drop OpenSSL's errors, or show only the
     /// reason.
-    pub(crate) fn tell(&self) {
+    pub(crate) fn log(&self) {
         static PRINTED: Mutex<Vec<String>> = Mutex::new(Vec::new());
         process_log::write(Level::Warn, format_args!("{}", self.message));
         // After a fork the lock may stay locked.
@@ -84,5 +85,11 @@ impl Failure {
             printed.push(self.message.clone());
             process_log::tell_user(format_args!("{}", self.message));
         }
+    }
+}
+
+impl From<UnexpectedResponse> for Error {
+    fn from(error: UnexpectedResponse) -> Self {
+        Reason::Unreachable.because(error.to_string())
     }
 }

@@ -1,0 +1,31 @@
+//! The mechanisms and attributes that generate the key pairs of KMS and Private CA.
+
+use strongroom_model::{AttributeType as A, Attributes, MechanismType};
+
+/// The OID of the curve P-256, in DER.
+pub const P256: &[u8] = &[0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07];
+/// The OID of the curve P-384, in DER.
+pub const P384: &[u8] = &[0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x22];
+/// The OID of the curve P-521, in DER.
+pub const P521: &[u8] = &[0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x23];
+
+/// Generates an RSA key with the exponent 65537.
+pub fn rsa(bits: u64) -> (MechanismType, Attributes) {
+    let size = Attributes::new().with(A::MODULUS_BITS, bits);
+    (MechanismType::RSA_PKCS_KEY_PAIR_GEN, size.with(A::PUBLIC_EXPONENT, &[1, 0, 1][..]))
+}
+
+/// Generates a key on the curve with this OID.
+pub fn ec(curve: &[u8]) -> (MechanismType, Attributes) {
+    (MechanismType::EC_KEY_PAIR_GEN, Attributes::new().with(A::EC_PARAMS, curve))
+}
+
+/// Generates an ML-DSA key with a parameter set of PKCS#11.
+pub fn ml_dsa(parameter_set: u64) -> (MechanismType, Attributes) {
+    (MechanismType::ML_DSA_KEY_PAIR_GEN, Attributes::new().with(A::PARAMETER_SET, parameter_set))
+}
+
+/// Generates an ML-KEM key with a parameter set of PKCS#11.
+pub fn ml_kem(parameter_set: u64) -> (MechanismType, Attributes) {
+    (MechanismType::ML_KEM_KEY_PAIR_GEN, Attributes::new().with(A::PARAMETER_SET, parameter_set))
+}

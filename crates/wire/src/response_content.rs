@@ -1,0 +1,67 @@
+//! Takes the content out of a [`Response`] whose kind the request determines.
+
+use std::fmt;
+
+use strongroom_model::{Blob, Error, ObjectInfo, ReturnCode};
+
+use crate::{Answer, ClusterInfo, Found, MechanismEntry, Response, Ticket, TrustAnchorInfo};
+
+/// A node's response doesn't match the request. The node may have another version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct UnexpectedResponse;
+
+impl fmt::Display for UnexpectedResponse {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the node's answer doesn't match the request")
+    }
+}
+
+impl std::error::Error for UnexpectedResponse {}
+
+impl From<UnexpectedResponse> for Error {
+    fn from(error: UnexpectedResponse) -> Self {
+        Self::new(ReturnCode::DEVICE_ERROR, error.to_string())
+    }
+}
+
+macro_rules! accessors {
+    ($($(#[$doc:meta])* $name:ident -> $type:ty: $pattern:pat => $content:expr;)*) => {
+        /// Each of these methods fails if the response is of another kind.
+        impl Response {$(
+            $(#[$doc])*
+            #[inline]
+            pub fn $name(self) -> Result<$type, UnexpectedResponse> {
+                if let $pattern = self { Ok($content) } else { Err(UnexpectedResponse) }
+            }
+        )*}
+    };
+}
+
+accessors! {
+    /// Checks that the request succeeded without a result.
+    into_done -> (): Self::Done => ();
+    /// Returns a signature, a ciphertext, a plaintext, a wrapped key or random bytes.
+    into_bytes -> Blob: Self::Bytes(bytes) => bytes;
+    /// Returns the object that the request created, changed or asked for.
+    into_object -> ObjectInfo: Self::Object(object) => object;
+    /// Returns the public and the private key of a new pair.
+    into_pair -> (ObjectInfo, ObjectInfo): Self::Pair { public, private } => (public, private);
+    /// Returns a new secret key, and the ciphertext that encapsulates it.
+    into_encapsulated -> (ObjectInfo, Blob): Self::Encapsulated { object, ciphertext } => (object, ciphertext);
+    /// Returns the result of a search.
+    into_found -> Found: Self::Found(found) => found;
+    /// Returns the requested attributes, in their order.
+    into_attributes -> Vec<Answer>: Self::Answers(attributes) => attributes;
+    /// Returns a size in bytes.
+    into_size -> u64: Self::Size(size) => size;
+    /// Returns the number of a new multi-part operation, and the output for its first part.
+    into_stream -> (u64, Blob): Self::Streaming { stream, output } => (stream, output);
+    /// Returns the ticket of a login.
+    into_ticket -> Ticket: Self::Ticket(ticket) => ticket;
+    /// Returns the description of the cluster.
+    into_cluster -> ClusterInfo: Self::Cluster(cluster) => cluster;
+    /// Returns the mechanisms of the cluster.
+    into_mechanisms -> Vec<MechanismEntry>: Self::Mechanisms(mechanisms) => mechanisms;
+    /// Returns trust anchors for the certificates of clients.
+    into_trust_anchors -> Vec<TrustAnchorInfo>: Self::TrustAnchors(anchors) => anchors;
+}

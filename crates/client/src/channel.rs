@@ -67,8 +67,11 @@ impl Channel {
 
     /// Closes the sending half of a Unix socket. The node then drops the requests that it hasn't begun on, but keeps
     /// the client's session objects until the connection is closed. Over TCP it would delete those, so there the
-    /// socket stays as it is.
+    /// socket stays as it is. A late answer doesn't stay in the shared memory.
     pub(crate) fn give_up(&self) {
+        if let Some(memory_channel) = &self.memory_channel {
+            memory_channel.abandon();
+        }
         if self.tls.is_none() && self.stream.is_ours() {
             let _ = rustix::net::shutdown(&*self.stream, rustix::net::Shutdown::Write);
         }

@@ -57,6 +57,11 @@ impl Error {
         Reason::Internal.because(format!("OpenSSL's {function} failed"))
     }
 
+    /// Returns the error for a panic.
+    pub(crate) fn of_panic() -> Self {
+        Reason::Internal.because("this is a bug in Strongroom; STRONGROOM_LOG=error shows its location")
+    }
+
     /// Returns the failure of a request. `action` completes "can't".
     pub(crate) fn of_request(action: &str, error: &strongroom_model::Error) -> Self {
         let reason = match error.code {

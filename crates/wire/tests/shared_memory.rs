@@ -160,6 +160,37 @@ fn data_passes_both_ways_in_the_data_area_and_is_wiped() {
 }
 
 #[test]
+fn late_answer_is_wiped() {
+    for answers_first in [true, false] {
+        let (mut node, mut client) = ends();
+        node.memory_channel.allow_data(DATA_CAPACITY);
+        client.memory_channel.write_with_data(|| Some(&client.socket), b"frame", &some(9000)).unwrap();
+        node.read_exact(5);
+        node.memory_channel.take_data(None).unwrap();
+        if !answers_first {
+            client.memory_channel.abandon();
+        }
+        node.memory_channel.write_with_data(|| Some(&node.socket), b"plaintext", &some(8000)).unwrap();
+        if answers_first {
+            client.memory_channel.abandon();
+        }
+        assert!(is_wiped(&node.memory), "{answers_first}");
+    }
+}
+
+#[test]
+fn only_the_node_wipes_an_unread_request_on_drop() {
+    let (mut node, mut client) = ends();
+    node.memory_channel.allow_data(DATA_CAPACITY);
+    client.memory_channel.write_with_data(|| Some(&client.socket), b"password", &some(9000)).unwrap();
+    let memory = Arc::clone(&node.memory);
+    drop(client);
+    assert!(!is_wiped(&memory), "a forked child would destroy its parent's request");
+    drop(node);
+    assert!(is_wiped(&memory));
+}
+
+#[test]
 fn more_data_than_the_node_allows_is_refused() {
     for (allowed, len) in
         [(0, 1), (10_000, 10_001), (usize::MAX, DATA_CAPACITY as u32 + 1), (usize::MAX, u32::MAX)]

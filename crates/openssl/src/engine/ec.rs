@@ -1,5 +1,6 @@
 //! The engine's `EC_KEY_METHOD`: ECDSA.
 
+use crate::entry_point::{entry_point, entry_points};
 use std::ffi::c_int;
 use std::ptr;
 
@@ -18,6 +19,12 @@ const UNCOMPRESSED: u8 = 4;
 type Sign = unsafe extern "C" fn(*const u8, c_int, Opaque, Opaque, Opaque) -> Opaque;
 /// Agrees on a secret. It gets the places for the secret and its length, the other side's point, and the key.
 type Agree = unsafe extern "C" fn(*mut *mut u8, *mut usize, Opaque, Opaque) -> c_int;
+
+entry_points! {
+    fn sign_sig(digest: *const u8, len: c_int, inverse: Opaque, r: Opaque, key: Opaque) -> Opaque,
+        else ptr::null_mut();
+    fn compute_key(secret: *mut *mut u8, len: *mut usize, other: Opaque, key: Opaque) -> c_int, else 0;
+}
 
 functions! {
     struct Functions {
@@ -64,9 +71,9 @@ impl EcMethod {
             let (mut sign_to_der, mut prepare, mut software_sign, mut software_agree) =
                 (ptr::null_mut(), ptr::null_mut(), None, None);
             (f.EC_KEY_METHOD_get_sign)(method, &mut sign_to_der, &mut prepare, &mut software_sign);
-            (f.EC_KEY_METHOD_set_sign)(method, sign_to_der, prepare, sign);
+            (f.EC_KEY_METHOD_set_sign)(method, sign_to_der, prepare, entry_point!(sign_sig => sign));
             (f.EC_KEY_METHOD_get_compute_key)(method, &mut software_agree);
-            (f.EC_KEY_METHOD_set_compute_key)(method, agree);
+            (f.EC_KEY_METHOD_set_compute_key)(method, entry_point!(compute_key => agree));
             let (software_sign, software_agree) = software_sign.zip(software_agree).ok_or_else(failed)?;
             Ok(Self { functions: f, method, software_sign, software_agree })
         }
@@ -137,7 +144,7 @@ unsafe fn uncompressed(group: Opaque, point: Opaque) -> Option<Vec<u8>> {
     Some(encoded)
 }
 
-unsafe extern "C" fn sign(digest: *const u8, len: c_int, inverse: Opaque, r: Opaque, key: Opaque) -> Opaque {
+unsafe fn sign(digest: *const u8, len: c_int, inverse: Opaque, r: Opaque, key: Opaque) -> Opaque {
     let engine = engine();
     let f = &engine.ec.functions;
     // SAFETY: OpenSSL passes a digest and a key. The new signature takes the new numbers.
@@ -162,7 +169,7 @@ unsafe extern "C" fn sign(digest: *const u8, len: c_int, inverse: Opaque, r: Opa
 }
 
 /// Refuses ECDH with a reference PEM. OpenSSL would compute a secret from the filler, which everybody knows.
-unsafe extern "C" fn agree(secret: *mut *mut u8, len: *mut usize, other: Opaque, key: Opaque) -> c_int {
+unsafe fn agree(secret: *mut *mut u8, len: *mut usize, other: Opaque, key: Opaque) -> c_int {
     let engine = engine();
     // SAFETY: OpenSSL passes the arguments of its own function.
     unsafe {

@@ -6,6 +6,7 @@
 mod ec;
 mod rsa;
 
+use crate::entry_point::{entry_point, entry_points};
 use std::ffi::{c_char, c_int, c_ulong, c_void};
 use std::sync::OnceLock;
 
@@ -23,9 +24,18 @@ functions! {
         fn ENGINE_set_EC(Opaque, Opaque) -> c_int;
         fn ENGINE_set_RSA(Opaque, Opaque) -> c_int;
         fn ENGINE_set_id(Opaque, *const c_char) -> c_int;
-        fn ENGINE_set_init_function(Opaque, extern "C" fn(Opaque) -> c_int) -> c_int;
+        fn ENGINE_set_init_function(Opaque, unsafe extern "C" fn(Opaque) -> c_int) -> c_int;
         fn ENGINE_set_name(Opaque, *const c_char) -> c_int;
     }
+}
+
+entry_points! {
+    export fn v_check(version: c_ulong) -> c_ulong, else 0 => check_version;
+    export fn bind_engine(structure: Opaque, id: *const c_char, host: &*const c_void) -> c_int, else 0 => bind;
+}
+
+entry_points! {
+    fn engine_init(structure: Opaque) -> c_int, else 0;
 }
 
 /// The engine. Methods have no argument that leads to it, so a process has one.
@@ -51,14 +61,12 @@ fn engine() -> &'static Engine {
 }
 
 /// Tells OpenSSL which interface the engine has.
-#[unsafe(no_mangle)]
-extern "C" fn v_check(version: c_ulong) -> c_ulong {
+fn check_version(version: c_ulong) -> c_ulong {
     if version >= INTERFACE_VERSION { INTERFACE_VERSION } else { 0 }
 }
 
 /// Fills OpenSSL's structure for the engine. `host` is a `dynamic_fns`, which begins with the address of a variable of OpenSSL.
-#[unsafe(no_mangle)]
-unsafe extern "C" fn bind_engine(structure: Opaque, _id: *const c_char, host: &*const c_void) -> c_int {
+unsafe fn bind(structure: Opaque, _id: *const c_char, host: &*const c_void) -> c_int {
     let bound = Library::containing(*host).and_then(Engine::of).and_then(|engine| {
         hsm::load(Interface::Engine);
         let Engine { functions: f, rsa, ec, .. } = engine;
@@ -67,7 +75,7 @@ unsafe extern "C" fn bind_engine(structure: Opaque, _id: *const c_char, host: &*
             [
                 (f.ENGINE_set_id)(structure, c"cloudhsm".as_ptr()),
                 (f.ENGINE_set_name)(structure, c"CloudHSM OpenSSL Engine".as_ptr()),
-                (f.ENGINE_set_init_function)(structure, init),
+                (f.ENGINE_set_init_function)(structure, entry_point!(engine_init => init)),
                 (f.ENGINE_set_RSA)(structure, rsa.generating),
                 (f.ENGINE_set_EC)(structure, ec.method),
             ]
@@ -110,7 +118,7 @@ impl Engine {
 ///
 /// Some programs go on after this has failed, and others never make the engine their default. OpenSSL would then sign with the filler of an
 /// EC key file. So the methods also become the defaults of keys without an engine.
-extern "C" fn init(_structure: Opaque) -> c_int {
+fn init(_structure: Opaque) -> c_int {
     let engine = engine();
     let status = engine.errors.status(hsm::log_in);
     // After a failure, `openssl genrsa -engine cloudhsm` must not generate a software key.

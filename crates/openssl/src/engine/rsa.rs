@@ -1,5 +1,6 @@
 //! The engine's `RSA_METHOD`: signatures, decryption and key generation.
 
+use crate::entry_point::{entry_point, entry_points};
 use std::ffi::c_int;
 use std::ptr;
 
@@ -15,6 +16,11 @@ use crate::libcrypto::{Library, Opaque, bytes, functions, put};
 
 /// A private operation. It gets the input's length, the input, the output, the key and the padding, and returns the output's length or -1.
 type Private = unsafe extern "C" fn(c_int, *const u8, *mut u8, Opaque, c_int) -> c_int;
+
+entry_points! {
+    fn private_op(len: c_int, input: *const u8, output: *mut u8, key: Opaque, padding: c_int) -> c_int, else -1;
+    fn keygen(key: Opaque, bits: c_int, exponent: Opaque, progress: Opaque) -> c_int, else 0;
+}
 
 functions! {
     struct Functions {
@@ -57,10 +63,10 @@ impl RsaMethods {
                 if method.is_null() {
                     return Err(failed());
                 }
-                (f.RSA_meth_set_priv_enc)(method, sign);
-                (f.RSA_meth_set_priv_dec)(method, decrypt);
+                (f.RSA_meth_set_priv_enc)(method, entry_point!(private_op => sign));
+                (f.RSA_meth_set_priv_dec)(method, entry_point!(private_op => decrypt));
             }
-            (f.RSA_meth_set_keygen)(generating, generate);
+            (f.RSA_meth_set_keygen)(generating, entry_point!(keygen => generate));
             let software_sign = (f.RSA_meth_get_priv_enc)(software).ok_or_else(failed)?;
             let software_decrypt = (f.RSA_meth_get_priv_dec)(software).ok_or_else(failed)?;
             Ok(Self { functions: f, generating, using, software_sign, software_decrypt })
@@ -97,7 +103,7 @@ unsafe fn reference(key: Opaque) -> Option<Reference> {
 }
 
 /// Signs. OpenSSL pads for PSS itself, and puts a digest into its `DigestInfo`.
-unsafe extern "C" fn sign(
+unsafe fn sign(
     len: c_int,
     input: *const u8,
     output: *mut u8,
@@ -120,7 +126,7 @@ unsafe extern "C" fn sign(
 }
 
 /// Decrypts. OpenSSL itself removes the padding of TLS, and that of OAEP with other hashes than SHA-1.
-unsafe extern "C" fn decrypt(
+unsafe fn decrypt(
     len: c_int,
     input: *const u8,
     output: *mut u8,
@@ -173,7 +179,7 @@ unsafe fn operate(
 }
 
 /// Generates a key pair in the cluster, and fills `key` with the numbers of its reference PEM.
-unsafe extern "C" fn generate(key: Opaque, bits: c_int, exponent: Opaque, _progress: Opaque) -> c_int {
+unsafe fn generate(key: Opaque, bits: c_int, exponent: Opaque, _progress: Opaque) -> c_int {
     let engine = engine();
     engine.errors.status(|| {
         // SAFETY: OpenSSL passes a number.

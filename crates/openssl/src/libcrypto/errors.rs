@@ -106,10 +106,7 @@ impl Errors {
 
     /// Runs the body of a function that OpenSSL calls. Reports a failure or a panic, and returns `failed` for it.
     pub(crate) fn guard<T>(&self, failed: T, body: impl FnOnce() -> Result<T>) -> T {
-        let bug = |_| {
-            Err(Reason::Internal
-                .because("this is a bug in Strongroom; STRONGROOM_LOG=error shows its location"))
-        };
+        let bug = |_| Err(Error::of_panic());
         catch_unwind(AssertUnwindSafe(body)).unwrap_or_else(bug).unwrap_or_else(|error| {
             self.report(&error);
             failed

@@ -17,20 +17,9 @@ pub(super) struct Dispatch {
     pub(super) function: *const c_void,
 }
 
-/// Lists functions with their numbers in `openssl/core_dispatch.h`.
-macro_rules! dispatch {
-    ($($id:literal => $function:expr),* $(,)?) => {
-        &[
-            $($crate::provider::abi::Dispatch { id: $id, function: $function as *const std::ffi::c_void },)*
-            $crate::provider::abi::Dispatch { id: 0, function: std::ptr::null() },
-        ]
-    };
-}
-pub(super) use dispatch;
-
 /// `OSSL_ALGORITHM`: an implementation of an algorithm.
 #[repr(C)]
-pub(super) struct Implementation {
+pub(crate) struct Implementation {
     name: *const c_char,
     properties: *const c_char,
     functions: *const Dispatch,
@@ -58,11 +47,11 @@ impl Implementation {
 }
 
 /// `OSSL_CALLBACK`.
-pub(super) type Callback = unsafe extern "C" fn(*const Param<'_>, Opaque) -> c_int;
+pub(crate) type Callback = unsafe extern "C" fn(*const Param<'_>, Opaque) -> c_int;
 
 /// `OSSL_PARAM`: a named value, or the place for one.
 #[repr(C)]
-pub(super) struct Param<'a> {
+pub(crate) struct Param<'a> {
     name: *const c_char,
     kind: c_uint,
     data: Opaque,
@@ -116,17 +105,24 @@ impl<'a> Param<'a> {
         if self.name.is_null() { c"" } else { unsafe { CStr::from_ptr(self.name) } }
     }
 
-    /// Returns the bytes of the value. Those of a number are in the machine's order.
+    /// Returns the bytes of the value, as OpenSSL reads them. Those of a number are in the machine's order, and a
+    /// text ends before its first zero.
     pub(super) fn value(&self) -> &[u8] {
-        // SAFETY: a parameter has the length of its data.
-        unsafe { bytes(self.data.cast(), self.len) }
+        let is = |kinds: [Kind; 2]| kinds.iter().any(|kind| *kind as c_uint == self.kind);
+        // SAFETY: a parameter has the length of its value. With these two types, its data is the value's address.
+        let value = unsafe {
+            let is_pointer = is([Kind::TextPointer, Kind::BytesPointer]) && !self.data.is_null();
+            bytes(if is_pointer { self.data.cast::<*const u8>().read_unaligned() } else { self.data.cast() }, self.len)
+        };
+        let end = is([Kind::Text, Kind::TextPointer]).then(|| value.iter().position(|byte| *byte == 0));
+        &value[..end.flatten().unwrap_or(value.len())]
     }
 }
 
 /// A list of parameters, or null. Only OpenSSL creates values of this type, as arguments and results of functions.
 #[repr(transparent)]
 #[derive(Clone, Copy)]
-pub(super) struct Params<'a>(*mut Param<'a>);
+pub(crate) struct Params<'a>(*mut Param<'a>);
 
 impl<'a> Params<'a> {
     pub(super) const fn as_ptr(self) -> *mut Param<'a> {
@@ -151,4 +147,24 @@ pub(super) const NO_PARAMS: &[Param<'static>] = &[Param::END];
 pub(super) unsafe fn optional<'a>(text: *const c_char) -> Option<&'a CStr> {
     // SAFETY: the caller promises it.
     (!text.is_null()).then(|| unsafe { CStr::from_ptr(text) }).filter(|text| !text.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_value_ends_at_its_first_zero() {
+        let mut name = *b"Ed25519ph\0";
+        assert_eq!(Param::at(c"instance", Kind::Text, &mut name).value(), b"Ed25519ph");
+        assert_eq!(Param::at(c"context-string", Kind::Bytes, &mut name).value(), b"Ed25519ph\0");
+    }
+
+    #[test]
+    fn pointer_value_is_read_through_the_pointer() {
+        let context = [7u8; 100];
+        let mut address = context.as_ptr();
+        let param = Param { len: context.len(), ..Param::at(c"context-string", Kind::BytesPointer, &mut address) };
+        assert_eq!(param.value(), context);
+    }
 }

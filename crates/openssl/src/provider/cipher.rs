@@ -1,12 +1,13 @@
 //! Decryption with RSA (the manual page `provider-asym_cipher(7)`).
 
+use super::dispatch::table;
 use std::ffi::{CStr, c_int};
 
 use rustix::rand::{GetRandomFlags, getrandom};
 use strongroom_model::{self as model, Blob, Hash, Mechanism, MechanismType};
 use subtle::{Choice, ConditionallySelectable, ConstantTimeEq};
 
-use super::abi::{Dispatch, Params, dispatch};
+use super::abi::{Dispatch, Params};
 use super::keys::Key;
 use super::operation::{self, Operation};
 use super::software::Purpose;
@@ -18,29 +19,29 @@ const SECRET_LEN: usize = 48;
 /// The fewest bytes of padding before the zero that ends it.
 const MIN_PADDING: usize = 10;
 
-pub(super) const FUNCTIONS: &[Dispatch] = dispatch![
-    1 => operation::create,
-    2 => encrypt_init,
-    3 => operation::transform,
-    4 => decrypt_init,
-    5 => decrypt,
-    6 => operation::free,
-    7 => operation::duplicate,
-    8 => operation::get_params,
-    9 => operation::gettable_params,
-    10 => operation::set_params,
-    11 => operation::settable_params,
+pub(super) const FUNCTIONS: &[Dispatch] = table![
+    asym_cipher_newctx => operation::create,
+    asym_cipher_encrypt_init => encrypt_init,
+    asym_cipher_encrypt => operation::transform,
+    asym_cipher_decrypt_init => decrypt_init,
+    asym_cipher_decrypt => decrypt,
+    asym_cipher_freectx => operation::free,
+    asym_cipher_dupctx => operation::duplicate,
+    asym_cipher_get_ctx_params => operation::get_params,
+    asym_cipher_gettable_ctx_params => operation::gettable_params,
+    asym_cipher_set_ctx_params => operation::set_params,
+    asym_cipher_settable_ctx_params => operation::settable_params,
 ];
 
-extern "C" fn encrypt_init(operation: &mut Operation, key: Option<&Key>, params: Params<'_>) -> c_int {
+fn encrypt_init(operation: &mut Operation, key: Option<&Key>, params: Params<'_>) -> c_int {
     operation.begin(key, Purpose::Encrypt, params, |_| Ok(()))
 }
 
-extern "C" fn decrypt_init(operation: &mut Operation, key: Option<&Key>, params: Params<'_>) -> c_int {
+fn decrypt_init(operation: &mut Operation, key: Option<&Key>, params: Params<'_>) -> c_int {
     operation.begin(key, Purpose::Decrypt, params, |_| Ok(()))
 }
 
-unsafe extern "C" fn decrypt(
+unsafe fn decrypt(
     operation: &mut Operation,
     output: *mut u8,
     output_len: *mut usize,

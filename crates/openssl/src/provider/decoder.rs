@@ -1,5 +1,6 @@
 //! The provider's decoders, which load key files (the manual page `provider-decoder(7)`).
 
+use super::dispatch::table;
 use std::cell::Cell;
 use std::ffi::c_int;
 use std::sync::Arc;
@@ -9,8 +10,8 @@ use strongroom_reference_pem::der::SEQUENCE;
 use strongroom_reference_pem::{Algorithm, Layout, has_filler, with_public_key};
 
 use super::Provider;
-use super::abi::{Callback, Dispatch, Kind, PRIVATE_KEY, PUBLIC_KEY, Param, dispatch};
-use super::catalogue::{name, of_algorithm};
+use super::abi::{Callback, Dispatch, Kind, PRIVATE_KEY, PUBLIC_KEY, Param};
+use super::catalog::{name, of_algorithm};
 use super::keys::{self, Key};
 use super::software::SoftwareKey;
 use crate::error::Result;
@@ -27,74 +28,68 @@ thread_local! {
     static IS_DELEGATING: Cell<bool> = const { Cell::new(false) };
 }
 
-struct Table<const ALGORITHM: usize>;
-
-impl<const ALGORITHM: usize> Table<ALGORITHM> {
-    const ALL: &[Dispatch] = dispatch![
-        1 => create,
-        2 => free,
-        10 => does_selection,
-        11 => Self::decode,
-        20 => export_object,
-    ];
-
-    /// Passes the key of a reference PEM to `callback`. For any other file it returns 1, and OpenSSL asks the next decoder.
-    unsafe extern "C" fn decode(
-        provider: &'static Provider,
-        input: Opaque,
-        _selection: c_int,
-        callback: Callback,
-        argument: Opaque,
-        _ask_for_password: Opaque,
-        _password_argument: Opaque,
-    ) -> c_int {
-        if IS_DELEGATING.get() {
-            return 1;
-        }
-        let algorithm = Algorithm::ALL[ALGORITHM];
-        provider.errors.guard(0, || {
-            // SAFETY: OpenSSL passes its input.
-            let file = provider
-                .errors
-                .quietly(|| unsafe { read_sequence(provider, input) })
-                .filter(|file| has_filler(file));
-            let Some(reference) =
-                file.map(|file| reference(provider, algorithm, &file)).transpose()?.flatten()
-            else {
-                return Ok(1);
-            };
-            let public = Some(SoftwareKey::public(provider, &reference.public_key_info)?);
-            let (mut object, mut key) =
-                (OBJECT_IS_KEY, Key { provider, algorithm, public, private: Some(Arc::new(reference)) });
-            let params = [
-                Param::at(c"type", Kind::Integer, &mut object),
-                Param::text(c"data-type", name(algorithm)),
-                Param::at(c"reference", Kind::Bytes, &mut key),
-                Param::END,
-            ];
-            // SAFETY: OpenSSL passes a callback with its argument, and the list has an end.
-            Ok(unsafe { callback(params.as_ptr(), argument) })
-        })
-    }
+pub(super) fn functions(algorithm: Algorithm) -> &'static [Dispatch] {
+    of_algorithm!(algorithm, ALGORITHM => table![
+        decoder_newctx => create,
+        decoder_freectx => free,
+        decoder_does_selection => does_selection,
+        decoder_decode => decode::<ALGORITHM>,
+        decoder_export_object => export_object,
+    ])
 }
 
-pub(super) fn functions(algorithm: Algorithm) -> &'static [Dispatch] {
-    of_algorithm!(Table, algorithm)
+/// Passes the key of a reference PEM to `callback`. For any other file it returns 1, and OpenSSL asks the next decoder.
+unsafe fn decode<const ALGORITHM: usize>(
+    provider: &'static Provider,
+    input: Opaque,
+    _selection: c_int,
+    callback: Callback,
+    argument: Opaque,
+    _ask_for_password: Opaque,
+    _password_argument: Opaque,
+) -> c_int {
+    if IS_DELEGATING.get() {
+        return 1;
+    }
+    let algorithm = Algorithm::ALL[ALGORITHM];
+    provider.errors.guard(0, || {
+        // SAFETY: OpenSSL passes its input.
+        let file = provider
+            .errors
+            .quietly(|| unsafe { read_sequence(provider, input) })
+            .filter(|file| has_filler(file));
+        let Some(reference) =
+            file.map(|file| reference(provider, algorithm, &file)).transpose()?.flatten()
+        else {
+            return Ok(1);
+        };
+        let public = Some(SoftwareKey::public(provider, &reference.public_key_info)?);
+        let (mut object, mut key) =
+            (OBJECT_IS_KEY, Key { provider, algorithm, public, private: Some(Arc::new(reference)) });
+        let params = [
+            Param::at(c"type", Kind::Integer, &mut object),
+            Param::text(c"data-type", name(algorithm)),
+            Param::at(c"reference", Kind::Bytes, &mut key),
+            Param::END,
+        ];
+        // SAFETY: OpenSSL passes a callback with its argument, and the list has an end.
+        Ok(unsafe { callback(params.as_ptr(), argument) })
+    })
 }
 
 /// Returns the state of a decoder. It needs only the provider.
-extern "C" fn create(provider: &Provider) -> &Provider {
-    provider
+fn create(provider: &Provider) -> Option<&Provider> {
+    Some(provider)
 }
 
-extern "C" fn free(_provider: Opaque) {}
+fn free(_provider: Opaque) {}
 
-extern "C" fn does_selection(_provider: Opaque, selection: c_int) -> c_int {
+fn does_selection(_provider: Opaque, selection: c_int) -> c_int {
     (selection == 0 || selection & PRIVATE_KEY != 0).into()
 }
 
 /// Passes the public key on, if OpenSSL has chosen another provider's key management.
-unsafe extern "C" fn export_object(
+unsafe fn export_object(
     _provider: Opaque,
     key: *const Key,
     len: usize,

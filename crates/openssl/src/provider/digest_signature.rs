@@ -1,5 +1,6 @@
 //! Signatures of a digest: RSA and ECDSA (the manual page `provider-signature(7)`).
 
+use super::dispatch::table;
 use std::ffi::{CStr, c_char, c_int};
 
 use strongroom_model::{self as model, Blob, Hash, MECHANISMS, Mechanism, MechanismType};
@@ -16,41 +17,41 @@ use crate::libcrypto::{bytes, padding};
 const SALT_AS_DIGEST: c_int = -1;
 const SALT_AT_MOST_DIGEST: c_int = -4;
 
-pub(super) const FUNCTIONS: &[Dispatch] = dispatch![
-    1 => operation::create_signature,
-    2 => sign_init,
-    3 => sign,
-    4 => verify_init,
-    5 => operation::verify,
-    6 => recover_init,
-    7 => operation::transform,
-    8 => digest_sign_init,
-    9 => update,
-    10 => digest_sign_final,
-    12 => digest_verify_init,
-    13 => update,
-    14 => digest_verify_final,
-    16 => operation::free,
-    17 => operation::duplicate,
-    18 => operation::get_params,
-    19 => operation::gettable_params,
-    20 => operation::set_params,
-    21 => operation::settable_params,
+pub(super) const FUNCTIONS: &[Dispatch] = table![
+    signature_newctx => operation::create_signature,
+    signature_sign_init => sign_init,
+    signature_sign => sign,
+    signature_verify_init => verify_init,
+    signature_verify => operation::verify,
+    signature_verify_recover_init => recover_init,
+    signature_verify_recover => operation::transform,
+    signature_digest_sign_init => digest_sign_init,
+    signature_digest_sign_update => update,
+    signature_digest_sign_final => digest_sign_final,
+    signature_digest_verify_init => digest_verify_init,
+    signature_digest_verify_update => update,
+    signature_digest_verify_final => digest_verify_final,
+    signature_freectx => operation::free,
+    signature_dupctx => operation::duplicate,
+    signature_get_ctx_params => operation::get_params,
+    signature_gettable_ctx_params => operation::gettable_params,
+    signature_set_ctx_params => operation::set_params,
+    signature_settable_ctx_params => operation::settable_params,
 ];
 
-extern "C" fn sign_init(operation: &mut Operation, key: Option<&Key>, params: Params<'_>) -> c_int {
+fn sign_init(operation: &mut Operation, key: Option<&Key>, params: Params<'_>) -> c_int {
     operation.begin(key, Purpose::Sign, params, |_| Ok(()))
 }
 
-extern "C" fn verify_init(operation: &mut Operation, key: Option<&Key>, params: Params<'_>) -> c_int {
+fn verify_init(operation: &mut Operation, key: Option<&Key>, params: Params<'_>) -> c_int {
     operation.begin(key, Purpose::Verify, params, |_| Ok(()))
 }
 
-extern "C" fn recover_init(operation: &mut Operation, key: Option<&Key>, params: Params<'_>) -> c_int {
+fn recover_init(operation: &mut Operation, key: Option<&Key>, params: Params<'_>) -> c_int {
     operation.begin(key, Purpose::Recover, params, |_| Ok(()))
 }
 
-unsafe extern "C" fn digest_sign_init(
+unsafe fn digest_sign_init(
     operation: &mut Operation,
     hash: *const c_char,
     key: Option<&Key>,
@@ -61,7 +62,7 @@ unsafe extern "C" fn digest_sign_init(
         .begin(key, Purpose::Sign, params, |operation| begin_digest(operation, unsafe { optional(hash) }))
 }
 
-unsafe extern "C" fn digest_verify_init(
+unsafe fn digest_verify_init(
     operation: &mut Operation,
     hash: *const c_char,
     key: Option<&Key>,
@@ -79,7 +80,7 @@ fn begin_digest(operation: &mut Operation, hash: Option<&CStr>) -> Result<()> {
     Ok(())
 }
 
-unsafe extern "C" fn update(operation: &mut Operation, data: *const u8, len: usize) -> c_int {
+unsafe fn update(operation: &mut Operation, data: *const u8, len: usize) -> c_int {
     // SAFETY: OpenSSL passes the data with its length.
     let data = unsafe { bytes(data, len) };
     operation.provider.errors.status(|| operation.digest.as_mut().ok_or_else(not_begun)?.1.update(data))
@@ -95,7 +96,7 @@ fn finish_digest(operation: &mut Operation) -> Result<Vec<u8>> {
     digest.finish()
 }
 
-unsafe extern "C" fn sign(
+unsafe fn sign(
     operation: &mut Operation,
     signature: *mut u8,
     signature_len: *mut usize,
@@ -110,7 +111,7 @@ unsafe extern "C" fn sign(
     }
 }
 
-unsafe extern "C" fn digest_sign_final(
+unsafe fn digest_sign_final(
     operation: &mut Operation,
     signature: *mut u8,
     len: *mut usize,
@@ -123,7 +124,7 @@ unsafe extern "C" fn digest_sign_final(
     unsafe { operation.answer(signature, len, room, compute) }
 }
 
-unsafe extern "C" fn digest_verify_final(
+unsafe fn digest_verify_final(
     operation: &mut Operation,
     signature: *const u8,
     len: usize,

@@ -1,5 +1,6 @@
 //! Signatures of a whole message: Ed25519 and ML-DSA (the manual page `provider-signature(7)`).
 
+use super::dispatch::table;
 use std::ffi::{c_char, c_int};
 
 use strongroom_model::{self as model, Blob, Hedge, Mechanism, MechanismType, SignContext};
@@ -12,18 +13,18 @@ use super::software::Purpose;
 use crate::error::{Reason, Result};
 use crate::libcrypto::bytes;
 
-pub(super) const FUNCTIONS: &[Dispatch] = dispatch![
-    1 => operation::create_signature,
-    8 => sign_init,
-    11 => sign,
-    12 => verify_init,
-    15 => operation::verify,
-    16 => operation::free,
-    17 => operation::duplicate,
-    18 => operation::get_params,
-    19 => operation::gettable_params,
-    20 => operation::set_params,
-    21 => operation::settable_params,
+pub(super) const FUNCTIONS: &[Dispatch] = table![
+    signature_newctx => operation::create_signature,
+    signature_digest_sign_init => sign_init,
+    signature_digest_sign => sign,
+    signature_digest_verify_init => verify_init,
+    signature_digest_verify => operation::verify,
+    signature_freectx => operation::free,
+    signature_dupctx => operation::duplicate,
+    signature_get_ctx_params => operation::get_params,
+    signature_gettable_ctx_params => operation::gettable_params,
+    signature_set_ctx_params => operation::set_params,
+    signature_settable_ctx_params => operation::settable_params,
 ];
 
 /// The parameters that OpenSSL accepts but doesn't tell again.
@@ -88,7 +89,7 @@ impl MessageOptions {
     }
 }
 
-unsafe extern "C" fn sign_init(
+unsafe fn sign_init(
     operation: &mut Operation,
     hash: *const c_char,
     key: Option<&Key>,
@@ -98,7 +99,7 @@ unsafe extern "C" fn sign_init(
     operation.begin(key, Purpose::SignMessage, params, |_| unsafe { refuse_hash(hash) })
 }
 
-unsafe extern "C" fn verify_init(
+unsafe fn verify_init(
     operation: &mut Operation,
     hash: *const c_char,
     key: Option<&Key>,
@@ -121,7 +122,7 @@ unsafe fn refuse_hash(hash: *const c_char) -> Result<()> {
     }
 }
 
-unsafe extern "C" fn sign(
+unsafe fn sign(
     operation: &mut Operation,
     signature: *mut u8,
     signature_len: *mut usize,

@@ -5,20 +5,23 @@
 //! They send only the private part to the cluster.
 
 mod abi;
-mod catalogue;
+mod catalog;
 mod cipher;
 mod decoder;
 mod digest_signature;
+mod dispatch;
 mod keys;
 mod message_signature;
 mod operation;
 mod software;
 
+use crate::entry_point::entry_points;
+use self::dispatch::table;
 use std::ffi::{CStr, c_int, c_void};
 use std::ptr;
 
-use self::abi::{Dispatch, Implementation, Kind, Param, Params, dispatch};
-use self::catalogue::Catalogue;
+use self::abi::{Dispatch, Implementation, Kind, Param, Params};
+use self::catalog::Catalog;
 use self::software::Evp;
 use crate::error::{Error, Reason, Result};
 use crate::hsm::{self, Interface};
@@ -37,26 +40,31 @@ type GetContext = unsafe extern "C" fn(Opaque) -> Opaque;
 type Read = unsafe extern "C" fn(Opaque, *mut u8, usize, *mut usize) -> c_int;
 
 /// The provider in one library context. OpenSSL frees it after all its keys and operations, so they borrow it as `'static`.
-struct Provider {
+pub(crate) struct Provider {
     /// The program's `OSSL_LIB_CTX`.
     context: Opaque,
     evp: Evp,
     numbers: Numbers,
     errors: &'static Errors,
     read: Read,
-    catalogue: Catalogue,
+    catalog: Catalog,
 }
 
-const FUNCTIONS: &[Dispatch] = dispatch![
-    1024 => teardown,
-    1025 => gettable_params,
-    1026 => get_params,
-    1027 => query_operation,
+const FUNCTIONS: &[Dispatch] = table![
+    provider_teardown => teardown,
+    provider_gettable_params => gettable_params,
+    provider_get_params => get_params,
+    provider_query_operation => query_operation,
 ];
 
+entry_points! {
+    export fn OSSL_provider_init(
+        handle: Opaque, core: *const Dispatch, functions: *mut *const Dispatch, provider: *mut *mut Provider
+    ) -> c_int, else 0 => init;
+}
+
 /// Creates the provider. It doesn't log in, since a system's `openssl.cnf` may load it into every program.
-#[unsafe(no_mangle)]
-unsafe extern "C" fn OSSL_provider_init(
+unsafe fn init(
     handle: Opaque,
     core: *const Dispatch,
     functions: *mut *const Dispatch,
@@ -95,13 +103,15 @@ impl Provider {
             )
         };
         let (evp, numbers, errors) = (Evp::load(library)?, Numbers::load(library)?, Errors::of(library)?);
-        Ok(Self { context, evp, numbers, errors, read, catalogue: Catalogue::default() })
+        Ok(Self { context, evp, numbers, errors, read, catalog: Catalog::default() })
     }
 }
 
-extern "C" fn teardown(_provider: Box<Provider>) {}
+fn teardown(provider: Box<Provider>) {
+ drop(provider);
+}
 
-extern "C" fn gettable_params(_provider: &Provider) -> *const Param<'static> {
+fn gettable_params(_provider: &Provider) -> *const Param<'static> {
     const ALL: &[Param<'static>] = &[
         Param::described(c"name", Kind::TextPointer),
         Param::described(c"version", Kind::TextPointer),
@@ -112,7 +122,7 @@ extern "C" fn gettable_params(_provider: &Provider) -> *const Param<'static> {
     ALL.as_ptr()
 }
 
-extern "C" fn get_params(provider: &Provider, params: Params<'_>) -> c_int {
+fn get_params(provider: &Provider, params: Params<'_>) -> c_int {
     let evp = &provider.evp;
     let texts =
         [(c"name", c"CloudHSM OpenSSL Provider"), (c"version", VERSION), (c"buildinfo", c"Strongroom")];
@@ -130,12 +140,12 @@ extern "C" fn get_params(provider: &Provider, params: Params<'_>) -> c_int {
     }
 }
 
-extern "C" fn query_operation(
+fn query_operation(
     provider: &'static Provider,
     operation: c_int,
     ask_again: &mut c_int,
 ) -> *const Implementation {
-    let list = provider.catalogue.list(provider, operation);
+    let list = provider.catalog.list(provider, operation);
     *ask_again = list.is_none().into();
     list.map_or(ptr::null(), <[_]>::as_ptr)
 }

@@ -14,7 +14,7 @@ use crate::hsm::Reference;
 use crate::libcrypto::{Opaque, bytes, put};
 
 /// The state of an operation.
-pub(super) struct Operation {
+pub(crate) struct Operation {
     pub(super) provider: &'static Provider,
     key: Option<Key>,
     /// The same operation with the public key. It has the parameters.
@@ -106,20 +106,20 @@ pub(super) fn not_begun() -> Error {
     Reason::Unsupported.because("the program uses an operation that it hasn't begun")
 }
 
-pub(super) extern "C" fn create_signature(
+pub(super) fn create_signature(
     provider: &'static Provider,
     _properties: *const c_char,
-) -> Box<Operation> {
+) -> Option<Box<Operation>> {
     create(provider)
 }
 
-pub(super) extern "C" fn create(provider: &'static Provider) -> Box<Operation> {
-    Box::new(Operation::new(provider))
+pub(super) fn create(provider: &'static Provider) -> Option<Box<Operation>> {
+    Some(Box::new(Operation::new(provider)))
 }
 
-pub(super) extern "C" fn free(_operation: Option<Box<Operation>>) {}
+pub(super) fn free(_operation: Option<Box<Operation>>) {}
 
-pub(super) extern "C" fn duplicate(operation: &Operation) -> Option<Box<Operation>> {
+pub(super) fn duplicate(operation: &Operation) -> Option<Box<Operation>> {
     let Operation { provider, key, software, purpose, digest, options } = operation;
     provider.errors.guard(None, || {
         Ok(Some(Box::new(Operation {
@@ -136,18 +136,18 @@ pub(super) extern "C" fn duplicate(operation: &Operation) -> Option<Box<Operatio
     })
 }
 
-pub(super) extern "C" fn get_params(operation: &Operation, params: Params<'_>) -> c_int {
+pub(super) fn get_params(operation: &Operation, params: Params<'_>) -> c_int {
     operation.software.as_ref().map_or(0, |software| software.get_params(params))
 }
 
-pub(super) extern "C" fn set_params(operation: &mut Operation, params: Params<'_>) -> c_int {
+pub(super) fn set_params(operation: &mut Operation, params: Params<'_>) -> c_int {
     if !operation.software.as_mut().is_some_and(|software| software.set_params(params)) {
         return 0;
     }
     operation.provider.errors.status(|| params.iter().try_for_each(|param| operation.options.note(param)))
 }
 
-pub(super) extern "C" fn gettable_params(
+pub(super) fn gettable_params(
     operation: Option<&Operation>,
     _provider: Opaque,
 ) -> *const Param<'static> {
@@ -156,7 +156,7 @@ pub(super) extern "C" fn gettable_params(
         .map_or(NO_PARAMS.as_ptr(), SoftwareOperation::gettable_params)
 }
 
-pub(super) extern "C" fn settable_params(
+pub(super) fn settable_params(
     operation: Option<&Operation>,
     _provider: Opaque,
 ) -> *const Param<'static> {
@@ -166,7 +166,7 @@ pub(super) extern "C" fn settable_params(
 }
 
 /// Verifies a signature in software.
-pub(super) unsafe extern "C" fn verify(
+pub(super) unsafe fn verify(
     operation: &mut Operation,
     signature: *const u8,
     signature_len: usize,
@@ -179,7 +179,7 @@ pub(super) unsafe extern "C" fn verify(
 }
 
 /// Encrypts, or recovers signed data, in software.
-pub(super) unsafe extern "C" fn transform(
+pub(super) unsafe fn transform(
     operation: &mut Operation,
     output: *mut u8,
     output_len: *mut usize,
@@ -190,7 +190,9 @@ pub(super) unsafe extern "C" fn transform(
     let Some(software) = &mut operation.software else { return 0 };
     // SAFETY: OpenSSL passes both buffers with their lengths, and the place for a length.
     unsafe {
+        // The program may pass one buffer for both, and OpenSSL must not write to the memory of a slice.
+        let input = Blob::from(bytes(input, len));
         output_len.write(room);
-        software.transform(operation.purpose, bytes(input, len), output, &mut *output_len).into()
+        software.transform(operation.purpose, &input, output, &mut *output_len).into()
     }
 }

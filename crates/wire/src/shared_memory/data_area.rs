@@ -103,9 +103,20 @@ impl SharedMemoryChannel {
 
     /// Records the length of the data that comes with a message. Returns false if the other end may not send so much.
     pub(super) fn expect_data(&mut self, len: usize) -> bool {
-        let most = if self.inbox == REQUESTS { self.data_area.allowed } else { DATA_CAPACITY };
+        let most = self.max_data();
         self.data_area.unread = if len <= most { len } else { 0 };
         len <= most
+    }
+
+    /// Returns how much of the data area can be in use. The node touches no more, since that would take memory.
+    pub(super) fn max_data(&self) -> usize {
+        if self.inbox == REQUESTS { self.data_area.allowed } else { DATA_CAPACITY }
+    }
+
+    /// Returns how much of the data area the node may wipe. After its answer, the data there is the client's to read.
+    pub(super) fn unanswered_data(&self) -> usize {
+        let is_unanswered = self.has_message() || self.data_area.unread > 0 || self.data_area.to_answer > 0;
+        if is_unanswered { self.max_data() } else { 0 }
     }
 
     /// Writes the data for the next message, which may have none.

@@ -5,7 +5,7 @@ use std::io;
 use std::ops::Range;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::Arc;
-use std::sync::atomic::AtomicU32;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use rustix::event::Timespec;
@@ -51,6 +51,8 @@ pub(super) enum Word {
     Taken = 132,
     /// The number of messages that it has read completely. The reader sets it.
     Freed = 136,
+    /// 1 if the reader will never read again. The reader sets it.
+    Abandoned = 140,
 }
 
 /// One of the two buffers; the value is its offset.
@@ -144,8 +146,23 @@ impl Memory {
 
     /// Wipes a part of the data area.
     pub(super) fn wipe_data(&self, part: Range<usize>) -> io::Result<()> {
+        self.wipe(DATA + part.start..DATA + part.end)
+    }
+
+    /// Wipes the last message of a buffer, and its data. The lengths may come from a hostile writer.
+    pub(super) fn wipe_message(&self, of: BufferOffset, max_data: usize) {
+        let [len, data_len] =
+            [Word::Len, Word::DataLen].map(|word| self.word(of, word).load(Ordering::Acquire) as usize);
+        // A longer message isn't in the buffer.
+        let len = if len <= CAPACITY { len } else { 0 };
+        // Both parts are within the memory.
+        let _ = self.wipe(of.0 + MESSAGE..of.0 + MESSAGE + len);
+        let _ = self.wipe_data(0..data_len.min(max_data));
+    }
+
+    fn wipe(&self, part: Range<usize>) -> io::Result<()> {
         for at in part.clone().step_by(ZEROS.len()) {
-            self.slice(DATA + at, ZEROS.len().min(part.end - at))?.copy_from(&ZEROS);
+            self.slice(at, ZEROS.len().min(part.end - at))?.copy_from(&ZEROS);
         }
         Ok(())
     }

@@ -266,6 +266,14 @@ impl SharedMemoryChannel {
         }
     }
 
+    /// Stops reading for good, after a timeout. An unread message is wiped, and the other end wipes later ones.
+    pub fn abandon(&self) {
+        self.memory.word(self.inbox, Word::Abandoned).store(1, Ordering::SeqCst);
+        if self.has_message() || !self.unread.is_empty() {
+            self.memory.wipe_message(self.inbox, self.max_data());
+        }
+    }
+
     fn free(&self) {
         self.memory.word(self.inbox, Word::Freed).store(self.received, Ordering::SeqCst);
         if self.memory.word(self.inbox, Word::WantsRoom).load(Ordering::SeqCst) != 0 {
@@ -275,6 +283,16 @@ impl SharedMemoryChannel {
 
     fn has_message(&self) -> bool {
         self.memory.word(self.inbox, Word::Posted).load(Ordering::SeqCst) != self.received
+    }
+}
+
+impl Drop for SharedMemoryChannel {
+    /// The node's end wipes a request that it hasn't answered, because the client may keep the memory. The client's
+    /// end wipes nothing: in a forked child, the messages are the parent's.
+    fn drop(&mut self) {
+        if self.inbox == REQUESTS {
+            self.memory.wipe_message(REQUESTS, self.unanswered_data());
+        }
     }
 }
 

@@ -67,6 +67,10 @@ impl SharedMemoryChannel {
         self.memory.word(self.outbox, Word::WakePolicy).store(self.wake_policy.to_word(), Ordering::Relaxed);
         self.posted = self.posted.wrapping_add(1);
         self.memory.word(self.outbox, Word::Posted).store(self.posted, Ordering::SeqCst);
+        // Either this end sees the flag, or the other one sees the message after setting it.
+        if self.memory.word(self.outbox, Word::Abandoned).load(Ordering::SeqCst) != 0 {
+            self.memory.wipe_message(self.outbox, self.max_data());
+        }
         self.wake_reader(socket)
     }
 

@@ -10,7 +10,7 @@ use crate::error::Result;
 use crate::libcrypto::Opaque;
 use crate::provider::Provider;
 use crate::provider::abi::{Callback, PRIVATE_KEY, PUBLIC_KEY, Params};
-use crate::provider::catalogue::OTHER_PROVIDERS;
+use crate::provider::catalog::OTHER_PROVIDERS;
 
 /// An `EVP_PKEY`.
 pub(crate) struct SoftwareKey {

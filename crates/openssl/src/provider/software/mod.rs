@@ -12,7 +12,7 @@ pub(super) use self::key::SoftwareKey;
 pub(super) use self::operation::{Purpose, SoftwareOperation};
 use super::Provider;
 use super::abi::{Callback, Param};
-use super::catalogue::OTHER_PROVIDERS;
+use super::catalog::OTHER_PROVIDERS;
 use crate::error::{Error, Result};
 use crate::libcrypto::{Opaque, functions};
 

@@ -40,12 +40,12 @@ const CIPHERS: &[Implementation] =
 
 /// The lists that depend on the other providers.
 #[derive(Default)]
-pub(super) struct Catalogue {
+pub(super) struct Catalog {
     key_managements: OnceLock<Vec<Implementation>>,
     decoders: OnceLock<Vec<Implementation>>,
 }
 
-impl Catalogue {
+impl Catalog {
     /// Returns the implementations of an operation, or `None` if OpenSSL must ask again later.
     pub(super) fn list(&self, provider: &'static Provider, operation: c_int) -> Option<&[Implementation]> {
         match operation {
@@ -127,18 +127,18 @@ pub(super) const fn operation_name(algorithm: Algorithm, operation: c_int) -> Op
     }
 }
 
-/// Returns the functions of an algorithm from a table that has the algorithm's number as its parameter. Some functions of OpenSSL's
-/// interface have no argument that tells the algorithm.
+/// Evaluates `$table` with the constant `$number` as the number of an algorithm. Some functions of OpenSSL's
+/// interface have no argument that tells the algorithm, so each algorithm gets its own copies of them.
 macro_rules! of_algorithm {
-    ($table:ident, $algorithm:expr) => {
-        [
-            $table::<0>::ALL,
-            $table::<1>::ALL,
-            $table::<2>::ALL,
-            $table::<3>::ALL,
-            $table::<4>::ALL,
-            $table::<5>::ALL,
-        ][$algorithm as usize]
+    ($algorithm:expr, $number:ident => $table:expr) => {
+        of_algorithm!($algorithm, $number => $table, 0 1 2 3 4 5)
     };
+    ($algorithm:expr, $number:ident => $table:expr, $($value:literal)*) => {{
+        let tables: [_; Algorithm::ALL.len()] = [$({
+            const $number: usize = $value;
+            $table
+        }),*];
+        tables[$algorithm as usize]
+    }};
 }
 pub(super) use of_algorithm;

@@ -56,3 +56,8 @@ fn apache_haproxy_and_stunnel_serve_with_keys_in_a_cluster() {
 fn curl_and_python_use_keys_in_a_cluster() {
     pass("openssl/test_clients.py");
 }
+
+#[test]
+fn entry_points_match_the_header() {
+    pass("openssl/test_dispatch.py");
+}

@@ -1,6 +1,5 @@
 //! The engine's `EC_KEY_METHOD`: ECDSA.
 
-use crate::entry_point::{entry_point, entry_points};
 use std::ffi::c_int;
 use std::ptr;
 
@@ -8,6 +7,7 @@ use strongroom_model::{Mechanism, MechanismType};
 use strongroom_reference_pem::{Layout, PublicKey};
 
 use super::engine;
+use crate::entry_point::{entry_point, entry_points};
 use crate::error::{Error, Reason, Result};
 use crate::hsm::Reference;
 use crate::libcrypto::{Library, Opaque, bytes, functions};

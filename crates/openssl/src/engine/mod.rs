@@ -6,12 +6,12 @@
 mod ec;
 mod rsa;
 
-use crate::entry_point::{entry_point, entry_points};
 use std::ffi::{c_char, c_int, c_ulong, c_void};
 use std::sync::OnceLock;
 
 use self::ec::EcMethod;
 use self::rsa::RsaMethods;
+use crate::entry_point::{entry_point, entry_points};
 use crate::error::{Error, Reason, Result};
 use crate::hsm::{self, Interface};
 use crate::libcrypto::{Errors, Library, Numbers, Opaque, functions};

@@ -1,6 +1,5 @@
 //! The engine's `RSA_METHOD`: signatures, decryption and key generation.
 
-use crate::entry_point::{entry_point, entry_points};
 use std::ffi::c_int;
 use std::ptr;
 
@@ -9,6 +8,7 @@ use strongroom_reference_pem::{Layout, PublicKey};
 use strongroom_wire::UnexpectedResponse;
 
 use super::engine;
+use crate::entry_point::{entry_point, entry_points};
 use crate::error::{Error, Result};
 use crate::hsm::{self, Reference};
 use crate::libcrypto::padding::{self, unsupported};
@@ -103,13 +103,7 @@ unsafe fn reference(key: Opaque) -> Option<Reference> {
 }
 
 /// Signs. OpenSSL pads for PSS itself, and puts a digest into its `DigestInfo`.
-unsafe fn sign(
-    len: c_int,
-    input: *const u8,
-    output: *mut u8,
-    key: Opaque,
-    padding: c_int,
-) -> c_int {
+unsafe fn sign(len: c_int, input: *const u8, output: *mut u8, key: Opaque, padding: c_int) -> c_int {
     let in_cluster = |reference: &Reference, input: &[u8]| {
         let kind = match padding {
             padding::PKCS1 => MechanismType::RSA_PKCS,
@@ -126,13 +120,7 @@ unsafe fn sign(
 }
 
 /// Decrypts. OpenSSL itself removes the padding of TLS, and that of OAEP with other hashes than SHA-1.
-unsafe fn decrypt(
-    len: c_int,
-    input: *const u8,
-    output: *mut u8,
-    key: Opaque,
-    padding: c_int,
-) -> c_int {
+unsafe fn decrypt(len: c_int, input: *const u8, output: *mut u8, key: Opaque, padding: c_int) -> c_int {
     let in_cluster = |reference: &Reference, input: &[u8]| {
         let mechanism = match padding {
             padding::PKCS1 | padding::PKCS1_WITHOUT_IMPLICIT_REJECTION => {

@@ -112,7 +112,10 @@ impl<'a> Param<'a> {
         // SAFETY: a parameter has the length of its value. With these two types, its data is the value's address.
         let value = unsafe {
             let is_pointer = is([Kind::TextPointer, Kind::BytesPointer]) && !self.data.is_null();
-            bytes(if is_pointer { self.data.cast::<*const u8>().read_unaligned() } else { self.data.cast() }, self.len)
+            bytes(
+                if is_pointer { self.data.cast::<*const u8>().read_unaligned() } else { self.data.cast() },
+                self.len,
+            )
         };
         let end = is([Kind::Text, Kind::TextPointer]).then(|| value.iter().position(|byte| *byte == 0));
         &value[..end.flatten().unwrap_or(value.len())]
@@ -164,7 +167,8 @@ mod tests {
     fn pointer_value_is_read_through_the_pointer() {
         let context = [7u8; 100];
         let mut address = context.as_ptr();
-        let param = Param { len: context.len(), ..Param::at(c"context-string", Kind::BytesPointer, &mut address) };
+        let param =
+            Param { len: context.len(), ..Param::at(c"context-string", Kind::BytesPointer, &mut address) };
         assert_eq!(param.value(), context);
     }
 }

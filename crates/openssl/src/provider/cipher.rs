@@ -1,6 +1,5 @@
 //! Decryption with RSA (the manual page `provider-asym_cipher(7)`).
 
-use super::dispatch::table;
 use std::ffi::{CStr, c_int};
 
 use rustix::rand::{GetRandomFlags, getrandom};
@@ -8,6 +7,7 @@ use strongroom_model::{self as model, Blob, Hash, Mechanism, MechanismType};
 use subtle::{Choice, ConditionallySelectable, ConstantTimeEq};
 
 use super::abi::{Dispatch, Params};
+use super::dispatch::table;
 use super::keys::Key;
 use super::operation::{self, Operation};
 use super::software::Purpose;

@@ -1,6 +1,5 @@
 //! The provider's decoders, which load key files (the manual page `provider-decoder(7)`).
 
-use super::dispatch::table;
 use std::cell::Cell;
 use std::ffi::c_int;
 use std::sync::Arc;
@@ -12,6 +11,7 @@ use strongroom_reference_pem::{Algorithm, Layout, has_filler, with_public_key};
 use super::Provider;
 use super::abi::{Callback, Dispatch, Kind, PRIVATE_KEY, PUBLIC_KEY, Param};
 use super::catalog::{name, of_algorithm};
+use super::dispatch::table;
 use super::keys::{self, Key};
 use super::software::SoftwareKey;
 use crate::error::Result;
@@ -58,8 +58,7 @@ unsafe fn decode<const ALGORITHM: usize>(
             .errors
             .quietly(|| unsafe { read_sequence(provider, input) })
             .filter(|file| has_filler(file));
-        let Some(reference) =
-            file.map(|file| reference(provider, algorithm, &file)).transpose()?.flatten()
+        let Some(reference) = file.map(|file| reference(provider, algorithm, &file)).transpose()?.flatten()
         else {
             return Ok(1);
         };

@@ -1,12 +1,12 @@
 //! Signatures of a digest: RSA and ECDSA (the manual page `provider-signature(7)`).
 
-use super::dispatch::table;
 use std::ffi::{CStr, c_char, c_int};
 
 use strongroom_model::{self as model, Blob, Hash, MECHANISMS, Mechanism, MechanismType};
 use strongroom_reference_pem::{Algorithm, der};
 
-use super::abi::{Dispatch, Params, dispatch, optional};
+use super::abi::{Dispatch, Params, optional};
+use super::dispatch::table;
 use super::keys::Key;
 use super::operation::{self, Operation, not_begun};
 use super::software::{Digest, Purpose};
@@ -124,11 +124,7 @@ unsafe fn digest_sign_final(
     unsafe { operation.answer(signature, len, room, compute) }
 }
 
-unsafe fn digest_verify_final(
-    operation: &mut Operation,
-    signature: *const u8,
-    len: usize,
-) -> c_int {
+unsafe fn digest_verify_final(operation: &mut Operation, signature: *const u8, len: usize) -> c_int {
     operation.provider.errors.guard(0, || {
         let digest = finish_digest(operation)?;
         // SAFETY: OpenSSL passes the signature with its length.

@@ -1,6 +1,5 @@
 //! The provider's key management (the manual page `provider-keymgmt(7)`).
 
-use super::dispatch::table;
 use std::ffi::{CStr, c_char, c_int};
 use std::ptr;
 use std::sync::Arc;
@@ -10,6 +9,7 @@ use strongroom_reference_pem::Algorithm;
 use super::Provider;
 use super::abi::{Callback, Dispatch, NO_PARAMS, PRIVATE_KEY, PUBLIC_KEY, Param, Params};
 use super::catalog::{name, of_algorithm, operation_name};
+use super::dispatch::table;
 use super::software::SoftwareKey;
 use crate::hsm::Reference;
 use crate::libcrypto::Opaque;
@@ -65,7 +65,10 @@ pub(super) unsafe fn load(key: *const Key, len: usize) -> Option<Box<Key>> {
 fn free(_key: Option<Box<Key>>) {}
 
 fn duplicate(key: &Key, selection: c_int) -> Option<Box<Key>> {
-    Some(Box::new(Key { private: key.private.clone().filter(|_| selection & PRIVATE_KEY != 0), ..key.clone() }))
+    Some(Box::new(Key {
+        private: key.private.clone().filter(|_| selection & PRIVATE_KEY != 0),
+        ..key.clone()
+    }))
 }
 
 fn get_params(key: &Key, params: Params<'_>) -> c_int {
@@ -108,12 +111,7 @@ fn import(key: &mut Key, selection: c_int, params: Params<'_>) -> c_int {
 }
 
 /// Exports the public key, also if OpenSSL asks for more. Another provider never gets the filler.
-pub(super) unsafe fn export(
-    key: &Key,
-    selection: c_int,
-    callback: Callback,
-    argument: Opaque,
-) -> c_int {
+pub(super) unsafe fn export(key: &Key, selection: c_int, callback: Callback, argument: Opaque) -> c_int {
     // SAFETY: OpenSSL passes a callback with its argument.
     key.public.as_ref().map_or(0, |public| unsafe { public.export(selection, callback, argument) })
 }

@@ -1,12 +1,12 @@
 //! Signatures of a whole message: Ed25519 and ML-DSA (the manual page `provider-signature(7)`).
 
-use super::dispatch::table;
 use std::ffi::{c_char, c_int};
 
 use strongroom_model::{self as model, Blob, Hedge, Mechanism, MechanismType, SignContext};
 use strongroom_reference_pem::Algorithm;
 
-use super::abi::{Dispatch, Param, Params, dispatch, optional};
+use super::abi::{Dispatch, Param, Params, optional};
+use super::dispatch::table;
 use super::keys::Key;
 use super::operation::{self, Operation};
 use super::software::Purpose;

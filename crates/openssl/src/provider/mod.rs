@@ -15,14 +15,14 @@ mod message_signature;
 mod operation;
 mod software;
 
-use crate::entry_point::entry_points;
-use self::dispatch::table;
 use std::ffi::{CStr, c_int, c_void};
 use std::ptr;
 
 use self::abi::{Dispatch, Implementation, Kind, Param, Params};
 use self::catalog::Catalog;
+use self::dispatch::table;
 use self::software::Evp;
+use crate::entry_point::entry_points;
 use crate::error::{Error, Reason, Result};
 use crate::hsm::{self, Interface};
 use crate::libcrypto::{Errors, Library, Numbers, Opaque};
@@ -108,7 +108,7 @@ impl Provider {
 }
 
 fn teardown(provider: Box<Provider>) {
- drop(provider);
+    drop(provider);
 }
 
 fn gettable_params(_provider: &Provider) -> *const Param<'static> {

@@ -147,19 +147,13 @@ pub(super) fn set_params(operation: &mut Operation, params: Params<'_>) -> c_int
     operation.provider.errors.status(|| params.iter().try_for_each(|param| operation.options.note(param)))
 }
 
-pub(super) fn gettable_params(
-    operation: Option<&Operation>,
-    _provider: Opaque,
-) -> *const Param<'static> {
+pub(super) fn gettable_params(operation: Option<&Operation>, _provider: Opaque) -> *const Param<'static> {
     operation
         .and_then(|operation| operation.software.as_ref())
         .map_or(NO_PARAMS.as_ptr(), SoftwareOperation::gettable_params)
 }
 
-pub(super) fn settable_params(
-    operation: Option<&Operation>,
-    _provider: Opaque,
-) -> *const Param<'static> {
+pub(super) fn settable_params(operation: Option<&Operation>, _provider: Opaque) -> *const Param<'static> {
     operation
         .and_then(|operation| operation.software.as_ref())
         .map_or(NO_PARAMS.as_ptr(), SoftwareOperation::settable_params)

@@ -44,13 +44,13 @@ pub fn answer<I: DeserializeOwned, O: Output>(
     protocol: Protocol,
     method: impl FnOnce(I) -> Result<O, Exception>,
 ) -> Result<Vec<u8>, Exception> {
-    let list = tokens::List::of(operation, caller, &input);
-    list.open_token(&mut input)?;
+    let list = tokens::list_of(operation, caller, &input);
+    tokens::open_token(&list, &mut input)?;
     // This fails only if the model and the shapes disagree.
     let input = serde_json::from_value(input)
         .map_err(|error| errors::internal(format!("The request can't be read: {error}.")))?;
     let output = method(input)?;
-    let next_token = output.page_end().map(|position| list.token(position));
+    let next_token = output.page_end().map(|position| list.token(&String::from(position.clone())));
     protocol.write(&Answer { output, next_token }).map_err(errors::internal)
 }
 

@@ -1,10 +1,11 @@
 //! The API as a service of the server: its names, and the table of operations.
 
+use serde::de::DeserializeOwned;
 use serde_json::Value;
-use strongroom_aws::{Api, Caller, Exception, Operation, Protocol, Service};
+use strongroom_aws::{Api, Caller, Exception, Operation, Protocol, Service, operations};
 
 use crate::resources::ResourceManager;
-use crate::{answer, errors, model};
+use crate::{Output, answer, model};
 
 /// The names of the API.
 pub static API: Api = Api {
@@ -17,30 +18,9 @@ pub static API: Api = Api {
     internal: "CloudHsmInternalFailureException",
 };
 
-/// Defines the operations by name, method, members of the input, and whether the operation changes anything.
-macro_rules! operations {
-    ($($name:ident $method:ident $members:ident $changes:literal,)+) => {
-        /// All operations of the API, with the members of their inputs.
-        pub const OPERATIONS: &[Operation] = &[
-            $(Operation { name: stringify!($name), input: model::$members, changes: $changes },)+
-        ];
-
-        fn perform(
-            manager: &ResourceManager,
-            caller: &Caller,
-            name: &str,
-            input: Value,
-            protocol: Protocol,
-        ) -> Result<Vec<u8>, Exception> {
-            match name {
-                $(stringify!($name) => answer(caller, name, input, protocol, |input| manager.$method(caller, input)),)+
-                _ => Err(errors::internal("There is no such operation.")),
-            }
-        }
-    };
-}
-
 operations! {
+    fn dispatch(&ResourceManager, (&Caller, &str, Value, Protocol)) -> Vec<u8> = invoke;
+
     CopyBackupToRegion copy_backup_to_region COPY_BACKUP_TO_REGION true,
     CreateCluster create_cluster CREATE_CLUSTER true,
     CreateHsm create_hsm CREATE_HSM true,
@@ -66,8 +46,8 @@ impl Service for ResourceManager {
         &API
     }
 
-    fn operation(&self, name: &str) -> Option<Operation> {
-        OPERATIONS.iter().find(|operation| operation.name == name).copied()
+    fn operations(&self) -> &'static [Operation] {
+        OPERATIONS
     }
 
     fn perform(
@@ -77,6 +57,14 @@ impl Service for ResourceManager {
         input: Value,
         protocol: Protocol,
     ) -> Result<Vec<u8>, Exception> {
-        perform(self, caller, operation.name, input, protocol)
+        dispatch(self, operation.name, (caller, operation.name, input, protocol))
     }
+}
+
+fn invoke<I: DeserializeOwned, O: Output>(
+    manager: &ResourceManager,
+    (caller, operation, input, protocol): (&Caller, &str, Value, Protocol),
+    method: fn(&ResourceManager, &Caller, I) -> Result<O, Exception>,
+) -> Result<Vec<u8>, Exception> {
+    answer(caller, operation, input, protocol, |input| method(manager, caller, input))
 }

@@ -48,9 +48,9 @@ use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use parking_lot::{Condvar, Mutex};
+use parking_lot::Mutex;
 use strongroom_aws::hsm::LazyHsm;
-use strongroom_aws::{Clock, Exception, Region, Timestamp};
+use strongroom_aws::{Clock, Exception, Region, Timestamp, Worker};
 use strongroom_crypto::seal::SealingKey;
 use strongroom_store::{Records, RecordsError, Store};
 
@@ -59,7 +59,7 @@ use proxy::Proxies;
 use records::KeyPlace;
 use state::State;
 use trail::Trail;
-use worker::NextLook;
+use worker::NextCheck;
 
 pub use clusters::{Clusters, CustomerCluster, KMS_USER};
 pub use proxy::ProxyAddress;
@@ -97,10 +97,8 @@ pub struct Kms {
     /// Held while imported key material is stored or deleted, so that its record and its cluster agree.
     imports: Mutex<()>,
     started: Timestamp,
-    next_look: Mutex<NextLook>,
-    awake: Mutex<Awake>,
-    /// Signals a change of `awake`.
-    woken: Condvar,
+    next_check: Mutex<NextCheck>,
+    worker: Worker,
 }
 
 /// The latest use of a key. It's in memory only, and AWS's is hours old, too.
@@ -109,12 +107,6 @@ struct LastUse {
     time: Timestamp,
     event_id: String,
     request_id: String,
-}
-
-#[derive(Default)]
-struct Awake {
-    is_woken: bool,
-    is_closed: bool,
 }
 
 impl Kms {
@@ -141,25 +133,11 @@ impl Kms {
             last_uses: Mutex::default(),
             imports: Mutex::default(),
             started: clock.now(),
-            next_look: Mutex::default(),
-            awake: Mutex::default(),
-            woken: Condvar::new(),
+            next_check: Mutex::default(),
+            worker: Worker::default(),
             clock,
             config,
         })
-    }
-
-    /// Applies what other machines have changed, if the records are in etcd.
-    ///
-    /// # Errors
-    ///
-    /// [`RecordsError`].
-    pub fn catch_up(&self) -> Result<(), RecordsError> {
-        self.records.catch_up()?;
-        if self.records.read().take_store_news() {
-            self.wake();
-        }
-        Ok(())
     }
 
     /// Checks that the records are those of all machines.

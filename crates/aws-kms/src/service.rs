@@ -1,11 +1,19 @@
 //! The API as a service of the server: the table of operations, and the record of each call.
 
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
 use serde_json::Value;
-use strongroom_aws::{Api, Caller, Exception, Operation, Protocol, Service};
+use strongroom_aws::{
+    Api, Caller, Exception, HostedService, Operation, Protocol, Service, Worker, operations,
+};
+use strongroom_store::{RecordsError, Store};
 
 use crate::call::Call;
 use crate::trail::{Finished, parameters};
 use crate::values::wipe;
+use crate::worker::{NextCheck, POLL_INTERVAL};
 use crate::{Kms, LastUse, errors, model};
 
 /// The names of the API.
@@ -19,24 +27,9 @@ pub static API: Api = Api {
     internal: "KMSInternalException",
 };
 
-/// Defines the operations by name, method, members of the input, and whether the operation changes anything.
-macro_rules! operations {
-    ($($name:ident $method:ident $members:ident $changes:literal,)+) => {
-        /// All operations of the API, with the members of their inputs.
-        pub const OPERATIONS: &[Operation] = &[
-            $(Operation { name: stringify!($name), input: model::$members, changes: $changes },)+
-        ];
-
-        fn perform(kms: &Kms, call: &Call<'_>) -> Result<Value, Exception> {
-            match call.operation {
-                $(stringify!($name) => kms.$method(call, API.read(call.input)?),)+
-                _ => Err(errors::internal("There is no such operation.")),
-            }
-        }
-    };
-}
-
 operations! {
+    fn dispatch(&Kms, &Call<'_>) -> Value = invoke;
+
     CancelKeyDeletion cancel_key_deletion ONE_KEY true,
     ConnectCustomKeyStore connect_custom_key_store ONE_STORE true,
     CreateAlias create_alias ALIAS_AND_KEY true,
@@ -100,8 +93,8 @@ impl Service for Kms {
         &API
     }
 
-    fn operation(&self, name: &str) -> Option<Operation> {
-        OPERATIONS.iter().find(|operation| operation.name == name).copied()
+    fn operations(&self) -> &'static [Operation] {
+        OPERATIONS
     }
 
     fn perform(
@@ -115,7 +108,7 @@ impl Service for Kms {
         let call = Call::new(caller, operation.name, &input, now);
         let request = parameters(operation.input, &input);
         let checked = self.check_current().and_then(|()| self.check_region(&caller.region));
-        let mut outcome = checked.and_then(|()| perform(self, &call));
+        let mut outcome = checked.and_then(|()| dispatch(self, operation.name, &call));
         if input["DryRun"] == true {
             outcome = outcome.and_then(|answer| Err(dry_run(answer)));
         }
@@ -146,6 +139,29 @@ impl Service for Kms {
     }
 }
 
+impl HostedService for Kms {
+    fn store(&self) -> &Arc<dyn Store> {
+        self.records.store()
+    }
+
+    fn catch_up(&self) -> Result<(), RecordsError> {
+        self.records.catch_up()?;
+        if self.records.read().take_store_news() {
+            self.worker.wake();
+        }
+        Ok(())
+    }
+
+    fn worker(&self) -> &Worker {
+        &self.worker
+    }
+
+    fn work(&self) -> Result<Duration, Exception> {
+        self.do_due_work().inspect_err(|_| *self.next_check.lock() = NextCheck::default())?;
+        Ok(POLL_INTERVAL)
+    }
+}
+
 /// Drops the answer to a dry run. The call was carried out, because only that finds each fault. Operations that change something end before
 /// they do.
 fn dry_run(mut answer: Value) -> Exception {
@@ -172,4 +188,12 @@ fn uses_key(operation: &str) -> bool {
             | "Verify"
             | "VerifyMac"
     )
+}
+
+fn invoke<I: DeserializeOwned>(
+    kms: &Kms,
+    call: &Call<'_>,
+    method: fn(&Kms, &Call<'_>, I) -> Result<Value, Exception>,
+) -> Result<Value, Exception> {
+    method(kms, call, API.read(call.input)?)
 }

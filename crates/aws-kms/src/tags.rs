@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_aws::Exception;
+use strongroom_aws::tags::{MAX_TAGS, TagError, merge};
 
 use crate::call::Call;
 use crate::key_state::StateRule;
@@ -12,9 +13,6 @@ use crate::keys::record_of;
 use crate::state::Entry;
 use crate::values::Paging;
 use crate::{Kms, errors};
-
-/// The greatest number of a key's tags.
-const MAX_TAGS: usize = 50;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -82,16 +80,11 @@ pub(crate) fn read_tags(
     known: &BTreeMap<String, String>,
     new: &[TagInput],
 ) -> Result<BTreeMap<String, String>, Exception> {
-    let mut added = BTreeMap::new();
-    for TagInput { tag_key, tag_value } in new {
-        if tag_key.to_ascii_lowercase().starts_with("aws:") {
-            return Err(errors::tag("Tags beginning with aws: are reserved"));
-        }
-        if added.insert(tag_key.clone(), tag_value.clone()).is_some() {
-            return Err(errors::tag("Duplicate tag keys"));
-        }
-    }
-    let mut tags = known.clone();
-    tags.extend(added);
-    if tags.len() > MAX_TAGS { Err(errors::tag("Too many tags")) } else { Ok(tags) }
+    merge(known, new.iter().map(|tag| (tag.tag_key.clone(), tag.tag_value.clone()))).map_err(|error| {
+        errors::tag(match error {
+            TagError::Reserved(_) => "Tags beginning with aws: are reserved",
+            TagError::Duplicate(_) => "Duplicate tag keys",
+            TagError::TooMany(_) => "Too many tags",
+        })
+    })
 }

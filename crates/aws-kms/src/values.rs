@@ -4,7 +4,8 @@ use base64ct::{Base64, Encoding};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
-use strongroom_aws::{Exception, Timestamp, marker};
+use strongroom_aws::paging::{List, take_page};
+use strongroom_aws::{Exception, Timestamp};
 use strongroom_model::{Blob, hex};
 use zeroize::Zeroize;
 
@@ -69,24 +70,18 @@ impl Paging {
         default: usize,
         items: impl FnOnce(Option<&str>) -> I,
     ) -> Result<Value, Exception> {
-        let after = self.marker.as_deref().map(|given| {
-            marker::read(list, given).ok_or_else(|| {
-                errors::invalid_marker(
-                    "The Marker belongs to another request: use NextMarker of the previous page.",
-                )
-            })
-        });
-        let after = after.transpose()?;
-        let limit = self.limit.unwrap_or(default);
-        let mut page: Vec<_> = items(after.as_deref()).take(limit + 1).collect();
-        let is_truncated = page.len() > limit;
-        page.truncate(limit);
-        let last = page.last().map(|(key, _)| marker::after(list, key)).filter(|_| is_truncated);
+        let list = List(list.to_owned());
+        let after = self.marker.as_deref().map(|marker| list.key(marker)).transpose().map_err(|_| {
+            errors::invalid_marker(
+                "The Marker belongs to another request: use NextMarker of the previous page.",
+            )
+        })?;
+        let (page, last) = take_page(items(after.as_deref()), self.limit.unwrap_or(default));
         let mut answer = serde_json::Map::new();
-        answer.insert(name.to_owned(), page.into_iter().map(|(_, item)| item).collect());
-        answer.insert("Truncated".to_owned(), is_truncated.into());
-        if let Some(marker) = last {
-            answer.insert("NextMarker".to_owned(), marker.into());
+        answer.insert(name.to_owned(), page.into());
+        answer.insert("Truncated".to_owned(), last.is_some().into());
+        if let Some(key) = last {
+            answer.insert("NextMarker".to_owned(), list.token(&key).into());
         }
         Ok(Value::Object(answer))
     }

@@ -12,20 +12,20 @@ use crate::keys::{is_primary, replicas};
 use crate::records::{Deletion, KeyPlace, RotationType};
 use crate::state::Entry;
 
-/// How often [`Kms::run`] looks for something to do.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+/// How often the worker looks for something to do.
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const DAY: i64 = 24 * 3600;
 
 /// When there can be something to do again. Until then, nobody needs to look through 100,000 keys.
 #[derive(Default)]
-pub(crate) struct NextLook {
+pub(crate) struct NextCheck {
     /// The records' revision at the last look, if everything that was due then was done.
     revision: Option<Revision>,
     /// The earliest date in the records that was in the future then.
     date: Option<Timestamp>,
 }
 
-impl NextLook {
+impl NextCheck {
     fn is_needed(&self, revision: Revision, now: Timestamp) -> bool {
         self.revision != Some(revision) || self.date.is_some_and(|date| date <= now)
     }
@@ -49,42 +49,12 @@ enum Due {
 }
 
 impl Kms {
-    /// Does what is due, until [`Self::close`] is called.
-    pub fn run(&self) {
-        loop {
-            if let Err(error) = self.work() {
-                tracing::error!("KMS can't do its own work, and tries again: {error}");
-                *self.next_look.lock() = NextLook::default();
-            }
-            let mut state = self.awake.lock();
-            if !state.is_woken && !state.is_closed {
-                self.woken.wait_for(&mut state, LOOK_EVERY);
-            }
-            state.is_woken = false;
-            if state.is_closed {
-                return;
-            }
-        }
-    }
-
-    /// Ends [`Self::run`]. What isn't finished is repeated after the next start.
-    pub fn close(&self) {
-        self.awake.lock().is_closed = true;
-        self.woken.notify_all();
-    }
-
-    /// Makes [`Self::run`] look at once.
-    pub(crate) fn wake(&self) {
-        self.awake.lock().is_woken = true;
-        self.woken.notify_all();
-    }
-
     /// Does what is due now.
     ///
     /// # Errors
     ///
     /// The first error. The rest is done the next time.
-    pub fn work(&self) -> Result<(), Exception> {
+    pub(crate) fn do_due_work(&self) -> Result<(), Exception> {
         if self.records.check_current().is_err() {
             return Ok(());
         }
@@ -121,11 +91,11 @@ impl Kms {
 
     fn due(&self, now: Timestamp) -> Vec<Due> {
         let revision = self.records.revision();
-        let mut next_look = self.next_look.lock();
-        if !next_look.is_needed(revision, now) {
+        let mut next_check = self.next_check.lock();
+        if !next_check.is_needed(revision, now) {
             return Vec::new();
         }
-        *next_look = NextLook { revision: Some(revision), date: None };
+        *next_check = NextCheck { revision: Some(revision), date: None };
         let state = self.records.read();
         let mut due = Vec::new();
         for (place, key) in &state.keys {
@@ -133,18 +103,18 @@ impl Kms {
                 Some(Deletion { date: Some(date), .. }) if *date <= now => {
                     due.push(Due::Deletion(place.clone()));
                 }
-                Some(Deletion { date: Some(date), .. }) => next_look.note(*date, now),
+                Some(Deletion { date: Some(date), .. }) => next_check.note(*date, now),
                 Some(Deletion { date: None, .. }) if replicas(&state, place).next().is_none() => {
                     due.push(Due::WaitingPeriod(place.clone()));
                 }
                 _ => {}
             }
             if let Some((_, end)) = key.record.passing {
-                next_look.note(end, now);
+                next_check.note(end, now);
             }
             let Some(core) = state.cores.get(&place.id) else { continue };
             let mut has_passed = |end: &Timestamp| {
-                next_look.note(*end, now);
+                next_check.note(*end, now);
                 *end <= now
             };
             let expired = core.materials.iter().find(|material| {

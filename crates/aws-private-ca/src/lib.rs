@@ -32,14 +32,13 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
 use strongroom_aws::hsm::LazyHsm;
-use strongroom_aws::{Clock, Region, Timestamp};
+use strongroom_aws::{Clock, Region, Timestamp, Worker};
 use strongroom_store::{Records, RecordsError, Store};
 
 use keys::Keys;
 use publishing::Published;
 use reports::LastReport;
 use state::State;
-use worker::Closing;
 
 pub use keys::CA_USER;
 pub use revocation::RevocationUrl;
@@ -69,7 +68,7 @@ pub struct PrivateCa {
     revocation_url: OnceLock<RevocationUrl>,
     published: Published,
     last_report: LastReport,
-    closing: Closing,
+    worker: Worker,
 }
 
 impl PrivateCa {
@@ -92,7 +91,7 @@ impl PrivateCa {
             revocation_url: OnceLock::new(),
             published: Published::default(),
             last_report: LastReport::default(),
-            closing: Closing::default(),
+            worker: Worker::default(),
         })
     }
 
@@ -100,26 +99,6 @@ impl PrivateCa {
     pub fn listens_at(&self, address: SocketAddr) {
         let configured = self.config.revocation_url.clone();
         self.revocation_url.get_or_init(|| configured.unwrap_or_else(|| RevocationUrl::from(address)));
-    }
-
-    /// Applies what other machines have changed, if the records are in etcd.
-    ///
-    /// # Errors
-    ///
-    /// [`RecordsError`].
-    pub fn catch_up(&self) -> Result<(), RecordsError> {
-        self.records.catch_up().map(drop)
-    }
-
-    /// Returns the ARN of each authority that is neither disabled nor deleted, and the last second of its certificate.
-    pub fn ends(&self) -> Vec<(String, i64)> {
-        let state = self.records.read();
-        let records = state.authorities.values().map(|authority| &authority.record);
-        let in_use = records.filter(|record| !record.is_disabled && record.deletion.is_none());
-        let ends = in_use.filter_map(|record| {
-            Some((record.arn().to_string(), state.chain(&record.id, record.import)?.not_after()))
-        });
-        ends.collect()
     }
 
     /// Returns whether something that was created at a time isn't ready yet.

@@ -1,6 +1,7 @@
 //! The inputs of all operations in the API's published model: members, types and limits, in one table
 //! (<https://github.com/boto/botocore>, botocore/data/acm-pca/2017-08-22/service-2.json).
 
+use strongroom_aws::tags::MAX_TAGS;
 use strongroom_aws::{Member, Shape, Text, optional, required, texts};
 use strongroom_pki::model::{API_PASSTHROUGH, CONFIGURATION, VALIDITY};
 use strongroom_pki::{AuthorityType, RevocationReason, SigningAlgorithm};
@@ -35,8 +36,6 @@ const TAG_CHARACTERS: &str = "letters, digits, spaces and the characters _ . : /
 
 /// The greatest length of a CSR and of an imported certificate, in bytes.
 pub(crate) const MAX_PEM: usize = 32 * 1024;
-/// The greatest number of an authority's tags.
-pub(crate) const MAX_TAGS: usize = 50;
 
 const AUTHORITY: Member = required("CertificateAuthorityArn", Shape::Text(&ARN));
 const RESOURCE: Member = required("ResourceArn", Shape::Text(&ARN));

@@ -2,7 +2,8 @@
 
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize, Serializer};
-use strongroom_aws::{Exception, marker};
+use strongroom_aws::Exception;
+use strongroom_aws::paging::{List, take_page};
 
 use crate::access::Call;
 use crate::errors;
@@ -35,19 +36,13 @@ impl Paging {
         items: impl IntoIterator<Item = (String, T)>,
     ) -> Result<Page<T>, Exception> {
         let (caller, of) = (call.caller, &call.input["CertificateAuthorityArn"]);
-        let list = format!("{name} {} {} {of}", caller.account, caller.region);
-        let after = self.next_token.as_deref().map(|token| {
-            marker::read(&list, token).ok_or_else(|| {
-                errors::invalid_next_token(
-                    "NextToken belongs to another request: use that of the previous page.",
-                )
-            })
-        });
-        let after = after.transpose()?;
-        let mut rest = items.into_iter().filter(|(key, _)| after.as_ref().is_none_or(|after| key > after));
-        let page: Vec<_> = rest.by_ref().take(self.max_results.unwrap_or(MAX_PAGE).min(MAX_PAGE)).collect();
-        let next_token = rest.next().and(page.last()).map(|(key, _)| marker::after(&list, key));
-        Ok(Page { name, items: page.into_iter().map(|(_, item)| item).collect(), next_token })
+        let list = List(format!("{name} {} {} {of}", caller.account, caller.region));
+        let after = self.next_token.as_deref().map(|token| list.key(token)).transpose().map_err(|_| {
+            errors::invalid_next_token("NextToken belongs to another request: use that of the previous page.")
+        })?;
+        let rest = items.into_iter().filter(|(key, _)| after.as_ref().is_none_or(|after| key > after));
+        let (items, last) = take_page(rest, self.max_results.unwrap_or(MAX_PAGE).min(MAX_PAGE));
+        Ok(Page { name, items, next_token: last.map(|key| list.token(&key)) })
     }
 }
 

@@ -1,10 +1,19 @@
 //! The API as a service of the server: the table of operations.
 
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
-use strongroom_aws::{Access, Api, Caller, Exception, Operation, Protocol, Service};
+use strongroom_aws::{
+    Access, Api, Caller, Exception, HostedService, Operation, Protocol, Service, Worker, operations,
+};
 use strongroom_http::Answer;
+use strongroom_store::{RecordsError, Store};
 
 use crate::access::Call;
+use crate::worker::POLL_INTERVAL;
 use crate::{PrivateCa, errors, model};
 
 /// The names of the API.
@@ -18,25 +27,9 @@ pub static API: Api = Api {
     internal: "InternalFailure",
 };
 
-/// Defines the operations by name, method, members of the input, and whether the operation changes anything.
-macro_rules! operations {
-    ($($name:ident $method:ident $members:ident $changes:literal,)+) => {
-        /// All operations of the API, with the members of their inputs.
-        pub const OPERATIONS: &[Operation] = &[
-            $(Operation { name: stringify!($name), input: model::$members, changes: $changes },)+
-        ];
-
-        fn perform(service: &PrivateCa, call: &Call<'_>, protocol: Protocol) -> Result<Vec<u8>, Exception> {
-            let written = match call.operation {
-                $(stringify!($name) => protocol.write(&service.$method(call, API.read(call.input)?)?),)+
-                _ => Err("There is no such operation.".to_owned()),
-            };
-            written.map_err(errors::internal)
-        }
-    };
-}
-
 operations! {
+    fn dispatch(&PrivateCa, (&Call<'_>, Protocol)) -> Vec<u8> = invoke;
+
     BatchCreateCertificateAuthorityReplica create_replica CREATE_REPLICAS true,
     CreateCertificateAuthority create_authority CREATE_AUTHORITY true,
     CreateCertificateAuthorityAssociation create_association ASSOCIATION true,
@@ -73,8 +66,8 @@ impl Service for PrivateCa {
         &API
     }
 
-    fn operation(&self, name: &str) -> Option<Operation> {
-        OPERATIONS.iter().find(|operation| operation.name == name).copied()
+    fn operations(&self) -> &'static [Operation] {
+        OPERATIONS
     }
 
     fn perform(
@@ -86,14 +79,48 @@ impl Service for PrivateCa {
     ) -> Result<Vec<u8>, Exception> {
         self.check_current()?;
         caller.region.check_among(&self.config.regions).map_err(errors::validation)?;
-        perform(
-            self,
-            &Call { caller, operation: operation.name, input: &input, now: self.clock.now() },
-            protocol,
-        )
+        let call = Call { caller, operation: operation.name, input: &input, now: self.clock.now() };
+        dispatch(self, operation.name, (&call, protocol))
     }
 
     fn fetch(&self, request: &strongroom_http::Call<'_>, access: &Access) -> Option<Answer> {
         self.fetch_report(request, access).or_else(|| self.publish(request))
     }
+}
+
+impl HostedService for PrivateCa {
+    fn store(&self) -> &Arc<dyn Store> {
+        self.records.store()
+    }
+
+    fn catch_up(&self) -> Result<(), RecordsError> {
+        self.records.catch_up().map(drop)
+    }
+
+    fn worker(&self) -> &Worker {
+        &self.worker
+    }
+
+    fn work(&self) -> Result<Duration, Exception> {
+        Ok(if self.remove_next()? { Duration::ZERO } else { POLL_INTERVAL })
+    }
+
+    /// Returns those of the authorities that are neither disabled nor deleted.
+    fn certificate_expiries(&self) -> Vec<(String, i64)> {
+        let state = self.records.read();
+        let records = state.authorities.values().map(|authority| &authority.record);
+        let in_use = records.filter(|record| !record.is_disabled && record.deletion.is_none());
+        let ends = in_use.filter_map(|record| {
+            Some((record.arn().to_string(), state.chain(&record.id, record.import)?.not_after()))
+        });
+        ends.collect()
+    }
+}
+
+fn invoke<I: DeserializeOwned, O: Serialize>(
+    service: &PrivateCa,
+    (call, protocol): (&Call<'_>, Protocol),
+    method: fn(&PrivateCa, &Call<'_>, I) -> Result<O, Exception>,
+) -> Result<Vec<u8>, Exception> {
+    protocol.write(&method(service, call, API.read(call.input)?)?).map_err(errors::internal)
 }

@@ -1,13 +1,13 @@
 //! Tags of authorities.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use strongroom_aws::tags::{MAX_TAGS, TagError, merge};
 use strongroom_aws::{Exception, shown};
 
 use crate::access::Call;
-use crate::model::MAX_TAGS;
 use crate::paging::{Page, Paging};
 use crate::status::Rule;
 use crate::{PrivateCa, errors};
@@ -54,24 +54,17 @@ impl PrivateCa {
 
 /// Adds the tags of a request to those of an authority.
 pub(crate) fn add_tags(tags: &mut BTreeMap<String, String>, new: &[Tag]) -> Result<(), Exception> {
-    let mut seen = BTreeSet::new();
-    for Tag { key, value } in new {
-        if key.to_ascii_lowercase().starts_with("aws:") {
-            return Err(errors::invalid_tag(format!(
-                "Tags has the key {}, and only AWS uses aws:.",
-                shown(key)
-            )));
+    let new = new.iter().map(|tag| (tag.key.clone(), tag.value.clone().unwrap_or_default()));
+    *tags = merge(tags, new).map_err(|error| match error {
+        TagError::Reserved(key) => {
+            errors::invalid_tag(format!("Tags has the key {}, and only AWS uses aws:.", shown(&key)))
         }
-        if !seen.insert(key) {
-            return Err(errors::invalid_tag(format!("Tags has the key {} twice: remove one.", shown(key))));
+        TagError::Duplicate(key) => {
+            errors::invalid_tag(format!("Tags has the key {} twice: remove one.", shown(&key)))
         }
-        tags.insert(key.clone(), value.clone().unwrap_or_default());
-    }
-    if tags.len() > MAX_TAGS {
-        return Err(errors::too_many_tags(format!(
-            "With Tags the authority would have {} tags, and it can have {MAX_TAGS}: remove some.",
-            tags.len()
-        )));
-    }
+        TagError::TooMany(count) => errors::too_many_tags(format!(
+            "With Tags the authority would have {count} tags, and it can have {MAX_TAGS}: remove some."
+        )),
+    })?;
     Ok(())
 }

@@ -2,62 +2,20 @@
 
 use std::time::Duration;
 
-use parking_lot::{Condvar, Mutex};
 use strongroom_aws::Exception;
 
 use crate::PrivateCa;
 use crate::records::{AuthorityRecord, Deletion};
 use crate::state::{Entry, State};
 
-/// How often [`PrivateCa::run`] looks for something to do.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// How long it waits after a failure.
-const AFTER_FAILURE: Duration = Duration::from_secs(5);
+/// How often the worker looks for something to do.
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The greatest number of records that one commit deletes. Calls wait for each commit.
-const AT_ONCE: usize = 1000;
-
-/// The signal that ends [`PrivateCa::run`].
-#[derive(Default)]
-pub(crate) struct Closing {
-    is_closed: Mutex<bool>,
-    closed: Condvar,
-}
-
-impl Closing {
-    /// Waits for the signal. Returns whether it has come.
-    fn wait(&self, limit: Duration) -> bool {
-        let mut is_closed = self.is_closed.lock();
-        self.closed.wait_while_for(&mut is_closed, |is_closed| !*is_closed, limit);
-        *is_closed
-    }
-}
+const BATCH_SIZE: usize = 1000;
 
 impl PrivateCa {
-    /// Does what is due, until [`Self::close`] is called.
-    pub fn run(&self) {
-        let mut pause = Duration::ZERO;
-        while !self.closing.wait(pause) {
-            pause = match self.step() {
-                Ok(true) => Duration::ZERO,
-                Ok(false) => LOOK_EVERY,
-                Err(error) => {
-                    tracing::error!(
-                        "Private CA can't remove what no authority needs, and tries again: {error}"
-                    );
-                    AFTER_FAILURE
-                }
-            };
-        }
-    }
-
-    /// Ends [`Self::run`]. The next start continues with what isn't finished.
-    pub fn close(&self) {
-        *self.closing.is_closed.lock() = true;
-        self.closing.closed.notify_all();
-    }
-
     /// Does one step of a removal. Returns whether there was one to do.
-    fn step(&self) -> Result<bool, Exception> {
+    pub(crate) fn remove_next(&self) -> Result<bool, Exception> {
         if self.keys.delete_unused()? {
             return Ok(true);
         }
@@ -102,6 +60,6 @@ fn parts(state: &State, id: &str) -> Vec<Entry> {
     certificates
         .map(|serial| Entry::Certificate(id.to_owned(), *serial, None))
         .chain(imports.map(|((_, number), _)| Entry::Import(id.to_owned(), *number, None)))
-        .take(AT_ONCE)
+        .take(BATCH_SIZE)
         .collect()
 }

@@ -2,6 +2,9 @@
 //!
 //! Each API is a [`Service`]. An [`ApiServer`] checks a request against the service's model before it calls the service: types,
 //! lengths, patterns and required members. The service checks the rest.
+//!
+//! A new service lists its operations with [`operations!`], and implements [`HostedService`] for the daemon. It uses
+//! [`tags`], [`paging`], [`stored`] for its records, and [`hsm`] for its keys.
 
 #![forbid(unsafe_code)]
 
@@ -14,11 +17,13 @@ mod config;
 mod exception;
 mod expected_signature;
 mod front;
+mod hosted;
 pub mod hsm;
 pub mod https;
 mod idempotency;
 pub mod key_generation;
-pub mod marker;
+mod operations;
+pub mod paging;
 mod parameters;
 pub mod policy;
 pub mod presign;
@@ -32,8 +37,10 @@ mod shape;
 pub mod signature;
 pub mod stored;
 mod sts;
+pub mod tags;
 mod text;
 mod timestamp;
+mod worker;
 mod xml;
 
 pub use access::Access;
@@ -42,6 +49,7 @@ pub use clock::{Clock, SystemClock};
 pub use config::{ApiConfig, Credential, DEFAULT_PORT, Secret};
 pub use exception::Exception;
 pub use front::{request_id, uuid};
+pub use hosted::HostedService;
 pub use parameters::{percent_decoded, percent_encoded};
 pub use protocol::{Protocol, shown};
 pub use region::Region;
@@ -50,3 +58,4 @@ pub use service::{Api, Operation, Service};
 pub use shape::{MAX_FILTER_VALUES, MAX_FILTERS, Member, Shape, optional, required};
 pub use text::{MAX_TEXT, Text};
 pub use timestamp::{Timestamp, wire};
+pub use worker::Worker;

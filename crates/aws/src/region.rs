@@ -44,13 +44,18 @@ impl Region {
         other.map_or("aws", |(_, partition)| partition)
     }
 
+    /// Returns whether it's one of the configured regions. If there are none, all regions exist.
+    pub fn is_among(&self, regions: &[Self]) -> bool {
+        regions.is_empty() || regions.contains(self)
+    }
+
     /// Checks that it's one of the configured regions, if there are any.
     ///
     /// # Errors
     ///
     /// The message for the caller.
     pub fn check_among(&self, regions: &[Self]) -> Result<(), String> {
-        if regions.is_empty() || regions.contains(self) {
+        if self.is_among(regions) {
             return Ok(());
         }
         Err(format!(

@@ -81,8 +81,13 @@ pub trait Service: Send + Sync {
     /// Returns the names of the API.
     fn api(&self) -> &'static Api;
 
-    /// Returns an operation.
-    fn operation(&self, name: &str) -> Option<Operation>;
+    /// Returns all operations.
+    fn operations(&self) -> &'static [Operation];
+
+    /// Returns the operation with a name.
+    fn operation(&self, name: &str) -> Option<Operation> {
+        self.operations().iter().find(|operation| operation.name == name).copied()
+    }
 
     /// Returns the exception for an operation that the API doesn't have.
     fn unknown(&self, name: &str) -> Exception {

@@ -27,8 +27,8 @@ impl Service for Sts {
         &API
     }
 
-    fn operation(&self, name: &str) -> Option<Operation> {
-        (name == GET_CALLER_IDENTITY.name).then_some(GET_CALLER_IDENTITY)
+    fn operations(&self) -> &'static [Operation] {
+        &[GET_CALLER_IDENTITY]
     }
 
     fn unknown(&self, name: &str) -> Exception {

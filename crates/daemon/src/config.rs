@@ -10,8 +10,7 @@ use strongroom_daemon_home::HomeError;
 use strongroom_text::NotText;
 
 use crate::ServeError;
-use crate::aws::AwsConfig;
-use crate::aws::xks::XksConfig;
+use crate::aws::{AwsConfig, XksConfig};
 use crate::cluster::addresses::{InterfaceError, Network};
 use crate::monitoring::{MetricsConfig, MonitorError};
 

@@ -4,8 +4,7 @@ use std::path::PathBuf;
 
 use strongroom_daemon_home::HomeError;
 
-use crate::aws::AwsError;
-use crate::aws::xks::XksError;
+use crate::aws::{AwsError, XksError};
 use crate::config::ConfigError;
 use crate::manager::StartError;
 

@@ -8,7 +8,7 @@ use strongroom_daemon_control::{
     ControlRequest, ControlResponse, FaultPlanCommand, Handler, RequestError, Status,
 };
 
-use crate::ClusterManager;
+use crate::manager::ClusterManager;
 use crate::monitoring::{Monitors, troubles};
 
 /// Carries out the requests of the control socket.

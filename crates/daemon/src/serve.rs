@@ -78,10 +78,9 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
         let api = &mut aws.get_or_insert_default().api;
         api.listen = address.unwrap_or(api.listen);
     }
-    let aws = Aws::start(&home, &manager, aws)?;
-    let address = aws.as_ref().and_then(Aws::address);
+    let aws = Aws::start(&manager, aws)?;
     let xks = config.xks.map(|xks| xks.start(&manager)).transpose()?;
-    let monitors = Arc::new(Monitors::new(&manager));
+    let monitors = Arc::new(Monitors::new(&manager, aws.services()));
     monitors.resume_console();
     let metrics = config.metrics.map(|metrics| metrics.listen);
     monitors.start(None, metrics).map_err(|error| ServeError::Config {
@@ -90,7 +89,7 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     })?;
     let handler = RequestHandler {
         manager: Arc::clone(&manager),
-        aws: address,
+        aws: aws.address(),
         monitors: Arc::clone(&monitors),
         end: end.clone(),
     };

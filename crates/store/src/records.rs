@@ -112,6 +112,11 @@ impl<S: RecordSet> Records<S> {
         RwLockReadGuard::map(self.memory.read(), |memory| &memory.set)
     }
 
+    /// Returns the store.
+    pub fn store(&self) -> &Arc<dyn Store> {
+        &self.store
+    }
+
     /// Returns the number of changes that the records in memory have.
     pub fn revision(&self) -> Revision {
         self.memory.read().revision

@@ -23,8 +23,8 @@ impl Service for Refuses {
         &API
     }
 
-    fn operation(&self, name: &str) -> Option<Operation> {
-        OPERATIONS.iter().find(|operation| operation.name == name).copied()
+    fn operations(&self) -> &'static [Operation] {
+        OPERATIONS
     }
 
     fn perform(&self, _: &Caller, _: Operation, input: Value, _: Protocol) -> Result<Vec<u8>, Exception> {

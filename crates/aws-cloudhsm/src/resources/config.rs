@@ -59,7 +59,7 @@ impl ResourceConfig {
         if let Some(fault) = REGION.fault(region.as_str()) {
             return Err(errors::invalid(format!("there is no CloudHSM in {region}: it {fault}")));
         }
-        if self.regions.is_empty() || self.regions.contains(region) {
+        if region.is_among(&self.regions) {
             return Ok(());
         }
         let known: Vec<_> = self.regions.iter().map(Region::as_str).collect();

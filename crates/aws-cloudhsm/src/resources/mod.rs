@@ -1,7 +1,7 @@
 //! The clusters, HSMs and backups of all accounts and regions, as the AWS API shows them.
 //!
 //! [`ResourceManager`] answers the API's operations. Most change only records in a store, by one commit, and return. A
-//! background thread ([`ResourceManager::run`]) then has a [`DataPlane`] make and remove nodes. A state that ends by itself is
+//! background thread ([`HostedService::run`]) then has a [`DataPlane`] make and remove nodes. A state that ends by itself is
 //! stored with the time of its end, so it also ends after a restart.
 
 mod backups;
@@ -32,8 +32,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::{Condvar, Mutex};
-use strongroom_aws::{Caller, Exception};
+use parking_lot::Mutex;
+use strongroom_aws::{Caller, Exception, HostedService, Worker};
 use strongroom_store::{Records, RecordsError, Store};
 
 use crate::errors;
@@ -45,8 +45,8 @@ pub use config::{LimitError, ResourceConfig};
 pub use data_plane::{DataPlane, DataPlaneError, PlacedNode};
 pub use strongroom_aws::{Clock, SystemClock};
 
-/// How often [`ResourceManager::run`] looks for changes in the clusters, such as an activation.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// How often [`HostedService::run`] looks for changes in the clusters, such as an activation.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Clusters, HSMs and backups of all accounts and regions.
 ///
@@ -60,9 +60,8 @@ pub struct ResourceManager {
     /// Taken after `records`, and never held during a commit.
     progress: Mutex<Progress>,
     /// Held while work is carried out, so that two threads don't make the same node. Taken before `records`.
-    worker: Mutex<()>,
-    /// Signals new work, and the end. It belongs to `progress`.
-    woken: Condvar,
+    reconciling: Mutex<()>,
+    worker: Worker,
 }
 
 /// What this machine is doing and has done, which isn't stored.
@@ -77,11 +76,10 @@ struct Progress {
     seeding: BTreeSet<String>,
     /// The ids of the images that have the tags they are to have.
     known_images: BTreeSet<String>,
-    is_closed: bool,
 }
 
 impl ResourceManager {
-    /// Reads the records of a store, which may be empty. Work that was interrupted goes on with [`Self::run`].
+    /// Reads the records of a store, which may be empty. Work that was interrupted goes on with [`HostedService::run`].
     ///
     /// # Errors
     ///
@@ -95,51 +93,15 @@ impl ResourceManager {
         let records = Records::open(store, Resources::new(&plane))?;
         let known_images = plane.images().into_iter().map(|image| image.id).collect();
         let progress = Mutex::new(Progress { known_images, ..Progress::default() });
-        let (worker, woken) = Default::default();
-        let manager = Self { config, plane, clock, records, progress, worker, woken };
+        let (reconciling, worker) = Default::default();
+        let manager = Self { config, plane, clock, records, progress, reconciling, worker };
         manager.adopt_hsms()?;
         Ok(manager)
     }
 
-    /// Brings everything up to date, and makes and removes nodes, until [`Self::close`] is called.
-    pub fn run(&self) {
-        loop {
-            self.reconcile();
-            let resources = self.records.read();
-            let mut progress = self.progress.lock();
-            if progress.is_closed {
-                return;
-            }
-            if self.next_work(&resources, &progress, self.clock.now()).is_none() {
-                drop(resources);
-                self.woken.wait_for(&mut progress, LOOK_EVERY);
-            }
-        }
-    }
-
-    /// Ends [`Self::run`] after the piece of work that it's at. The rest is done after the next start.
-    pub fn close(&self) {
-        self.progress.lock().is_closed = true;
-        self.woken.notify_all();
-    }
-
-    /// Applies what other machines have changed, if the records are in etcd.
-    ///
-    /// # Errors
-    ///
-    /// [`RecordsError`].
-    pub fn catch_up(&self) -> Result<(), RecordsError> {
-        if self.records.catch_up()? {
-            // Without the lock, `run` could miss the signal just before it waits.
-            let _progress = self.progress.lock();
-            self.woken.notify_all();
-        }
-        Ok(())
-    }
-
     /// Brings the records up to date, and carries out the work that they ask for. Other calls are answered meanwhile.
     pub fn reconcile(&self) {
-        let _worker = self.worker.lock();
+        let _reconciling = self.reconciling.lock();
         while let Some(work) = self.begin_work() {
             let result = self.carry_out(&work);
             let recorded = self.change(|resources, now| {
@@ -158,7 +120,7 @@ impl ResourceManager {
     fn begin_work(&self) -> Option<Work> {
         let begun = self.change(|resources, now| {
             let mut progress = self.progress.lock();
-            let work = self.next_work(resources, &progress, now).filter(|_| !progress.is_closed);
+            let work = self.next_work(resources, &progress, now).filter(|_| !self.worker.is_stopped());
             progress.working_on = work.as_ref().map(|work| work.id().to_owned());
             Ok(work)
         });
@@ -166,7 +128,7 @@ impl ResourceManager {
         begun.ok().flatten()
     }
 
-    /// Carries out a step of a call as [`Self::change`] does, and wakes [`Self::run`] if there is work.
+    /// Carries out a step of a call as [`Self::change`] does, and wakes [`HostedService::run`] if there is work.
     fn with<T>(
         &self,
         caller: &Caller,
@@ -176,7 +138,7 @@ impl ResourceManager {
         self.change(|resources, now| {
             let result = act(resources, now);
             if self.next_work(resources, &self.progress.lock(), now).is_some() {
-                self.woken.notify_all();
+                self.worker.wake();
             }
             result
         })
@@ -205,6 +167,28 @@ impl ResourceManager {
     /// Returns the end of a state that begins at `begin`.
     fn end_of(&self, begin: Timestamp) -> Timestamp {
         begin.plus_seconds(i64::from(self.config.transition_delay_seconds))
+    }
+}
+
+impl HostedService for ResourceManager {
+    fn store(&self) -> &Arc<dyn Store> {
+        self.records.store()
+    }
+
+    fn catch_up(&self) -> Result<(), RecordsError> {
+        if self.records.catch_up()? {
+            self.worker.wake();
+        }
+        Ok(())
+    }
+
+    fn worker(&self) -> &Worker {
+        &self.worker
+    }
+
+    fn work(&self) -> Result<Duration, Exception> {
+        self.reconcile();
+        Ok(POLL_INTERVAL)
     }
 }
 

@@ -1,4 +1,6 @@
-//! Divides lists into pages. A page begins after the position of the previous page's last item, even if that was deleted.
+//! Sorts the items of a list by their positions, and returns a page of them.
+
+use strongroom_aws::paging::take_page;
 
 use crate::shapes::{Page, Position};
 
@@ -13,10 +15,8 @@ pub(super) fn page<T>(
     let mut items: Vec<_> = items.into_iter().map(|item| (position(&item), item)).collect();
     items.sort_by(|(a, _), (b, _)| if ascending { a.cmp(b) } else { b.cmp(a) });
     items.retain(|(at, _)| after.is_none_or(|after| if ascending { at > after } else { at < after }));
-    let has_more = items.len() > most;
-    items.truncate(most);
-    let next_token = items.last().filter(|_| has_more).map(|(at, _)| at.clone());
-    Page { items: items.into_iter().map(|(_, item)| item).collect(), next_token }
+    let (items, next_token) = take_page(items, most);
+    Page { items, next_token }
 }
 
 /// Returns the number of items in a page.

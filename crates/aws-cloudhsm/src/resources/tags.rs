@@ -1,5 +1,6 @@
 //! The tags of clusters and backups.
 
+use strongroom_aws::tags::{MAX_TAGS, TagError, merge};
 use strongroom_aws::{Caller, Exception};
 use strongroom_model::BackupInfo;
 
@@ -9,25 +10,24 @@ use super::{ResourceManager, pages};
 use crate::errors;
 use crate::shapes::*;
 
-/// The greatest number of tags of a resource.
-const MAX_TAGS: usize = 50;
 /// The greatest number of tags in a page, as in the API's model.
 const PAGE: u32 = 100;
 
-/// Checks the tags of a request.
+/// Checks the tags of a new resource.
 pub(super) fn checked(list: &[Tag]) -> Result<Tags, Exception> {
-    let mut tags = Tags::new();
-    for Tag { key, value } in list {
-        if key.as_str().to_ascii_lowercase().starts_with("aws:") {
-            return Err(errors::tag(format!(
-                "the tag {key} begins with aws:, which is reserved for AWS: choose another key"
-            )));
+    add_tags(&Tags::new(), list, "the resource")
+}
+
+fn add_tags(existing: &Tags, list: &[Tag], resource: &str) -> Result<Tags, Exception> {
+    merge(existing, list.iter().map(|tag| (tag.key.clone(), tag.value.clone()))).map_err(|error| match error {
+        TagError::Reserved(key) => {
+            errors::tag(format!("the tag {key} begins with aws:, which is reserved for AWS: choose another key"))
         }
-        if tags.insert(key.clone(), value.clone()).is_some() {
-            return Err(errors::tag(format!("the tag {key} is given twice: give each key once")));
-        }
-    }
-    Ok(tags)
+        TagError::Duplicate(key) => errors::tag(format!("the tag {key} is given twice: give each key once")),
+        TagError::TooMany(count) => errors::limit(format!(
+            "{resource} would have {count} tags, and the maximum is {MAX_TAGS}: remove some with UntagResource"
+        )),
+    })
 }
 
 impl ResourceManager {
@@ -64,15 +64,8 @@ impl ResourceManager {
     /// Adds tags, and replaces those with the same keys.
     pub(crate) fn tag_resource(&self, caller: &Caller, input: TagResourceInput) -> Result<(), Exception> {
         self.with(caller, |resources, now| {
-            let mut tags = self.tags_of(resources, now, caller, &input.resource_id)?;
-            tags.extend(checked(&input.tag_list)?);
-            if tags.len() > MAX_TAGS {
-                return Err(errors::limit(format!(
-                    "{} would have {} tags, and the maximum is {MAX_TAGS}: remove some with UntagResource",
-                    input.resource_id,
-                    tags.len()
-                )));
-            }
+            let tags = self.tags_of(resources, now, caller, &input.resource_id)?;
+            let tags = add_tags(&tags, &input.tag_list, input.resource_id.as_str())?;
             self.set_tags(resources, &input.resource_id, tags)
         })
     }

@@ -170,8 +170,8 @@ impl Service for Echo {
         &API
     }
 
-    fn operation(&self, name: &str) -> Option<Operation> {
-        OPERATIONS.iter().find(|operation| operation.name == name).copied()
+    fn operations(&self) -> &'static [Operation] {
+        OPERATIONS
     }
 
     fn perform(

@@ -291,7 +291,7 @@ impl Kms {
             return Err(errors::cluster_not_active(format!("The cluster {id} isn't in the state ACTIVE.")));
         }
         self.set_state(&store.id, store.state, ConnectionState::Connecting, None)?;
-        self.wake();
+        self.worker.wake();
         Ok(json!({}))
     }
 
@@ -311,7 +311,7 @@ impl Kms {
         self.edit_store(&store.id, |store| {
             (store.state, store.error) = (ConnectionState::Disconnecting, None);
         })?;
-        self.wake();
+        self.worker.wake();
         Ok(json!({}))
     }
 

@@ -11,7 +11,7 @@ use strongroom_daemon_control::{
 };
 use strongroom_model::{CloudHsmOptions, NodeId};
 
-use crate::ClusterManager;
+use crate::manager::ClusterManager;
 
 /// The clusters of a daemon, and the backups in its home directory.
 pub(crate) struct RealPlane(Arc<ClusterManager>);

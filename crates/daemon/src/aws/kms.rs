@@ -9,9 +9,9 @@ use strongroom_aws_cloudhsm::shapes::{ClusterState, DescribeClustersInput, HsmSt
 use strongroom_aws_kms::{Clusters, CustomerCluster};
 use strongroom_model::{Blob, Role};
 
-use crate::ClusterManager;
 use crate::aws::service_clusters::{ServiceCluster, client_config};
 use crate::cluster::ClusterService;
+use crate::manager::ClusterManager;
 
 /// The clusters of a daemon, and the records of the customers' clusters.
 pub(crate) struct KmsClusters {

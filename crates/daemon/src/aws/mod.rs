@@ -1,91 +1,49 @@
 //! The AWS APIs in the daemon: their records, their server, and the threads that work for them.
 
 mod config;
-pub(crate) mod data_plane;
-pub(crate) mod kms;
-pub(crate) mod service_clusters;
-pub(crate) mod xks;
+mod data_plane;
+mod error;
+mod kms;
+mod records;
+mod service_clusters;
+mod xks;
 
-use std::io;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
-use strongroom_aws::{ApiServer, Clock, Service, Timestamp, https};
-use strongroom_aws_cloudhsm::resources::{ResourceManager, SystemClock};
+use strongroom_aws::{ApiServer, Clock, HostedService, Service, SystemClock, Timestamp};
+use strongroom_aws_cloudhsm::resources::ResourceManager;
 use strongroom_aws_kms::{Kms, KmsConfig};
 use strongroom_aws_private_ca::{PrivateCa, PrivateCaConfig};
-use strongroom_daemon_home::Home;
-use strongroom_store::{RecordsError, SledStore, Store, StoreError, StoreFollower};
-
-use crate::ClusterManager;
-use crate::aws::data_plane::RealPlane;
-use crate::aws::kms::KmsClusters;
-use crate::aws::service_clusters::ServiceCluster;
-pub(crate) use config::AwsConfig;
 use strongroom_daemon_home::AwsApi;
-use strongroom_daemon_machines::AdoptError;
+use strongroom_store::{Store, StoreFollower};
 
-use crate::manager::StartError;
-use config::XksProxy;
+pub(crate) use self::config::AwsConfig;
+pub use self::error::AwsError;
+pub(crate) use self::xks::{XksConfig, XksError};
+
+use self::config::XksProxy;
+use self::data_plane::RealPlane;
+use self::error::ApiError;
+use self::kms::KmsClusters;
+use self::records::open_records;
+use self::service_clusters::ServiceCluster;
+use crate::manager::ClusterManager;
 
 /// How long the daemon's end waits for a node that is being made or removed.
 const GRACE: Duration = Duration::from_secs(10);
 
-/// Why the AWS APIs can't be served.
-#[derive(Debug, thiserror::Error)]
-pub enum AwsError {
-    /// An API can't start.
-    #[error("the AWS API with records in {}: {problem}", path.display())]
-    Api {
-        /// The directory of its records.
-        path: PathBuf,
-        /// The error, and what to do.
-        problem: Box<ApiError>,
-    },
-    /// Their clusters or records can't move to etcd.
-    #[error(transparent)]
-    Start(#[from] StartError),
-}
-
-impl AwsError {
-    fn at(path: &Path, problem: impl Into<ApiError>) -> Self {
-        Self::Api { path: path.to_owned(), problem: Box::new(problem.into()) }
-    }
-}
-
-/// Why one API can't start.
-#[derive(Debug, thiserror::Error)]
-pub enum ApiError {
-    #[error(transparent)]
-    Store(#[from] StoreError),
-    #[error(transparent)]
-    Records(#[from] RecordsError),
-    #[error(transparent)]
-    Server(#[from] strongroom_aws::StartError),
-    #[error(transparent)]
-    ProxyAuthorities(#[from] https::CaFileError),
-    #[error(transparent)]
-    Thread(#[from] io::Error),
-}
-
-/// The AWS APIs of a daemon. Their clusters and backups are kept up to date even if the configuration doesn't enable the APIs.
+/// The AWS APIs of a daemon. CloudHSM's clusters and backups are kept up to date even if the configuration doesn't
+/// enable the APIs.
 pub(crate) struct Aws {
+    services: Vec<Arc<dyn HostedService>>,
     /// The threads that follow other machines.
     followers: Vec<StoreFollower>,
-    resources: Arc<ResourceManager>,
-    served: Option<Served>,
-    /// Disconnected when the threads of [`work`] have ended.
-    workers: Receiver<()>,
-}
-
-/// What exists only if the configuration enables the APIs.
-struct Served {
-    server: ApiServer,
-    kms: Arc<Kms>,
-    private_ca: Arc<PrivateCa>,
+    server: Option<ApiServer>,
+    /// Disconnects when all workers have ended. It's `None` until they start.
+    workers: Option<Receiver<()>>,
 }
 
 /// The clock of KMS and Private CA. Fault plans move it with that of the HSMs, so that tests needn't wait for deletions, rotations and
@@ -94,17 +52,15 @@ struct MovedClock(Arc<ClusterManager>);
 
 impl Aws {
     /// Opens the APIs' records if they exist or the APIs are configured, and starts the server if it's configured.
-    pub(crate) fn start(
-        home: &Home,
-        manager: &Arc<ClusterManager>,
-        config: Option<AwsConfig>,
-    ) -> Result<Option<Self>, AwsError> {
-        let (path, stores) = (home.records_of(AwsApi::CloudHsm), manager.stores());
+    pub(crate) fn start(manager: &Arc<ClusterManager>, config: Option<AwsConfig>) -> Result<Self, AwsError> {
+        let mut aws = Self { services: Vec::new(), followers: Vec::new(), server: None, workers: None };
+        let (home, is_shared) = (manager.home(), manager.stores().is_some());
+        let path = home.records_of(AwsApi::CloudHsm);
         // On several machines, each can have HSMs that the API of another creates.
-        if config.is_none() && !path.exists() && stores.is_none() {
-            return Ok(None);
+        if config.is_none() && !path.exists() && !is_shared {
+            return Ok(aws);
         }
-        if stores.is_some() {
+        if is_shared {
             // Other machines use the records and the clusters together.
             manager.share_managed()?;
             for api in [AwsApi::Kms, AwsApi::PrivateCa] {
@@ -113,59 +69,71 @@ impl Aws {
                 }
             }
         }
-        let store = open_records(manager, AwsApi::CloudHsm)?;
-        let rules = config.as_ref().map(|config| config.resources.clone()).unwrap_or_default();
-        let plane = Arc::new(RealPlane::new(manager));
-        let resources = ResourceManager::open(Arc::clone(&store), plane, Arc::new(SystemClock), rules)
-            .map_err(|error| AwsError::at(&path, error))?;
-        let resources = Arc::new(resources);
-        let followed = Arc::clone(&resources);
-        let follower = StoreFollower::start(&store, move || followed.catch_up());
-        let mut followers = Vec::from_iter(follower.map_err(|error| AwsError::at(&path, error))?);
-        let (running, workers) = channel();
-        let mut served = None;
+        let resources = aws.add(manager, AwsApi::CloudHsm, |store| {
+            let rules = config.as_ref().map(|config| config.resources.clone()).unwrap_or_default();
+            Ok(ResourceManager::open(store, Arc::new(RealPlane::new(manager)), Arc::new(SystemClock), rules)?)
+        })?;
         if let Some(config) = config {
-            let (kms, of_kms) = open_kms(home, manager, &resources, &config)?;
-            let (private_ca, of_private_ca) = open_private_ca(home, manager, &config)?;
-            followers.extend(of_kms.into_iter().chain(of_private_ca));
-            let services: Vec<Arc<dyn Service>> = vec![resources.clone(), kms.clone(), private_ca.clone()];
+            aws.add(manager, AwsApi::Kms, |store| open_kms(store, manager, &resources, &config))?;
+            let private_ca =
+                aws.add(manager, AwsApi::PrivateCa, |store| open_private_ca(store, manager, &config))?;
+            let services =
+                aws.services.iter().map(|service| Arc::clone(service) as Arc<dyn Service>).collect();
             let server =
                 ApiServer::start(config.api, services).map_err(|error| AwsError::at(&path, error))?;
             private_ca.listens_at(server.local_addr());
-            manager.service_certificates().add_private_ca(&private_ca);
             tracing::info!(
                 "serving the AWS APIs of CloudHSM, KMS and Private CA at http://{}",
                 server.local_addr()
             );
-            work("kms", &kms, Kms::run, &running)
-                .and_then(|()| work("private-ca", &private_ca, PrivateCa::run, &running))
-                .map_err(|error| AwsError::at(&path, error))?;
-            served = Some(Served { server, kms, private_ca });
+            aws.server = Some(server);
         }
-        work("aws-hsms", &resources, ResourceManager::run, &running)
-            .map_err(|error| AwsError::at(&path, error))?;
-        Ok(Some(Self { followers, resources, served, workers }))
+        let (running, workers) = channel();
+        aws.workers = Some(workers);
+        let started = aws.services.iter().try_for_each(|service| start_worker(service, running.clone()));
+        drop(running);
+        started.map_err(|error| AwsError::at(&path, error))?;
+        Ok(aws)
     }
 
-    /// Returns the address of the APIs.
+    /// Opens a service on its records, and makes it follow other machines.
+    fn add<S: HostedService + 'static>(
+        &mut self,
+        manager: &ClusterManager,
+        api: AwsApi,
+        open: impl FnOnce(Arc<dyn Store>) -> Result<S, ApiError>,
+    ) -> Result<Arc<S>, AwsError> {
+        let path = manager.home().records_of(api);
+        let service =
+            Arc::new(open(open_records(manager, api)?).map_err(|error| AwsError::at(&path, error))?);
+        let followed = Arc::clone(&service);
+        let follower = StoreFollower::start(service.store(), move || followed.catch_up());
+        self.followers.extend(follower.map_err(|error| AwsError::at(&path, error))?);
+        self.services.push(service.clone());
+        Ok(service)
+    }
+
+    /// Returns the services that run.
+    pub(crate) fn services(&self) -> &[Arc<dyn HostedService>] {
+        &self.services
+    }
+
+    /// Returns the address of the APIs, if they are served.
     pub(crate) fn address(&self) -> Option<SocketAddr> {
-        self.served.as_ref().map(|served| served.server.local_addr())
+        self.server.as_ref().map(ApiServer::local_addr)
     }
 }
 
 impl Drop for Aws {
     /// Stops the server, then the workers. What they can't finish in time is repeated after the next start.
     fn drop(&mut self) {
-        let services = self.served.take().map(|Served { server, kms, private_ca }| {
-            server.stop();
-            (kms, private_ca)
-        });
-        self.resources.close();
-        if let Some((kms, private_ca)) = &services {
-            kms.close();
-            private_ca.close();
-        }
-        if self.workers.recv_timeout(GRACE) == Err(RecvTimeoutError::Timeout) {
+        drop(self.server.take());
+        self.services.iter().for_each(|service| service.worker().stop());
+        if self
+            .workers
+            .as_ref()
+            .is_some_and(|workers| workers.recv_timeout(GRACE) == Err(RecvTimeoutError::Timeout))
+        {
             tracing::warn!("an HSM is still being created or deleted: the next start continues with it");
         }
         // Until here, other machines leave the HSMs of this one to it.
@@ -179,97 +147,42 @@ impl Clock for MovedClock {
     }
 }
 
-/// Starts the thread that does a service's own work. It holds `running` until it ends.
-fn work<T: Send + Sync + 'static>(
-    name: &str,
-    service: &Arc<T>,
-    run: fn(&T),
-    running: &Sender<()>,
-) -> io::Result<()> {
-    let (service, running) = (Arc::clone(service), running.clone());
+/// Starts the thread for a service's background work. It holds `running` until it ends.
+fn start_worker(service: &Arc<dyn HostedService>, running: Sender<()>) -> std::io::Result<()> {
+    let (service, name) = (Arc::clone(service), service.api().name);
     let run = move || {
         let _running = running;
-        run(&service);
+        service.run();
     };
     std::thread::Builder::new().name(name.to_owned()).spawn(run).map(drop)
 }
 
-/// Opens records of the API: in etcd if the clusters are there, else in the home directory.
-fn open_records(manager: &ClusterManager, api: AwsApi) -> Result<Arc<dyn Store>, AwsError> {
-    let path = &manager.home().records_of(api);
-    match manager.stores() {
-        Some(stores) => stores.adopt_records(api).map_err(|error| match error {
-            AdoptError::Copy(error) => AwsError::at(path, error),
-            AdoptError::Setup(error) => AwsError::Start(error.into()),
-        }),
-        None => {
-            let store = SledStore::open(path);
-            let store = store.map_err(|error| AwsError::at(path, with_remedy(error, path)))?;
-            Ok(Arc::new(store))
-        }
-    }
-}
-
-/// Replaces the advice for damaged clusters by one for these records, which no backup has.
-fn with_remedy(error: StoreError, path: &Path) -> StoreError {
-    let remedy = format!(
-        "restore {0} and {0}.witness from a copy of the home directory, or move both away to begin without records",
-        path.display()
-    );
-    match error {
-        StoreError::Damaged { file, what, .. } => StoreError::Damaged { file, what, remedy },
-        StoreError::Behind { file, have, acknowledged, .. } => {
-            StoreError::Behind { file, have, acknowledged, remedy }
-        }
-        error => error,
-    }
-}
-
-/// Opens KMS, and makes it follow other machines.
 fn open_kms(
-    home: &Home,
+    store: Arc<dyn Store>,
     manager: &Arc<ClusterManager>,
     resources: &Arc<ResourceManager>,
     config: &AwsConfig,
-) -> Result<(Arc<Kms>, Option<StoreFollower>), AwsError> {
-    let path = home.records_of(AwsApi::Kms);
-    let store = open_records(manager, AwsApi::Kms)?;
-    let proxies = config.xks_proxies.iter().map(XksProxy::read).collect::<Result<_, _>>();
-    let proxies = proxies.map_err(|error| AwsError::at(&path, error))?;
-    let kms_config = KmsConfig {
+) -> Result<Kms, ApiError> {
+    let config = KmsConfig {
         regions: config.resources.regions.clone(),
         transition_delay_seconds: config.resources.transition_delay_seconds,
-        proxies,
-        trail: home.trail(),
+        proxies: config.xks_proxies.iter().map(XksProxy::read).collect::<Result<_, _>>()?,
+        trail: manager.home().trail(),
     };
     let clusters = Arc::new(KmsClusters::new(manager, resources));
-    let clock = Arc::new(MovedClock(Arc::clone(manager)));
-    let kms = Kms::open(Arc::clone(&store), clusters, clock, manager.kms_key(), kms_config);
-    let kms = Arc::new(kms.map_err(|error| AwsError::at(&path, error))?);
-    let followed = Arc::clone(&kms);
-    let catch_up = move || followed.catch_up();
-    let follower = StoreFollower::start(&store, catch_up).map_err(|error| AwsError::at(&path, error))?;
-    Ok((kms, follower))
+    Ok(Kms::open(store, clusters, Arc::new(MovedClock(Arc::clone(manager))), manager.kms_key(), config)?)
 }
 
-/// Opens Private CA, and makes it follow other machines.
 fn open_private_ca(
-    home: &Home,
+    store: Arc<dyn Store>,
     manager: &Arc<ClusterManager>,
     config: &AwsConfig,
-) -> Result<(Arc<PrivateCa>, Option<StoreFollower>), AwsError> {
-    let path = home.records_of(AwsApi::PrivateCa);
-    let store = open_records(manager, AwsApi::PrivateCa)?;
+) -> Result<PrivateCa, ApiError> {
     let config = PrivateCaConfig {
         regions: config.resources.regions.clone(),
         transition_delay_seconds: config.resources.transition_delay_seconds,
         revocation_url: config.revocation_url.clone(),
     };
-    let clock = Arc::new(MovedClock(Arc::clone(manager)));
-    let connect = ServiceCluster::PRIVATE_CA.lazy_hsm(manager, manager.private_ca_password());
-    let opened = PrivateCa::open(Arc::clone(&store), connect, clock, config);
-    let opened = Arc::new(opened.map_err(|error| AwsError::at(&path, error))?);
-    let followed = Arc::clone(&opened);
-    let follower = StoreFollower::start(&store, move || followed.catch_up());
-    Ok((opened, follower.map_err(|error| AwsError::at(&path, error))?))
+    let hsm = ServiceCluster::PRIVATE_CA.lazy_hsm(manager, manager.private_ca_password());
+    Ok(PrivateCa::open(store, hsm, Arc::new(MovedClock(Arc::clone(manager))), config)?)
 }

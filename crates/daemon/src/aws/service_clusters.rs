@@ -14,7 +14,7 @@ use strongroom_daemon_home::files::FileError;
 use strongroom_model::{Blob, CA_CLUSTER, CloudHsmOptions, KMS_CLUSTER, Profile, Role, UserName};
 use strongroom_tls::TlsError;
 
-use crate::{ClusterManager, ManagerError};
+use crate::manager::{ClusterManager, ManagerError};
 
 /// The number of nodes of a service's cluster: one can fail.
 const NODES: u16 = 2;

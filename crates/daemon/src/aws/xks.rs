@@ -15,7 +15,7 @@ use strongroom_model::{Blob, UserName};
 use strongroom_tls::{ClientTrust, Pair, ServerTls, TlsError};
 
 use super::service_clusters::user_epoch;
-use crate::ClusterManager;
+use crate::manager::ClusterManager;
 
 /// The configuration of the proxy.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]

@@ -2,9 +2,8 @@
 
 use std::fmt;
 use std::path::Path;
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::OnceLock;
 
-use strongroom_aws_private_ca::PrivateCa;
 use strongroom_cluster::Cluster;
 use strongroom_crypto::x509::Certificate;
 use strongroom_daemon_control::StoreSettings;
@@ -30,13 +29,11 @@ pub(crate) enum CertificateKind {
     PrivateCa,
 }
 
-/// The certificates of services that start after the daemon.
+/// The certificates that the daemon has read from files.
 #[derive(Default)]
 pub(crate) struct ServiceCertificates {
     etcd: OnceLock<Option<Expiry>>,
     xks_proxy: OnceLock<Option<Expiry>>,
-    /// Weak, because Private CA holds the daemon.
-    private_ca: OnceLock<Weak<PrivateCa>>,
 }
 
 /// Returns the ends of a cluster's certificate, of the authority that has signed it, and of the trust anchors for its clients.
@@ -102,22 +99,9 @@ impl ServiceCertificates {
         self.xks_proxy.get_or_init(|| Expiry::of_file(CertificateKind::XksProxy, file));
     }
 
-    /// Includes the authorities of Private CA.
-    pub(crate) fn add_private_ca(&self, private_ca: &Arc<PrivateCa>) {
-        self.private_ca.get_or_init(|| Arc::downgrade(private_ca));
-    }
-
     /// Returns their ends.
     pub(crate) fn ends(&self) -> Vec<Expiry> {
-        let private_ca = self.private_ca.get().and_then(Weak::upgrade);
-        let authorities = private_ca.iter().flat_map(|private_ca| private_ca.ends()).map(|(id, end)| {
-            Expiry { kind: CertificateKind::PrivateCa, id, end: u64::try_from(end).unwrap_or_default() }
-        });
-        [&self.etcd, &self.xks_proxy]
-            .into_iter()
-            .filter_map(|end| end.get()?.clone())
-            .chain(authorities)
-            .collect()
+        [&self.etcd, &self.xks_proxy].into_iter().filter_map(|end| end.get()?.clone()).collect()
     }
 }
 

@@ -13,7 +13,7 @@ use strongroom_model::HsmType;
 use strongroom_monitor::{Mark, MarkKind, Moment};
 
 use crate::cluster::{ClusterService, ServiceError};
-use crate::{ClusterManager, ManagerError};
+use crate::manager::{ClusterManager, ManagerError};
 
 /// Why a plan can't be loaded, or its effects can't be shown.
 #[derive(Debug, thiserror::Error)]

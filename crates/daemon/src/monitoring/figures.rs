@@ -1,25 +1,32 @@
 //! Collects the figures of a daemon for its metrics.
 
+use std::sync::Arc;
+
+use strongroom_aws::HostedService;
 use strongroom_daemon_audit as audit;
 use strongroom_daemon_control::{NodeState, NodeStatus};
 use strongroom_monitor::{CertificateFigures, ClientFigures, ClusterFigures, Figures, NodeFigures};
 use strongroom_node::state::Replica;
 use strongroom_node::{Node, Occupancy};
 
-use crate::ClusterManager;
 use crate::cluster::{ClusterService, Condition};
+use crate::manager::ClusterManager;
 use crate::manager::expiry::{
-    Expiry, {self},
+    CertificateKind, Expiry, {self},
 };
 
 /// Returns the present figures.
-pub(super) fn of(manager: &ClusterManager) -> Figures {
+pub(super) fn of(manager: &ClusterManager, services: &[Arc<dyn HostedService>]) -> Figures {
     let unserved: Vec<_> = manager.unserved().into_iter().map(|cluster| cluster.name).collect();
     let mut clusters: Vec<_> =
         manager.services().iter().map(|service| of_cluster(manager, service)).collect();
     // A restore may have ended in between, and no series may appear twice.
     clusters.retain(|cluster| !unserved.contains(&cluster.name));
-    Figures { clusters, unserved, certificates: of_certificates(manager.own_expiries()) }
+    let mut expiries = manager.own_expiries();
+    expiries.extend(services.iter().flat_map(|service| service.certificate_expiries()).map(|(id, end)| {
+        Expiry { kind: CertificateKind::PrivateCa, id, end: u64::try_from(end).unwrap_or_default() }
+    }));
+    Figures { clusters, unserved, certificates: of_certificates(expiries) }
 }
 
 fn of_cluster(manager: &ClusterManager, service: &ClusterService) -> ClusterFigures {

@@ -13,6 +13,7 @@ use std::{fs, io};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use strongroom_aws::HostedService;
 use strongroom_crypto::random;
 use strongroom_model::hex;
 use strongroom_monitor::{Console, Mark, MarkKind, Metrics, Moment};
@@ -22,7 +23,7 @@ pub(crate) use self::troubles::troubles;
 use strongroom_daemon_control::{MonitorStatus, RequestError};
 use strongroom_daemon_home::files;
 
-use crate::ClusterManager;
+use crate::manager::ClusterManager;
 
 /// The port of the metrics.
 const METRICS_PORT: u16 = 9464;
@@ -73,6 +74,7 @@ impl From<MonitorError> for RequestError {
 /// The console and the server for metrics of a daemon, if they run.
 pub(crate) struct Monitors {
     manager: Arc<ClusterManager>,
+    source: Arc<ManagerSource>,
     console: Mutex<Option<RunningConsole>>,
     metrics: Mutex<Option<Metrics>>,
 }
@@ -92,8 +94,13 @@ struct SavedConsole {
 }
 
 impl Monitors {
-    pub(crate) fn new(manager: &Arc<ClusterManager>) -> Self {
-        Self { manager: Arc::clone(manager), console: Mutex::default(), metrics: Mutex::default() }
+    pub(crate) fn new(manager: &Arc<ClusterManager>, services: &[Arc<dyn HostedService>]) -> Self {
+        Self {
+            source: Arc::new(ManagerSource::new(manager, services)),
+            manager: Arc::clone(manager),
+            console: Mutex::default(),
+            metrics: Mutex::default(),
+        }
     }
 
     /// Starts what isn't running yet, and returns the addresses of both.
@@ -111,7 +118,8 @@ impl Monitors {
             match &mut *running_console {
                 Some(running) => running.is_resumed = false,
                 None => {
-                    let started = RunningConsole::start(manager, listen, hex(&random::bytes::<16>()), false);
+                    let started =
+                        RunningConsole::start(&self.source, listen, hex(&random::bytes::<16>()), false);
                     let running = started.map_err(|error| failed("the console", listen, error))?;
                     running.save(manager);
                     *running_console = Some(running);
@@ -120,7 +128,7 @@ impl Monitors {
         }
         let mut running_metrics = self.metrics.lock();
         if let (Some(listen), None) = (metrics, &*running_metrics) {
-            let started = Metrics::start(listen, source(manager));
+            let started = Metrics::start(listen, self.source.clone());
             *running_metrics =
                 Some(started.map_err(|error| failed("the server for metrics", listen, error))?);
         }
@@ -142,7 +150,7 @@ impl Monitors {
         let saved =
             serde_json::from_slice::<SavedConsole>(&content).ok().filter(|saved| saved.token.len() >= 32);
         let saved = saved.ok_or_else(|| io::Error::other("the file is damaged"));
-        match saved.and_then(|saved| RunningConsole::start(manager, saved.address, saved.token, true)) {
+        match saved.and_then(|saved| RunningConsole::start(&self.source, saved.address, saved.token, true)) {
             Ok(running) => *self.console.lock() = Some(running),
             Err(error) => {
                 tracing::warn!(
@@ -173,12 +181,12 @@ impl Monitors {
 
 impl RunningConsole {
     fn start(
-        manager: &Arc<ClusterManager>,
+        source: &Arc<ManagerSource>,
         listen: SocketAddr,
         token: String,
         is_resumed: bool,
     ) -> io::Result<Self> {
-        let server = Console::start(listen, token.clone(), hex(&random::bytes::<16>()), source(manager))?;
+        let server = Console::start(listen, token.clone(), hex(&random::bytes::<16>()), source.clone())?;
         Ok(Self { server, token, is_resumed })
     }
 
@@ -194,10 +202,6 @@ impl RunningConsole {
             );
         }
     }
-}
-
-fn source(manager: &Arc<ClusterManager>) -> Arc<ManagerSource> {
-    Arc::new(ManagerSource(Arc::downgrade(manager)))
 }
 
 /// Marks what has happened without a request: to the clock, to nodes and to commits. The daemon calls this each second.

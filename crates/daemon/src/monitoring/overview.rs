@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 use strongroom_daemon_control::{About, ClusterTroubles, NodeState, Trouble};
 use strongroom_monitor::{Moment, Totals};
 
-use crate::ClusterManager;
 use crate::cluster::ClusterService;
+use crate::manager::ClusterManager;
 
 pub(super) fn of(manager: &ClusterManager) -> Value {
     let (common, now) = (manager.common(), Moment::now());

@@ -3,6 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use serde_json::{Value, json};
+use strongroom_aws::HostedService;
 use strongroom_daemon_control::Fault;
 use strongroom_daemon_listener::CONSOLE_PLAN;
 use strongroom_model::NodeId;
@@ -11,14 +12,21 @@ use strongroom_monitor::{Action, Figures, Moment, Part, Refusal, Source, short};
 use super::{figures, inventory, overview};
 use crate::cluster::ClusterService;
 use crate::manager::fault_plans::PlanError;
-use crate::{ClusterManager, ManagerError};
+use crate::manager::{ClusterManager, ManagerError};
 
 /// Looks into a daemon, as long as it runs.
-pub(super) struct ManagerSource(pub(super) Weak<ClusterManager>);
+pub(super) struct ManagerSource {
+    manager: Weak<ClusterManager>,
+    services: Vec<Weak<dyn HostedService>>,
+}
 
 impl ManagerSource {
+    pub(super) fn new(manager: &Arc<ClusterManager>, services: &[Arc<dyn HostedService>]) -> Self {
+        Self { manager: Arc::downgrade(manager), services: services.iter().map(Arc::downgrade).collect() }
+    }
+
     fn manager(&self) -> Result<Arc<ClusterManager>, Refusal> {
-        self.0.upgrade().ok_or_else(|| Refusal::Failed("the daemon is stopping".to_owned()))
+        self.manager.upgrade().ok_or_else(|| Refusal::Failed("the daemon is stopping".to_owned()))
     }
 }
 
@@ -73,7 +81,8 @@ impl Source for ManagerSource {
     }
 
     fn figures(&self) -> Figures {
-        self.0.upgrade().map(|manager| figures::of(&manager)).unwrap_or_default()
+        let services: Vec<_> = self.services.iter().filter_map(Weak::upgrade).collect();
+        self.manager.upgrade().map(|manager| figures::of(&manager, &services)).unwrap_or_default()
     }
 }
 

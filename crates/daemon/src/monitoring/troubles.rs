@@ -9,8 +9,8 @@ use strongroom_model::{NodeId, ReturnCode, SECONDS_PER_DAY};
 use strongroom_monitor::{Errors, Moment, short};
 use strongroom_node::state::Replica;
 
-use crate::ClusterManager;
 use crate::cluster::{ClusterService, Condition};
+use crate::manager::ClusterManager;
 use crate::manager::expiry::{
     Expiry, {self},
 };

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use strongroom_aws::HostedService;
 use strongroom_store::StoreFollower;
 use strongroom_store::etcd::MemoryEtcd;
 

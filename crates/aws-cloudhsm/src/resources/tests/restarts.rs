@@ -1,5 +1,6 @@
 //! Tests of crashes and restarts between any two steps.
 
+use strongroom_aws::HostedService;
 use strongroom_store::Fault as StoreFault;
 
 use super::super::DataPlane as _;
@@ -117,7 +118,7 @@ fn the_end_waits_for_the_node_that_is_being_made_and_the_next_start_makes_the_ot
     std::thread::scope(|scope| {
         let running = scope.spawn(|| world.manager.run());
         world.wait_for_work();
-        world.manager.close();
+        world.manager.worker().stop();
         assert!(!running.is_finished());
         drop(held);
     });

@@ -1,0 +1,46 @@
+//! The errors of the AWS APIs' start.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use strongroom_aws::https;
+use strongroom_store::{RecordsError, StoreError};
+
+use crate::manager::StartError;
+
+/// Why the AWS APIs can't be served.
+#[derive(Debug, thiserror::Error)]
+pub enum AwsError {
+    /// An API can't start.
+    #[error("the AWS API with records in {}: {problem}", path.display())]
+    Api {
+        /// The directory of its records.
+        path: PathBuf,
+        /// The error, and what to do.
+        problem: Box<ApiError>,
+    },
+    /// Their clusters or records can't move to etcd.
+    #[error(transparent)]
+    Start(#[from] StartError),
+}
+
+impl AwsError {
+    pub(super) fn at(path: &Path, problem: impl Into<ApiError>) -> Self {
+        Self::Api { path: path.to_owned(), problem: Box::new(problem.into()) }
+    }
+}
+
+/// Why one API can't start.
+#[derive(Debug, thiserror::Error)]
+pub enum ApiError {
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error(transparent)]
+    Records(#[from] RecordsError),
+    #[error(transparent)]
+    Server(#[from] strongroom_aws::StartError),
+    #[error(transparent)]
+    ProxyAuthorities(#[from] https::CaFileError),
+    #[error(transparent)]
+    Thread(#[from] io::Error),
+}

@@ -1,15 +1,15 @@
 //! Reads what clients give to Private CA: CSRs, certificates and OCSP requests in DER, and `ApiPassthrough` in JSON.
-//! `crates/pki/tests/pki/mutations.rs` runs this without a fuzzer.
+//! `crates/aws-pki/tests/pki/mutations.rs` runs this without a fuzzer.
 
 use std::sync::LazyLock;
 
 use serde_json::{from_value, json};
-use strongroom_crypto::x509::{PemKind, to_pem};
-use strongroom_crypto::{Input, generate_pair, sign};
-use strongroom_pki::{
+use strongroom_aws_pki::{
     ApiPassthrough, AuthorityType, Chain, Configuration, Issuer, OcspRequest, Order, Refusal, Result, Serial,
     Summary, Template, Unsigned, Validity, certificate_pem,
 };
+use strongroom_crypto::x509::{PemKind, to_pem};
+use strongroom_crypto::{Input, generate_pair, sign};
 
 /// The longest explanation of what is wrong, in bytes.
 const LONGEST: usize = 4000;

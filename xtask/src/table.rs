@@ -280,10 +280,10 @@ pub(crate) const TABLE: &[Group] = &[
     },
     Group {
         subject: "private-ca", level: Level::Default,
-        tests: &["workspace::fuzz", "aws::machines::the_apis", "aws::private_ca", "released", "strongroom-pki"],
+        tests: &["workspace::fuzz", "aws::machines::the_apis", "aws::private_ca", "released", "strongroom-aws-pki"],
         needs: &[AWS_CLI, BASICS, GO, JAVA, NGINX, Python],
         paths: &[
-            "crates/aws/", "crates/http/", "crates/pki/", "crates/aws-private-ca/",
+            "crates/aws/", "crates/http/", "crates/aws-pki/", "crates/aws-private-ca/",
             "tests/aws/cloudhsm/service.rs",
         ],
     },

@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use strongroom_aws::policy::{Decision, GlobalFacts, Policy, Question};
 use strongroom_aws::{Caller, Exception, Timestamp};
-use strongroom_pki::{Chain, Issuer, Template};
+use strongroom_aws_pki::{Chain, Issuer, Template};
 
 use crate::arn::AuthorityArn;
 use crate::records::AuthorityRecord;

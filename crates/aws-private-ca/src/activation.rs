@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_aws::Exception;
-use strongroom_pki::Chain;
+use strongroom_aws_pki::Chain;
 
 use crate::access::{Call, OnlyArn};
 use crate::records::Bytes;

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use strongroom_aws::{AccountId, Exception, Region};
-use strongroom_pki::Serial;
+use strongroom_aws_pki::Serial;
 
 use crate::errors;
 

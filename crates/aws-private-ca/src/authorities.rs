@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_aws::{Exception, request_id};
-use strongroom_pki::{AuthorityType, Configuration};
+use strongroom_aws_pki::{AuthorityType, Configuration};
 
 use crate::access::{Call, OnlyArn};
 use crate::arn::AuthorityArn;

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_aws::{Exception, shown};
-use strongroom_crypto::random;
-use strongroom_pki::{
+use strongroom_aws_pki::{
     ApiPassthrough, Order, RevocationReason, Serial, SigningAlgorithm, Summary, Template, Validity,
     certificate_pem,
 };
+use strongroom_crypto::random;
 
 use crate::access::{Call, Found};
 use crate::records::{Bytes, CertificateRecord, Revocation, UsageMode, is_token_valid};

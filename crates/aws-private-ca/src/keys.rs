@@ -5,9 +5,9 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use strongroom_aws::Exception;
 use strongroom_aws::hsm::{Hsm, KeyName, LazyHsm, is_unreachable};
+use strongroom_aws_pki::{Configuration, ToSign, Unsigned};
 use strongroom_crypto::x509::{PemKind, to_pem};
 use strongroom_model::{AttributeType as A, CA_CLUSTER, Error, ObjectClass};
-use strongroom_pki::{Configuration, ToSign, Unsigned};
 
 use crate::arn::AuthorityArn;
 use crate::errors;

@@ -2,7 +2,7 @@
 //!
 //! [`PrivateCa`] is a service of the AWS API. `model.rs` has the inputs of its operations, and `service.rs` the table of them. Each
 //! operation is a method in the file of its subject. `access.rs` finds the authority that a call names, and decides whether the caller
-//! may use it. `publishing/` serves CRLs and OCSP. The crate `strongroom-pki` makes and checks everything that is X.509.
+//! may use it. `publishing/` serves CRLs and OCSP. The crate `strongroom-aws-pki` makes and checks everything that is X.509.
 
 #![forbid(unsafe_code)]
 

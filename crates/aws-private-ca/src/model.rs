@@ -3,8 +3,8 @@
 
 use strongroom_aws::tags::MAX_TAGS;
 use strongroom_aws::{Member, Shape, Text, optional, required, texts};
-use strongroom_pki::model::{API_PASSTHROUGH, CONFIGURATION, VALIDITY};
-use strongroom_pki::{AuthorityType, RevocationReason, SigningAlgorithm};
+use strongroom_aws_pki::model::{API_PASSTHROUGH, CONFIGURATION, VALIDITY};
+use strongroom_aws_pki::{AuthorityType, RevocationReason, SigningAlgorithm};
 
 use crate::records::{ReportFormat, UsageMode};
 use crate::revocation::CrlType;

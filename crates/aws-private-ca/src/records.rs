@@ -6,7 +6,7 @@ use base64ct::{Base64, Encoding};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use strongroom_aws::{AccountId, Region, Timestamp, choices};
-use strongroom_pki::{AuthorityType, Configuration, RevocationReason, Revoked, Serial};
+use strongroom_aws_pki::{AuthorityType, Configuration, RevocationReason, Revoked, Serial};
 
 use crate::arn::AuthorityArn;
 use crate::revocation::RevocationConfiguration;

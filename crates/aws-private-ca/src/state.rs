@@ -6,7 +6,7 @@ use std::sync::Arc;
 use strongroom_aws::policy::Policy;
 use strongroom_aws::stored::{decode, encode};
 use strongroom_aws::{AccountId, Exception};
-use strongroom_pki::{Chain, Serial, key_hashes};
+use strongroom_aws_pki::{Chain, Serial, key_hashes};
 use strongroom_store::{RecordSet, RecordsError, StoreError, Write};
 
 use crate::records::{AuthorityRecord, CertificateRecord, ImportRecord};

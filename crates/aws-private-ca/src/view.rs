@@ -2,7 +2,7 @@
 
 use serde::{Serialize, Serializer};
 use strongroom_aws::{AccountId, Timestamp, wire};
-use strongroom_pki::{AuthorityType, Configuration};
+use strongroom_aws_pki::{AuthorityType, Configuration};
 
 use crate::access::Found;
 use crate::records::{Deletion, UsageMode};

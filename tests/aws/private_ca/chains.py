@@ -101,7 +101,7 @@ class Chains(Case):
                     self.assertEqual(is_pss, family == "RSA_PSS")
 
     def test_each_template_issues(self):
-        """The tests of `crates/pki` look at each extension."""
+        """The tests of `crates/aws-pki` look at each extension."""
         self.assertEqual(len(set(TEMPLATES)), 61)
         request, own, passthrough = csr(), self.root.csr(), {"Subject": {"CommonName": "from the API"}}
         for template in TEMPLATES:

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use strongroom_aws::{Exception, Timestamp, s3};
+use strongroom_aws_pki::Crl;
 use strongroom_http::{Answer, Call};
-use strongroom_pki::Crl;
 
 use super::Unanswered;
 use super::cache::{Basis, Signed};

@@ -9,8 +9,8 @@ mod ocsp;
 
 use parking_lot::Mutex;
 use strongroom_aws::{Exception, percent_decoded};
+use strongroom_aws_pki::{OcspRequest, Refusal, Unsigned};
 use strongroom_http::{Answer, Call};
-use strongroom_pki::{OcspRequest, Refusal, Unsigned};
 
 use crate::PrivateCa;
 use crate::access::Found;

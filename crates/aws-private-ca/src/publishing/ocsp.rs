@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use base64ct::{Base64, Encoding};
+use strongroom_aws_pki::{OcspFailure, OcspRequest};
 use strongroom_http::{Answer, Call};
-use strongroom_pki::{OcspFailure, OcspRequest};
 
 use super::Unanswered;
 use super::cache::{Basis, Signed};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 use strongroom_aws::{Exception, Timestamp};
-use strongroom_pki::Summary;
+use strongroom_aws_pki::Summary;
 
 use crate::arn::AuthorityArn;
 use crate::records::{CertificateRecord, Report, ReportFormat};

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use strongroom_aws::Shape;
-use strongroom_pki::{Result, Summary, model};
+use strongroom_aws_pki::{Result, Summary, model};
 
 use crate::authority::{Authority, extensions, issuer_and_subject, refused};
 use crate::encoding::*;

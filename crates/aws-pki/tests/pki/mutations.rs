@@ -7,8 +7,8 @@ use der::{Any, Decode};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_json::json;
+use strongroom_aws_pki::{AuthorityType, Refusal, Summary};
 use strongroom_crypto::x509::{PemKind, from_pem};
-use strongroom_pki::{AuthorityType, Refusal, Summary};
 
 use crate::authority::{Authority, extensions, parts};
 use crate::certifying;

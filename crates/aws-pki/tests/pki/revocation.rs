@@ -1,9 +1,9 @@
 //! CRLs and OCSP.
 
 use der::{Any, Decode, Encode};
+use strongroom_aws_pki::{Crl, OcspFailure, OcspRequest, RevocationReason, Revoked, Serial, key_hashes};
 use strongroom_crypto::digest::digest;
 use strongroom_model::Hash;
-use strongroom_pki::{Crl, OcspFailure, OcspRequest, RevocationReason, Revoked, Serial, key_hashes};
 use x509_cert::crl::CertificateList;
 use x509_cert::spki::SubjectPublicKeyInfoRef;
 

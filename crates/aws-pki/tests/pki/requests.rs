@@ -2,8 +2,8 @@
 
 use der::{Decode, Encode};
 use serde_json::{Value, json};
+use strongroom_aws_pki::{AuthorityType, Configuration, Serial, Summary};
 use strongroom_crypto::x509::{PemKind, from_pem};
-use strongroom_pki::{AuthorityType, Configuration, Serial, Summary};
 
 use crate::authority::{Authority, extensions, issuer_and_subject, parts, read, refused};
 use crate::encoding::*;

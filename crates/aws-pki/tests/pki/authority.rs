@@ -7,10 +7,10 @@ use der::{Any, Decode, Encode};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use strongroom_aws::Exception;
-use strongroom_crypto::{Input, sign};
-use strongroom_pki::{
+use strongroom_aws_pki::{
     AuthorityType, Chain, Configuration, Issuer, Order, Result, Serial, Template, Unsigned, certificate_pem,
 };
+use strongroom_crypto::{Input, sign};
 
 use crate::encoding::{NOW, Outside, Signer, csr_pem, name, of_authority};
 

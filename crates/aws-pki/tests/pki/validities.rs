@@ -1,7 +1,7 @@
 //! `Validity` and `ValidityNotBefore`.
 
 use serde_json::{Value, json};
-use strongroom_pki::{Result, Summary};
+use strongroom_aws_pki::{Result, Summary};
 
 use crate::authority::{Authority, parts, refused};
 use crate::encoding::*;

@@ -2,10 +2,10 @@
 
 use der::asn1::ObjectIdentifier;
 use der::{DateTime, Encode};
+use strongroom_aws_pki::KeyAlgorithm;
 use strongroom_crypto::x509::{PemKind, ecdsa_der, to_pem};
 use strongroom_crypto::{Input, Key, generate_pair, sign};
 use strongroom_model::{Attributes, Mechanism, MechanismType};
-use strongroom_pki::KeyAlgorithm;
 use x509_cert::time::Time;
 
 /// 2027-01-31T12:00:00Z.

@@ -1,8 +1,8 @@
 //! The import of an authority's certificate.
 
 use serde_json::json;
+use strongroom_aws_pki::{AuthorityType, Chain};
 use strongroom_crypto::x509::{PemKind, from_pem};
-use strongroom_pki::{AuthorityType, Chain};
 
 use crate::authority::{Authority, extensions, issuer_and_subject, refused};
 use crate::encoding::*;

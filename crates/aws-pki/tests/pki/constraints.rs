@@ -1,7 +1,7 @@
 //! Path lengths and name constraints.
 
 use serde_json::json;
-use strongroom_pki::Result;
+use strongroom_aws_pki::Result;
 
 use crate::authority::{Authority, refused};
 use crate::encoding::*;

@@ -3,9 +3,9 @@
 use base64ct::{Base64, Encoding};
 use der::Decode;
 use serde_json::{Value, json};
+use strongroom_aws_pki::{AuthorityType, Template};
 use strongroom_crypto::digest::digest;
 use strongroom_model::Hash;
-use strongroom_pki::{AuthorityType, Template};
 use x509_cert::spki::SubjectPublicKeyInfoRef;
 
 use crate::authority::{Authority, Extensions, arn, extensions, issuer_and_subject, refused};

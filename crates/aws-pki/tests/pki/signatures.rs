@@ -2,10 +2,10 @@
 
 use der::{Decode, Encode};
 use serde_json::json;
+use strongroom_aws_pki::{AuthorityType, Configuration, KeyAlgorithm};
 use strongroom_crypto::x509::ecdsa_numbers;
 use strongroom_crypto::{Input, Key, from_public_key_info, verify};
 use strongroom_model::{AttributeType, Attributes, Hash, Mechanism, MechanismType as M, ObjectClass, Params};
-use strongroom_pki::{AuthorityType, Configuration, KeyAlgorithm};
 
 use crate::authority::{Authority, parts, read, refused};
 use crate::encoding::*;

@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 
 use serde_json::{from_value, json};
 use strongroom_aws_pki::{
-    ApiPassthrough, AuthorityType, Chain, Configuration, Issuer, OcspRequest, Order, Refusal, Result, Serial,
-    Summary, Template, Unsigned, Validity, certificate_pem,
+    ApiPassthrough, AuthorityType, Chain, Configuration, Issuer, OcspRequest, Order, PkiError, Result,
+    Serial, Summary, Template, Unsigned, Validity, certificate_pem,
 };
 use strongroom_crypto::x509::{PemKind, to_pem};
 use strongroom_crypto::{Input, generate_pair, sign};
@@ -130,6 +130,6 @@ impl Root {
 /// Returns whether a call succeeded.
 fn judged<T>(result: Result<T>) -> bool {
     let Err(refusal) = result else { return true };
-    assert!(!matches!(refusal, Refusal::Internal(_)) && refusal.to_string().len() < LONGEST, "{refusal:?}");
+    assert!(!matches!(refusal, PkiError::Internal(_)) && refusal.to_string().len() < LONGEST, "{refusal:?}");
     false
 }

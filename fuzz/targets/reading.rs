@@ -4,7 +4,7 @@
 use std::fs;
 
 use strongroom_aws::Caller;
-use strongroom_aws::policy::{Policy, Question};
+use strongroom_aws::policy::{AccessRequest, Policy};
 use strongroom_text::objects;
 
 /// The longest explanation of what is wrong, in bytes.
@@ -28,7 +28,7 @@ pub(crate) fn policy(input: &[u8]) {
             let facts = |name: &str| (!name.is_empty()).then(|| vec!["north".to_owned(), "7".to_owned()]);
             for action in ["kms:Encrypt", "kms:PutKeyPolicy"] {
                 let resource = "arn:aws:kms:us-east-1:111111111111:key/1234";
-                policy.decide(&Question { caller: &caller, action, resource, facts: &facts });
+                policy.decide(&AccessRequest { caller: &caller, action, resource, facts: &facts });
             }
         }
         Err(why) => assert!(why.len() < LONGEST, "{why}"),

@@ -11,7 +11,7 @@ use strongroom_client::{
     CallStart, Client, NodeResponse, Route, Scope, SendOptions, take_request_failure, trace_file,
 };
 use strongroom_model::{Error, Handle, MechanismType, NodeId, Profile, Result, ReturnCode};
-use strongroom_wire::{AnnouncedCall, CallFacts, CallRecord, Question, Request};
+use strongroom_wire::{AnnouncedCall, CallFacts, CallQuery, CallRecord, Request};
 
 pub(crate) use self::arguments::{Arguments, Described};
 use self::arguments::{RawArgument, described};
@@ -55,7 +55,8 @@ impl WatchedCall {
         let Ok(module) = state::module() else { return Ok(()) };
         let slot = self.find_session_and_slot(&module);
         let can_fail = slot.is_some() || matches!(self.function, "C_GetInfo" | "C_GetSlotList");
-        let question = if can_fail && !self.asks_for_length() { Question::Verdict } else { Question::Facts };
+        let question =
+            if can_fail && !self.asks_for_length() { CallQuery::Verdict } else { CallQuery::Facts };
         let result = match slot {
             Some(slot) => self.announce_to(&[slot], Scope::Cluster, question),
             None => self.announce_to(module.slots(), Scope::Module, question),
@@ -87,19 +88,19 @@ impl WatchedCall {
     ///
     /// The error that the function must return.
     pub(crate) fn announce_initialization(&mut self, module: &Module) -> Result<()> {
-        self.announce_to(module.slots(), Scope::Module, Question::Verdict)
+        self.announce_to(module.slots(), Scope::Module, CallQuery::Verdict)
     }
 
     /// Prepares the record of a `C_Initialize` that failed by itself, since the module is initialised already. No plan counts it.
     pub(crate) fn note_refused_initialization(&mut self) {
         if let (true, Ok(module)) = (self.clusters.is_empty(), state::module()) {
             // No fault happens after this question.
-            let _ = self.announce_to(module.slots(), Scope::Module, Question::Facts);
+            let _ = self.announce_to(module.slots(), Scope::Module, CallQuery::Facts);
         }
     }
 
     /// Asks the daemons of slots, until one makes the call fail. It leaves out those without a plan, unless the call is recorded.
-    fn announce_to(&mut self, slots: &[Arc<Slot>], scope: Scope, question: Question) -> Result<()> {
+    fn announce_to(&mut self, slots: &[Arc<Slot>], scope: Scope, question: CallQuery) -> Result<()> {
         let clients = slots.iter().filter_map(|slot| slot.connected());
         self.clusters = clients.map(|client| (client.clone(), CallFacts::default())).collect();
         self.is_recorded =
@@ -112,7 +113,7 @@ impl WatchedCall {
         let is_recorded = self.is_recorded;
         let is_asked = |client: &Client| match question {
             // A daemon that the process hasn't reached has no numbers for it.
-            Question::Facts => is_recorded && client.cluster().is_some(),
+            CallQuery::Facts => is_recorded && client.cluster().is_some(),
             _ => trace_file::is_on() || client.wants_records() || client.has_plan(),
         };
         if !is_recorded && !self.clusters.iter().any(|(client, _)| is_asked(client)) {
@@ -123,13 +124,13 @@ impl WatchedCall {
         let session = self.session.as_ref().map_or(0, |session| session.handle());
         let options = SendOptions { route: Route::of_all(key.as_slice()), session, ..SendOptions::default() };
         let (question, key) = match (&self.session, key) {
-            (Some(session), Some(key)) if question == Question::Facts => {
+            (Some(session), Some(key)) if question == CallQuery::Facts => {
                 (question, session.slot().known_handle(key))
             }
             (Some(session), Some(key)) => match session.slot().cluster_handle(key) {
                 Ok(key) => (question, Some(key)),
                 // The function will say so.
-                Err(_) => (Question::Facts, None),
+                Err(_) => (CallQuery::Facts, None),
             },
             _ => (question, None),
         };

@@ -41,7 +41,7 @@ fn with_session(part: impl FnOnce(&Pkcs11, &Session)) {
 }
 
 #[test]
-fn it_sees_the_newest_interface_and_the_token() {
+fn cryptoki_sees_newest_interface_and_token() {
     alone(|| {
         with_session(|module, session| {
             let info = module.get_library_info().expect("C_GetInfo");
@@ -68,7 +68,7 @@ fn it_sees_the_newest_interface_and_the_token() {
 }
 
 #[test]
-fn it_finds_reads_and_changes_objects() {
+fn cryptoki_finds_reads_and_changes_objects() {
     alone(|| {
         with_session(|_, session| {
             let template = |label: u8| {
@@ -109,7 +109,7 @@ fn it_finds_reads_and_changes_objects() {
 }
 
 #[test]
-fn it_signs_whole_and_in_parts() {
+fn cryptoki_signs_single_and_multi_part() {
     alone(|| {
         with_session(|_, session| {
             let (public, private) =
@@ -134,7 +134,7 @@ fn it_signs_whole_and_in_parts() {
 }
 
 #[test]
-fn it_encrypts_by_messages() {
+fn cryptoki_encrypts_with_message_api() {
     alone(|| {
         with_session(|_, session| {
             let template =
@@ -185,7 +185,7 @@ fn it_encrypts_by_messages() {
 }
 
 #[test]
-fn it_signs_on_edwards_curves() {
+fn cryptoki_signs_with_eddsa() {
     alone(|| {
         with_session(|_, session| {
             let curves = [
@@ -217,7 +217,7 @@ fn it_signs_on_edwards_curves() {
 }
 
 #[test]
-fn it_agrees_on_secrets_and_derives_from_them() {
+fn cryptoki_agrees_on_secrets_and_derives_keys() {
     alone(|| {
         with_session(|_, session| {
             let curve = || Attribute::EcParams(X25519.to_vec());
@@ -265,7 +265,7 @@ fn it_agrees_on_secrets_and_derives_from_them() {
 }
 
 #[test]
-fn it_signs_by_ml_dsa() {
+fn cryptoki_signs_with_ml_dsa() {
     alone(|| {
         with_session(|_, session| {
             for set in [
@@ -298,7 +298,7 @@ fn it_signs_by_ml_dsa() {
 }
 
 #[test]
-fn it_encapsulates_by_ml_kem() {
+fn cryptoki_encapsulates_with_ml_kem() {
     alone(|| {
         with_session(|_, session| {
             for set in [

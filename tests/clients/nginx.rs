@@ -208,7 +208,7 @@ fn a_new_binary_takes_over_and_the_old_one_leaves() {
 }
 
 #[test]
-fn a_wrong_pin_or_a_missing_key_fails_the_configuration_check_with_a_message() {
+fn config_test_reports_wrong_pin_and_missing_key() {
     let cluster = Cluster::start();
     let nginx = Nginx::start(&cluster);
     nginx.quit(&[]);

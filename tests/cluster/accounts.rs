@@ -7,7 +7,7 @@ use serde_json::Value;
 use strongroom_model::ReturnCode;
 use strongroom_testkit::{Cluster, run_any, wait_until};
 use strongroom_tests::alone;
-use strongroom_tests::conversation::{Answer, Conversation};
+use strongroom_tests::conversation::{CommandResult, Conversation};
 use strongroom_tests::raw::{Raw, Template};
 
 const PROFILES: [&str; 3] = ["standard", "strict", "cloudhsm"];
@@ -22,7 +22,7 @@ fn officer(cluster: &Cluster) -> Conversation {
 }
 
 /// What `strongroom WORD...` prints for the officer, whose words may have anything in them.
-fn by_officer(cluster: &Cluster, words: &[&str]) -> Answer {
+fn by_officer(cluster: &Cluster, words: &[&str]) -> CommandResult {
     let mut command = cluster.strongroom(words);
     command.env("STRONGROOM_ROLE", "admin").env("STRONGROOM_PIN", "admin:officers-secret");
     let finished = run_any(&mut command);
@@ -34,7 +34,7 @@ fn by_officer(cluster: &Cluster, words: &[&str]) -> Answer {
     }
 }
 
-fn create(cluster: &Cluster, name: &str, password: &str) -> Answer {
+fn create(cluster: &Cluster, name: &str, password: &str) -> CommandResult {
     let words = ["user", "create", "--username", name, "--role", "crypto-user", "--password", password];
     by_officer(cluster, &words)
 }
@@ -185,7 +185,7 @@ fn passwords_have_limits() {
 
 /// Under `cloudhsm` nobody changes or deletes a user who is logged in through the module.
 #[test]
-fn under_cloudhsm_who_is_logged_in_through_the_module_stays_as_it_is() {
+fn cloudhsm_protects_user_logged_in_through_module() {
     alone(|| {
         let cluster = cluster("cloudhsm");
         let mut admin = officer(&cluster);
@@ -300,7 +300,7 @@ fn there_are_1024_users_at_most() {
                         })
                         .collect();
                     let answers = admin.say_all(&commands);
-                    let refused = |answer: &Answer| {
+                    let refused = |answer: &CommandResult| {
                         answer.as_ref().is_err_and(|why| {
                             why.contains("the cluster has reached its limit of 1024 users: delete some")
                         })

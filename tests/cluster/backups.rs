@@ -124,7 +124,7 @@ fn a_cluster_is_backed_up_by_itself_and_nothing_shows_in_the_images() {
 }
 
 #[test]
-fn a_key_from_before_works_elsewhere_when_its_cluster_is_gone() {
+fn restored_key_works_without_source_cluster() {
     let cluster = cluster();
     import(&cluster, LABEL);
     let (module, config) = (cluster.module().to_owned(), cluster.config().to_owned());
@@ -158,7 +158,7 @@ fn a_key_from_before_works_elsewhere_when_its_cluster_is_gone() {
 
 /// docs/attacks.md, A33.
 #[test]
-fn what_was_touched_or_is_of_another_installation_is_refused_and_nothing_has_changed() {
+fn modified_or_foreign_backup_is_refused() {
     let cluster = cluster();
     let id = data(&mut cluster.strongroom(&["backup", "create"]))["id"].as_str().unwrap().to_owned();
     let file = cluster.folder().join("image").to_str().unwrap().to_owned();

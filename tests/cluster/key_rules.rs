@@ -186,7 +186,7 @@ fn trust_is_the_officers_and_asked_for_for_good() {
 
 /// A key that isn't extractable or destroyable stays so, and nobody writes its history.
 #[test]
-fn what_may_not_leave_or_be_destroyed_stays() {
+fn unextractable_and_undestroyable_keys_stay() {
     alone(|| {
         for profile in PROFILES {
             let cluster = cluster(profile);

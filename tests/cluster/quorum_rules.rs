@@ -1,10 +1,9 @@
 //! Every rule for quorums (docs/attacks.md A31), by the command line, with keys and
 //! signatures by OpenSSL. `tests/command/transcripts` has the plain cases: `quorum`, `approvals` and `key_quorum`.
 
-use std::fs;
 use std::path::{Path, PathBuf};
-use std::thread;
 use std::time::Duration;
+use std::{fs, thread};
 
 use serde_json::{Value, json};
 use strongroom_testkit::{Cluster, run_any, wait_until};
@@ -159,7 +158,7 @@ fn each_gated_operation_takes_approvals_of_its_own() {
 
 /// A value that was raised after the approval holds; so do the keys that are registered when it's used.
 #[test]
-fn what_holds_at_the_time_of_use_counts() {
+fn quorum_is_checked_at_time_of_use() {
     let world = World::new(3);
     let (mut admin, mut o1) = (world.officer("admin"), world.officer("o1"));
     admin.must(&set("user", 2));

@@ -151,7 +151,7 @@ fn guessed_handles_lead_nowhere() {
 
 /// The module can't pass an approval on, so only the command uses such a key.
 #[test]
-fn a_key_that_others_must_agree_to_does_nothing_for_an_application_alone() {
+fn quorum_key_is_unusable_without_approvals() {
     alone(|| {
         let cluster = two("cloudhsm");
         let words = "key generate-asymmetric-pair ec --curve secp256r1 --public-label guarded --private-label guarded \

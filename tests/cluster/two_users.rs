@@ -171,7 +171,7 @@ fn the_command_lists_and_deletes_keys_that_an_application_made() {
 }
 
 #[test]
-fn a_user_made_changed_and_deleted_by_the_officer_is_so_for_applications() {
+fn applications_see_user_changes() {
     let cluster = two();
     let carol = "--username carol --role crypto-user";
     let officer = |words: &str| cluster.strongroom(&words.split(' ').collect::<Vec<_>>());
@@ -230,7 +230,7 @@ fn a_changed_password_ends_the_logins_that_were_made_with_the_old_one() {
 }
 
 #[test]
-fn what_a_key_is_allowed_later_a_running_application_may_do_at_once() {
+fn running_application_sees_new_key_usage() {
     alone(|| {
         let cluster = two();
         let raw = Raw::start(&cluster);

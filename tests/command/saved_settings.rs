@@ -14,7 +14,7 @@ fn printed(command: &mut Command) -> Value {
 }
 
 #[test]
-fn a_pin_that_an_application_changed_is_told_of_no_more_and_locks_nobody() {
+fn stale_saved_password_is_dropped_without_lockout() {
     let cluster = Cluster::builder().crypto_user("app", "first-secret").start();
     run(pkcs11_tool(&cluster).args(["--change-pin", "--new-pin", "second-secret"]));
 
@@ -71,7 +71,7 @@ fn up_leaves_a_cluster_as_it_is() {
 }
 
 #[test]
-fn a_home_that_the_client_configuration_is_of_is_meant_by_every_command() {
+fn commands_find_home_from_client_config() {
     let cluster = Cluster::start();
     let command = |words: &[&str]| {
         let mut command = cluster.command(strongroom());

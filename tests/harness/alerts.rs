@@ -50,7 +50,7 @@ const TILES: [(&str, f64, f64); 7] = [
 ];
 
 #[test]
-fn each_alert_is_silent_in_health_and_fires_in_its_trouble_and_the_dashboard_shows_it() {
+fn alerts_fire_only_in_their_trouble() {
     alone(|| {
         let addresses = [(); 2].map(|()| format!("127.0.0.1:{}", free_port()));
         let serving = |at: usize| {

@@ -76,7 +76,7 @@ fn a_call_that_goes_on_after_its_fault_has_the_fault_in_its_line() {
 }
 
 #[test]
-fn an_outage_meets_all_later_calls_and_processes_until_it_is_cleared() {
+fn outage_affects_all_processes_until_cleared() {
     let cluster = cluster_with_key();
     cluster.load_plan("[[fault]]\nfunction = 'C_Sign'\nnth = 2\nonwards = true\nreturn = 'CKR_DEVICE_ERROR'");
     assert_eq!(play(&cluster, &["sign", "3"]), "ok DeviceError DeviceError");
@@ -90,7 +90,7 @@ fn an_outage_meets_all_later_calls_and_processes_until_it_is_cleared() {
 }
 
 #[test]
-fn an_initialization_and_a_fork_begin_a_process_with_and_without_a_recording() {
+fn initialize_and_fork_start_a_new_process_number() {
     let cluster = Cluster::start();
     let plan = "[[fault]]\nfunction = 'C_Initialize'\nnth = 1\nreturn = 'CKR_DEVICE_ERROR'\n\
                 [[fault]]\nfunction = 'C_GetInfo'\nprocess = 3\nreturn = 'CKR_DEVICE_ERROR'\n";

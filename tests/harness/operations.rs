@@ -87,7 +87,7 @@ fn each_function_has_the_mechanism_and_the_key_of_its_operation() {
 }
 
 #[test]
-fn a_fault_in_a_part_ends_its_message_and_questions_for_the_length_do_not_count() {
+fn fault_ends_multi_part_message_and_skips_size_queries() {
     alone(|| {
         let cluster = Cluster::start();
         let raw = Raw::start(&cluster);

@@ -138,7 +138,7 @@ fn a_console_that_starts_late_knows_the_troubles_and_their_causes() {
 }
 
 #[test]
-fn the_console_keeps_address_and_token_until_somebody_stops_it_or_takes_its_port() {
+fn console_keeps_address_and_token_across_restarts() {
     let mut cluster = Cluster::builder().nodes(1).start();
     let (first, file) = (console(&cluster), cluster.home().join("console.json"));
     assert_eq!(fs::metadata(&file).expect("a file").permissions().mode() & 0o777, 0o600);

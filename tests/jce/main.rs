@@ -16,7 +16,7 @@ fn logins_clusters_profiles_and_faults_work_as_on_cloudhsm() {
 }
 
 #[test]
-fn a_process_holds_nothing_back_and_names_what_it_lacks() {
+fn jvm_exits_cleanly_and_reports_missing_files() {
     pass("jce/test_process.py");
 }
 

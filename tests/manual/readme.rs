@@ -36,7 +36,7 @@ impl Drop for Checkout {
 }
 
 #[test]
-fn what_it_tells_to_type_works() {
+fn readme_commands_work() {
     let readme = page("README.md");
     let clients = page("docs/clients.md");
     let sections = [(&readme, "## Use it"), (&clients, "## Java 17 (SunPKCS11)"), (&clients, "## OpenSSH")];

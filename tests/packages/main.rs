@@ -104,7 +104,7 @@ pub(crate) fn jar(name: &str) -> PathBuf {
 }
 
 #[test]
-fn the_debian_package_installs_works_and_goes() {
+fn deb_installs_works_and_uninstalls() {
     let package = package(".deb");
     let system = System::with(&package);
     let said = system.run(&format!(
@@ -133,13 +133,13 @@ fn the_debian_package_installs_works_and_goes() {
 }
 
 #[test]
-fn without_systemd_the_debian_package_upgrades_under_full_load_and_keeps_the_keys() {
+fn without_systemd_deb_upgrades_under_load() {
     let package = package(".deb");
     System::with(&package).run(&format!("RATE=100000 /tmp/life.sh /tmp/{}", name(&package)));
 }
 
 #[test]
-fn without_systemd_the_rpm_upgrades_under_load_and_keeps_the_keys() {
+fn without_systemd_rpm_upgrades_under_load() {
     let package = package(".rpm");
     let said = System::with(&package).run(&format!(
         "/tmp/life.sh /tmp/{0}
@@ -151,12 +151,12 @@ fn without_systemd_the_rpm_upgrades_under_load_and_keeps_the_keys() {
 }
 
 #[test]
-fn the_service_of_the_debian_package_runs_the_daemon_from_installation_to_removal() {
+fn systemd_service_of_deb_runs_until_removal() {
     try_service(&package(".deb"), "/tmp/up.sh $package");
 }
 
 #[test]
-fn the_service_of_the_rpm_runs_the_daemon_from_installation_to_removal() {
+fn systemd_service_of_rpm_runs_until_removal() {
     try_service(&package(".rpm"), "");
 }
 
@@ -222,7 +222,7 @@ fn the_archive_works_wherever_it_lies() {
 }
 
 #[test]
-fn the_library_in_the_jar_is_stripped_exports_only_to_java_and_needs_only_system_libraries() {
+fn jar_library_is_stripped_and_self_contained() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let script = "jar --extract --file \"$0\"
         library=$(find . -name '*.so')

@@ -47,7 +47,7 @@ fn c_initialize_and_c_finalize_leak_nothing() {
 }
 
 #[test]
-fn a_process_that_closes_all_descriptors_goes_on_and_its_new_ones_are_left_alone() {
+fn module_survives_closing_of_all_descriptors() {
     play_all(&["closes_all", "closes_all_sockets"]);
 }
 
@@ -57,13 +57,13 @@ fn threads_with_small_stacks_have_room_for_every_call() {
 }
 
 #[test]
-fn what_a_process_prints_without_standard_output_reaches_no_node() {
+fn output_with_closed_stdout_reaches_no_node() {
     play_all(&["closes_standard"]);
 }
 
 /// NGINX's workers do that.
 #[test]
-fn a_process_that_gives_up_its_rights_its_environment_and_its_folder_goes_on() {
+fn module_survives_privilege_drop_and_chdir() {
     play_all(&["turns_into_a_server"]);
 }
 

@@ -28,7 +28,7 @@ fn a_child_may_call_c_initialize_again() {
 }
 
 #[test]
-fn what_a_child_ends_its_parent_keeps() {
+fn child_logout_and_close_do_not_affect_parent() {
     play_alone("ending");
 }
 
@@ -69,13 +69,13 @@ fn an_operation_begun_before_a_fork_ends_in_the_parent() {
 }
 
 #[test]
-fn a_child_works_where_the_system_only_pretends_to_wipe_memory_in_a_fork() {
+fn child_works_without_real_wipe_on_fork() {
     let (cluster, program) = cluster();
     play(&cluster, &program, "unwiped");
 }
 
 #[test]
-fn a_child_of_clone_works_where_the_system_accepts_any_advice_about_memory() {
+fn cloned_child_works_if_madvise_is_ignored() {
     let (cluster, program) = cluster();
     play(&cluster, &program, "unwiped_clone");
 }

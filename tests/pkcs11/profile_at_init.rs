@@ -55,7 +55,7 @@ fn cloudhsm_refuses_others_mechanisms_and_parts_at_once() {
 
 /// Under `standard` each is allowed.
 #[test]
-fn cloudhsm_has_no_read_only_sessions_no_bare_secrets_and_one_hash_for_oaep() {
+fn cloudhsm_restricts_sessions_secrets_and_oaep() {
     alone(|| {
         for profile in ["cloudhsm", "standard"] {
             let refused = |code| if profile == "cloudhsm" { Err(code) } else { Ok(()) };

@@ -108,7 +108,7 @@ fn long_data_of_more_threads_than_cores_gives_each_its_own_result() {
 }
 
 #[test]
-fn a_host_that_puts_its_own_descriptors_in_the_place_of_ours_keeps_them_and_calls_go_on() {
+fn host_may_replace_module_descriptors() {
     alone(|| {
         let cluster = Cluster::start();
         let (stranger, far) = UnixStream::pair().expect("a pair of sockets");

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use cryptoki_sys::*;
 use strongroom_model::ReturnCode;
 use strongroom_testkit::Cluster;
+use strongroom_tests::alone;
 use strongroom_tests::process::{descriptors, memory, threads};
-use strongroom_tests::raw::{Mechanism, Pair, Raw, Session, Template};
-use strongroom_tests::{alone, raw::Rv};
+use strongroom_tests::raw::{Mechanism, Pair, Raw, Rv, Session, Template};
 
 /// Signs and verifies.
 fn sign(session: Session<'_>, pair: Pair, digest: [u8; 32]) -> Rv<()> {
@@ -103,7 +103,7 @@ fn of_many_threads_that_log_in_at_once_one_does() {
 }
 
 #[test]
-fn c_finalize_while_others_are_in_calls_ends_their_sessions_and_nothing_else() {
+fn c_finalize_during_calls_only_ends_their_sessions() {
     alone(|| {
         let cluster = Cluster::start();
         let raw = Raw::start(&cluster);
@@ -245,7 +245,7 @@ fn a_session_closed_in_the_middle_of_calls_is_just_gone() {
 
 /// A token key outlives the session that it's made in: who is told that there's none mustn't leave one behind.
 #[test]
-fn a_token_key_whose_session_is_closed_meanwhile_is_there_or_not_as_its_maker_hears() {
+fn key_exists_exactly_if_generation_succeeded_during_close() {
     alone(|| {
         let cluster = Cluster::start();
         let raw = Raw::start(&cluster);

@@ -86,7 +86,7 @@ fn a_search_without_an_array_counts() {
 
 /// What AWS's samples do (`eddsa_sign.c`), and what its module refuses.
 #[test]
-fn keys_for_eddsa_are_made_as_the_vendors_samples_make_them_and_nobody_is_called_back() {
+fn eddsa_keys_follow_vendor_samples_without_callbacks() {
     alone(|| {
         let cluster = Cluster::builder().profile("cloudhsm").option("--mode", "NON_FIPS").start();
         let raw = Raw::start(&cluster);

@@ -399,7 +399,7 @@ fn every_cell_of_the_vendors_templates_holds() {
 }
 
 #[test]
-fn every_cell_of_what_is_told_of_keys_holds() {
+fn key_attribute_table_holds() {
     alone(|| {
         let cluster = Cluster::builder().profile("cloudhsm").crypto_user("alice", "alices-secret").start();
         let raw = Raw::start(&cluster);

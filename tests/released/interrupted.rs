@@ -11,7 +11,7 @@ use super::home::{Released, all};
 const MOMENTS: [u64; 10] = [5, 10, 20, 30, 45, 60, 90, 140, 250, 400];
 
 #[test]
-fn a_start_that_was_killed_is_made_good_by_the_next() {
+fn interrupted_migration_resumes_on_next_start() {
     for (format, source) in all() {
         for moment in MOMENTS {
             eprintln!("format {format}: killed after {moment} ms");

@@ -8,7 +8,7 @@ use base64ct::{Base64, Encoding};
 use serde_json::{Value, json};
 use strongroom_testkit::run;
 
-use crate::conversation::{Answer, Conversation};
+use crate::conversation::{CommandResult, Conversation};
 
 /// Somebody's RSA key of 2048 bits, made by OpenSSL, outside of the cluster.
 #[derive(Clone, Debug)]
@@ -86,7 +86,7 @@ impl Approver {
     /// # Errors
     ///
     /// The sentence that it's refused with.
-    pub fn become_second_factor(&self, conversation: &mut Conversation, role: &str) -> Answer {
+    pub fn become_second_factor(&self, conversation: &mut Conversation, role: &str) -> CommandResult {
         let file = self.fresh("mfa.json");
         let command = format!(
             "user change-mfa token-sign --username {} --role {role} --token {}",
@@ -103,7 +103,7 @@ impl Approver {
     /// # Errors
     ///
     /// The sentence that it's refused with.
-    pub fn log_in(&self, conversation: &mut Conversation, login: &str) -> Answer {
+    pub fn log_in(&self, conversation: &mut Conversation, login: &str) -> CommandResult {
         let file = self.fresh("login.json");
         let command = format!("{login} mfa-token-sign --token {}", file.display());
         conversation.say_asked(&command, &file, || self.sign_all(&file), &[""])

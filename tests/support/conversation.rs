@@ -1,12 +1,11 @@
 //! Conversations with `strongroom interactive`.
 
-use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
-use std::thread;
 use std::time::Duration;
+use std::{fs, thread};
 
 use serde_json::Value;
 use strongroom_testkit::{Cluster, wait_until};
@@ -17,7 +16,7 @@ pub use crate::approver::{Approver, edit};
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// What a command answers, or the sentence it fails with.
-pub type Answer = Result<Value, String>;
+pub type CommandResult = Result<Value, String>;
 
 /// A process of `strongroom interactive`, which is killed when this is dropped. Files that commands name are in the folder
 /// that it was started with.
@@ -90,7 +89,7 @@ impl Conversation {
     ///
     /// When nothing is answered for a minute.
     #[track_caller]
-    pub fn say(&mut self, command: &str) -> Answer {
+    pub fn say(&mut self, command: &str) -> CommandResult {
         writeln!(self.input, "{command}").and_then(|()| self.input.flush()).expect("a process that reads");
         self.answer(command)
     }
@@ -111,7 +110,7 @@ impl Conversation {
         file: &Path,
         meanwhile: impl FnOnce(),
         answers: &[&str],
-    ) -> Answer {
+    ) -> CommandResult {
         writeln!(self.input, "{command}").and_then(|()| self.input.flush()).expect("a process that reads");
         let is_whole =
             || fs::read(file).is_ok_and(|content| serde_json::from_slice::<Value>(&content).is_ok());
@@ -124,7 +123,7 @@ impl Conversation {
     }
 
     #[track_caller]
-    fn answer(&self, command: &str) -> Answer {
+    fn answer(&self, command: &str) -> CommandResult {
         let line = self
             .output
             .recv_timeout(PATIENCE)
@@ -143,7 +142,7 @@ impl Conversation {
     ///
     /// As [`Self::say`].
     #[track_caller]
-    pub fn say_all(&mut self, commands: &[String]) -> Vec<Answer> {
+    pub fn say_all(&mut self, commands: &[String]) -> Vec<CommandResult> {
         let lines: String = commands.iter().flat_map(|command| [command, "\n"]).collect();
         self.input
             .write_all(lines.as_bytes())

@@ -1,10 +1,9 @@
 //! Checks rules of the workspace that are easy to forget.
 
 use std::collections::BTreeSet;
-use std::env;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::{env, fs};
 
 /// The most lines of a file. Files aim for 300.
 const MAX_LINES: usize = 800;
@@ -339,7 +338,7 @@ fn the_fuzz_targets_have_the_dependencies_of_the_module() {
 
 /// Corpora are minimised before they're committed.
 #[test]
-fn what_fuzzing_starts_from_is_small() {
+fn fuzz_corpus_is_small() {
     let kept: Vec<String> = tracked().into_iter().filter(|path| path.starts_with("fuzz/corpus/")).collect();
     let size: u64 = kept.iter().map(|path| fs::metadata(root().join(path)).expect("a file").len()).sum();
     assert!(!kept.is_empty() && size < 200 << 10, "{} files in fuzz/corpus have {size} bytes", kept.len());

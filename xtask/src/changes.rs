@@ -5,7 +5,7 @@ use std::process::Command;
 
 use crate::nextest::END_TO_END;
 use crate::root;
-use crate::step::{Failure, metadata, output};
+use crate::step::{TaskError, metadata, output};
 
 /// A package of the workspace.
 #[derive(Debug)]
@@ -18,7 +18,7 @@ pub(crate) struct Crate {
 }
 
 /// Returns the packages of the workspace, except that of the end-to-end tests.
-pub(crate) fn crates() -> Result<Vec<Crate>, Failure> {
+pub(crate) fn crates() -> Result<Vec<Crate>, TaskError> {
     let metadata = metadata()?;
     let root = metadata["workspace_root"].as_str().map_or_else(root, Into::into);
     let read = |package: &serde_json::Value| {
@@ -41,15 +41,15 @@ pub(crate) fn base() -> String {
 }
 
 /// Returns the files that differ from a commit, also those that git doesn't have yet. A moved file counts under both names.
-pub(crate) fn since(commit: &str) -> Result<Vec<String>, Failure> {
+pub(crate) fn since(commit: &str) -> Result<Vec<String>, TaskError> {
     git(&["rev-parse", "--verify", "--end-of-options", &format!("{commit}^{{commit}}")]).map_err(|_| {
-        Failure::new(format!("{commit} is no commit of this repository: `git log` lists them"))
+        TaskError::new(format!("{commit} is no commit of this repository: `git log` lists them"))
     })?;
     let changed = git(&["diff", "--name-only", "--no-renames", "-z", commit, "--"])?;
     let new = git(&["ls-files", "--others", "--exclude-standard", "-z"])?;
     Ok(changed.split_terminator('\0').chain(new.split_terminator('\0')).map(str::to_owned).collect())
 }
 
-fn git(arguments: &[&str]) -> Result<String, Failure> {
+fn git(arguments: &[&str]) -> Result<String, TaskError> {
     output(Command::new("git").args(arguments))
 }

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use serde_json::Value;
 
-use crate::step::{Failure, announce, cargo, took};
+use crate::step::{TaskError, announce, cargo, took};
 use crate::{root, target};
 
 /// A compiled program that holds tests.
@@ -27,7 +27,7 @@ pub(crate) const FEATURES: &[&str] = &["--features", "strongroom/etcd,external-t
 ///
 /// Also a run of a few tests builds all packages, since another selection changes the features of dependencies, and cargo would then
 /// compile nearly everything again.
-pub(crate) fn workspace(incremental: bool) -> Result<(), Failure> {
+pub(crate) fn workspace(incremental: bool) -> Result<(), TaskError> {
     let mut build = cargo(&["build", "--workspace", "--all-targets", "--keep-going"]);
     // With large pages, the allocator of rustc causes fewer page faults, which are slow in virtual machines.
     build.args(FEATURES).env("MALLOC_CONF", "thp:always,metadata_thp:always");
@@ -39,18 +39,19 @@ pub(crate) fn workspace(incremental: bool) -> Result<(), Failure> {
 }
 
 /// Runs a `cargo build` as a step, and returns the programs that hold tests. Warnings fail it.
-pub(crate) fn test_programs(what: &str, build: &mut Command) -> Result<Vec<TestProgram>, Failure> {
+pub(crate) fn test_programs(what: &str, build: &mut Command) -> Result<Vec<TestProgram>, TaskError> {
     announce(what);
     let began = Instant::now();
     let rendered = if std::io::stderr().is_terminal() { "json-diagnostic-rendered-ansi" } else { "json" };
     build.args(["--message-format", rendered]).stdin(Stdio::null()).stdout(Stdio::piped());
     let mut child =
-        build.spawn().map_err(|error| Failure::new(format!("cargo can't be started: {error}")))?;
+        build.spawn().map_err(|error| TaskError::new(format!("cargo can't be started: {error}")))?;
     let messages = BufReader::new(child.stdout.take().expect("a pipe"));
 
     let (mut programs, mut complaints) = (Vec::new(), 0);
     for line in messages.lines() {
-        let line = line.map_err(|error| Failure::new(format!("cargo's messages can't be read: {error}")))?;
+        let line =
+            line.map_err(|error| TaskError::new(format!("cargo's messages can't be read: {error}")))?;
         // Build scripts and macros may print, too.
         let Ok(message) = serde_json::from_str::<Value>(&line) else { continue };
         match message["reason"].as_str() {
@@ -62,12 +63,12 @@ pub(crate) fn test_programs(what: &str, build: &mut Command) -> Result<Vec<TestP
             _ => {}
         }
     }
-    let status = child.wait().map_err(|error| Failure::new(format!("cargo is lost: {error}")))?;
+    let status = child.wait().map_err(|error| TaskError::new(format!("cargo is lost: {error}")))?;
     if !status.success() {
-        return Err(Failure::new("\nFailed: build"));
+        return Err(TaskError::new("\nFailed: build"));
     }
     if complaints > 0 {
-        return Err(Failure::new(format!("\nFailed: build: {complaints} warnings")));
+        return Err(TaskError::new(format!("\nFailed: build: {complaints} warnings")));
     }
     took(what, began);
     Ok(programs)

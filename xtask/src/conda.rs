@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use crate::packages::{fill_once, install_python_in};
-use crate::step::{Failure, step};
+use crate::step::{TaskError, step};
 use crate::target;
 
 /// The client of conda-forge, from PyPI.
@@ -77,7 +77,7 @@ impl Package {
     }
 
     /// Installs it, unless it's there.
-    pub(crate) fn install(&self) -> Result<(), Failure> {
+    pub(crate) fn install(&self) -> Result<(), TaskError> {
         let folder = target().join(self.folder);
         if !self.program().exists() {
             let _ = fs::remove_dir_all(&folder);

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use crate::nextest::{Outcome, Test};
-use crate::step::{Failure, cannot};
+use crate::step::{TaskError, cannot};
 use crate::target;
 
 /// The limits of a failure's summary.
@@ -36,7 +36,7 @@ pub(crate) fn read() -> Vec<(String, bool)> {
 }
 
 /// Records a run. `tests` are all that exist.
-pub(crate) fn update(tests: &[Test], outcomes: &[Outcome]) -> Result<(), Failure> {
+pub(crate) fn update(tests: &[Test], outcomes: &[Outcome]) -> Result<(), TaskError> {
     let mut failures = read();
     failures.retain(|(id, _)| tests.iter().any(|test| test.id == *id));
     let line = |(id, full): &(String, bool)| format!("{} {id}\n", if *full { "full" } else { "default" });

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::conda::RATTLER;
-use crate::step::{Failure, cannot, output, step};
+use crate::step::{TaskError, cannot, output, step};
 use crate::{packages, target};
 
 /// The files that are older than these checks, one in each line.
@@ -17,7 +17,7 @@ pub(crate) const TOOLS: &[&str] = &["python3-venv", "shellcheck"];
 const PYTHON_TOOLS: &[&str] = &["mypy==2.5.0", RATTLER, "pytest==9.2.0", "ruff==0.17.8"];
 
 /// Installs the tools.
-pub(crate) fn install() -> Result<(), Failure> {
+pub(crate) fn install() -> Result<(), TaskError> {
     packages::install(TOOLS)?;
     packages::install_python_in(&folder(), PYTHON_TOOLS)
 }
@@ -28,7 +28,7 @@ pub(crate) fn is_checked(file: &str) -> bool {
 }
 
 /// Runs the tools.
-pub(crate) fn run() -> Result<(), Failure> {
+pub(crate) fn run() -> Result<(), TaskError> {
     let tools = folder();
     let files = new_files()?;
     let python: Vec<_> = files.iter().filter(|file| file.ends_with(".py")).collect();
@@ -52,11 +52,11 @@ fn folder() -> PathBuf {
 }
 
 /// Returns the files of the workspace that aren't exempt, also those that git doesn't have yet.
-fn new_files() -> Result<Vec<String>, Failure> {
+fn new_files() -> Result<Vec<String>, TaskError> {
     let list = fs::read_to_string(EXEMPT).map_err(|error| cannot("read", Path::new(EXEMPT), &error))?;
     let exempt: BTreeSet<_> = list.lines().filter(|line| !line.starts_with('#')).collect();
     if let Some(gone) = exempt.iter().find(|file| !Path::new(file).is_file()) {
-        return Err(Failure::new(format!("{EXEMPT} lists {gone}, which doesn't exist: remove that line")));
+        return Err(TaskError::new(format!("{EXEMPT} lists {gone}, which doesn't exist: remove that line")));
     }
     let all =
         output(Command::new("git").args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"]))?;

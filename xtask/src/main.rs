@@ -22,7 +22,7 @@ use std::env;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use step::Failure;
+use step::TaskError;
 
 const USAGE: &str = "\
 cargo xtask quickstart [--home DIR]   build, bring up a cluster, serve HTTPS with a key in it, say what comes next
@@ -45,7 +45,7 @@ fn main() -> ExitCode {
     // Cargo starts us in the folder it was called in; everything here counts from the workspace.
     let outcome = env::set_current_dir(root())
         .map_err(|error| {
-            Failure::new(format!("the workspace {} can't be entered: {error}", root().display()))
+            TaskError::new(format!("the workspace {} can't be entered: {error}", root().display()))
         })
         .and_then(|()| match words.as_slice() {
             ["quickstart"] => quickstart::run(None),
@@ -58,7 +58,7 @@ fn main() -> ExitCode {
             ["tools", "--full"] => test::tools(true),
             ["dist", options @ ..] => dist::run(options),
             ["try"] => dist::try_packages(),
-            _ => Err(Failure::new(USAGE)),
+            _ => Err(TaskError::new(USAGE)),
         });
     match outcome {
         Ok(()) => ExitCode::SUCCESS,

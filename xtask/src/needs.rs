@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::step::Failure;
+use crate::step::TaskError;
 use crate::{conda, dist, lint, packages, suites, target};
 
 /// What every run needs: the compilers of C and of etcd's protocol, and Python for the client of conda-forge.
@@ -51,7 +51,7 @@ impl Need {
     }
 
     /// Installs what doesn't come from Debian.
-    fn install(self) -> Result<(), Failure> {
+    fn install(self) -> Result<(), TaskError> {
         match self {
             Self::Conda(packages) => packages.iter().try_for_each(conda::Package::install),
             Self::Python => packages::install_python(),
@@ -69,25 +69,25 @@ impl Need {
 }
 
 /// Fails if something is missing that this user or this system can't install.
-pub(crate) fn check(needs: &BTreeSet<Need>) -> Result<(), Failure> {
+pub(crate) fn check(needs: &BTreeSet<Need>) -> Result<(), TaskError> {
     let advice = "Plain `cargo test` needs only a C compiler, and runs most tests of the crates.";
-    packages::check(&debian(needs)).map_err(|failure| Failure::new(format!("{failure}\n{advice}")))
+    packages::check(&debian(needs)).map_err(|error| TaskError::new(format!("{error}\n{advice}")))
 }
 
 /// Installs what compiling needs.
-pub(crate) fn install_for_build() -> Result<(), Failure> {
+pub(crate) fn install_for_build() -> Result<(), TaskError> {
     packages::install(&BUILD.concat())
 }
 
 /// Installs the test runner and the needs. After that, nothing needs the network.
-pub(crate) fn install(needs: &BTreeSet<Need>) -> Result<(), Failure> {
+pub(crate) fn install(needs: &BTreeSet<Need>) -> Result<(), TaskError> {
     packages::install(&debian(needs))?;
     conda::NEXTEST.install()?;
     needs.iter().try_for_each(|need| need.install())
 }
 
 /// Makes the packages that are needed, of the last build.
-pub(crate) fn pack(needs: &BTreeSet<Need>) -> Result<(), Failure> {
+pub(crate) fn pack(needs: &BTreeSet<Need>) -> Result<(), TaskError> {
     let binaries = target().join("debug");
     if needs.contains(&Need::Packages) {
         dist::of_binaries(&binaries)

@@ -10,7 +10,7 @@ use std::{fs, thread};
 use serde_json::Value;
 
 use crate::compile::{FEATURES, with_lints};
-use crate::step::{Failure, announce, cannot, json, metadata, output, took, without_package_variables};
+use crate::step::{TaskError, announce, cannot, json, metadata, output, took, without_package_variables};
 use crate::table::{self, ALONE, FIRST, QUIET, VERY_LONG};
 use crate::{conda, target};
 
@@ -62,7 +62,7 @@ pub(crate) struct Nextest {
 
 impl Nextest {
     /// Describes the last build.
-    pub(crate) fn new() -> Result<Self, Failure> {
+    pub(crate) fn new() -> Result<Self, TaskError> {
         let nextest = Self { folder: target().join("nextest") };
         let metadata = nextest.write("cargo.json", &metadata()?.to_string())?;
         let mut list = program("list");
@@ -72,7 +72,7 @@ impl Nextest {
     }
 
     /// Returns all tests of the workspace.
-    pub(crate) fn list(&self) -> Result<Vec<Test>, Failure> {
+    pub(crate) fn list(&self) -> Result<Vec<Test>, TaskError> {
         let listed = json(self.command("list").args(["--message-format", "json"]))?;
         let mut tests = Vec::new();
         for (binary, suite) in listed["rust-suites"].as_object().into_iter().flatten() {
@@ -90,7 +90,7 @@ impl Nextest {
     }
 
     /// Runs the jobs, and returns an outcome for each. One that nextest says nothing of has failed.
-    pub(crate) fn run(&self, jobs: &[Job]) -> Result<Vec<Outcome>, Failure> {
+    pub(crate) fn run(&self, jobs: &[Job]) -> Result<Vec<Outcome>, TaskError> {
         announce("tests");
         let began = Instant::now();
         let mut run = self.command("run");
@@ -100,7 +100,7 @@ impl Nextest {
         }
         run.args(["--message-format", "libtest-json"]).env("NEXTEST_EXPERIMENTAL_LIBTEST_JSON", "1");
         run.env("STRONGROOM_BIN_DIR", target().join("debug")).env_remove(FULL);
-        let lost = |error| Failure::new(format!("cargo-nextest can't be run: {error}"));
+        let lost = |error| TaskError::new(format!("cargo-nextest can't be run: {error}"));
         let mut child = run.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().map_err(lost)?;
         let mut events = BTreeMap::new();
         for line in BufReader::new(child.stdout.take().expect("a pipe")).lines() {
@@ -115,7 +115,7 @@ impl Nextest {
         };
         let outcomes: Vec<_> = jobs.iter().map(outcome).collect();
         if !status.success() && outcomes.iter().all(|outcome| outcome.passed) {
-            return Err(Failure::new(format!("\nFailed: cargo-nextest ({status})")));
+            return Err(TaskError::new(format!("\nFailed: cargo-nextest ({status})")));
         }
         Ok(outcomes)
     }
@@ -127,7 +127,7 @@ impl Nextest {
         command
     }
 
-    fn write(&self, name: &str, text: &str) -> Result<PathBuf, Failure> {
+    fn write(&self, name: &str, text: &str) -> Result<PathBuf, TaskError> {
         let file = self.folder.join(name);
         let written = fs::create_dir_all(&self.folder).and_then(|()| fs::write(&file, text));
         written.map_err(|error| cannot("write", &file, &error))?;

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::step::{Failure, cannot, output, step};
+use crate::step::{TaskError, cannot, output, step};
 use crate::target;
 
 /// What `quickstart` uses.
@@ -71,13 +71,13 @@ const SERVICES: &[(&str, &str)] =
     &[("etcd-server", "etcd"), ("haproxy", "haproxy"), ("nginx", "nginx"), ("openssh-server", "ssh")];
 
 /// Fails if Debian packages are missing that this user or this system can't install.
-pub(crate) fn check(wanted: &[&str]) -> Result<(), Failure> {
+pub(crate) fn check(wanted: &[&str]) -> Result<(), TaskError> {
     let missing = missing(wanted);
     if missing.is_empty() {
         return Ok(());
     }
     if !Path::new(APT_GET).exists() {
-        return Err(Failure::new(format!(
+        return Err(TaskError::new(format!(
             "this system has no apt-get, so install these packages yourself; the names are Debian's:\n  {}",
             missing.join(" ")
         )));
@@ -86,7 +86,7 @@ pub(crate) fn check(wanted: &[&str]) -> Result<(), Failure> {
 }
 
 /// Installs the Debian packages that are missing.
-pub(crate) fn install(wanted: &[&str]) -> Result<(), Failure> {
+pub(crate) fn install(wanted: &[&str]) -> Result<(), TaskError> {
     let missing = missing(wanted);
     if missing.is_empty() {
         return Ok(());
@@ -109,7 +109,7 @@ pub(crate) fn install(wanted: &[&str]) -> Result<(), Failure> {
 }
 
 /// Makes `debian.tar` in the target directory: a Debian system like this one, with [`SYSTEM`].
-pub(crate) fn make_system() -> Result<(), Failure> {
+pub(crate) fn make_system() -> Result<(), TaskError> {
     let archive = target().join("debian.tar");
     let include = format!("--include={}", SYSTEM.join(","));
     // An archive from before a change of the list lacks packages.
@@ -126,7 +126,7 @@ pub(crate) fn make_system() -> Result<(), Failure> {
 }
 
 /// Makes an archive of a Debian system with `mmdebstrap`.
-pub(crate) fn bootstrap(what: &str, options: &[&str], archive: &Path) -> Result<(), Failure> {
+pub(crate) fn bootstrap(what: &str, options: &[&str], archive: &Path) -> Result<(), TaskError> {
     // Another name, so that an interrupted run leaves no archive that looks complete.
     let part = archive.with_extension("part.tar");
     step(what, as_root("mmdebstrap")?.arg("--quiet").args(options).arg(DEBIAN).arg(&part))?;
@@ -135,7 +135,7 @@ pub(crate) fn bootstrap(what: &str, options: &[&str], archive: &Path) -> Result<
 
 /// Unpacks Debian's Prometheus in the folder `prometheus` of the target directory. Installing it would start a service that
 /// listens at all addresses.
-pub(crate) fn unpack_prometheus() -> Result<(), Failure> {
+pub(crate) fn unpack_prometheus() -> Result<(), TaskError> {
     let folder = target().join("prometheus");
     // The package is deleted last, so that an interrupted run leaves nothing that looks complete.
     let package = || {
@@ -153,7 +153,7 @@ pub(crate) fn unpack_prometheus() -> Result<(), Failure> {
             step("apt-get download prometheus", &mut download)?;
         }
         let package =
-            package().ok_or_else(|| Failure::new("`apt-get download prometheus` has left no package"))?;
+            package().ok_or_else(|| TaskError::new("`apt-get download prometheus` has left no package"))?;
         step("unpack Prometheus", Command::new("dpkg-deb").arg("--extract").arg(&package).arg(&folder))?;
         fs::remove_file(&package).map_err(|error| cannot("remove", &package, &error))?;
     }
@@ -166,12 +166,12 @@ pub(crate) fn python() -> PathBuf {
 }
 
 /// Makes the Python environment `python` in the target directory, with what the tests need.
-pub(crate) fn install_python() -> Result<(), Failure> {
+pub(crate) fn install_python() -> Result<(), TaskError> {
     install_python_in(&target().join("python"), PYTHON)
 }
 
 /// Puts the wheels that `kits/python/check.sh` installs into the folder `wheels` of the target directory.
-pub(crate) fn download_wheels() -> Result<(), Failure> {
+pub(crate) fn download_wheels() -> Result<(), TaskError> {
     const REQUIREMENTS: &str = "kits/python/tests/requirements.txt";
     let wanted =
         fs::read_to_string(REQUIREMENTS).map_err(|error| cannot("read", Path::new(REQUIREMENTS), &error))?;
@@ -194,8 +194,8 @@ pub(crate) fn download_wheels() -> Result<(), Failure> {
 pub(crate) fn fill_once(
     folder: &Path,
     source: &str,
-    fill: impl FnOnce(&Path) -> Result<(), Failure>,
-) -> Result<(), Failure> {
+    fill: impl FnOnce(&Path) -> Result<(), TaskError>,
+) -> Result<(), TaskError> {
     let mark = folder.join("source");
     if fs::read_to_string(&mark).is_ok_and(|filled| filled == source) {
         return Ok(());
@@ -207,7 +207,7 @@ pub(crate) fn fill_once(
 }
 
 /// Makes a Python environment with these packages, unless it's there.
-pub(crate) fn install_python_in(folder: &Path, packages: &[&str]) -> Result<(), Failure> {
+pub(crate) fn install_python_in(folder: &Path, packages: &[&str]) -> Result<(), TaskError> {
     let python = folder.join("bin/python3");
     if !has_python_packages(&python, packages) {
         // Debian's own interpreter: another one in the path may lack the venv module.
@@ -226,7 +226,7 @@ pub(crate) fn install_python_in(folder: &Path, packages: &[&str]) -> Result<(), 
 }
 
 /// Installs what the tests need from npm in the folder `node` of the target directory.
-pub(crate) fn install_node() -> Result<(), Failure> {
+pub(crate) fn install_node() -> Result<(), TaskError> {
     let folder = target().join("node");
     if !has_node_packages(&folder) {
         // Other distributors' Node brings npm along; Debian's is a package of its own, and so are the headers.
@@ -282,12 +282,12 @@ fn is_installed(package: &str) -> bool {
 }
 
 /// A program as root, without a prompt: nobody may be there to answer it.
-pub(crate) fn as_root(program: &str) -> Result<Command, Failure> {
+pub(crate) fn as_root(program: &str) -> Result<Command, TaskError> {
     let mut command = if rustix::process::geteuid().is_root() {
         Command::new(program)
     } else {
         if output(Command::new("sudo").args(["-n", "true"])).is_err() {
-            return Err(Failure::new(
+            return Err(TaskError::new(
                 "packages have to be installed, which needs root: run `sudo -v` first, then this again in the same terminal",
             ));
         }

@@ -17,15 +17,15 @@ static TIMES: Mutex<Vec<(String, Duration)>> = Mutex::new(Vec::new());
 
 /// Why a chore can't go on.
 #[derive(Debug)]
-pub(crate) struct Failure(String);
+pub(crate) struct TaskError(String);
 
-impl Failure {
+impl TaskError {
     pub(crate) fn new(sentence: impl Into<String>) -> Self {
         Self(sentence.into())
     }
 }
 
-impl fmt::Display for Failure {
+impl fmt::Display for TaskError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
@@ -37,12 +37,12 @@ pub(crate) fn announce(what: &str) {
 }
 
 /// Announces a program, runs it with our own outputs, and says how long it took.
-pub(crate) fn step(what: &str, command: &mut Command) -> Result<(), Failure> {
+pub(crate) fn step(what: &str, command: &mut Command) -> Result<(), TaskError> {
     announce(what);
     let began = Instant::now();
     let status = command.stdin(Stdio::null()).status().map_err(|error| cannot_start(command, &error))?;
     if !status.success() {
-        return Err(Failure::new(format!("\nFailed: {what} ({status}): {}", describe(command))));
+        return Err(TaskError::new(format!("\nFailed: {what} ({status}): {}", describe(command))));
     }
     took(what, began);
     Ok(())
@@ -83,13 +83,13 @@ pub(crate) fn without_package_variables(mut command: Command) -> Command {
 }
 
 /// Runs a program and returns what it wrote to standard output; a failure carries all it said.
-pub(crate) fn output(command: &mut Command) -> Result<String, Failure> {
+pub(crate) fn output(command: &mut Command) -> Result<String, TaskError> {
     let output = command.stdin(Stdio::null()).output().map_err(|error| cannot_start(command, &error))?;
     let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
     if output.status.success() {
         return Ok(stdout);
     }
-    Err(Failure::new(format!(
+    Err(TaskError::new(format!(
         "`{}` failed ({}):\n{}{stdout}",
         describe(command),
         output.status,
@@ -98,23 +98,23 @@ pub(crate) fn output(command: &mut Command) -> Result<String, Failure> {
 }
 
 /// Runs a program and returns the JSON that it wrote to standard output.
-pub(crate) fn json(command: &mut Command) -> Result<Value, Failure> {
+pub(crate) fn json(command: &mut Command) -> Result<Value, TaskError> {
     serde_json::from_str(&output(command)?)
-        .map_err(|error| Failure::new(format!("`{}` printed no JSON: {error}", describe(command))))
+        .map_err(|error| TaskError::new(format!("`{}` printed no JSON: {error}", describe(command))))
 }
 
 /// Returns cargo's description of the workspace's own packages.
-pub(crate) fn metadata() -> Result<Value, Failure> {
+pub(crate) fn metadata() -> Result<Value, TaskError> {
     json(&mut cargo(&["metadata", "--no-deps", "--format-version", "1"]))
 }
 
 /// Returns the failure of a file operation, such as `read` or `create`.
-pub(crate) fn cannot(verb: &str, path: &Path, error: &std::io::Error) -> Failure {
-    Failure::new(format!("cannot {verb} {}: {error}", path.display()))
+pub(crate) fn cannot(verb: &str, path: &Path, error: &std::io::Error) -> TaskError {
+    TaskError::new(format!("cannot {verb} {}: {error}", path.display()))
 }
 
-fn cannot_start(command: &Command, error: &std::io::Error) -> Failure {
-    Failure::new(format!("`{}` can't be started: {error}", command.get_program().to_string_lossy()))
+fn cannot_start(command: &Command, error: &std::io::Error) -> TaskError {
+    TaskError::new(format!("`{}` can't be started: {error}", command.get_program().to_string_lossy()))
 }
 
 fn describe(command: &Command) -> String {

@@ -7,19 +7,19 @@ use std::process::Command;
 
 use crate::compile::test_programs;
 use crate::packages::{PYTHON_PKCS11, fill_once, python};
-use crate::step::{Failure, cannot, cargo, json, step};
+use crate::step::{TaskError, cannot, cargo, json, step};
 use crate::target;
 
 /// What the tests of python-pkcs11 import beyond what our tests do.
 const PARAMETERIZED: &str = "parameterized==0.9.0";
 
 /// Fetches the suite in Python.
-pub(crate) fn install_python() -> Result<(), Failure> {
+pub(crate) fn install_python() -> Result<(), TaskError> {
     fill_once(&target().join("suites/python-pkcs11"), PYTHON_PKCS11, install_python_pkcs11)
 }
 
 /// Builds the suite in Rust. It waits while cargo builds something else in the target directory.
-pub(crate) fn install_rust() -> Result<(), Failure> {
+pub(crate) fn install_rust() -> Result<(), TaskError> {
     let manifest = manifest_of_cryptoki()?;
     fill_once(&target().join("suites/cryptoki"), &manifest.to_string_lossy(), |folder| {
         install_cryptoki(folder, &manifest)
@@ -27,7 +27,7 @@ pub(crate) fn install_rust() -> Result<(), Failure> {
 }
 
 /// Only the source package has the tests.
-fn install_python_pkcs11(folder: &Path) -> Result<(), Failure> {
+fn install_python_pkcs11(folder: &Path) -> Result<(), TaskError> {
     let pip = |arguments: &[&str]| {
         let mut pip = Command::new(python());
         pip.args(["-m", "pip", "--quiet", "--disable-pip-version-check"]).args(arguments).arg(folder);
@@ -40,7 +40,7 @@ fn install_python_pkcs11(folder: &Path) -> Result<(), Failure> {
     let entries = fs::read_dir(folder).map_err(|error| cannot("read", folder, &error))?;
     let archive = entries.flatten().map(|entry| entry.path()).find(|path| path.extension().is_some());
     let archive =
-        archive.ok_or_else(|| Failure::new(format!("pip left no archive in {}", folder.display())))?;
+        archive.ok_or_else(|| TaskError::new(format!("pip left no archive in {}", folder.display())))?;
     let mut tar = Command::new("tar");
     tar.arg("--directory").arg(folder).arg("--extract").arg("--file").arg(&archive);
     step("unpack its tests", tar.args(["--strip-components=1", "--wildcards", "*/tests/*"]))?;
@@ -51,7 +51,7 @@ fn install_python_pkcs11(folder: &Path) -> Result<(), Failure> {
 }
 
 /// Cargo builds the tests of a package from crates.io only if the package is a workspace of its own.
-fn install_cryptoki(folder: &Path, manifest: &Path) -> Result<(), Failure> {
+fn install_cryptoki(folder: &Path, manifest: &Path) -> Result<(), TaskError> {
     let package = folder.join("package");
     let original = manifest.parent().unwrap_or(manifest);
     step("copy the source of cryptoki", Command::new("cp").arg("-r").arg(original).arg(&package))?;
@@ -69,10 +69,12 @@ fn install_cryptoki(folder: &Path, manifest: &Path) -> Result<(), Failure> {
 }
 
 /// Cargo has fetched the package, because our own tests use it.
-fn manifest_of_cryptoki() -> Result<PathBuf, Failure> {
+fn manifest_of_cryptoki() -> Result<PathBuf, TaskError> {
     let metadata = json(&mut cargo(&["metadata", "--format-version", "1"]))?;
     let packages = metadata["packages"].as_array().map(Vec::as_slice).unwrap_or_default();
     let cryptoki = packages.iter().find(|package| package["name"] == "cryptoki");
     let manifest = cryptoki.and_then(|package| package["manifest_path"].as_str());
-    manifest.map(PathBuf::from).ok_or_else(|| Failure::new("the workspace doesn't use the package cryptoki"))
+    manifest
+        .map(PathBuf::from)
+        .ok_or_else(|| TaskError::new("the workspace doesn't use the package cryptoki"))
 }

@@ -168,7 +168,7 @@ pub(crate) const TABLE: &[Group] = &[
     },
     Group {
         subject: "jce", level: Level::Larger("Java 8, 11, 21 and 25"),
-        tests: &["jce::a_process", "jce::each_service", "jce::logins"],
+        tests: &["jce::jvm_exits", "jce::each_service", "jce::logins"],
         needs: &[Conda(OTHER_JDKS)],
         paths: &["crates/jce/", "kits/jce/", "tests/jce/"],
     },
@@ -305,7 +305,7 @@ pub(crate) const TABLE: &[Group] = &[
         tests: &["workspace::fuzz", "harness", "strongroom-testkit"],
         needs: &[BASICS, JAVA, NGINX, Prometheus, Python, Debian(&["chromium", "chromium-driver"])],
         paths: &[
-            "crates/faults/", "crates/http/", "crates/monitor/", "crates/daemon/src/fault_plans/", "crates/daemon/src/monitoring",
+            "crates/faults/", "crates/http/", "crates/monitor/", "crates/daemon-listener/src/faults/", "crates/daemon/src/manager/fault_plans.rs", "crates/daemon/src/monitoring",
             "crates/strongroom/src/commands/console.rs", "crates/strongroom/src/commands/fault.rs", "crates/strongroom/src/commands/trace/",
             "packaging/monitoring/", "tests/clients/java/Pool.java",
         ],
@@ -388,7 +388,7 @@ pub(crate) const TABLE: &[Group] = &[
     },
     Group {
         subject: "packages", level: Level::Full("the service under systemd, and upgrades of the .deb under full load"),
-        tests: &["packages::the_service", "packages::without_systemd_the_debian"],
+        tests: &["packages::systemd_service", "packages::without_systemd_deb"],
         needs: &[Debian(&["systemd-container"])],
         paths: &["crates/strongroom/src/daemon", "docs/backups.md", "packaging/", "tests/packages/", "xtask/src/dist/"],
     },
@@ -405,20 +405,20 @@ pub(crate) const ALONE: &[&str] = &[
     "cluster::several_machines::figures",
     "cluster::several_machines::logouts",
     "cluster::several_machines::moves",
-    "pkcs11::shared_memory::a_host_that_puts_its_own_descriptors_in_the_place_of_ours_keeps_them_and_calls_go_on",
+    "pkcs11::shared_memory::host_may_replace_module_descriptors",
     "strongroom-crypto contract rsa_timing::",
     "strongroom-crypto contract seal_timing::",
-    "strongroom-node sharing hidden_handles::a_handle_one_may_not_see_takes_as_long_as_none",
-    "pkcs11::threads::c_finalize_while_others_are_in_calls_ends_their_sessions_and_nothing_else",
+    "strongroom-node sharing hidden_handles::hidden_handle_takes_as_long_as_invalid_one",
+    "pkcs11::threads::c_finalize_during_calls_only_ends_their_sessions",
 ];
 
 /// Tests that bound the time of a wait, and compute little. They run together, after all others.
 pub(crate) const QUIET: &[&str] = &[
     "explore::an_exploration_keeps_its_budget",
     "cluster::failover::retries::a_node_that_hangs_is_given_up_after_the_time_that_the_file_allows",
-    "cluster::failover::retries::what_was_given_up_on_a_node_that_hangs_is_not_done_later",
+    "cluster::failover::retries::timed_out_request_is_not_executed_later",
     "cluster::failover::retries::without_retries_a_node_that_hangs_is_seen",
-    "pkcs11::functions::events::a_call_that_blocks_returns",
+    "pkcs11::functions::events::wait_for_slot_event_ends",
     "cluster::restart::frozen",
     "strongroom-client timeouts",
 ];

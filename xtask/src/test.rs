@@ -6,7 +6,7 @@ use crate::compile::{self, FEATURES, with_lints};
 use crate::needs::{self, Need};
 use crate::nextest::{Job, Nextest, Outcome, Test};
 use crate::selection::Selection;
-use crate::step::{self, Failure, announce, cargo, step};
+use crate::step::{self, TaskError, announce, cargo, step};
 use crate::table::{self, Level, any_matches};
 use crate::{USAGE, changes, failures, lint};
 
@@ -29,21 +29,21 @@ struct Plan {
 }
 
 /// Runs a level, or the tests of some names.
-pub(crate) fn test(arguments: &[&str]) -> Result<(), Failure> {
+pub(crate) fn test(arguments: &[&str]) -> Result<(), TaskError> {
     let (options, names): (Vec<&str>, Vec<&str>) = arguments.iter().partition(|word| word.starts_with('-'));
     let full = options.contains(&"--full");
     let selection = match names[..] {
-        _ if options.len() > usize::from(full) => return Err(Failure::new(USAGE)),
+        _ if options.len() > usize::from(full) => return Err(TaskError::new(USAGE)),
         [] => Selection::level(full),
         [name] => Selection::named(name, full),
-        _ => return Err(Failure::new(USAGE)),
+        _ => return Err(TaskError::new(USAGE)),
     };
     let whole = selection.whole;
     run(&Plan { selection, lint: whole, examples: whole, incremental: !whole })
 }
 
 /// Runs what the changes since a commit can affect, and the tests that failed last time.
-pub(crate) fn check(since: Option<&str>) -> Result<(), Failure> {
+pub(crate) fn check(since: Option<&str>) -> Result<(), TaskError> {
     let commit = since.map_or_else(changes::base, str::to_owned);
     let files = changes::since(&commit)?;
     announce(&format!("changed files since {commit}: {}", files.len()));
@@ -65,14 +65,14 @@ pub(crate) fn check(since: Option<&str>) -> Result<(), Failure> {
 }
 
 /// Installs what a level needs.
-pub(crate) fn tools(full: bool) -> Result<(), Failure> {
+pub(crate) fn tools(full: bool) -> Result<(), TaskError> {
     let mut needs = Selection::level(full).needs();
     needs.insert(Need::Linters);
     needs::install(&needs)?;
     step("download crates", &mut cargo(&["fetch", "--locked"]))
 }
 
-fn run(plan: &Plan) -> Result<(), Failure> {
+fn run(plan: &Plan) -> Result<(), TaskError> {
     let mut needs = plan.selection.needs();
     needs.extend(plan.lint.then_some(Need::Linters));
     // Not after the build, which takes minutes.
@@ -92,7 +92,7 @@ fn run(plan: &Plan) -> Result<(), Failure> {
     let job = |test: &Test| Some(Job { full: plan.selection.runs_in_full(&test.id)?, test: test.clone() });
     let jobs: Vec<Job> = tests.iter().filter_map(job).collect();
     if jobs.is_empty() {
-        return Err(Failure::new(format!(
+        return Err(TaskError::new(format!(
             "no test of this level has that name: add --full, or name a crate, the beginning of a test's name, or one of {}",
             table::subjects().join(", ")
         )));
@@ -112,22 +112,22 @@ fn side_by_side<A: Send, B>(one: impl FnOnce() -> A + Send, other: impl FnOnce()
 }
 
 /// Returns all tests. Fails if the table is out of date, since a renamed test would silently change its level.
-fn list() -> Result<(Nextest, Vec<Test>), Failure> {
+fn list() -> Result<(Nextest, Vec<Test>), TaskError> {
     let nextest = Nextest::new()?;
     let tests = nextest.list()?;
     if let Some(gone) =
         table::patterns().find(|pattern| !tests.iter().any(|test| table::matches(pattern, &test.id)))
     {
-        return Err(Failure::new(format!("no test is called {gone}, which xtask/src/table.rs lists")));
+        return Err(TaskError::new(format!("no test is called {gone}, which xtask/src/table.rs lists")));
     }
     let is_listed = |id: &str| table::TABLE.iter().any(|group| any_matches(group.tests, id));
     if let Some(new) = tests.iter().find(|test| test.is_end_to_end() && !is_listed(&test.id)) {
-        return Err(Failure::new(format!("the test {} needs a group in xtask/src/table.rs", new.id)));
+        return Err(TaskError::new(format!("the test {} needs a group in xtask/src/table.rs", new.id)));
     }
     Ok((nextest, tests))
 }
 
-fn examples() -> Result<(), Failure> {
+fn examples() -> Result<(), TaskError> {
     step(
         "examples in the documentation",
         with_lints(cargo(&["test", "--workspace", "--doc", "--quiet"]).args(FEATURES)),
@@ -135,7 +135,7 @@ fn examples() -> Result<(), Failure> {
 }
 
 /// Prints the slow tests, what was left out, the time of each step, and the sum.
-fn conclude(selection: &Selection, mut outcomes: Vec<Outcome>) -> Result<(), Failure> {
+fn conclude(selection: &Selection, mut outcomes: Vec<Outcome>) -> Result<(), TaskError> {
     outcomes.sort_by(|one, other| other.seconds.total_cmp(&one.seconds));
     announce("slowest tests");
     for outcome in outcomes.iter().take(SLOWEST) {
@@ -156,5 +156,5 @@ fn conclude(selection: &Selection, mut outcomes: Vec<Outcome>) -> Result<(), Fai
     if failed.is_empty() {
         return Ok(());
     }
-    Err(Failure::new(format!("\nFailed: tests; `cargo xtask check` repeats them\n{}", failed.join("\n"))))
+    Err(TaskError::new(format!("\nFailed: tests; `cargo xtask check` repeats them\n{}", failed.join("\n"))))
 }

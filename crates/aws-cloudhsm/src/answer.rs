@@ -27,7 +27,7 @@ pub trait Output {
 }
 
 /// An output with the token for the next page.
-struct Answer<O> {
+struct PagedOutput<O> {
     output: O,
     next_token: Option<String>,
 }
@@ -51,10 +51,10 @@ pub fn answer<I: DeserializeOwned, O: Output>(
         .map_err(|error| errors::internal(format!("The request can't be read: {error}.")))?;
     let output = method(input)?;
     let next_token = output.page_end().map(|position| list.token(&String::from(position.clone())));
-    protocol.write(&Answer { output, next_token }).map_err(errors::internal)
+    protocol.write(&PagedOutput { output, next_token }).map_err(errors::internal)
 }
 
-impl<O: Output> Serialize for Answer<O> {
+impl<O: Output> Serialize for PagedOutput<O> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         let mut members = to.serialize_map(None)?;
         self.output.write(&mut members)?;

@@ -50,7 +50,7 @@ mod tests {
 
     #[test]
     fn patterns_are_of_the_whole_text() {
-        assert_eq!(CLUSTER_ID.fault("cluster-abcdefg2345"), None);
+        assert_eq!(CLUSTER_ID.violation("cluster-abcdefg2345"), None);
         assert!(strongroom_model::is_managed_cluster("cluster-abcdefg2345"));
         for bad in [
             "cluster-abcdefg2345\n",
@@ -59,15 +59,15 @@ mod tests {
             "cluster-abc",
             "Cluster-abcdefg2345",
         ] {
-            assert!(CLUSTER_ID.fault(bad).is_some(), "{bad:?}");
+            assert!(CLUSTER_ID.violation(bad).is_some(), "{bad:?}");
             assert!(!strongroom_model::is_managed_cluster(bad), "{bad:?}");
         }
-        assert_eq!(TAG_VALUE.fault("Zürich 名 1_.:/=+-@"), None);
-        assert!(TAG_VALUE.fault("a#b").is_some());
+        assert_eq!(TAG_VALUE.violation("Zürich 名 1_.:/=+-@"), None);
+        assert!(TAG_VALUE.violation("a#b").is_some());
         assert!(
-            TAG_KEY.fault("").is_some()
-                && TAG_KEY.fault(&"é".repeat(128)).is_none()
-                && TAG_KEY.fault(&"é".repeat(129)).is_some()
+            TAG_KEY.violation("").is_some()
+                && TAG_KEY.violation(&"é".repeat(128)).is_none()
+                && TAG_KEY.violation(&"é".repeat(129)).is_some()
         );
     }
 }

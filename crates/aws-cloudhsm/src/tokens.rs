@@ -47,7 +47,7 @@ mod tests {
         for id in ["a".to_owned(), "\u{10330}".repeat(128)] {
             let position = Position { created: Timestamp::from_millis(-1), id };
             let token = list.token(&String::from(position.clone()));
-            assert_eq!(NEXT_TOKEN.fault(&token), None);
+            assert_eq!(NEXT_TOKEN.violation(&token), None);
             assert_eq!(list.key(&token).unwrap().parse(), Ok(position));
         }
     }

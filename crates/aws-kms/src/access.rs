@@ -6,7 +6,7 @@ use std::sync::Arc;
 use strongroom_aws::policy::Decision;
 use strongroom_aws::{Caller, Exception, Timestamp};
 
-use crate::call::Call;
+use crate::call::ApiCall;
 use crate::conditions::Circumstances;
 use crate::identifiers::{Names, resolve};
 use crate::key_state::{KeyState, StateRule};
@@ -79,14 +79,19 @@ impl<'a> Facts<'a> {
 
 impl Kms {
     /// Finds a key of the caller's account, which the call manages. No alias can name it.
-    pub(crate) fn managed(&self, call: &Call<'_>, name: &str, rule: StateRule) -> Result<Found, Exception> {
+    pub(crate) fn managed(
+        &self,
+        call: &ApiCall<'_>,
+        name: &str,
+        rule: StateRule,
+    ) -> Result<Found, Exception> {
         self.find(call, name, Names::Keys, call.operation, rule, &Facts::default())
     }
 
     /// Finds a key, and checks that the caller may do `action` with it and that its state allows that.
     pub(crate) fn find(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         name: &str,
         names: Names,
         action: &str,
@@ -102,7 +107,7 @@ impl Kms {
     /// As [`Self::find`], for a key whose place is known.
     pub(crate) fn admit(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         state: &State,
         place: &KeyPlace,
         action: &str,
@@ -142,7 +147,7 @@ impl Kms {
     /// Asks the policy of a key whether it allows an action. If it's undecided, a grant can allow it.
     pub(crate) fn ask_policy(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         state: &State,
         found: &Found,
         action: &str,

@@ -12,7 +12,7 @@ use strongroom_model::{
 use strongroom_wire::Request;
 
 use crate::access::{Facts, Found};
-use crate::call::Call;
+use crate::call::ApiCall;
 use crate::encryption::{check_use, current};
 use crate::identifiers::Names;
 use crate::key_state::StateRule;
@@ -55,7 +55,7 @@ pub(crate) struct PublicKeyInput {
 impl Kms {
     pub(crate) fn derive_shared_secret(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         input: DeriveInput,
     ) -> Result<Value, Exception> {
         let algorithm = &input.key_agreement_algorithm;
@@ -81,7 +81,11 @@ impl Kms {
         Ok(answer)
     }
 
-    pub(crate) fn encapsulate(&self, call: &Call<'_>, input: EncapsulationInput) -> Result<Value, Exception> {
+    pub(crate) fn encapsulate(
+        &self,
+        call: &ApiCall<'_>,
+        input: EncapsulationInput,
+    ) -> Result<Value, Exception> {
         let found = self.encapsulating(call, &input)?;
         let key = self.key_name(&found, current(&found)?).as_class(ObjectClass::PublicKey);
         let mechanism = Mechanism::plain(MechanismType::ML_KEM);
@@ -100,7 +104,11 @@ impl Kms {
         }))
     }
 
-    pub(crate) fn decapsulate(&self, call: &Call<'_>, input: EncapsulationInput) -> Result<Value, Exception> {
+    pub(crate) fn decapsulate(
+        &self,
+        call: &ApiCall<'_>,
+        input: EncapsulationInput,
+    ) -> Result<Value, Exception> {
         let found = self.encapsulating(call, &input)?;
         let ciphertext = &input.shared_secret_ciphertext_blob.0;
         let wanted = match found.core.spec {
@@ -133,7 +141,7 @@ impl Kms {
         }))
     }
 
-    fn encapsulating(&self, call: &Call<'_>, input: &EncapsulationInput) -> Result<Found, Exception> {
+    fn encapsulating(&self, call: &ApiCall<'_>, input: &EncapsulationInput) -> Result<Found, Exception> {
         let facts = Facts::default().tokens(&input.grant_tokens);
         let usage = KeyUsage::EncapsulateDecapsulate;
         self.using(call, &input.key_id, usage, &input.encapsulation_algorithm, &facts)
@@ -141,7 +149,7 @@ impl Kms {
 
     fn using(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         key: &str,
         usage: KeyUsage,
         algorithm: &str,
@@ -153,7 +161,11 @@ impl Kms {
         Ok(found)
     }
 
-    pub(crate) fn get_public_key(&self, call: &Call<'_>, input: PublicKeyInput) -> Result<Value, Exception> {
+    pub(crate) fn get_public_key(
+        &self,
+        call: &ApiCall<'_>,
+        input: PublicKeyInput,
+    ) -> Result<Value, Exception> {
         let facts = Facts::default().tokens(&input.grant_tokens);
         let rule = StateRule::PublicKey;
         let found = self.find(call, &input.key_id, Names::KeysAndAliases, call.operation, rule, &facts)?;

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use strongroom_aws::{Exception, shown};
 
 use crate::access::Found;
-use crate::call::Call;
+use crate::call::ApiCall;
 use crate::key_state::StateRule;
 use crate::records::{Alias, AliasPlace, Core, KeyPlace};
 use crate::state::{Entry, State};
@@ -37,7 +37,7 @@ pub(crate) struct ListAliasesInput {
 }
 
 impl Kms {
-    pub(crate) fn create_alias(&self, call: &Call<'_>, input: AliasInput) -> Result<Value, Exception> {
+    pub(crate) fn create_alias(&self, call: &ApiCall<'_>, input: AliasInput) -> Result<Value, Exception> {
         let place = alias_place(call, &input.alias_name)?;
         let found = self.managed(call, &input.target_key_id, StateRule::Edit)?;
         self.change(|state| {
@@ -53,7 +53,7 @@ impl Kms {
         })
     }
 
-    pub(crate) fn update_alias(&self, call: &Call<'_>, input: AliasInput) -> Result<Value, Exception> {
+    pub(crate) fn update_alias(&self, call: &ApiCall<'_>, input: AliasInput) -> Result<Value, Exception> {
         let place = alias_place(call, &input.alias_name)?;
         let found = self.managed(call, &input.target_key_id, StateRule::Edit)?;
         // The caller also needs the permission for the key that loses the alias.
@@ -75,14 +75,22 @@ impl Kms {
         })
     }
 
-    pub(crate) fn delete_alias(&self, call: &Call<'_>, input: DeleteAliasInput) -> Result<Value, Exception> {
+    pub(crate) fn delete_alias(
+        &self,
+        call: &ApiCall<'_>,
+        input: DeleteAliasInput,
+    ) -> Result<Value, Exception> {
         let place = alias_place(call, &input.alias_name)?;
         let alias = self.records.read().aliases.get(&place).cloned().ok_or_else(|| not_found(&place))?;
         self.managed(call, &alias.target, StateRule::Any)?;
         self.change(|_| Ok((vec![Entry::NoAlias(place.clone())], json!({}))))
     }
 
-    pub(crate) fn list_aliases(&self, call: &Call<'_>, input: ListAliasesInput) -> Result<Value, Exception> {
+    pub(crate) fn list_aliases(
+        &self,
+        call: &ApiCall<'_>,
+        input: ListAliasesInput,
+    ) -> Result<Value, Exception> {
         let target = match &input.key_id {
             Some(key) => Some(self.managed(call, key, StateRule::Any)?.core.id.clone()),
             None => None,
@@ -121,7 +129,7 @@ fn not_found(place: &AliasPlace) -> Exception {
     errors::not_found(format!("Alias {} is not found.", place.arn()))
 }
 
-fn alias_place(call: &Call<'_>, name: &str) -> Result<AliasPlace, Exception> {
+fn alias_place(call: &ApiCall<'_>, name: &str) -> Result<AliasPlace, Exception> {
     let Some(rest) = name.strip_prefix("alias/") else {
         return Err(errors::validation(format!(
             "Alias must start with the prefix \"alias/\". Please see https://docs.aws.amazon.com/kms/latest/developerguide/kms-alias.html; \
@@ -185,8 +193,8 @@ mod tests {
     #[test]
     fn wrong_names_are_refused_with_the_reason() {
         let caller = Caller::new("111111111111".parse().unwrap(), "us-east-1".parse().unwrap(), "");
-        let call = Call::new(&caller, "CreateAlias", &Value::Null, Timestamp::from_millis(0));
-        for (name, fault, part) in [
+        let call = ApiCall::new(&caller, "CreateAlias", &Value::Null, Timestamp::from_millis(0));
+        for (name, exception, part) in [
             ("orders", "ValidationException", "must start with the prefix"),
             ("alias", "ValidationException", "must start with the prefix"),
             ("alias/", "ValidationException", "has no name after"),
@@ -194,7 +202,7 @@ mod tests {
             ("alias/a:b", "InvalidAliasNameException", "no colon"),
         ] {
             let error = alias_place(&call, name).unwrap_err();
-            assert!(error.name == fault && error.message.contains(part), "{name}: {error}");
+            assert!(error.name == exception && error.message.contains(part), "{name}: {error}");
         }
         assert_eq!(alias_place(&call, "alias/a/b").unwrap().name, "alias/a/b");
     }

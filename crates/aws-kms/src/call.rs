@@ -8,7 +8,7 @@ use strongroom_aws::{Caller, Timestamp};
 use crate::records::KeyPlace;
 
 /// A call that is being carried out.
-pub(crate) struct Call<'a> {
+pub(crate) struct ApiCall<'a> {
     pub(crate) caller: &'a Caller,
     /// The name of the operation.
     pub(crate) operation: &'static str,
@@ -28,7 +28,7 @@ pub(crate) struct Notes {
     pub(crate) additional: Map<String, Value>,
 }
 
-impl<'a> Call<'a> {
+impl<'a> ApiCall<'a> {
     pub(crate) fn new(caller: &'a Caller, operation: &'static str, input: &'a Value, now: Timestamp) -> Self {
         Self { caller, operation, input, now, notes: RefCell::default() }
     }

@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 use base64ct::{Base64, Encoding};
 use serde_json::{Map, Value};
 use strongroom_aws::Timestamp;
-use strongroom_aws::policy::{Decision, Policy, Question};
+use strongroom_aws::policy::{AccessRequest, Decision, Policy};
 
 use crate::access::Facts;
-use crate::call::Call;
+use crate::call::ApiCall;
 use crate::encryption::SYMMETRIC;
 use crate::identifiers::{Names, resolve};
 use crate::recipient::measurement;
@@ -20,7 +20,7 @@ use crate::state::State;
 
 /// What the conditions of a key's policy can be about: a call, and the key.
 pub(crate) struct Circumstances<'a> {
-    pub(crate) call: &'a Call<'a>,
+    pub(crate) call: &'a ApiCall<'a>,
     /// The permission that the call needs, such as `Encrypt`.
     pub(crate) action: &'a str,
     pub(crate) state: &'a State,
@@ -157,7 +157,7 @@ impl Meaning {
 impl Circumstances<'_> {
     /// Asks a policy whether it allows the call.
     pub(crate) fn ask(&self, policy: &Policy) -> Decision {
-        policy.decide(&Question {
+        policy.decide(&AccessRequest {
             caller: self.call.caller,
             action: &format!("kms:{}", self.action),
             resource: &self.place.arn(),

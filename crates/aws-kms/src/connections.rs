@@ -13,7 +13,7 @@ use strongroom_model::{
 use strongroom_wire::Request;
 
 use crate::access::Found;
-use crate::call::Call;
+use crate::call::ApiCall;
 use crate::clusters::{CustomerCluster, KMS_USER};
 use crate::import::names;
 use crate::records::{Backing, ConnectionError, ConnectionState, Core, KeyPlace, KeyStore};
@@ -131,7 +131,7 @@ impl Kms {
     }
 
     /// Returns random bytes from a key store's cluster.
-    pub(crate) fn random_of_store(&self, call: &Call<'_>, id: &str, len: u32) -> Result<Blob, Exception> {
+    pub(crate) fn random_of_store(&self, call: &ApiCall<'_>, id: &str, len: u32) -> Result<Blob, Exception> {
         let store = self.connected_store(call, id)?;
         if store.cluster().is_none() {
             return Err(errors::unsupported(

@@ -12,7 +12,7 @@ use strongroom_model::{
 use strongroom_wire::{Operation, Request};
 
 use crate::access::Context;
-use crate::call::Call;
+use crate::call::ApiCall;
 use crate::encryption::{SYMMETRIC, facts};
 use crate::recipient::{Recipient, add_secret};
 use crate::specs::{Family, KeySpec};
@@ -53,7 +53,11 @@ pub(crate) struct RandomInput {
 }
 
 impl Kms {
-    pub(crate) fn generate_data_key(&self, call: &Call<'_>, input: DataKeyInput) -> Result<Value, Exception> {
+    pub(crate) fn generate_data_key(
+        &self,
+        call: &ApiCall<'_>,
+        input: DataKeyInput,
+    ) -> Result<Value, Exception> {
         let (mut answer, key) = self.data_key(call, &input)?;
         add_secret(&mut answer, "Plaintext", &key, input.recipient.as_ref())?;
         Ok(answer)
@@ -61,13 +65,13 @@ impl Kms {
 
     pub(crate) fn generate_data_key_without_plaintext(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         input: DataKeyInput,
     ) -> Result<Value, Exception> {
         self.data_key(call, &input).map(|(answer, _)| answer)
     }
 
-    fn data_key(&self, call: &Call<'_>, input: &DataKeyInput) -> Result<(Value, Blob), Exception> {
+    fn data_key(&self, call: &ApiCall<'_>, input: &DataKeyInput) -> Result<(Value, Blob), Exception> {
         let len = match (input.number_of_bytes, input.key_spec.as_deref()) {
             (Some(len), None) => len,
             (None, Some("AES_128")) => 16,
@@ -86,7 +90,7 @@ impl Kms {
 
     pub(crate) fn generate_data_key_pair(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         input: DataKeyPairInput,
     ) -> Result<Value, Exception> {
         let (mut answer, key) = self.data_key_pair(call, &input)?;
@@ -96,13 +100,17 @@ impl Kms {
 
     pub(crate) fn generate_data_key_pair_without_plaintext(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         input: DataKeyPairInput,
     ) -> Result<Value, Exception> {
         self.data_key_pair(call, &input).map(|(answer, _)| answer)
     }
 
-    fn data_key_pair(&self, call: &Call<'_>, input: &DataKeyPairInput) -> Result<(Value, Blob), Exception> {
+    fn data_key_pair(
+        &self,
+        call: &ApiCall<'_>,
+        input: &DataKeyPairInput,
+    ) -> Result<(Value, Blob), Exception> {
         let spec: KeySpec = input.key_pair_spec.parse().map_err(|_| {
             errors::unsupported("KeyPairSpec SM2 isn't supported: use one such as ECC_NIST_P256.")
         })?;
@@ -128,7 +136,7 @@ impl Kms {
         Ok((answer, pair.private))
     }
 
-    pub(crate) fn generate_random(&self, call: &Call<'_>, input: RandomInput) -> Result<Value, Exception> {
+    pub(crate) fn generate_random(&self, call: &ApiCall<'_>, input: RandomInput) -> Result<Value, Exception> {
         let random = match &input.custom_key_store_id {
             Some(id) => self.random_of_store(call, id, input.number_of_bytes)?,
             None => self.own_hsm()?.random(input.number_of_bytes).map_err(|error| self.own_failed(error))?,

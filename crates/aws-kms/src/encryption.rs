@@ -9,7 +9,7 @@ use strongroom_aws::hsm::KeyName;
 use strongroom_model::{Blob, ObjectClass};
 
 use crate::access::{Context, Facts, Found};
-use crate::call::Call;
+use crate::call::ApiCall;
 use crate::identifiers::Names;
 use crate::key_state::StateRule;
 use crate::recipient::{Recipient, add_secret};
@@ -72,7 +72,7 @@ pub(crate) struct ReEncryptInput {
 }
 
 impl Kms {
-    pub(crate) fn encrypt(&self, call: &Call<'_>, input: EncryptInput) -> Result<Value, Exception> {
+    pub(crate) fn encrypt(&self, call: &ApiCall<'_>, input: EncryptInput) -> Result<Value, Exception> {
         let algorithm = input.encryption_algorithm.as_deref().unwrap_or(SYMMETRIC);
         let facts = facts(&input.encryption_context, &input.grant_tokens);
         let found = self.encrypting(call, &input.key_id, "Encrypt", algorithm, &facts)?;
@@ -81,7 +81,7 @@ impl Kms {
         Ok(json!({"CiphertextBlob": base64(&blob), "KeyId": found.arn(), "EncryptionAlgorithm": algorithm}))
     }
 
-    pub(crate) fn decrypt(&self, call: &Call<'_>, input: DecryptInput) -> Result<Value, Exception> {
+    pub(crate) fn decrypt(&self, call: &ApiCall<'_>, input: DecryptInput) -> Result<Value, Exception> {
         let source = Source {
             action: "Decrypt",
             ciphertext: input.ciphertext_blob.as_ref(),
@@ -104,7 +104,7 @@ impl Kms {
         Ok(answer)
     }
 
-    pub(crate) fn re_encrypt(&self, call: &Call<'_>, input: ReEncryptInput) -> Result<Value, Exception> {
+    pub(crate) fn re_encrypt(&self, call: &ApiCall<'_>, input: ReEncryptInput) -> Result<Value, Exception> {
         let source = Source {
             action: "ReEncryptFrom",
             ciphertext: input.ciphertext_blob.as_ref(),
@@ -144,7 +144,7 @@ impl Kms {
     /// Finds a key that can encrypt with an algorithm.
     pub(crate) fn encrypting(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         key: &str,
         action: &str,
         algorithm: &str,
@@ -159,7 +159,7 @@ impl Kms {
     /// Encrypts data. Returns the ciphertext, and the id of the key material if the key is symmetric.
     pub(crate) fn seal(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         found: &Found,
         algorithm: &str,
         context: &Context,

@@ -7,8 +7,8 @@ use strongroom_aws::{Exception, Region, Secret, shown};
 use strongroom_model::Blob;
 
 use crate::access::Found;
-use crate::call::Call;
-use crate::proxy::{ProxyError, Refusal, metadata};
+use crate::call::ApiCall;
+use crate::proxy::{ProxyError, ProxyException, metadata};
 use crate::records::{ConnectionError, ProxyRecord};
 use crate::{Kms, errors};
 
@@ -69,13 +69,15 @@ impl Kms {
                 | ProxyError::Unreachable
                 | ProxyError::TimedOut
                 | ProxyError::Tls
-                | ProxyError::Refused(Refusal::Throttling | Refusal::DependencyTimeout) => {
+                | ProxyError::Refused(ProxyException::Throttling | ProxyException::DependencyTimeout) => {
                     "XksProxyUriUnreachableException"
                 }
-                ProxyError::Refused(Refusal::AuthenticationFailed) => {
+                ProxyError::Refused(ProxyException::AuthenticationFailed) => {
                     "XksProxyIncorrectAuthenticationCredentialException"
                 }
-                ProxyError::Refused(Refusal::InvalidUriPath) => "XksProxyInvalidConfigurationException",
+                ProxyError::Refused(ProxyException::InvalidUriPath) => {
+                    "XksProxyInvalidConfigurationException"
+                }
                 ProxyError::Refused(_) | ProxyError::Invalid => "XksProxyInvalidResponseException",
             };
             Exception::new(400, name, error.to_string())
@@ -88,10 +90,10 @@ impl Kms {
             ProxyError::Unknown(_) | ProxyError::Unreachable => ConnectionError::ProxyNotReachable,
             ProxyError::TimedOut => ConnectionError::ProxyTimedOut,
             ProxyError::Tls => ConnectionError::ProxyInvalidTls,
-            ProxyError::Refused(Refusal::AuthenticationFailed) => ConnectionError::InvalidCredentials,
-            ProxyError::Refused(Refusal::AccessDenied) => ConnectionError::ProxyAccessDenied,
-            ProxyError::Refused(Refusal::InvalidUriPath) => ConnectionError::ProxyInvalidConfiguration,
-            ProxyError::Refused(Refusal::Throttling | Refusal::DependencyTimeout) => {
+            ProxyError::Refused(ProxyException::AuthenticationFailed) => ConnectionError::InvalidCredentials,
+            ProxyError::Refused(ProxyException::AccessDenied) => ConnectionError::ProxyAccessDenied,
+            ProxyError::Refused(ProxyException::InvalidUriPath) => ConnectionError::ProxyInvalidConfiguration,
+            ProxyError::Refused(ProxyException::Throttling | ProxyException::DependencyTimeout) => {
                 ConnectionError::ProxyNotReachable
             }
             ProxyError::Refused(_) | ProxyError::Invalid => ConnectionError::ProxyInvalidResponse,
@@ -101,7 +103,7 @@ impl Kms {
     /// Checks an external key for a new KMS key.
     pub(crate) fn check_external_key(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         proxy: &ProxyRecord,
         region: &Region,
         key: &str,
@@ -110,11 +112,13 @@ impl Kms {
         let answer = self.call_proxy(proxy, region, &format!("/keys/{key}/metadata"), &body);
         let answer = answer.map_err(|error| {
             let exception: fn(String) -> Exception = match &error {
-                ProxyError::Refused(Refusal::KeyNotFound) => errors::xks_key_not_found,
+                ProxyError::Refused(ProxyException::KeyNotFound) => errors::xks_key_not_found,
                 ProxyError::Refused(
-                    Refusal::InvalidState | Refusal::InvalidKeyUsage | Refusal::UnsupportedOperation,
+                    ProxyException::InvalidState
+                    | ProxyException::InvalidKeyUsage
+                    | ProxyException::UnsupportedOperation,
                 ) => errors::xks_key_invalid,
-                ProxyError::Refused(Refusal::AccessDenied) => errors::invalid_state,
+                ProxyError::Refused(ProxyException::AccessDenied) => errors::invalid_state,
                 _ => errors::store_invalid_state,
             };
             exception(error.to_string())
@@ -135,7 +139,7 @@ impl Kms {
     /// Encrypts the output of KMS's own cluster in the external key manager.
     pub(crate) fn seal_by_proxy(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         found: &Found,
         aad: &[u8],
         data: &Blob,
@@ -175,7 +179,7 @@ impl Kms {
     /// Decrypts the result of [`Self::seal_by_proxy`].
     pub(crate) fn open_by_proxy(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         found: &Found,
         aad: &[u8],
         sealed: &[u8],
@@ -206,7 +210,7 @@ impl Kms {
 
     fn use_external(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         found: &Found,
         operation: &str,
         body: &Value,

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use strongroom_aws::Exception;
 
 use crate::access::Found;
-use crate::call::Call;
+use crate::call::ApiCall;
 use crate::identifiers::Names;
 use crate::key_state::{KeyState, StateRule};
 use crate::records::{Core, Deletion, KeyPlace, KeyRecord, Material};
@@ -82,7 +82,7 @@ pub(crate) struct ListKeysInput {
 }
 
 impl Kms {
-    pub(crate) fn create_key(&self, call: &Call<'_>, input: CreateKeyInput) -> Result<Value, Exception> {
+    pub(crate) fn create_key(&self, call: &ApiCall<'_>, input: CreateKeyInput) -> Result<Value, Exception> {
         let spec = match (input.key_spec, input.customer_master_key_spec) {
             (Some(_), Some(_)) => {
                 return Err(errors::validation(
@@ -157,7 +157,7 @@ impl Kms {
     }
 
     /// Returns a new key with its first key material, if its origin isn't `EXTERNAL`.
-    fn with_material(&self, call: &Call<'_>, place: &KeyPlace, mut core: Core) -> Result<Core, Exception> {
+    fn with_material(&self, call: &ApiCall<'_>, place: &KeyPlace, mut core: Core) -> Result<Core, Exception> {
         match core.origin {
             KeyOrigin::AwsKms | KeyOrigin::External => {
                 if core.store.is_some() || core.external_id.is_some() {
@@ -187,22 +187,26 @@ impl Kms {
         Ok(core)
     }
 
-    pub(crate) fn describe_key(&self, call: &Call<'_>, input: DescribeKeyInput) -> Result<Value, Exception> {
+    pub(crate) fn describe_key(
+        &self,
+        call: &ApiCall<'_>,
+        input: DescribeKeyInput,
+    ) -> Result<Value, Exception> {
         let facts = crate::access::Facts::default().tokens(&input.grant_tokens);
         let found =
             self.find(call, &input.key_id, Names::KeysAndAliases, call.operation, StateRule::Any, &facts)?;
         Ok(json!({"KeyMetadata": self.metadata(&self.records.read(), &found, call.now)}))
     }
 
-    pub(crate) fn enable_key(&self, call: &Call<'_>, input: OneKey) -> Result<Value, Exception> {
+    pub(crate) fn enable_key(&self, call: &ApiCall<'_>, input: OneKey) -> Result<Value, Exception> {
         self.switch(call, &input, true)
     }
 
-    pub(crate) fn disable_key(&self, call: &Call<'_>, input: OneKey) -> Result<Value, Exception> {
+    pub(crate) fn disable_key(&self, call: &ApiCall<'_>, input: OneKey) -> Result<Value, Exception> {
         self.switch(call, &input, false)
     }
 
-    fn switch(&self, call: &Call<'_>, input: &OneKey, is_enabled: bool) -> Result<Value, Exception> {
+    fn switch(&self, call: &ApiCall<'_>, input: &OneKey, is_enabled: bool) -> Result<Value, Exception> {
         let found = self.managed(call, &input.key_id, StateRule::Switch)?;
         self.edit(found.place(), |record| record.is_enabled = is_enabled)?;
         Ok(json!({}))
@@ -210,7 +214,7 @@ impl Kms {
 
     pub(crate) fn update_key_description(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         input: DescriptionInput,
     ) -> Result<Value, Exception> {
         let found = self.managed(call, &input.key_id, StateRule::Edit)?;
@@ -229,7 +233,7 @@ impl Kms {
 
     pub(crate) fn schedule_key_deletion(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         input: DeletionInput,
     ) -> Result<Value, Exception> {
         let found = self.managed(call, &input.key_id, StateRule::Deletion)?;
@@ -253,7 +257,7 @@ impl Kms {
         Ok(answer)
     }
 
-    pub(crate) fn cancel_key_deletion(&self, call: &Call<'_>, input: OneKey) -> Result<Value, Exception> {
+    pub(crate) fn cancel_key_deletion(&self, call: &ApiCall<'_>, input: OneKey) -> Result<Value, Exception> {
         let found = self.managed(call, &input.key_id, StateRule::Any)?;
         if found.key.record.deletion.is_none() {
             return Err(errors::invalid_state(format!("{} is not pending deletion.", found.arn())));
@@ -265,7 +269,7 @@ impl Kms {
         Ok(json!({"KeyId": found.arn()}))
     }
 
-    pub(crate) fn list_keys(&self, call: &Call<'_>, input: ListKeysInput) -> Result<Value, Exception> {
+    pub(crate) fn list_keys(&self, call: &ApiCall<'_>, input: ListKeysInput) -> Result<Value, Exception> {
         let state = self.records.read();
         let (account, region) = (&call.caller.account, &call.caller.region);
         let is_own =
@@ -279,7 +283,7 @@ impl Kms {
         })
     }
 
-    pub(crate) fn get_key_last_usage(&self, call: &Call<'_>, input: OneKey) -> Result<Value, Exception> {
+    pub(crate) fn get_key_last_usage(&self, call: &ApiCall<'_>, input: OneKey) -> Result<Value, Exception> {
         let found = self.managed(call, &input.key_id, StateRule::Any)?;
         let created = found.key.record.created;
         let last_use = self.last_uses.lock().get(found.place()).map(|usage| {
@@ -338,7 +342,7 @@ pub(crate) fn default_policy(place: &KeyPlace) -> String {
     policy.to_string()
 }
 
-fn check_room(state: &State, call: &Call<'_>) -> Result<(), Exception> {
+fn check_room(state: &State, call: &ApiCall<'_>) -> Result<(), Exception> {
     let (account, region) = (&call.caller.account, &call.caller.region);
     let own = state.keys.range(KeyPlace::new(account, region, "")..);
     let own = own.take_while(|(place, _)| place.account == *account && place.region == *region);

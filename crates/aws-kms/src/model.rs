@@ -379,7 +379,9 @@ mod tests {
 
     #[test]
     fn patterns_are_of_the_whole_text() {
-        assert!(POLICY.fault("{\"a\":\n\t\"é\"}").is_none() && POLICY.fault("\u{100}").is_some());
-        assert!(XKS_PATH.fault("/a/kms/xks/v1").is_none() && XKS_PATH.fault("/kms/xks/v1x").is_some());
+        assert!(POLICY.violation("{\"a\":\n\t\"é\"}").is_none() && POLICY.violation("\u{100}").is_some());
+        assert!(
+            XKS_PATH.violation("/a/kms/xks/v1").is_none() && XKS_PATH.violation("/kms/xks/v1x").is_some()
+        );
     }
 }

@@ -8,7 +8,7 @@ use strongroom_aws::policy::{ConditionKey, Decision, Policy};
 use strongroom_aws::{Caller, Exception, shown};
 
 use crate::access::Facts;
-use crate::call::Call;
+use crate::call::ApiCall;
 use crate::conditions::{Circumstances, Meaning};
 use crate::key_state::StateRule;
 use crate::records::{Core, KeyPlace};
@@ -42,13 +42,21 @@ pub(crate) struct PutPolicyInput {
 }
 
 impl Kms {
-    pub(crate) fn get_key_policy(&self, call: &Call<'_>, input: GetPolicyInput) -> Result<Value, Exception> {
+    pub(crate) fn get_key_policy(
+        &self,
+        call: &ApiCall<'_>,
+        input: GetPolicyInput,
+    ) -> Result<Value, Exception> {
         let found = self.managed(call, &input.key_id, StateRule::Any)?;
         check_name(input.policy_name.as_deref())?;
         Ok(json!({"Policy": found.key.record.policy, "PolicyName": NAME}))
     }
 
-    pub(crate) fn put_key_policy(&self, call: &Call<'_>, input: PutPolicyInput) -> Result<Value, Exception> {
+    pub(crate) fn put_key_policy(
+        &self,
+        call: &ApiCall<'_>,
+        input: PutPolicyInput,
+    ) -> Result<Value, Exception> {
         let found = self.managed(call, &input.key_id, StateRule::Any)?;
         if input.policy_name.as_deref() == Some(RAM) {
             return Err(errors::validation("The AWS_RAM policy can only be managed by the RAM service"));
@@ -60,7 +68,7 @@ impl Kms {
         Ok(json!({}))
     }
 
-    pub(crate) fn list_key_policies(&self, call: &Call<'_>, input: PageOfKey) -> Result<Value, Exception> {
+    pub(crate) fn list_key_policies(&self, call: &ApiCall<'_>, input: PageOfKey) -> Result<Value, Exception> {
         let found = self.managed(call, &input.key_id, StateRule::Any)?;
         input.paging.answer(&format!("policies {}", found.arn()), "PolicyNames", 100, |after| {
             after.is_none().then(|| (NAME.to_owned(), json!(NAME))).into_iter()
@@ -96,9 +104,9 @@ impl Kms {
         }
         let policy = Policy::read(text, &place.region)
             .map_err(|why| errors::malformed_policy(format!("The policy {why}.")))?;
-        if let Some(fault) = policy.foreign_principal(&place.region) {
+        if let Some(violation) = policy.foreign_principal(&place.region) {
             return Err(errors::malformed_policy(format!(
-                "The policy contains a statement with one or more invalid principals: {fault}."
+                "The policy contains a statement with one or more invalid principals: {violation}."
             )));
         }
         check_conditions(&policy)?;
@@ -108,7 +116,7 @@ impl Kms {
         }
         let (now, no_input) = (self.clock.now(), Value::Null);
         let again = Circumstances {
-            call: &Call::new(caller, "PutKeyPolicy", &no_input, now),
+            call: &ApiCall::new(caller, "PutKeyPolicy", &no_input, now),
             action: "PutKeyPolicy",
             state: &self.records.read(),
             place,
@@ -162,17 +170,17 @@ fn warn_of_no_effect(policy: &Policy, place: &KeyPlace) {
             shown(statement)
         );
     }
-    let fault = |key: ConditionKey<'_>| match Meaning::of(key.name) {
+    let violation = |key: ConditionKey<'_>| match Meaning::of(key.name) {
         Meaning::Known => None,
         Meaning::OfServices => {
             Some("only services of AWS make calls with it, and they don't call this daemon")
         }
         Meaning::Unknown => Some("AWS KMS has no such condition key"),
     };
-    let faults = policy.condition_keys().filter_map(|key| Some((key, fault(key)?)));
-    for (key, fault) in faults.take(MAX_WARNINGS) {
+    let violations = policy.condition_keys().filter_map(|key| Some((key, violation(key)?)));
+    for (key, violation) in violations.take(MAX_WARNINGS) {
         tracing::warn!(
-            "the condition key {} in the statement {} of the policy of {arn} is in no call: {fault}",
+            "the condition key {} in the statement {} of the policy of {arn} is in no call: {violation}",
             shown(key.name),
             shown(key.statement)
         );

@@ -22,7 +22,7 @@ use ureq::{Agent, Error};
 
 use crate::records::ProxyRecord;
 
-pub(crate) use error::{NOT_CONNECTED, ProxyError, Refusal, WRONG_PLAINTEXT};
+pub(crate) use error::{NOT_CONNECTED, ProxyError, ProxyException, WRONG_PLAINTEXT};
 
 /// The greatest length of an answer, in bytes.
 const MAX_ANSWER: u64 = 64 * 1024;

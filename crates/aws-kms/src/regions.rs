@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use strongroom_aws::{Caller, Exception, Region};
 
 use crate::access::{Facts, Found, lookup};
-use crate::call::Call;
+use crate::call::ApiCall;
 use crate::key_state::StateRule;
 use crate::keys::{core_of, default_policy, is_primary, record_of};
 use crate::records::{Core, KeyPlace, KeyRecord, PassingState};
@@ -37,7 +37,11 @@ pub(crate) struct PrimaryRegionInput {
 }
 
 impl Kms {
-    pub(crate) fn replicate_key(&self, call: &Call<'_>, input: ReplicateInput) -> Result<Value, Exception> {
+    pub(crate) fn replicate_key(
+        &self,
+        call: &ApiCall<'_>,
+        input: ReplicateInput,
+    ) -> Result<Value, Exception> {
         let found = self.primary(call, &input.key_id)?;
         let region = self.region(&input.replica_region)?;
         check_partition(&found, &region)?;
@@ -80,7 +84,7 @@ impl Kms {
 
     pub(crate) fn update_primary_region(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         input: PrimaryRegionInput,
     ) -> Result<Value, Exception> {
         let found = self.primary(call, &input.key_id)?;
@@ -96,7 +100,7 @@ impl Kms {
                 )));
             }
             // The replica's own policy must allow the call, too.
-            let call_there = Call::new(&there, call.operation, call.input, call.now);
+            let call_there = ApiCall::new(&there, call.operation, call.input, call.now);
             self.admit(&call_there, state, &place, call.operation, StateRule::Regions, &Facts::default())?;
             let updating = |place: &KeyPlace| -> Result<Entry, Exception> {
                 let record = record_of(state, place)?;
@@ -108,7 +112,7 @@ impl Kms {
     }
 
     /// Finds a primary key. That it isn't one counts before its state.
-    fn primary(&self, call: &Call<'_>, name: &str) -> Result<Found, Exception> {
+    fn primary(&self, call: &ApiCall<'_>, name: &str) -> Result<Found, Exception> {
         let found = self.managed(call, name, StateRule::Any)?;
         if !is_primary(&found) {
             return Err(errors::unsupported(format!("{} is not a multi-region primary key.", found.arn())));
@@ -119,8 +123,9 @@ impl Kms {
 
     /// Returns a region that the configuration allows.
     fn region(&self, name: &str) -> Result<Region, Exception> {
-        let region =
-            name.parse::<Region>().map_err(|fault| errors::validation(format!("The region {fault}.")))?;
+        let region = name
+            .parse::<Region>()
+            .map_err(|violation| errors::validation(format!("The region {violation}.")))?;
         self.check_region(&region)?;
         Ok(region)
     }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use strongroom_aws::{Exception, Timestamp};
 
 use crate::access::{Facts, Found};
-use crate::call::Call;
+use crate::call::ApiCall;
 use crate::identifiers::Names;
 use crate::key_state::StateRule;
 use crate::keys::{OneKey, core_of, is_primary};
@@ -40,7 +40,7 @@ pub(crate) struct ListRotationsInput {
 impl Kms {
     pub(crate) fn enable_key_rotation(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         input: EnableRotationInput,
     ) -> Result<Value, Exception> {
         let days = input.rotation_period_in_days.unwrap_or(ROTATION_DAYS);
@@ -48,13 +48,13 @@ impl Kms {
         self.set_rotation(call, &input.key_id, Some(Rotation { days, next }))
     }
 
-    pub(crate) fn disable_key_rotation(&self, call: &Call<'_>, input: OneKey) -> Result<Value, Exception> {
+    pub(crate) fn disable_key_rotation(&self, call: &ApiCall<'_>, input: OneKey) -> Result<Value, Exception> {
         self.set_rotation(call, &input.key_id, None)
     }
 
     fn set_rotation(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         key: &str,
         rotation: Option<Rotation>,
     ) -> Result<Value, Exception> {
@@ -73,7 +73,11 @@ impl Kms {
         })
     }
 
-    pub(crate) fn get_key_rotation_status(&self, call: &Call<'_>, input: OneKey) -> Result<Value, Exception> {
+    pub(crate) fn get_key_rotation_status(
+        &self,
+        call: &ApiCall<'_>,
+        input: OneKey,
+    ) -> Result<Value, Exception> {
         let rule = StateRule::Any;
         let found = self.find(call, &input.key_id, Names::Keys, call.operation, rule, &Facts::default())?;
         if found.core.store.is_some() {
@@ -92,7 +96,7 @@ impl Kms {
         Ok(status)
     }
 
-    pub(crate) fn rotate_key_on_demand(&self, call: &Call<'_>, input: OneKey) -> Result<Value, Exception> {
+    pub(crate) fn rotate_key_on_demand(&self, call: &ApiCall<'_>, input: OneKey) -> Result<Value, Exception> {
         let found = self.managed(call, &input.key_id, StateRule::Rotation)?;
         let core = &found.core;
         if core.spec != KeySpec::SymmetricDefault || core.store.is_some() {
@@ -153,7 +157,7 @@ impl Kms {
 
     pub(crate) fn list_key_rotations(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         input: ListRotationsInput,
     ) -> Result<Value, Exception> {
         let found = self.managed(call, &input.key_id, StateRule::Any)?;

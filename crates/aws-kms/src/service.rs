@@ -10,7 +10,7 @@ use strongroom_aws::{
 };
 use strongroom_store::{RecordsError, Store};
 
-use crate::call::Call;
+use crate::call::ApiCall;
 use crate::trail::{Finished, parameters};
 use crate::values::wipe;
 use crate::worker::{NextCheck, POLL_INTERVAL};
@@ -28,7 +28,7 @@ pub static API: Api = Api {
 };
 
 operations! {
-    fn dispatch(&Kms, &Call<'_>) -> Value = invoke;
+    fn dispatch(&Kms, &ApiCall<'_>) -> Value = invoke;
 
     CancelKeyDeletion cancel_key_deletion ONE_KEY true,
     ConnectCustomKeyStore connect_custom_key_store ONE_STORE true,
@@ -105,7 +105,7 @@ impl Service for Kms {
         protocol: Protocol,
     ) -> Result<Vec<u8>, Exception> {
         let now = self.clock.now();
-        let call = Call::new(caller, operation.name, &input, now);
+        let call = ApiCall::new(caller, operation.name, &input, now);
         let request = parameters(operation.input, &input);
         let checked = self.check_current().and_then(|()| self.check_region(&caller.region));
         let mut outcome = checked.and_then(|()| dispatch(self, operation.name, &call));
@@ -162,7 +162,7 @@ impl HostedService for Kms {
     }
 }
 
-/// Drops the answer to a dry run. The call was carried out, because only that finds each fault. Operations that change something end before
+/// Drops the answer to a dry run. The call was carried out, because only that finds every error. Operations that change something end before
 /// they do.
 fn dry_run(mut answer: Value) -> Exception {
     wipe(&mut answer);
@@ -192,8 +192,8 @@ fn uses_key(operation: &str) -> bool {
 
 fn invoke<I: DeserializeOwned>(
     kms: &Kms,
-    call: &Call<'_>,
-    method: fn(&Kms, &Call<'_>, I) -> Result<Value, Exception>,
+    call: &ApiCall<'_>,
+    method: fn(&Kms, &ApiCall<'_>, I) -> Result<Value, Exception>,
 ) -> Result<Value, Exception> {
     method(kms, call, API.read(call.input)?)
 }

@@ -8,7 +8,7 @@ use strongroom_model::{Blob, Error, ObjectClass, ReturnCode};
 use strongroom_wire::{Operation, Request};
 
 use crate::access::{Facts, Found};
-use crate::call::Call;
+use crate::call::ApiCall;
 use crate::encryption::{check_use, current};
 use crate::identifiers::Names;
 use crate::key_state::StateRule;
@@ -44,7 +44,7 @@ pub(crate) struct MacInput {
 }
 
 impl Kms {
-    pub(crate) fn sign(&self, call: &Call<'_>, input: SignInput) -> Result<Value, Exception> {
+    pub(crate) fn sign(&self, call: &ApiCall<'_>, input: SignInput) -> Result<Value, Exception> {
         let (found, signing) = self.signer(call, &input)?;
         let signature = self.sign_with(&found, &signing, is_digested(&input), &input.message.0)?;
         let signature = match found.core.spec.family() {
@@ -59,7 +59,7 @@ impl Kms {
         }))
     }
 
-    pub(crate) fn verify(&self, call: &Call<'_>, input: SignInput) -> Result<Value, Exception> {
+    pub(crate) fn verify(&self, call: &ApiCall<'_>, input: SignInput) -> Result<Value, Exception> {
         let (found, signing) = self.signer(call, &input)?;
         let wrong = || {
             errors::invalid_signature(
@@ -77,7 +77,7 @@ impl Kms {
     }
 
     /// Finds the key and the mechanism of a signature.
-    fn signer(&self, call: &Call<'_>, input: &SignInput) -> Result<(Found, Signing), Exception> {
+    fn signer(&self, call: &ApiCall<'_>, input: &SignInput) -> Result<(Found, Signing), Exception> {
         let (algorithm, message_type) =
             (input.signing_algorithm.as_str(), input.message_type.as_deref().unwrap_or("RAW"));
         let facts = Facts::default().tokens(&input.grant_tokens);
@@ -90,20 +90,20 @@ impl Kms {
         Ok((found, signing))
     }
 
-    pub(crate) fn generate_mac(&self, call: &Call<'_>, input: MacInput) -> Result<Value, Exception> {
+    pub(crate) fn generate_mac(&self, call: &ApiCall<'_>, input: MacInput) -> Result<Value, Exception> {
         let (found, signing) = self.mac_key(call, &input)?;
         let mac = self.sign_with(&found, &signing, false, &input.message.0)?;
         Ok(json!({"KeyId": found.arn(), "Mac": base64(&mac), "MacAlgorithm": input.mac_algorithm}))
     }
 
-    pub(crate) fn verify_mac(&self, call: &Call<'_>, input: MacInput) -> Result<Value, Exception> {
+    pub(crate) fn verify_mac(&self, call: &ApiCall<'_>, input: MacInput) -> Result<Value, Exception> {
         let (found, signing) = self.mac_key(call, &input)?;
         let wrong = || errors::invalid_mac("The MAC isn't this key's, or it's of another message.");
         self.verify_with(&found, &signing, false, &input.message.0, &input.mac.0, wrong)?;
         Ok(json!({"KeyId": found.arn(), "MacValid": true, "MacAlgorithm": input.mac_algorithm}))
     }
 
-    fn mac_key(&self, call: &Call<'_>, input: &MacInput) -> Result<(Found, Signing), Exception> {
+    fn mac_key(&self, call: &ApiCall<'_>, input: &MacInput) -> Result<(Found, Signing), Exception> {
         let algorithm = input.mac_algorithm.as_str();
         let facts = Facts::default().tokens(&input.grant_tokens);
         let rule = StateRule::Cryptographic;

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use strongroom_aws::Exception;
 use strongroom_aws::tags::{MAX_TAGS, TagError, merge};
 
-use crate::call::Call;
+use crate::call::ApiCall;
 use crate::key_state::StateRule;
 use crate::keys::record_of;
 use crate::state::Entry;
@@ -45,7 +45,11 @@ pub(crate) struct PageOfKey {
 }
 
 impl Kms {
-    pub(crate) fn tag_resource(&self, call: &Call<'_>, input: TagResourceInput) -> Result<Value, Exception> {
+    pub(crate) fn tag_resource(
+        &self,
+        call: &ApiCall<'_>,
+        input: TagResourceInput,
+    ) -> Result<Value, Exception> {
         let found = self.managed(call, &input.key_id, StateRule::Edit)?;
         self.change(|state| {
             let mut record = record_of(state, found.place())?;
@@ -56,7 +60,7 @@ impl Kms {
 
     pub(crate) fn untag_resource(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         input: UntagResourceInput,
     ) -> Result<Value, Exception> {
         let found = self.managed(call, &input.key_id, StateRule::Edit)?;
@@ -64,7 +68,11 @@ impl Kms {
         Ok(json!({}))
     }
 
-    pub(crate) fn list_resource_tags(&self, call: &Call<'_>, input: PageOfKey) -> Result<Value, Exception> {
+    pub(crate) fn list_resource_tags(
+        &self,
+        call: &ApiCall<'_>,
+        input: PageOfKey,
+    ) -> Result<Value, Exception> {
         let found = self.managed(call, &input.key_id, StateRule::Any)?;
         let tags = &found.key.record.tags;
         input.paging.answer(&format!("tags {}", found.arn()), "Tags", MAX_TAGS, |after| {

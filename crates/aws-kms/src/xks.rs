@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use strongroom_aws::hsm::{Hsm, KeyName, LazyHsm, is_unreachable};
 use strongroom_aws::{Access, Api, ApiConfig, Caller, request_id};
-use strongroom_http::{Answer, Call, Failure, Handler, HeaderMap};
+use strongroom_http::{Handler, HeaderMap, HttpError, HttpRequest, HttpResponse};
 use strongroom_model::{AttributeType as A, Blob, Error, KeyType, ObjectClass, ReturnCode};
 
 use crate::values::Bytes;
@@ -78,29 +78,29 @@ impl XksServer {
         self.cluster.get().map_err(|problem| XksError("DependencyTimeoutException", 503, problem))
     }
 
-    fn carry_out(&self, call: &Call<'_>) -> Result<Value, XksError> {
+    fn carry_out(&self, request: &HttpRequest<'_>) -> Result<Value, XksError> {
         let unknown = || XksError("InvalidUriPathException", 404, format!("the API is below {}", self.path));
-        let rest = call.path.strip_prefix(&self.path).ok_or_else(unknown)?;
-        if call.method != "POST" {
+        let rest = request.path.strip_prefix(&self.path).ok_or_else(unknown)?;
+        if request.method != "POST" {
             return Err(XksError("UnsupportedOperationException", 405, "every request is a POST".to_owned()));
         }
         let caller = self
             .access
-            .admit(call, &API, &request_id())
+            .admit(request, &API, &request_id())
             .map_err(|error| XksError("AuthenticationFailedException", 401, error.message))?;
-        let body: Value = serde_json::from_slice(call.body).map_err(|error| invalid(error.to_string()))?;
+        let body: Value = serde_json::from_slice(request.body).map_err(|error| invalid(error.to_string()))?;
         if body["requestMetadata"]["kmsRequestId"].as_str().is_none() {
             return Err(invalid("requestMetadata has no kmsRequestId"));
         }
-        let answer = match rest.split('/').collect::<Vec<_>>()[..] {
+        let response = match rest.split('/').collect::<Vec<_>>()[..] {
             ["", "health"] => self.health(),
             ["", "keys", key, "metadata"] => self.metadata(key),
             ["", "keys", key, "encrypt"] => self.encrypt(key, read(body.clone())?),
             ["", "keys", key, "decrypt"] => self.decrypt(key, read(body.clone())?),
             _ => Err(unknown()),
         };
-        log(&caller, rest, &body, answer.as_ref().err());
-        answer
+        log(&caller, rest, &body, response.as_ref().err());
+        response
     }
 
     fn health(&self) -> Result<Value, XksError> {
@@ -149,7 +149,7 @@ impl XksServer {
         let sealed = hsm.seal(&key, &aad, &request.plaintext.0).map_err(xks_error)?;
         let (iv, rest) = sealed.split_at(IV);
         let (ciphertext, tag) = rest.split_at(rest.len() - TAG);
-        let mut answer = json!({
+        let mut response = json!({
             "ciphertext": Base64::encode_string(ciphertext),
             "initializationVector": Base64::encode_string(iv),
             "authenticationTag": Base64::encode_string(tag),
@@ -162,9 +162,9 @@ impl XksServer {
                 let message = "the cluster decrypts its own ciphertext to something else";
                 return Err(XksError("InternalException", 500, message.to_owned()));
             }
-            answer["ciphertextDataIntegrityValue"] = Base64::encode_string(&digest).into();
+            response["ciphertextDataIntegrityValue"] = Base64::encode_string(&digest).into();
         }
-        Ok(answer)
+        Ok(response)
     }
 
     fn decrypt(&self, key: &str, request: Decrypt) -> Result<Value, XksError> {
@@ -182,24 +182,24 @@ impl XksServer {
 }
 
 impl Handler for XksServer {
-    fn answer(&self, call: &Call<'_>) -> Answer {
-        match self.carry_out(call) {
-            Ok(answer) => response(200, &answer),
+    fn handle(&self, request: &HttpRequest<'_>) -> HttpResponse {
+        match self.carry_out(request) {
+            Ok(body) => response(200, &body),
             Err(XksError(name, status, message)) => response(status, &error(name, &message)),
         }
     }
 
-    fn fail(&self, _: &str, _: &HeaderMap, failure: Failure) -> Answer {
-        match failure {
-            Failure::Panicked => response(500, &error("InternalException", "the proxy failed")),
+    fn handle_error(&self, _: &str, _: &HeaderMap, cause: HttpError) -> HttpResponse {
+        match cause {
+            HttpError::Panicked => response(500, &error("InternalException", "the proxy failed")),
             _ => response(400, &error("ValidationException", "the body is incomplete or too long")),
         }
     }
 }
 
-fn response(status: u16, body: &Value) -> Answer {
+fn response(status: u16, body: &Value) -> HttpResponse {
     let headers = vec![("content-type", "application/json".to_owned())];
-    Answer { status, headers, body: body.to_string().into_bytes() }
+    HttpResponse { status, headers, body: body.to_string().into_bytes() }
 }
 
 /// Returns the body for an error. The specification allows a message of printable ASCII characters.

@@ -5,9 +5,9 @@ use strongroom_aws::choices;
 use strongroom_aws::key_generation::{P256, P384, P521, ec, ml_dsa, rsa};
 use strongroom_model::{Attributes, Hash, Mechanism, MechanismType, Params};
 
-use crate::asn1::{Algorithm, PssParameters};
+use crate::asn1::{AlgorithmIdentifier, RsassaPssParams};
 use crate::oid::{self, Oid};
-use crate::{Refusal, Result};
+use crate::{PkiError, Result};
 
 choices! {
     /// The type and size of an authority's key.
@@ -154,7 +154,7 @@ impl KeyAlgorithm {
             return Ok(());
         }
         let names: Vec<_> = suitable.iter().map(|known| known.as_str()).collect();
-        Err(Refusal::InvalidArgs(format!(
+        Err(PkiError::InvalidArgs(format!(
             "{member} {algorithm} doesn't suit the authority's key, which is {self}: use {}.",
             names.join(" or ")
         )))
@@ -164,7 +164,7 @@ impl KeyAlgorithm {
 /// How a cluster signs with an algorithm, and how the signed object names it.
 #[derive(Debug)]
 pub(crate) struct Signing {
-    pub(crate) identifier: Algorithm,
+    pub(crate) identifier: AlgorithmIdentifier,
     pub(crate) mechanism: Mechanism,
     /// `None` for ML-DSA.
     pub(crate) digest: Option<(Scheme, Hash)>,
@@ -185,7 +185,7 @@ impl SigningAlgorithm {
             Self::MlDsa44 => Ok(Signing::ml_dsa(oid::known!("2.16.840.1.101.3.4.3.17"))),
             Self::MlDsa65 => Ok(Signing::ml_dsa(oid::known!("2.16.840.1.101.3.4.3.18"))),
             Self::MlDsa87 => Ok(Signing::ml_dsa(oid::known!("2.16.840.1.101.3.4.3.19"))),
-            Self::Sm3WithSm2 => Err(Refusal::InvalidArgs(format!(
+            Self::Sm3WithSm2 => Err(PkiError::InvalidArgs(format!(
                 "SigningAlgorithm {self} isn't supported: use an authority with an RSA, EC or ML-DSA key."
             ))),
         }
@@ -202,20 +202,25 @@ impl Signing {
             Scheme::Pss => {
                 let salt = hash.len() as u32;
                 let (oid, _) = HASHES.into_iter().find(|row| row.1 == hash).expect("the table has each hash");
-                let named = Algorithm { oid, parameters: Some(Any::null()) };
-                let mask = Algorithm { oid: oid::MGF1, parameters: Some(Any::encode_from(&named)?) };
+                let named = AlgorithmIdentifier { oid, parameters: Some(Any::null()) };
+                let mask =
+                    AlgorithmIdentifier { oid: oid::MGF1, parameters: Some(Any::encode_from(&named)?) };
                 let parameters =
-                    PssParameters { hash: Some(named), mask: Some(mask), salt: Some(salt), trailer: None };
+                    RsassaPssParams { hash: Some(named), mask: Some(mask), salt: Some(salt), trailer: None };
                 let params = Params::Pss { hash, mgf: hash, salt };
                 (Some(Any::encode_from(&parameters)?), Mechanism { kind, params })
             }
         };
-        Ok(Self { identifier: Algorithm { oid, parameters }, mechanism, digest: Some((scheme, hash)) })
+        Ok(Self {
+            identifier: AlgorithmIdentifier { oid, parameters },
+            mechanism,
+            digest: Some((scheme, hash)),
+        })
     }
 
     /// The identifiers are those of RFC 9881.
     fn ml_dsa(oid: Oid) -> Self {
         let mechanism = Mechanism::plain(MechanismType::STRONGROOM_ML_DSA_EXTERNAL_MU);
-        Self { identifier: Algorithm { oid, parameters: None }, mechanism, digest: None }
+        Self { identifier: AlgorithmIdentifier { oid, parameters: None }, mechanism, digest: None }
     }
 }

@@ -14,14 +14,13 @@ use x509_cert::time::Time;
 
 use crate::oid::Oid;
 
-/// An AlgorithmIdentifier.
 #[derive(Debug, Clone, PartialEq, Eq, Sequence)]
-pub(crate) struct Algorithm {
+pub(crate) struct AlgorithmIdentifier {
     pub(crate) oid: Oid,
     pub(crate) parameters: Option<Any>,
 }
 
-impl Algorithm {
+impl AlgorithmIdentifier {
     /// Returns whether its parameters are absent or NULL.
     pub(crate) fn is_plain(&self) -> bool {
         self.parameters.as_ref().is_none_or(Any::is_null)
@@ -30,25 +29,24 @@ impl Algorithm {
 
 /// RSASSA-PSS-params (RFC 4055 section 3.1).
 #[derive(Sequence)]
-pub(crate) struct PssParameters {
+pub(crate) struct RsassaPssParams {
     #[asn1(context_specific = "0", optional = "true")]
-    pub(crate) hash: Option<Algorithm>,
+    pub(crate) hash: Option<AlgorithmIdentifier>,
     #[asn1(context_specific = "1", optional = "true")]
-    pub(crate) mask: Option<Algorithm>,
+    pub(crate) mask: Option<AlgorithmIdentifier>,
     #[asn1(context_specific = "2", optional = "true")]
     pub(crate) salt: Option<u32>,
     #[asn1(context_specific = "3", optional = "true")]
     pub(crate) trailer: Option<u8>,
 }
 
-/// A SubjectPublicKeyInfo.
 #[derive(Debug, Clone, PartialEq, Eq, Sequence)]
-pub(crate) struct KeyInfo {
-    pub(crate) algorithm: Algorithm,
+pub(crate) struct SubjectPublicKeyInfo {
+    pub(crate) algorithm: AlgorithmIdentifier,
     pub(crate) key: BitString,
 }
 
-impl KeyInfo {
+impl SubjectPublicKeyInfo {
     /// Returns the hash of the key alone. With SHA-1, that is its identifier (RFC 5280 section 4.2.1.2).
     pub(crate) fn hash(&self, hash: Hash) -> Vec<u8> {
         digest(hash, &[self.key.raw_bytes()])
@@ -59,7 +57,7 @@ impl KeyInfo {
 #[derive(Sequence)]
 pub(crate) struct Signed<'a> {
     pub(crate) content: AnyRef<'a>,
-    pub(crate) algorithm: Algorithm,
+    pub(crate) algorithm: AlgorithmIdentifier,
     pub(crate) signature: BitStringRef<'a>,
 }
 
@@ -101,9 +99,10 @@ pub(crate) struct BasicConstraints {
     pub(crate) path_length: Option<u64>,
 }
 
-/// A value with the identifier of its type: an attribute, an access description, a policy or its qualifier.
+/// An OID with a value. Attribute, AccessDescription, PolicyQualifierInfo and OtherName have the same
+/// encoding, and use this type too.
 #[derive(Debug, Clone, Sequence)]
-pub(crate) struct Typed {
+pub(crate) struct AttributeTypeAndValue {
     pub(crate) oid: Oid,
     pub(crate) value: Any,
 }

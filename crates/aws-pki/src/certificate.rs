@@ -6,22 +6,24 @@ use strongroom_crypto::x509::{PemKind, to_pem};
 use strongroom_model::Hash;
 use x509_cert::time::Time;
 
-use crate::asn1::{Algorithm, BasicConstraints, Extension, KeyInfo, Signed, find, seconds};
+use crate::asn1::{
+    AlgorithmIdentifier, BasicConstraints, Extension, Signed, SubjectPublicKeyInfo, find, seconds,
+};
 use crate::names::Name;
 use crate::verify::{self, Unverified};
-use crate::{Refusal, Result, oid};
+use crate::{PkiError, Result, oid};
 
-/// A TBSCertificate.
+/// The part of a certificate that its issuer signs (RFC 5280 section 4.1).
 #[derive(Debug, Sequence)]
-pub(crate) struct Content {
+pub(crate) struct TbsCertificate {
     #[asn1(context_specific = "0", default = "Default::default")]
     pub(crate) version: u8,
     pub(crate) serial: Int,
-    pub(crate) algorithm: Algorithm,
+    pub(crate) algorithm: AlgorithmIdentifier,
     pub(crate) issuer: Any,
-    pub(crate) period: Period,
+    pub(crate) period: ValidityPeriod,
     pub(crate) subject: Any,
-    pub(crate) key: KeyInfo,
+    pub(crate) key: SubjectPublicKeyInfo,
     #[asn1(context_specific = "1", tag_mode = "IMPLICIT", optional = "true")]
     pub(crate) issuer_id: Option<BitString>,
     #[asn1(context_specific = "2", tag_mode = "IMPLICIT", optional = "true")]
@@ -31,7 +33,7 @@ pub(crate) struct Content {
 }
 
 #[derive(Debug, Sequence)]
-pub(crate) struct Period {
+pub(crate) struct ValidityPeriod {
     pub(crate) not_before: Time,
     pub(crate) not_after: Time,
 }
@@ -40,7 +42,7 @@ pub(crate) struct Period {
 #[derive(Debug)]
 pub(crate) struct Certificate {
     pub(crate) der: Vec<u8>,
-    pub(crate) content: Content,
+    pub(crate) content: TbsCertificate,
     pub(crate) subject: Name,
     pub(crate) issuer: Name,
     /// Whether its subject is its issuer.
@@ -53,7 +55,7 @@ pub(crate) struct Certificate {
 
 impl Certificate {
     pub(crate) fn read(der: Vec<u8>) -> der::Result<Self> {
-        let content: Content = Signed::from_der(&der)?.content.decode_as()?;
+        let content: TbsCertificate = Signed::from_der(&der)?.content.decode_as()?;
         let (subject, issuer) = (Name::read(content.subject.clone())?, Name::read(content.issuer.clone())?);
         let extension = |oid| find(content.extensions.as_deref().unwrap_or_default(), oid);
         let basic = extension(&oid::BASIC_CONSTRAINTS).map(Extension::read).transpose()?;
@@ -112,11 +114,12 @@ impl Summary {
     /// `Internal`.
     pub fn of(certificate_der: &[u8]) -> Result<Self> {
         let read = || -> der::Result<Self> {
-            let Content { subject, period, .. } = Signed::from_der(certificate_der)?.content.decode_as()?;
+            let TbsCertificate { subject, period, .. } =
+                Signed::from_der(certificate_der)?.content.decode_as()?;
             let subject = Name::read(subject)?.to_string();
             Ok(Self { subject, not_before: seconds(period.not_before), not_after: seconds(period.not_after) })
         };
-        read().map_err(|error| Refusal::Internal(format!("A stored certificate is damaged ({error}).")))
+        read().map_err(|error| PkiError::Internal(format!("A stored certificate is damaged ({error}).")))
     }
 }
 

@@ -8,7 +8,7 @@ use crate::asn1::find;
 use crate::certificate::{Certificate, certificate_pem};
 use crate::constraints::Constraints;
 use crate::names::{AlternativeName, Name};
-use crate::{AuthorityType, Refusal, Result, import, oid};
+use crate::{AuthorityType, PkiError, Result, import, oid};
 
 const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
 const END: &str = "-----END CERTIFICATE-----";
@@ -143,7 +143,7 @@ pub(crate) fn check_names(
     for link in above {
         let Some(constraints) = &link.constraints else { continue };
         let refused = |member: &str, name: String| {
-            Refusal::Validation(format!(
+            PkiError::Validation(format!(
                 "{member} has {name}, which the name constraints of {} don't permit: use a name within them, or another authority.",
                 shown(&link.certificate.subject.to_string())
             ))
@@ -163,8 +163,8 @@ pub(crate) fn member(level: usize) -> String {
 }
 
 /// Returns the refusal of a member. The text continues a sentence that begins with its name.
-pub(crate) fn malformed(member: &str, why: &str) -> Refusal {
-    Refusal::MalformedCertificate(format!("{member} {why}."))
+pub(crate) fn malformed(member: &str, why: &str) -> PkiError {
+    PkiError::MalformedCertificate(format!("{member} {why}."))
 }
 
 impl Link {

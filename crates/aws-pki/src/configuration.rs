@@ -4,13 +4,15 @@ use der::{Decode, Tag};
 use serde::{Deserialize, Serialize};
 use strongroom_aws::choices;
 
-use crate::asn1::{BasicConstraints, Extension, KeyInfo, Typed, constructed, wrapped};
-use crate::csr::RequestInfo;
+use crate::asn1::{
+    AttributeTypeAndValue, BasicConstraints, Extension, SubjectPublicKeyInfo, constructed, wrapped,
+};
+use crate::csr::CertificationRequestInfo;
 use crate::names::Name;
 use crate::oid::{self, Oid};
 use crate::subject::{GeneralName, Subject, optional_members};
 use crate::usage::KeyUsage;
-use crate::{KeyAlgorithm, Refusal, Result, SigningAlgorithm, Unsigned};
+use crate::{KeyAlgorithm, PkiError, Result, SigningAlgorithm, Unsigned};
 
 const MEMBER: &str = "CertificateAuthorityConfiguration";
 
@@ -37,7 +39,7 @@ choices! {
 pub struct Configuration {
     /// The type and size of its key.
     pub key_algorithm: KeyAlgorithm,
-    /// The algorithm that signs its CSR, its CRLs and its OCSP answers.
+    /// The algorithm that signs its CSR, its CRLs and its OCSP responses.
     pub signing_algorithm: SigningAlgorithm,
     subject: Subject,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -81,11 +83,14 @@ impl Configuration {
     /// # Errors
     /// Those of [`Self::check`].
     pub fn request(&self, public_key_info: &[u8]) -> Result<Unsigned> {
-        let wanted = Typed { oid: oid::EXTENSION_REQUEST, value: wrapped(Tag::Set, &self.extensions()?)? };
-        let info = RequestInfo {
+        let wanted = AttributeTypeAndValue {
+            oid: oid::EXTENSION_REQUEST,
+            value: wrapped(Tag::Set, &self.extensions()?)?,
+        };
+        let info = CertificationRequestInfo {
             version: 0,
             subject: self.name()?.encoded,
-            key: KeyInfo::from_der(public_key_info)?,
+            key: SubjectPublicKeyInfo::from_der(public_key_info)?,
             attributes: Some(wrapped(constructed(0), &wanted)?),
         };
         Unsigned::new(&info, self.signing_algorithm.signing()?, public_key_info)
@@ -104,7 +109,7 @@ impl Configuration {
         for (index, place) in given.subject_information_access.iter().flatten().enumerate() {
             let member = format!("{MEMBER}.CsrExtensions.SubjectInformationAccess[{index}]");
             let oid = place.access_method.oid(&format!("{member}.AccessMethod"))?;
-            places.push(Typed {
+            places.push(AttributeTypeAndValue {
                 oid,
                 value: place.access_location.encode(&format!("{member}.AccessLocation"))?,
             });
@@ -123,7 +128,7 @@ impl AccessMethod {
             (Some(AccessMethodType::Manifest), None) => Ok(oid::known!("1.3.6.1.5.5.7.48.10")),
             (Some(AccessMethodType::Notification), None) => Ok(oid::known!("1.3.6.1.5.5.7.48.13")),
             (None, Some(text)) => Oid::read(text, &format!("{member}.CustomObjectIdentifier")),
-            _ => Err(Refusal::InvalidArgs(format!(
+            _ => Err(PkiError::InvalidArgs(format!(
                 "{member} must have either AccessMethodType or CustomObjectIdentifier: give exactly one of them."
             ))),
         }

@@ -40,13 +40,13 @@ struct Prefixes(Vec<Vec<u8>>);
 #[derive(Sequence)]
 struct NameConstraints {
     #[asn1(context_specific = "0", tag_mode = "IMPLICIT", optional = "true")]
-    permitted: Option<Vec<Subtree>>,
+    permitted: Option<Vec<GeneralSubtree>>,
     #[asn1(context_specific = "1", tag_mode = "IMPLICIT", optional = "true")]
-    excluded: Option<Vec<Subtree>>,
+    excluded: Option<Vec<GeneralSubtree>>,
 }
 
 #[derive(Sequence)]
-struct Subtree {
+struct GeneralSubtree {
     base: Any,
     #[asn1(context_specific = "0", tag_mode = "IMPLICIT", optional = "true")]
     minimum: Option<u32>,
@@ -116,7 +116,7 @@ impl Prefixes {
     }
 }
 
-fn by_form(subtrees: Option<Vec<Subtree>>) -> Result<[Prefixes; 5], String> {
+fn by_form(subtrees: Option<Vec<GeneralSubtree>>) -> Result<[Prefixes; 5], String> {
     let mut all: [Prefixes; 5] = Default::default();
     for subtree in subtrees.into_iter().flatten() {
         let is_whole = subtree.minimum.unwrap_or(0) == 0 && subtree.maximum.is_none();

@@ -5,7 +5,7 @@ use strongroom_aws::choices;
 use x509_cert::ext::pkix::{CrlReason, IssuingDistributionPoint};
 use x509_cert::time::Time;
 
-use crate::asn1::{Algorithm, Extension, date, distribution_point};
+use crate::asn1::{AlgorithmIdentifier, Extension, date, distribution_point};
 use crate::extensions::authority_key_id;
 use crate::{Issuer, Result, Serial, Unsigned, oid};
 
@@ -57,11 +57,11 @@ pub struct Crl<'a> {
     pub revoked: &'a [Revoked],
 }
 
-/// A TBSCertList.
+/// The part of a CRL that its issuer signs (RFC 5280 section 5.1).
 #[derive(Sequence)]
-struct Content {
+struct TbsCertList {
     version: u8,
-    algorithm: Algorithm,
+    algorithm: AlgorithmIdentifier,
     issuer: Any,
     this_update: Time,
     next_update: Time,
@@ -71,7 +71,7 @@ struct Content {
 }
 
 #[derive(Sequence)]
-struct Entry {
+struct RevokedCertificate {
     serial: u128,
     time: Time,
     extensions: Option<Any>,
@@ -114,7 +114,7 @@ impl Issuer<'_> {
             extensions.push(Extension::new(oid::ISSUING_POINT, true, &point)?);
         }
         let signing = self.configuration.signing_algorithm.signing()?;
-        let content = Content {
+        let content = TbsCertList {
             version: 1,
             algorithm: signing.identifier.clone(),
             issuer: own.subject.encoded.clone(),
@@ -135,7 +135,10 @@ fn entries(revoked: &[Revoked]) -> der::Result<Any> {
     let mut all = Vec::new();
     for one in revoked {
         let extensions = reasons[one.reason as usize].clone();
-        all.extend(Entry { serial: one.serial.number(), time: date(one.time).into(), extensions }.to_der()?);
+        all.extend(
+            RevokedCertificate { serial: one.serial.number(), time: date(one.time).into(), extensions }
+                .to_der()?,
+        );
     }
     Any::new(Tag::Sequence, all)
 }

@@ -4,17 +4,19 @@ use der::{Any, Decode, Sequence, Tag};
 use strongroom_crypto::x509::{PemKind, from_pem};
 use strongroom_text::{decode, is_der};
 
-use crate::asn1::{Extension, KeyInfo, Signed, Typed, constructed, elements, repeated};
+use crate::asn1::{
+    AttributeTypeAndValue, Extension, Signed, SubjectPublicKeyInfo, constructed, elements, repeated,
+};
 use crate::names::{AlternativeName, Name};
 use crate::verify::{self, Unverified};
-use crate::{Refusal, Result, oid};
+use crate::{PkiError, Result, oid};
 
-/// A CertificationRequestInfo.
+/// The part of a CSR that its subject signs (RFC 2986 section 4.1).
 #[derive(Sequence)]
-pub(crate) struct RequestInfo {
+pub(crate) struct CertificationRequestInfo {
     pub(crate) version: u8,
     pub(crate) subject: Any,
-    pub(crate) key: KeyInfo,
+    pub(crate) key: SubjectPublicKeyInfo,
     /// Some programs omit an empty set.
     pub(crate) attributes: Option<Any>,
 }
@@ -23,7 +25,7 @@ pub(crate) struct RequestInfo {
 #[derive(Debug)]
 pub(crate) struct Csr {
     pub(crate) subject: Name,
-    pub(crate) key: KeyInfo,
+    pub(crate) key: SubjectPublicKeyInfo,
     /// None of them occurs twice.
     pub(crate) extensions: Vec<Extension>,
 }
@@ -42,7 +44,7 @@ impl Csr {
         let der = from_pem(PemKind::Request, &text).map_err(|error| error.message.to_string())?;
         let damaged = |error| format!("isn't a valid request of PKCS #10 ({error}): create it again");
         let signed = Signed::from_der(&der).map_err(damaged)?;
-        let info: RequestInfo = signed.content.decode_as().map_err(damaged)?;
+        let info: CertificationRequestInfo = signed.content.decode_as().map_err(damaged)?;
         if info.version != 0 {
             return Err(format!(
                 "has the version number {}, and PKCS #10 has only 0: create it again",
@@ -81,15 +83,15 @@ impl Csr {
 }
 
 /// Returns the refusal of a CSR. The text continues a sentence that begins with the name of the member.
-pub(crate) fn malformed(why: &str) -> Refusal {
-    Refusal::MalformedCsr(format!("Csr {why}."))
+pub(crate) fn malformed(why: &str) -> PkiError {
+    PkiError::MalformedCsr(format!("Csr {why}."))
 }
 
 /// Returns the extensions in the attributes (RFC 2985 section 5.4.2).
 fn requested(attributes: Option<&Any>) -> der::Result<Vec<Extension>> {
     let Some(attributes) = attributes else { return Ok(Vec::new()) };
     let mut all = Vec::new();
-    for attribute in elements::<Typed>(attributes, constructed(0))? {
+    for attribute in elements::<AttributeTypeAndValue>(attributes, constructed(0))? {
         if attribute.oid == oid::EXTENSION_REQUEST {
             all.extend(elements::<Vec<Extension>>(&attribute.value, Tag::Set)?.into_iter().flatten());
         }

@@ -9,7 +9,7 @@ use strongroom_model::Hash;
 use x509_cert::ext::pkix::crl::dp::DistributionPoint;
 use x509_cert::ext::pkix::{AuthorityKeyIdentifier, KeyUsage};
 
-use crate::asn1::{BasicConstraints, Extension, Typed, distribution_point, find};
+use crate::asn1::{AttributeTypeAndValue, BasicConstraints, Extension, distribution_point, find};
 use crate::certificate::Certificate;
 use crate::csr::{self, Csr};
 use crate::names::{self, AlternativeName};
@@ -72,8 +72,10 @@ fn of_template(order: &Order<'_>, issuer: Option<&Certificate>, csr: &Csr) -> de
         all.push(Extension::new(oid::DISTRIBUTION_POINTS, false, &vec![point])?);
     }
     if let Some(url) = order.ocsp_url {
-        let responder =
-            Typed { oid: oid::known!("1.3.6.1.5.5.7.48.1"), value: Any::new(names::URI, url.as_bytes())? };
+        let responder = AttributeTypeAndValue {
+            oid: oid::known!("1.3.6.1.5.5.7.48.1"),
+            value: Any::new(names::URI, url.as_bytes())?,
+        };
         all.push(Extension::new(oid::AUTHORITY_ACCESS, false, &vec![responder])?);
     }
     Ok(all)
@@ -99,7 +101,7 @@ pub(crate) fn check_readable(extension: &Extension) -> Result<(), String> {
         (oid::NAME_CONSTRAINTS, "NameConstraints", constraints::check_structure),
         (oid::POLICIES, "CertificatePolicies", |given| filled::<Vec<Any>>(given.read())),
         (oid::DISTRIBUTION_POINTS, "CRLDistributionPoints", |given| filled::<Vec<Any>>(given.read())),
-        (oid::AUTHORITY_ACCESS, "AuthorityInfoAccess", |given| filled::<Typed>(given.read())),
+        (oid::AUTHORITY_ACCESS, "AuthorityInfoAccess", |given| filled::<AttributeTypeAndValue>(given.read())),
     ];
     let Some((oid, name, check)) = CHECKS.iter().find(|row| row.0 == extension.oid) else { return Ok(()) };
     check(extension).map_err(|error| {

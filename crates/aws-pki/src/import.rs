@@ -4,14 +4,14 @@ use der::Decode;
 use strongroom_aws::shown;
 use x509_cert::ext::pkix::KeyUsage;
 
-use crate::asn1::{KeyInfo, date, find, repeated};
+use crate::asn1::{SubjectPublicKeyInfo, date, find, repeated};
 use crate::certificate::Certificate;
 use crate::chain::{Link, check_names, levels_below, malformed, member};
 use crate::extensions::check_readable;
 use crate::names::{AlternativeName, Name};
 use crate::oid::{self, Oid};
 use crate::verify::Unverified;
-use crate::{AuthorityType, Chain, Refusal, Result};
+use crate::{AuthorityType, Chain, PkiError, Result};
 
 /// The extensions that can be critical.
 static UNDERSTOOD: [Oid; 13] = [
@@ -32,7 +32,7 @@ static UNDERSTOOD: [Oid; 13] = [
 
 /// Checks that a chain is valid, and belongs to an authority.
 pub(crate) fn check(chain: &Chain, kind: AuthorityType, public_key_info: &[u8], now: i64) -> Result<()> {
-    if chain.own().content.key != KeyInfo::from_der(public_key_info)? {
+    if chain.own().content.key != SubjectPublicKeyInfo::from_der(public_key_info)? {
         return Err(mismatch(
             "Certificate is for another key than the authority's: issue it for the CSR that GetCertificateAuthorityCsr returns.",
         ));
@@ -58,9 +58,9 @@ fn check_kind(chain: &Chain, kind: AuthorityType) -> Result<()> {
             "Certificate is self-signed, and the authority is a subordinate: let another authority issue its certificate.",
         )),
         (AuthorityType::Root, _, true) => {
-            Err(Refusal::InvalidRequest("CertificateChain must be absent for a root: import Certificate alone.".to_owned()))
+            Err(PkiError::InvalidRequest("CertificateChain must be absent for a root: import Certificate alone.".to_owned()))
         }
-        (AuthorityType::Subordinate, _, false) => Err(Refusal::InvalidRequest(
+        (AuthorityType::Subordinate, _, false) => Err(PkiError::InvalidRequest(
             "CertificateChain is missing, and the authority is a subordinate: give the certificates from its issuer to the root."
                 .to_owned(),
         )),
@@ -107,7 +107,7 @@ fn check_issuer(links: &[Link], level: usize) -> Result<()> {
 /// Checks that a certificate is one of an authority, and still valid.
 fn check_content(certificate: &Certificate, level: usize, now: i64) -> Result<()> {
     let (name, extensions) = (member(level), certificate.extensions());
-    let invalid = |why: &str| Err(Refusal::Validation(format!("{name} {why}.")));
+    let invalid = |why: &str| Err(PkiError::Validation(format!("{name} {why}.")));
     if let Some(oid) = repeated(extensions) {
         return Err(malformed(
             &name,
@@ -159,7 +159,7 @@ fn check_limits(links: &[Link], level: usize) -> Result<()> {
             ..=0 => "let an authority with a greater path length issue it".to_owned(),
             _ => format!("issue it with a path length of at most {}", left - 1),
         };
-        return Err(Refusal::Validation(format!(
+        return Err(PkiError::Validation(format!(
             "{name} breaks the path length of {} in CertificateChain: {advice}.",
             quoted(&limiting.subject)
         )));
@@ -176,6 +176,6 @@ fn quoted(name: &Name) -> String {
     shown(&name.to_string())
 }
 
-fn mismatch(why: impl Into<String>) -> Refusal {
-    Refusal::CertificateMismatch(why.into())
+fn mismatch(why: impl Into<String>) -> PkiError {
+    PkiError::CertificateMismatch(why.into())
 }

@@ -4,14 +4,14 @@ use der::asn1::Int;
 use der::{Decode, Encode};
 use strongroom_aws::shown;
 
-use crate::asn1::{KeyInfo, date, find};
-use crate::certificate::{Content, Period};
+use crate::asn1::{SubjectPublicKeyInfo, date, find};
+use crate::certificate::{TbsCertificate, ValidityPeriod};
 use crate::chain::{check_names, levels_below};
 use crate::csr::{self, Csr};
 use crate::names::AlternativeName;
 use crate::{
-    ApiPassthrough, AuthorityType, Chain, Configuration, Refusal, Result, Serial, SigningAlgorithm, Template,
-    Unsigned, Validity, extensions, oid, validity,
+    ApiPassthrough, AuthorityType, Chain, Configuration, PkiError, Result, Serial, SigningAlgorithm,
+    Template, Unsigned, Validity, extensions, oid, validity,
 };
 
 /// An authority, without its private key.
@@ -94,12 +94,12 @@ impl<'a> Issuer<'a> {
         }
 
         let signing = order.signing_algorithm.signing()?;
-        let content = Content {
+        let content = TbsCertificate {
             version: 2,
             serial: Int::from_der(&order.serial.number().to_der()?)?,
             algorithm: signing.identifier.clone(),
             issuer: chain.map_or(&subject, |chain| &chain.own().subject).encoded.clone(),
-            period: Period { not_before: date(not_before).into(), not_after: date(not_after).into() },
+            period: ValidityPeriod { not_before: date(not_before).into(), not_after: date(not_after).into() },
             subject: subject.encoded,
             key: csr.key,
             issuer_id: None,
@@ -112,7 +112,7 @@ impl<'a> Issuer<'a> {
     /// Returns the chain, which everything but a root's own certificate needs.
     pub(crate) fn imported(&self) -> Result<&'a Chain> {
         self.chain.ok_or_else(|| {
-            Refusal::InvalidRequest(
+            PkiError::InvalidRequest(
                 "The authority has no certificate: call ImportCertificateAuthorityCertificate first."
                     .to_owned(),
             )
@@ -125,13 +125,13 @@ impl<'a> Issuer<'a> {
             return self.imported().map(Some);
         }
         if self.kind != AuthorityType::Root {
-            return Err(Refusal::InvalidArgs(format!(
+            return Err(PkiError::InvalidArgs(format!(
                 "TemplateArn names {template}, and the authority is a subordinate: let its parent issue its certificate with \
                  SubordinateCACertificate_PathLen0/V1."
             )));
         }
-        if csr.key != KeyInfo::from_der(self.public_key_info)? {
-            return Err(Refusal::InvalidArgs(format!(
+        if csr.key != SubjectPublicKeyInfo::from_der(self.public_key_info)? {
+            return Err(PkiError::InvalidArgs(format!(
                 "Csr is for another key than the authority's, and TemplateArn names {template}, which is for a root's own \
                  certificate: give the CSR that GetCertificateAuthorityCsr returns."
             )));
@@ -151,7 +151,7 @@ fn check_path_length(chain: &Chain, template: Template) -> Result<()> {
         ..=0 => "this authority can issue only end-entity certificates, so use one above it".to_owned(),
         _ => format!("use a template with at most PathLen{}", left - 1),
     };
-    Err(Refusal::Validation(format!(
+    Err(PkiError::Validation(format!(
         "TemplateArn names {template}, which breaks the path length of {}: {advice}.",
         shown(&limiting.subject.to_string())
     )))

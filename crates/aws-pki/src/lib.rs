@@ -1,4 +1,4 @@
-//! Certificates, CRLs and OCSP answers by the rules of AWS Private CA (<https://docs.aws.amazon.com/privateca/latest/userguide/>).
+//! Certificates, CRLs and OCSP responses by the rules of AWS Private CA (<https://docs.aws.amazon.com/privateca/latest/userguide/>).
 //!
 //! This crate has no keys, no clock and no randomness, and does no I/O. An [`Issuer`] creates an [`Unsigned`] object, the caller has a
 //! cluster sign it, and [`Unsigned::finish`] adds the signature. Times are seconds since 1970.
@@ -13,6 +13,7 @@ mod configuration;
 mod constraints;
 mod crl;
 mod csr;
+mod error;
 mod extensions;
 mod import;
 mod issuer;
@@ -21,7 +22,6 @@ mod names;
 mod ocsp;
 mod oid;
 mod passthrough;
-mod refusal;
 mod serial;
 mod subject;
 mod template;
@@ -35,10 +35,10 @@ pub use certificate::{Summary, certificate_pem};
 pub use chain::Chain;
 pub use configuration::{AuthorityType, Configuration};
 pub use crl::{Crl, RevocationReason, Revoked};
+pub use error::{PkiError, Result};
 pub use issuer::{Issuer, Order};
-pub use ocsp::{OcspFailure, OcspRequest, key_hashes};
+pub use ocsp::{OcspRequest, OcspResponseStatus, key_hashes};
 pub use passthrough::ApiPassthrough;
-pub use refusal::{Refusal, Result};
 pub use serial::Serial;
 pub use template::Template;
 pub use unsigned::{ToSign, Unsigned};

@@ -5,7 +5,7 @@ use std::fmt::{self, Write};
 
 use der::{Any, Decode, Encode, Tag, Tagged};
 
-use crate::asn1::{Extension, Typed, constructed, elements, find, primitive};
+use crate::asn1::{AttributeTypeAndValue, Extension, constructed, elements, find, primitive};
 use crate::oid::{self, Oid};
 
 // The tags of a GeneralName.
@@ -37,14 +37,16 @@ static KEYWORDS: [(Oid, &str); 9] = [
 pub(crate) struct Name {
     /// The name as it came.
     pub(crate) encoded: Any,
-    parts: Vec<Vec<Typed>>,
+    parts: Vec<Vec<AttributeTypeAndValue>>,
 }
 
 impl Name {
     pub(crate) fn read(encoded: Any) -> der::Result<Self> {
         let sets: Vec<Any> = elements(&encoded, Tag::Sequence)?;
-        let parts =
-            sets.iter().map(|set| elements(set, Tag::Set)).collect::<der::Result<Vec<Vec<Typed>>>>()?;
+        let parts = sets
+            .iter()
+            .map(|set| elements(set, Tag::Set))
+            .collect::<der::Result<Vec<Vec<AttributeTypeAndValue>>>>()?;
         if parts.iter().any(Vec::is_empty) {
             return Err(Tag::Set.length_error().into());
         }
@@ -159,7 +161,7 @@ fn is_damaged(value: &Any) -> bool {
         && text(value).is_none()
 }
 
-fn comparable(attribute: &Typed) -> [Vec<u8>; 2] {
+fn comparable(attribute: &AttributeTypeAndValue) -> [Vec<u8>; 2] {
     let value = match text(&attribute.value) {
         Some(text) => text.to_lowercase().split_whitespace().collect::<Vec<_>>().join(" ").into_bytes(),
         // No text in UTF-8 begins with this byte.
@@ -168,7 +170,7 @@ fn comparable(attribute: &Typed) -> [Vec<u8>; 2] {
     [attribute.oid.0.to_vec(), value]
 }
 
-fn write_attribute(attribute: &Typed, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+fn write_attribute(attribute: &AttributeTypeAndValue, out: &mut fmt::Formatter<'_>) -> fmt::Result {
     let keyword = KEYWORDS.iter().find(|(oid, _)| *oid == attribute.oid);
     let (Some((_, keyword)), Some(text)) = (keyword, text(&attribute.value)) else {
         write!(out, "{}=#", attribute.oid)?;

@@ -1,4 +1,4 @@
-//! Requests and answers of OCSP (RFC 6960), in the profile of RFC 5019: one certificate, and no nonce.
+//! Requests and responses of OCSP (RFC 6960), in the profile of RFC 5019: one certificate, and no nonce.
 
 use std::hash::{Hash as StdHash, Hasher};
 
@@ -9,19 +9,20 @@ use strongroom_model::Hash;
 use x509_cert::ext::pkix::CrlReason;
 
 use crate::algorithms::hash_named;
-use crate::asn1::{Algorithm, Extension, KeyInfo, Typed, constructed, date, primitive};
+use crate::asn1::{AlgorithmIdentifier, Extension, SubjectPublicKeyInfo, constructed, date, primitive};
+use crate::oid::Oid;
 use crate::{Chain, Issuer, Result, Revoked, Serial, Unsigned, oid};
 
 /// The hashes by which a request can name an issuer.
 const HASHES: [Hash; 4] = [Hash::Sha1, Hash::Sha256, Hash::Sha384, Hash::Sha512];
 
-/// The certificate that a request asks about. Equal requests can have the same answer.
+/// The certificate that a request asks about. Equal requests can have the same response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OcspRequest(CertId);
 
-/// An answer that has no signature, and says nothing about a certificate.
+/// The status of an error response, which has no signature and says nothing about a certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum OcspFailure {
+pub enum OcspResponseStatus {
     /// The request can't be read.
     MalformedRequest = 1,
     /// The responder can't sign now.
@@ -32,42 +33,49 @@ pub enum OcspFailure {
 
 #[derive(Debug, Clone, PartialEq, Eq, Sequence)]
 struct CertId {
-    algorithm: Algorithm,
+    algorithm: AlgorithmIdentifier,
     name_hash: OctetString,
     key_hash: OctetString,
     serial: Int,
 }
 
+/// The OCSPRequest of RFC 6960, of which [`OcspRequest`] keeps the only `CertID`.
 #[derive(Sequence)]
-struct SignedRequest {
-    content: RequestContent,
+struct OcspRequestMessage {
+    tbs_request: TbsRequest,
     #[asn1(context_specific = "0", optional = "true")]
     signature: Option<Vec<Any>>,
 }
 
 #[derive(Sequence)]
-struct RequestContent {
+struct TbsRequest {
     #[asn1(context_specific = "0", default = "Default::default")]
     version: u8,
     #[asn1(context_specific = "1", optional = "true")]
-    requestor: Option<Any>,
-    questions: Vec<Question>,
+    requestor_name: Option<Any>,
+    request_list: Vec<Request>,
     #[asn1(context_specific = "2", optional = "true")]
     extensions: Option<Vec<Extension>>,
 }
 
 #[derive(Sequence)]
-struct Question {
-    certificate: CertId,
+struct Request {
+    cert_id: CertId,
     #[asn1(context_specific = "0", optional = "true")]
     extensions: Option<Vec<Extension>>,
 }
 
 #[derive(Sequence)]
-struct Response {
+struct OcspResponse {
     status: Any,
     #[asn1(context_specific = "0")]
-    content: Typed,
+    response_bytes: ResponseBytes,
+}
+
+#[derive(Sequence)]
+struct ResponseBytes {
+    response_type: Oid,
+    response: OctetString,
 }
 
 #[derive(Sequence)]
@@ -75,12 +83,12 @@ struct ResponseData {
     #[asn1(context_specific = "2")]
     responder_key_hash: OctetString,
     produced_at: GeneralizedTime,
-    answers: Vec<Answer>,
+    responses: Vec<SingleResponse>,
 }
 
 #[derive(Sequence)]
-struct Answer {
-    certificate: CertId,
+struct SingleResponse {
+    cert_id: CertId,
     status: Any,
     this_update: GeneralizedTime,
     #[asn1(context_specific = "0")]
@@ -97,10 +105,10 @@ struct RevokedInfo {
 impl OcspRequest {
     /// Reads a request about exactly one certificate. Ignores its extensions and its signature.
     pub fn read(der: &[u8]) -> Option<Self> {
-        let content = SignedRequest::from_der(der).ok()?.content;
-        let [Question { certificate, .. }] = content.questions.try_into().ok()?;
-        // The answer repeats the parameters, so each new value would cost a signature.
-        (content.version == 0 && certificate.algorithm.is_plain()).then_some(Self(certificate))
+        let content = OcspRequestMessage::from_der(der).ok()?.tbs_request;
+        let [Request { cert_id, .. }] = content.request_list.try_into().ok()?;
+        // The response repeats the parameters, so each new value would cost a signature.
+        (content.version == 0 && cert_id.algorithm.is_plain()).then_some(Self(cert_id))
     }
 
     /// Returns the hash of the issuer's key: one of [`key_hashes`].
@@ -130,7 +138,7 @@ impl StdHash for OcspRequest {
     }
 }
 
-impl OcspFailure {
+impl OcspResponseStatus {
     /// Returns the OCSPResponse.
     pub fn der(self) -> Vec<u8> {
         vec![0x30, 3, 0x0a, 1, self as u8]
@@ -138,9 +146,9 @@ impl OcspFailure {
 }
 
 impl Issuer<'_> {
-    /// Creates the answer about a certificate that the authority has issued.
+    /// Creates the response about a certificate that the authority has issued.
     ///
-    /// The answer has no certificates: the client has the issuer's, and Go's library would take one for that of a delegate.
+    /// The response has no certificates: the client has the issuer's, and Go's library would take one for that of a delegate.
     ///
     /// # Errors
     /// `InvalidRequest` if the authority has no certificate.
@@ -164,7 +172,7 @@ impl Issuer<'_> {
         let content = ResponseData {
             responder_key_hash: OctetString::new(self.imported()?.own().content.key.hash(Hash::Sha1))?,
             produced_at: time(now),
-            answers: vec![Answer { certificate: request.0.clone(), status, this_update, next_update }],
+            responses: vec![SingleResponse { cert_id: request.0.clone(), status, this_update, next_update }],
         };
         let signing = self.configuration.signing_algorithm.signing()?;
         Ok(Unsigned::new(&content, signing, self.public_key_info)?.in_ocsp_response())
@@ -173,14 +181,16 @@ impl Issuer<'_> {
 
 /// Returns the hashes by which a request can name the key of a SubjectPublicKeyInfo: SHA-1, SHA-256, SHA-384 and SHA-512.
 pub fn key_hashes(public_key_info: &[u8]) -> Vec<Vec<u8>> {
-    KeyInfo::from_der(public_key_info)
+    SubjectPublicKeyInfo::from_der(public_key_info)
         .map(|key| HASHES.map(|hash| key.hash(hash)).to_vec())
         .unwrap_or_default()
 }
 
 /// Returns the successful OCSPResponse with a BasicOCSPResponse.
 pub(crate) fn response(basic: Vec<u8>) -> der::Result<Vec<u8>> {
-    let content =
-        Typed { oid: oid::known!("1.3.6.1.5.5.7.48.1.1"), value: Any::new(Tag::OctetString, basic)? };
-    Response { status: Any::new(Tag::Enumerated, [0])?, content }.to_der()
+    let response_bytes = ResponseBytes {
+        response_type: oid::known!("1.3.6.1.5.5.7.48.1.1"),
+        response: OctetString::new(basic)?,
+    };
+    OcspResponse { status: Any::new(Tag::Enumerated, [0])?, response_bytes }.to_der()
 }

@@ -9,7 +9,7 @@ use std::fmt;
 use der::{DecodeValue, EncodeValue, FixedTag, Header, Length, Reader, Tag, Writer};
 use strongroom_aws::shown;
 
-use crate::{Refusal, Result};
+use crate::{PkiError, Result};
 
 /// The longest identifier, in bytes. Printing one takes quadratic time.
 const MAX_OID: usize = 128;
@@ -70,7 +70,7 @@ impl Oid {
     /// Reads the dotted text in a member.
     pub(crate) fn read(text: &str, member: &str) -> Result<Self> {
         Self::parse(text).ok_or_else(|| {
-            Refusal::InvalidArgs(format!(
+            PkiError::InvalidArgs(format!(
                 "{member} must be an object identifier without leading zeros, such as 1.3.6.1.4.1.32473.1, and is {}.",
                 shown(text)
             ))

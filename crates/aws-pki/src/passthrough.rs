@@ -5,13 +5,13 @@ use der::asn1::OctetString;
 use der::{AnyRef, Decode, Sequence, Tag};
 use serde::Deserialize;
 
-use crate::asn1::{Extension, Typed, find};
+use crate::asn1::{AttributeTypeAndValue, Extension, find};
 use crate::extensions::check_readable;
 use crate::names::Name;
 use crate::oid::{self, Oid};
 use crate::subject::{GeneralName, Subject, ascii};
 use crate::usage::{KeyUsage, Purpose};
-use crate::{Refusal, Result};
+use crate::{PkiError, Result};
 
 const EXTENSIONS: &str = "ApiPassthrough.Extensions";
 
@@ -59,7 +59,7 @@ struct Qualifier {
 #[derive(Sequence)]
 struct PolicyInformation {
     oid: Oid,
-    qualifiers: Option<Vec<Typed>>,
+    qualifiers: Option<Vec<AttributeTypeAndValue>>,
 }
 
 #[derive(Debug, Clone, Deserialize)]
@@ -104,7 +104,7 @@ impl ApiPassthrough {
         if let Some(index) =
             (1..policies.len()).find(|at| policies[..*at].iter().any(|p| p.oid == policies[*at].oid))
         {
-            return Err(Refusal::InvalidArgs(format!(
+            return Err(PkiError::InvalidArgs(format!(
                 "{EXTENSIONS}.CertificatePolicies[{index}] repeats the policy {}: give each policy once.",
                 policies[index].oid
             )));
@@ -115,7 +115,7 @@ impl ApiPassthrough {
         let custom = each(&given.custom_extensions, "CustomExtensions", CustomExtension::encode)?;
         for (index, extension) in custom.into_iter().enumerate() {
             if find(&all, &extension.oid).is_some() {
-                return Err(Refusal::InvalidArgs(format!(
+                return Err(PkiError::InvalidArgs(format!(
                     "{EXTENSIONS}.CustomExtensions[{index}] repeats the extension {}, which {EXTENSIONS} has already: give each \
                      extension once.",
                     extension.oid
@@ -132,7 +132,7 @@ impl ExtendedKeyUsage {
         match (self.extended_key_usage_type, &self.extended_key_usage_object_identifier) {
             (Some(purpose), None) => Ok(purpose.oid()),
             (None, Some(text)) => Oid::read(text, &format!("{member}.ExtendedKeyUsageObjectIdentifier")),
-            _ => Err(Refusal::InvalidArgs(format!(
+            _ => Err(PkiError::InvalidArgs(format!(
                 "{member} must have either ExtendedKeyUsageType or ExtendedKeyUsageObjectIdentifier: give each usage an entry \
                  of its own."
             ))),
@@ -146,7 +146,7 @@ impl Policy {
         for (index, given) in self.policy_qualifiers.iter().enumerate() {
             let member = format!("{member}.PolicyQualifiers[{index}].Qualifier.CpsUri");
             let value = ascii(Tag::Ia5String, &given.qualifier.cps_uri, &member)?;
-            qualifiers.push(Typed { oid: oid::known!("1.3.6.1.5.5.7.2.1"), value });
+            qualifiers.push(AttributeTypeAndValue { oid: oid::known!("1.3.6.1.5.5.7.2.1"), value });
         }
         Ok(PolicyInformation {
             oid: Oid::read(&self.cert_policy_id, &format!("{member}.CertPolicyId"))?,
@@ -160,12 +160,12 @@ impl CustomExtension {
         let oid = Oid::read(&self.object_identifier, &format!("{member}.ObjectIdentifier"))?;
         let Some(value) = Base64::decode_vec(&self.value).ok().filter(|der| AnyRef::from_der(der).is_ok())
         else {
-            return Err(Refusal::InvalidArgs(format!(
+            return Err(PkiError::InvalidArgs(format!(
                 "{member}.Value must be one value in DER, and that in Base64: BQA= is NULL, and DAJoaQ== the text \"hi\"."
             )));
         };
         let extension = Extension { oid, critical: self.critical, value: OctetString::new(value)? };
-        check_readable(&extension).map_err(|why| Refusal::InvalidArgs(format!("{member}.Value {why}.")))?;
+        check_readable(&extension).map_err(|why| PkiError::InvalidArgs(format!("{member}.Value {why}.")))?;
         Ok(extension)
     }
 }

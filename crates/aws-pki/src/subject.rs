@@ -7,10 +7,10 @@ use der::{Any, Encode, Tag};
 use serde::{Deserialize, Serialize};
 use strongroom_aws::shown;
 
-use crate::asn1::{Typed, constructed, wrapped};
+use crate::asn1::{AttributeTypeAndValue, constructed, wrapped};
 use crate::names::{self, Name};
 use crate::oid::{self, Oid};
-use crate::{Refusal, Result};
+use crate::{PkiError, Result};
 
 /// Defines a structure of the API whose members are all optional. Absent members stay absent when it's stored or returned.
 macro_rules! optional_members {
@@ -110,7 +110,7 @@ impl Subject {
         }
         let custom = self.custom_attributes.as_deref().unwrap_or_default();
         if !custom.is_empty() && !parts.is_empty() {
-            return Err(Refusal::InvalidArgs(format!(
+            return Err(PkiError::InvalidArgs(format!(
                 "{member} has CustomAttributes and other members, which exclude each other: give all as CustomAttributes, \
                  such as 2.5.4.3 for CommonName."
             )));
@@ -127,7 +127,7 @@ impl Subject {
     pub(crate) fn required_name(&self, member: &str) -> Result<Name> {
         let name = self.name(member)?;
         if name.is_empty() {
-            return Err(Refusal::InvalidArgs(format!(
+            return Err(PkiError::InvalidArgs(format!(
                 "{member} is empty: give it a CommonName or another member."
             )));
         }
@@ -152,7 +152,7 @@ impl GeneralName {
         ];
         let mut given: Vec<_> = forms.into_iter().flatten().collect();
         if given.len() != 1 {
-            return Err(Refusal::InvalidArgs(format!(
+            return Err(PkiError::InvalidArgs(format!(
                 "{member} must have exactly one member, such as DnsName, and has {}: give each name an entry of its own.",
                 given.len()
             )));
@@ -163,8 +163,10 @@ impl GeneralName {
 
 impl OtherName {
     fn encode(&self, member: &str) -> Result<Any> {
-        let name =
-            Typed { oid: Oid::read(&self.type_id, member)?, value: wrapped(constructed(0), &self.value)? };
+        let name = AttributeTypeAndValue {
+            oid: Oid::read(&self.type_id, member)?,
+            value: wrapped(constructed(0), &self.value)?,
+        };
         Ok(Any::new(names::OTHER_NAME, Any::encode_from(&name)?.value())?)
     }
 }
@@ -183,10 +185,10 @@ impl EdiPartyName {
 /// Encodes a text that can only have ASCII characters.
 pub(crate) fn ascii(tag: Tag, text: &str, member: &str) -> Result<Any> {
     if text.is_empty() {
-        return Err(Refusal::InvalidArgs(format!("{member} is empty: give it a value, or remove it.")));
+        return Err(PkiError::InvalidArgs(format!("{member} is empty: give it a value, or remove it.")));
     }
     if !text.is_ascii() || text.contains(char::is_control) {
-        return Err(Refusal::InvalidArgs(format!(
+        return Err(PkiError::InvalidArgs(format!(
             "{member} must have printable ASCII characters only, and is {}: write an international domain in Punycode (xn--).",
             shown(text)
         )));
@@ -204,12 +206,12 @@ fn part(oid: Oid, text: &str, member: &str) -> Result<Any> {
         (Tag::Utf8String, true)
     };
     if !is_valid {
-        return Err(Refusal::InvalidArgs(format!(
+        return Err(PkiError::InvalidArgs(format!(
             "{member} is {}, but the attribute {oid} takes only the characters of the type {tag}: remove the others.",
             shown(text)
         )));
     }
-    Ok(wrapped(Tag::Set, &Typed { oid, value: Any::new(tag, text.as_bytes())? })?)
+    Ok(wrapped(Tag::Set, &AttributeTypeAndValue { oid, value: Any::new(tag, text.as_bytes())? })?)
 }
 
 fn directory(name: &Subject, member: &str) -> Result<Any> {
@@ -224,7 +226,7 @@ fn ip(address: &str, member: &str) -> Result<Any> {
     match address.parse() {
         Ok(IpAddr::V4(address)) => Ok(Any::new(names::IP, address.octets())?),
         Ok(IpAddr::V6(address)) => Ok(Any::new(names::IP, address.octets())?),
-        Err(_) => Err(Refusal::InvalidArgs(format!(
+        Err(_) => Err(PkiError::InvalidArgs(format!(
             "{member} must be one address, such as 192.0.2.1 or 2001:db8::1, and is {}.",
             shown(address)
         ))),

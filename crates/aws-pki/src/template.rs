@@ -8,7 +8,7 @@ use x509_cert::ext::pkix::KeyUsages::{self, CRLSign, DigitalSignature, KeyCertSi
 use self::Role::{CriticalLeaf, Leaf, Root, Subordinate};
 use self::Variety::{Api, ApiAndCsr, Base, Csr};
 use crate::usage::Purpose::{self, Client, Code, Ocsp, Server};
-use crate::{Refusal, Result};
+use crate::{PkiError, Result};
 
 /// The templates that differ only in their path length and in what passes through.
 #[derive(Debug, PartialEq, Eq)]
@@ -101,7 +101,7 @@ impl Template {
     pub fn read(arn: &str, partition: &str) -> Result<Self> {
         let name = arn.strip_prefix(&prefix(partition)).and_then(|rest| rest.strip_suffix("/V1"));
         let Some(name) = name else {
-            return Err(Refusal::InvalidArgs(format!(
+            return Err(PkiError::InvalidArgs(format!(
                 "TemplateArn must begin with {} and end with /V1, and is {}.",
                 prefix(partition),
                 shown(arn)
@@ -118,7 +118,7 @@ impl Template {
                     .map(|one| one.to_string())
                     .collect();
             }
-            Refusal::InvalidArgs(format!(
+            PkiError::InvalidArgs(format!(
                 "TemplateArn names the template {}, which doesn't exist: use one such as {}.",
                 shown(name),
                 others.join(", ")

@@ -9,10 +9,10 @@ use strongroom_crypto::x509::ecdsa_der;
 use strongroom_model::Mechanism;
 
 use crate::algorithms::{Scheme, Signing};
-use crate::asn1::{KeyInfo, Signed};
-use crate::{Refusal, Result, ocsp};
+use crate::asn1::{Signed, SubjectPublicKeyInfo};
+use crate::{PkiError, Result, ocsp};
 
-/// A CSR, a certificate, a CRL or an OCSP answer without its signature.
+/// A CSR, a certificate, a CRL or an OCSP response without its signature.
 #[derive(Debug)]
 pub struct Unsigned {
     content: Vec<u8>,
@@ -41,7 +41,7 @@ impl Unsigned {
             Some((_, hash)) => digest(hash, &[&content]),
             None => {
                 // FIPS 204, algorithms 2 and 7, with an empty context.
-                let key_hash = shake(&[KeyInfo::from_der(signer)?.key.raw_bytes()]);
+                let key_hash = shake(&[SubjectPublicKeyInfo::from_der(signer)?.key.raw_bytes()]);
                 shake(&[&key_hash, &[0, 0], &content]).to_vec()
             }
         };
@@ -69,7 +69,7 @@ impl Unsigned {
     pub fn finish(self, signature: &[u8]) -> Result<Vec<u8>> {
         let signature = match self.signing.digest {
             Some((Scheme::Ecdsa, _)) => ecdsa_der(signature).ok_or_else(|| {
-                Refusal::Internal("The cluster's signature has no valid numbers.".to_owned())
+                PkiError::Internal("The cluster's signature has no valid numbers.".to_owned())
             })?,
             _ => signature.to_vec(),
         };

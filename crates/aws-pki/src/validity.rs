@@ -5,7 +5,7 @@ use strongroom_aws::choices;
 use strongroom_model::DateTime;
 
 use crate::asn1::date;
-use crate::{Order, Refusal, Result};
+use crate::{Order, PkiError, Result};
 
 const DAY: i64 = 86_400;
 /// The last second of the year 9999.
@@ -38,7 +38,7 @@ pub struct Validity {
 /// Returns the first and the last second of a certificate. `issuer_ends` is `None` for a root's own certificate, which has no limits.
 pub(crate) fn period(order: &Order<'_>, issuer_ends: Option<i64>) -> Result<(i64, i64)> {
     let end = order.validity.time(order.now, "Validity")?;
-    let refused = |why: String| Err(Refusal::Validation(format!("Validity ends at {}, {why}.", date(end))));
+    let refused = |why: String| Err(PkiError::Validation(format!("Validity ends at {}, {why}.", date(end))));
     if end <= order.now {
         return refused(format!("which isn't in the future: choose a time after {}", date(order.now)));
     }
@@ -57,14 +57,14 @@ pub(crate) fn period(order: &Order<'_>, issuer_ends: Option<i64>) -> Result<(i64
     }
     let Some(not_before) = order.not_before else { return Ok((order.now.saturating_sub(BACKDATING), end)) };
     if not_before.unit != Unit::Absolute {
-        return Err(Refusal::Validation(format!(
+        return Err(PkiError::Validation(format!(
             "ValidityNotBefore.Type must be ABSOLUTE, and is {}: give the time in seconds since 1970.",
             not_before.unit
         )));
     }
     let start = not_before.time(order.now, "ValidityNotBefore")?;
     if start >= end {
-        return Err(Refusal::Validation(format!(
+        return Err(PkiError::Validation(format!(
             "ValidityNotBefore is {}, and Validity ends at {}: choose a start before the end.",
             date(start),
             date(end)
@@ -78,7 +78,7 @@ impl Validity {
         let Self { value, unit } = *self;
         let time = match unit {
             Unit::EndDate => Some(end_date(value).ok_or_else(|| {
-                Refusal::Validation(format!(
+                PkiError::Validation(format!(
                     "{member}.Value must be a date and a time for END_DATE, as YYYYMMDDHHMMSS or YYMMDDHHMMSS, and is {value}."
                 ))
             })?),
@@ -90,7 +90,7 @@ impl Validity {
         time.filter(|time| *time <= LAST).ok_or_else(|| {
             let advice =
                 if unit == Unit::Absolute { "give seconds since 1970" } else { "choose a smaller value" };
-            Refusal::Validation(format!(
+            PkiError::Validation(format!(
                 "{member}.Value {value} with the type {unit} is after the year 9999: {advice}."
             ))
         })

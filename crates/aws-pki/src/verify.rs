@@ -6,7 +6,7 @@ use strongroom_crypto::{Input, Key, from_public_key_info, verify};
 use strongroom_model::{Hash, Mechanism, MechanismType, ObjectClass, Params};
 
 use crate::algorithms::{DIGESTING, Scheme, hash_named};
-use crate::asn1::{Algorithm, KeyInfo, PssParameters, Signed};
+use crate::asn1::{AlgorithmIdentifier, RsassaPssParams, Signed, SubjectPublicKeyInfo};
 use crate::oid;
 
 /// Why a signature isn't accepted.
@@ -19,7 +19,7 @@ pub(crate) enum Unverified {
 }
 
 /// Checks that a key has signed an object.
-pub(crate) fn check(signed: &Signed<'_>, signer: &KeyInfo) -> Result<(), Unverified> {
+pub(crate) fn check(signed: &Signed<'_>, signer: &SubjectPublicKeyInfo) -> Result<(), Unverified> {
     let (scheme, mechanism) = mechanism(&signed.algorithm).ok_or_else(|| {
         Unverified::Unsupported(format!(
             "is signed with an algorithm that Strongroom doesn't accept ({}): sign it with RSA or ECDSA and \
@@ -47,9 +47,13 @@ pub(crate) fn check(signed: &Signed<'_>, signer: &KeyInfo) -> Result<(), Unverif
 }
 
 /// Encodes a key. An RSA key that is only for PSS (RFC 4055 section 1.2) becomes an ordinary one.
-fn for_any_use(key: &KeyInfo) -> Vec<u8> {
+fn for_any_use(key: &SubjectPublicKeyInfo) -> Vec<u8> {
     let encoded = if key.algorithm.oid == oid::PSS {
-        KeyInfo { algorithm: Algorithm { oid: oid::RSA, parameters: None }, key: key.key.clone() }.to_der()
+        SubjectPublicKeyInfo {
+            algorithm: AlgorithmIdentifier { oid: oid::RSA, parameters: None },
+            key: key.key.clone(),
+        }
+        .to_der()
     } else {
         key.to_der()
     };
@@ -57,7 +61,7 @@ fn for_any_use(key: &KeyInfo) -> Vec<u8> {
 }
 
 /// Returns the mechanism of an algorithm, and its scheme if it signs a digest.
-fn mechanism(algorithm: &Algorithm) -> Option<(Option<Scheme>, Mechanism)> {
+fn mechanism(algorithm: &AlgorithmIdentifier) -> Option<(Option<Scheme>, Mechanism)> {
     if algorithm.oid == oid::PSS {
         return Some((Some(Scheme::Pss), pss(&algorithm.parameters.as_ref()?.decode_as().ok()?)?));
     }
@@ -78,12 +82,12 @@ fn mechanism(algorithm: &Algorithm) -> Option<(Option<Scheme>, Mechanism)> {
 }
 
 /// The defaults are those of RFC 4055 section 3.1.
-fn pss(parameters: &PssParameters) -> Option<Mechanism> {
+fn pss(parameters: &RsassaPssParams) -> Option<Mechanism> {
     let hash = parameters.hash.as_ref().map_or(Some(Hash::Sha1), |hash| hash_named(&hash.oid))?;
     let mgf = match &parameters.mask {
         None => Hash::Sha1,
         Some(mask) if mask.oid == oid::MGF1 => {
-            hash_named(&mask.parameters.as_ref()?.decode_as::<Algorithm>().ok()?.oid)?
+            hash_named(&mask.parameters.as_ref()?.decode_as::<AlgorithmIdentifier>().ok()?.oid)?
         }
         Some(_) => return None,
     };

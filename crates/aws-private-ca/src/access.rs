@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 use serde_json::Value;
-use strongroom_aws::policy::{Decision, GlobalFacts, Policy, Question};
+use strongroom_aws::policy::{AccessRequest, Decision, GlobalFacts, Policy};
 use strongroom_aws::{Caller, Exception, Timestamp};
 use strongroom_aws_pki::{Chain, Issuer, Template};
 
@@ -16,7 +16,7 @@ use crate::{PrivateCa, errors};
 
 /// A call of an operation.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Call<'a> {
+pub(crate) struct ApiCall<'a> {
     pub(crate) caller: &'a Caller,
     pub(crate) operation: &'a str,
     pub(crate) input: &'a Value,
@@ -50,7 +50,7 @@ impl Found {
     }
 
     /// Returns whether a caller may perform an action. The owner needs no policy.
-    pub(crate) fn permits(&self, call: &Call<'_>, action: &str) -> bool {
+    pub(crate) fn permits(&self, call: &ApiCall<'_>, action: &str) -> bool {
         let decision = self.authority.policy.as_ref().map(|policy| self.decide(policy, call, action));
         match decision.unwrap_or(Decision::Undecided) {
             Decision::Allowed => true,
@@ -60,12 +60,12 @@ impl Found {
     }
 
     /// Checks that a caller may perform an action.
-    pub(crate) fn authorize(&self, call: &Call<'_>, action: &str) -> Result<(), Exception> {
+    pub(crate) fn authorize(&self, call: &ApiCall<'_>, action: &str) -> Result<(), Exception> {
         if self.permits(call, action) { Ok(()) } else { Err(denied(call, action, &self.record().arn())) }
     }
 
     /// Returns what a policy of this authority says about an action.
-    pub(crate) fn decide(&self, policy: &Policy, call: &Call<'_>, action: &str) -> Decision {
+    pub(crate) fn decide(&self, policy: &Policy, call: &ApiCall<'_>, action: &str) -> Decision {
         let (record, caller) = (self.record(), call.caller);
         let global = GlobalFacts { caller, now: call.now, owner: &record.account, tags: &record.tags };
         let facts = |name: &str| match (name, action) {
@@ -76,18 +76,18 @@ impl Found {
             _ => global.get(name),
         };
         let (action, resource) = (format!("acm-pca:{action}"), record.arn().to_string());
-        policy.decide(&Question { caller, action: &action, resource: &resource, facts: &facts })
+        policy.decide(&AccessRequest { caller, action: &action, resource: &resource, facts: &facts })
     }
 }
 
 impl PrivateCa {
     /// Returns the authority that a call names, if the caller may perform the operation on it, and its state allows that.
-    pub(crate) fn find(&self, call: &Call<'_>, rule: Rule) -> Result<Found, Exception> {
+    pub(crate) fn find(&self, call: &ApiCall<'_>, rule: Rule) -> Result<Found, Exception> {
         self.find_in(&self.records.read(), call, rule)
     }
 
     /// Does the same as [`Self::find`] in records that the caller has locked.
-    pub(crate) fn find_in(&self, state: &State, call: &Call<'_>, rule: Rule) -> Result<Found, Exception> {
+    pub(crate) fn find_in(&self, state: &State, call: &ApiCall<'_>, rule: Rule) -> Result<Found, Exception> {
         let member =
             if call.input["ResourceArn"].is_null() { "CertificateAuthorityArn" } else { "ResourceArn" };
         let arn = AuthorityArn::read(member, call.input[member].as_str().unwrap_or_default())?;
@@ -132,7 +132,7 @@ impl PrivateCa {
     /// Changes the record of the authority that a call names. Returns the empty answer.
     pub(crate) fn edit(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         rule: Rule,
         edit: impl Fn(&Found, &mut AuthorityRecord) -> Result<(), Exception>,
     ) -> Result<Value, Exception> {
@@ -145,7 +145,7 @@ impl PrivateCa {
     }
 }
 
-fn denied(call: &Call<'_>, action: &str, arn: &AuthorityArn) -> Exception {
+fn denied(call: &ApiCall<'_>, action: &str, arn: &AuthorityArn) -> Exception {
     errors::access_denied(format!(
         "User: {} is not authorized to perform: acm-pca:{action} on resource: {arn}. Its owner decides that with PutPolicy.",
         call.caller.arn()

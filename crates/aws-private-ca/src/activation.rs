@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use strongroom_aws::Exception;
 use strongroom_aws_pki::Chain;
 
-use crate::access::{Call, OnlyArn};
+use crate::access::{ApiCall, OnlyArn};
 use crate::records::Bytes;
 use crate::state::Entry;
 use crate::status::{Rule, Status};
@@ -24,7 +24,7 @@ pub(crate) struct ImportInput {
 }
 
 impl PrivateCa {
-    pub(crate) fn get_csr(&self, call: &Call<'_>, _: OnlyArn) -> Result<Value, Exception> {
+    pub(crate) fn get_csr(&self, call: &ApiCall<'_>, _: OnlyArn) -> Result<Value, Exception> {
         let found = self.find(call, Rule::NOT_DELETED)?;
         match &found.record().key {
             _ if found.status == Status::Creating => {
@@ -38,7 +38,11 @@ impl PrivateCa {
         }
     }
 
-    pub(crate) fn import_certificate(&self, call: &Call<'_>, input: ImportInput) -> Result<Value, Exception> {
+    pub(crate) fn import_certificate(
+        &self,
+        call: &ApiCall<'_>,
+        input: ImportInput,
+    ) -> Result<Value, Exception> {
         let found = self.find(call, Rule::WITH_KEY)?;
         let issuer = found.issuer(None);
         let above = input.certificate_chain.as_ref().map(|chain| &chain.0[..]);
@@ -63,7 +67,11 @@ impl PrivateCa {
         })
     }
 
-    pub(crate) fn get_authority_certificate(&self, call: &Call<'_>, _: OnlyArn) -> Result<Value, Exception> {
+    pub(crate) fn get_authority_certificate(
+        &self,
+        call: &ApiCall<'_>,
+        _: OnlyArn,
+    ) -> Result<Value, Exception> {
         let found = self.find(call, Rule::WITH_CERTIFICATE)?;
         let chain = found.chain.expect("these states have a certificate");
         let mut answer = json!({"Certificate": chain.certificate_text()});

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use strongroom_aws::{Exception, request_id};
 use strongroom_aws_pki::{AuthorityType, Configuration};
 
-use crate::access::{Call, OnlyArn};
+use crate::access::{ApiCall, OnlyArn};
 use crate::arn::AuthorityArn;
 use crate::paging::{Page, Paging};
 use crate::records::{AuthorityRecord, Deletion, UsageMode, is_token_valid};
@@ -52,7 +52,11 @@ pub(crate) struct DeleteInput {
 }
 
 impl PrivateCa {
-    pub(crate) fn create_authority(&self, call: &Call<'_>, input: CreateInput) -> Result<Value, Exception> {
+    pub(crate) fn create_authority(
+        &self,
+        call: &ApiCall<'_>,
+        input: CreateInput,
+    ) -> Result<Value, Exception> {
         let mut record = new_record(call, input)?;
         let answer = |arn: AuthorityArn| json!({"CertificateAuthorityArn": arn.to_string()});
         if let Some(earlier) = earlier_or_room(&self.records.read(), &record)? {
@@ -64,7 +68,7 @@ impl PrivateCa {
             Ok(match earlier_or_room(state, &record) {
                 Ok(None) => (vec![Entry::authority(record.clone())], Ok(record.arn())),
                 Ok(Some(earlier)) => (Vec::new(), Ok(earlier)),
-                Err(refusal) => (Vec::new(), Err(refusal)),
+                Err(error) => (Vec::new(), Err(error)),
             })
         });
         // After a failure of the store the record may exist, so its key stays.
@@ -77,7 +81,7 @@ impl PrivateCa {
 
     pub(crate) fn describe_authority(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         _: OnlyArn,
     ) -> Result<BTreeMap<&'static str, AuthorityView>, Exception> {
         Ok(BTreeMap::from([("CertificateAuthority", AuthorityView::from(&self.find(call, Rule::ALWAYS)?))]))
@@ -85,7 +89,7 @@ impl PrivateCa {
 
     pub(crate) fn list_authorities(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         paging: Paging,
     ) -> Result<Page<AuthorityView>, Exception> {
         let wants_own = call.input["ResourceOwner"] != "OTHER_ACCOUNTS";
@@ -102,7 +106,11 @@ impl PrivateCa {
         paging.page(call, "CertificateAuthorities", views)
     }
 
-    pub(crate) fn update_authority(&self, call: &Call<'_>, input: UpdateInput) -> Result<Value, Exception> {
+    pub(crate) fn update_authority(
+        &self,
+        call: &ApiCall<'_>,
+        input: UpdateInput,
+    ) -> Result<Value, Exception> {
         self.edit(call, Rule::UPDATE, |found, record| {
             if let Some(revocation) = &input.revocation_configuration {
                 record.revocation = revocation.clone().completed()?;
@@ -118,7 +126,11 @@ impl PrivateCa {
         })
     }
 
-    pub(crate) fn delete_authority(&self, call: &Call<'_>, input: DeleteInput) -> Result<Value, Exception> {
+    pub(crate) fn delete_authority(
+        &self,
+        call: &ApiCall<'_>,
+        input: DeleteInput,
+    ) -> Result<Value, Exception> {
         let days = input.permanent_deletion_time_in_days.unwrap_or(RESTORATION_DAYS);
         self.edit(call, Rule::DELETE, |found, record| {
             record.changed = call.now;
@@ -130,7 +142,7 @@ impl PrivateCa {
         })
     }
 
-    pub(crate) fn restore_authority(&self, call: &Call<'_>, _: OnlyArn) -> Result<Value, Exception> {
+    pub(crate) fn restore_authority(&self, call: &ApiCall<'_>, _: OnlyArn) -> Result<Value, Exception> {
         self.edit(call, Rule::RESTORE, |_, record| {
             (record.deletion, record.changed) = (None, call.now);
             Ok(())
@@ -139,7 +151,7 @@ impl PrivateCa {
 }
 
 /// Checks a request, and returns the record of an authority without a key.
-fn new_record(call: &Call<'_>, input: CreateInput) -> Result<AuthorityRecord, Exception> {
+fn new_record(call: &ApiCall<'_>, input: CreateInput) -> Result<AuthorityRecord, Exception> {
     if input.usage_mode == Some(UsageMode::ServiceAffiliated) || input.service_affiliation.is_some() {
         return Err(errors::invalid_args(
             "No other service of AWS issues certificates here: omit ServiceAffiliation, and use another UsageMode.",

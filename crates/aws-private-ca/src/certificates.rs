@@ -11,7 +11,7 @@ use strongroom_aws_pki::{
 };
 use strongroom_crypto::random;
 
-use crate::access::{Call, Found};
+use crate::access::{ApiCall, Found};
 use crate::records::{Bytes, CertificateRecord, Revocation, UsageMode, is_token_valid};
 use crate::state::{Entry, State};
 use crate::status::Rule;
@@ -47,7 +47,11 @@ pub(crate) struct RevokeInput {
 }
 
 impl PrivateCa {
-    pub(crate) fn issue_certificate(&self, call: &Call<'_>, input: IssueInput) -> Result<Value, Exception> {
+    pub(crate) fn issue_certificate(
+        &self,
+        call: &ApiCall<'_>,
+        input: IssueInput,
+    ) -> Result<Value, Exception> {
         let found = self.find(call, Rule::ALWAYS)?;
         let template = template(call, &found, input.template_arn.as_deref())?;
         let rule = if template.is_root() { Rule::ISSUE_OWN } else { Rule::ISSUE };
@@ -93,7 +97,7 @@ impl PrivateCa {
 
     fn sign_certificate(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         found: &Found,
         template: Template,
         input: &IssueInput,
@@ -132,7 +136,7 @@ impl PrivateCa {
         })
     }
 
-    pub(crate) fn get_certificate(&self, call: &Call<'_>, input: GetInput) -> Result<Value, Exception> {
+    pub(crate) fn get_certificate(&self, call: &ApiCall<'_>, input: GetInput) -> Result<Value, Exception> {
         let state = self.records.read();
         let found = self.find_in(&state, call, Rule::WITH_KEY)?;
         let id = &found.record().id;
@@ -144,7 +148,11 @@ impl PrivateCa {
         Ok(texts(&state, id, record))
     }
 
-    pub(crate) fn revoke_certificate(&self, call: &Call<'_>, input: RevokeInput) -> Result<Value, Exception> {
+    pub(crate) fn revoke_certificate(
+        &self,
+        call: &ApiCall<'_>,
+        input: RevokeInput,
+    ) -> Result<Value, Exception> {
         self.change(|state| {
             let found = self.find_in(state, call, Rule::ALWAYS)?;
             let id = &found.record().id;
@@ -174,7 +182,7 @@ impl PrivateCa {
 }
 
 /// Returns the template that a call names, if the caller may use it.
-fn template(call: &Call<'_>, found: &Found, arn: Option<&str>) -> Result<Template, Exception> {
+fn template(call: &ApiCall<'_>, found: &Found, arn: Option<&str>) -> Result<Template, Exception> {
     let partition = call.caller.region.partition();
     let template = arn.map(|arn| Template::read(arn, partition)).transpose()?.unwrap_or_default();
     if template.is_for_other_accounts() || found.record().account == call.caller.account {
@@ -219,7 +227,7 @@ fn texts(state: &State, id: &str, record: &CertificateRecord) -> Value {
     answer
 }
 
-fn check_revocable(call: &Call<'_>, found: &Found, record: &CertificateRecord) -> Result<(), Exception> {
+fn check_revocable(call: &ApiCall<'_>, found: &Found, record: &CertificateRecord) -> Result<(), Exception> {
     if ![&found.record().account, &record.account].contains(&&call.caller.account) {
         return Err(errors::access_denied(
             "CertificateSerial names a certificate of another account. Only that account and the authority's owner can revoke it.",

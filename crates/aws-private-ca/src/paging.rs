@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize, Serializer};
 use strongroom_aws::Exception;
 use strongroom_aws::paging::{List, take_page};
 
-use crate::access::Call;
+use crate::access::ApiCall;
 use crate::errors;
 
 /// The greatest number of items in a page, whatever `MaxResults` is.
@@ -31,7 +31,7 @@ impl Paging {
     /// Returns a page of a list. `items` are sorted by their keys.
     pub(crate) fn page<T>(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         name: &'static str,
         items: impl IntoIterator<Item = (String, T)>,
     ) -> Result<Page<T>, Exception> {

@@ -3,30 +3,30 @@
 use serde_json::Value;
 use strongroom_aws::Exception;
 
-use crate::access::{Call, OnlyArn};
+use crate::access::{ApiCall, OnlyArn};
 use crate::paging::{Page, Paging};
 use crate::status::Rule;
 use crate::{PrivateCa, errors};
 
 impl PrivateCa {
-    pub(crate) fn create_replica(&self, call: &Call<'_>, _: OnlyArn) -> Result<Value, Exception> {
+    pub(crate) fn create_replica(&self, call: &ApiCall<'_>, _: OnlyArn) -> Result<Value, Exception> {
         self.find(call, Rule::ALWAYS)?;
         Err(errors::invalid_args(
             "Strongroom has no replicas of authorities: create an authority in that region.",
         ))
     }
 
-    pub(crate) fn list_replicas(&self, call: &Call<'_>, paging: Paging) -> Result<Page<Value>, Exception> {
+    pub(crate) fn list_replicas(&self, call: &ApiCall<'_>, paging: Paging) -> Result<Page<Value>, Exception> {
         self.find(call, Rule::ALWAYS)?;
         paging.page(call, "Replicas", [])
     }
 
-    pub(crate) fn create_association(&self, call: &Call<'_>, _: OnlyArn) -> Result<Value, Exception> {
+    pub(crate) fn create_association(&self, call: &ApiCall<'_>, _: OnlyArn) -> Result<Value, Exception> {
         self.find(call, Rule::ALWAYS)?;
         Err(errors::invalid_args("Strongroom has no service that AssociatedResourceArn could belong to."))
     }
 
-    pub(crate) fn delete_association(&self, call: &Call<'_>, _: OnlyArn) -> Result<Value, Exception> {
+    pub(crate) fn delete_association(&self, call: &ApiCall<'_>, _: OnlyArn) -> Result<Value, Exception> {
         self.find(call, Rule::ALWAYS)?;
         Err(errors::invalid_state(
             "The authority has no associations, because its UsageMode isn't SERVICE_AFFILIATED.",
@@ -35,7 +35,7 @@ impl PrivateCa {
 
     pub(crate) fn list_associations(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         paging: Paging,
     ) -> Result<Page<Value>, Exception> {
         self.find(call, Rule::ALWAYS)?;

@@ -9,9 +9,9 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use strongroom_aws::{Access, Caller, Exception, percent_decoded, request_id, s3};
-use strongroom_http::Answer;
+use strongroom_http::HttpResponse;
 
-use crate::access::{Call, Found};
+use crate::access::{ApiCall, Found};
 use crate::records::{Report, ReportFormat};
 use crate::state::Entry;
 use crate::status::Rule;
@@ -50,7 +50,7 @@ pub(crate) struct ReportView {
 }
 
 impl PrivateCa {
-    pub(crate) fn create_report(&self, call: &Call<'_>, input: CreateInput) -> Result<Value, Exception> {
+    pub(crate) fn create_report(&self, call: &ApiCall<'_>, input: CreateInput) -> Result<Value, Exception> {
         self.change(|state| {
             let mut record = self.find_in(state, call, Rule::IN_USE)?.record().clone();
             let issued = state.issued(&record.id);
@@ -71,7 +71,7 @@ impl PrivateCa {
 
     pub(crate) fn describe_report(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         input: DescribeInput,
     ) -> Result<ReportView, Exception> {
         let found = self.find(call, Rule::ALWAYS)?;
@@ -97,9 +97,9 @@ impl PrivateCa {
     /// Answers a request for a report as S3 does; `None` if it's another request.
     pub(crate) fn fetch_report(
         &self,
-        request: &strongroom_http::Call<'_>,
+        request: &strongroom_http::HttpRequest<'_>,
         access: &Access,
-    ) -> Option<Answer> {
+    ) -> Option<HttpResponse> {
         let path = percent_decoded(request.path.as_bytes());
         // The path of a CRL can have any folder.
         let is_meant = matches!(request.method, "GET" | "HEAD") && !path.ends_with(".crl");
@@ -115,7 +115,7 @@ impl PrivateCa {
             let content_type =
                 if report.format == ReportFormat::Json { "application/json" } else { "text/csv" };
             Ok(s3::Object { content: &content, content_type, version: &report.id, modified: report.created }
-                .answer(request))
+                .respond(request))
         });
         Some(answer.unwrap_or_else(|exception| s3::refusal(&exception)))
     }

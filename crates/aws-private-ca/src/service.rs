@@ -9,10 +9,10 @@ use serde_json::Value;
 use strongroom_aws::{
     Access, Api, Caller, Exception, HostedService, Operation, Protocol, Service, Worker, operations,
 };
-use strongroom_http::Answer;
+use strongroom_http::HttpResponse;
 use strongroom_store::{RecordsError, Store};
 
-use crate::access::Call;
+use crate::access::ApiCall;
 use crate::worker::POLL_INTERVAL;
 use crate::{PrivateCa, errors, model};
 
@@ -28,7 +28,7 @@ pub static API: Api = Api {
 };
 
 operations! {
-    fn dispatch(&PrivateCa, (&Call<'_>, Protocol)) -> Vec<u8> = invoke;
+    fn dispatch(&PrivateCa, (&ApiCall<'_>, Protocol)) -> Vec<u8> = invoke;
 
     BatchCreateCertificateAuthorityReplica create_replica CREATE_REPLICAS true,
     CreateCertificateAuthority create_authority CREATE_AUTHORITY true,
@@ -79,11 +79,11 @@ impl Service for PrivateCa {
     ) -> Result<Vec<u8>, Exception> {
         self.check_current()?;
         caller.region.check_among(&self.config.regions).map_err(errors::validation)?;
-        let call = Call { caller, operation: operation.name, input: &input, now: self.clock.now() };
+        let call = ApiCall { caller, operation: operation.name, input: &input, now: self.clock.now() };
         dispatch(self, operation.name, (&call, protocol))
     }
 
-    fn fetch(&self, request: &strongroom_http::Call<'_>, access: &Access) -> Option<Answer> {
+    fn fetch(&self, request: &strongroom_http::HttpRequest<'_>, access: &Access) -> Option<HttpResponse> {
         self.fetch_report(request, access).or_else(|| self.publish(request))
     }
 }
@@ -119,8 +119,8 @@ impl HostedService for PrivateCa {
 
 fn invoke<I: DeserializeOwned, O: Serialize>(
     service: &PrivateCa,
-    (call, protocol): (&Call<'_>, Protocol),
-    method: fn(&PrivateCa, &Call<'_>, I) -> Result<O, Exception>,
+    (call, protocol): (&ApiCall<'_>, Protocol),
+    method: fn(&PrivateCa, &ApiCall<'_>, I) -> Result<O, Exception>,
 ) -> Result<Vec<u8>, Exception> {
     protocol.write(&method(service, call, API.read(call.input)?)?).map_err(errors::internal)
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use strongroom_aws::policy::{Decision, Policy};
 use strongroom_aws::{AccountId, Exception, Region, shown};
 
-use crate::access::{Call, OnlyArn};
+use crate::access::{ApiCall, OnlyArn};
 use crate::paging::{Page, Paging};
 use crate::records::{AuthorityRecord, Permission};
 use crate::status::Rule;
@@ -55,9 +55,9 @@ pub(crate) struct PermissionView {
 }
 
 impl PrivateCa {
-    pub(crate) fn put_policy(&self, call: &Call<'_>, input: PolicyInput) -> Result<Value, Exception> {
+    pub(crate) fn put_policy(&self, call: &ApiCall<'_>, input: PolicyInput) -> Result<Value, Exception> {
         let policy = read_policy(&input.policy, &call.caller.region)
-            .map_err(|fault| errors::invalid_policy(format!("Policy {fault}.")));
+            .map_err(|violation| errors::invalid_policy(format!("Policy {violation}.")));
         self.edit(call, Rule::WITH_KEY, |found, record| {
             if found.decide(policy.as_ref().map_err(Clone::clone)?, call, "PutPolicy") == Decision::Denied {
                 return Err(errors::lockout_prevented(
@@ -69,14 +69,14 @@ impl PrivateCa {
         })
     }
 
-    pub(crate) fn get_policy(&self, call: &Call<'_>, _: OnlyArn) -> Result<Value, Exception> {
+    pub(crate) fn get_policy(&self, call: &ApiCall<'_>, _: OnlyArn) -> Result<Value, Exception> {
         match &self.find(call, Rule::NOT_DELETED)?.record().policy {
             Some(policy) => Ok(json!({"Policy": policy})),
             None => Err(errors::not_found("The authority has no policy. PutPolicy gives it one.")),
         }
     }
 
-    pub(crate) fn delete_policy(&self, call: &Call<'_>, _: OnlyArn) -> Result<Value, Exception> {
+    pub(crate) fn delete_policy(&self, call: &ApiCall<'_>, _: OnlyArn) -> Result<Value, Exception> {
         self.edit(call, Rule::NOT_DELETED, |_, record| {
             record.policy = None;
             Ok(())
@@ -85,7 +85,7 @@ impl PrivateCa {
 
     pub(crate) fn create_permission(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         input: PermissionInput,
     ) -> Result<Value, Exception> {
         self.edit(call, Rule::WITH_KEY, |_, record| {
@@ -104,7 +104,7 @@ impl PrivateCa {
 
     pub(crate) fn list_permissions(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         paging: Paging,
     ) -> Result<Page<PermissionView>, Exception> {
         let found = self.find(call, Rule::NOT_DELETED)?;
@@ -115,7 +115,7 @@ impl PrivateCa {
 
     pub(crate) fn delete_permission(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         input: PermissionInput,
     ) -> Result<Value, Exception> {
         self.edit(call, Rule::NOT_DELETED, |_, record| match record.permission.take() {
@@ -136,8 +136,8 @@ impl PermissionInput {
 /// Parses and checks a new policy. The error continues a sentence that begins with "Policy".
 fn read_policy(text: &str, region: &Region) -> Result<Policy, String> {
     let policy = Policy::read(text, region)?;
-    if let Some(fault) = policy.foreign_principal(region) {
-        return Err(format!("has a principal that can't call: {fault}"));
+    if let Some(violation) = policy.foreign_principal(region) {
+        return Err(format!("has a principal that can't call: {violation}"));
     }
     if let Some(statement) = policy.without_effect().next() {
         return Err(format!(

@@ -7,7 +7,7 @@ use serde_json::Value;
 use strongroom_aws::tags::{MAX_TAGS, TagError, merge};
 use strongroom_aws::{Exception, shown};
 
-use crate::access::Call;
+use crate::access::ApiCall;
 use crate::paging::{Page, Paging};
 use crate::status::Rule;
 use crate::{PrivateCa, errors};
@@ -26,11 +26,15 @@ pub(crate) struct TaggingInput {
 }
 
 impl PrivateCa {
-    pub(crate) fn tag_authority(&self, call: &Call<'_>, input: TaggingInput) -> Result<Value, Exception> {
+    pub(crate) fn tag_authority(&self, call: &ApiCall<'_>, input: TaggingInput) -> Result<Value, Exception> {
         self.edit(call, Rule::NOT_DELETED, |_, record| add_tags(&mut record.tags, &input.tags))
     }
 
-    pub(crate) fn untag_authority(&self, call: &Call<'_>, input: TaggingInput) -> Result<Value, Exception> {
+    pub(crate) fn untag_authority(
+        &self,
+        call: &ApiCall<'_>,
+        input: TaggingInput,
+    ) -> Result<Value, Exception> {
         self.edit(call, Rule::NOT_DELETED, |_, record| {
             record.tags.retain(|key, value| {
                 !input
@@ -42,7 +46,7 @@ impl PrivateCa {
         })
     }
 
-    pub(crate) fn list_tags(&self, call: &Call<'_>, paging: Paging) -> Result<Page<Tag>, Exception> {
+    pub(crate) fn list_tags(&self, call: &ApiCall<'_>, paging: Paging) -> Result<Page<Tag>, Exception> {
         let tags = self.find(call, Rule::NOT_DELETED)?.record().tags.clone();
         paging.page(
             call,

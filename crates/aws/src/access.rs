@@ -1,7 +1,7 @@
 //! Access control. If credentials are configured, calls must be signed; otherwise everybody who reaches the port can call.
 
 use hyper::HeaderMap;
-use strongroom_http::Call;
+use strongroom_http::HttpRequest;
 use strongroom_model::DateTime;
 use subtle::ConstantTimeEq;
 
@@ -41,29 +41,29 @@ impl Access {
     /// # Errors
     ///
     /// The exception for the caller.
-    pub fn admit(&self, call: &Call<'_>, api: &Api, request_id: &str) -> Result<Caller, Exception> {
-        let query = Parameters::read(call.query.unwrap_or_default().as_bytes());
-        let authorization = match text(call.headers, "authorization")? {
+    pub fn admit(&self, request: &HttpRequest<'_>, api: &Api, request_id: &str) -> Result<Caller, Exception> {
+        let query = Parameters::read(request.query.unwrap_or_default().as_bytes());
+        let authorization = match text(request.headers, "authorization")? {
             Some(header) => Some(Authorization::parse(header)),
             None => Authorization::presigned(&query),
         };
         let access_key =
             authorization.as_ref().and_then(|read| read.as_ref().ok()).map(|read| read.access_key);
         let (account, identity) = if self.credentials.is_empty() {
-            self.check_host(call.headers, api)?;
+            self.check_host(request.headers, api)?;
             let account = access_key.and_then(|key| key.parse().ok());
             (account.unwrap_or_else(|| self.account.clone()), None)
         } else {
-            self.verify(call, api, authorization.as_ref(), Timestamp::now())?
+            self.verify(request, api, authorization.as_ref(), Timestamp::now())?
         };
         let origin = Origin {
-            address: Some(call.peer),
-            agent: text(call.headers, "user-agent")?.unwrap_or_default().to_owned(),
+            address: Some(request.peer),
+            agent: text(request.headers, "user-agent")?.unwrap_or_default().to_owned(),
             access_key: access_key.unwrap_or_default().to_owned(),
         };
         let region = match authorization {
-            Some(Ok(read)) => read.region.parse().map_err(|fault: String| {
-                api.invalid(format!("The region that the request is signed for: {fault}."))
+            Some(Ok(read)) => read.region.parse().map_err(|violation: String| {
+                api.invalid(format!("The region that the request is signed for: {violation}."))
             })?,
             _ => self.region.clone(),
         };
@@ -95,18 +95,18 @@ impl Access {
 
     fn verify(
         &self,
-        call: &Call<'_>,
+        request: &HttpRequest<'_>,
         api: &Api,
         authorization: Option<&Result<Authorization<'_>, String>>,
         now: Timestamp,
     ) -> Result<(AccountId, Option<Identity>), Exception> {
         let authorization = match authorization {
             Some(Ok(authorization)) => authorization,
-            Some(Err(fault)) => {
+            Some(Err(violation)) => {
                 return Err(Exception::new(
                     403,
                     "IncompleteSignatureException",
-                    format!("The header Authorization, or the query of the presigned URL, {fault}."),
+                    format!("The header Authorization, or the query of the presigned URL, {violation}."),
                 ));
             }
             None => {
@@ -126,9 +126,9 @@ impl Access {
                 "This access key is unknown. Use one from the section [aws] of the daemon's configuration.",
             )
         })?;
-        session_token(credential, beside(call, authorization, "X-Amz-Security-Token")?)?;
-        let instant = scope(call, api, authorization, now)?;
-        let right = signature(call, authorization, instant, credential.secret_key.expose());
+        session_token(credential, beside(request, authorization, "X-Amz-Security-Token")?)?;
+        let instant = scope(request, api, authorization, now)?;
+        let right = signature(request, authorization, instant, credential.secret_key.expose());
         if bool::from(right.as_bytes().ct_eq(authorization.signature.as_bytes())) {
             let account = credential.account.clone().unwrap_or_else(|| self.account.clone());
             return Ok((account, credential.identity.clone()));
@@ -139,7 +139,7 @@ impl Access {
 
 /// Checks the service, the headers and the time of a signature. Returns the time as it was signed.
 fn scope<'a>(
-    call: &Call<'a>,
+    request: &HttpRequest<'a>,
     api: &Api,
     authorization: &Authorization<'a>,
     now: Timestamp,
@@ -150,17 +150,17 @@ fn scope<'a>(
             api.scope
         )));
     }
-    if ![sts::SCOPE, s3::SCOPE].contains(&api.scope) && call.query.is_some_and(|query| !query.is_empty()) {
+    if ![sts::SCOPE, s3::SCOPE].contains(&api.scope) && request.query.is_some_and(|query| !query.is_empty()) {
         return Err(invalid("The request has a query; no call of this API has one."));
     }
     for name in ["host", "x-amz-date", "x-amz-target", "x-amz-security-token"] {
         let needed = name == "host" || (name == "x-amz-date" && authorization.presigned.is_none());
-        let needed = needed || call.headers.contains_key(name);
+        let needed = needed || request.headers.contains_key(name);
         if needed && !authorization.signed_headers.contains(&name) {
             return Err(invalid(format!("The header {name} must be signed.")));
         }
     }
-    let instant = beside(call, authorization, "X-Amz-Date")?.unwrap_or_default();
+    let instant = beside(request, authorization, "X-Amz-Date")?.unwrap_or_default();
     let signed = seconds(instant).ok_or_else(|| invalid("X-Amz-Date must look like 20261122T034059Z."))?;
     if !instant.starts_with(authorization.day) || authorization.day.len() != 8 {
         return Err(invalid("The day in the signature's scope isn't the day of X-Amz-Date."));
@@ -178,13 +178,13 @@ fn scope<'a>(
 
 /// Returns what belongs to a signature, which is in a header, or in the query of a presigned URL.
 fn beside<'a>(
-    call: &Call<'a>,
+    request: &HttpRequest<'a>,
     authorization: &Authorization<'a>,
     name: &str,
 ) -> Result<Option<&'a str>, Exception> {
     match authorization.presigned {
         Some(query) => Ok(query.get(name)),
-        None => text(call.headers, name),
+        None => text(request.headers, name),
     }
 }
 

@@ -16,15 +16,15 @@ const MAX_PROBLEMS: usize = 10;
 ///
 /// A message that names each wrong member.
 pub(crate) fn check(members: &[Member], document: &mut Value) -> Result<(), String> {
-    let mut problems = Problems::default();
-    structure(members, document, "", &mut problems);
-    problems.end()
+    let mut violations = Violations::default();
+    structure(members, document, "", &mut violations);
+    violations.end()
 }
 
 #[derive(Default)]
-struct Problems(Vec<String>);
+struct Violations(Vec<String>);
 
-impl Problems {
+impl Violations {
     fn add(&mut self, path: &str, problem: &str) {
         if self.0.len() <= MAX_PROBLEMS {
             self.0.push(format!("{path} {problem}."));
@@ -42,15 +42,15 @@ impl Problems {
     }
 }
 
-fn value(shape: &Shape, value: &mut Value, path: &str, problems: &mut Problems) {
+fn value(shape: &Shape, value: &mut Value, path: &str, violations: &mut Violations) {
     match shape {
-        Shape::Structure(members) => structure(members, value, path, problems),
-        Shape::List(of, least, most) => list(of, *least, *most, value, path, problems),
-        Shape::Filters(names) => filters(names, value, path, problems),
-        Shape::Map(of) => map(of, value, path, problems),
+        Shape::Structure(members) => structure(members, value, path, violations),
+        Shape::List(of, least, most) => list(of, *least, *most, value, path, violations),
+        Shape::Filters(names) => filters(names, value, path, violations),
+        Shape::Map(of) => map(of, value, path, violations),
         single => {
             if let Some(problem) = single_value(single, value) {
-                problems.add(path, &problem);
+                violations.add(path, &problem);
             }
         }
     }
@@ -60,7 +60,7 @@ fn single_value(shape: &Shape, value: &mut Value) -> Option<String> {
     let text = value.as_str();
     match shape {
         Shape::Text(like) => match text {
-            Some(text) => like.fault(text).map(|fault| quoting(like, text, fault)),
+            Some(text) => like.violation(text).map(|violation| quoting(like, text, violation)),
             None => Some("must be a text".to_owned()),
         },
         Shape::Choice(texts) => match text {
@@ -103,31 +103,31 @@ fn single_value(shape: &Shape, value: &mut Value) -> Option<String> {
     }
 }
 
-/// Returns the fault with the text, unless that is secret.
-fn quoting(like: &Text, text: &str, fault: String) -> String {
-    if like.is_secret() { fault } else { format!("{fault}, and is {}", shown(text)) }
+/// Adds the text to the description of a violation, unless the text is secret.
+fn quoting(like: &Text, text: &str, violation: String) -> String {
+    if like.is_secret() { violation } else { format!("{violation}, and is {}", shown(text)) }
 }
 
-fn map(of: &Text, value_of: &mut Value, path: &str, problems: &mut Problems) {
+fn map(of: &Text, value_of: &mut Value, path: &str, violations: &mut Violations) {
     let Value::Object(found) = value_of else {
-        problems.add(path, "must be a map from texts to texts");
+        violations.add(path, "must be a map from texts to texts");
         return;
     };
     for (name, value) in found {
         match value.as_str() {
-            None => problems.add(&format!("{path}.{}", shown(name)), "must be a text"),
+            None => violations.add(&format!("{path}.{}", shown(name)), "must be a text"),
             Some(text) => {
-                if let Some(fault) = of.fault(name).or_else(|| of.fault(text)) {
-                    problems.add(&format!("{path}.{}", shown(name)), &fault);
+                if let Some(violation) = of.violation(name).or_else(|| of.violation(text)) {
+                    violations.add(&format!("{path}.{}", shown(name)), &violation);
                 }
             }
         }
     }
 }
 
-fn structure(members: &[Member], value_of: &mut Value, path: &str, problems: &mut Problems) {
+fn structure(members: &[Member], value_of: &mut Value, path: &str, violations: &mut Violations) {
     let Value::Object(found) = value_of else {
-        problems.add(path, "must be a structure");
+        violations.add(path, "must be a structure");
         return;
     };
     let mut kept = Map::new();
@@ -135,47 +135,54 @@ fn structure(members: &[Member], value_of: &mut Value, path: &str, problems: &mu
         let path = if path.is_empty() { member.name.to_owned() } else { format!("{path}.{}", member.name) };
         match found.remove(member.name) {
             Some(mut content) if !content.is_null() => {
-                value(&member.shape, &mut content, &path, problems);
+                value(&member.shape, &mut content, &path, violations);
                 kept.insert(member.name.to_owned(), content);
             }
-            _ if member.required => problems.add(&path, "is missing"),
+            _ if member.required => violations.add(&path, "is missing"),
             _ => {}
         }
     }
     *found = kept;
 }
 
-fn list(of: &Shape, least: usize, most: usize, value_of: &mut Value, path: &str, problems: &mut Problems) {
+fn list(
+    of: &Shape,
+    least: usize,
+    most: usize,
+    value_of: &mut Value,
+    path: &str,
+    violations: &mut Violations,
+) {
     let Value::Array(items) = value_of else {
-        problems.add(path, "must be a list");
+        violations.add(path, "must be a list");
         return;
     };
     if !(least..=most).contains(&items.len()) {
-        problems.add(path, &format!("must have {least} to {most} entries, and has {}", items.len()));
+        violations.add(path, &format!("must have {least} to {most} entries, and has {}", items.len()));
         return;
     }
     for (index, item) in items.iter_mut().enumerate() {
-        value(of, item, &format!("{path}[{index}]"), problems);
+        value(of, item, &format!("{path}[{index}]"), violations);
     }
 }
 
-fn filters(names: &[(&str, Shape)], value_of: &mut Value, path: &str, problems: &mut Problems) {
+fn filters(names: &[(&str, Shape)], value_of: &mut Value, path: &str, violations: &mut Violations) {
     let Value::Object(found) = value_of else {
-        problems.add(path, "must be a map from names of filters to lists of texts");
+        violations.add(path, "must be a map from names of filters to lists of texts");
         return;
     };
     if found.len() > MAX_FILTERS {
-        problems.add(path, &format!("must have at most {MAX_FILTERS} names, and has {}", found.len()));
+        violations.add(path, &format!("must have at most {MAX_FILTERS} names, and has {}", found.len()));
         return;
     }
     found.retain(|_, values| !values.is_null());
     for (name, values) in found {
         match names.iter().find(|(known, _)| known == name) {
             // A filter without values could mean all or nothing.
-            Some((_, of)) => list(of, 1, MAX_FILTER_VALUES, values, &format!("{path}.{name}"), problems),
+            Some((_, of)) => list(of, 1, MAX_FILTER_VALUES, values, &format!("{path}.{name}"), violations),
             None => {
                 let known: Vec<_> = names.iter().map(|(known, _)| *known).collect();
-                problems.add(path, &format!("has no filter {}, only {}", shown(name), known.join(", ")));
+                violations.add(path, &format!("has no filter {}, only {}", shown(name), known.join(", ")));
             }
         }
     }

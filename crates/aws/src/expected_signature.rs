@@ -1,6 +1,6 @@
 //! Computes the signature that a request should have.
 
-use strongroom_http::Call;
+use strongroom_http::HttpRequest;
 
 use crate::parameters::Parameters;
 use crate::scope::Authorization;
@@ -10,22 +10,22 @@ use crate::signature::Signed;
 ///
 /// `instant` is `X-Amz-Date`.
 pub(crate) fn signature(
-    call: &Call<'_>,
+    request: &HttpRequest<'_>,
     authorization: &Authorization<'_>,
     instant: &str,
     secret: &str,
 ) -> String {
     let value = |name: &&str| {
-        let values = call.headers.get_all(*name).iter().map(|value| tidy(value.as_bytes()));
+        let values = request.headers.get_all(*name).iter().map(|value| tidy(value.as_bytes()));
         values.collect::<Vec<_>>().join(",")
     };
     let headers: Vec<_> = authorization.signed_headers.iter().map(|name| (*name, value(name))).collect();
     let signed = Signed {
-        method: call.method,
-        path: call.path,
-        query: &Parameters::read(call.query.unwrap_or_default().as_bytes()).canonical(),
+        method: request.method,
+        path: request.path,
+        query: &Parameters::read(request.query.unwrap_or_default().as_bytes()).canonical(),
         headers: &headers,
-        body: call.body,
+        body: request.body,
     };
     signed.signature(secret, [authorization.day, authorization.region, authorization.service], instant)
 }
@@ -60,8 +60,8 @@ mod tests {
         let instant = headers["x-amz-date"].to_str().unwrap().to_owned();
         let authorization = Authorization::parse(&header).unwrap();
         let peer = std::net::Ipv4Addr::LOCALHOST.into();
-        let call = Call { peer, method, path, query, headers: &headers, body };
-        signature(&call, &authorization, &instant, SECRET) == authorization.signature
+        let request = HttpRequest { peer, method, path, query, headers: &headers, body };
+        signature(&request, &authorization, &instant, SECRET) == authorization.signature
     }
 
     /// The example in AWS's documentation of signatures.
@@ -93,13 +93,15 @@ mod tests {
         headers.insert("host", HeaderValue::from_static("127.0.0.1:5556"));
         headers.insert("x-k8s-aws-id", HeaderValue::from_static("cluster one"));
         let peer = std::net::Ipv4Addr::LOCALHOST.into();
-        let call = Call { peer, method: "GET", path: "/", query: Some(text), headers: &headers, body: b"" };
+        let request =
+            HttpRequest { peer, method: "GET", path: "/", query: Some(text), headers: &headers, body: b"" };
         let query = Parameters::read(text.as_bytes());
         let authorization = Authorization::presigned(&query).expect("a signature").expect("a credential");
-        let expected = |call: &Call<'_>| signature(call, &authorization, "20261122T034059Z", SECRET);
-        assert_eq!(expected(&call), authorization.signature);
+        let expected =
+            |request: &HttpRequest<'_>| signature(request, &authorization, "20261122T034059Z", SECRET);
+        assert_eq!(expected(&request), authorization.signature);
         let other = text.replace("GetCallerIdentity", "AssumeRole");
-        assert_ne!(expected(&Call { query: Some(&other), ..call }), authorization.signature);
+        assert_ne!(expected(&HttpRequest { query: Some(&other), ..request }), authorization.signature);
     }
 
     /// Signed by botocore 1.43.11.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rand::RngExt;
 use serde_json::Value;
-use strongroom_http::{Call, HeaderMap};
+use strongroom_http::{HeaderMap, HttpRequest};
 
 use crate::access::Access;
 use crate::idempotency::{Attempt, ResponseCache};
@@ -13,7 +13,7 @@ use crate::{Api, Caller, Exception, Operation, Protocol, Service, s3};
 
 /// A response.
 #[derive(Debug, Clone)]
-pub(crate) struct Answer {
+pub(crate) struct ApiResponse {
     pub(crate) status: u16,
     pub(crate) protocol: Protocol,
     /// The name of the exception, if the call failed.
@@ -35,21 +35,21 @@ impl Front {
     }
 
     /// Returns the response to a request for a file of a service; `None` if it's a call of an operation.
-    pub(crate) fn fetch(&self, call: &Call<'_>) -> Option<strongroom_http::Answer> {
-        if ["x-amz-target", "smithy-protocol"].iter().any(|name| call.headers.contains_key(*name)) {
+    pub(crate) fn fetch(&self, request: &HttpRequest<'_>) -> Option<strongroom_http::HttpResponse> {
+        if ["x-amz-target", "smithy-protocol"].iter().any(|name| request.headers.contains_key(*name)) {
             return None;
         }
         self.services
             .iter()
-            .find_map(|service| service.fetch(call, &self.access))
-            .or_else(|| s3::refuse_other(call))
+            .find_map(|service| service.fetch(request, &self.access))
+            .or_else(|| s3::refuse_other(request))
     }
 
     /// Handles a call. Blocks until the operation has returned.
-    pub(crate) fn answer(&self, call: &Call<'_>, request_id: &str) -> Answer {
-        let protocol = Protocol::of(call.path, call.query, call.headers);
-        let service = self.service(protocol, call.path, call.headers);
-        self.attempt(service, call, protocol, request_id).unwrap_or_else(|exception| {
+    pub(crate) fn handle(&self, request: &HttpRequest<'_>, request_id: &str) -> ApiResponse {
+        let protocol = Protocol::of(request.path, request.query, request.headers);
+        let service = self.service(protocol, request.path, request.headers);
+        self.attempt(service, request, protocol, request_id).unwrap_or_else(|exception| {
             tracing::info!(request_id, error = exception.name, message = exception.message, "call refused");
             refused(protocol, service.api(), &exception, request_id)
         })
@@ -69,18 +69,18 @@ impl Front {
     fn attempt(
         &self,
         service: &dyn Service,
-        call: &Call<'_>,
+        request: &HttpRequest<'_>,
         protocol: Protocol,
         request_id: &str,
-    ) -> Result<Answer, Exception> {
+    ) -> Result<ApiResponse, Exception> {
         let api = service.api();
-        let caller = self.access.admit(call, api, request_id)?;
-        let name = protocol.operation(call, api)?;
+        let caller = self.access.admit(request, api, request_id)?;
+        let name = protocol.operation(request, api)?;
         let operation = service.operation(&name).ok_or_else(|| service.unknown(&name))?;
         let input = operation
-            .check(api, protocol.read_input(call.body, operation.input)?)
+            .check(api, protocol.read_input(request.body, operation.input)?)
             .inspect_err(|exception| service.refused(&caller, operation, exception))?;
-        let attempt = operation.changes.then(|| Attempt::of(call, &caller, operation.name)).flatten();
+        let attempt = operation.changes.then(|| Attempt::of(request, &caller, operation.name)).flatten();
         self.responses.once(attempt, || perform(service, operation, &caller, input, protocol))
     }
 }
@@ -91,7 +91,7 @@ fn perform(
     caller: &Caller,
     input: Value,
     protocol: Protocol,
-) -> Result<Answer, Exception> {
+) -> Result<ApiResponse, Exception> {
     let outcome = service.perform(caller, operation, input, protocol);
     tracing::info!(
         request_id = caller.request_id,
@@ -102,13 +102,13 @@ fn perform(
         "call"
     );
     let body = outcome?;
-    Ok(Answer { status: 200, protocol, error: None, body })
+    Ok(ApiResponse { status: 200, protocol, error: None, body })
 }
 
 /// Returns the response for a call that failed.
-pub(crate) fn refused(protocol: Protocol, api: &Api, exception: &Exception, request_id: &str) -> Answer {
+pub(crate) fn refused(protocol: Protocol, api: &Api, exception: &Exception, request_id: &str) -> ApiResponse {
     let body = protocol.error(api, exception, request_id);
-    Answer { status: exception.status, protocol, error: Some(exception.name), body }
+    ApiResponse { status: exception.status, protocol, error: Some(exception.name), body }
 }
 
 /// Generates a request id, a random UUID.

@@ -10,10 +10,9 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
+use strongroom_http::{HeaderMap, HttpRequest};
 
-use strongroom_http::{Call, HeaderMap};
-
-use crate::front::Answer;
+use crate::front::ApiResponse;
 use crate::{Caller, Exception};
 
 /// How long responses are stored. Clients give up after about a minute.
@@ -33,20 +32,21 @@ pub(crate) struct Attempt {
     /// A digest of the caller and the invocation id.
     id: [u8; 32],
     /// A digest of the operation and the request.
-    call: [u8; 32],
+    request: [u8; 32],
     is_repeated: bool,
 }
 
 impl Attempt {
     /// Describes an attempt. Returns `None` if the call has no invocation id.
-    pub(crate) fn of(call: &Call<'_>, caller: &Caller, operation: &str) -> Option<Self> {
-        let id = IDS.iter().find_map(|name| text(call.headers, name)).filter(|id| id.len() <= LONGEST_ID)?;
+    pub(crate) fn of(request: &HttpRequest<'_>, caller: &Caller, operation: &str) -> Option<Self> {
+        let id =
+            IDS.iter().find_map(|name| text(request.headers, name)).filter(|id| id.len() <= LONGEST_ID)?;
         let digest =
             |text: String, body: &[u8]| Sha256::new().chain_update(text).chain_update(body).finalize().into();
         Some(Self {
             id: digest(format!("{}\n{}\n{id}", caller.arn(), caller.region), b""),
-            call: digest(format!("{operation}\n"), call.body),
-            is_repeated: is_repeated(call.headers),
+            request: digest(format!("{operation}\n"), request.body),
+            is_repeated: is_repeated(request.headers),
         })
     }
 }
@@ -65,7 +65,7 @@ fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
 }
 
 /// The response to an attempt. It's locked until there is one.
-type Slot = Arc<Mutex<Option<Answer>>>;
+type Slot = Arc<Mutex<Option<ApiResponse>>>;
 
 /// The responses to recent calls.
 #[derive(Default)]
@@ -83,25 +83,25 @@ impl ResponseCache {
     pub(crate) fn once(
         &self,
         attempt: Option<Attempt>,
-        perform: impl FnOnce() -> Result<Answer, Exception>,
-    ) -> Result<Answer, Exception> {
+        perform: impl FnOnce() -> Result<ApiResponse, Exception>,
+    ) -> Result<ApiResponse, Exception> {
         let Some(attempt) = attempt else { return perform() };
         let own = Slot::default();
         // Locked before a later attempt can find it.
         let locked = own.lock();
         let former = self.0.lock().place(&attempt, &own, Instant::now());
-        let mut answer = match &former {
+        let mut response = match &former {
             Some(former) => {
                 drop(locked);
                 former.lock()
             }
             None => locked,
         };
-        if let Some(answer) = &*answer {
-            return Ok(answer.clone());
+        if let Some(response) = &*response {
+            return Ok(response.clone());
         }
         let new = perform()?;
-        *answer = Some(new.clone());
+        *response = Some(new.clone());
         Ok(new)
     }
 }
@@ -118,12 +118,14 @@ impl Kept {
             }
             self.order.pop_front();
         }
-        let former =
-            self.slots.get(&attempt.id).filter(|(call, _)| attempt.is_repeated && *call == attempt.call);
+        let former = self
+            .slots
+            .get(&attempt.id)
+            .filter(|(request, _)| attempt.is_repeated && *request == attempt.request);
         if let Some((_, slot)) = former {
             return Some(Arc::clone(slot));
         }
-        self.slots.insert(attempt.id, (attempt.call, Arc::clone(own)));
+        self.slots.insert(attempt.id, (attempt.request, Arc::clone(own)));
         self.order.push_back((now, attempt.id, Arc::clone(own)));
         None
     }
@@ -133,8 +135,8 @@ impl Kept {
 mod tests {
     use super::*;
 
-    fn attempt(id: usize, call: u8, is_repeated: bool) -> Attempt {
-        Attempt { id: Sha256::digest(id.to_be_bytes()).into(), call: [call; 32], is_repeated }
+    fn attempt(id: usize, request: u8, is_repeated: bool) -> Attempt {
+        Attempt { id: Sha256::digest(id.to_be_bytes()).into(), request: [request; 32], is_repeated }
     }
 
     #[test]
@@ -159,8 +161,8 @@ mod tests {
     #[test]
     fn only_the_latest_call_with_an_id_is_repeated() {
         let mut kept = Kept::default();
-        let mut repeats = |call, is_repeated| {
-            kept.place(&attempt(0, call, is_repeated), &Slot::default(), Instant::now()).is_some()
+        let mut repeats = |request, is_repeated| {
+            kept.place(&attempt(0, request, is_repeated), &Slot::default(), Instant::now()).is_some()
         };
         // Created, deleted, and created again. The first attempt at the last call didn't arrive.
         assert_eq!([repeats(1, false), repeats(2, false), repeats(1, true)], [false; 3]);

@@ -41,7 +41,7 @@ enum Selection<T> {
 
 /// A question to a policy.
 #[derive(Clone, Copy)]
-pub struct Question<'a> {
+pub struct AccessRequest<'a> {
     /// Who asks.
     pub caller: &'a Caller,
     /// The action, such as `kms:Encrypt`.
@@ -171,7 +171,7 @@ impl Policy {
     /// Returns what is wrong with the first principal of another partition than a region's. AWS refuses a new policy with one.
     pub fn foreign_principal(&self, region: &Region) -> Option<String> {
         let mut principals = self.statements.iter().flat_map(|statement| statement.principals.all());
-        principals.find_map(|principal| principal.fault(region))
+        principals.find_map(|principal| principal.violation(region))
     }
 
     /// Returns the names of the statements that have no effect, because they lack an action, a resource or a principal.
@@ -195,9 +195,9 @@ impl Policy {
     }
 
     /// Returns whether the policy allows something.
-    pub fn decide(&self, question: &Question<'_>) -> Decision {
+    pub fn decide(&self, access_request: &AccessRequest<'_>) -> Decision {
         let mut decision = Decision::Undecided;
-        for statement in self.statements.iter().filter(|statement| statement.is_about(question)) {
+        for statement in self.statements.iter().filter(|statement| statement.is_about(access_request)) {
             if !statement.allows {
                 return Decision::Denied;
             }
@@ -243,12 +243,12 @@ impl Statement {
         })
     }
 
-    fn is_about(&self, question: &Question<'_>) -> bool {
-        let action = question.action.to_ascii_lowercase();
-        self.principals.has(|principal| principal.includes(question.caller, self.allows))
+    fn is_about(&self, access_request: &AccessRequest<'_>) -> bool {
+        let action = access_request.action.to_ascii_lowercase();
+        self.principals.has(|principal| principal.includes(access_request.caller, self.allows))
             && self.actions.has(|pattern| matches(&pattern.to_ascii_lowercase(), &action))
-            && self.resources.has(|pattern| matches(pattern, question.resource))
-            && self.conditions.iter().all(|condition| condition.holds(question.facts))
+            && self.resources.has(|pattern| matches(pattern, access_request.resource))
+            && self.conditions.iter().all(|condition| condition.holds(access_request.facts))
     }
 }
 

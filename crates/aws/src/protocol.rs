@@ -8,7 +8,7 @@ use hyper::HeaderMap;
 use hyper::header::CONTENT_TYPE;
 use serde::Serialize;
 use serde_json::{Map, Number, Value};
-use strongroom_http::Call;
+use strongroom_http::HttpRequest;
 
 use crate::parameters::Parameters;
 use crate::{Api, Exception, Member, Shape, xml};
@@ -60,17 +60,21 @@ impl Protocol {
     }
 
     /// Returns the name of the operation in a request.
-    pub(crate) fn operation<'a>(self, call: &Call<'a>, api: &Api) -> Result<Cow<'a, str>, Exception> {
+    pub(crate) fn operation<'a>(
+        self,
+        request: &HttpRequest<'a>,
+        api: &Api,
+    ) -> Result<Cow<'a, str>, Exception> {
         if self == Self::Query {
-            return action(call);
+            return action(request);
         }
-        if call.method != "POST" {
+        if request.method != "POST" {
             return Err(Exception::unknown_operation(format!(
                 "Every call is a POST, and this is a {}. Point an AWS client at this address.",
-                shown(call.method)
+                shown(request.method)
             )));
         }
-        let target = if self == Self::Cbor { cbor_target(call, api) } else { json_target(call, api) };
+        let target = if self == Self::Cbor { cbor_target(request, api) } else { json_target(request, api) };
         target.map(Cow::Borrowed)
     }
 
@@ -134,16 +138,16 @@ impl Protocol {
 }
 
 /// Returns the operation that a form or a URL names.
-fn action<'a>(call: &Call<'_>) -> Result<Cow<'a, str>, Exception> {
+fn action<'a>(request: &HttpRequest<'_>) -> Result<Cow<'a, str>, Exception> {
     let named = |text: &[u8]| Parameters::read(text).get(ACTION).map(|action| Cow::Owned(action.to_owned()));
-    let action = named(call.query.unwrap_or_default().as_bytes()).or_else(|| named(call.body));
+    let action = named(request.query.unwrap_or_default().as_bytes()).or_else(|| named(request.body));
     action.ok_or_else(|| {
         let message = "The request has no Action, as calls of STS have, nor a header X-Amz-Target, as calls of the other APIs have.";
         Exception::new(400, "MissingAction", message)
     })
 }
 
-fn json_target<'a>(call: &Call<'a>, api: &Api) -> Result<&'a str, Exception> {
+fn json_target<'a>(request: &HttpRequest<'a>, api: &Api) -> Result<&'a str, Exception> {
     let unknown = |what: &str| {
         let target = api.target;
         let cbor = match api.cbor_namespace {
@@ -156,11 +160,11 @@ fn json_target<'a>(call: &Call<'a>, api: &Api) -> Result<&'a str, Exception> {
             "{what} A call is a POST to / with X-Amz-Target: {target}.OPERATION{cbor}."
         ))
     };
-    if call.path != "/" {
+    if request.path != "/" {
         return Err(unknown("There is nothing at this path."));
     }
     let target =
-        call.headers.get("x-amz-target").ok_or_else(|| unknown("The header X-Amz-Target is missing."))?;
+        request.headers.get("x-amz-target").ok_or_else(|| unknown("The header X-Amz-Target is missing."))?;
     let target = target.to_str().map_err(|_| unknown("The header X-Amz-Target is not text."))?;
     let operation = target.strip_prefix(api.target).and_then(|rest| rest.strip_prefix('.'));
     operation.ok_or_else(|| unknown("The header X-Amz-Target is not for this service."))
@@ -168,17 +172,17 @@ fn json_target<'a>(call: &Call<'a>, api: &Api) -> Result<&'a str, Exception> {
 
 /// Returns the operation in the path. Requires the header `smithy-protocol`, because web pages can't send it without this
 /// server's permission.
-fn cbor_target<'a>(call: &Call<'a>, api: &Api) -> Result<&'a str, Exception> {
+fn cbor_target<'a>(request: &HttpRequest<'a>, api: &Api) -> Result<&'a str, Exception> {
     if api.cbor_namespace.is_none() {
         return Err(Exception::unknown_operation(format!(
             "The API {} has no protocol but AWS JSON 1.1.",
             api.name
         )));
     }
-    if call.headers.get("smithy-protocol").is_none_or(|value| value != SMITHY) {
+    if request.headers.get("smithy-protocol").is_none_or(|value| value != SMITHY) {
         return Err(Exception::unknown_operation(format!("The header smithy-protocol must be {SMITHY}.")));
     }
-    match call.path.split('/').collect::<Vec<_>>()[..] {
+    match request.path.split('/').collect::<Vec<_>>()[..] {
         ["", "service", _, "operation", name] => Ok(name),
         _ => Err(Exception::unknown_operation(format!(
             "The path must be /service/{}/operation/OPERATION.",
@@ -189,8 +193,10 @@ fn cbor_target<'a>(call: &Call<'a>, api: &Api) -> Result<&'a str, Exception> {
 
 fn read_cbor(body: &[u8], members: &[Member]) -> Result<Value, Exception> {
     let mut rest = body;
-    let mut value: Cbor = ciborium::de::from_reader_with_recursion_limit(&mut rest, MAX_DEPTH)
-        .map_err(|error| Exception::unreadable(format!("The body is not CBOR: {}.", cbor_fault(&error))))?;
+    let mut value: Cbor =
+        ciborium::de::from_reader_with_recursion_limit(&mut rest, MAX_DEPTH).map_err(|error| {
+            Exception::unreadable(format!("The body is not CBOR: {}.", describe_cbor_error(&error)))
+        })?;
     if !rest.is_empty() {
         return Err(Exception::unreadable("The body goes on after its one CBOR map."));
     }
@@ -208,7 +214,7 @@ fn read_cbor(body: &[u8], members: &[Member]) -> Result<Value, Exception> {
     plain(value)
 }
 
-fn cbor_fault(error: &ciborium::de::Error<std::io::Error>) -> String {
+fn describe_cbor_error(error: &ciborium::de::Error<std::io::Error>) -> String {
     match error {
         ciborium::de::Error::Io(_) => "it ends too early".to_owned(),
         ciborium::de::Error::Syntax(at) => format!("bad byte at {at}"),

@@ -68,9 +68,9 @@ impl FromStr for Region {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        match Self::TEXT.fault(text) {
+        match Self::TEXT.violation(text) {
             None => Ok(Self(text.to_owned())),
-            Some(fault) => Err(format!("{text:?} {fault}")),
+            Some(violation) => Err(format!("{text:?} {violation}")),
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::{Duration, UNIX_EPOCH};
 
-use strongroom_http::{Answer, Call};
+use strongroom_http::{HttpRequest, HttpResponse};
 
 use crate::scope::Authorization;
 use crate::xml::{code, element};
@@ -38,7 +38,7 @@ pub struct Object<'a> {
 
 impl Object<'_> {
     /// Returns the response with the object, or with the part that the header `Range` asks for. The server omits the body for `HEAD`.
-    pub fn answer(&self, call: &Call<'_>) -> Answer {
+    pub fn respond(&self, request: &HttpRequest<'_>) -> HttpResponse {
         let len = self.content.len();
         let modified =
             UNIX_EPOCH + Duration::from_secs(u64::try_from(self.modified.whole_seconds()).unwrap_or(0));
@@ -49,25 +49,27 @@ impl Object<'_> {
             ("last-modified", httpdate::fmt_http_date(modified)),
             ("x-content-type-options", "nosniff".to_owned()),
         ];
-        let asked = call.headers.get("range").and_then(|header| range(header.to_str().ok()?, len));
-        let Some(asked) = asked else { return Answer { status: 200, headers, body: self.content.to_vec() } };
+        let asked = request.headers.get("range").and_then(|header| range(header.to_str().ok()?, len));
+        let Some(asked) = asked else {
+            return HttpResponse { status: 200, headers, body: self.content.to_vec() };
+        };
         if asked.is_empty() {
             let message = format!("The header Range asks for no part of the object, which has {len} bytes.");
             return refusal(&Exception::new(416, "InvalidRange", message));
         }
         headers.push(("content-range", format!("bytes {}-{}/{len}", asked.start, asked.end - 1)));
-        Answer { status: 206, headers, body: self.content[asked].to_vec() }
+        HttpResponse { status: 206, headers, body: self.content[asked].to_vec() }
     }
 }
 
 /// Returns the response for a call that failed.
-pub fn refusal(exception: &Exception) -> Answer {
+pub fn refusal(exception: &Exception) -> HttpResponse {
     let code = match exception.name {
         "UnrecognizedClientException" => "InvalidAccessKeyId",
         other => code(other),
     };
     let parts = [element("Code", code), element("Message", &exception.message)].concat();
-    Answer {
+    HttpResponse {
         status: if exception.name == API.denied { 403 } else { exception.status },
         headers: vec![("content-type", "application/xml".to_owned())],
         body: format!("<Error>{parts}</Error>").into_bytes(),
@@ -75,8 +77,8 @@ pub fn refusal(exception: &Exception) -> Answer {
 }
 
 /// Returns the refusal of another operation of S3; `None` if the request isn't signed for S3.
-pub(crate) fn refuse_other(call: &Call<'_>) -> Option<Answer> {
-    let signed = Authorization::parse(call.headers.get("authorization")?.to_str().ok()?).ok()?;
+pub(crate) fn refuse_other(request: &HttpRequest<'_>) -> Option<HttpResponse> {
+    let signed = Authorization::parse(request.headers.get("authorization")?.to_str().ok()?).ok()?;
     let message = "The daemon has no buckets. Of S3 it only serves GetObject and HeadObject, for the audit reports and CRLs of Private CA.";
     (signed.service == SCOPE).then(|| refusal(&Exception::new(501, "NotImplemented", message)))
 }

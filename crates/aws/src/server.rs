@@ -4,12 +4,12 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use strongroom_http::{Call, Failure, Handler, HeaderMap, Server};
+use strongroom_http::{Handler, HeaderMap, HttpError, HttpRequest, Server};
 use thiserror::Error;
 
 use crate::access::Access;
 use crate::config::ApiConfig;
-use crate::front::{Answer, Front, refused, request_id};
+use crate::front::{ApiResponse, Front, refused, request_id};
 use crate::{Exception, Protocol, Service};
 
 pub use strongroom_http::{Limits, MAX_BODY};
@@ -75,41 +75,48 @@ impl ApiServer {
 }
 
 impl Handler for Front {
-    fn answer(&self, call: &Call<'_>) -> strongroom_http::Answer {
-        self.fetch(call).unwrap_or_else(|| {
+    fn handle(&self, request: &HttpRequest<'_>) -> strongroom_http::HttpResponse {
+        self.fetch(request).unwrap_or_else(|| {
             let id = request_id();
-            response(self.answer(call, &id), id)
+            response(self.handle(request, &id), id)
         })
     }
 
-    fn fail(&self, path: &str, headers: &HeaderMap, failure: Failure) -> strongroom_http::Answer {
+    fn handle_error(
+        &self,
+        path: &str,
+        headers: &HeaderMap,
+        error: HttpError,
+    ) -> strongroom_http::HttpResponse {
         let protocol = Protocol::of(path, None, headers);
         let api = self.service(protocol, path, headers).api();
-        let exception = match failure {
-            Failure::TooLarge => Exception::new(
+        let exception = match error {
+            HttpError::TooLarge => Exception::new(
                 413,
                 "RequestEntityTooLargeException",
                 format!("A request's body has at most {MAX_BODY} bytes."),
             ),
-            Failure::Incomplete => Exception::new(400, "SerializationException", "The body ends too early."),
-            Failure::Slow => {
+            HttpError::Incomplete => {
+                Exception::new(400, "SerializationException", "The body ends too early.")
+            }
+            HttpError::Slow => {
                 Exception::new(408, "RequestTimeoutException", "The body took too long to arrive.")
             }
-            Failure::Panicked => api.internal("The AWS API failed. See the daemon's log."),
+            HttpError::Panicked => api.internal("The AWS API failed. See the daemon's log."),
         };
         let id = request_id();
         response(refused(protocol, api, &exception, &id), id)
     }
 }
 
-fn response(answer: Answer, id: String) -> strongroom_http::Answer {
+fn response(response: ApiResponse, id: String) -> strongroom_http::HttpResponse {
     let mut headers =
-        vec![("content-type", answer.protocol.content_type().to_owned()), ("x-amzn-requestid", id)];
-    if answer.protocol == Protocol::Cbor {
+        vec![("content-type", response.protocol.content_type().to_owned()), ("x-amzn-requestid", id)];
+    if response.protocol == Protocol::Cbor {
         headers.push(("smithy-protocol", "rpc-v2-cbor".to_owned()));
     }
-    if let Some(error) = answer.error.filter(|_| answer.protocol != Protocol::Query) {
+    if let Some(error) = response.error.filter(|_| response.protocol != Protocol::Query) {
         headers.push(("x-amzn-errortype", error.to_owned()));
     }
-    strongroom_http::Answer { status: answer.status, headers, body: answer.body }
+    strongroom_http::HttpResponse { status: response.status, headers, body: response.body }
 }

@@ -2,7 +2,7 @@
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use strongroom_http::{Answer, Call};
+use strongroom_http::{HttpRequest, HttpResponse};
 
 use crate::{Access, Caller, Exception, Member, Protocol, check, shown};
 
@@ -112,7 +112,7 @@ pub trait Service: Send + Sync {
 
     /// Answers a request that isn't a call of an operation, such as one for a CRL; `None` if the service has nothing at its path.
     /// Nobody has checked who sent it.
-    fn fetch(&self, _call: &Call<'_>, _access: &Access) -> Option<Answer> {
+    fn fetch(&self, _call: &HttpRequest<'_>, _access: &Access) -> Option<HttpResponse> {
         None
     }
 }

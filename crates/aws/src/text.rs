@@ -59,7 +59,7 @@ impl Text {
     }
 
     /// Returns what is wrong with a text, in words that follow its name: "must be ...".
-    pub fn fault(&self, text: &str) -> Option<String> {
+    pub fn violation(&self, text: &str) -> Option<String> {
         let length = text.chars().count();
         if length < self.min {
             return Some(format!("must have at least {} characters, but has {length}", self.min));

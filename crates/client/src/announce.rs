@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use strongroom_model::{Error, NodeId, Result, ReturnCode};
 use strongroom_wire::{
-    AnnouncedCall, CallFacts, CallRecord, CallVerdict, Extras, Judgement, NEXT_PLAN, Question, Request,
+    AnnouncedCall, CallFacts, CallQuery, CallRecord, CallVerdict, Extras, Judgement, NEXT_PLAN, Request,
     Response, UnexpectedResponse,
 };
 
@@ -34,7 +34,7 @@ pub struct Announced {
 impl Client {
     /// Announces a call, and waits as long as the daemon's fault plan says. `options` has its session and its route.
     pub fn announce(&self, call: &AnnouncedCall, scope: Scope, options: SendOptions<'_>) -> Announced {
-        let meets_plan = self.has_plan() && call.question == Question::Verdict;
+        let meets_plan = self.has_plan() && call.question == CallQuery::Verdict;
         if meets_plan {
             self.follow_plan(scope);
         }
@@ -48,7 +48,7 @@ impl Client {
             facts = judgement.facts;
             let CallVerdict::Waits(number) = judgement.verdict else { return Ok(judgement.verdict) };
             let (_, rest) =
-                self.ask(call, Question::Rest(number), SendOptions { route: Route::Node(node), ..options })?;
+                self.ask(call, CallQuery::Rest(number), SendOptions { route: Route::Node(node), ..options })?;
             facts.fault = rest.facts.fault;
             Ok(rest.verdict)
         });
@@ -61,7 +61,7 @@ impl Client {
             // A node that is busy says no more than that.
             Err(error) if error.code == ReturnCode::FUNCTION_FAILED => {
                 facts =
-                    self.ask(call, Question::Facts, options).map_or(facts, |(_, judgement)| judgement.facts);
+                    self.ask(call, CallQuery::Facts, options).map_or(facts, |(_, judgement)| judgement.facts);
                 Some(error)
             }
             Err(_) if is_judged && is_late() => {
@@ -95,7 +95,7 @@ impl Client {
     fn ask(
         &self,
         call: &AnnouncedCall,
-        question: Question,
+        question: CallQuery,
         options: SendOptions<'_>,
     ) -> Result<(NodeId, Judgement)> {
         match self.send(&Request::Announce(AnnouncedCall { question, ..call.clone() }), options)? {
@@ -112,7 +112,7 @@ impl Client {
     /// Reports whether the client sends a request only for a recording.
     pub(crate) fn only_records(&self, request: &Request) -> bool {
         match request {
-            Request::Announce(call) => call.question == Question::Facts || !self.has_plan(),
+            Request::Announce(call) => call.question == CallQuery::Facts || !self.has_plan(),
             Request::Record(_) => true,
             _ => false,
         }

@@ -31,7 +31,7 @@ use rustix::thread::sched_getcpu;
 use strongroom_model::{NodeId, wipe};
 use strongroom_wire::{Reply, append, renumber};
 
-use crate::resend::Failure;
+use crate::resend::SendError;
 use crate::wait::count_down;
 use waker::{GroupWaker, WaiterSet};
 
@@ -102,7 +102,7 @@ enum Outcome {
     Answered(Reply),
     /// Its caller must send it by itself.
     SendAlone,
-    Failed(Failure),
+    Failed(SendError),
 }
 
 /// The result of [`RequestBatcher::join`].
@@ -142,17 +142,17 @@ impl RequestBatcher {
         &self,
         only: Option<NodeId>,
         frame: impl FnOnce() -> io::Result<Vec<u8>>,
-        send: impl FnOnce(&mut Batch<'_>) -> Result<Option<Reply>, Failure>,
-    ) -> Result<Option<Reply>, Failure> {
+        send: impl FnOnce(&mut Batch<'_>) -> Result<Option<Reply>, SendError>,
+    ) -> Result<Option<Reply>, SendError> {
         let mut batch = match self.join(sched_getcpu(), only, frame) {
             Joined::Leader(batch) => batch,
             Joined::Done(Outcome::SendAlone) => Batch::empty(),
             Joined::Done(Outcome::Answered(reply)) => return Ok(Some(reply)),
-            Joined::Done(Outcome::Failed(failure)) => return Err(failure),
+            Joined::Done(Outcome::Failed(error)) => return Err(error),
         };
         let result = send(&mut batch);
-        if let Err(failure) = &result {
-            batch.fail(failure);
+        if let Err(error) = &result {
+            batch.fail(error);
         }
         result
     }
@@ -238,9 +238,9 @@ impl<'a> Batch<'a> {
     }
 
     /// Records that the requests without an outcome failed together with the leader's.
-    pub(crate) fn fail(&mut self, failure: &Failure) {
+    pub(crate) fn fail(&mut self, error: &SendError) {
         while !self.is_empty() {
-            self.finish_next(Outcome::Failed(failure.for_batched_request()));
+            self.finish_next(Outcome::Failed(error.for_batched_request()));
         }
     }
 

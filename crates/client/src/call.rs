@@ -1,7 +1,7 @@
 //! Shows the work of the libraries for OpenSSL and Java to fault plans and recordings, as calls of PKCS#11 functions.
 
 use strongroom_model::{Handle, MechanismType, NodeId, Profile, Result, ReturnCode};
-use strongroom_wire::{AnnouncedCall, Argument, CallRecord, Question, Request, Response};
+use strongroom_wire::{AnnouncedCall, Argument, CallQuery, CallRecord, Request, Response};
 
 use crate::announce::Scope;
 use crate::call_start::{CallStart, thread_id};
@@ -72,7 +72,7 @@ impl Client {
         let session = if has_plan { thread_id().into() } else { 0 };
         let announced = (is_recorded || has_plan).then(|| {
             let call =
-                AnnouncedCall { function: function.to_owned(), mechanism, key, question: Question::Verdict };
+                AnnouncedCall { function: function.to_owned(), mechanism, key, question: CallQuery::Verdict };
             let options =
                 SendOptions { route: Route::of_all(key.as_slice()), session, ..SendOptions::default() };
             (CallStart::now(), self.announce(&call, Scope::Cluster, options))

@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn what_belongs_to_a_node_goes_to_it_or_to_one_that_may_be_it() {
+    fn node_bound_request_goes_to_its_node() {
         let node_pools =
             [node_pool("/0", true, Some(0)), node_pool("/x", true, None), node_pool("/1", true, Some(1))];
         let only = Route::Of(Handle::session(NodeId(1), 3, 4)).only();
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn a_learned_node_gives_way_when_a_configured_one_turns_out_to_be_it() {
+    fn configured_node_replaces_same_discovered_node() {
         let node_pools = [node_pool("/mnt/0", true, None)];
         let members = [member(0, "/s/0")];
         let node_pools = follow(&node_pools, &members, false);

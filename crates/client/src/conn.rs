@@ -13,7 +13,7 @@ use strongroom_wire::{
 
 use crate::batching::Batch;
 use crate::channel::Channel;
-use crate::resend::Failure;
+use crate::resend::SendError;
 use crate::wait::InFlight;
 pub(crate) use introduction::{HELLO_TIMEOUT, at_once};
 
@@ -105,10 +105,10 @@ impl Conn {
         message: Outgoing<'_>,
         in_flight: &InFlight<'_>,
         batch: &mut Batch<'_>,
-    ) -> Result<Reply, Failure> {
+    ) -> Result<Reply, SendError> {
         // An unread answer would count as the answer to the next request.
         if self.broken || !self.frames.is_empty() || self.channel.is_over() {
-            return Err(Failure::NotSent(io::ErrorKind::BrokenPipe.into()));
+            return Err(SendError::NotSent(io::ErrorKind::BrokenPipe.into()));
         }
         self.channel.set_wake_policy(|| in_flight.wake_policy());
         let mut number = self.number.wrapping_add(1);
@@ -122,9 +122,9 @@ impl Conn {
             number = number.wrapping_add(1);
             match self.receive(number, &message, in_flight, false) {
                 Ok(reply) => batch.answer(reply),
-                Err(failure) => {
+                Err(error) => {
                     self.broken = true;
-                    batch.fail(&failure);
+                    batch.fail(&error);
                 }
             }
         }
@@ -138,7 +138,7 @@ impl Conn {
         message: &Outgoing<'_>,
         in_flight: &InFlight<'_>,
         single: bool,
-    ) -> Result<Reply, Failure> {
+    ) -> Result<Reply, SendError> {
         let mut answer = in_flight.answer(&mut self.channel, message.request);
         match self.frames.next(&mut answer, limits::MAX_FRAME) {
             Ok(Some(body)) => {
@@ -146,16 +146,16 @@ impl Conn {
                 self.frames.wipe();
                 match reply.and_then(|reply| self.add_data(reply, message.destination)) {
                     Ok(reply) if reply.number() == number => Ok(reply.message),
-                    Ok(reply) => Err(Failure::OutcomeUnknown(wrong_number(number, reply.number()))),
-                    Err(error) => Err(Failure::Fatal(malformed(self.node, &error))),
+                    Ok(reply) => Err(SendError::OutcomeUnknown(wrong_number(number, reply.number()))),
+                    Err(error) => Err(SendError::Fatal(malformed(self.node, &error))),
                 }
             }
             // A node closes a TLS connection only after it has answered all requests that it carried out.
-            Ok(None) if self.channel.is_tls() => Err(Failure::NotSent(io::Error::new(
+            Ok(None) if self.channel.is_tls() => Err(SendError::NotSent(io::Error::new(
                 io::ErrorKind::ConnectionAborted,
                 "the node closed the connection",
             ))),
-            Ok(None) => Err(Failure::OutcomeUnknown(io::ErrorKind::UnexpectedEof.into())),
+            Ok(None) => Err(SendError::OutcomeUnknown(io::ErrorKind::UnexpectedEof.into())),
             // A Unix socket returns this error if the node closed it before it read all our bytes. So the node never
             // read the complete request, if there was only one. Over shared memory, it read none.
             Err(error)
@@ -163,12 +163,12 @@ impl Conn {
                     && !self.channel.is_tls()
                     && error.kind() == io::ErrorKind::ConnectionReset =>
             {
-                Err(Failure::NotSent(error))
+                Err(SendError::NotSent(error))
             }
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-                Err(Failure::Fatal(malformed(self.node, &error)))
+                Err(SendError::Fatal(malformed(self.node, &error)))
             }
-            Err(error) => Err(Failure::OutcomeUnknown(error)),
+            Err(error) => Err(SendError::OutcomeUnknown(error)),
         }
     }
 
@@ -185,7 +185,7 @@ impl Conn {
     }
 
     /// Sends a request with long data, which never is in a batch. The node can't carry it out before it has all data.
-    fn send_long(&mut self, message: Numbered<Outgoing<'_>>) -> Result<(), Failure> {
+    fn send_long(&mut self, message: Numbered<Outgoing<'_>>) -> Result<(), SendError> {
         let data = message.message.long_data;
         let sent = if self.channel.has_data_room(data.len()) {
             encode(&message, &mut self.out).map_err(too_large)?;
@@ -196,23 +196,23 @@ impl Conn {
         };
         self.number = message.number();
         self.wipe();
-        sent.map_err(|error| Failure::NotSent(write_error(error)))
+        sent.map_err(|error| SendError::NotSent(write_error(error)))
     }
 
-    fn send(&mut self, message: Numbered<Outgoing<'_>>, batch: &mut Batch<'_>) -> Result<(), Failure> {
+    fn send(&mut self, message: Numbered<Outgoing<'_>>, batch: &mut Batch<'_>) -> Result<(), SendError> {
         encode(&message, &mut self.out).map_err(too_large)?;
         self.number = batch.write(self.node, message.number(), &mut self.out);
         let sent = match self.channel.write(&self.out) {
             Ok(written) => match self.channel.write_all(&self.out[written..]) {
                 // The node can't have carried out a request that wasn't written completely, but it may have carried
                 // out those before it.
-                Err(error) if !batch.is_empty() => Err(Failure::OutcomeUnknown(write_error(error))),
-                sent => sent.map_err(|error| Failure::NotSent(write_error(error))),
+                Err(error) if !batch.is_empty() => Err(SendError::OutcomeUnknown(write_error(error))),
+                sent => sent.map_err(|error| SendError::NotSent(write_error(error))),
             },
             Err(error) if !batch.is_empty() && self.channel.was_begun() => {
-                Err(Failure::OutcomeUnknown(write_error(error)))
+                Err(SendError::OutcomeUnknown(write_error(error)))
             }
-            Err(error) => Err(Failure::NotSent(write_error(error))),
+            Err(error) => Err(SendError::NotSent(write_error(error))),
         };
         self.wipe();
         sent
@@ -243,9 +243,9 @@ impl Drop for Conn {
     }
 }
 
-fn too_large(error: io::Error) -> Failure {
+fn too_large(error: io::Error) -> SendError {
     let message = format!("the request is too large for a node: {error}");
-    Failure::Fatal(Error::new(ReturnCode::DATA_LEN_RANGE, message))
+    SendError::Fatal(Error::new(ReturnCode::DATA_LEN_RANGE, message))
 }
 
 fn malformed(node: NodeId, error: &io::Error) -> Error {

@@ -5,7 +5,7 @@ use std::io;
 
 use rustix::io::Errno;
 use strongroom_model::{Error, ReturnCode};
-use strongroom_wire::{Question, Readiness, Reply, Request};
+use strongroom_wire::{CallQuery, Readiness, Reply, Request};
 
 use crate::config::Retry;
 use crate::conn::{Generation, NOBODY};
@@ -29,7 +29,7 @@ use crate::conn::{Generation, NOBODY};
 /// (1) `CKR_TOKEN_NOT_PRESENT` if this process has never reached the cluster. If only one node had the key or the object and
 /// it has stopped, the error is in the table of [`strongroom_wire::Request::properties`].
 #[derive(Debug)]
-pub(crate) enum Failure {
+pub(crate) enum SendError {
     /// No node read the complete request.
     NotSent(io::Error),
     /// The request was sent, and the node may have carried it out.
@@ -46,7 +46,7 @@ pub(crate) enum Failure {
 #[derive(Debug)]
 pub(crate) struct ResendRules {
     after_busy: bool,
-    /// True if the request may be sent once more after [`Failure::OutcomeUnknown`].
+    /// True if the request may be sent once more after [`SendError::OutcomeUnknown`].
     after_unknown_outcome: bool,
     /// True for an announcement or a record. Otherwise a plan would miss the call that finds the connection of a stopped node.
     describes_call: bool,
@@ -57,7 +57,7 @@ impl ResendRules {
     pub(crate) fn new(retry: Retry, request: &Request, has_approvals: bool) -> Self {
         let after_busy = retry == Retry::Standard;
         let describes_call = match request {
-            Request::Announce(call) => !matches!(call.question, Question::Rest(_)),
+            Request::Announce(call) => !matches!(call.question, CallQuery::Rest(_)),
             request => matches!(request, Request::Record(_)),
         };
         Self {
@@ -68,18 +68,18 @@ impl ResendRules {
     }
 
     /// Reports whether another node may get the request after a failure.
-    pub(crate) fn allow(&mut self, failure: &Failure) -> bool {
-        match failure {
-            Failure::NotSent(_) | Failure::Disconnected(_) => true,
-            Failure::Busy(_) => self.after_busy,
-            Failure::OutcomeUnknown(_) if self.describes_call => !failure.is_timeout(),
-            Failure::OutcomeUnknown(_) => std::mem::take(&mut self.after_unknown_outcome),
-            Failure::Fatal(_) => false,
+    pub(crate) fn allow(&mut self, error: &SendError) -> bool {
+        match error {
+            SendError::NotSent(_) | SendError::Disconnected(_) => true,
+            SendError::Busy(_) => self.after_busy,
+            SendError::OutcomeUnknown(_) if self.describes_call => !error.is_timeout(),
+            SendError::OutcomeUnknown(_) => std::mem::take(&mut self.after_unknown_outcome),
+            SendError::Fatal(_) => false,
         }
     }
 }
 
-impl Failure {
+impl SendError {
     /// Reports whether the request may be sent on another connection to the same node. The node may have restarted
     /// since this connection was used last.
     pub(crate) fn allows_other_connection(&self) -> bool {
@@ -116,7 +116,7 @@ impl Failure {
     }
 }
 
-impl Display for Failure {
+impl Display for SendError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NotSent(error) | Self::OutcomeUnknown(error) => error.fmt(f),
@@ -160,20 +160,20 @@ mod tests {
     #[test]
     fn batched_requests_may_go_to_another_node_after_a_rejection() {
         let rejection = Error::from(ReturnCode::DEVICE_MEMORY);
-        let disconnected = Failure::Disconnected(rejection.clone()).for_batched_request();
+        let disconnected = SendError::Disconnected(rejection.clone()).for_batched_request();
         assert!(
-            matches!(&disconnected, Failure::Disconnected(error) if *error == rejection),
+            matches!(&disconnected, SendError::Disconnected(error) if *error == rejection),
             "{disconnected:?}"
         );
-        let busy = Failure::Busy(rejection.clone()).for_batched_request();
-        assert!(matches!(&busy, Failure::Busy(error) if *error == rejection), "{busy:?}");
-        let fatal = Failure::Fatal(rejection).for_batched_request();
-        assert!(matches!(fatal, Failure::OutcomeUnknown(_)), "{fatal:?}");
+        let busy = SendError::Busy(rejection.clone()).for_batched_request();
+        assert!(matches!(&busy, SendError::Busy(error) if *error == rejection), "{busy:?}");
+        let fatal = SendError::Fatal(rejection).for_batched_request();
+        assert!(matches!(fatal, SendError::OutcomeUnknown(_)), "{fatal:?}");
     }
 
     #[test]
     fn a_lost_answer_is_asked_for_once_more_if_that_does_no_harm() {
-        let lost = || Failure::OutcomeUnknown(io::ErrorKind::UnexpectedEof.into());
+        let lost = || SendError::OutcomeUnknown(io::ErrorKind::UnexpectedEof.into());
         let mut rules = ResendRules::new(Retry::Standard, &Request::Info, false);
         assert!(rules.allow(&lost()) && !rules.allow(&lost()));
         for mut rules in [
@@ -186,7 +186,7 @@ mod tests {
             ResendRules::new(Retry::Off, &Request::Info, false),
         ] {
             assert!(!rules.allow(&lost()), "{rules:?}");
-            assert!(rules.allow(&Failure::NotSent(io::ErrorKind::BrokenPipe.into())));
+            assert!(rules.allow(&SendError::NotSent(io::ErrorKind::BrokenPipe.into())));
         }
     }
 }

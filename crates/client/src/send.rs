@@ -19,7 +19,7 @@ use crate::client::Client;
 use crate::delivery_error::{describe, outcome_unknown};
 use crate::node_pool::NodePool;
 use crate::refusals::note_failure;
-use crate::resend::{Failure, ResendRules, may_try_without_authentication};
+use crate::resend::{ResendRules, SendError, may_try_without_authentication};
 use crate::wait::InFlight;
 
 /// The first pause before all nodes are tried again. Each further pause is half as long again.
@@ -170,14 +170,14 @@ impl Client {
                 Err(failure) if rules.allow(&failure) => {
                     all_stopped &= failure.shows_stopped_node();
                     describe(&mut reasons, &node_pool, &failure);
-                    if let Failure::Disconnected(error) | Failure::Busy(error) = failure {
+                    if let SendError::Disconnected(error) | SendError::Busy(error) = failure {
                         rejection = Some(error);
                     }
                 }
-                Err(Failure::NotSent(error) | Failure::OutcomeUnknown(error)) => {
+                Err(SendError::NotSent(error) | SendError::OutcomeUnknown(error)) => {
                     return Err(outcome_unknown(&node_pool, &error));
                 }
-                Err(Failure::Disconnected(error) | Failure::Busy(error) | Failure::Fatal(error)) => {
+                Err(SendError::Disconnected(error) | SendError::Busy(error) | SendError::Fatal(error)) => {
                     return Err(error);
                 }
             }

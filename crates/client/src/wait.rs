@@ -119,13 +119,13 @@ impl Wait {
 
 impl InFlight<'_> {
     /// Returns the reader of a request's answer.
-    pub(crate) fn answer<'a>(&'a self, channel: &'a mut Channel, request: &Request) -> Answer<'a> {
+    pub(crate) fn answer<'a>(&'a self, channel: &'a mut Channel, request: &Request) -> SpinningReader<'a> {
         let wait = self.wait;
         let properties = request.properties();
         let kind = &wait.kinds[kind_of(&properties)];
         let spins = self.others == 0 && !wait.budget.is_zero() && kind.is_due() && wait.cores() > 1;
         let limit = wait.limit.map(|limit| limit.saturating_mul(properties.work.time_limit_factor()));
-        Answer { channel, wait, limit, spin: spins.then_some(kind) }
+        SpinningReader { channel, wait, limit, spin: spins.then_some(kind) }
     }
 
     /// Returns how caller and node sleep if they share memory. [`WakePolicy`] says why.
@@ -190,14 +190,14 @@ impl Kind {
 }
 
 /// Reads an answer. Spins until its first bytes come, if that pays.
-pub(crate) struct Answer<'a> {
+pub(crate) struct SpinningReader<'a> {
     channel: &'a mut Channel,
     wait: &'a Wait,
     limit: Option<Duration>,
     spin: Option<&'a Kind>,
 }
 
-impl Read for Answer<'_> {
+impl Read for SpinningReader<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if let Some(kind) = self.spin.take() {
             let begun = Instant::now();

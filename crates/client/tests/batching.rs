@@ -7,10 +7,11 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Barrier, Mutex};
 use std::time::Duration;
 
-use common::{Act, Call, FakeNode, client, config, generate, login, obedient, refused, sign, until};
 use strongroom_client::{Client, ClusterConfig, Retry, Route};
 use strongroom_model::{Blob, ReturnCode};
 use strongroom_wire::{Attach, Request, Response};
+
+use common::{Act, Call, FakeNode, client, config, generate, login, obedient, refused, sign, until};
 
 /// Returns the most requests in flight without batching.
 fn few() -> usize {
@@ -115,7 +116,7 @@ fn without_retries_each_caller_gets_the_error() {
 /// The node forgets the login of a connection after some requests, and sometimes right after the one with the ticket,
 /// but accepts the ticket.
 #[test]
-fn batched_requests_are_repeated_with_the_ticket_if_the_login_is_rejected() {
+fn rejected_batch_is_retried_with_ticket() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("0");
     let (requests, tickets) = (AtomicUsize::new(0), AtomicUsize::new(0));

@@ -6,13 +6,14 @@ use std::sync::Barrier;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use strongroom_client::{Client, Retry, Route, SendOptions};
+use strongroom_model::{Blob, Error, ReturnCode};
+use strongroom_wire::{Rejection, Request, Response, Welcome, encode};
+
 use common::{
     AT_ONCE, Act, Call, FakeNode, client, cluster, code, config, generate, obedient, patient_client, random,
     sign, until,
 };
-use strongroom_client::{Client, Retry, Route, SendOptions};
-use strongroom_model::{Blob, Error, ReturnCode};
-use strongroom_wire::{Rejection, Request, Response, Welcome, encode};
 
 #[test]
 fn requests_one_after_another_share_a_connection() {
@@ -37,7 +38,7 @@ fn a_surplus_answer_is_ignored() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("0");
     let node = FakeNode::start(&path, 0, |seen| match obedient(seen) {
-        Act::Answer(result) if seen.conn == 0 => Act::Twice(result),
+        Act::Respond(result) if seen.conn == 0 => Act::Twice(result),
         act => act,
     });
     let client = client(&[&path]);
@@ -264,7 +265,7 @@ fn a_rejected_client_returns_the_nodes_error() {
 }
 
 #[test]
-fn the_client_asks_again_about_the_cluster_for_a_probe_and_after_changes() {
+fn cluster_info_is_refreshed_on_probe_and_change() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("0");
     let node = FakeNode::start_in(&path, 0, cluster(&[(0, &path)]), obedient);
@@ -311,7 +312,7 @@ fn an_answer_to_another_request_is_an_error() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("0");
     let node = FakeNode::start(&path, 0, |seen| match obedient(seen) {
-        Act::Answer(result) if seen.conn % 2 == 0 => Act::Misnumbered(result),
+        Act::Respond(result) if seen.conn % 2 == 0 => Act::Misnumbered(result),
         act => act,
     });
     let client = client(&[&path]);
@@ -326,7 +327,7 @@ fn an_answer_to_another_request_is_an_error() {
 }
 
 #[test]
-fn long_data_arrives_as_if_the_request_had_it_and_is_sent_again_after_a_failure() {
+fn long_data_arrives_whole_and_is_resent_after_failure() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("0");
     let node = FakeNode::start(&path, 0, |seen| match &seen.envelope.request {

@@ -46,13 +46,13 @@ impl World {
                 });
             }
             match &seen.envelope.request {
-                Request::Info => Act::Answer(Ok(Response::Cluster(ClusterInfo::clone(&info)))),
+                Request::Info => Act::Respond(Ok(Response::Cluster(ClusterInfo::clone(&info)))),
                 Request::Login(login) if login.password != state.password => {
                     refused(ReturnCode::PIN_INCORRECT)
                 }
                 Request::Find { .. } => {
                     let objects = state.key.into_iter().map(object).collect();
-                    Act::Answer(Ok(Response::Found(Found { objects, more: false })))
+                    Act::Respond(Ok(Response::Found(Found { objects, more: false })))
                 }
                 Request::Sign { operation, .. } if Some(operation.key) != state.key => {
                     refused(ReturnCode::KEY_HANDLE_INVALID)

@@ -2,10 +2,11 @@
 
 mod common;
 
-use common::{Call, FakeNode, client, generate, login, obedient, random, until};
 use strongroom_client::Route;
 use strongroom_model::{NodeId, ReturnCode, Role};
 use strongroom_wire::Request;
+
+use common::{Call, FakeNode, client, generate, login, obedient, random, until};
 
 #[test]
 fn a_child_is_another_instance_of_the_same_process_group() {
@@ -90,7 +91,7 @@ fn a_child_that_logs_out_leaves_its_parent_logged_in() {
 }
 
 #[test]
-fn a_child_knows_where_its_parent_has_session_objects_but_does_not_close_them() {
+fn child_sees_but_does_not_close_parent_sessions() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("0");
     let node = FakeNode::start(&path, 0, obedient);

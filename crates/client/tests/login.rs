@@ -5,13 +5,14 @@ mod common;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use strongroom_client::Route;
+use strongroom_model::{Blob, ReturnCode, Role};
+use strongroom_wire::{EarlierLogin, Readiness, Reply, Request, Response};
+
 use common::{
     AT_ONCE, Act, Call, FakeNode, client, code, login, obedient, patient_client, random, refused, sign,
     ticket,
 };
-use strongroom_client::Route;
-use strongroom_model::{Blob, ReturnCode, Role};
-use strongroom_wire::{EarlierLogin, Readiness, Reply, Request, Response};
 
 /// Returns the login that came with each request.
 fn attached(node: &FakeNode) -> Vec<Option<String>> {
@@ -177,7 +178,7 @@ fn a_ticket_is_renewed_at_half_its_life() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("0");
     let node = FakeNode::start(&path, 0, |seen| match seen.envelope.request {
-        Request::Login(_) => Act::Answer(Ok(Response::Ticket(ticket("short", 8)))),
+        Request::Login(_) => Act::Respond(Ok(Response::Ticket(ticket("short", 8)))),
         _ => obedient(seen),
     });
     let client = client(&[&path]);

@@ -5,13 +5,14 @@ mod common;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use strongroom_client::{Client, ClusterConfig, Retry, Route};
+use strongroom_model::{Error, Handle, NodeId, ReturnCode};
+use strongroom_wire::{Operation, Readiness, Reply, Request, Response, StreamKind};
+
 use common::{
     AT_ONCE, Act, Call, FakeNode, client, cluster, code, config, generate, obedient, patient_client, random,
     sign, until,
 };
-use strongroom_client::{Client, ClusterConfig, Retry, Route};
-use strongroom_model::{Error, Handle, NodeId, ReturnCode};
-use strongroom_wire::{Operation, Readiness, Reply, Request, Response, StreamKind};
 
 const NODES: usize = 3;
 
@@ -36,7 +37,7 @@ fn on(node: usize) -> impl Fn(&common::Seen) -> Act {
     move |seen| match &seen.envelope.request {
         Request::GenerateKey { .. } => {
             let handle = Handle::session(NodeId(node as u16), 1, 7);
-            Act::Answer(Ok(Response::Object(common::object(handle))))
+            Act::Respond(Ok(Response::Object(common::object(handle))))
         }
         _ => obedient(seen),
     }

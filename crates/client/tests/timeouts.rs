@@ -7,10 +7,11 @@ use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use common::{Act, Call, FakeNode, cluster, code, config, generate, obedient, object, random, sign, until};
 use strongroom_client::{Client, ClusterConfig, Retry, Route};
 use strongroom_model::{Handle, NodeId, ReturnCode};
 use strongroom_wire::{Frames, Hello, Response, Stream, Welcome, decode, encode};
+
+use common::{Act, Call, FakeNode, cluster, code, config, generate, obedient, object, random, sign, until};
 
 /// Long enough for a busy machine, and short enough for a test.
 const LIMIT_MS: u64 = 400;
@@ -29,7 +30,7 @@ fn silent(_: &common::Seen) -> Act {
 }
 
 #[test]
-fn idempotent_requests_are_repeated_on_other_nodes_which_are_then_preferred() {
+fn timeout_moves_idempotent_requests_to_another_node() {
     let dir = tempfile::tempdir().unwrap();
     let [dumb, well] = paths(&dir);
     let node = FakeNode::start_in(&dumb, 0, cluster(&[(0, &dumb), (1, &well)]), silent);
@@ -73,7 +74,7 @@ fn generating_keys_may_take_ten_times_as_long() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("0");
     let _node = FakeNode::start(&path, 0, |seen| match obedient(seen) {
-        Act::Answer(result) => Act::Late(LIMIT * 2, result),
+        Act::Respond(result) => Act::Late(LIMIT * 2, result),
         act => act,
     });
     let client = Client::new(impatient(&[&path]));
@@ -90,7 +91,7 @@ fn connections_to_a_silent_node_stay_open_until_there_is_another() {
     let path = dir.path().join("0");
     let node = FakeNode::start(&path, 0, |seen| match (seen.conn, &seen.envelope.request) {
         (0, strongroom_wire::Request::GenerateKey { .. }) => {
-            Act::Answer(Ok(Response::Object(object(Handle::session(NodeId(0), 1, 1)))))
+            Act::Respond(Ok(Response::Object(object(Handle::session(NodeId(0), 1, 1)))))
         }
         (0, _) => Act::Nothing,
         _ => obedient(seen),

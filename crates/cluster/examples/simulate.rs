@@ -13,7 +13,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use strongroom_cluster::simulator::{Failure, Planted, Settings, Tally, run};
+use strongroom_cluster::simulator::{FailedRun, Planted, Settings, Tally, run};
 
 /// How often it tells how far it is.
 const TELL_EVERY: Duration = Duration::from_secs(60);
@@ -70,7 +70,7 @@ fn main() -> ExitCode {
     if failures.is_empty() && told.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn simulate(options: &Options, began: Instant) -> (Tally, Vec<Failure>) {
+fn simulate(options: &Options, began: Instant) -> (Tally, Vec<FailedRun>) {
     let next = AtomicU64::new(options.from);
     let end = options.from.saturating_add(options.seeds);
     let (tally, failures) = (Mutex::new(Tally::new()), Mutex::new(Vec::new()));
@@ -101,7 +101,7 @@ fn simulate(options: &Options, began: Instant) -> (Tally, Vec<Failure>) {
         }
     });
     let mut failures = failures.into_inner().unwrap();
-    failures.sort_by_key(|failure: &Failure| failure.seed);
+    failures.sort_by_key(|failure: &FailedRun| failure.seed);
     (tally.into_inner().unwrap(), failures)
 }
 
@@ -111,7 +111,7 @@ fn add(tally: &mut Tally, more: BTreeMap<(&'static str, &'static str), u64>) {
     }
 }
 
-fn note(failure: Failure, options: &Options, failures: &Mutex<Vec<Failure>>, stop: &AtomicBool) {
+fn note(failure: FailedRun, options: &Options, failures: &Mutex<Vec<FailedRun>>, stop: &AtomicBool) {
     let planted = options.settings.planted.is_some();
     if !planted {
         eprintln!("FAILED {failure}");
@@ -121,8 +121,8 @@ fn note(failure: Failure, options: &Options, failures: &Mutex<Vec<Failure>>, sto
     stop.fetch_or(!planted && failures.len() >= ENOUGH, Ordering::Relaxed);
 }
 
-fn panicked(seed: u64) -> Failure {
-    Failure { seed, step: 0, action: "?".to_owned(), violation: "it panicked".to_owned() }
+fn panicked(seed: u64) -> FailedRun {
+    FailedRun { seed, step: 0, action: "?".to_owned(), violation: "it panicked".to_owned() }
 }
 
 fn tell_how_far(done: u64, told: &Mutex<Instant>) {

@@ -217,7 +217,7 @@ impl CommitCoordinator {
         (self.addresses.read())(node).address
     }
 
-    /// Renews the list of nodes that clients get.
+    /// Updates the list of nodes that clients get.
     pub(crate) fn publish(&self) {
         let daemon = self.store().shared().map(|shared| shared.daemon());
         let (members, epoch) = {

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_forgotten_isnt_taken_for_nothing() {
+    fn pruned_history_differs_from_empty_history() {
         let key = |n| RecordKey::Object(Handle(n));
         let mut history = History::new(10);
         history.shorten(3);

@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_survive_and_nothing_else_is_one() {
+    fn keys_round_trip_and_garbage_is_refused() {
         let name = || "app".parse().unwrap();
         let keys = [
             RecordKey::Policy,

@@ -15,11 +15,10 @@ use crate::cluster_handle::NodeClusterHandle;
 use crate::commit_coordinator::CommitCoordinator;
 use crate::draft::Draft;
 use crate::handle_allocator::{HandleAllocator, next_end};
-use crate::keys;
 use crate::members::Members;
 use crate::registers::Machine;
 use crate::replication::no_such_node;
-use crate::{Cluster, ClusterError};
+use crate::{Cluster, ClusterError, keys};
 
 /// The status of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -98,7 +97,7 @@ impl Nodes {
                 masking: Arc::clone(&self.masking),
                 replica,
             });
-            link.lead_to(&node);
+            link.set_node(&node);
             node
         });
         self.node_entries.write().entry(id).or_default().node = Some(Arc::clone(&node));

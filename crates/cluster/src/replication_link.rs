@@ -39,7 +39,7 @@ impl ReplicationLink {
     }
 
     /// Sets the node, once.
-    pub(crate) fn lead_to(&self, node: &Arc<Node>) {
+    pub(crate) fn set_node(&self, node: &Arc<Node>) {
         let _ = self.node.set(Arc::downgrade(node));
     }
 

@@ -3,13 +3,13 @@
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use strongroom_cluster::simulator::{Failure, Planted, Settings, Tally, run};
+use strongroom_cluster::simulator::{FailedRun, Planted, Settings, Tally, run};
 
 /// The number of seeds within which the simulator must find a planted fault.
 const PLANTED_SEEDS: u64 = 500;
 
 /// Runs seeds on all cores until one fails or all are done.
-fn run_all(seeds: u64, settings: &Settings) -> (Tally, Option<Failure>) {
+fn run_all(seeds: u64, settings: &Settings) -> (Tally, Option<FailedRun>) {
     let (next, found) = (AtomicU64::new(0), Mutex::new(None));
     let total = Mutex::new(Tally::new());
     std::thread::scope(|scope| {

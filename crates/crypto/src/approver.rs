@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn its_signature_and_no_other() {
+    fn approver_key_verifies_only_its_signature() {
         let (ours, other) = (key(2048), key(2048));
         let approver = ApproverKey::from_spki(&spki(&ours.to_public_key())).unwrap();
         let digest: [u8; 32] = Sha256::digest(b"approval data").into();

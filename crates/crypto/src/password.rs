@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn the_right_password_and_no_other() {
+    fn only_right_password_verifies() {
         let phc = hash(b"correct horse").unwrap();
         assert!(phc.starts_with("$argon2id$v=19$m=19456,t=2,p=1$"), "{phc}");
         assert!(verify(b"correct horse", &phc));
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_file_adds_to_a_password_doesnt_count() {
+    fn bom_and_line_end_are_not_part_of_password() {
         for given in ["secret", "secret\n", "secret\r\n", "\u{feff}secret", "\u{feff}secret\r\n\n"] {
             assert!(verify(b"secret", &hash(given.as_bytes()).unwrap()), "{given:?}");
             assert!(verify(given.as_bytes(), &hash(b"secret").unwrap()), "{given:?}");
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_hash_matches_nothing() {
+    fn malformed_hash_matches_no_password() {
         let good = hash(b"x").unwrap();
         let mut strings = vec![
             String::new(),

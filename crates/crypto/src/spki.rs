@@ -7,16 +7,15 @@ use p256::pkcs8::spki::{AlgorithmIdentifierRef, SubjectPublicKeyInfoRef};
 use strongroom_model::algorithm_sizes::MIN_RSA_BITS;
 use strongroom_model::{AttributeType, Attributes, Error, KeyType, ObjectClass, Result, ReturnCode};
 
-use crate::Key;
 use crate::dh::DhPublic;
 use crate::ec::{Curve, octet_string};
 use crate::ffi::kem::Kem;
 use crate::ffi::pqdsa::Dsa;
-use crate::hashbased;
 use crate::key::number_of;
 use crate::octets::ByteCurve;
 use crate::rsa::RsaPublic;
 use crate::sets::{self, ParameterSet};
+use crate::{Key, hashbased};
 
 /// Decodes a public key. Returns its type and the attributes of its material, which AWS-LC has checked.
 ///
@@ -219,15 +218,16 @@ fn too_large(error: der::Error) -> Error {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use strongroom_model::{Mechanism, MechanismType};
+
+    use super::*;
 
     fn made(kind: MechanismType, template: &Attributes) -> Key {
         crate::generate_pair(&Mechanism::plain(kind), template).unwrap().public_key
     }
 
     #[test]
-    fn what_is_encoded_is_read_again() {
+    fn spki_round_trips() {
         let rsa = Attributes::new().with(AttributeType::MODULUS_BITS, 2048);
         let curve = [0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07];
         let ec = Attributes::new().with(AttributeType::EC_PARAMS, &curve[..]);

@@ -281,7 +281,7 @@ fn an_old_head_is_found() {
 }
 
 #[test]
-fn what_is_known_from_elsewhere_must_be_there() {
+fn verification_requires_known_head() {
     let bench = Bench::new();
     bench.five();
     let (log, head) = (fs::read(bench.log()).unwrap(), fs::read(bench.head()).unwrap());
@@ -302,7 +302,7 @@ fn what_is_known_from_elsewhere_must_be_there() {
 }
 
 #[test]
-fn damage_that_a_start_finds_is_told_for_good() {
+fn damage_found_at_startup_is_recorded_permanently() {
     type Damage = fn(&Bench);
     let cases: [(&str, Damage); 4] = [
         ("cut", |bench| {
@@ -444,7 +444,7 @@ fn an_unwritable_log_refuses_and_loses_nothing() {
 }
 
 #[test]
-fn a_head_is_never_further_behind_than_a_check_takes() {
+fn head_lag_stays_within_verification_limit() {
     let bench = Bench::new();
     let settler = Arc::new(Settler::default());
     let sink = bench.open(0).0.settled_by(&settler);

@@ -52,7 +52,7 @@ fn a_cluster_is_backed_up_when_it_has_users_and_once_a_day() {
 }
 
 #[test]
-fn the_last_backup_of_a_cluster_a_copy_and_what_never_expires_stay() {
+fn retention_keeps_last_backup_pinned_backups_and_copies() {
     let policy = BackupPolicy::default();
     let [old, older] = [backup("mine", 2 * DAY), backup("mine", DAY)];
     let kept = BackupInfo { never_expires: true, ..backup("mine", 0) };
@@ -118,7 +118,7 @@ fn a_copy_is_no_newer_than_its_source() {
 }
 
 #[test]
-fn a_catalogue_is_what_it_was_after_a_restart() {
+fn catalog_survives_restart() {
     let folder = tempfile::tempdir().unwrap();
     let catalogue = Catalogue::open(folder.path(), None).unwrap();
     let (first, second) = (backup("mine", 2), backup("mine", 1));
@@ -149,7 +149,7 @@ fn a_catalogue_is_what_it_was_after_a_restart() {
 
 /// Its time may come just when somebody has it back.
 #[test]
-fn a_backup_that_was_had_back_stays() {
+fn restored_backup_is_not_deleted() {
     let folder = tempfile::tempdir().unwrap();
     let catalogue = Catalogue::open(folder.path(), None).unwrap();
     let made = backup("mine", 1);

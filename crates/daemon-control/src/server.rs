@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_socket_that_others_may_use_answers_only_with_the_command_that_helps() {
+    fn exposed_control_socket_only_returns_advice() {
         let dir = tempfile::tempdir().unwrap();
         let home = Home::new(dir.path().join("home"));
         home.prepare().unwrap();

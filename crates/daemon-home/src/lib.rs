@@ -316,7 +316,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_home_is_made_for_others_to_pass_and_not_to_read() {
+    fn new_home_is_traversable_but_not_listable() {
         let dir = tempfile::tempdir().unwrap();
         let home = Home::new(dir.path().join("deep/home"));
         home.prepare().unwrap();
@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn a_home_that_others_can_read_is_refused_with_the_command_that_helps() {
+    fn readable_home_is_refused_with_chmod_advice() {
         for mode in [0o755, 0o733, 0o744, 0o750] {
             let dir = tempfile::tempdir().unwrap();
             fs::set_permissions(dir.path(), fs::Permissions::from_mode(mode)).unwrap();

@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_sent_counts_too_and_is_given_back_when_it_gets_tight() {
+    fn output_buffers_count_and_are_released_under_pressure() {
         let budget = Budget::of(16 * MIB);
         let (mut one, mut two) = (budget.join(), budget.join());
         assert!(!one.note(2 * MIB), "there's room");

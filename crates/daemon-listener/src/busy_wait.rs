@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn waits_record_failure_become_rare_and_one_that_paid_forgives() {
+    fn busy_wait_backs_off_after_misses_and_resets_on_success() {
         let activity = Activity::with_cores(2);
         let mut waiter = activity.join();
         let (mut near, far) = UnixStream::pair().unwrap();

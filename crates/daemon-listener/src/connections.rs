@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn there_are_no_more_than_the_limit() {
+    fn connections_are_limited() {
         let connections = Arc::new(Connections::default());
         let stream = || Stream::new(UnixStream::pair().unwrap().0);
         let first = connections.admit(stream(), 2);

@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn there_are_no_more_than_the_limit() {
+    fn channels_are_limited() {
         let memory_pool = SharedMemoryPool::with_limits(2, 0);
         let (one, two) = (memory_pool.make(), memory_pool.make());
         assert!(one.is_some() && two.is_some());

@@ -195,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_invitation_survives_mail_and_what_is_incomplete_is_named() {
+    fn invitation_survives_wrapping_and_reports_truncation() {
         let store = StoreSettings { etcd: "etcd://a".to_owned(), ..StoreSettings::default() };
         let text = InvitationText { store: store.clone(), id: [7; 16], secret: random::blob(32) };
         let written = String::from_utf8(text.write().to_vec()).unwrap();

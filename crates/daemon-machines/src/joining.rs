@@ -9,7 +9,7 @@ use strongroom_daemon_control::StoreSettings;
 use strongroom_daemon_home::files::FileError;
 use strongroom_daemon_home::{Home, HomeError, files};
 use strongroom_formats::v2;
-use strongroom_store::etcd::{Answer, EtcdClient, EtcdError, EtcdRevision, Operation, Transaction};
+use strongroom_store::etcd::{EtcdClient, EtcdError, EtcdRevision, Operation, Transaction, TxnResponse};
 
 use super::invitation::{InvitationError, InvitationText, OtherVersion, State, decode, encode, proof};
 use super::settings;
@@ -144,7 +144,7 @@ fn exchange(
 }
 
 /// Checks that etcd's record of an invitation is open, and returns its revision.
-fn check_open(found: &Answer) -> Result<EtcdRevision, InvitationError> {
+fn check_open(found: &TxnResponse) -> Result<EtcdRevision, InvitationError> {
     let record = found.records.first().ok_or(InvitationError::Unknown)?;
     match record.value.first() {
         Some(state) if *state == State::Open as u8 => Ok(record.changed),

@@ -25,8 +25,8 @@ use strongroom_daemon_control::StoreSettings;
 use strongroom_daemon_home as home;
 use strongroom_daemon_home::Home;
 use strongroom_store::etcd::{
-    AcknowledgedFile, Answer, DaemonId, EtcdClient, EtcdParts, EtcdRecord, EtcdStore, KeyCipher, Memo,
-    Operation, Transaction,
+    AcknowledgedFile, DaemonId, EtcdClient, EtcdParts, EtcdRecord, EtcdStore, KeyCipher, Memo, Operation,
+    Transaction, TxnResponse,
 };
 use strongroom_store::{Store, StoreError};
 
@@ -192,7 +192,7 @@ impl SharedStores {
         [self.prefix.as_bytes(), b"/", kind.as_bytes(), rest].concat()
     }
 
-    pub(super) fn transact(&self, transaction: Transaction) -> Result<Answer, MachinesError> {
+    pub(super) fn transact(&self, transaction: Transaction) -> Result<TxnResponse, MachinesError> {
         self.client.transact(&transaction).map_err(|error| StoreError::from(&error).into())
     }
 

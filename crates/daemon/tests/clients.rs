@@ -11,10 +11,10 @@ use strongroom_wire::{PROTOCOL, Rejection, Request, Welcome, encode};
 use common::{Client, TestHome, create, wait_until};
 
 /// The reply to a client's first message.
-type Answer = Result<Welcome, Rejection>;
+type Handshake = Result<Welcome, Rejection>;
 
 #[test]
-fn what_one_node_made_the_other_finds() {
+fn key_created_on_one_node_is_found_on_another() {
     let home = TestHome::new();
     let daemon = home.start();
     let mut first = Client::login(&home.socket(0), 1);
@@ -36,14 +36,14 @@ fn a_client_that_is_turned_away_is_told_why() {
     encode(&hello, &mut frame).unwrap();
     let mut stranger = Client::dial(&home.socket(0));
     stranger.stream.write_all(&frame).unwrap();
-    let why = stranger.receive::<Answer>().unwrap().expect("an answer").unwrap_err();
+    let why = stranger.receive::<Handshake>().unwrap().expect("an answer").unwrap_err();
     assert!(why.message.contains(&format!("the client speaks protocol {}", PROTOCOL + 1)), "{why:?}");
     assert!(why.message.contains("the daemon is too old"), "{why:?}");
     assert!(stranger.is_dropped());
 
     let _crowd: Vec<_> = (0..limits::MAX_CONNECTIONS).map(|_| Client::dial(&home.socket(1))).collect();
     let mut late = Client::dial(&home.socket(1));
-    let why = late.receive::<Answer>().unwrap().expect("an answer").unwrap_err();
+    let why = late.receive::<Handshake>().unwrap().expect("an answer").unwrap_err();
     assert!(why.message.contains("4096 connections, the maximum"), "{why:?}");
     assert!(late.is_dropped());
 }
@@ -67,7 +67,7 @@ fn many_clients_at_once() {
 
 /// Short messages don't wait for the memory of long ones, nor users' long ones for those of unauthenticated clients.
 #[test]
-fn unfinished_messages_of_strangers_take_little_memory_and_leave_the_rest_to_users() {
+fn partial_messages_before_login_use_bounded_memory() {
     const STRANGERS: u8 = 60;
     let home = TestHome::new();
     let daemon = home.spawn();

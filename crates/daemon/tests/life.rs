@@ -220,7 +220,7 @@ fn a_port_that_somebody_took_costs_one_node_its_tcp_address_alone() {
 }
 
 #[test]
-fn a_damaged_cluster_does_not_stop_the_others_and_is_replaced_by_its_backup() {
+fn damaged_cluster_is_isolated_and_restorable() {
     let home = TestHome::new();
     let daemon = home.start();
     daemon.create_cluster(cluster("second")).unwrap();
@@ -265,7 +265,7 @@ fn a_damaged_cluster_does_not_stop_the_others_and_is_replaced_by_its_backup() {
 }
 
 #[test]
-fn a_cluster_of_another_root_key_is_not_served_until_the_right_one_is_back() {
+fn cluster_is_served_only_with_its_root_key() {
     let home = TestHome::new();
     drop(home.start());
     let right = fs::read(home.home.root_key()).unwrap();
@@ -282,7 +282,7 @@ fn a_cluster_of_another_root_key_is_not_served_until_the_right_one_is_back() {
 }
 
 #[test]
-fn keys_that_a_cluster_needs_are_put_back_if_somebody_replaces_them() {
+fn replaced_root_keys_are_written_back() {
     let home = TestHome::new();
     let daemon = home.start();
     let own = fs::read(home.home.root_key()).unwrap();

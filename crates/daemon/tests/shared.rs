@@ -109,7 +109,7 @@ fn offered(home: &TestHome, instance: u8) -> (Stream, Option<OwnedFd>) {
 }
 
 #[test]
-fn requests_go_by_memory_alone_or_together_and_large_ones_by_the_socket() {
+fn small_requests_use_shared_memory_and_large_ones_the_socket() {
     let home = TestHome::new();
     let _daemon = home.start();
     let mut client = Sharing::connect(&home, 1);
@@ -127,7 +127,7 @@ fn requests_go_by_memory_alone_or_together_and_large_ones_by_the_socket() {
 }
 
 #[test]
-fn who_wants_no_memory_goes_on_by_the_socket() {
+fn client_without_shared_memory_uses_socket() {
     let home = TestHome::new();
     let _daemon = home.start();
     let (mut socket, memory) = offered(&home, 1);
@@ -171,7 +171,7 @@ fn garbage_in_memory_costs_only_its_sender_the_connection() {
 }
 
 #[test]
-fn only_users_get_a_data_area_and_data_without_a_place_ends_the_connection() {
+fn data_area_requires_login() {
     let home = TestHome::new();
     let _daemon = home.start();
     let update = |len| Request::Update { stream: 1, data: Blob::zeroed(len) };

@@ -60,7 +60,7 @@ fn requests_that_came_in_one_piece_are_answered_in_one_and_in_order() {
 }
 
 #[test]
-fn whole_requests_are_answered_though_the_next_is_not_there() {
+fn complete_request_is_answered_before_next_arrives() {
     let home = TestHome::new();
     let _daemon = home.start();
     let mut client = Client::connect(&home.socket(0), 1);
@@ -78,7 +78,7 @@ fn whole_requests_are_answered_though_the_next_is_not_there() {
 }
 
 #[test]
-fn answers_do_not_wait_for_what_takes_long() {
+fn replies_do_not_wait_for_slow_requests() {
     let home = TestHome::new();
     let _daemon = home.start();
     let mut client = Client::login(&home.socket(0), 1);

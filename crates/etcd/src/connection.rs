@@ -10,7 +10,7 @@ use etcd_client::{
 };
 use rustix::time::{ClockId, clock_gettime};
 use strongroom_store::etcd::{
-    Answer, EtcdClient, EtcdError, EtcdEvent, EtcdRecord, EtcdRevision, Operation, Transaction, Watch,
+    EtcdClient, EtcdError, EtcdEvent, EtcdRecord, EtcdRevision, Operation, Transaction, TxnResponse, Watch,
     Watcher,
 };
 use tokio::runtime::Runtime;
@@ -145,7 +145,7 @@ impl Connection {
 }
 
 impl EtcdClient for Connection {
-    fn transact(&self, transaction: &Transaction) -> Result<Answer, EtcdError> {
+    fn transact(&self, transaction: &Transaction) -> Result<TxnResponse, EtcdError> {
         let is_read_only = transaction
             .then
             .iter()
@@ -170,7 +170,7 @@ impl EtcdClient for Connection {
                 records.extend(found.take_kvs().into_iter().map(record));
             }
         }
-        Ok(Answer {
+        Ok(TxnResponse {
             succeeded: response.succeeded(),
             cluster: header.cluster_id(),
             revision: header.revision(),

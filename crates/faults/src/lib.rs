@@ -27,5 +27,5 @@ pub use plan::{
 };
 pub use possible::Inventory;
 pub use queue::{Queue, Turn};
-pub use read::{Problem, duration};
+pub use read::{InvalidPlan, duration};
 pub use words::{MODULE_FUNCTIONS, can_fail};

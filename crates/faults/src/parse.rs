@@ -10,7 +10,7 @@ use crate::plan::{
     Action, Break, Conditions, Delay, Event, Fault, Forgotten, MAX_FAULTS, MAX_PLAN, Nodes, Place, Plan,
     Resource,
 };
-use crate::read::{Found, Problem, Text, duration};
+use crate::read::{Found, InvalidPlan, Text, duration};
 use crate::words;
 
 /// The members of a plan.
@@ -60,9 +60,9 @@ impl Plan {
     /// # Errors
     ///
     /// The first mistake, with its line and column.
-    pub fn parse(bytes: &[u8]) -> Result<Self, Problem> {
+    pub fn parse(bytes: &[u8]) -> Result<Self, InvalidPlan> {
         let start = Place { line: 1, column: 1 };
-        let at_start = |message: String| Problem { place: start, message };
+        let at_start = |message: String| InvalidPlan { place: start, message };
         if bytes.len() > MAX_PLAN {
             return Err(at_start(format!("the plan has {} bytes; {MAX_PLAN} are allowed", bytes.len())));
         }
@@ -97,7 +97,7 @@ impl Plan {
     }
 }
 
-fn fault(text: &Text<'_>, entry: Found<'_, '_>) -> Result<Fault, Problem> {
+fn fault(text: &Text<'_>, entry: Found<'_, '_>) -> Result<Fault, InvalidPlan> {
     let DeValue::Table(table) = entry.get_ref() else {
         return Err(text.problem(&entry.span(), "a fault is a table"));
     };
@@ -140,10 +140,10 @@ fn members(text: &Text<'_>, table: &DeTable<'_>) -> String {
     members.collect::<Vec<_>>().join(", ")
 }
 
-fn conditions(text: &Text<'_>, table: &DeTable<'_>) -> Result<Conditions, Problem> {
+fn conditions(text: &Text<'_>, table: &DeTable<'_>) -> Result<Conditions, InvalidPlan> {
     let word =
         |name: &'static str, value: Found<'_, '_>| Ok((text.string(name, value)?.to_owned(), value.span()));
-    let words = |name: &'static str| -> Result<Vec<_>, Problem> {
+    let words = |name: &'static str| -> Result<Vec<_>, InvalidPlan> {
         table.get(name).map_or(Ok(Vec::new()), |value| text.each(value, |value| word(name, value)))
     };
     let integer =
@@ -179,7 +179,7 @@ fn conditions(text: &Text<'_>, table: &DeTable<'_>) -> Result<Conditions, Proble
     })
 }
 
-fn node(text: &Text<'_>, name: &str, value: Found<'_, '_>) -> Result<NodeId, Problem> {
+fn node(text: &Text<'_>, name: &str, value: Found<'_, '_>) -> Result<NodeId, InvalidPlan> {
     let number = text.integer(name, value, 0)?;
     u16::try_from(number)
         .map(NodeId)
@@ -187,7 +187,7 @@ fn node(text: &Text<'_>, name: &str, value: Found<'_, '_>) -> Result<NodeId, Pro
 }
 
 /// Reads the nodes of an event: one, a list, or "all".
-fn nodes(text: &Text<'_>, name: &str, value: Found<'_, '_>) -> Result<Nodes, Problem> {
+fn nodes(text: &Text<'_>, name: &str, value: Found<'_, '_>) -> Result<Nodes, InvalidPlan> {
     match value.get_ref() {
         DeValue::String(word) if word.trim().eq_ignore_ascii_case("all") => Ok(Nodes::All),
         DeValue::String(_) => {
@@ -203,7 +203,7 @@ fn nodes(text: &Text<'_>, name: &str, value: Found<'_, '_>) -> Result<Nodes, Pro
     }
 }
 
-fn delay(text: &Text<'_>, value: Found<'_, '_>) -> Result<Delay, Problem> {
+fn delay(text: &Text<'_>, value: Found<'_, '_>) -> Result<Delay, InvalidPlan> {
     let wrong = |message: &str| Err(text.problem(&value.span(), message));
     match value.get_ref() {
         DeValue::Array(ends) => match ends.iter().collect::<Vec<_>>()[..] {
@@ -229,7 +229,7 @@ fn delay(text: &Text<'_>, value: Found<'_, '_>) -> Result<Delay, Problem> {
     }
 }
 
-fn action(text: &Text<'_>, table: &DeTable<'_>, name: &str) -> Result<Action, Problem> {
+fn action(text: &Text<'_>, table: &DeTable<'_>, name: &str) -> Result<Action, InvalidPlan> {
     let Some(value) = table.get(name) else { return Err(text.problem(&(0..0), "there is no action")) };
     let lasts = table.get(LASTS).map(|value| text.duration(LASTS, value)).transpose()?;
     let event = |event| Ok(Action::Event { event, lasts });
@@ -266,7 +266,7 @@ fn action(text: &Text<'_>, table: &DeTable<'_>, name: &str) -> Result<Action, Pr
     }
 }
 
-fn return_code(text: &Text<'_>, value: Found<'_, '_>) -> Result<strongroom_model::ReturnCode, Problem> {
+fn return_code(text: &Text<'_>, value: Found<'_, '_>) -> Result<strongroom_model::ReturnCode, InvalidPlan> {
     match value.get_ref() {
         // The codes of other manufacturers have no names here.
         DeValue::Integer(_) => text.integer("return", value, 1).map(strongroom_model::ReturnCode),
@@ -276,7 +276,7 @@ fn return_code(text: &Text<'_>, value: Found<'_, '_>) -> Result<strongroom_model
 }
 
 /// Reads by how many seconds to move a clock: "+10m" or "-1h".
-fn shift(text: &Text<'_>, value: Found<'_, '_>) -> Result<i64, Problem> {
+fn shift(text: &Text<'_>, value: Found<'_, '_>) -> Result<i64, InvalidPlan> {
     let given = text.string("clock", value)?.trim();
     let (sign, length) = match given.strip_prefix('-') {
         Some(length) => (-1, length),

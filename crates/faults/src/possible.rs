@@ -5,7 +5,7 @@ use std::time::Duration;
 use strongroom_model::NodeId;
 
 use crate::plan::{Event, Fault, Nodes, Plan};
-use crate::read::Problem;
+use crate::read::InvalidPlan;
 
 /// What a cluster has that a plan can name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,13 +27,13 @@ impl Plan {
     /// # Errors
     ///
     /// The first fault that can't happen, with its place.
-    pub fn check(&self, inventory: &Inventory) -> Result<(), Problem> {
+    pub fn check(&self, inventory: &Inventory) -> Result<(), InvalidPlan> {
         self.faults.iter().try_for_each(|fault| fault.check(inventory))
     }
 }
 
 impl Fault {
-    fn check(&self, inventory: &Inventory) -> Result<(), Problem> {
+    fn check(&self, inventory: &Inventory) -> Result<(), InvalidPlan> {
         if let Some(node) = self.when.node {
             self.check_node("node", node, inventory)?;
         }
@@ -62,7 +62,7 @@ impl Fault {
         self.when.is_timed() && self.when.from.is_none_or(|from| from == Duration::ZERO)
     }
 
-    fn check_nodes(&self, member: &str, nodes: &Nodes, inventory: &Inventory) -> Result<(), Problem> {
+    fn check_nodes(&self, member: &str, nodes: &Nodes, inventory: &Inventory) -> Result<(), InvalidPlan> {
         match nodes {
             Nodes::All => Ok(()),
             Nodes::Listed(nodes) => {
@@ -71,7 +71,7 @@ impl Fault {
         }
     }
 
-    fn check_node(&self, member: &str, node: NodeId, inventory: &Inventory) -> Result<(), Problem> {
+    fn check_node(&self, member: &str, node: NodeId, inventory: &Inventory) -> Result<(), InvalidPlan> {
         let Inventory { cluster, nodes, .. } = inventory;
         if nodes.contains(&node) {
             return Ok(());
@@ -86,8 +86,8 @@ impl Fault {
         Err(self.problem(member, message))
     }
 
-    fn problem(&self, member: &str, message: String) -> Problem {
+    fn problem(&self, member: &str, message: String) -> InvalidPlan {
         let place = self.places.iter().find(|(name, _)| name == member).map(|(_, place)| *place);
-        Problem { place: place.unwrap_or_default(), message }
+        InvalidPlan { place: place.unwrap_or_default(), message }
     }
 }

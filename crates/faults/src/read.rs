@@ -12,21 +12,21 @@ use crate::words;
 
 /// What is wrong with a plan, and where.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Problem {
+pub struct InvalidPlan {
     /// Where it is.
     pub place: Place,
     /// What is wrong, and what would be right.
     pub message: String,
 }
 
-impl fmt::Display for Problem {
+impl fmt::Display for InvalidPlan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { place: Place { line, column }, message } = self;
         write!(f, "line {line}, column {column}: {message}")
     }
 }
 
-impl std::error::Error for Problem {}
+impl std::error::Error for InvalidPlan {}
 
 /// A value of the plan.
 pub(crate) type Found<'a, 't> = &'a Spanned<DeValue<'t>>;
@@ -52,16 +52,16 @@ impl<'t> Text<'t> {
         Place { line, column }
     }
 
-    pub(crate) fn problem(&self, span: &Range<usize>, message: impl Into<String>) -> Problem {
-        Problem { place: self.place(span.start), message: message.into() }
+    pub(crate) fn problem(&self, span: &Range<usize>, message: impl Into<String>) -> InvalidPlan {
+        InvalidPlan { place: self.place(span.start), message: message.into() }
     }
 
-    fn wrong<T>(&self, name: &str, value: Found<'_, '_>, wanted: &str) -> Result<T, Problem> {
+    fn wrong<T>(&self, name: &str, value: Found<'_, '_>, wanted: &str) -> Result<T, InvalidPlan> {
         Err(self.problem(&value.span(), format!("`{name}` must be {wanted}")))
     }
 
     /// Checks that a table has no other members than `known`.
-    pub(crate) fn check_members(&self, table: &DeTable<'_>, known: &[&str]) -> Result<(), Problem> {
+    pub(crate) fn check_members(&self, table: &DeTable<'_>, known: &[&str]) -> Result<(), InvalidPlan> {
         match table.iter().find(|(name, _)| !known.contains(&name.get_ref().as_ref())) {
             Some((name, _)) => {
                 let message = words::unknown("member", name.get_ref(), known.iter().copied());
@@ -71,14 +71,14 @@ impl<'t> Text<'t> {
         }
     }
 
-    pub(crate) fn string<'a>(&self, name: &str, value: Found<'a, '_>) -> Result<&'a str, Problem> {
+    pub(crate) fn string<'a>(&self, name: &str, value: Found<'a, '_>) -> Result<&'a str, InvalidPlan> {
         match value.get_ref() {
             DeValue::String(text) => Ok(text),
             _ => self.wrong(name, value, "a text in quotation marks"),
         }
     }
 
-    pub(crate) fn integer(&self, name: &str, value: Found<'_, '_>, least: u64) -> Result<u64, Problem> {
+    pub(crate) fn integer(&self, name: &str, value: Found<'_, '_>, least: u64) -> Result<u64, InvalidPlan> {
         let number = match value.get_ref() {
             DeValue::Integer(number) => u64::from_str_radix(number.as_str(), number.radix()).ok(),
             _ => None,
@@ -90,7 +90,7 @@ impl<'t> Text<'t> {
         }
     }
 
-    pub(crate) fn boolean(&self, name: &str, value: Found<'_, '_>) -> Result<bool, Problem> {
+    pub(crate) fn boolean(&self, name: &str, value: Found<'_, '_>) -> Result<bool, InvalidPlan> {
         match value.get_ref() {
             DeValue::Boolean(value) => Ok(*value),
             _ => self.wrong(name, value, "true or false"),
@@ -98,7 +98,7 @@ impl<'t> Text<'t> {
     }
 
     /// Reads a number in a range that excludes 0.
-    pub(crate) fn number(&self, name: &str, value: Found<'_, '_>, most: f64) -> Result<f64, Problem> {
+    pub(crate) fn number(&self, name: &str, value: Found<'_, '_>, most: f64) -> Result<f64, InvalidPlan> {
         let number = match value.get_ref() {
             DeValue::Integer(number) => number.as_str().parse::<f64>().ok(),
             DeValue::Float(number) => number.as_str().parse::<f64>().ok(),
@@ -111,7 +111,7 @@ impl<'t> Text<'t> {
     }
 
     /// Reads a time with its unit, such as "50ms".
-    pub(crate) fn duration(&self, name: &str, value: Found<'_, '_>) -> Result<Duration, Problem> {
+    pub(crate) fn duration(&self, name: &str, value: Found<'_, '_>) -> Result<Duration, InvalidPlan> {
         let read = match value.get_ref() {
             DeValue::String(text) => duration(text),
             _ => None,
@@ -127,8 +127,8 @@ impl<'t> Text<'t> {
     pub(crate) fn each<T>(
         &self,
         value: Found<'_, '_>,
-        read: impl Fn(Found<'_, '_>) -> Result<T, Problem>,
-    ) -> Result<Vec<T>, Problem> {
+        read: impl Fn(Found<'_, '_>) -> Result<T, InvalidPlan>,
+    ) -> Result<Vec<T>, InvalidPlan> {
         match value.get_ref() {
             DeValue::Array(values) if values.is_empty() => {
                 Err(self.problem(&value.span(), "the list is empty: leave it out"))
@@ -144,7 +144,7 @@ impl<'t> Text<'t> {
         name: &str,
         value: Found<'_, '_>,
         choices: &[(&str, T)],
-    ) -> Result<T, Problem> {
+    ) -> Result<T, InvalidPlan> {
         let text = self.string(name, value)?.trim();
         match choices.iter().find(|(word, _)| word.eq_ignore_ascii_case(text)) {
             Some((_, choice)) => Ok(*choice),

@@ -76,7 +76,7 @@ fn a_call_that_is_repeated_after_busy_has_one_number() {
 }
 
 #[test]
-fn a_fault_without_a_function_neither_meets_nor_counts_the_functions_of_the_module() {
+fn fault_without_function_ignores_local_calls() {
     assert_eq!(lines(&format!("[[fault]]\n{ERROR}")), [0, 1, 1, 0, 0, 1, 1, 1]);
     assert_eq!(lines(&format!("[[fault]]\nnth = 3\n{ERROR}")), [0, 0, 0, 0, 0, 1, 0, 0]);
 }

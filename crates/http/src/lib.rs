@@ -71,7 +71,7 @@ impl Default for Limits {
 
 /// A complete request.
 #[derive(Clone, Copy, Debug)]
-pub struct Call<'a> {
+pub struct HttpRequest<'a> {
     /// The client's address.
     pub peer: IpAddr,
     /// Its method.
@@ -88,7 +88,7 @@ pub struct Call<'a> {
 
 /// A response.
 #[derive(Clone, Debug)]
-pub struct Answer {
+pub struct HttpResponse {
     /// Its status.
     pub status: u16,
     /// Its headers.
@@ -99,7 +99,7 @@ pub struct Answer {
 
 /// Why a request has no answer of its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Failure {
+pub enum HttpError {
     /// The body is longer than [`MAX_BODY`].
     TooLarge,
     /// The body ends too early.
@@ -113,10 +113,10 @@ pub enum Failure {
 /// Answers calls.
 pub trait Handler: Send + Sync + 'static {
     /// Answers a call. This may block.
-    fn answer(&self, call: &Call<'_>) -> Answer;
+    fn handle(&self, request: &HttpRequest<'_>) -> HttpResponse;
 
     /// Returns the response for a request that failed, of which the head is known.
-    fn fail(&self, path: &str, headers: &HeaderMap, failure: Failure) -> Answer;
+    fn handle_error(&self, path: &str, headers: &HeaderMap, error: HttpError) -> HttpResponse;
 }
 
 /// A server. Dropping this stops it.
@@ -286,14 +286,14 @@ async fn converse<S: AsyncRead + AsyncWrite + Unpin>(
 
 async fn serve(request: Request<Incoming>, peer: IpAddr, site: Site) -> Response<Full<Bytes>> {
     let (head, body) = request.into_parts();
-    let fail = |head: &Parts, failure| site.handler.fail(head.uri.path(), &head.headers, failure);
+    let fail = |head: &Parts, error| site.handler.handle_error(head.uri.path(), &head.headers, error);
     let body = match read(&head, body, site.limits).await {
         Ok(body) => body,
-        Err(failure) => return response(fail(&head, failure), true),
+        Err(error) => return response(fail(&head, error), true),
     };
     let (handler, of_call) = (Arc::clone(&site.handler), head.clone());
     let answered = tokio::task::spawn_blocking(move || {
-        handler.answer(&Call {
+        handler.handle(&HttpRequest {
             peer,
             method: of_call.method.as_str(),
             path: of_call.uri.path(),
@@ -302,25 +302,25 @@ async fn serve(request: Request<Incoming>, peer: IpAddr, site: Site) -> Response
             body: &body,
         })
     });
-    response(answered.await.unwrap_or_else(|_| fail(&head, Failure::Panicked)), false)
+    response(answered.await.unwrap_or_else(|_| fail(&head, HttpError::Panicked)), false)
 }
 
 /// Reads a body, if it isn't too large.
-async fn read(head: &Parts, body: Incoming, limits: Limits) -> Result<Bytes, Failure> {
+async fn read(head: &Parts, body: Incoming, limits: Limits) -> Result<Bytes, HttpError> {
     let announced =
         head.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
     if announced.is_some_and(|length| length > MAX_BODY as u64) {
-        return Err(Failure::TooLarge);
+        return Err(HttpError::TooLarge);
     }
     match timeout(limits.body_time, Limited::new(body, MAX_BODY).collect()).await {
         Ok(Ok(collected)) => Ok(collected.to_bytes()),
-        Ok(Err(error)) if error.is::<http_body_util::LengthLimitError>() => Err(Failure::TooLarge),
-        Ok(Err(_)) => Err(Failure::Incomplete),
-        Err(_) => Err(Failure::Slow),
+        Ok(Err(error)) if error.is::<http_body_util::LengthLimitError>() => Err(HttpError::TooLarge),
+        Ok(Err(_)) => Err(HttpError::Incomplete),
+        Err(_) => Err(HttpError::Slow),
     }
 }
 
-fn response(answer: Answer, close: bool) -> Response<Full<Bytes>> {
+fn response(answer: HttpResponse, close: bool) -> Response<Full<Bytes>> {
     let mut response = Response::new(Full::new(Bytes::from(answer.body)));
     *response.status_mut() = StatusCode::from_u16(answer.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let headers = response.headers_mut();

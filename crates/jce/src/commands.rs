@@ -2,7 +2,7 @@
 
 use strongroom_client::Call;
 use strongroom_model::{AttributeType, Handle, Library, Mechanism, Result, ReturnCode, Value};
-use strongroom_wire::{Answer, Operation, Request, Response, UnexpectedResponse};
+use strongroom_wire::{AttributeResult, Operation, Request, Response, UnexpectedResponse};
 
 use crate::connection::Connection;
 use crate::connections;
@@ -101,9 +101,9 @@ fn written(response: Response) -> Result<Writer> {
             response.objects().fold(writer, Writer::key)
         }
         Response::Answers(answers) => match answers.as_slice() {
-            [Answer::Value(Value::Bytes(bytes))] => writer.bytes(bytes),
-            [Answer::Value(Value::Bool(flag))] => writer.bytes(&[u8::from(*flag)]),
-            [Answer::Sensitive] => return Err(ReturnCode::ATTRIBUTE_SENSITIVE.into()),
+            [AttributeResult::Value(Value::Bytes(bytes))] => writer.bytes(bytes),
+            [AttributeResult::Value(Value::Bool(flag))] => writer.bytes(&[u8::from(*flag)]),
+            [AttributeResult::Sensitive] => return Err(ReturnCode::ATTRIBUTE_SENSITIVE.into()),
             _ => return Err(ReturnCode::ATTRIBUTE_TYPE_INVALID.into()),
         },
         _ => return Err(UnexpectedResponse.into()),

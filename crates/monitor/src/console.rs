@@ -13,13 +13,13 @@ use std::sync::{Arc, OnceLock};
 use hmac::{Hmac, KeyInit, Mac};
 use serde_json::{Value, json};
 use sha2::Sha256;
-use strongroom_http::{Answer, Call, Failure, Handler, HeaderMap, Limits, Server};
+use strongroom_http::{Handler, HeaderMap, HttpError, HttpRequest, HttpResponse, Limits, Server};
 use strongroom_model::hex;
 use subtle::ConstantTimeEq;
 
 use crate::page::FILES;
 use crate::request::Query;
-use crate::{Action, Part, Refusal, Source};
+use crate::{Action, Part, Source, SourceError};
 
 /// What the page may load: its own files.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; base-uri 'none'; \
@@ -68,41 +68,41 @@ struct Page {
 }
 
 impl Handler for Page {
-    fn answer(&self, call: &Call<'_>) -> Answer {
-        if !self.is_own_name(call.headers) {
+    fn handle(&self, request: &HttpRequest<'_>) -> HttpResponse {
+        if !self.is_own_name(request.headers) {
             return refuse(
                 403,
                 "this name or page isn't the console's: open the address that the command printed",
             );
         }
         if let ("GET", Some((_, kind, text))) =
-            (call.method, FILES.iter().find(|(path, ..)| *path == call.path))
+            (request.method, FILES.iter().find(|(path, ..)| *path == request.path))
         {
             return answer(200, kind, (*text).to_owned());
         }
-        if (call.method, call.path) == ("GET", "/challenge") {
+        if (request.method, request.path) == ("GET", "/challenge") {
             return data(200, &json!({ "challenge": self.challenge }));
         }
-        if !self.has_token(call.headers) {
+        if !self.has_token(request.headers) {
             return refuse(401, "the token is wrong: enter the one that the command printed");
         }
-        let query = Query::read(call.query.unwrap_or_default());
+        let query = Query::read(request.query.unwrap_or_default());
         let cluster = query.text("cluster").unwrap_or_default();
-        let result = match (call.method, call.path, Part::at(call.path, &query)) {
+        let result = match (request.method, request.path, Part::at(request.path, &query)) {
             ("GET", "/overview", _) => self.source.overview(),
             ("GET", _, Some(part)) => self.source.part(&cluster, &part),
-            ("POST", "/act", _) => match serde_json::from_slice::<Action>(call.body) {
+            ("POST", "/act", _) => match serde_json::from_slice::<Action>(request.body) {
                 Ok(action) => self.source.act(&cluster, action).map(|()| Value::Null),
-                Err(error) => Err(Refusal::Failed(format!("the request can't be read: {error}"))),
+                Err(error) => Err(SourceError::Failed(format!("the request can't be read: {error}"))),
             },
             _ => return refuse(404, "there is no such page"),
         };
-        let (status, value) = result.map_or_else(Refusal::answer, |value| (200, value));
+        let (status, value) = result.map_or_else(SourceError::answer, |value| (200, value));
         data(status, &value)
     }
 
-    fn fail(&self, _: &str, _: &HeaderMap, failure: Failure) -> Answer {
-        refuse(400, &format!("the request can't be answered: {failure:?}"))
+    fn handle_error(&self, _: &str, _: &HeaderMap, error: HttpError) -> HttpResponse {
+        refuse(400, &format!("the request can't be answered: {error:?}"))
     }
 }
 
@@ -123,7 +123,7 @@ impl Page {
     }
 }
 
-fn answer(status: u16, kind: &str, text: String) -> Answer {
+fn answer(status: u16, kind: &str, text: String) -> HttpResponse {
     // The page needs one of its icons exactly when the daemon has gone, which may be months after it was opened.
     let caching = if kind == "image/svg+xml" { "max-age=31536000" } else { "no-store" };
     let headers = vec![
@@ -133,14 +133,14 @@ fn answer(status: u16, kind: &str, text: String) -> Answer {
         ("referrer-policy", "no-referrer".to_owned()),
         ("cache-control", caching.to_owned()),
     ];
-    Answer { status, headers, body: text.into_bytes() }
+    HttpResponse { status, headers, body: text.into_bytes() }
 }
 
-fn refuse(status: u16, message: &str) -> Answer {
+fn refuse(status: u16, message: &str) -> HttpResponse {
     data(status, &json!({ "message": message }))
 }
 
-fn data(status: u16, value: &Value) -> Answer {
+fn data(status: u16, value: &Value) -> HttpResponse {
     answer(status, "application/json", value.to_string())
 }
 
@@ -152,15 +152,15 @@ mod tests {
     struct Nothing;
 
     impl Source for Nothing {
-        fn overview(&self) -> Result<Value, Refusal> {
+        fn overview(&self) -> Result<Value, SourceError> {
             Ok(json!({ "clusters": [] }))
         }
 
-        fn part(&self, cluster: &str, part: &Part) -> Result<Value, Refusal> {
-            Err(Refusal::Failed(format!("{cluster} {part:?}")))
+        fn part(&self, cluster: &str, part: &Part) -> Result<Value, SourceError> {
+            Err(SourceError::Failed(format!("{cluster} {part:?}")))
         }
 
-        fn act(&self, _: &str, _: Action) -> Result<(), Refusal> {
+        fn act(&self, _: &str, _: Action) -> Result<(), SourceError> {
             Ok(())
         }
 
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_page_itself_with_the_token_gets_answers() {
+    fn console_requires_token_and_same_origin() {
         let start = |address: &str| {
             // Test case 2 of RFC 4231 has the signature.
             let (token, challenge) = ("Jefe".to_owned(), "what do ya want for nothing?".to_owned());

@@ -19,7 +19,7 @@ pub use clock::{Clock, Epoch, Moment};
 pub use console::Console;
 pub use figures::*;
 pub use metrics::Metrics;
-pub use request::{Action, Part, Refusal, Search, short};
+pub use request::{Action, Part, Search, SourceError, short};
 pub use timeline::{Call, CallFilter, Errors, Mark, MarkKind, Recent, Timeline, Totals};
 
 /// What the console and the metrics show.
@@ -29,21 +29,21 @@ pub trait Source: Send + Sync + 'static {
     /// # Errors
     ///
     /// A message for the user.
-    fn overview(&self) -> Result<Value, Refusal>;
+    fn overview(&self) -> Result<Value, SourceError>;
 
     /// Returns a part of a cluster.
     ///
     /// # Errors
     ///
     /// A message for the user.
-    fn part(&self, cluster: &str, part: &Part) -> Result<Value, Refusal>;
+    fn part(&self, cluster: &str, part: &Part) -> Result<Value, SourceError>;
 
     /// Carries out what the user has asked for.
     ///
     /// # Errors
     ///
     /// A message for the user.
-    fn act(&self, cluster: &str, action: Action) -> Result<(), Refusal>;
+    fn act(&self, cluster: &str, action: Action) -> Result<(), SourceError>;
 
     /// Returns the present figures.
     fn figures(&self) -> Figures;

@@ -6,7 +6,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use strongroom_http::{Answer, Call, Failure, Handler, HeaderMap, Limits, Server};
+use strongroom_http::{Handler, HeaderMap, HttpError, HttpRequest, HttpResponse, Limits, Server};
 
 use crate::Source;
 use crate::metrics_format::Format;
@@ -35,11 +35,11 @@ impl Metrics {
 struct Exporter(Arc<dyn Source>);
 
 impl Handler for Exporter {
-    fn answer(&self, call: &Call<'_>) -> Answer {
-        match (call.method, call.path) {
+    fn handle(&self, request: &HttpRequest<'_>) -> HttpResponse {
+        match (request.method, request.path) {
             ("GET", "/metrics") => match families::text(self.0.figures()) {
                 Ok(text) => {
-                    let format = Format::wanted(call.headers);
+                    let format = Format::wanted(request.headers);
                     answer(200, format.content_type(), format.write(text))
                 }
                 Err(_) => refuse(500, "the metrics can't be written\n".to_owned()),
@@ -49,15 +49,15 @@ impl Handler for Exporter {
         }
     }
 
-    fn fail(&self, _: &str, _: &HeaderMap, failure: Failure) -> Answer {
-        refuse(400, format!("the request can't be answered: {failure:?}\n"))
+    fn handle_error(&self, _: &str, _: &HeaderMap, error: HttpError) -> HttpResponse {
+        refuse(400, format!("the request can't be answered: {error:?}\n"))
     }
 }
 
-fn refuse(status: u16, text: String) -> Answer {
+fn refuse(status: u16, text: String) -> HttpResponse {
     answer(status, "text/plain; charset=utf-8", text)
 }
 
-fn answer(status: u16, kind: &str, text: String) -> Answer {
-    Answer { status, headers: vec![("content-type", kind.to_owned())], body: text.into_bytes() }
+fn answer(status: u16, kind: &str, text: String) -> HttpResponse {
+    HttpResponse { status, headers: vec![("content-type", kind.to_owned())], body: text.into_bytes() }
 }

@@ -112,7 +112,7 @@ pub enum Action {
 
 /// Why the daemon can't answer. Each text is for the user.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Refusal {
+pub enum SourceError {
     /// There is no such cluster or object.
     Missing(String),
     /// It can't do that.
@@ -128,7 +128,7 @@ pub enum Refusal {
     },
 }
 
-impl Refusal {
+impl SourceError {
     /// Returns the status and the content of the answer.
     pub(crate) fn answer(self) -> (u16, Value) {
         match self {

@@ -60,12 +60,12 @@ impl Connection {
         let mut detached = match attach {
             None => false,
             Some(Attach::Nobody) => {
-                self.speak_for(None);
+                self.set_principal(None);
                 false
             }
             Some(Attach::Ticket(ticket)) => {
                 let now = self.node.clock.now();
-                self.speak_for(Principal::of(&ticket, &self.node.tickets, &self.hello, now).ok());
+                self.set_principal(Principal::of(&ticket, &self.node.tickets, &self.hello, now).ok());
                 self.principal.is_none()
             }
         };
@@ -91,7 +91,7 @@ impl Connection {
                 None => {
                     self.principal.iter().for_each(|principal| self.node.settle_logout(principal));
                     detached = true;
-                    self.speak_for(None);
+                    self.set_principal(None);
                 }
             }
         }
@@ -145,7 +145,7 @@ impl Connection {
         self.node.cluster_handle.admit(&principal.origin(), &mut self.admission)
     }
 
-    fn speak_for(&mut self, principal: Option<Principal>) {
+    fn set_principal(&mut self, principal: Option<Principal>) {
         self.node.auth.present.set(&self.connection_id, principal.as_ref());
         self.principal = principal;
         self.admission = Admission::default();
@@ -154,7 +154,7 @@ impl Connection {
     /// Answers a login with a ticket.
     fn issue(&mut self, principal: Principal) -> Result<Response> {
         let ticket = principal.ticket(&self.node.tickets)?;
-        self.speak_for(Some(principal));
+        self.set_principal(Some(principal));
         Ok(Response::Ticket(ticket))
     }
 
@@ -244,7 +244,7 @@ impl Connection {
             }
             Request::Logout => {
                 caller.logout()?;
-                self.speak_for(None);
+                self.set_principal(None);
                 Ok(Response::Done)
             }
             Request::Renew => {
@@ -342,7 +342,7 @@ impl Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        self.speak_for(None);
+        self.set_principal(None);
         self.node.disconnect(&self.process_group, &self.hello);
     }
 }

@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn it_opens_under_its_own_id_and_format_only() {
+    fn key_material_opens_only_under_its_id_and_format() {
         let material = KeyMaterial::seal(&masking(), b"id", secrets());
         assert_eq!(material.open(&masking(), b"id").unwrap(), secrets());
         assert!(material.open(&masking(), b"other").is_err());

@@ -9,7 +9,7 @@ use strongroom_model::{
     AttributeType as A, Attributes, Error, Handle, KeyTerms, KeyType, ObjectClass, ObjectInfo,
     ProfileSettings, Result, ReturnCode, Usage, UserName, Value, hex, limits,
 };
-use strongroom_wire::Answer;
+use strongroom_wire::AttributeResult;
 
 use crate::key_material::KeyMaterial;
 use crate::rules::{self, Strength};
@@ -153,25 +153,29 @@ impl StoredObject {
         profile_settings: ProfileSettings,
         attribute: A,
         reveals: bool,
-    ) -> Result<Answer> {
+    ) -> Result<AttributeResult> {
         let class = self.class();
         if attribute == A::PUBLIC_HALF && matches!(class, ObjectClass::PrivateKey | ObjectClass::PublicKey) {
             return Ok(self
                 .attributes
                 .get(A::PUBLIC_KEY_INFO)
                 .cloned()
-                .map_or(Answer::Invalid, Answer::Value));
+                .map_or(AttributeResult::Invalid, AttributeResult::Value));
         }
         if !rules::is_told(profile_settings, attribute, class, self.key_type()) {
-            return Ok(Answer::Invalid);
+            return Ok(AttributeResult::Invalid);
         }
         if !rules::is_secret(attribute, class) {
-            return Ok(self.attributes.get(attribute).cloned().map_or(Answer::Invalid, Answer::Value));
+            return Ok(self
+                .attributes
+                .get(attribute)
+                .cloned()
+                .map_or(AttributeResult::Invalid, AttributeResult::Value));
         }
         if !reveals || !self.is(A::EXTRACTABLE) || self.is(A::SENSITIVE) {
-            return Ok(Answer::Sensitive);
+            return Ok(AttributeResult::Sensitive);
         }
-        Ok(self.secrets(masking)?.remove(attribute).map_or(Answer::Invalid, Answer::Value))
+        Ok(self.secrets(masking)?.remove(attribute).map_or(AttributeResult::Invalid, AttributeResult::Value))
     }
 
     /// Whether the object has all attributes of a search template. Key material never matches.

@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn daemons_of_an_earlier_version_read_these_tickets_and_these_read_theirs() {
+    fn tickets_are_compatible_with_earlier_daemons() {
         type Earlier = (Role, UserName, u64, InstanceId, InstanceId, Revision, u64);
         let (key, id) = (SealingKey::generate(), InstanceId([1; 16]));
         let read = |ticket: &Ticket| Principal::of(ticket, &key, &Hello::new(id), 0).unwrap();

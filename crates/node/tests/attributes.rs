@@ -2,18 +2,19 @@
 
 mod common;
 
-use common::{Client, P256, world};
 use strongroom_model::{
     AgreementKdf, AttributeType as A, Attributes, Handle, Hash, KeyType, Mechanism, MechanismType,
     ObjectClass, Params, Profile, ReturnCode, Value,
 };
-use strongroom_wire::{Answer, Request, Response};
+use strongroom_wire::{AttributeResult, Request, Response};
+
+use common::{Client, P256, world};
 
 const EMPTY: &[u8] = &[];
 
 fn bytes(client: &mut Client, object: Handle, attribute: A) -> Vec<u8> {
     match client.attribute(object, attribute) {
-        Answer::Value(Value::Bytes(bytes)) => bytes.to_vec(),
+        AttributeResult::Value(Value::Bytes(bytes)) => bytes.to_vec(),
         other => panic!("{attribute}: {other:?}"),
     }
 }
@@ -134,15 +135,19 @@ fn defaults_are_the_standards() {
         let world = world(profile);
         let mut app = world.app(1);
         let secret = app.aes(Attributes::new());
-        assert_eq!(app.attribute(secret, A::SENSITIVE), Answer::Value(sensitive.into()), "{profile}");
+        assert_eq!(
+            app.attribute(secret, A::SENSITIVE),
+            AttributeResult::Value(sensitive.into()),
+            "{profile}"
+        );
         let (public, private) = app.p256(false);
         for handle in [secret, public, private] {
-            assert_eq!(app.attribute(handle, A::DERIVE), Answer::Value(false.into()), "{profile}");
-            assert_eq!(app.attribute(handle, A::ALLOWED_MECHANISMS), Answer::Invalid, "{profile}");
+            assert_eq!(app.attribute(handle, A::DERIVE), AttributeResult::Value(false.into()), "{profile}");
+            assert_eq!(app.attribute(handle, A::ALLOWED_MECHANISMS), AttributeResult::Invalid, "{profile}");
         }
         let template = Attributes::new().with(A::CLASS, ObjectClass::Data.to_ck());
         let data = app.object(Request::Create { template: template.clone() }).handle;
-        assert_eq!(app.attribute(data, A::PRIVATE), Answer::Value(true.into()), "{profile}");
+        assert_eq!(app.attribute(data, A::PRIVATE), AttributeResult::Value(true.into()), "{profile}");
         let token = app.object(Request::Create { template: template.with(A::TOKEN, true) }).handle;
         assert_eq!(
             world.client(2).code(Request::Object { handle: token }),
@@ -152,7 +157,7 @@ fn defaults_are_the_standards() {
 }
 
 #[test]
-fn the_public_key_of_a_private_one_can_undo_what_that_one_can_do() {
+fn derived_public_key_has_complementary_usages() {
     let world = world(Profile::Standard);
     let mut app = world.app(1);
     let generator = Mechanism::plain(MechanismType::ML_KEM_KEY_PAIR_GEN);
@@ -160,25 +165,26 @@ fn the_public_key_of_a_private_one_can_undo_what_that_one_can_do() {
     let (_, base) = app.pair(generator, set, Attributes::new().with(A::DECAPSULATE, true));
     let mechanism = Mechanism::plain(MechanismType::PUB_KEY_FROM_PRIV_KEY);
     let public = app.object(Request::Derive { mechanism, base, template: Attributes::new() }).handle;
-    assert_eq!(app.attribute(public, A::ENCAPSULATE), Answer::Value(true.into()));
+    assert_eq!(app.attribute(public, A::ENCAPSULATE), AttributeResult::Value(true.into()));
 }
 
 /// Clients such as pkcs11-provider take a missing list as an attribute that the token doesn't have.
 #[test]
-fn a_half_without_a_list_of_mechanisms_has_an_empty_one_if_the_other_half_has_some() {
+fn allowed_mechanisms_of_one_half_restrict_the_other() {
     let world = world(Profile::Standard);
     let mut app = world.app(1);
     let list = || Value::Mechanisms(vec![MechanismType::ECDSA.0]);
     let none = Attributes::new;
     let ours = || none().with(A::ALLOWED_MECHANISMS, list());
     let theirs = || none().with(A::ALLOWED_MECHANISMS, Value::Mechanisms(Vec::new()));
-    let (some, empty) = (Answer::Value(list()), Answer::Value(Value::Mechanisms(Vec::new())));
+    let (some, empty) =
+        (AttributeResult::Value(list()), AttributeResult::Value(Value::Mechanisms(Vec::new())));
     for (public, private, expected) in [
         (none(), ours(), [&empty, &some]),
         (ours(), none(), [&some, &empty]),
         (theirs(), ours(), [&empty, &some]),
         (ours(), ours(), [&some, &some]),
-        (none(), theirs(), [&Answer::Invalid, &Answer::Invalid]),
+        (none(), theirs(), [&AttributeResult::Invalid, &AttributeResult::Invalid]),
     ] {
         let generator = Mechanism::plain(MechanismType::EC_KEY_PAIR_GEN);
         let (public, private) = app.pair(generator, public.with(A::EC_PARAMS, P256), private);
@@ -212,7 +218,7 @@ fn ed25519_keys_have_bare_points_under_standard() {
 }
 
 #[test]
-fn without_a_login_session_objects_are_public_unless_the_template_says_otherwise() {
+fn session_objects_default_to_public_without_login() {
     // Not a closure: in an optimized build, two calls of one with the same constant would share that value.
     fn generate(template: Attributes) -> Request {
         let mechanism = Mechanism::plain(MechanismType::AES_KEY_GEN);
@@ -240,7 +246,7 @@ fn without_a_login_session_objects_are_public_unless_the_template_says_otherwise
 
 /// PKCS#11 3.2 sections 4.3.1 and 4.14. Everybody can read these objects, and nobody can change, copy or destroy them.
 #[test]
-fn objects_that_describe_the_token_are_read_by_handle_and_never_change() {
+fn built_in_objects_are_readable_and_immutable() {
     let world = world(Profile::Standard);
     for mut client in [world.client(1), world.app(2), world.officer(3)] {
         for (class, attribute, value) in [
@@ -250,7 +256,7 @@ fn objects_that_describe_the_token_are_read_by_handle_and_never_change() {
             let template = Attributes::new().with(A::CLASS, class.to_ck()).with(attribute, value);
             let found = client.find(template);
             assert_eq!(found.len(), 1, "{class:?}");
-            assert_eq!(client.attribute(found[0], attribute), Answer::Value(value.into()));
+            assert_eq!(client.attribute(found[0], attribute), AttributeResult::Value(value.into()));
             let absent = Handle(found[0].0 + 0x10_0000);
             assert_eq!(client.code(Request::Object { handle: absent }), ReturnCode::OBJECT_HANDLE_INVALID);
         }

@@ -4,11 +4,12 @@ mod common;
 
 use std::sync::atomic::Ordering;
 
-use common::{APP, Client, World, operation, world};
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, Handle, Mechanism, MechanismType, Profile, ReturnCode, Role,
 };
 use strongroom_wire::{Availability, Envelope, Login, Readiness, Request, Response, StreamKind};
+
+use common::{APP, Client, World, operation, world};
 
 const PROFILES: [Profile; 3] = [Profile::Standard, Profile::CloudHsm, Profile::Strict];
 
@@ -45,7 +46,7 @@ fn open(client: &mut Client, key: Handle) -> u64 {
 
 /// If the client requires it, a token key must be on two nodes to be created, used or managed. The node checks that for each call.
 #[test]
-fn a_token_key_is_on_two_nodes_or_of_no_use_where_that_is_asked() {
+fn availability_check_requires_two_nodes() {
     let asked = [
         (Profile::CloudHsm, Availability::ByProfile, true),
         (Profile::CloudHsm, Availability::OneNode, false),

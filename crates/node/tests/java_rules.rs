@@ -2,13 +2,14 @@
 
 mod common;
 
-use common::{Client, operation, world, world_under};
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, CloudHsmOptions, HsmType, Kbkdf, KbkdfField, KeyType, Library,
     Mechanism, MechanismType as M, NumberFormat, ObjectClass, Params, Prf, Profile, ProfileSettings,
     ReturnCode,
 };
-use strongroom_wire::{Answer, Extras, Request, Response};
+use strongroom_wire::{AttributeResult, Extras, Request, Response};
+
+use common::{Client, operation, world, world_under};
 
 /// Returns the return codes of a request for the PKCS#11 library and for Java.
 fn codes(client: &mut Client, request: &Request) -> [ReturnCode; 2] {
@@ -58,7 +59,7 @@ fn only_java_has_ml_dsa_under_cloudhsm_but_every_client_sees_the_keys() {
     let [key] = app.find(Attributes::new().with(A::LABEL, &b"quantum"[..]))[..] else {
         panic!("not one key")
     };
-    assert_eq!(app.attribute(key, A::VALUE), Answer::Sensitive);
+    assert_eq!(app.attribute(key, A::VALUE), AttributeResult::Sensitive);
     let sign = Request::Sign { operation: operation(M::ML_DSA, key, b"data"), digested: false };
     assert_eq!(codes(&mut app, &sign), [ReturnCode::MECHANISM_INVALID, ReturnCode::OK]);
     assert!(matches!(app.ask(Request::Destroy { handle: key }), Ok(Response::Done)));

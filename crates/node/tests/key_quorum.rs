@@ -3,13 +3,14 @@
 
 mod common;
 
-use common::people::{approval, terms, world_of_people};
-use common::{Client, P256, operation};
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, Error, Handle, Mechanism, MechanismType, Params, Profile,
     ReturnCode, Service, Value,
 };
-use strongroom_wire::{Answer, Extras, Ownership, Request, Response, StreamKind};
+use strongroom_wire::{AttributeResult, Extras, Ownership, Request, Response, StreamKind};
+
+use common::people::{approval, terms, world_of_people};
+use common::{Client, P256, operation};
 
 const KWP: MechanismType = MechanismType::CLOUDHSM_AES_KEY_WRAP_ZERO_PAD;
 /// AWS CloudHSM's message.
@@ -160,7 +161,7 @@ fn only_requests_that_create_keys_accept_terms() {
 
     let public_key =
         on_token().with(A::CLASS, cryptoki_sys::CKO_PUBLIC_KEY).with(A::KEY_TYPE, cryptoki_sys::CKK_EC);
-    let Answer::Value(point) = ann.attribute(public.handle, A::EC_POINT) else { panic!() };
+    let AttributeResult::Value(point) = ann.attribute(public.handle, A::EC_POINT) else { panic!() };
     let public_key = public_key.with(A::EC_PARAMS, P256).with(A::EC_POINT, point);
     let not_for_this = [
         Request::Create { template: public_key },
@@ -361,7 +362,11 @@ fn nothing_gets_round_a_keys_quorum() {
     let key = made(&mut ann, terms(&["ben", "cyd"], 0, 3), aes(readable));
     let free = ann.aes(able(Attributes::new()).with(A::EXTRACTABLE, true));
 
-    assert_eq!(ann.attribute(key, A::VALUE), Answer::Sensitive, "its own owner reads it by asking nobody");
+    assert_eq!(
+        ann.attribute(key, A::VALUE),
+        AttributeResult::Sensitive,
+        "its own owner reads it by asking nobody"
+    );
     for token in [true, false] {
         let template = Attributes::new().with(A::TOKEN, token);
         let refusal = ann.ask(Request::Copy { handle: key, template }).unwrap_err();
@@ -393,7 +398,7 @@ fn keys_derived_from_a_quorum_protected_key_are_protected_too() {
     let (mut ann, mut ben) = (world.person("ann"), world.person("ben"));
     let base = made(&mut ann, terms(&["ben", "cyd"], 2, 3), pair());
     let (peer, _) = ben.p256(false);
-    let Answer::Value(Value::Bytes(public)) = ben.attribute(peer, A::EC_POINT) else { panic!() };
+    let AttributeResult::Value(Value::Bytes(public)) = ben.attribute(peer, A::EC_POINT) else { panic!() };
     let derive = |token| {
         let params = Params::Ecdh { kdf: None, shared: Blob::new(), public: public.clone() };
         let mechanism = Mechanism { kind: MechanismType::ECDH1_DERIVE, params };
@@ -412,7 +417,7 @@ fn keys_derived_from_a_quorum_protected_key_are_protected_too() {
         (whose.owner, whose.terms),
         (Some("ben".parse().unwrap()), terms(&["ann", "cyd"], 2, 3).terms)
     );
-    assert_eq!(ben.attribute(derived, A::VALUE), Answer::Sensitive);
+    assert_eq!(ben.attribute(derived, A::VALUE), AttributeResult::Sensitive);
     unapproved(ben.ask(encrypt(derived)), UNAPPROVED);
     let approved = ben.approved_for(Service::KeyUsage, derived, &by);
     assert!(ben.ask_with(approved, encrypt(derived)).is_ok());
@@ -440,7 +445,7 @@ fn a_quorum_protected_key_is_wrapped_or_derived_only_with_approval() {
         assert_eq!(refusal.code, ReturnCode::ACTION_PROHIBITED);
         let derived = made(&mut ann, approved, join(base, other, true));
         assert_eq!(ownership(&mut ann, derived).terms, terms(&["ben", "cyd"], 2, 3).terms);
-        assert_eq!(ann.attribute(derived, A::VALUE), Answer::Sensitive);
+        assert_eq!(ann.attribute(derived, A::VALUE), AttributeResult::Sensitive);
     }
     assert!(ann.ask(join(free, free, true)).is_ok());
 }

@@ -2,11 +2,12 @@
 
 mod common;
 
-use common::{P256, World, operation, world};
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, Mechanism, MechanismType, Params, Profile, ReturnCode, Value,
 };
-use strongroom_wire::{Answer, Request, Response, StreamKind};
+use strongroom_wire::{AttributeResult, Request, Response, StreamKind};
+
+use common::{P256, World, operation, world};
 
 #[test]
 fn a_signature_verifies_and_another_does_not() {
@@ -45,21 +46,24 @@ fn material_is_revealed_only_when_extractable_and_not_sensitive() {
             let key = app.aes(template);
             let answer = app.attribute(key, A::VALUE);
             if !sensitive && extractable {
-                assert!(matches!(answer, Answer::Value(Value::Bytes(value)) if value.len() == 32));
+                assert!(matches!(answer, AttributeResult::Value(Value::Bytes(value)) if value.len() == 32));
             } else {
-                assert_eq!(answer, Answer::Sensitive);
+                assert_eq!(answer, AttributeResult::Sensitive);
             }
-            assert_eq!(app.attribute(key, A::ALWAYS_SENSITIVE), Answer::Value(sensitive.into()));
-            assert_eq!(app.attribute(key, A::NEVER_EXTRACTABLE), Answer::Value((!extractable).into()));
-            assert_eq!(app.attribute(key, A::LOCAL), Answer::Value(true.into()));
-            assert_eq!(app.attribute(key, A::MODULUS), Answer::Invalid);
-            assert_eq!(app.attribute(key, A::PRIME_1), Answer::Invalid);
+            assert_eq!(app.attribute(key, A::ALWAYS_SENSITIVE), AttributeResult::Value(sensitive.into()));
+            assert_eq!(
+                app.attribute(key, A::NEVER_EXTRACTABLE),
+                AttributeResult::Value((!extractable).into())
+            );
+            assert_eq!(app.attribute(key, A::LOCAL), AttributeResult::Value(true.into()));
+            assert_eq!(app.attribute(key, A::MODULUS), AttributeResult::Invalid);
+            assert_eq!(app.attribute(key, A::PRIME_1), AttributeResult::Invalid);
         }
     }
 }
 
 #[test]
-fn what_is_sticky_stays() {
+fn sticky_attributes_cannot_be_reset() {
     let world = world(Profile::Standard);
     let mut app = world.app(1);
     let template = Attributes::new().with(A::WRAP_WITH_TRUSTED, true).with(A::EXTRACTABLE, false);
@@ -129,8 +133,8 @@ fn a_wrapped_key_comes_back() {
                 }
                 other => panic!("{other:?}"),
             };
-            let Answer::Value(class) = app.attribute(key, A::CLASS) else { panic!() };
-            let Answer::Value(key_type) = app.attribute(key, A::KEY_TYPE) else { panic!() };
+            let AttributeResult::Value(class) = app.attribute(key, A::CLASS) else { panic!() };
+            let AttributeResult::Value(key_type) = app.attribute(key, A::KEY_TYPE) else { panic!() };
             let template = extractable.clone().with(A::CLASS, class).with(A::KEY_TYPE, key_type);
             let unwrap = |wrapped| Request::Unwrap {
                 mechanism: mechanism.clone(),
@@ -140,7 +144,7 @@ fn a_wrapped_key_comes_back() {
             };
             let back = app.object(unwrap(wrapped.clone())).handle;
             assert_eq!(app.attribute(back, A::VALUE), app.attribute(key, A::VALUE));
-            assert_eq!(app.attribute(back, A::LOCAL), Answer::Value(false.into()));
+            assert_eq!(app.attribute(back, A::LOCAL), AttributeResult::Value(false.into()));
             let mut damaged = wrapped;
             damaged[3] ^= 1;
             assert_eq!(app.code(unwrap(damaged)), ReturnCode::WRAPPED_KEY_INVALID);
@@ -196,7 +200,9 @@ fn both_sides_of_ecdh_derive_the_same() {
     };
     let ((public_a, private_a), (public_b, private_b)) = (pair(), pair());
     let mut derive = |private, public| {
-        let Answer::Value(Value::Bytes(point)) = app.attribute(public, A::EC_POINT) else { panic!() };
+        let AttributeResult::Value(Value::Bytes(point)) = app.attribute(public, A::EC_POINT) else {
+            panic!()
+        };
         let params = Params::Ecdh { kdf: None, shared: Blob::new(), public: point };
         let template = Attributes::new()
             .with(A::KEY_TYPE, cryptoki_sys::CKK_AES)

@@ -4,13 +4,14 @@ mod common;
 
 use std::sync::Arc;
 
-use common::{Client, World, world, world_under, world_under_with};
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, CloudHsmOptions, HsmType, Limits, Mechanism, MechanismType, Mode,
     ObjectClass, Params, Profile, ProfileSettings, Quirk, Result, ReturnCode, Role, limits,
 };
 use strongroom_node::state::{Record, RecordKey, Revision};
 use strongroom_wire::{Login, Operation, Request, Response, StreamKind};
+
+use common::{Client, World, world, world_under, world_under_with};
 
 fn aes(token: bool) -> Request {
     let template = Attributes::new().with(A::TOKEN, token).with(A::VALUE_LEN, 16);
@@ -273,7 +274,7 @@ fn the_older_hsm_has_room_for_fewer_users() {
 
 /// AES-GCM accepts at most 16,224 bytes of data. The tag and the vector of a ciphertext don't count.
 #[test]
-fn what_was_encrypted_within_the_vendors_limit_is_decrypted() {
+fn ciphertext_of_largest_plaintext_is_decrypted() {
     let world = world(Profile::CloudHsm);
     let mut app = world.app(1);
     let key = app.aes(Attributes::new().with(A::ENCRYPT, true).with(A::DECRYPT, true));
@@ -326,7 +327,7 @@ fn certificates_are_limited_under_cloudhsm() {
 
 /// Under PKCS#11, connections without a login can create public token objects, but they can't fill the disk.
 #[test]
-fn who_is_not_logged_in_leaves_room_for_users() {
+fn anonymous_clients_leave_capacity_for_users() {
     let world = world(Profile::Standard);
     let (mut nobody, mut app) = (world.client(1), world.app(2));
     let data = |len: usize| {

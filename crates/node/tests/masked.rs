@@ -4,12 +4,13 @@ mod common;
 
 use std::sync::atomic::Ordering;
 
-use common::people::{terms, world_of_people};
-use common::{APP, Client, OFFICER, SERIAL, World, operation, world};
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, Handle, Mechanism, MechanismType, Profile, ReturnCode, Role, Value,
 };
-use strongroom_wire::{Answer, Ownership, Request, Response};
+use strongroom_wire::{AttributeResult, Ownership, Request, Response};
+
+use common::people::{terms, world_of_people};
+use common::{APP, Client, OFFICER, SERIAL, World, operation, world};
 
 const CLONE: &str = "fedcba9876543210";
 const OTHER_CLONE: &str = "00000000ffffffff";
@@ -158,7 +159,7 @@ fn only_its_owner_and_officers_take_a_key_and_only_to_a_clone() {
 }
 
 #[test]
-fn who_has_it_must_be_there() {
+fn masked_key_requires_its_owner_in_target() {
     let source = world_of_people(Profile::Standard);
     let clone = source.cloned(CLONE);
     let mut ann = source.person("ann");
@@ -230,7 +231,7 @@ fn a_user_comes_with_password_and_count_of_wrong_ones() {
 }
 
 #[test]
-fn under_cloudhsm_the_nodes_of_the_clone_begin_with_the_count_of_wrong_passwords() {
+fn cloudhsm_clone_inherits_failed_login_count() {
     let source = world(Profile::CloudHsm);
     let clone = source.cloned(CLONE);
     let (mut officer, mut there) = (source.officer(1), clone.officer(1));
@@ -252,7 +253,7 @@ fn under_cloudhsm_the_nodes_of_the_clone_begin_with_the_count_of_wrong_passwords
 }
 
 #[test]
-fn a_user_is_who_it_was_said_to_be_and_tickets_stay_behind() {
+fn masked_user_keeps_identity_but_not_tickets() {
     let source = world(Profile::Standard);
     let clone = source.cloned(CLONE);
     let (mut officer, mut there) = (source.officer(1), clone.officer(1));
@@ -301,13 +302,13 @@ fn guarded_clone(source: &World) -> World {
 }
 
 #[test]
-fn passwords_that_are_said_here_are_those_of_the_world() {
+fn fixture_passwords_match_the_test_cluster() {
     // The other tests rely on a clone having the same users.
     let clone = world(Profile::Standard).cloned(CLONE);
     clone.client(1).login(Role::CryptoUser, Some("app"), APP).unwrap();
     clone.client(2).login(Role::Admin, Some("admin"), OFFICER).unwrap();
     let key = aes(&mut clone.app(3));
-    let Answer::Value(Value::Bool(true)) = clone.app(4).attribute(key, A::NEVER_EXTRACTABLE) else {
+    let AttributeResult::Value(Value::Bool(true)) = clone.app(4).attribute(key, A::NEVER_EXTRACTABLE) else {
         panic!()
     };
 }

@@ -27,7 +27,7 @@ const LETTERS: [(char, u64); 8] = [
 ];
 
 #[test]
-fn what_peers_offer_is_offered_or_explained() {
+fn peer_mechanisms_are_supported_or_explained() {
     let ours: BTreeMap<&str, &MechanismSpec> = MECHANISMS.iter().map(|row| (row.name, row)).collect();
     let (absent, unused) =
         (explained("## Not supported", 0), explained("## Operations that are not supported", 1));
@@ -62,7 +62,7 @@ fn what_peers_offer_is_offered_or_explained() {
 }
 
 #[test]
-fn nothing_is_explained_that_is_there() {
+fn supported_mechanisms_are_not_listed_as_missing() {
     for (pattern, _) in explained("## Not supported", 0) {
         let there = MECHANISMS.iter().find(|row| fits(&pattern, row.name));
         assert!(there.is_none(), "{pattern}: {there:?}");

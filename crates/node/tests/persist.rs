@@ -2,12 +2,13 @@
 
 mod common;
 
-use common::{Client, operation, world};
 use strongroom_model::{
     AttributeType as A, Attributes, Handle, Mechanism, MechanismType, NodeId, ObjectLocation, Profile,
     ReturnCode,
 };
-use strongroom_wire::{Answer, Envelope, Request, StreamKind};
+use strongroom_wire::{AttributeResult, Envelope, Request, StreamKind};
+
+use common::{Client, operation, world};
 
 fn encrypt(key: Handle) -> Request {
     Request::Encrypt(operation(MechanismType::AES_ECB, key, &[7; 16]))
@@ -32,7 +33,7 @@ fn a_session_key_becomes_a_token_key_in_one_step() {
         assert_eq!(world.node.revision(), before + 1);
         assert_eq!(token.location(), ObjectLocation::Cluster);
         assert_eq!(app.find(Attributes::new().with(A::LABEL, b"k".as_slice())), [token]);
-        assert_eq!(app.attribute(token, A::TOKEN), Answer::Value(true.into()));
+        assert_eq!(app.attribute(token, A::TOKEN), AttributeResult::Value(true.into()));
         assert_eq!(app.bytes(encrypt(token)), ciphertext);
         assert_eq!(app.code(encrypt(session)), ReturnCode::KEY_HANDLE_INVALID);
         let update = Request::Update { stream, data: strongroom_model::Blob::from([1; 16]) };
@@ -48,7 +49,7 @@ fn a_session_key_becomes_a_token_key_in_one_step() {
 }
 
 #[test]
-fn a_token_key_does_not_become_a_session_key_and_attributes_do_not_do_either() {
+fn cka_token_cannot_be_changed() {
     let world = world(Profile::Standard);
     let mut app = world.app(1);
     for (token, other) in [(true, false), (false, true)] {
@@ -58,12 +59,12 @@ fn a_token_key_does_not_become_a_session_key_and_attributes_do_not_do_either() {
             app.code(Request::SetAttributes { handle: key, template }),
             ReturnCode::ATTRIBUTE_READ_ONLY
         );
-        assert_eq!(app.attribute(key, A::TOKEN), Answer::Value(token.into()));
+        assert_eq!(app.attribute(key, A::TOKEN), AttributeResult::Value(token.into()));
     }
 }
 
 #[test]
-fn only_who_made_it_keeps_it_and_only_if_it_may_change() {
+fn only_owner_persists_modifiable_session_key() {
     let world = world(Profile::Standard);
     let mut app = world.app(1);
     let key = app.aes(Attributes::new());
@@ -80,7 +81,7 @@ fn only_who_made_it_keeps_it_and_only_if_it_may_change() {
 }
 
 #[test]
-fn of_many_who_keep_the_same_key_at_once_one_does() {
+fn concurrent_persist_has_one_winner() {
     let world = world(Profile::Standard);
     let mut app = world.app(1);
     let key = app.aes(Attributes::new());

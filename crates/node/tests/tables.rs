@@ -1,5 +1,5 @@
-//! Generates `docs/attributes.md` and `docs/mechanisms.md` from the tables. To renew them after a change:
-//! `STRONGROOM_RENEW=1 cargo test -p strongroom-node --test tables`.
+//! Generates `docs/attributes.md` and `docs/mechanisms.md` from the tables. To regenerate them after a change:
+//! `STRONGROOM_REGENERATE=1 cargo test -p strongroom-node --test tables`.
 
 use std::fmt::Write as _;
 use std::{env, fs};
@@ -25,14 +25,14 @@ fn the_page_on_mechanisms_is_current() {
 #[track_caller]
 fn compare(name: &str, wanted: &str) {
     let path = format!("{}/../../docs/{name}", env!("CARGO_MANIFEST_DIR"));
-    if env::var_os("STRONGROOM_RENEW").is_some() {
+    if env::var_os("STRONGROOM_REGENERATE").is_some() {
         fs::write(&path, wanted).expect("the documentation can be written");
     }
     let found = fs::read_to_string(&path).unwrap_or_default();
     let differs = found.lines().zip(wanted.lines()).find(|(found, wanted)| found != wanted);
     assert!(
         found == wanted,
-        "docs/{name} is out of date: {differs:?}. Renew it with `STRONGROOM_RENEW=1 cargo test -p strongroom-node --test \
+        "docs/{name} is out of date: {differs:?}. Regenerate it with `STRONGROOM_REGENERATE=1 cargo test -p strongroom-node --test \
          tables`"
     );
 }
@@ -42,7 +42,7 @@ fn attributes() -> String {
         "# Attributes\n\n\
          This page lists the attributes of objects: which templates can have them, their defaults, and how they can change. It's\n\
          generated from the tables in `crates/node/src/rules/`, which the nodes use. Don't edit it: `crates/node/tests/tables.rs`\n\
-         says how to renew it.\n\n\
+         says how to regenerate it.\n\n\
          | word | meaning |\n|---|---|\n\
          | must | The template must have the attribute, else `CKR_TEMPLATE_INCOMPLETE` |\n\
          | may | The template can have it |\n\
@@ -148,7 +148,7 @@ fn mechanisms() -> String {
     let mut page = String::from(
         "# Mechanisms\n\n\
          This page lists the mechanisms of each profile. It's generated from the tables in `crates/model/src/mechanism/` and\n\
-         `crates/node/src/rules/mechanisms.rs`, which the nodes use. Don't edit it: `crates/node/tests/tables.rs` says how to renew\n\
+         `crates/node/src/rules/mechanisms.rs`, which the nodes use. Don't edit it: `crates/node/tests/tables.rs` says how to regenerate\n\
          it. `C_GetMechanismList` and `C_GetMechanismInfo` return the same.\n\n\
          | letter | the mechanism |\n|---|---|\n\
          | G | generates keys |\n| S | signs and verifies |\n| R | signs and verifies with recovery |\n| D | digests |\n\

@@ -2,12 +2,13 @@
 
 mod common;
 
-use common::{Client, P256, operation, world};
 use strongroom_model::{
     AgreementKdf, AttributeType as A, Attributes, Blob, Handle, Hash, Mechanism, MechanismType, Params,
     Profile, ReturnCode, Value,
 };
-use strongroom_wire::{Answer, Request, Response};
+use strongroom_wire::{AttributeResult, Request, Response};
+
+use common::{Client, P256, operation, world};
 
 const PROFILES: [Profile; 3] = [Profile::Standard, Profile::CloudHsm, Profile::Strict];
 const KWP: MechanismType = MechanismType::CLOUDHSM_AES_KEY_WRAP_ZERO_PAD;
@@ -62,7 +63,9 @@ fn only_an_officer_marks_a_key_as_trusted() {
             Attributes::new().with(A::EC_PARAMS, P256),
             Attributes::new().with(A::DERIVE, true),
         );
-        let Answer::Value(Value::Bytes(point)) = app.attribute(public, A::EC_POINT) else { panic!() };
+        let AttributeResult::Value(Value::Bytes(point)) = app.attribute(public, A::EC_POINT) else {
+            panic!()
+        };
         let params =
             Params::Ecdh { kdf: Some(AgreementKdf::X963(Hash::Sha256)), shared: Blob::new(), public: point };
         let derive = Request::Derive {
@@ -88,20 +91,20 @@ fn only_an_officer_marks_a_key_as_trusted() {
             assert_eq!(app.code(request.clone()), ReturnCode::ATTRIBUTE_READ_ONLY, "{profile} {request:?}");
         }
         assert_eq!(officer.code(set(key, trusted(true))), ReturnCode::OK);
-        assert_eq!(app.attribute(key, A::TRUSTED), Answer::Value(true.into()));
+        assert_eq!(app.attribute(key, A::TRUSTED), AttributeResult::Value(true.into()));
         assert_eq!(app.code(set(key, trusted(false))), ReturnCode::ATTRIBUTE_READ_ONLY);
         assert_eq!(
             app.code(Request::Copy { handle: key, template: trusted(false) }),
             ReturnCode::ATTRIBUTE_READ_ONLY
         );
         assert_eq!(officer.code(set(key, trusted(false))), ReturnCode::OK);
-        assert_eq!(app.attribute(key, A::TRUSTED), Answer::Value(false.into()));
+        assert_eq!(app.attribute(key, A::TRUSTED), AttributeResult::Value(false.into()));
     }
 }
 
 /// `CKA_WRAP_WITH_TRUSTED` can't be removed (docs/attacks.md, A8b and A10).
 #[test]
-fn a_key_that_wants_trust_is_wrapped_by_trusted_keys_only_and_for_good() {
+fn wrap_with_trusted_is_enforced_and_sticky() {
     for profile in PROFILES {
         let world = world(profile);
         let (mut app, mut officer) = (world.app(1), world.officer(2));
@@ -125,7 +128,7 @@ fn a_key_that_wants_trust_is_wrapped_by_trusted_keys_only_and_for_good() {
 
 /// Under `strict` a key keeps its protection when it's wrapped and unwrapped (docs/attacks.md, A16).
 #[test]
-fn what_a_trusted_key_unwraps_stays_careful_under_strict() {
+fn strict_keeps_wrap_with_trusted_after_unwrap() {
     for profile in PROFILES {
         let world = world(profile);
         let (mut app, mut officer) = (world.app(1), world.officer(2));
@@ -140,7 +143,7 @@ fn what_a_trusted_key_unwraps_stays_careful_under_strict() {
         assert_eq!(app.code(careless), code, "{profile}");
         let silent = app.object(unwrap(wrapping, &wrapped, secret())).handle;
         let found = app.attribute(silent, A::WRAP_WITH_TRUSTED);
-        assert_eq!(found, Answer::Value(strict.into()), "{profile}");
+        assert_eq!(found, AttributeResult::Value(strict.into()), "{profile}");
     }
 }
 
@@ -200,7 +203,7 @@ fn a_wrap_template_is_applied_to_every_kind_of_value() {
         for (attribute, wanted, other) in kinds.iter().filter(|(attribute, ..)| has(attribute)) {
             let template = Value::Template(Attributes::new().with(*attribute, wanted.clone()));
             let wrapping = wrapping_key(&mut app, Attributes::new().with(A::WRAP_TEMPLATE, template.clone()));
-            assert_eq!(app.attribute(wrapping, A::WRAP_TEMPLATE), Answer::Value(template));
+            assert_eq!(app.attribute(wrapping, A::WRAP_TEMPLATE), AttributeResult::Value(template));
             for (value, expected) in [(wanted, ReturnCode::OK), (other, ReturnCode::KEY_HANDLE_INVALID)] {
                 let mut template = Attributes::new().with(A::EXTRACTABLE, true).with(A::VALUE_LEN, 32);
                 template.set(*attribute, value.clone());
@@ -249,7 +252,7 @@ fn an_unwrap_template_is_joined_with_the_callers() {
         (A::UNWRAP_TEMPLATE, inner.clone()),
     ];
     for (attribute, value) in expected {
-        assert_eq!(app.attribute(unwrapped, attribute), Answer::Value(value), "{attribute}");
+        assert_eq!(app.attribute(unwrapped, attribute), AttributeResult::Value(value), "{attribute}");
     }
     let contradictions = [
         Attributes::new().with(A::LABEL, b"mine".as_slice()),

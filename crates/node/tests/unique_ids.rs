@@ -4,12 +4,13 @@ mod common;
 
 use std::sync::{Arc, Barrier};
 
-use common::{Client, P256, world, world_under};
 use strongroom_model::{
     AttributeType as A, Attributes, CloudHsmOptions, Handle, Mechanism, MechanismType, Profile,
     ProfileSettings, Quirk, Result, ReturnCode,
 };
 use strongroom_wire::{Request, Response};
+
+use common::{Client, P256, world, world_under};
 
 fn quirky() -> ProfileSettings {
     let quirks = CloudHsmOptions::default().quirks.with(Quirk::UniqueIds, true);
@@ -40,7 +41,7 @@ const TAKEN: ReturnCode = ReturnCode::ATTRIBUTE_VALUE_INVALID;
 const OK: ReturnCode = ReturnCode::OK;
 
 #[test]
-fn an_id_is_one_keys_or_one_pairs() {
+fn id_is_unique_per_key_or_key_pair() {
     let world = world_under(quirky());
     let mut app = world.app(1);
     assert_eq!(code(aes(&mut app, true, b"1")), OK);
@@ -100,7 +101,7 @@ fn a_changed_id_and_a_session_key_that_stays_are_looked_at() {
 }
 
 #[test]
-fn of_many_at_once_one_gets_it() {
+fn concurrent_use_of_one_id_has_one_winner() {
     let world = world_under(quirky());
     let barrier = Arc::new(Barrier::new(4));
     let made: usize = std::thread::scope(|scope| {

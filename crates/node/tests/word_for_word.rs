@@ -2,16 +2,17 @@
 
 mod common;
 
-use common::{P256, world};
 use strongroom_model::{
     AttributeType as A, Attributes, KeyType, Mechanism, MechanismType, ObjectClass, Profile, ReturnCode,
     Value,
 };
-use strongroom_wire::{Answer, Request, Response};
+use strongroom_wire::{AttributeResult, Request, Response};
+
+use common::{P256, world};
 
 /// Sections 5.18.1 and 5.18.2.
 #[test]
-fn what_is_generated_is_of_the_mechanisms_type() {
+fn generated_key_has_type_of_mechanism() {
     let of = |key: KeyType| Attributes::new().with(A::KEY_TYPE, key.to_ck());
     for profile in [Profile::Standard, Profile::Strict, Profile::CloudHsm] {
         let world = world(profile);
@@ -36,7 +37,7 @@ fn what_is_generated_is_of_the_mechanisms_type() {
 
 /// Sections 5.18.4, 5.18.8 and 5.18.9: imported keys are extractable by default, except under `strict`.
 #[test]
-fn what_came_in_is_extractable_unless_the_template_says_otherwise() {
+fn imported_key_is_extractable_by_default() {
     for profile in [Profile::Standard, Profile::Strict] {
         let world = world(profile);
         let mut app = world.app(1);
@@ -74,8 +75,8 @@ fn what_came_in_is_extractable_unless_the_template_says_otherwise() {
             let decapsulated = app.object(decapsulate).handle;
             for key in [unwrapped, object.handle, decapsulated] {
                 let found = app.attribute(key, A::EXTRACTABLE);
-                assert_eq!(found, Answer::Value(extractable.into()), "{profile}");
-                assert_eq!(app.attribute(key, A::NEVER_EXTRACTABLE), Answer::Value(false.into()));
+                assert_eq!(found, AttributeResult::Value(extractable.into()), "{profile}");
+                assert_eq!(app.attribute(key, A::NEVER_EXTRACTABLE), AttributeResult::Value(false.into()));
             }
         }
     }
@@ -97,7 +98,7 @@ fn an_officer_writes_certificates_that_are_trusted_from_the_start() {
     let (mut app, mut officer) = (world.app(1), world.officer(2));
     assert_eq!(app.code(create.clone()), ReturnCode::ATTRIBUTE_READ_ONLY);
     let handle = officer.object(create).handle;
-    assert_eq!(app.attribute(handle, A::TRUSTED), Answer::Value(true.into()));
+    assert_eq!(app.attribute(handle, A::TRUSTED), AttributeResult::Value(true.into()));
     let template = Attributes::new().with(A::LABEL, &b"mine"[..]);
     assert_eq!(app.code(Request::SetAttributes { handle, template }), ReturnCode::ACTION_PROHIBITED);
 }
@@ -119,7 +120,7 @@ fn check_values_are_optional() {
     assert_eq!(app.code(create(&[1, 2, 3])), ReturnCode::ATTRIBUTE_VALUE_INVALID);
     let (created, generated) = (app.object(create(b"")).handle, app.aes(none()));
     let changed = app.aes(Attributes::new());
-    let empty = Answer::Value(Value::from(Vec::new()));
+    let empty = AttributeResult::Value(Value::from(Vec::new()));
     assert_ne!(app.attribute(changed, A::CHECK_VALUE), empty);
     assert_eq!(app.code(Request::SetAttributes { handle: changed, template: none() }), ReturnCode::OK);
     for key in [created, generated, changed] {

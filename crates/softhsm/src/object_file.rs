@@ -113,7 +113,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn what_softhsm_never_writes_is_refused() {
+    fn malformed_object_file_is_refused() {
         let nested = file(&[A::WRAP_TEMPLATE.0, TEMPLATE, 0], &[]);
         for (content, problem) in [
             (file(&[1, A::LABEL.0, 6, 0], &[]), "unknown kind 6"),

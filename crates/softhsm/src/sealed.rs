@@ -2,7 +2,8 @@
 //!
 //! Both have a random initialisation vector before the ciphertext, which is AES-256 in CBC mode with padding.
 
-use strongroom_crypto::{aes, digest::digest};
+use strongroom_crypto::aes;
+use strongroom_crypto::digest::digest;
 use strongroom_model::{Blob, Hash, MechanismType, Params};
 
 /// The length of [`SealedKey`]: a salt, an initialisation vector, and three blocks.
@@ -84,7 +85,7 @@ pub(crate) mod tests {
 
     /// A key that SoftHSM 2.6.1 sealed with the PIN `1234`, and the encrypted label of an object.
     #[test]
-    fn what_softhsm_sealed_opens() {
+    fn value_encrypted_by_softhsm_is_decrypted() {
         let sealed = unhex(KEY_OF_SOFTHSM);
         let key = SealedKey::new(&sealed).unwrap().open(b"1234").expect("the right PIN");
         assert_eq!(*key.open(&unhex(LABEL_OF_SOFTHSM)).unwrap(), *"schl\u{fc}ssel".as_bytes());

@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cant_be_read_completely_is_refused() {
+    fn partly_unreadable_token_is_refused() {
         let damaged = encode(&object(true).with(A::LABEL, vec![1; 40]));
         let cut = &encode(&object(false).with(A::LABEL, &b"known"[..]))[..50];
         for (objects, problem) in [

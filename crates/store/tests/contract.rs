@@ -69,7 +69,7 @@ fn a_commit_on_another_revision_is_a_conflict() {
 }
 
 #[test]
-fn what_is_past_a_limit_is_refused_whole() {
+fn oversized_commit_is_refused_whole() {
     on_each(|store| {
         store.commit(0, &[vec![put(&[7; MAX_KEY], &[1; MAX_VALUE]), put(b"empty", b"")]]).unwrap();
         let many = MAX_COMMIT / MAX_VALUE + 1;

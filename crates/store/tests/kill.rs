@@ -6,14 +6,15 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::time::Duration;
 
-use common::{Model, acknowledged, be_writer, changes, spawn_writer};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use strongroom_store::{Revision, SledStore, Store, StoreError};
 
+use common::{Model, acknowledged, be_writer, changes, spawn_writer};
+
 /// All rounds go on with one database.
 #[test]
-fn killed_at_any_moment_it_keeps_what_was_acknowledged() {
+fn kill_keeps_acknowledged_commits() {
     be_writer();
     let rounds: u32 = if std::env::var_os("STRONGROOM_TEST_FULL").is_some() { 120 } else { 24 };
     let seed = rand::random();
@@ -45,7 +46,7 @@ fn killed_at_any_moment_it_keeps_what_was_acknowledged() {
 
 /// Runs a writer, kills it, and returns the last revision that it acknowledged, if any.
 fn write_and_kill(rng: &mut StdRng, seed: u64, dir: &Path) -> Option<Revision> {
-    let test = "killed_at_any_moment_it_keeps_what_was_acknowledged";
+    let test = "kill_keeps_acknowledged_commits";
     let mut child = spawn_writer(test, seed, Revision::MAX, dir);
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
     let mut last = None;

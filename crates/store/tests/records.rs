@@ -58,7 +58,7 @@ fn count_up(records: &mut Attempt<'_, Counters>) -> Result<u8, RecordsError> {
 }
 
 #[test]
-fn no_change_is_lost_and_the_other_daemon_has_each_when_it_returns() {
+fn concurrent_changes_reach_other_daemon_before_returning() {
     let [(one, _one), (two, _two)] = machines();
     thread::scope(|scope| {
         for (own, other) in [(&one, &two), (&two, &one)] {

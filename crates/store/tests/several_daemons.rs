@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use strongroom_store::etcd::{
-    Answer, CURRENT_FOR, DaemonId, EtcdClient, EtcdError, EtcdRecord, EtcdRevision, EtcdStore, MemoryEtcd,
-    MemoryMemo, Operation, ProgramId, Signal, Transaction, Watch, Watcher,
+    CURRENT_FOR, DaemonId, EtcdClient, EtcdError, EtcdRecord, EtcdRevision, EtcdStore, MemoryEtcd,
+    MemoryMemo, Operation, ProgramId, Signal, Transaction, TxnResponse, Watch, Watcher,
 };
 use strongroom_store::{Commit, MAX_VALUE, News, SharedStore, Store, StoreError, Write};
 
@@ -172,7 +172,7 @@ fn a_late_request_does_not_replace_what_a_daemon_told_since() {
 }
 
 #[test]
-fn what_is_too_large_for_one_transaction_is_committed_whole() {
+fn commit_larger_than_one_transaction_is_atomic() {
     let client = Arc::default();
     let (one, two) = (open(&client, 1), open(&client, 2));
     let many: Vec<Write> = (0..1000).flat_map(|n| put(&format!("k{n:04}"), &[n as u8; 3000])).collect();
@@ -257,7 +257,7 @@ impl Altered {
 }
 
 impl EtcdClient for Altered {
-    fn transact(&self, transaction: &Transaction) -> Result<Answer, EtcdError> {
+    fn transact(&self, transaction: &Transaction) -> Result<TxnResponse, EtcdError> {
         self.calls.fetch_add(1, Ordering::Relaxed);
         let writes = transaction.then.iter().any(|operation| matches!(operation, Operation::Put(..)));
         if writes && self.is_full.load(Ordering::Relaxed) {
@@ -356,7 +356,7 @@ fn a_daemon_that_leaves_delays_nobody() {
 }
 
 #[test]
-fn after_a_restore_daemons_stop_that_do_not_know_what_was_lost() {
+fn etcd_restore_stops_daemons_with_unknown_losses() {
     let client: Arc<MemoryEtcd> = Arc::default();
     let two_remembers = MemoryMemo::default();
     let (one, two) = (open(&client, 1), open_at(&client, 2, &[2], &two_remembers).unwrap());
@@ -390,7 +390,7 @@ fn after_a_restore_daemons_stop_that_do_not_know_what_was_lost() {
 }
 
 #[test]
-fn records_are_discarded_only_if_nobody_has_committed_since_they_were_read() {
+fn discard_fails_after_concurrent_commit() {
     let client = Arc::default();
     let (one, dead) = (open(&client, 1), open(&client, 2));
     dead.commit(0, &[put("a", b"1")]).unwrap();

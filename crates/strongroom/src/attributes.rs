@@ -3,7 +3,7 @@
 use serde_json::{Value as Json, json};
 use strongroom_model::{AttributeType, Attributes, Blob, KeyType, ObjectClass, ObjectInfo, Profile, Value};
 
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 
 /// The format of an attribute's value.
 #[derive(Clone, Copy)]
@@ -138,26 +138,26 @@ pub(crate) fn choices(name: &str) -> Vec<&'static str> {
 }
 
 /// Parses the name and the value of an attribute.
-pub(crate) fn parse(name: &str, value: &str) -> Result<(AttributeType, Value), Failure> {
+pub(crate) fn parse(name: &str, value: &str) -> Result<(AttributeType, Value), CliError> {
     let Some((_, attribute, form)) = KNOWN.iter().find(|(known, _, _)| *known == name) else {
-        return Err(Failure::new(ErrorCode::Usage, format!("there is no attribute {name:?}. {}", names())));
+        return Err(CliError::new(ErrorCode::Usage, format!("there is no attribute {name:?}. {}", names())));
     };
     match parse_value(*form, value) {
         Some(value) => Ok((*attribute, value)),
-        None => Err(Failure::new(ErrorCode::Usage, format!("{value:?} can't be the value of {name}"))),
+        None => Err(CliError::new(ErrorCode::Usage, format!("{value:?} can't be the value of {name}"))),
     }
 }
 
 /// Parses a list of `NAME=VALUE` into a template.
-pub(crate) fn template(texts: &[String]) -> Result<Attributes, Failure> {
+pub(crate) fn template(texts: &[String]) -> Result<Attributes, CliError> {
     let mut template = Attributes::new();
     for text in texts {
         let (name, value) = text.split_once('=').ok_or_else(|| {
-            Failure::new(ErrorCode::Usage, format!("the attribute {text:?} has no =; it's NAME=VALUE"))
+            CliError::new(ErrorCode::Usage, format!("the attribute {text:?} has no =; it's NAME=VALUE"))
         })?;
         let (attribute, value) = parse(name, value)?;
         if template.contains(attribute) {
-            return Err(Failure::new(ErrorCode::Usage, format!("the attribute {name} is given twice")));
+            return Err(CliError::new(ErrorCode::Usage, format!("the attribute {name} is given twice")));
         }
         template.set(attribute, value);
     }
@@ -165,10 +165,13 @@ pub(crate) fn template(texts: &[String]) -> Result<Attributes, Failure> {
 }
 
 /// Returns the value of `CKA_EC_PARAMS` for the name of a curve.
-pub(crate) fn curve(name: &str) -> Result<Value, Failure> {
+pub(crate) fn curve(name: &str) -> Result<Value, CliError> {
     parse("curve", name).map(|(_, value)| value).map_err(|_| {
         let names: Vec<&str> = CURVES.iter().map(|(name, _)| *name).collect();
-        Failure::new(ErrorCode::Usage, format!("there is no curve {name:?}; curves are {}", names.join(", ")))
+        CliError::new(
+            ErrorCode::Usage,
+            format!("there is no curve {name:?}; curves are {}", names.join(", ")),
+        )
     })
 }
 
@@ -182,10 +185,10 @@ pub(crate) fn curve_type(name: &str) -> KeyType {
 }
 
 /// Parses hexadecimal digits, with or without 0x before them.
-pub(crate) fn parse_hex(text: &str) -> Result<Blob, Failure> {
+pub(crate) fn parse_hex(text: &str) -> Result<Blob, CliError> {
     let bytes = unhex(text.strip_prefix("0x").unwrap_or(text));
     bytes.map(Blob::from).ok_or_else(|| {
-        Failure::new(ErrorCode::Usage, format!("{text:?} isn't hexadecimal; it looks like 0x01af"))
+        CliError::new(ErrorCode::Usage, format!("{text:?} isn't hexadecimal; it looks like 0x01af"))
     })
 }
 
@@ -232,16 +235,16 @@ pub(crate) struct Filter {
 }
 
 impl Filter {
-    pub(crate) fn parse(texts: &[String]) -> Result<Self, Failure> {
+    pub(crate) fn parse(texts: &[String]) -> Result<Self, CliError> {
         let mut filter = Self::default();
         for text in texts {
             let Some((name, value)) = text.split_once('=') else {
-                return Err(Failure::new(ErrorCode::Usage, format!("the filter {text:?} has no =; {HOW}")));
+                return Err(CliError::new(ErrorCode::Usage, format!("the filter {text:?} has no =; {HOW}")));
             };
             if name == "key-reference" {
                 let digits = value.trim_start_matches("0x");
                 let reference = u64::from_str_radix(digits, 16).map_err(|_| {
-                    Failure::new(
+                    CliError::new(
                         ErrorCode::Usage,
                         format!("{value:?} is no key reference; one looks like 0x000000000000002a"),
                     )
@@ -252,13 +255,13 @@ impl Filter {
             let known =
                 name.strip_prefix("attr.").and_then(|name| KNOWN.iter().find(|(known, _, _)| *known == name));
             let Some((_, attribute, form)) = known else {
-                return Err(Failure::new(
+                return Err(CliError::new(
                     ErrorCode::Usage,
                     format!("the filter {text:?} names no attribute; {HOW}. {}", names()),
                 ));
             };
             let value = parse_value(*form, value).ok_or_else(|| {
-                Failure::new(ErrorCode::Usage, format!("{value:?} can't be the value of {name}"))
+                CliError::new(ErrorCode::Usage, format!("{value:?} can't be the value of {name}"))
             })?;
             filter.template.set(*attribute, value);
         }
@@ -296,7 +299,7 @@ fn unhex(text: &str) -> Option<Vec<u8>> {
 mod tests {
     use super::*;
 
-    fn parse(texts: &[&str]) -> Result<Filter, Failure> {
+    fn parse(texts: &[&str]) -> Result<Filter, CliError> {
         Filter::parse(&texts.iter().map(ToString::to_string).collect::<Vec<_>>())
     }
 
@@ -313,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_filter_is_refused() {
+    fn malformed_filter_is_refused() {
         for text in [
             "label",
             "attr.label",
@@ -329,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_shown_can_be_filtered_by() {
+    fn listed_values_are_valid_filters() {
         for (name, attribute, form) in KNOWN {
             let value = match form {
                 Form::Bool => Value::Bool(true),

@@ -8,7 +8,7 @@ use strongroom_daemon_home::Home;
 use strongroom_model::is_service_cluster;
 use toml::{Table, Value};
 
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::{daemon, files, secrets};
 
 const MODE: u32 = 0o644;
@@ -17,7 +17,7 @@ const CUSTOMER_CA: &str = "authorities/customerCA.crt";
 
 /// Writes the addresses of all clusters of a home directory, and leaves other settings alone. Returns the slot of the cluster
 /// `wanted`.
-pub(crate) fn update(home: &Home, clusters: &[ClusterStatus], wanted: &str) -> Result<usize, Failure> {
+pub(crate) fn update(home: &Home, clusters: &[ClusterStatus], wanted: &str) -> Result<usize, CliError> {
     let before = read(home)?;
     let mut after = before.clone().unwrap_or_default();
     // A new file lists the clusters in the order in which they were created.
@@ -35,7 +35,7 @@ pub(crate) fn update(home: &Home, clusters: &[ClusterStatus], wanted: &str) -> R
 }
 
 /// Sets an option of a cluster that the configuration has.
-pub(crate) fn set(home: &Home, cluster: &str, option: &str, value: impl Into<Value>) -> Result<(), Failure> {
+pub(crate) fn set(home: &Home, cluster: &str, option: &str, value: impl Into<Value>) -> Result<(), CliError> {
     let mut config = read(home)?.unwrap_or_default();
     let mut tables = config.get_mut("cluster").and_then(Value::as_array_mut).into_iter().flatten();
     let table = tables.find(|table| is_named(table, cluster)).and_then(Value::as_table_mut);
@@ -45,20 +45,20 @@ pub(crate) fn set(home: &Home, cluster: &str, option: &str, value: impl Into<Val
 }
 
 /// Reads the configuration. Returns `None` if there is no file.
-fn read(home: &Home) -> Result<Option<Table>, Failure> {
+fn read(home: &Home) -> Result<Option<Table>, CliError> {
     let Some(content) = files::read(&home.client_config())? else { return Ok(None) };
     let text = String::from_utf8(content).map_err(|_| damaged(home, "it isn't text"))?;
     text.parse().map(Some).map_err(|error| damaged(home, &format!("{error}")))
 }
 
-fn write(home: &Home, config: &Table) -> Result<(), Failure> {
+fn write(home: &Home, config: &Table) -> Result<(), CliError> {
     let text = toml::to_string(config).map_err(|error| damaged(home, &format!("{error}")))?;
     files::replace(&home.client_config(), MODE, text.as_bytes())
 }
 
 /// Updates the configuration if the selected cluster is missing or has no socket that exists, because the AWS API can create and
 /// recreate clusters. Without a running daemon it changes nothing.
-pub(crate) fn refresh(home: &Home, wanted: Option<&str>) -> Result<(), Failure> {
+pub(crate) fn refresh(home: &Home, wanted: Option<&str>) -> Result<(), CliError> {
     if knows(home, wanted) {
         return Ok(());
     }
@@ -149,9 +149,9 @@ fn is_named(table: &Value, name: &str) -> bool {
     table.get("name").and_then(Value::as_str) == Some(name)
 }
 
-fn damaged(home: &Home, problem: &str) -> Failure {
+fn damaged(home: &Home, problem: &str) -> CliError {
     let path = home.client_config();
-    Failure::new(
+    CliError::new(
         ErrorCode::Config,
         format!(
             "{} can't be used: {problem}. Correct it, or move it away and run `strongroom up`, which \

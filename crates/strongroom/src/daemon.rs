@@ -17,7 +17,7 @@ pub(crate) use self::service::{OPTIONS, Service};
 pub(crate) use self::start::{
     StartOptions, configure_fast_password_hashes, explained, launch, launch_for, start_for,
 };
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 
 /// The time limit for stopping.
 const END_LIMIT: Duration = Duration::from_secs(30);
@@ -25,15 +25,15 @@ const END_LIMIT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Timespec = Timespec { tv_sec: 1, tv_nsec: 0 };
 
 /// Turns an error of the control socket into a failure. `code` is for what the daemon refuses to do.
-pub(crate) fn refused(code: ErrorCode) -> impl FnOnce(ControlError) -> Failure {
+pub(crate) fn refused(code: ErrorCode) -> impl FnOnce(ControlError) -> CliError {
     move |error| match error {
-        ControlError::Refused(message) => Failure::new(code, message),
+        ControlError::Refused(message) => CliError::new(code, message),
         error => error.into(),
     }
 }
 
 /// Returns the state of the daemon that serves a home directory, or `None` if none does.
-pub(crate) fn status(home: &Home) -> Result<Option<Status>, Failure> {
+pub(crate) fn status(home: &Home) -> Result<Option<Status>, CliError> {
     let mut answer = call(home, ControlRequest::Status);
     // A daemon that is stopping accepts the request but can't answer it.
     if matches!(&answer, Err(ControlError::Io { error, .. }) if is_end(error)) {
@@ -48,7 +48,7 @@ pub(crate) fn status(home: &Home) -> Result<Option<Status>, Failure> {
 }
 
 /// Returns the state of a daemon that has just answered another request.
-pub(crate) fn running_status(home: &Home) -> Result<Status, Failure> {
+pub(crate) fn running_status(home: &Home) -> Result<Status, CliError> {
     Ok(status(home)?.ok_or(ControlError::UnexpectedResponse)?)
 }
 
@@ -58,9 +58,9 @@ pub(crate) fn has_fast_password_hashes(home: &Home) -> bool {
 }
 
 /// Fails if the daemon can't serve a cluster.
-pub(crate) fn check_served(status: &Status, cluster: &str) -> Result<(), Failure> {
+pub(crate) fn check_served(status: &Status, cluster: &str) -> Result<(), CliError> {
     match status.unserved.iter().find(|unserved| unserved.name == cluster) {
-        Some(unserved) => Err(Failure::new(ErrorCode::Cluster, unserved.problem.as_str())),
+        Some(unserved) => Err(CliError::new(ErrorCode::Cluster, unserved.problem.as_str())),
         None => Ok(()),
     }
 }
@@ -71,7 +71,7 @@ fn is_end(error: &io::Error) -> bool {
 }
 
 /// Stops the daemon, and the service if the home directory has one. Returns false if no daemon was running.
-pub(crate) fn end_with_service(home: &Home) -> Result<bool, Failure> {
+pub(crate) fn end_with_service(home: &Home) -> Result<bool, CliError> {
     let was_running = end(home)?;
     // Other users than root can't stop the service, but it ends with its daemon.
     if let Ok(Some(service)) = Service::of(home) {
@@ -81,7 +81,7 @@ pub(crate) fn end_with_service(home: &Home) -> Result<bool, Failure> {
 }
 
 /// Stops the daemon and waits for its end. Returns false if none was running.
-pub(crate) fn end(home: &Home) -> Result<bool, Failure> {
+pub(crate) fn end(home: &Home) -> Result<bool, CliError> {
     // A daemon of another version may not understand the request.
     let Some(status) = status(home)
         .or_else(|failure| if failure.is(ErrorCode::Version) { Ok(None) } else { Err(failure) })?
@@ -100,7 +100,7 @@ pub(crate) fn end(home: &Home) -> Result<bool, Failure> {
 }
 
 /// Stops a daemon that has the home directory but can't be asked, because its socket is missing.
-fn end_holder(home: &Home) -> Result<bool, Failure> {
+fn end_holder(home: &Home) -> Result<bool, CliError> {
     if !home.is_taken() {
         return Ok(false);
     }
@@ -110,7 +110,7 @@ fn end_holder(home: &Home) -> Result<bool, Failure> {
             home.path().display(),
             home.control().display()
         );
-        Failure::new(ErrorCode::Daemon, message)
+        CliError::new(ErrorCode::Daemon, message)
     };
     let Some(pid) = home.holder() else {
         // It may just have ended.
@@ -132,16 +132,16 @@ fn end_holder(home: &Home) -> Result<bool, Failure> {
     wait_for_end(home, pid, process)
 }
 
-fn open(pid: u32) -> Result<rustix::io::Result<OwnedFd>, Failure> {
+fn open(pid: u32) -> Result<rustix::io::Result<OwnedFd>, CliError> {
     Ok(pidfd_open(process_id(pid)?, PidfdFlags::empty()))
 }
 
-fn process_id(pid: u32) -> Result<Pid, Failure> {
+fn process_id(pid: u32) -> Result<Pid, CliError> {
     i32::try_from(pid).ok().and_then(Pid::from_raw).ok_or_else(|| ControlError::UnexpectedResponse.into())
 }
 
 /// Waits until a daemon has ended. `process` is `None` if it has no process id here.
-fn wait_for_end(home: &Home, pid: u32, process: Option<OwnedFd>) -> Result<bool, Failure> {
+fn wait_for_end(home: &Home, pid: u32, process: Option<OwnedFd>) -> Result<bool, CliError> {
     let started = Instant::now();
     while started.elapsed() < END_LIMIT {
         let ended = process.as_ref().is_some_and(|process| {
@@ -157,7 +157,7 @@ fn wait_for_end(home: &Home, pid: u32, process: Option<OwnedFd>) -> Result<bool,
             thread::sleep(Duration::from_millis(50));
         }
     }
-    Err(Failure::new(
+    Err(CliError::new(
         ErrorCode::Daemon,
         format!(
             "the daemon (process {pid}) didn't stop within {} seconds: run `kill -9 {pid}`, which loses no \

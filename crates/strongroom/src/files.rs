@@ -8,51 +8,51 @@ use std::path::Path;
 use strongroom_model::Blob;
 use zeroize::Zeroizing;
 
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 
 /// The maximum size of a file with tokens, keys or signatures.
 const MAX_FILE: u64 = 1024 * 1024;
 
 /// Replaces a file atomically and durably. Readers see the old or the new content, even after a crash. The umask has no effect
 /// on `mode`.
-pub(crate) fn replace(path: &Path, mode: u32, content: &[u8]) -> Result<(), Failure> {
+pub(crate) fn replace(path: &Path, mode: u32, content: &[u8]) -> Result<(), CliError> {
     write_beside(path, mode, content).map_err(|error| {
-        Failure::new(ErrorCode::File, format!("{} can't be written: {error}", path.display()))
+        CliError::new(ErrorCode::File, format!("{} can't be written: {error}", path.display()))
     })
 }
 
 /// Returns the content of a file, or `None` if it doesn't exist.
-pub(crate) fn read(path: &Path) -> Result<Option<Vec<u8>>, Failure> {
+pub(crate) fn read(path: &Path) -> Result<Option<Vec<u8>>, CliError> {
     match fs::read(path) {
         Ok(content) => Ok(Some(content)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => {
-            Err(Failure::new(ErrorCode::File, format!("{} can't be read: {error}", path.display())))
+            Err(CliError::new(ErrorCode::File, format!("{} can't be read: {error}", path.display())))
         }
     }
 }
 
 /// Reads a file of any size that a user has named.
-pub(crate) fn read_data(path: &Path) -> Result<Blob, Failure> {
+pub(crate) fn read_data(path: &Path) -> Result<Blob, CliError> {
     read(path)?
         .map(Blob::from)
-        .ok_or_else(|| Failure::new(ErrorCode::File, format!("there is no file {}", path.display())))
+        .ok_or_else(|| CliError::new(ErrorCode::File, format!("there is no file {}", path.display())))
 }
 
 /// Reads a file that a user has named, up to the maximum size.
-pub(crate) fn read_small(path: &Path) -> Result<Blob, Failure> {
+pub(crate) fn read_small(path: &Path) -> Result<Blob, CliError> {
     let failed = |error: io::Error| {
         let message = match error.kind() {
             io::ErrorKind::NotFound => format!("there is no file {}", path.display()),
             _ => format!("{} can't be read: {error}", path.display()),
         };
-        Failure::new(ErrorCode::File, message)
+        CliError::new(ErrorCode::File, message)
     };
     let file = File::open(path).map_err(failed)?;
     let mut content = Vec::new();
     file.take(MAX_FILE + 1).read_to_end(&mut content).map_err(failed)?;
     if content.len() as u64 > MAX_FILE {
-        return Err(Failure::new(
+        return Err(CliError::new(
             ErrorCode::File,
             format!("{} has more than 1 MiB, too much for such a file", path.display()),
         ));
@@ -61,19 +61,19 @@ pub(crate) fn read_small(path: &Path) -> Result<Blob, Failure> {
 }
 
 /// Reads a small file with the output of another command. An empty one tells that the command failed.
-pub(crate) fn read_output(path: &Path) -> Result<Blob, Failure> {
+pub(crate) fn read_output(path: &Path) -> Result<Blob, CliError> {
     let content = read_small(path)?;
     if content.is_empty() {
         let message = format!("{} is empty: repeat the command that should have filled it", path.display());
-        return Err(Failure::new(ErrorCode::FileContent, message));
+        return Err(CliError::new(ErrorCode::FileContent, message));
     }
     Ok(content)
 }
 
 /// Reads a text file that a user has named, in any encoding that editors save.
-pub(crate) fn read_text(path: &Path) -> Result<Zeroizing<String>, Failure> {
+pub(crate) fn read_text(path: &Path) -> Result<Zeroizing<String>, CliError> {
     strongroom_text::decode(&read_small(path)?)
-        .map_err(|why| Failure::new(ErrorCode::FileContent, format!("{} {why}", path.display())))
+        .map_err(|why| CliError::new(ErrorCode::FileContent, format!("{} {why}", path.display())))
 }
 
 /// Returns a path or another word as a shell needs it.

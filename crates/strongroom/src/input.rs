@@ -6,7 +6,7 @@ use std::io::{self, BufRead, Read};
 use strongroom_text::Encoding;
 use zeroize::Zeroizing;
 
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 
 /// The first capacity for a line, which can have a password. Few lines are longer, so few leave a copy in memory.
 const LINE_CAPACITY: usize = 1024;
@@ -19,11 +19,11 @@ thread_local! {
 /// Returns the next line without its end, or `None` after the last one.
 ///
 /// The first line keeps the byte-order mark of UTF-8, because it can be a password that version 0.1.0 set with this mark.
-pub(crate) fn next_line() -> Result<Option<Zeroizing<String>>, Failure> {
+pub(crate) fn next_line() -> Result<Option<Zeroizing<String>>, CliError> {
     let mut encoding = ENCODING.get();
     let line = read_line(&mut io::stdin().lock(), &mut encoding);
     ENCODING.set(encoding);
-    line.map_err(|error| Failure::new(ErrorCode::Input, format!("standard input can't be read: {error}")))
+    line.map_err(|error| CliError::new(ErrorCode::Input, format!("standard input can't be read: {error}")))
 }
 
 /// Removes a byte-order mark from the start of a line that isn't a password.

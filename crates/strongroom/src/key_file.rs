@@ -8,7 +8,7 @@ use strongroom_crypto::x509::Certificate;
 use strongroom_model::Blob;
 use strongroom_text::{Encoding, blocks, decode, is_der};
 
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::files::{quoted, read_small};
 
 /// A file with keys and certificates. Its functions return the only object of a kind, and accept others beside it.
@@ -58,7 +58,7 @@ enum Part {
 
 impl KeyFile {
     /// Reads a file.
-    pub(crate) fn read(path: &Path) -> Result<Self, Failure> {
+    pub(crate) fn read(path: &Path) -> Result<Self, CliError> {
         let content = read_small(path)?;
         let path = quoted(path);
         if is_der(&content) {
@@ -89,7 +89,7 @@ impl KeyFile {
     }
 
     /// Returns the private key as PKCS#8.
-    pub(crate) fn private_key(&self) -> Result<Blob, Failure> {
+    pub(crate) fn private_key(&self) -> Result<Blob, CliError> {
         let keys = self.all(|part| match part {
             Part::Encoded(Encoded::PrivateKey(info), _) => Some(info),
             _ => None,
@@ -99,7 +99,7 @@ impl KeyFile {
 
     /// Returns the SubjectPublicKeyInfo of the public key. If the file has none, that's the key of the first certificate, because
     /// those of its authorities follow it.
-    pub(crate) fn public_key(&self) -> Result<Blob, Failure> {
+    pub(crate) fn public_key(&self) -> Result<Blob, CliError> {
         let keys = self.all(|part| match part {
             Part::Encoded(Encoded::PublicKey(info), _) => Some(info),
             _ => None,
@@ -113,7 +113,7 @@ impl KeyFile {
     }
 
     /// Returns the certificate.
-    pub(crate) fn certificate(&self) -> Result<Certificate, Failure> {
+    pub(crate) fn certificate(&self) -> Result<Certificate, CliError> {
         let found = self.certificates();
         self.parsed(&self.one(Wanted::Certificate, &found, &self.openssl("x509", "-out first.pem"))?)
     }
@@ -125,7 +125,7 @@ impl KeyFile {
         })
     }
 
-    fn parsed(&self, certificate: &[u8]) -> Result<Certificate, Failure> {
+    fn parsed(&self, certificate: &[u8]) -> Result<Certificate, CliError> {
         Certificate::from_der(certificate)
             .map_err(|error| refused(format!("{} {}", self.path, error.message)))
     }
@@ -142,7 +142,7 @@ impl KeyFile {
     }
 
     /// Returns the only object. `first` is a command that saves the first of several.
-    fn one(&self, wanted: Wanted, found: &[&Blob], first: &str) -> Result<Blob, Failure> {
+    fn one(&self, wanted: Wanted, found: &[&Blob], first: &str) -> Result<Blob, CliError> {
         match found {
             [one] => Ok(Blob::clone(one)),
             [] => Err(refused(format!("{} {}", self.path, self.why_no(wanted)))),
@@ -224,6 +224,6 @@ impl KeyFile {
     }
 }
 
-fn refused(why: String) -> Failure {
-    Failure::new(ErrorCode::FileContent, why)
+fn refused(why: String) -> CliError {
+    CliError::new(ErrorCode::FileContent, why)
 }

@@ -8,7 +8,7 @@ mod client_config;
 mod commands;
 mod completion;
 mod daemon;
-mod failure;
+mod error;
 mod files;
 mod input;
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::env;
 use std::env::consts::ARCH;
 use std::path::{Path, PathBuf};
 
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 
 const FILE: &str = "libstrongroom_pkcs11.so";
 const OPENSSL_LIBRARY: &str = "libstrongroom_openssl.so";
@@ -13,11 +13,11 @@ const PACKAGED_OPENSSL_LIBRARY: &str = "../lib/strongroom/cloudhsm.so";
 
 /// Returns the absolute path of the module: from `STRONGROOM_MODULE`, beside this program, in `../lib`, or where Debian and Red Hat
 /// have PKCS#11 modules. A program from `cargo install` brings the module in itself.
-pub(crate) fn find() -> Result<PathBuf, Failure> {
+pub(crate) fn find() -> Result<PathBuf, CliError> {
     if let Some(named) = env::var_os("STRONGROOM_MODULE") {
         let named = PathBuf::from(named);
         return named.canonicalize().map_err(|error| {
-            Failure::new(
+            CliError::new(
                 ErrorCode::Module,
                 format!("STRONGROOM_MODULE names {}, which can't be used: {error}", named.display()),
             )
@@ -30,7 +30,7 @@ pub(crate) fn find() -> Result<PathBuf, Failure> {
     let debian = lib.join(format!("{ARCH}-linux-gnu/pkcs11"));
     let paths = [&folder, &lib, &debian, &folder.join("../lib64/pkcs11")].map(|place| place.join(FILE));
     first_file(&paths).ok_or_else(|| {
-        Failure::new(
+        CliError::new(
             ErrorCode::Module,
             format!(
                 "the PKCS#11 module {FILE} is neither in {0} nor in {0}/../lib: install Strongroom again, or set \
@@ -42,11 +42,11 @@ pub(crate) fn find() -> Result<PathBuf, Failure> {
 }
 
 /// Returns the absolute path of the OpenSSL engine and provider: beside this program, or where packages have it.
-pub(crate) fn find_openssl_library() -> Result<PathBuf, Failure> {
+pub(crate) fn find_openssl_library() -> Result<PathBuf, CliError> {
     let folder = own_folder()?;
     let paths = [folder.join(OPENSSL_LIBRARY), folder.join(PACKAGED_OPENSSL_LIBRARY)];
     first_file(&paths).ok_or_else(|| {
-        Failure::new(
+        CliError::new(
             ErrorCode::Module,
             format!(
                 "the OpenSSL library is neither {} nor {}: install a package of Strongroom. In a checkout, `cargo \
@@ -58,9 +58,9 @@ pub(crate) fn find_openssl_library() -> Result<PathBuf, Failure> {
     })
 }
 
-fn own_folder() -> Result<PathBuf, Failure> {
+fn own_folder() -> Result<PathBuf, CliError> {
     let program = env::current_exe().map_err(|error| {
-        Failure::new(ErrorCode::Module, format!("the path of this program is unknown: {error}"))
+        CliError::new(ErrorCode::Module, format!("the path of this program is unknown: {error}"))
     })?;
     Ok(program.parent().unwrap_or(Path::new("/")).to_owned())
 }
@@ -76,20 +76,20 @@ mod bundled {
     use std::path::Path;
 
     use super::FILE;
-    use crate::failure::{ErrorCode, Failure};
+    use crate::error::{CliError, ErrorCode};
     use crate::files;
 
     /// `build.rs` builds it there.
     const MODULE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/module/release/libstrongroom_pkcs11.so"));
 
     /// Writes the module into a folder, unless the same one is there. An application can go on with the one that it has loaded.
-    pub(super) fn install(folder: &Path) -> Result<(), Failure> {
+    pub(super) fn install(folder: &Path) -> Result<(), CliError> {
         let path = folder.join(FILE);
         if fs::read(&path).is_ok_and(|present| present == MODULE) {
             return Ok(());
         }
         fs::create_dir_all(folder).map_err(|error| {
-            Failure::new(ErrorCode::Module, format!("{} can't be made: {error}", folder.display()))
+            CliError::new(ErrorCode::Module, format!("{} can't be made: {error}", folder.display()))
         })?;
         files::replace(&path, 0o755, MODULE)
     }

@@ -14,7 +14,7 @@ use text::Screen;
 pub(crate) use text::{Text, beside, limited, quoted_label, say};
 
 use crate::args::Form;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 
 /// The output of a command that succeeded.
 #[derive(Debug)]
@@ -76,7 +76,7 @@ impl Printer {
     }
 
     /// Prints the result of a command. Returns true if the command succeeded.
-    pub(crate) fn print(self, outcome: Result<Output, Failure>) -> bool {
+    pub(crate) fn print(self, outcome: Result<Output, CliError>) -> bool {
         match outcome {
             Ok(Output::Both(_, text)) if self.is_text() => write(&text, true),
             Ok(Output::Both(data, _)) => write(&json(0, &data, self.style), true),
@@ -84,8 +84,8 @@ impl Printer {
             Ok(Output::Nothing) => write("", true),
             Ok(Output::Exit(code)) => write("", code == 0),
             Ok(Output::Ended { success }) => write("", success),
-            Err(failure) if self.has_text_errors() => complain(&failure.to_string(), []),
-            Err(failure) => write(&json(1, &failure.to_string().into(), self.style), false),
+            Err(error) if self.has_text_errors() => complain(&error.to_string(), []),
+            Err(error) => write(&json(1, &error.to_string().into(), self.style), false),
         }
     }
 
@@ -97,12 +97,12 @@ impl Printer {
         let text = text.split("\n\nFor more information").next().unwrap_or(text);
         if self.has_text_errors() {
             let (message, details) = text.split_once('\n').unwrap_or((text, ""));
-            let see = Failure::new(ErrorCode::Usage, format!("See `{help}`")).to_string();
+            let see = CliError::new(ErrorCode::Usage, format!("See `{help}`")).to_string();
             return complain(message, details.lines().chain(["", &see]));
         }
         let paragraphs = text.split("\n\n").map(|part| part.split_whitespace().collect::<Vec<_>>().join(" "));
         let message = format!("{}; see `{help}`", paragraphs.collect::<Vec<_>>().join(". "));
-        self.print(Err(Failure::new(ErrorCode::Usage, message)))
+        self.print(Err(CliError::new(ErrorCode::Usage, message)))
     }
 }
 

@@ -9,7 +9,7 @@ use strongroom_crypto::{password, random};
 use strongroom_model::Blob;
 use zeroize::Zeroizing;
 
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::input;
 
 /// The number of characters in a generated password: 119 bits.
@@ -45,20 +45,20 @@ pub(crate) fn set_next(line: Option<Zeroizing<String>>) {
 }
 
 /// Reads a password from the next line of standard input.
-pub(crate) fn next_line() -> Result<Zeroizing<String>, Failure> {
+pub(crate) fn next_line() -> Result<Zeroizing<String>, CliError> {
     input::next_line()?
-        .ok_or_else(|| Failure::new(ErrorCode::Input, "standard input has no password: it has ended"))
+        .ok_or_else(|| CliError::new(ErrorCode::Input, "standard input has no password: it has ended"))
 }
 
 impl PasswordArg {
     /// Returns a password that is being set, without what a file added to it ([`password::typed`]).
-    pub(crate) fn read_new(&self) -> Result<Zeroizing<String>, Failure> {
+    pub(crate) fn read_new(&self) -> Result<Zeroizing<String>, CliError> {
         Ok(typed(&self.read()?))
     }
 
     /// Returns the password for a login, for `-` from standard input. A byte-order mark and line ends stay, because only a node knows
     /// whether the user's password has them.
-    pub(crate) fn read(&self) -> Result<Zeroizing<String>, Failure> {
+    pub(crate) fn read(&self) -> Result<Zeroizing<String>, CliError> {
         if self.0.as_str() != "-" {
             return Ok(self.0.clone());
         }
@@ -89,8 +89,8 @@ pub(crate) fn generate() -> Zeroizing<String> {
 }
 
 /// Asks for a password at the terminal, without echo.
-pub(crate) fn ask(what: &str) -> Result<Zeroizing<String>, Failure> {
-    let no_terminal = |_| Failure::new(ErrorCode::Input, format!("{what}: there is no terminal to ask at"));
+pub(crate) fn ask(what: &str) -> Result<Zeroizing<String>, CliError> {
+    let no_terminal = |_| CliError::new(ErrorCode::Input, format!("{what}: there is no terminal to ask at"));
     let mut terminal = OpenOptions::new().read(true).write(true).open("/dev/tty").map_err(no_terminal)?;
     let before = tcgetattr(&terminal).map_err(|error| no_terminal(error.into()))?;
     let mut silent = before.clone();
@@ -104,11 +104,11 @@ pub(crate) fn ask(what: &str) -> Result<Zeroizing<String>, Failure> {
     let restored = tcsetattr(&terminal, OptionalActions::Flush, &before);
     let _ = writeln!(terminal);
     restored.map_err(|error| no_terminal(error.into()))?;
-    asked.map_err(|error| Failure::new(ErrorCode::Input, format!("{what} can't be read: {error}")))
+    asked.map_err(|error| CliError::new(ErrorCode::Input, format!("{what} can't be read: {error}")))
 }
 
 /// Returns a new password: the given one, or one that the user types twice.
-pub(crate) fn new(what: &str, given: Option<&PasswordArg>) -> Result<Zeroizing<String>, Failure> {
+pub(crate) fn new(what: &str, given: Option<&PasswordArg>) -> Result<Zeroizing<String>, CliError> {
     if let Some(given) = given {
         return given.read_new();
     }
@@ -117,7 +117,7 @@ pub(crate) fn new(what: &str, given: Option<&PasswordArg>) -> Result<Zeroizing<S
     if password == again {
         Ok(password)
     } else {
-        Err(Failure::new(ErrorCode::Password, "the two passwords differ; nothing was changed"))
+        Err(CliError::new(ErrorCode::Password, "the two passwords differ; nothing was changed"))
     }
 }
 
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_typed_can_be_corrected_and_cancelled() {
+    fn password_prompt_supports_backspace_and_cancel() {
         let typed = |keys: &[u8]| read_typed(&mut &keys[..]).map(|line| line.to_string());
         assert_eq!(typed(b"wrong\x15s\xc3\xa9x\x7fcre\x08et\nmore").unwrap(), "s\u{e9}cret");
         assert_eq!(typed(b"\x7fa\x04").unwrap(), "a");

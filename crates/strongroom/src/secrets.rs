@@ -12,13 +12,13 @@ use strongroom_daemon_home::Home;
 use strongroom_model::{Role, UserName};
 use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::files;
 
 const MODE: u32 = 0o600;
 
 /// Locks the secrets of a home directory until the file is closed.
-pub(crate) fn lock(home: &Home) -> Result<File, Failure> {
+pub(crate) fn lock(home: &Home) -> Result<File, CliError> {
     let path = home.path().join("up.lock");
     let file = File::options().write(true).create(true).truncate(false).mode(0o600).open(&path);
     let locked = file.and_then(|file| {
@@ -26,7 +26,7 @@ pub(crate) fn lock(home: &Home) -> Result<File, Failure> {
         file.lock().map(|()| file)
     });
     locked.map_err(|error| {
-        Failure::new(ErrorCode::File, format!("{} can't be locked: {error}", path.display()))
+        CliError::new(ErrorCode::File, format!("{} can't be locked: {error}", path.display()))
     })
 }
 
@@ -75,19 +75,19 @@ impl std::fmt::Debug for UserSecret {
 
 impl Secrets {
     /// Reads the secrets of a home directory. Without a file there are none.
-    pub(crate) fn load(home: &Home) -> Result<Self, Failure> {
+    pub(crate) fn load(home: &Home) -> Result<Self, CliError> {
         let path = home.secrets();
         let Some(content) = files::read(&path)?.map(Zeroizing::new) else { return Ok(Self::default()) };
         let mode = fs::metadata(&path).map(|metadata| metadata.permissions().mode() & 0o777);
         if mode.is_ok_and(|mode| mode & 0o077 != 0) {
             let path = path.display();
-            return Err(Failure::new(
+            return Err(CliError::new(
                 ErrorCode::Secrets,
                 format!("other users can read the passwords in {path}: run `chmod 600 {path}`"),
             ));
         }
         let damaged = |why: String| {
-            Failure::new(
+            CliError::new(
                 ErrorCode::Secrets,
                 format!(
                     "{} is damaged ({why}): move it away to continue without saved passwords",
@@ -101,7 +101,7 @@ impl Secrets {
     }
 
     /// Does the same as [`Self::load`], but returns no secrets to users who can't read the file: they can manage keys, too.
-    pub(crate) fn if_readable(home: &Home) -> Result<Self, Failure> {
+    pub(crate) fn if_readable(home: &Home) -> Result<Self, CliError> {
         match File::open(home.secrets()) {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(Self::default()),
             _ => Self::load(home),
@@ -109,7 +109,7 @@ impl Secrets {
     }
 
     /// Changes the secrets while no other command can. `change` returns true if it changed something.
-    pub(crate) fn update(home: &Home, change: impl FnOnce(&mut Self) -> bool) -> Result<(), Failure> {
+    pub(crate) fn update(home: &Home, change: impl FnOnce(&mut Self) -> bool) -> Result<(), CliError> {
         let mut secrets = Self::if_readable(home)?;
         if secrets.0.is_empty() {
             return Ok(());
@@ -120,9 +120,9 @@ impl Secrets {
     }
 
     /// Writes the secrets atomically.
-    pub(crate) fn save(&self, home: &Home) -> Result<(), Failure> {
+    pub(crate) fn save(&self, home: &Home) -> Result<(), CliError> {
         let mut content = serde_json::to_vec_pretty(self).map_err(|error| {
-            Failure::new(ErrorCode::Internal, format!("the passwords can't be encoded: {error}"))
+            CliError::new(ErrorCode::Internal, format!("the passwords can't be encoded: {error}"))
         })?;
         content.push(b'\n');
         let outcome = files::replace(&home.secrets(), MODE, &content);
@@ -131,7 +131,7 @@ impl Secrets {
         let owned = File::open(home.secrets()).and_then(|file| give_to_owner(home, &file));
         owned.map_err(|error| {
             let path = home.secrets();
-            Failure::new(
+            CliError::new(
                 ErrorCode::File,
                 format!("{} can't be given to the daemon's user: {error}", path.display()),
             )

@@ -20,7 +20,7 @@ use self::identity::{Identity, Password};
 use self::selector::{find, load, pick};
 use crate::args::{Access, ClusterSelector, ReplicationClusters};
 use crate::daemon;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::password::{
     blob, {self},
 };
@@ -79,7 +79,7 @@ impl SessionManager {
     }
 
     /// Connects to a cluster. In interactive mode, the session can have a login.
-    pub(crate) fn anonymous(&self, selector: &ClusterSelector) -> Result<Session, Failure> {
+    pub(crate) fn anonymous(&self, selector: &ClusterSelector) -> Result<Session, CliError> {
         let (home, config) = find(selector)?;
         let config = pick(config, selector.cluster.as_deref())?;
         let Some(cluster_sessions) = &self.cluster_sessions else { return Ok(Session::new(home, config)) };
@@ -97,13 +97,13 @@ impl SessionManager {
 
     /// Connects to a cluster and logs in as the user that the command line names, who is logged in already, whom the environment
     /// names, or whom `up` created for the role `usual`, in this order.
-    pub(crate) fn login(&self, access: &Access, usual: Role) -> Result<Session, Failure> {
+    pub(crate) fn login(&self, access: &Access, usual: Role) -> Result<Session, CliError> {
         let is_asked = access.login_username.is_some() || access.login_role.is_some();
         if self.is_interactive() && !is_asked {
             let session = self.anonymous(&access.selector)?;
             return match session.logged_in_user() {
                 Some(_) => Ok(session),
-                None => Err(Failure::new(
+                None => Err(CliError::new(
                     ErrorCode::Login,
                     format!(
                         "not logged in to cluster {}: run `login --username NAME --role ROLE`",
@@ -124,9 +124,9 @@ impl SessionManager {
         &self,
         access: &Access,
         clusters: &ReplicationClusters,
-    ) -> Result<Option<[Access; 2]>, Failure> {
+    ) -> Result<Option<[Access; 2]>, CliError> {
         let (_, config) = find(&access.selector)?;
-        let named = |wanted: &Option<String>| -> Result<Access, Failure> {
+        let named = |wanted: &Option<String>| -> Result<Access, CliError> {
             let wanted = wanted.as_deref().or(access.selector.cluster.as_deref());
             let cluster = Some(pick(config.clone(), wanted)?.name);
             Ok(Access { selector: ClusterSelector { cluster, ..access.selector.clone() }, ..access.clone() })
@@ -143,11 +143,11 @@ impl SessionManager {
         source: &Access,
         destination: &Access,
         usual: Role,
-    ) -> Result<Session, Failure> {
+    ) -> Result<Session, CliError> {
         if self.is_interactive() {
             return self.login(destination, usual);
         }
-        let session = |access: &Access| -> Result<Session, Failure> {
+        let session = |access: &Access| -> Result<Session, CliError> {
             let (home, config) = find(&access.selector)?;
             Ok(Session::new(home, pick(config, access.selector.cluster.as_deref())?))
         };
@@ -165,7 +165,7 @@ impl SessionManager {
 impl Session {
     /// Connects to a cluster without updating the configuration first: that would wait forever if the caller has locked the home
     /// directory.
-    pub(crate) fn at(home: &Home, cluster: &str) -> Result<Self, Failure> {
+    pub(crate) fn at(home: &Home, cluster: &str) -> Result<Self, CliError> {
         let config = pick(load(&home.client_config())?, Some(cluster))?;
         Ok(Self::new(home.clone(), config))
     }
@@ -197,9 +197,9 @@ impl Session {
     }
 
     /// Returns the logged-in user, or fails if there is none.
-    pub(crate) fn require_login(&self) -> Result<LoggedInUser, Failure> {
+    pub(crate) fn require_login(&self) -> Result<LoggedInUser, CliError> {
         self.logged_in_user().ok_or_else(|| {
-            Failure::new(ErrorCode::Login, "no user is logged in: run `login --username NAME --role ROLE`")
+            CliError::new(ErrorCode::Login, "no user is logged in: run `login --username NAME --role ROLE`")
         })
     }
 
@@ -220,7 +220,7 @@ impl Session {
         Ok(())
     }
 
-    fn log_in_as(&self, identity: Identity) -> Result<(), Failure> {
+    fn log_in_as(&self, identity: Identity) -> Result<(), CliError> {
         let Identity { role, user, password } = identity;
         let password = match password {
             Password::Given(password) => password,
@@ -236,7 +236,7 @@ impl Session {
     }
 
     /// Explains why a login with a saved password failed, and forgets the password if it's wrong.
-    pub(crate) fn refused(&self, error: Error, role: Role, user: &UserName) -> Failure {
+    pub(crate) fn refused(&self, error: Error, role: Role, user: &UserName) -> CliError {
         if !self.is_wrong(&error, role, user) {
             error.into()
         } else if self.has_lagging_node() {
@@ -284,8 +284,8 @@ impl Session {
     }
 
     /// Returns the failure for a password that may still be right on other nodes.
-    fn rejected_by_outdated_node(&self, role: Role, user: &UserName) -> Failure {
-        Failure::new(
+    fn rejected_by_outdated_node(&self, role: Role, user: &UserName) -> CliError {
+        CliError::new(
             ErrorCode::Password,
             format!(
                 "a node of cluster {} that missed changes of users rejected the password of {user}: run \
@@ -297,7 +297,7 @@ impl Session {
     }
 
     /// Forgets a saved password that was changed. Using it again and again would lock the user.
-    fn saved_password_is_wrong(&self, role: Role, user: &UserName) -> Failure {
+    fn saved_password_is_wrong(&self, role: Role, user: &UserName) -> CliError {
         let removed =
             Secrets::update(self.home(), |secrets| secrets.forget(self.cluster(), role, user)).is_ok();
         let file = self.home().secrets();
@@ -305,7 +305,7 @@ impl Session {
             true => format!("; it was removed from {}", file.display()),
             false => format!(": remove it from {}", file.display()),
         };
-        Failure::new(
+        CliError::new(
             ErrorCode::Password,
             format!(
                 "the saved password of {user} is wrong{then}. Log in with --login-username and --login-role, or set \
@@ -315,14 +315,14 @@ impl Session {
     }
 
     /// Returns the failure of a command that needed the answer of a node.
-    pub(crate) fn unreachable(&self) -> Failure {
+    pub(crate) fn unreachable(&self) -> CliError {
         let message =
             format!("no node of cluster {} can be reached: run `strongroom status`", self.cluster());
         Error::new(ReturnCode::TOKEN_NOT_PRESENT, message).into()
     }
 
     /// Logs out.
-    pub(crate) fn log_out(&self) -> Result<(), Failure> {
+    pub(crate) fn log_out(&self) -> Result<(), CliError> {
         self.0.logged_in.borrow_mut().take();
         // Closing the session deletes its session keys; logging out doesn't.
         self.0.client.close_session(SESSION);
@@ -330,7 +330,7 @@ impl Session {
     }
 
     /// Sends a request to any node.
-    pub(crate) fn call(&self, request: &Request) -> Result<Response, Failure> {
+    pub(crate) fn call(&self, request: &Request) -> Result<Response, CliError> {
         Ok(self.try_call(request)?)
     }
 
@@ -340,7 +340,7 @@ impl Session {
     }
 
     /// Sends a request about an object to a node that has it.
-    pub(crate) fn call_about(&self, handle: Handle, request: &Request) -> Result<Response, Failure> {
+    pub(crate) fn call_about(&self, handle: Handle, request: &Request) -> Result<Response, CliError> {
         Ok(self.try_call_about(handle, request)?)
     }
 
@@ -356,13 +356,13 @@ impl Session {
         handle: Option<Handle>,
         extras: &Extras,
         request: &Request,
-    ) -> Result<Response, Failure> {
+    ) -> Result<Response, CliError> {
         let route = handle.map_or(Route::Any, Route::Of);
         Ok(self.0.client.send(request, SendOptions { route, extras: Some(extras), ..OPTIONS })?.response)
     }
 
     /// Sends a request whose only result is success.
-    pub(crate) fn done(&self, extras: &Extras, request: &Request) -> Result<(), Failure> {
+    pub(crate) fn done(&self, extras: &Extras, request: &Request) -> Result<(), CliError> {
         Ok(self.call_with(None, extras, request)?.into_done()?)
     }
 
@@ -400,18 +400,18 @@ impl Session {
     }
 
     /// Returns the label and the serial number of the token.
-    pub(crate) fn token(&self) -> Result<(String, String), Failure> {
+    pub(crate) fn token(&self) -> Result<(String, String), CliError> {
         let info = self.0.client.probe()?;
         Ok((info.label.clone(), info.serial.clone()))
     }
 
     /// Returns all nodes of the cluster, even those that can't be reached.
-    pub(crate) fn nodes(&self) -> Result<Vec<NodeId>, Failure> {
+    pub(crate) fn nodes(&self) -> Result<Vec<NodeId>, CliError> {
         Ok(self.0.client.probe()?.members.iter().map(|member| member.node).collect())
     }
 
     /// Returns the profile of the cluster.
-    pub(crate) fn profile(&self) -> Result<Profile, Failure> {
+    pub(crate) fn profile(&self) -> Result<Profile, CliError> {
         match self.0.client.cluster() {
             Some(known) => Ok(known.profile),
             None => Ok(self.0.client.probe()?.profile),

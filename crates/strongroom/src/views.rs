@@ -9,10 +9,10 @@ use strongroom_model::{
     AttributeType, Error, Handle, KeyType, NodeId, ObjectClass, ObjectInfo, ObjectLocation, ReturnCode,
     UserName, Value,
 };
-use strongroom_wire::{Answer, Ownership, Request, Response, UnexpectedResponse, UserInfo};
+use strongroom_wire::{AttributeResult, Ownership, Request, Response, UnexpectedResponse, UserInfo};
 
 use crate::attributes;
-use crate::failure::Failure;
+use crate::error::CliError;
 use crate::session::Session;
 
 /// The word of cloudhsm-cli for a value that differs between nodes.
@@ -26,7 +26,7 @@ pub(crate) fn ask_all<T>(
     session: &Session,
     request: &Request,
     read: impl Fn(Response) -> Option<T>,
-) -> Result<Views<T>, Failure> {
+) -> Result<Views<T>, CliError> {
     let (mut views, mut unreachable) = (Views::new(), None);
     let nodes = session.nodes()?;
     for (node, answer) in nodes.iter().zip(session.ask_each(&nodes, request)) {
@@ -93,11 +93,11 @@ fn agreed<T: PartialEq>(values: impl IntoIterator<Item = T>) -> Option<T> {
 /// What one node knows about a key.
 struct KeyView {
     ownership: Ownership,
-    attributes: Vec<Answer>,
+    attributes: Vec<AttributeResult>,
 }
 
 /// Describes a key as the verbose `key list` does.
-pub(crate) fn key(session: &Session, key: &ObjectInfo) -> Result<Json, Failure> {
+pub(crate) fn key(session: &Session, key: &ObjectInfo) -> Result<Json, CliError> {
     let mut types = attributes::all();
     types.extend((key.class == ObjectClass::PrivateKey).then_some(AttributeType::PUBLIC_HALF));
     let views = key_views(session, key.handle, &types)?;
@@ -107,16 +107,16 @@ pub(crate) fn key(session: &Session, key: &ObjectInfo) -> Result<Json, Failure> 
     for (at, attribute) in types.iter().enumerate() {
         let answers = known.iter().map(|view| view.attributes.get(at));
         match agreed(answers) {
-            Some(Some(Answer::Value(value))) if *attribute == AttributeType::PUBLIC_HALF => {
+            Some(Some(AttributeResult::Value(value))) if *attribute == AttributeType::PUBLIC_HALF => {
                 shown.extend(public_half(key, value));
             }
-            Some(Some(Answer::Value(value))) => {
+            Some(Some(AttributeResult::Value(value))) => {
                 if let Some((name, value)) = attributes::shown(*attribute, value) {
                     shown.insert(name.into(), value);
                 }
             }
             // Like cloudhsm-cli, shows a flag that the key's class doesn't have as false.
-            Some(Some(Answer::Invalid)) if attributes::is_flag(*attribute) => {
+            Some(Some(AttributeResult::Invalid)) if attributes::is_flag(*attribute) => {
                 shown.insert(attributes::name(*attribute).into(), false.into());
             }
             Some(_) => {}
@@ -173,7 +173,7 @@ fn public_half(key: &ObjectInfo, info: &Value) -> Vec<(String, Json)> {
 }
 
 /// Returns true if every node of the cluster has the key with the same attributes.
-pub(crate) fn is_everywhere(session: &Session, handle: Handle) -> Result<bool, Failure> {
+pub(crate) fn is_everywhere(session: &Session, handle: Handle) -> Result<bool, CliError> {
     let views = key_views(session, handle, &attributes::all())?;
     let known: Option<Vec<KeyView>> = views.into_iter().collect();
     Ok(known
@@ -185,7 +185,7 @@ fn key_views(
     session: &Session,
     handle: Handle,
     types: &[AttributeType],
-) -> Result<Vec<Option<KeyView>>, Failure> {
+) -> Result<Vec<Option<KeyView>>, CliError> {
     let nodes = match handle.location() {
         ObjectLocation::Cluster => session.nodes()?,
         ObjectLocation::Node(node) => vec![node],
@@ -202,7 +202,7 @@ fn key_views(
 fn key_view(
     ownership: Result<Response, Error>,
     attributes: Result<Response, Error>,
-) -> Result<Option<KeyView>, Failure> {
+) -> Result<Option<KeyView>, CliError> {
     match (ownership, attributes) {
         (Ok(Response::Ownership(ownership)), Ok(Response::Answers(attributes))) => {
             Ok(Some(KeyView { ownership, attributes }))

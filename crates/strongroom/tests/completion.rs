@@ -177,7 +177,7 @@ fn zsh_and_fish_insert_commands_values_files_and_labels() {
 }
 
 #[test]
-fn among_more_keys_than_are_offered_tab_inserts_only_what_all_have_in_common() {
+fn completion_of_truncated_list_inserts_common_prefix() {
     let many: Vec<String> = (0..210).map(|number| format!("key-a{number}")).chain(["key-b".into()]).collect();
     let cluster = with_keys(many.iter().map(String::as_str));
     assert_eq!(labels(&cluster, ["\t", "key-b\t", "key-a209\t"]), ["key-", "key-b", "key-a209"]);

@@ -4,16 +4,16 @@ mod common;
 #[path = "daemon/password_hashes.rs"]
 mod password_hashes;
 
-use std::fs;
 use std::io::ErrorKind;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+use strongroom_testkit::{Cluster, run, run_any, run_with, strongroom, wait_until};
 
 use common::{data, refusal};
-use strongroom_testkit::{Cluster, run, run_any, run_with, strongroom, wait_until};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -56,7 +56,7 @@ fn the_home_shows_others_only_the_way_to_the_sockets() {
 }
 
 #[test]
-fn up_refuses_what_the_cluster_that_is_there_does_not_fulfil() {
+fn up_refuses_options_that_existing_cluster_lacks() {
     let cluster = Cluster::builder().crypto_user("app", "first-secret").start();
     for (arguments, expected) in [
         (vec!["--nodes", "3"], "it has 2 nodes, not 3"),
@@ -74,7 +74,7 @@ fn up_refuses_what_the_cluster_that_is_there_does_not_fulfil() {
 
 /// What isn't written down any more, since somebody changed it, is looked at all the same.
 #[test]
-fn up_notes_right_passwords_of_users_it_did_not_know_and_says_what_is_wrong_with_others() {
+fn up_saves_right_passwords_and_reports_wrong_ones() {
     let cluster = Cluster::builder().crypto_user("app", "first-secret").start();
     let forget = || fs::remove_file(cluster.home().join("secrets.json")).unwrap();
     let up = |option: &str, value: &str| cluster.strongroom(&["up", option, value]);
@@ -134,7 +134,7 @@ fn a_path_without_room_for_a_socket_is_told_of_and_nothing_is_made() {
 }
 
 #[test]
-fn two_at_once_agree() {
+fn concurrent_up_commands_agree() {
     let folder = tempfile::Builder::new().prefix("sr").tempdir().unwrap();
     let home = folder.path().join("h");
     let up = || {
@@ -147,7 +147,7 @@ fn two_at_once_agree() {
 }
 
 #[test]
-fn what_cannot_be_made_leaves_no_daemon() {
+fn failed_up_leaves_no_daemon() {
     let folder = tempfile::Builder::new().prefix("sr").tempdir().unwrap();
     let command = |subcommand: &str| {
         let mut command = Command::new(strongroom());
@@ -218,7 +218,7 @@ fn a_home_that_was_deleted_costs_its_daemon_and_not_the_next_one() {
 }
 
 #[test]
-fn what_keeps_the_daemon_from_starting_is_said() {
+fn up_reports_startup_error() {
     let mut cluster = Cluster::start();
     cluster.stop();
     let root_key = cluster.home().join("root.key");

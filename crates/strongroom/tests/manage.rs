@@ -4,12 +4,13 @@ mod common;
 
 use std::time::Duration;
 
-use common::{data, refusal};
 use serde_json::json;
 use strongroom_client::{Client, Config, SendOptions};
 use strongroom_model::{AttributeType, Attributes, Blob, Mechanism, MechanismType, Role};
 use strongroom_testkit::{Cluster, run, run_with};
 use strongroom_wire::{Login, Request, Response};
+
+use common::{data, refusal};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -83,7 +84,7 @@ fn users_come_change_and_go() {
 
 /// Notepad and PowerShell put a byte-order mark before a password, and Windows a carriage return after it.
 #[test]
-fn what_a_file_adds_to_a_password_isnt_part_of_it() {
+fn bom_and_line_end_are_not_part_of_password() {
     let cluster = Cluster::uninitialized();
     let mut activate = cluster.strongroom(&["cluster", "activate", "--password", "-"]);
     run_with(&mut activate, "\u{feff}officers-secret\r\n".as_bytes(), LIMIT).expect_success();
@@ -117,7 +118,7 @@ fn a_changed_password_is_what_up_tells_from_then_on() {
 
 /// A clone's users are the same, but may have other passwords by now.
 #[test]
-fn a_clone_is_entered_by_its_own_passwords_and_none_is_crossed_out() {
+fn clone_login_uses_its_own_saved_passwords() {
     let cluster = Cluster::builder().crypto_user("app", "first-secret").start();
     let backup = data(&mut cluster.strongroom(&["backup", "create"]));
     let id = backup["id"].as_str().unwrap();
@@ -259,7 +260,7 @@ fn without_a_daemon_or_a_home_the_sentence_says_what_to_do() {
 
 /// As AWS's sample does that moves an EC key to KMS.
 #[test]
-fn a_private_key_shows_its_public_half_and_goes_under_rsa_if_it_is_short() {
+fn key_list_shows_public_half_and_short_rsa_type() {
     let cluster = Cluster::builder().profile("cloudhsm").crypto_user("app", "app-secret").start();
     let key =
         |words: &str| cluster.strongroom(&["key"].into_iter().chain(words.split(' ')).collect::<Vec<_>>());

@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn what_isnt_text_is_refused_by_its_cause() {
+    fn binary_input_is_refused_with_reason() {
         let mut odd = utf16("text", u16::to_le_bytes);
         odd.pop();
         let half = [0xff, 0xfe, 0x00, 0xd8];

@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn what_openssl_reads_is_read() {
+    fn pem_accepted_by_openssl_is_accepted() {
         for file in [
             PEM.to_owned(),
             format!("\u{feff}{PEM}"),
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_with_a_block_is_said() {
+    fn malformed_block_is_refused_with_reason() {
         for (file, why) in [
             (PEM[..PEM.len() - 8].to_owned(), "cut short"),
             (PEM.replace("END PUBLIC", "END PRIVATE"), "cut short"),

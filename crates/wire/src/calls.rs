@@ -18,12 +18,12 @@ pub struct AnnouncedCall {
     /// The key or object that it uses.
     pub key: Option<Handle>,
     /// What the module wants to know.
-    pub question: Question,
+    pub question: CallQuery,
 }
 
 /// What the module asks about a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Question {
+pub enum CallQuery {
     /// What happens to it. The daemon counts the call.
     Verdict,
     /// Only what a recording says about it. The daemon doesn't count the call, and no fault happens.
@@ -37,7 +37,7 @@ pub enum Question {
 pub struct Judgement {
     /// What happens to it.
     pub verdict: CallVerdict,
-    /// What a recording says about it. After [`Question::Rest`] it has only the fault.
+    /// What a recording says about it. After [`CallQuery::Rest`] it has only the fault.
     pub facts: CallFacts,
     /// Whether the cluster has a plan or is recorded.
     pub is_watched: bool,
@@ -148,6 +148,6 @@ pub enum CallVerdict {
     Begins,
     /// The function returns this error.
     Fails(Error),
-    /// A fault takes time, or may stop the node. So the module gets the facts first, and then asks for the [`Question::Rest`].
+    /// A fault takes time, or may stop the node. So the module gets the facts first, and then asks for the [`CallQuery::Rest`].
     Waits(u64),
 }

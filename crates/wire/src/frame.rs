@@ -5,7 +5,8 @@ mod buffer;
 use std::io::{self, Read};
 
 use postcard::ser_flavors::Flavor;
-use serde::{Serialize, de::DeserializeOwned};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use strongroom_model::{Blob, limits, wipe};
 
 use buffer::Buffer;
@@ -368,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn what_came_together_is_there_without_reading() {
+    fn buffered_frames_need_no_read() {
         let mut bytes = Vec::new();
         for message in [vec![1u8; 30], vec![2; 40]] {
             encode(&message, &mut bytes).unwrap();
@@ -420,7 +421,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cant_be_encoded_leaves_what_was_there() {
+    fn failed_encoding_leaves_buffer_unchanged() {
         struct Fails;
 
         impl Serialize for Fails {

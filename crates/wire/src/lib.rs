@@ -30,8 +30,8 @@ mod watch_page;
 
 pub use call_line::CallLine;
 pub use calls::{
-    AnnouncedCall, Argument, CallFacts, CallRecord, CallVerdict, Judgement, MAX_ARGUMENTS, MAX_TEXT,
-    Question, TemplateValue,
+    AnnouncedCall, Argument, CallFacts, CallQuery, CallRecord, CallVerdict, Judgement, MAX_ARGUMENTS,
+    MAX_TEXT, TemplateValue,
 };
 pub use frame::{Frames, append, decode, encode, encode_before_data, encode_secret, renumber};
 pub use long::{LONG, fill_last_data};
@@ -44,7 +44,9 @@ pub use quorum::{
     Approval, ChallengeKind, EarlierLogin, Extras, OwnKey, Ownership, QuorumSettings, QuorumTokenInfo,
     Signature, SignedChallenge,
 };
-pub use reply::{Answer, Found, MechanismEntry, Readiness, Reply, Response, TrustAnchorInfo, UserInfo};
+pub use reply::{
+    AttributeResult, Found, MechanismEntry, Readiness, Reply, Response, TrustAnchorInfo, UserInfo,
+};
 pub use request::{Login, Operation, Request, StreamKind};
 pub use request_properties::{Properties, SessionState, Work};
 pub use request_subject::Subject;

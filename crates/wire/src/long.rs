@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_long_or_ends_otherwise_is_refused() {
+    fn oversized_or_mismatched_frame_is_refused() {
         let mut out = vec![9];
         for (message, len) in [(vec![0u8; 0], limits::MAX_FRAME), (vec![1], 5), (vec![1, 0], usize::MAX)] {
             assert!(encode_before_data(&message, len, &mut out).is_err(), "{message:?}, {len}");

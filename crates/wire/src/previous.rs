@@ -57,7 +57,7 @@ mod tests {
     use crate::{Login, encode_secret};
 
     #[test]
-    fn a_previous_request_keeps_its_extras_and_its_login_may_have_an_earlier_one() {
+    fn previous_protocol_keeps_extras_and_earlier_login() {
         let terms = KeyTerms { manage_quorum: 2, ..KeyTerms::default() };
         let read = |extras: Option<(Vec<Approval>, KeyTerms, bool, Library)>, request: Request| {
             let body = encode_secret(&Numbered::new(7, (None::<Attach>, 9u64, extras, request))).unwrap();

@@ -76,7 +76,7 @@ pub enum Response {
     /// Objects found.
     Found(Found),
     /// Attributes.
-    Answers(Vec<Answer>),
+    Answers(Vec<AttributeResult>),
     /// A size in bytes.
     Size(u64),
     /// A new multi-part operation.
@@ -162,9 +162,9 @@ pub struct Found {
     pub more: bool,
 }
 
-/// The answer for one attribute.
+/// The result of reading one attribute.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Answer {
+pub enum AttributeResult {
     /// Its value.
     Value(Value),
     /// The attribute can't be read.

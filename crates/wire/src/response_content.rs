@@ -4,7 +4,7 @@ use std::fmt;
 
 use strongroom_model::{Blob, Error, ObjectInfo, ReturnCode};
 
-use crate::{Answer, ClusterInfo, Found, MechanismEntry, Response, Ticket, TrustAnchorInfo};
+use crate::{AttributeResult, ClusterInfo, Found, MechanismEntry, Response, Ticket, TrustAnchorInfo};
 
 /// A node's response doesn't match the request. The node may have another version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,7 +51,7 @@ accessors! {
     /// Returns the result of a search.
     into_found -> Found: Self::Found(found) => found;
     /// Returns the requested attributes, in their order.
-    into_attributes -> Vec<Answer>: Self::Answers(attributes) => attributes;
+    into_attributes -> Vec<AttributeResult>: Self::Answers(attributes) => attributes;
     /// Returns a size in bytes.
     into_size -> u64: Self::Size(size) => size;
     /// Returns the number of a new multi-part operation, and the output for its first part.

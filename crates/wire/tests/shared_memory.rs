@@ -273,7 +273,7 @@ fn sleeping_readers_are_woken_and_no_wake_byte_remains() {
 }
 
 #[test]
-fn the_client_sets_the_wake_policy_and_unknown_values_count_as_the_default() {
+fn client_sets_wake_policy_and_unknown_means_default() {
     let (mut node, mut client) = ends();
     for wake_policy in [WakePolicy::NearWaker, WakePolicy::Anywhere, WakePolicy::NearWaker] {
         client.memory_channel.set_wake_policy(wake_policy);

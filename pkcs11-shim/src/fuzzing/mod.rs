@@ -13,7 +13,7 @@ use std::hint::black_box;
 
 use cryptoki_sys::CK_MECHANISM;
 use strongroom_model::{AttributeType, Attributes, MECHANISMS, ReturnCode, Shape, Value, limits};
-use strongroom_wire::Answer;
+use strongroom_wire::AttributeResult;
 
 use crate::abi::Block;
 use crate::params::message::{Aead, MessageParams};
@@ -132,7 +132,7 @@ fn check(attributes: &Attributes) {
 }
 
 /// Returns an answer of the right type for an attribute.
-fn answer(kind: AttributeType, pick: u8) -> Option<Answer> {
+fn answer(kind: AttributeType, pick: u8) -> Option<AttributeResult> {
     let value = match kind.shape()? {
         Shape::Bool => Value::Bool(pick > 100),
         Shape::Ulong => Value::Ulong(u64::from(pick)),
@@ -150,8 +150,8 @@ fn answer(kind: AttributeType, pick: u8) -> Option<Answer> {
         ),
     };
     match pick % 5 {
-        0 => Some(Answer::Sensitive),
-        1 => Some(Answer::Invalid),
-        _ => Some(Answer::Value(value)),
+        0 => Some(AttributeResult::Sensitive),
+        1 => Some(AttributeResult::Invalid),
+        _ => Some(AttributeResult::Value(value)),
     }
 }

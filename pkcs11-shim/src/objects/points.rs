@@ -3,7 +3,7 @@
 
 use strongroom_client::EcPoint;
 use strongroom_model::{AttributeType, Handle, KeyType, Value};
-use strongroom_wire::Answer;
+use strongroom_wire::AttributeResult;
 
 use crate::slot::Slot;
 
@@ -13,10 +13,10 @@ const OCTET_STRING: u8 = 4;
 const LENGTHS: [u8; 3] = [32, 56, 57];
 
 /// Converts the point among a key's attributes if `client.toml` asks for one form.
-pub(super) fn convert(slot: &Slot, handle: Handle, answers: &mut [(AttributeType, Answer)]) {
+pub(super) fn convert(slot: &Slot, handle: Handle, answers: &mut [(AttributeType, AttributeResult)]) {
     let Some(form) = slot.connected().and_then(|client| client.config().ec_point) else { return };
     let point = answers.iter_mut().find(|(kind, _)| *kind == AttributeType::EC_POINT);
-    let Some((_, Answer::Value(Value::Bytes(point)))) = point else { return };
+    let Some((_, AttributeResult::Value(Value::Bytes(point)))) = point else { return };
     let key_type = slot.key_info(handle).ok().and_then(|info| info.key_type);
     if matches!(key_type, Some(KeyType::EcEdwards | KeyType::EcMontgomery)) {
         *point = converted(form, point).into();

@@ -2,7 +2,7 @@
 
 use cryptoki_sys::{CK_OBJECT_HANDLE, CK_SESSION_HANDLE};
 use strongroom_model::{AttributeType, Handle, Result, Value};
-use strongroom_wire::{Answer, Request, Response, UnexpectedResponse};
+use strongroom_wire::{AttributeResult, Request, Response, UnexpectedResponse};
 
 use super::{ask, existing, points};
 use crate::module::Module;
@@ -15,7 +15,7 @@ use crate::template::AttributeQuery;
 pub(crate) struct Answered {
     handle: Handle,
     edition: (u64, u64),
-    answers: Vec<(AttributeType, Answer)>,
+    answers: Vec<(AttributeType, AttributeResult)>,
 }
 
 /// The most bytes that are kept for the second call.
@@ -64,7 +64,7 @@ impl Answered {
     }
 
     /// Returns the answer for an attribute.
-    fn to(&self, kind: AttributeType) -> Option<&Answer> {
+    fn to(&self, kind: AttributeType) -> Option<&AttributeResult> {
         let at = self.answers.binary_search_by_key(&kind, |(kind, _)| *kind).ok()?;
         Some(&self.answers[at].1)
     }
@@ -78,8 +78,8 @@ impl Answered {
 
     /// Reports whether the answers may be kept. They mustn't have key material or take much memory.
     fn may_be_kept(&self) -> bool {
-        let bytes = |answer: &Answer| match answer {
-            Answer::Value(Value::Bytes(bytes)) => bytes.len(),
+        let bytes = |answer: &AttributeResult| match answer {
+            AttributeResult::Value(Value::Bytes(bytes)) => bytes.len(),
             _ => 0,
         };
         !self.answers.iter().any(|(kind, _)| kind.is_key_material())

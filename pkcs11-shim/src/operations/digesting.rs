@@ -3,7 +3,7 @@
 use strongroom_model::{
     AttributeType, Error, Handle, Hash, MechanismType, ObjectClass, Result, ReturnCode, Value,
 };
-use strongroom_wire::{Answer, Request};
+use strongroom_wire::{AttributeResult, Request};
 
 use super::hasher::Hasher;
 use super::{After, Nodes, Route, Running};
@@ -83,7 +83,9 @@ impl Digesting {
         }
         let request = Request::GetAttributes { handle, types: vec![AttributeType::VALUE] };
         let answers = nodes.call(Route::Of(handle), &request)?.into_attributes()?;
-        let Some(Answer::Value(Value::Bytes(value))) = answers.first() else { return Err(indigestible()) };
+        let Some(AttributeResult::Value(Value::Bytes(value))) = answers.first() else {
+            return Err(indigestible());
+        };
         self.begun = true;
         self.hasher.update(value);
         Ok(After::GoesOn)

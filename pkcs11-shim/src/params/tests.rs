@@ -4,11 +4,9 @@ use std::ffi::c_void;
 use std::ptr::null_mut;
 
 use cryptoki_sys::*;
-use strongroom_model::MECHANISMS;
+use strongroom_model::{Hash, MECHANISMS};
 
 use super::message::{Aead, MessageParams};
-use strongroom_model::Hash;
-
 use super::*;
 use crate::abi::Block;
 
@@ -254,7 +252,7 @@ fn eddsa_takes_a_flag_and_a_context_or_nothing() {
 }
 
 #[test]
-fn key_wraps_with_public_keys_say_how_long_the_aes_key_is() {
+fn asymmetric_key_wrap_requires_aes_key_length() {
     let mut label = *b"label";
     let mut oaep = CK_RSA_PKCS_OAEP_PARAMS {
         hashAlg: CKM_SHA256,
@@ -324,7 +322,7 @@ fn the_length_of_a_password_may_be_behind_a_pointer() {
 
 /// PKCS#11 3.2, sections 6.67 and 6.69: the hedge only concerns new signatures.
 #[test]
-fn what_is_ignored_in_a_verification_is_not_checked() {
+fn verify_skips_ignored_parameters() {
     let params = CK_SIGN_ADDITIONAL_CONTEXT { hedgeVariant: 77, pContext: null_mut(), ulContextLen: 0 };
     assert!(refused(whole(MechanismType::ML_DSA, &params)));
     let ck = CK_MECHANISM {
@@ -338,7 +336,7 @@ fn what_is_ignored_in_a_verification_is_not_checked() {
 
 /// PKCS#11 3.2, section 6.13: the generator and the fixed bits only concern new nonces.
 #[test]
-fn what_is_ignored_in_a_decryption_is_not_checked() {
+fn decrypt_skips_ignored_parameters() {
     let (mut iv, mut tag) = ([0; 12], [0; 16]);
     let good = CK_GCM_MESSAGE_PARAMS {
         pIv: iv.as_mut_ptr(),

@@ -2,7 +2,7 @@
 
 use cryptoki_sys::{CK_ATTRIBUTE, CK_ULONG, CK_UNAVAILABLE_INFORMATION};
 use strongroom_model::{AttributeType, Attributes, Result, ReturnCode, Value};
-use strongroom_wire::Answer;
+use strongroom_wire::AttributeResult;
 
 use super::{ENTRY, ULONG, check_array};
 
@@ -53,13 +53,13 @@ impl AttributeQuery {
     /// # Errors
     ///
     /// `ATTRIBUTE_SENSITIVE`, `ATTRIBUTE_TYPE_INVALID` or `BUFFER_TOO_SMALL`. If several apply, the first of these.
-    pub(crate) fn answer(&self, answer_to: impl Fn(AttributeType) -> Option<Answer>) -> Result<()> {
+    pub(crate) fn answer(&self, answer_to: impl Fn(AttributeType) -> Option<AttributeResult>) -> Result<()> {
         let mut worst = AttributeStatus::Good;
         for slot in self.slots() {
             let outcome = match answer_to(AttributeType(slot.read().type_)) {
-                Some(Answer::Value(value)) => slot.put(&value),
-                Some(Answer::Sensitive) => slot.refuse(AttributeStatus::Sensitive),
-                Some(Answer::Invalid) | None => slot.refuse(AttributeStatus::Invalid),
+                Some(AttributeResult::Value(value)) => slot.put(&value),
+                Some(AttributeResult::Sensitive) => slot.refuse(AttributeStatus::Sensitive),
+                Some(AttributeResult::Invalid) | None => slot.refuse(AttributeStatus::Invalid),
             };
             worst = worst.max(outcome);
         }

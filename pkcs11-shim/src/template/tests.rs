@@ -3,7 +3,7 @@
 use cryptoki_sys::{
     CK_UNAVAILABLE_INFORMATION, CKA_CLASS, CKA_LABEL, CKA_TOKEN, CKA_WRAP_TEMPLATE, CKO_SECRET_KEY,
 };
-use strongroom_wire::Answer;
+use strongroom_wire::AttributeResult;
 
 use super::*;
 
@@ -52,7 +52,7 @@ fn attributes_are_read_at_any_address() {
 }
 
 #[test]
-fn lies_are_noticed() {
+fn wrong_lengths_are_refused() {
     let lying = |kind, pointer: *const u8, len| CK_ATTRIBUTE {
         type_: kind,
         pValue: pointer.cast_mut().cast(),
@@ -83,7 +83,7 @@ fn lies_are_noticed() {
 }
 
 #[test]
-fn what_is_said_twice_is_meant_once() {
+fn repeated_attribute_counts_once() {
     let attributes = template(&[entry(CKA_TOKEN, &[1]), entry(CKA_TOKEN, &[1])]).attributes().unwrap();
     assert_eq!((attributes.len(), attributes.bool(AttributeType::TOKEN)), (1, Some(true)));
 }
@@ -137,9 +137,9 @@ fn answers_fill_what_they_can() {
     assert_eq!(query.types().unwrap()[3], AttributeType::TOKEN);
     assert!(query.asks_for_sizes());
     let answer = |kind| match kind {
-        AttributeType::LABEL => Some(Answer::Value(b"name".as_slice().into())),
-        AttributeType::TOKEN => Some(Answer::Value(true.into())),
-        AttributeType::VALUE => Some(Answer::Sensitive),
+        AttributeType::LABEL => Some(AttributeResult::Value(b"name".as_slice().into())),
+        AttributeType::TOKEN => Some(AttributeResult::Value(true.into())),
+        AttributeType::VALUE => Some(AttributeResult::Sensitive),
         _ => None,
     };
     assert_eq!(query.answer(answer).unwrap_err().code, ReturnCode::ATTRIBUTE_SENSITIVE);
@@ -152,7 +152,7 @@ fn answers_fill_what_they_can() {
 fn nested_answers_come_in_three_steps() {
     let value =
         Attributes::new().with(AttributeType::TOKEN, true).with(AttributeType::LABEL, b"abc".as_slice());
-    let answer = |_| Some(Answer::Value(Value::Template(value.clone())));
+    let answer = |_| Some(AttributeResult::Value(Value::Template(value.clone())));
     let ask = |outer: &mut CK_ATTRIBUTE| {
         // SAFETY: the pointer is null or to two entries, with pointers that are null or to buffers of their lengths.
         unsafe { AttributeQuery::new(outer, 1) }.answer(answer)
@@ -185,7 +185,7 @@ fn nested_answers_come_in_three_steps() {
 fn nested_templates_are_filled_in_only_if_the_application_expects_them() {
     let inner = Attributes::new().with(AttributeType::LABEL, b"abc".as_slice());
     let value = Attributes::new().with(AttributeType::WRAP_TEMPLATE, Value::Template(inner));
-    let answer = |_| Some(Answer::Value(Value::Template(value.clone())));
+    let answer = |_| Some(AttributeResult::Value(Value::Template(value.clone())));
     let ask = |outer: &mut CK_ATTRIBUTE| {
         // SAFETY: the pointer leads to an entry, with a pointer to as many bytes as it says.
         unsafe { AttributeQuery::new(outer, 1) }.answer(answer)

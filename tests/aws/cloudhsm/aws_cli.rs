@@ -1,7 +1,8 @@
 //! Debian's `aws`, whose model of the API is from 2022: it knows neither modes nor policies.
 
-use serde_json::Value;
 use std::time::Duration;
+
+use serde_json::Value;
 use strongroom_testkit::{Finished, run_any, wait_until};
 
 use crate::cloudhsm::service::Service;
@@ -72,7 +73,7 @@ fn from_nothing_to_a_backup() {
 }
 
 #[test]
-fn refusals() {
+fn aws_cli_shows_exceptions() {
     let service = Service::start();
     let refused = call(&service, "delete-cluster", &["--cluster-id", "cluster-abcdefg2345"]).expect_failure();
     let said = refused.stderr();

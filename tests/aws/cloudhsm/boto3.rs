@@ -28,7 +28,7 @@ scenarios! { lifecycle backups clones tags policies pages refusals wrong_certifi
 
 /// What was done before a crash is there after it.
 #[test]
-fn a_crash() {
+fn boto3_retries_across_daemon_crash() {
     let mut service = Service::start();
     service.play("before_a_crash", "json");
     service.crash();

@@ -20,7 +20,7 @@ fn in_boto3() {
 }
 
 #[test]
-fn wrong_ones_are_refused_by_a_real_daemon_and_nothing_has_changed() {
+fn wrong_members_are_refused_and_change_nothing() {
     let service = Service::start();
     eprintln!("{}", run(&mut service.python("bad_input.py")).stdout());
 }

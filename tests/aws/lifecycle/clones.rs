@@ -108,7 +108,7 @@ fn end(daemon: &mut Cluster, id: &str) {
 }
 
 #[test]
-fn a_clone_has_users_quorums_second_factors_and_sharing_when_nothing_is_left_of_its_source() {
+fn clone_keeps_users_and_sharing_without_its_source() {
     let mut daemon = daemon();
     let (id, _) = active(&daemon);
     make_key(&daemon, &id, "early");

@@ -42,7 +42,7 @@ fn add(daemon: &mut Cluster, region: &str, id: &str) {
 }
 
 #[test]
-fn what_was_begun_goes_on_when_the_daemon_was_killed_in_the_middle() {
+fn operations_resume_after_daemon_is_killed() {
     let mut daemon = configured(SLOW);
     let input = json!({"HsmType": "hsm1.medium", "SubnetIds": ["subnet-0123456789abcdef0"]});
     let id = done(&daemon, HERE, "CreateCluster", input)["Cluster"]["ClusterId"].as_str().unwrap().to_owned();

@@ -11,7 +11,7 @@ use strongroom_testkit::{run, wait_until};
 use crate::lifecycle::api::*;
 
 #[test]
-fn an_hsm_that_can_not_be_backed_up_stays_and_serves_be_it_the_last_or_not() {
+fn delete_hsm_keeps_hsm_if_backup_fails() {
     let daemon = daemon();
     let (id, hsms) = active(&daemon);
     make_key(&daemon, &id, "letters");
@@ -52,7 +52,7 @@ fn openssl(folder: &Path, arguments: &str) {
 }
 
 #[test]
-fn wrong_certificates_are_refused_each_with_what_to_correct_and_the_cluster_waits_for_better_ones() {
+fn initialize_cluster_explains_wrong_certificates() {
     let daemon = daemon();
     let id = create(&daemon, HERE, None);
     add_hsm(&daemon, HERE, &id, None);

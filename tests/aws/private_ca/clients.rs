@@ -15,7 +15,7 @@ fn the_calls_of_terraform_create_keep_change_and_destroy_authorities() {
 }
 
 #[test]
-fn the_calls_of_cert_manager_and_spire_give_chains_that_they_can_split() {
+fn cert_manager_and_spire_calls_return_usable_chains() {
     pass("like_issuers.py");
 }
 

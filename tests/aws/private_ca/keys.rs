@@ -13,7 +13,7 @@ use strongroom_model::{
 };
 use strongroom_testkit::{run, strongroom};
 use strongroom_tests::program;
-use strongroom_wire::{Answer, Request, Response};
+use strongroom_wire::{AttributeResult, Request, Response};
 
 use crate::cloudhsm::service::Service;
 
@@ -38,7 +38,11 @@ fn even_its_crypto_user_cant_export_a_key() {
         };
         assert_eq!(
             found,
-            [Answer::Sensitive, Answer::Value(true.into()), Answer::Value(true.into())],
+            [
+                AttributeResult::Sensitive,
+                AttributeResult::Value(true.into()),
+                AttributeResult::Value(true.into())
+            ],
             "{algorithm}"
         );
         for (attribute, value) in [(A::EXTRACTABLE, true), (A::SENSITIVE, false)] {

@@ -122,7 +122,7 @@ fn a_wrong_pin_is_refused_and_the_right_one_works_after_it() {
 }
 
 #[test]
-fn a_program_uses_keys_and_certificates_of_the_key_store_and_adds_secret_keys() {
+fn java_key_store_reads_entries_and_adds_secret_keys() {
     let cluster = Cluster::start();
     let java = Java::new(&cluster);
     make_key(&java, "rsa");

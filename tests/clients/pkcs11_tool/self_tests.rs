@@ -6,7 +6,7 @@ use strongroom_tests::workbench::Workbench;
 use crate::pkcs11_tool::CURVES;
 
 #[test]
-fn its_test_of_rsa_digests_and_random_finds_no_error() {
+fn self_test_passes_for_rsa_digests_and_random() {
     let cluster = Cluster::start();
     let bench = Workbench::new(&cluster);
     for bits in [1024, 2048] {
@@ -29,7 +29,7 @@ fn its_test_of_rsa_digests_and_random_finds_no_error() {
 }
 
 #[test]
-fn its_test_of_curves_passes_on_all_five() {
+fn self_test_passes_for_five_curves() {
     let cluster = Cluster::start();
     let bench = Workbench::new(&cluster);
     for curve in CURVES {
@@ -41,7 +41,7 @@ fn its_test_of_curves_passes_on_all_five() {
 }
 
 #[test]
-fn its_test_of_what_mozilla_does_passes() {
+fn mozilla_self_test_passes() {
     let cluster = Cluster::start();
     let bench = Workbench::new(&cluster);
     bench.openssl("req -x509 -newkey rsa:2048 -nodes -keyout ca.key -subj /CN=ca -outform DER -out ca.der");
@@ -75,7 +75,7 @@ fn a_forked_child_initialises_again() {
 }
 
 #[test]
-fn it_shows_what_module_slot_token_and_mechanisms_are() {
+fn info_options_show_module_slot_token_and_mechanisms() {
     let cluster = Cluster::start();
     let bench = Workbench::new(&cluster);
     let ask = |words: &str| run(&mut bench.tool_as_nobody(words)).output();

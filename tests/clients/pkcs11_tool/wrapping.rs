@@ -70,7 +70,7 @@ fn rsa_wraps_secret_keys() {
 }
 
 #[test]
-fn what_may_not_leave_stays() {
+fn unextractable_key_is_not_wrapped() {
     let cluster = Cluster::start();
     let bench = Workbench::new(&cluster);
     bench.tool("--keygen --key-type AES:32 --id 01 --label wrapping --usage-wrap");

@@ -16,21 +16,21 @@ fn play(scenario: &str) {
 }
 
 #[test]
-fn it_signs_on_edwards_curves() {
+fn python_pkcs11_signs_with_eddsa() {
     play("edwards");
 }
 
 #[test]
-fn it_agrees_by_diffie_hellman() {
+fn python_pkcs11_derives_with_diffie_hellman() {
     play("diffie_hellman");
 }
 
 #[test]
-fn it_signs_by_dsa() {
+fn python_pkcs11_signs_with_dsa() {
     play("dsa");
 }
 
 #[test]
-fn it_makes_domain_parameters() {
+fn python_pkcs11_generates_domain_parameters() {
     play("domain_parameters");
 }

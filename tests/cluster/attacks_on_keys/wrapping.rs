@@ -37,7 +37,7 @@ fn trojan_and_weak_keys_wrap_little() {
 
 /// A16 and A27: a wrapped key that comes back as something else.
 #[test]
-fn what_is_unwrapped_is_no_weaker_under_strict() {
+fn strict_unwrap_keeps_key_protection() {
     alone(|| {
         under_each(|profile, session| {
             let strict = profile == "strict";

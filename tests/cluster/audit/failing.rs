@@ -11,7 +11,7 @@ use strongroom_tests::raw::Raw;
 use crate::audit::stream::{names, verify};
 
 #[test]
-fn a_full_disk_refuses_what_must_be_told_and_uses_go_on() {
+fn full_disk_refuses_audited_changes_but_not_key_use() {
     alone_with_own_mounts(|| {
         // The logs alone have the full disk, so that it's they who refuse.
         let mut cluster = Cluster::start();

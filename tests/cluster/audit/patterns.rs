@@ -286,7 +286,7 @@ fn a_log_that_is_not_shown_to_its_end_is_a_failure() {
 }
 
 #[test]
-fn who_follows_the_log_sees_what_comes() {
+fn follow_shows_new_records() {
     let cluster = Cluster::start();
     let seen = cluster.folder().join("seen");
     let mut command = cluster.strongroom(&["audit", "show"]);

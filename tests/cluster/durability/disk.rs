@@ -31,7 +31,7 @@ fn make_until_it_fails(session: Session<'_>, label: &str) -> (usize, ReturnCode)
 }
 
 #[test]
-fn a_full_disk_refuses_keys_and_nothing_else_and_is_over_when_there_is_room() {
+fn full_disk_refuses_new_keys_until_space_returns() {
     alone_with_own_mounts(|| {
         let folder = std::env::temp_dir();
         let mut mount = Command::new(strongroom_tests::program("mount", "mount"));

@@ -1,9 +1,8 @@
 //! Nodes that are added and removed while programs run.
 
-use std::fs;
 use std::os::unix::net::UnixStream;
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 use strongroom_model::ReturnCode;
 use strongroom_testkit::{Cluster, run, wait_until};
@@ -111,7 +110,7 @@ fn a_node_that_is_removed_takes_no_call_with_it() {
 }
 
 #[test]
-fn the_node_that_one_talks_to_answers_what_it_was_asked_before_it_goes() {
+fn removed_node_finishes_requests_in_flight() {
     alone(|| {
         let mut cluster = Cluster::builder().nodes(2).crypto_user("app", "app-secret").start();
         let mut direct = Direct::connect(cluster.sockets()[0]);
@@ -129,7 +128,7 @@ fn the_node_that_one_talks_to_answers_what_it_was_asked_before_it_goes() {
 }
 
 #[test]
-fn a_node_that_takes_long_to_leave_holds_up_nobody_who_wants_another_cluster() {
+fn slow_node_removal_does_not_block_other_clusters() {
     alone(|| {
         let cluster = Cluster::builder().nodes(2).crypto_user("app", "app-secret").start();
         run(&mut cluster.strongroom(&["up", "--cluster", "second"]));

@@ -117,7 +117,7 @@ fn slow_nodes_are_slow_and_broken_connections_are_hidden() {
 }
 
 #[test]
-fn a_node_that_hangs_holds_its_calls_until_it_goes_on_and_new_connections_go_elsewhere() {
+fn hung_node_blocks_only_its_own_calls() {
     alone(|| {
         let cluster = Cluster::builder().nodes(2).start();
         let raw = Raw::start(&cluster);
@@ -199,7 +199,7 @@ fn a_node_that_hangs_is_given_up_after_the_time_that_the_file_allows() {
 
 /// What nobody waits for any more mustn't undo what was done since. Session keys stay where they are all the same.
 #[test]
-fn what_was_given_up_on_a_node_that_hangs_is_not_done_later() {
+fn timed_out_request_is_not_executed_later() {
     alone(|| {
         let cluster = Cluster::builder().nodes(2).start();
         let raw = Raw::load(&cluster);

@@ -16,7 +16,7 @@ use strongroom_wire::{Envelope, Login, Numbered, Request, Response};
 use crate::hostile::wire::{BYSTANDERS, Stranger, beside_others, frame};
 
 #[test]
-fn a_client_that_is_killed_in_mid_call_leaves_nothing_and_nobody_notices() {
+fn killed_client_leaks_nothing() {
     alone(|| {
         let cluster = Cluster::builder().secure_password_hashes().start();
         let raw = Raw::start(&cluster);
@@ -39,7 +39,7 @@ fn a_client_that_is_killed_in_mid_call_leaves_nothing_and_nobody_notices() {
 }
 
 #[test]
-fn session_objects_go_with_their_client_and_not_with_one_of_its_connections() {
+fn session_objects_end_with_client_not_connection() {
     alone(|| {
         let cluster = Cluster::builder().secure_password_hashes().start();
         let socket = cluster.sockets()[0];

@@ -11,7 +11,7 @@ use strongroom_tests::{alone, programs};
 use crate::hostile::wire::{BYSTANDERS, Stranger, beside_others};
 
 #[test]
-fn past_the_limit_of_connections_newcomers_are_turned_away_and_told_and_then_let_in() {
+fn connection_limit_rejects_new_clients_temporarily() {
     alone(|| {
         let needed = 2 * limits::MAX_CONNECTIONS as u64 + 200;
         let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile);

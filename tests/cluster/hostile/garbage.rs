@@ -18,7 +18,7 @@ use crate::hostile::wire::{BYSTANDERS, Stranger, beside_others, frame, framed, h
 const INSTANCE: [u8; 16] = [7; 16];
 
 #[test]
-fn whoever_sends_garbage_is_hung_up_on() {
+fn garbage_closes_connection() {
     alone(|| {
         let cluster = Cluster::builder().secure_password_hashes().start();
         let raw = Raw::start(&cluster);
@@ -144,7 +144,7 @@ fn promised_lengths_cost_nothing_and_kept_ones_are_given_back() {
 }
 
 #[test]
-fn whoever_is_slow_is_hung_up_on_in_time() {
+fn slow_client_times_out() {
     alone(|| {
         let cluster = Cluster::builder().secure_password_hashes().start();
         let raw = Raw::start(&cluster);
@@ -188,7 +188,7 @@ fn whoever_is_slow_is_hung_up_on_in_time() {
 }
 
 #[test]
-fn whoever_does_not_read_keeps_the_daemons_memory_bounded() {
+fn client_that_does_not_read_uses_bounded_memory() {
     alone(|| {
         let cluster = Cluster::builder().secure_password_hashes().start();
         let raw = Raw::start(&cluster);

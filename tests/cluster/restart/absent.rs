@@ -1,10 +1,9 @@
 //! Without a daemon: slots without a token, a log that says what to do, and no more than that; when the daemon
 //! comes, the module goes on by itself.
 
-use std::fs;
 use std::os::unix::net::UnixListener;
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 use cryptoki_sys::*;
 use strongroom_model::ReturnCode;
@@ -68,7 +67,7 @@ fn the_module_waits_for_its_daemon_and_its_log_says_how_to_start_it() {
 }
 
 #[test]
-fn a_daemon_that_stays_away_is_an_error_in_time_and_one_that_comes_back_is_not_too_late() {
+fn absent_daemon_times_out_and_returning_one_is_used() {
     alone(|| {
         let mut cluster = Cluster::start();
         let raw = Raw::start(&cluster);

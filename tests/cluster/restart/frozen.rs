@@ -1,11 +1,10 @@
 //! A daemon that is stopped by a signal, as by a debugger, a frozen container or a machine that's moved: connections stay, new ones are
 //! taken by the kernel, and nobody answers.
 
-use std::fs;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 use rustix::process::{Pid, Signal, kill_process};
 use strongroom_model::ReturnCode;
@@ -174,7 +173,7 @@ fn without_retries_sixteen_calls_at_once_have_an_end_as_configured() {
 }
 
 #[test]
-fn who_comes_meanwhile_is_told_in_time_and_served_afterwards() {
+fn new_client_times_out_and_is_served_after_thaw() {
     alone(|| {
         let cluster = Cluster::start();
         let raw = Raw::load(&cluster);
@@ -201,7 +200,7 @@ fn who_comes_meanwhile_is_told_in_time_and_served_afterwards() {
 
 /// Whoever watches over a daemon that hangs kills it, and starts another: the calls that waited are served by that one.
 #[test]
-fn one_that_never_goes_on_is_killed_and_its_successor_serves_who_waited() {
+fn replacement_daemon_serves_waiting_clients() {
     alone(|| {
         let mut cluster = Cluster::start();
         let raw = Raw::load(&cluster);

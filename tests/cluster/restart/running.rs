@@ -118,7 +118,7 @@ fn a_search_and_an_operation_begun_before_a_restart_end_well() {
 }
 
 #[test]
-fn a_deleted_key_stays_deleted_and_a_user_deleted_meanwhile_is_logged_out() {
+fn deletions_of_keys_and_users_survive_restart() {
     alone(|| {
         let mut cluster =
             Cluster::builder().crypto_user("app", "secret").crypto_user("other", "secret").start();

@@ -50,7 +50,7 @@ fn destroyed_keys_are_gone_from_the_daemons_memory() {
 }
 
 #[test]
-fn session_keys_go_from_the_daemons_memory_with_their_session_login_and_client() {
+fn session_keys_are_wiped_with_session_login_and_client() {
     alone_with_own_mounts(|| {
         let cluster = Cluster::start();
         let raw = Raw::start(&cluster);

@@ -58,7 +58,7 @@ impl Keeper {
 }
 
 #[test]
-fn a_logout_waits_only_for_machines_that_have_seen_the_ticket_and_then_none_accepts_it() {
+fn logout_waits_only_for_machines_that_saw_the_ticket() {
     alone_with_own_network(|| {
         let folder = env::temp_dir();
         let Sites(sites) = &mut Sites(install(&folder, 3));

@@ -1,18 +1,16 @@
 //! What a daemon refuses, so that keys stay unharmed, and what it says then.
 
-use std::env;
-use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::{env, fs};
 
 use rustix::process::Signal;
 use serde_json::json;
 use strongroom_testkit::{run, run_any, wait_until};
 use strongroom_tests::clock::at_another_time;
+use strongroom_tests::installation::{CRYPTO_USER, PATIENCE, install};
 use strongroom_tests::openssl::plain;
 use strongroom_tests::{alone, alone_with_own_network, program};
-
-use strongroom_tests::installation::{CRYPTO_USER, PATIENCE, install};
 
 use super::place::{Place, refused};
 
@@ -72,7 +70,7 @@ fn a_copied_home_and_a_wrong_clock_are_refused() {
 }
 
 #[test]
-fn an_etcd_that_lacks_acknowledged_changes_is_refused_until_somebody_accepts_it() {
+fn etcd_that_lost_commits_is_refused_until_accepted() {
     alone(|| {
         let mut place = Place::new(&[]);
         run(&mut place.up("a"));

@@ -33,7 +33,7 @@ fn text(path: &Path) -> &str {
 }
 
 #[test]
-fn what_it_writes_of_cloudhsms_form_is_what_the_module_reads() {
+fn module_reads_cloudhsm_config_from_configure() {
     let cluster = single();
     let file = cluster.folder().join("cloudhsm-pkcs11.cfg");
     let ca = cluster.ca();
@@ -149,7 +149,7 @@ fn client_toml_keeps_what_isnt_said_and_has_clusters_by_name() {
 }
 
 #[test]
-fn what_the_module_could_not_use_is_not_written() {
+fn invalid_configuration_is_not_written() {
     let cluster = single();
     let file = cluster.folder().join("client2.toml");
     let ca = cluster.ca();
@@ -240,7 +240,7 @@ fn tool(cluster: &Cluster, name: &str, file: &Path, endpoint: &str, arguments: &
 }
 
 #[test]
-fn under_the_names_of_aws_tools_it_writes_a_librarys_file_step_by_step() {
+fn aws_tool_names_write_library_config() {
     let cluster = single();
     let (endpoint, asked) = control_plane(&cluster);
     let read =

@@ -54,7 +54,7 @@ fn a_cluster_with_a_customers_certificate_is_known_by_it() {
 }
 
 #[test]
-fn clients_without_a_registered_certificate_are_refused_once_it_is_enforced() {
+fn mtls_enforcement_refuses_unregistered_clients() {
     let cluster = single();
     let ca = Ca::new(cluster.folder());
     std::fs::create_dir(cluster.folder().join("other")).expect("a folder");

@@ -54,7 +54,7 @@ fn a_node_of_another_ca_is_refused() {
 }
 
 #[test]
-fn a_node_of_another_cluster_of_the_same_ca_is_refused_if_the_cluster_is_named() {
+fn node_of_other_cluster_is_refused_if_cluster_is_named() {
     let cluster = single();
     let file = |name: &str, id: &str| {
         let more = format!("cluster_id = {id:?}\n");

@@ -16,7 +16,7 @@ fn object_files(softhsm: &SoftHsm<'_>) -> Vec<PathBuf> {
 }
 
 #[test]
-fn a_token_that_cant_be_read_completely_is_refused_before_a_cluster_is_created() {
+fn unreadable_token_creates_no_cluster() {
     let cluster = Cluster::start();
     let softhsm = SoftHsm::new(&cluster);
     let refused = |arguments: &[&str], expected: &str| {

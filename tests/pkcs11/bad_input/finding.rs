@@ -9,7 +9,7 @@ use strongroom_tests::alone;
 use strongroom_tests::raw::{Raw, Template, call};
 
 #[test]
-fn a_search_gives_what_there_is_and_then_nothing() {
+fn find_objects_returns_matches_then_nothing() {
     alone(|| {
         let cluster = Cluster::start();
         let raw = Raw::start(&cluster);
@@ -85,7 +85,7 @@ fn a_search_left_open_goes_with_its_session_only() {
 }
 
 #[test]
-fn without_a_login_what_is_public_is_found() {
+fn public_objects_are_found_without_login() {
     alone(|| {
         let cluster = Cluster::start();
         let raw = Raw::start(&cluster);
@@ -108,7 +108,7 @@ fn without_a_login_what_is_public_is_found() {
 }
 
 #[test]
-fn templates_that_match_nothing_find_nothing_and_broken_ones_are_refused() {
+fn find_objects_refuses_only_malformed_templates() {
     alone(|| {
         let cluster = Cluster::start();
         let raw = Raw::start(&cluster);

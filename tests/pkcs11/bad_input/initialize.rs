@@ -76,7 +76,7 @@ fn with_mutexes(arguments: &mut CK_C_INITIALIZE_ARGS) {
 }
 
 #[test]
-fn whatever_clients_pass_to_c_initialize_is_taken_and_nonsense_is_not() {
+fn c_initialize_accepts_real_arguments_and_refuses_others() {
     alone(|| {
         let cluster = Cluster::start();
         let raw = Raw::load(&cluster);

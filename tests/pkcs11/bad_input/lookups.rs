@@ -74,7 +74,7 @@ fn one_bad_attribute_in_a_batch_spoils_none_of_the_others() {
 }
 
 #[test]
-fn what_every_client_reads_is_there() {
+fn common_attributes_are_readable() {
     alone(|| {
         let cluster = Cluster::start();
         let raw = Raw::start(&cluster);

@@ -1,9 +1,8 @@
 //! Any function with anything, many times over.
 
+use cryptoki_sys::*;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
-
-use cryptoki_sys::*;
 use strongroom_model::ReturnCode;
 use strongroom_testkit::Cluster;
 use strongroom_tests::alone;
@@ -45,7 +44,7 @@ const KINDS: [CK_MECHANISM_TYPE; 24] = [
 
 /// docs/attacks.md, A37.
 #[test]
-fn sixty_thousand_calls_of_any_function_with_anything_crash_nothing_and_leak_nothing() {
+fn random_calls_neither_crash_nor_leak() {
     alone(|| {
         let mut rng = StdRng::seed_from_u64(strongroom_tests::seed());
         let cluster = Cluster::start();

@@ -43,7 +43,7 @@ fn mechanisms(raw: &Raw) -> BTreeSet<u64> {
 }
 
 #[test]
-fn the_token_says_what_it_is_to_who_asks_for_the_class() {
+fn built_in_objects_are_found_by_class() {
     alone(|| {
         under_each(|profile, raw, session| {
             let found = |template: &Template| session.find(template).expect("a search");

@@ -90,7 +90,7 @@ fn digests_and_macs_are_of_the_plaintext() {
 }
 
 #[test]
-fn what_gives_no_output_is_not_passed_on() {
+fn dual_operation_skips_input_without_output() {
     alone(|| {
         let cluster = Cluster::start();
         let raw = Raw::start(&cluster);

@@ -39,7 +39,7 @@ fn a_cluster_that_goes_and_comes_is_an_event_each_time_once() {
 }
 
 #[test]
-fn a_call_that_blocks_returns_when_the_cluster_goes_and_when_the_module_is_finalised() {
+fn wait_for_slot_event_ends_on_removal_and_finalize() {
     alone(|| {
         let mut cluster = Cluster::start();
         let raw = Raw::start(&cluster);

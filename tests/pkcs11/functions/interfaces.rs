@@ -13,7 +13,7 @@ fn version(interface: &CK_INTERFACE) -> (u8, u8) {
 }
 
 #[test]
-fn each_version_of_the_standard_has_an_interface_that_forks_are_safe_with() {
+fn each_version_has_fork_safe_interface() {
     alone(|| {
         let cluster = Cluster::start();
         let raw = Raw::load(&cluster);

@@ -45,7 +45,7 @@ fn recovered(raw: &Raw, session: Session<'_>, signature: &[u8], room: u64) -> Rv
 }
 
 #[test]
-fn what_was_signed_comes_out_of_the_signature() {
+fn verify_recover_returns_signed_data() {
     alone(|| {
         let cluster = Cluster::start();
         let raw = Raw::start(&cluster);

@@ -80,7 +80,7 @@ fn unwrap(
 }
 
 #[test]
-fn a_key_is_wrapped_with_associated_data_and_unwrapped_with_the_same_only() {
+fn authenticated_unwrap_requires_same_associated_data() {
     alone(|| {
         let cluster = Cluster::start();
         let raw = Raw::start(&cluster);

@@ -164,7 +164,7 @@ fn other_modes_des_and_chacha20_encrypt_as_the_second_implementation_does() {
 }
 
 #[test]
-fn macs_of_block_ciphers_and_poly1305_are_those_of_the_second_implementation() {
+fn cipher_macs_and_poly1305_match_reference() {
     compare("macs");
 }
 
@@ -209,7 +209,7 @@ fn imported_keys_certificates_and_data_are_what_they_were() {
 }
 
 #[test]
-fn mechanisms_are_those_of_the_table_and_take_keys_of_the_sizes_that_it_says() {
+fn mechanism_list_and_key_sizes_match_table() {
     compare("sizes");
 }
 

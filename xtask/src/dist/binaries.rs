@@ -1,15 +1,14 @@
 //! The command, the module and the libraries for OpenSSL and Java, as packages have them.
 
 use std::ffi::OsString;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::{env, iter};
+use std::{env, fs, iter};
 
 use super::processor::Processor;
 use super::stage::Stage;
 use super::{python_folder, write};
-use crate::step::{Failure, cannot, cargo, output, step};
+use crate::step::{TaskError, cannot, cargo, output, step};
 use crate::{packages, target};
 
 /// The names of the files.
@@ -32,11 +31,11 @@ pub(super) struct Binaries {
 
 impl Binaries {
     /// Takes those in a folder.
-    pub(super) fn of(folder: &Path) -> Result<Self, Failure> {
+    pub(super) fn of(folder: &Path) -> Result<Self, TaskError> {
         let processor = Processor::of(&folder.join(COMMAND))?;
         for file in FILES {
             if Processor::of(&folder.join(file))? != processor {
-                return Err(Failure::new(format!(
+                return Err(TaskError::new(format!(
                     "{file} and {COMMAND} in {} are for different processors: build both again",
                     folder.display()
                 )));
@@ -46,7 +45,7 @@ impl Binaries {
     }
 
     /// Builds them for old systems. Zig has the old C library's symbols, and compiles C for any processor.
-    pub(super) fn build(processor: Processor) -> Result<Self, Failure> {
+    pub(super) fn build(processor: Processor) -> Result<Self, TaskError> {
         packages::install(packages::ETCD)?;
         add_rust_target(&processor.triple())?;
         let mut path = OsString::from(python_folder().join("bin"));
@@ -74,7 +73,7 @@ impl Binaries {
     }
 
     /// Puts them into the packages without their symbols for debuggers, which get an archive of their own.
-    pub(super) fn strip(&self, stage: &Stage) -> Result<(), Failure> {
+    pub(super) fn strip(&self, stage: &Stage) -> Result<(), TaskError> {
         let name = format!("{}-debug", stage.archive_name());
         let symbols = stage.subfolder(&name)?;
         for file in FILES {
@@ -95,15 +94,15 @@ impl Binaries {
 }
 
 /// Installs Rust's standard library for a target, unless the compiler has it.
-fn add_rust_target(triple: &str) -> Result<(), Failure> {
+fn add_rust_target(triple: &str) -> Result<(), TaskError> {
     let mut rustc = Command::new(env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()));
     if Path::new(output(rustc.args(["--print", "target-libdir", "--target", triple]))?.trim()).is_dir() {
         return Ok(());
     }
     let mut rustup = Command::new("rustup");
-    step(&format!("install Rust for {triple}"), rustup.args(["target", "add", triple])).map_err(|failure| {
-        Failure::new(format!(
-            "{failure}\nRust has no standard library for {triple}: install it in the way that you installed Rust, or set RUSTC to a \
+    step(&format!("install Rust for {triple}"), rustup.args(["target", "add", triple])).map_err(|error| {
+        TaskError::new(format!(
+            "{error}\nRust has no standard library for {triple}: install it in the way that you installed Rust, or set RUSTC to a \
              compiler that has it"
         ))
     })

@@ -16,7 +16,7 @@ use super::processor::Processor;
 use super::stage::Stage;
 use super::{Dist, copy, create_folder, write};
 use crate::packages::bootstrap;
-use crate::step::{Failure, announce, cannot, output};
+use crate::step::{TaskError, announce, cannot, output};
 use crate::target;
 
 /// The user of the daemon in the image.
@@ -35,10 +35,10 @@ const LAYER: &str = "application/vnd.oci.image.layer.v1.tar+gzip";
 struct Layout(PathBuf);
 
 /// Makes `strongroom-VERSION-image.tar`.
-pub(super) fn build(dist: &Dist, stages: &[Stage]) -> Result<(), Failure> {
+pub(super) fn build(dist: &Dist, stages: &[Stage]) -> Result<(), TaskError> {
     let layout = Layout(dist.work.join("image"));
     let images = stages.iter().map(|stage| Ok((stage.processor.debian, layers(stage)?)));
-    layout.fill(&format!("strongroom:{}", dist.version), &images.collect::<Result<Vec<_>, Failure>>()?)?;
+    layout.fill(&format!("strongroom:{}", dist.version), &images.collect::<Result<Vec<_>, TaskError>>()?)?;
     // With the file `oci-layout`, new versions of Docker would read the index, and then not find the image by its short name.
     let mut tar = Command::new("tar");
     tar.args(["--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--create", "--file"]);
@@ -48,7 +48,7 @@ pub(super) fn build(dist: &Dist, stages: &[Stage]) -> Result<(), Failure> {
 
 impl Layout {
     /// Writes the images, each of an architecture and its layers, and both lists of them.
-    fn fill(&self, name: &str, images: &[(&str, [PathBuf; 2])]) -> Result<(), Failure> {
+    fn fill(&self, name: &str, images: &[(&str, [PathBuf; 2])]) -> Result<(), TaskError> {
         create_folder(self.0.join("blobs/sha256"))?;
         let (mut manifests, mut for_docker) = (Vec::new(), Vec::new());
         for &(architecture, ref archives) in images {
@@ -76,14 +76,14 @@ impl Layout {
     }
 
     /// Moves a file into the image, and returns its descriptor.
-    fn add(&self, media_type: &str, file: &Path) -> Result<Value, Failure> {
+    fn add(&self, media_type: &str, file: &Path) -> Result<Value, TaskError> {
         let size = fs::metadata(file).map_err(|error| cannot("read", file, &error))?.len();
         let descriptor = json!({ "mediaType": media_type, "digest": digest(file)?, "size": size });
         fs::rename(file, self.0.join(path(&descriptor))).map_err(|error| cannot("move", file, &error))?;
         Ok(descriptor)
     }
 
-    fn add_json(&self, media_type: &str, content: &Value) -> Result<Value, Failure> {
+    fn add_json(&self, media_type: &str, content: &Value) -> Result<Value, TaskError> {
         let file = self.0.join("part.json");
         write(&file, &content.to_string())?;
         self.add(media_type, &file)
@@ -91,7 +91,7 @@ impl Layout {
 }
 
 /// Returns the archive with Debian's C library for a processor, and downloads it if it's missing.
-pub(super) fn c_library(processor: Processor) -> Result<PathBuf, Failure> {
+pub(super) fn c_library(processor: Processor) -> Result<PathBuf, TaskError> {
     let archive = c_library_path(processor);
     if !archive.exists() {
         let options = [
@@ -114,7 +114,7 @@ fn c_library_path(processor: Processor) -> PathBuf {
 }
 
 /// Makes the layers of a processor's image: the C library, and our files. No layer may have a path twice.
-fn layers(stage: &Stage) -> Result<[PathBuf; 2], Failure> {
+fn layers(stage: &Stage) -> Result<[PathBuf; 2], TaskError> {
     let [system, ours] = ["system.tar", "files.tar"].map(|layer| stage.folder.join(layer));
     copy(&c_library(stage.processor)?, &system)?;
     announce(&format!("make the image for {}", stage.processor.name));
@@ -131,7 +131,7 @@ fn layers(stage: &Stage) -> Result<[PathBuf; 2], Failure> {
 }
 
 /// Puts our files into a folder, as the image has them.
-fn add_files(stage: &Stage, folder: &Path) -> Result<(), Failure> {
+fn add_files(stage: &Stage, folder: &Path) -> Result<(), TaskError> {
     for path in ["etc", "tmp", "usr/bin", "usr/lib", "var/lib/strongroom"] {
         create_folder(folder.join(path))?;
     }
@@ -175,7 +175,7 @@ fn index(manifests: &[Value]) -> Value {
     json!({ "schemaVersion": 2, "mediaType": INDEX, "manifests": manifests })
 }
 
-fn digest(file: &Path) -> Result<String, Failure> {
+fn digest(file: &Path) -> Result<String, TaskError> {
     let line = output(Command::new("sha256sum").arg("--zero").arg(file))?;
     Ok(format!("sha256:{}", line.split(' ').next().unwrap_or_default()))
 }
@@ -190,7 +190,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_lists_lead_to_the_image_of_each_processor() {
+    fn image_indexes_list_each_architecture() {
         let folder =
             create_folder(std::env::temp_dir().join(format!("xtask-image-{}", std::process::id()))).unwrap();
         let images = ["amd64", "arm64"].map(|architecture| {

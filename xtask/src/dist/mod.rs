@@ -10,9 +10,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::packages;
-use crate::step::{Failure, announce, cannot, metadata, step};
-use crate::{USAGE, target};
+use crate::step::{TaskError, announce, cannot, metadata, step};
+use crate::{USAGE, packages, target};
 use binaries::{Binaries, JCE};
 use processor::Processor;
 use stage::Stage;
@@ -33,13 +32,13 @@ struct Dist {
 }
 
 /// Makes all packages in `target/dist`, as the options `--target` and `--binaries` say. Both can be repeated.
-pub(crate) fn run(options: &[&str]) -> Result<(), Failure> {
+pub(crate) fn run(options: &[&str]) -> Result<(), TaskError> {
     let (mut wanted, mut folders) = (Vec::new(), Vec::new());
     for option in options.chunks(2) {
         match *option {
             ["--target", name] => wanted.extend(Processor::named(name)?),
             ["--binaries", folder] => folders.push(Path::new(folder)),
-            _ => return Err(Failure::new(USAGE)),
+            _ => return Err(TaskError::new(USAGE)),
         }
     }
     // A release gets Debian's latest corrections.
@@ -51,7 +50,7 @@ pub(crate) fn run(options: &[&str]) -> Result<(), Failure> {
     for processor in Processor::ALL {
         let count = binaries.iter().filter(|one| one.processor == processor).count();
         if count > 1 || (count == 0 && wanted.contains(&processor)) {
-            return Err(Failure::new(format!(
+            return Err(TaskError::new(format!(
                 "--binaries names {count} folders with binaries for {}: name exactly one",
                 processor.name
             )));
@@ -61,28 +60,28 @@ pub(crate) fn run(options: &[&str]) -> Result<(), Failure> {
 }
 
 /// Makes all packages of the binaries in a folder. They need the C library that they were linked with.
-pub(crate) fn of_binaries(folder: &Path) -> Result<(), Failure> {
+pub(crate) fn of_binaries(folder: &Path) -> Result<(), TaskError> {
     pack(&[Binaries::of(folder)?])
 }
 
 /// Installs what [`of_binaries`] needs, so that it doesn't need the network.
-pub(crate) fn install_packers() -> Result<(), Failure> {
+pub(crate) fn install_packers() -> Result<(), TaskError> {
     install_tools(&[], PACKERS)?;
     Processor::named(ARCH)?.into_iter().try_for_each(|processor| image::c_library(processor).map(drop))
 }
 
 /// Makes only the jar of the Java provider in `target/dist`, of the library in a folder.
-pub(crate) fn only_java_provider(binaries: &Path) -> Result<(), Failure> {
+pub(crate) fn only_java_provider(binaries: &Path) -> Result<(), TaskError> {
     java_provider(&[binaries.join(JCE)], &target().join("dist"), &version()?).map(drop)
 }
 
 /// Installs each package in `target/dist` in a clean system, and prints its size and the time to the first signature.
-pub(crate) fn try_packages() -> Result<(), Failure> {
+pub(crate) fn try_packages() -> Result<(), TaskError> {
     packages::install(&["crun", "iproute2", "mmdebstrap", "podman", "qemu-user-static"])?;
     step("try the packages", packages::as_root("tests/packages/platforms/try.sh")?.arg(target()))
 }
 
-fn build_and_pack(wanted: &[Processor]) -> Result<(), Failure> {
+fn build_and_pack(wanted: &[Processor]) -> Result<(), TaskError> {
     // The image and the jar have all processors. So a run for one also packs what an earlier run built for the other.
     let mut processors = Processor::ALL.to_vec();
     processors.retain(|one| wanted.contains(one) || Binaries::are_built(*one));
@@ -90,13 +89,13 @@ fn build_and_pack(wanted: &[Processor]) -> Result<(), Failure> {
     pack(&processors.into_iter().map(Binaries::build).collect::<Result<Vec<_>, _>>()?)
 }
 
-fn install_tools(processors: &[Processor], from_pypi: &[&str]) -> Result<(), Failure> {
+fn install_tools(processors: &[Processor], from_pypi: &[&str]) -> Result<(), TaskError> {
     packages::install(TOOLS)?;
     packages::install_python_in(&python_folder(), from_pypi)?;
     processors.iter().try_for_each(|processor| processor.install_tools())
 }
 
-fn pack(binaries: &[Binaries]) -> Result<(), Failure> {
+fn pack(binaries: &[Binaries]) -> Result<(), TaskError> {
     let processors: Vec<Processor> = binaries.iter().map(|one| one.processor).collect();
     install_tools(&processors, PACKERS)?;
     let folder = target().join("dist");
@@ -125,7 +124,7 @@ fn pack(binaries: &[Binaries]) -> Result<(), Failure> {
 
 /// Removes the earlier packages, so that all files in the folder belong together. If some are for a processor that isn't among the
 /// new ones, it moves the folder instead and returns the new place.
-fn clear(folder: &Path, processors: &[Processor]) -> Result<Option<PathBuf>, Failure> {
+fn clear(folder: &Path, processors: &[Processor]) -> Result<Option<PathBuf>, TaskError> {
     let earlier = files(folder).unwrap_or_default();
     let has = |one: &Processor| {
         earlier.iter().any(|file| file.file_name().unwrap_or_default().to_string_lossy().contains(one.name))
@@ -141,7 +140,7 @@ fn clear(folder: &Path, processors: &[Processor]) -> Result<Option<PathBuf>, Fai
 }
 
 /// Makes the jar of the Java provider in a folder, with a library for each processor, and returns its path.
-fn java_provider(libraries: &[PathBuf], folder: &Path, version: &str) -> Result<PathBuf, Failure> {
+fn java_provider(libraries: &[PathBuf], folder: &Path, version: &str) -> Result<PathBuf, TaskError> {
     step(
         "make the Java provider",
         Command::new("kits/jce/build.sh").arg(folder).arg(version).args(libraries),
@@ -154,14 +153,14 @@ fn python_folder() -> PathBuf {
 }
 
 /// The workspace's version.
-fn version() -> Result<String, Failure> {
+fn version() -> Result<String, TaskError> {
     let metadata = metadata()?;
     let version = metadata["packages"][0]["version"].as_str();
-    version.map(str::to_owned).ok_or_else(|| Failure::new("`cargo metadata` told no version"))
+    version.map(str::to_owned).ok_or_else(|| TaskError::new("`cargo metadata` told no version"))
 }
 
 /// The files in a folder, sorted.
-fn files(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
+fn files(folder: &Path) -> Result<Vec<PathBuf>, TaskError> {
     let entries = fs::read_dir(folder).map_err(|error| cannot("read", folder, &error))?;
     let mut files: Vec<PathBuf> =
         entries.flatten().map(|entry| entry.path()).filter(|path| path.is_file()).collect();
@@ -169,20 +168,20 @@ fn files(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
     Ok(files)
 }
 
-fn create_folder(path: PathBuf) -> Result<PathBuf, Failure> {
+fn create_folder(path: PathBuf) -> Result<PathBuf, TaskError> {
     fs::create_dir_all(&path).map_err(|error| cannot("create", &path, &error))?;
     Ok(path)
 }
 
-fn read(path: &Path) -> Result<String, Failure> {
+fn read(path: &Path) -> Result<String, TaskError> {
     fs::read_to_string(path).map_err(|error| cannot("read", path, &error))
 }
 
-fn write(path: &Path, text: &str) -> Result<(), Failure> {
+fn write(path: &Path, text: &str) -> Result<(), TaskError> {
     fs::write(path, text).map_err(|error| cannot("write", path, &error))
 }
 
-fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
+fn copy(from: &Path, to: &Path) -> Result<(), TaskError> {
     fs::copy(from, to).map(drop).map_err(|error| cannot("copy", from, &error))
 }
 

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::packages;
-use crate::step::Failure;
+use crate::step::TaskError;
 
 /// A processor, with its names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,11 +27,11 @@ impl Processor {
     ];
 
     /// Returns the processors that a value of `--target` means.
-    pub(super) fn named(name: &str) -> Result<Vec<Self>, Failure> {
+    pub(super) fn named(name: &str) -> Result<Vec<Self>, TaskError> {
         let is_meant = |one: &Self| ["all", one.name, one.debian, &one.triple()].contains(&name);
         let meant: Vec<Self> = Self::ALL.into_iter().filter(is_meant).collect();
         if meant.is_empty() {
-            return Err(Failure::new(format!(
+            return Err(TaskError::new(format!(
                 "there are no packages for the processor `{name}`: use --target with x86_64 (or amd64), aarch64 (or arm64), or all"
             )));
         }
@@ -39,15 +39,15 @@ impl Processor {
     }
 
     /// Returns the processor that a program or library is for.
-    pub(super) fn of(binary: &Path) -> Result<Self, Failure> {
+    pub(super) fn of(binary: &Path) -> Result<Self, TaskError> {
         let mut header = [0; 20];
         File::open(binary).and_then(|mut file| file.read_exact(&mut header)).map_err(|error| {
-            Failure::new(format!("{} can't be read ({error}): build it first", binary.display()))
+            TaskError::new(format!("{} can't be read ({error}): build it first", binary.display()))
         })?;
         let matches =
             |one: &Self| header.starts_with(b"\x7fELF") && header[18..] == one.machine.to_le_bytes();
         Self::ALL.into_iter().find(matches).ok_or_else(|| {
-            Failure::new(format!(
+            TaskError::new(format!(
                 "{} is no Linux binary for x86_64 or aarch64: build it again",
                 binary.display()
             ))
@@ -70,7 +70,7 @@ impl Processor {
     }
 
     /// Installs what [`Self::objcopy`] and [`Self::command`] need.
-    pub(super) fn install_tools(self) -> Result<(), Failure> {
+    pub(super) fn install_tools(self) -> Result<(), TaskError> {
         if self.is_native() {
             return packages::install(&["binutils"]);
         }

@@ -8,7 +8,7 @@ use std::process::Command;
 use super::binaries::{Binaries, COMMAND, MODULE, OPENSSL};
 use super::processor::Processor;
 use super::{Dist, copy, create_folder, files, python_folder, read, write};
-use crate::step::{Failure, cannot, output, step};
+use crate::step::{TaskError, cannot, output, step};
 
 /// The Java provider in other packages. Its name has no version, so that links to it outlast an upgrade.
 const JAR: &str = "strongroom-jce.jar";
@@ -22,7 +22,7 @@ pub(super) struct Stage<'a> {
 
 impl<'a> Stage<'a> {
     /// Fills the folder with all but the Java provider, which needs the binaries of all processors.
-    pub(super) fn new(dist: &'a Dist, binaries: &Binaries) -> Result<Self, Failure> {
+    pub(super) fn new(dist: &'a Dist, binaries: &Binaries) -> Result<Self, TaskError> {
         let processor = binaries.processor;
         let stage = Self { dist, processor, folder: create_folder(dist.work.join(processor.name))? };
         binaries.strip(&stage)?;
@@ -31,7 +31,7 @@ impl<'a> Stage<'a> {
     }
 
     /// Makes the packages, with this Java provider.
-    pub(super) fn pack(&self, jar: &Path) -> Result<(), Failure> {
+    pub(super) fn pack(&self, jar: &Path) -> Result<(), TaskError> {
         copy(jar, &self.folder.join(JAR))?;
         self.system_packages()?;
         self.archive()?;
@@ -44,7 +44,7 @@ impl<'a> Stage<'a> {
     }
 
     /// Puts the manual pages, the completions and the files in `packaging/` beside the binaries.
-    fn texts(&self) -> Result<(), Failure> {
+    fn texts(&self) -> Result<(), TaskError> {
         let command = self.folder.join(COMMAND);
         let manuals = self.subfolder("man")?;
         step("write the manual pages", self.processor.command(&command).arg("manuals").arg(&manuals))?;
@@ -69,7 +69,7 @@ impl<'a> Stage<'a> {
     }
 
     /// Makes the `.deb` and the `.rpm`.
-    fn system_packages(&self) -> Result<(), Failure> {
+    fn system_packages(&self) -> Result<(), TaskError> {
         let file = self.folder.join("nfpm.yaml");
         let text = read(&file)?
             .replace("ARCH_TRIPLET", &self.processor.triplet())
@@ -86,7 +86,7 @@ impl<'a> Stage<'a> {
         Ok(())
     }
 
-    fn archive(&self) -> Result<(), Failure> {
+    fn archive(&self) -> Result<(), TaskError> {
         let name = self.archive_name();
         let content = [
             (COMMAND, "bin/strongroom"),
@@ -107,7 +107,7 @@ impl<'a> Stage<'a> {
 
     /// Makes `lib/strongroom` in a folder that has `bin/strongroom`, as the Debian package has it. `OPENSSL_ENGINES` and
     /// `OPENSSL_MODULES` can name it.
-    pub(super) fn add_libraries(&self, prefix: &Path) -> Result<(), Failure> {
+    pub(super) fn add_libraries(&self, prefix: &Path) -> Result<(), TaskError> {
         let folder = prefix.join("lib/strongroom");
         fs::create_dir_all(&folder).map_err(|error| cannot("create", &folder, &error))?;
         for file in [OPENSSL, JAR, "cloudhsm-links"] {
@@ -118,7 +118,7 @@ impl<'a> Stage<'a> {
     }
 
     /// Packs a subfolder into an archive of that name.
-    pub(super) fn compress(&self, name: &str) -> Result<(), Failure> {
+    pub(super) fn compress(&self, name: &str) -> Result<(), TaskError> {
         let mut tar = Command::new("tar");
         tar.args([
             "--sort=name",
@@ -136,7 +136,7 @@ impl<'a> Stage<'a> {
         step(&format!("make {name}.tar.gz"), &mut tar)
     }
 
-    fn wheel(&self) -> Result<(), Failure> {
+    fn wheel(&self) -> Result<(), TaskError> {
         let mut pip = Command::new(python_folder().join("bin/python3"));
         pip.args(["-m", "pip", "wheel", "--quiet", "--disable-pip-version-check", "--no-deps"]);
         pip.args(["--no-build-isolation", "--wheel-dir"]).arg(&self.dist.folder).arg(".");
@@ -144,7 +144,7 @@ impl<'a> Stage<'a> {
     }
 
     /// Makes a folder among the files of the packages.
-    pub(super) fn subfolder(&self, name: &str) -> Result<PathBuf, Failure> {
+    pub(super) fn subfolder(&self, name: &str) -> Result<PathBuf, TaskError> {
         create_folder(self.folder.join(name))
     }
 }

@@ -9,9 +9,8 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::packages;
-use crate::step::{Failure, announce, cannot, cargo, output, step};
-use crate::target;
+use crate::step::{TaskError, announce, cannot, cargo, output, step};
+use crate::{packages, target};
 
 const RSA_KEY: &str = "quickstart-rsa";
 const EC_KEY: &str = "quickstart-ec";
@@ -29,7 +28,7 @@ struct Cluster {
 }
 
 /// Runs it. Doing it again uses the cluster and the keys that are there.
-pub(crate) fn run(home: Option<&Path>) -> Result<(), Failure> {
+pub(crate) fn run(home: Option<&Path>) -> Result<(), TaskError> {
     packages::install(packages::QUICKSTART)?;
     // The same command as in the README, which then has nothing left to compile.
     step("build", &mut cargo(&["build"]))?;
@@ -56,7 +55,7 @@ pub(crate) fn run(home: Option<&Path>) -> Result<(), Failure> {
 }
 
 /// A home of our own. A daemon that an earlier run left there may be of an older build, so it's ended.
-fn demonstration_home(folder: &Path) -> Result<PathBuf, Failure> {
+fn demonstration_home(folder: &Path) -> Result<PathBuf, TaskError> {
     let home = folder.join("home");
     output(Command::new(strongroom()).arg("down").arg("--home").arg(&home))?;
     Ok(home)
@@ -67,20 +66,20 @@ fn strongroom() -> PathBuf {
 }
 
 impl Cluster {
-    fn up(home: &Path, folder: &Path) -> Result<Self, Failure> {
+    fn up(home: &Path, folder: &Path) -> Result<Self, TaskError> {
         let strongroom = strongroom();
         let printed = output(
             Command::new(&strongroom).arg("up").arg("--home").arg(home).env_remove("STRONGROOM_CONFIG"),
         )?;
         let printed: Value = serde_json::from_str(&printed).map_err(|error| {
-            Failure::new(format!("`strongroom up` printed what isn't JSON ({error}): {printed}"))
+            TaskError::new(format!("`strongroom up` printed what isn't JSON ({error}): {printed}"))
         })?;
         let data = &printed["data"];
         let text = |value: &Value, what: &str| {
             value
                 .as_str()
                 .map(str::to_string)
-                .ok_or_else(|| Failure::new(format!("`strongroom up` told no {what}")))
+                .ok_or_else(|| TaskError::new(format!("`strongroom up` told no {what}")))
         };
         let pin = text(&data["crypto_users"][0]["pin"], "PIN of a crypto user")?;
         let pin_file = folder.join("pin");
@@ -111,7 +110,7 @@ impl Cluster {
         command
     }
 
-    fn make_key(&self, label: &str, kind: &str, id: &str) -> Result<(), Failure> {
+    fn make_key(&self, label: &str, kind: &str, id: &str) -> Result<(), TaskError> {
         let listed = output(self.pkcs11_tool().args(["--list-objects", "--type", "privkey"]))?;
         if listed.contains(label) {
             eprintln!("{label} is there already");
@@ -133,7 +132,7 @@ impl Cluster {
         )
     }
 
-    fn issue_certificate(&self, certificate: &Path) -> Result<(), Failure> {
+    fn issue_certificate(&self, certificate: &Path) -> Result<(), TaskError> {
         let mut request = self.command("openssl");
         request
             .args([
@@ -195,7 +194,7 @@ This build optimizes only the cryptography and the path of a call. `cargo build 
 }
 
 /// Writes a file that only its owner may read.
-fn write_private(path: &Path, content: &str) -> Result<(), Failure> {
+fn write_private(path: &Path, content: &str) -> Result<(), TaskError> {
     let write = || {
         let mut file =
             fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path)?;

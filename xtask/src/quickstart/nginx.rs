@@ -1,22 +1,21 @@
 //! NGINX with a key in the cluster, for one request.
 
-use std::fs;
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{Cluster, RSA_KEY, write_private};
-use crate::step::{Failure, cannot, output};
+use crate::step::{TaskError, cannot, output};
 
 const START_LIMIT: Duration = Duration::from_secs(20);
 
 /// Starts NGINX in the foreground on a free port of the loopback, fetches its page and ends it.
-pub(super) fn serve_once(cluster: &Cluster, folder: &Path, certificate: &Path) -> Result<String, Failure> {
+pub(super) fn serve_once(cluster: &Cluster, folder: &Path, certificate: &Path) -> Result<String, TaskError> {
     let port = free_port()?;
     let configuration = folder.join("nginx.conf");
     write_private(&configuration, &configure(cluster, folder, certificate, port))?;
@@ -28,13 +27,13 @@ pub(super) fn serve_once(cluster: &Cluster, folder: &Path, certificate: &Path) -
     let mut fetch = Command::new("curl");
     fetch.args(["--silent", "--show-error", "--fail", "--max-time", "20", "--noproxy", "*", "--cacert"]);
     fetch.arg(certificate).arg(format!("https://localhost:{port}/"));
-    output(&mut fetch).map_err(|failure| nginx.blame(&failure, &errors))
+    output(&mut fetch).map_err(|error| nginx.blame(&error, &errors))
 }
 
 struct Nginx(Child);
 
 impl Nginx {
-    fn start(cluster: &Cluster, configuration: &Path, errors: &Path) -> Result<Self, Failure> {
+    fn start(cluster: &Cluster, configuration: &Path, errors: &Path) -> Result<Self, TaskError> {
         cluster
             .command("/usr/sbin/nginx")
             .arg("-e")
@@ -45,24 +44,24 @@ impl Nginx {
             .stdout(Stdio::null())
             .spawn()
             .map(Self)
-            .map_err(|error| Failure::new(format!("NGINX can't be started: {error}")))
+            .map_err(|error| TaskError::new(format!("NGINX can't be started: {error}")))
     }
 
-    fn wait_until_it_listens(&mut self, port: u16, errors: &Path) -> Result<(), Failure> {
+    fn wait_until_it_listens(&mut self, port: u16, errors: &Path) -> Result<(), TaskError> {
         let deadline = Instant::now() + START_LIMIT;
         while TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_err() {
             let ended = self.0.try_wait().ok().flatten();
             if ended.is_some() || Instant::now() > deadline {
-                return Err(self.blame(&Failure::new("NGINX doesn't listen"), errors));
+                return Err(self.blame(&TaskError::new("NGINX doesn't listen"), errors));
             }
             thread::sleep(Duration::from_millis(20));
         }
         Ok(())
     }
 
-    fn blame(&self, failure: &Failure, errors: &Path) -> Failure {
+    fn blame(&self, error: &TaskError, errors: &Path) -> TaskError {
         let log = fs::read_to_string(errors).unwrap_or_default();
-        Failure::new(format!("{failure}\nNGINX's log:\n{log}"))
+        TaskError::new(format!("{error}\nNGINX's log:\n{log}"))
     }
 }
 
@@ -128,7 +127,7 @@ fn others_can_reach(path: &Path) -> bool {
         .all(|folder| fs::metadata(folder).is_ok_and(|found| found.permissions().mode() & 0o001 != 0))
 }
 
-fn free_port() -> Result<u16, Failure> {
+fn free_port() -> Result<u16, TaskError> {
     let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|listener| listener.local_addr());
     port.map(|address| address.port()).map_err(|error| cannot("listen on", Path::new("the loopback"), &error))
 }

@@ -7,7 +7,7 @@ use crate::step::output;
 use crate::{changes, root, table};
 
 const SIMULATOR: &str = "strongroom-cluster simulator no_seed_breaks_an_invariant";
-const SYSTEMD: &str = "packages::the_service_of_the_rpm";
+const SYSTEMD: &str = "packages::systemd_service_of_rpm";
 
 fn affected(file: &str) -> Selection {
     Selection::affected(&[file.to_owned()], &changes::crates().unwrap()).0

@@ -56,8 +56,8 @@ impl Default for ResourceConfig {
 
 impl ResourceConfig {
     pub(super) fn check_region(&self, region: &Region) -> Result<(), Exception> {
-        if let Some(fault) = REGION.fault(region.as_str()) {
-            return Err(errors::invalid(format!("there is no CloudHSM in {region}: it {fault}")));
+        if let Some(violation) = REGION.violation(region.as_str()) {
+            return Err(errors::invalid(format!("there is no CloudHSM in {region}: it {violation}")));
         }
         if region.is_among(&self.regions) {
             return Ok(());

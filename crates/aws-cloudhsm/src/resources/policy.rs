@@ -65,9 +65,11 @@ impl Policy {
     /// Rejects a new policy with principals of another partition than the region's, which can't call.
     pub(super) fn check_partition(&self, region: &Region) -> Result<(), Exception> {
         let mut principals = self.statement.all().iter().flat_map(|statement| statement.principals(region));
-        match principals.find_map(|principal| principal.fault(region)) {
+        match principals.find_map(|principal| principal.violation(region)) {
             None => Ok(()),
-            Some(fault) => Err(errors::invalid(format!("the policy has an invalid Principal: {fault}"))),
+            Some(violation) => {
+                Err(errors::invalid(format!("the policy has an invalid Principal: {violation}")))
+            }
         }
     }
 
@@ -157,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn whom_and_what_a_policy_allows() {
+    fn policy_allows_named_principals_and_actions() {
         let policy = |principal: &str, action: &str| {
             format!(
                 r#"{{"Version":"2012-10-17","Statement":[{{"Effect":"Allow","Principal":{principal},"Action":{action}}}]}}"#
@@ -218,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_policy_is_refused() {
+    fn malformed_policy_is_refused() {
         for (policy, why) in [
             ("", "can't be read"),
             ("{}", "can't be read"),

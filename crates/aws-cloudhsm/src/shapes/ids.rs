@@ -4,7 +4,6 @@ use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
-
 use strongroom_aws::Text;
 
 use crate::constraints;
@@ -39,9 +38,9 @@ macro_rules! ids {
             type Error = String;
 
             fn try_from(text: String) -> Result<Self, String> {
-                match Self::TEXT.fault(&text) {
+                match Self::TEXT.violation(&text) {
                     None => Ok(Self(text)),
-                    Some(fault) => Err(format!("{text:?} {fault}")),
+                    Some(violation) => Err(format!("{text:?} {violation}")),
                 }
             }
         }

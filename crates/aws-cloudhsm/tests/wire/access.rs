@@ -309,7 +309,7 @@ fn host_names() {
 }
 
 #[test]
-fn configurations_that_are_refused() {
+fn invalid_configuration_is_refused() {
     let refused = |config: ApiConfig, part: &str| {
         let echo = std::sync::Arc::new(crate::echo::Echo::default());
         match ApiServer::start(config, api(echo)) {

@@ -36,7 +36,7 @@ fn members(sample: &Sample) -> Vec<String> {
 }
 
 #[test]
-fn missing() {
+fn missing_members_are_refused() {
     let server = Server::start();
     for sample in samples() {
         for member in sample.required {
@@ -50,7 +50,7 @@ fn missing() {
 
 /// Sends values of all types of JSON and CBOR for members of another type.
 #[test]
-fn of_another_type() {
+fn members_of_wrong_type_are_refused() {
     let server = Server::start();
     let others = [json!("text"), json!(7), json!(1.5), json!(true), json!(["x"]), json!({"x": ["y"]})];
     for sample in samples() {
@@ -71,7 +71,7 @@ fn of_another_type() {
 }
 
 #[test]
-fn out_of_bounds() {
+fn members_out_of_bounds_are_refused() {
     let server = Server::start();
     for sample in samples() {
         for member in members(&sample) {
@@ -86,7 +86,7 @@ fn out_of_bounds() {
 
 /// The response lists all problems, up to a limit.
 #[test]
-fn several_at_once() {
+fn several_violations_are_reported_together() {
     let server = Server::start();
     let (_, message) = server.json("CreateHsm", &json!({"ClusterId": "x", "IpAddress": 1})).error();
     for part in

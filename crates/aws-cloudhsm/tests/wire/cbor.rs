@@ -88,7 +88,7 @@ fn each_exception() {
 }
 
 #[test]
-fn what_is_no_call() {
+fn malformed_request_is_refused() {
     let server = Server::start();
     let reply = server.cbor("DescribeClustrs", &as_cbor(&json!({})));
     assert_eq!(reply.error().0, "UnknownOperationException");

@@ -187,7 +187,7 @@ fn a_client_that_leaves() {
 }
 
 #[test]
-fn stopping_answers_what_is_under_way() {
+fn shutdown_finishes_requests_in_flight() {
     let server = Server::start();
     *server.echo.slow.lock().unwrap() = Duration::from_millis(500);
     let (mut busy, mut idle) = (server.connect(), server.connect());
@@ -204,7 +204,7 @@ fn stopping_answers_what_is_under_way() {
 }
 
 #[test]
-fn an_address_that_is_taken() {
+fn address_in_use_is_reported() {
     let server = Server::start();
     let taken = strongroom_aws::ApiConfig { listen: server.server.local_addr(), ..config() };
     let error = ApiServer::start(taken, api(server.echo.clone())).unwrap_err();

@@ -90,7 +90,7 @@ fn every_operation_with_every_member() {
 
 /// Unknown members are ignored, because newer clients send them. `null` means absent, and the body may be empty.
 #[test]
-fn what_is_absent_or_unknown() {
+fn absent_and_unknown_members_are_tolerated() {
     let server = Server::start();
     let more = json!({"MaxResults": null, "Filters": {"states": null}, "Novelty": {"a": [1]}});
     assert_eq!(server.json("DescribeClusters", &more).status, 200);
@@ -116,7 +116,7 @@ fn each_exception() {
 }
 
 #[test]
-fn what_is_no_call() {
+fn malformed_request_is_refused() {
     let server = Server::start();
     let reply = server.json("DescribeClustrs", &json!({}));
     assert_eq!((reply.status, reply.error().0.as_str()), (400, "UnknownOperationException"));

@@ -109,7 +109,7 @@ impl Asked {
             };
             state.aliases.insert(of, Alias { target: target.to_owned(), created: now, updated: now });
         }
-        let call = Call::new(&self.caller, "Operation", &self.input, now);
+        let call = ApiCall::new(&self.caller, "Operation", &self.input, now);
         call.note_key(&place);
         let about = Circumstances {
             call: &call,

@@ -5,7 +5,7 @@ use strongroom_model::{Blob, Error, ObjectClass, ReturnCode};
 
 use super::{SYMMETRIC, check_use, current, facts};
 use crate::access::{Context, Facts, Found, alias_in};
-use crate::call::Call;
+use crate::call::ApiCall;
 use crate::ciphertext::{self, Ciphertext};
 use crate::identifiers::{Names, resolve};
 use crate::key_state::StateRule;
@@ -38,7 +38,7 @@ pub(super) struct Opener {
 
 impl Kms {
     /// Finds the key that can decrypt a ciphertext, and checks that the caller may use it.
-    pub(super) fn opener(&self, call: &Call<'_>, source: &Source<'_>) -> Result<Opener, Exception> {
+    pub(super) fn opener(&self, call: &ApiCall<'_>, source: &Source<'_>) -> Result<Opener, Exception> {
         let algorithm = source.algorithm.unwrap_or(SYMMETRIC);
         let facts =
             Facts { alias: source.key.and_then(alias_in), ..facts(source.context, source.grant_tokens) };
@@ -61,7 +61,7 @@ impl Kms {
     /// that one.
     fn encrypted_by(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         state: &State,
         source: &Source<'_>,
         facts: &Facts<'_>,
@@ -94,7 +94,7 @@ impl Kms {
     /// Decrypts a ciphertext.
     pub(super) fn open_blob(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         opener: &Opener,
         source: &Source<'_>,
     ) -> Result<Blob, Exception> {

@@ -12,14 +12,13 @@ use strongroom_aws::policy::Decision;
 use strongroom_aws::{Exception, Region, shown};
 
 use crate::access::{Facts, denied};
-use crate::call::Call;
+use crate::call::ApiCall;
 use crate::identifiers::{Names, resolve};
 use crate::key_state::StateRule;
 use crate::records::{Grant, GrantConstraints, KeyPlace};
 use crate::state::Entry;
 use crate::values::{Paging, random_hex, time};
 use crate::{Kms, errors};
-
 use permission::is_same_principal;
 pub(crate) use rules::OPERATIONS;
 use rules::{account_of, check, check_passed_on};
@@ -78,7 +77,11 @@ pub(crate) struct EndGrantInput {
 }
 
 impl Kms {
-    pub(crate) fn create_grant(&self, call: &Call<'_>, input: CreateGrantInput) -> Result<Value, Exception> {
+    pub(crate) fn create_grant(
+        &self,
+        call: &ApiCall<'_>,
+        input: CreateGrantInput,
+    ) -> Result<Value, Exception> {
         let facts = Facts::default().tokens(&input.grant_tokens);
         let found = self.find(call, &input.key_id, Names::Keys, call.operation, StateRule::Grant, &facts)?;
         check(&input, &found.place().region, &found.core)?;
@@ -144,7 +147,7 @@ impl Kms {
         })
     }
 
-    pub(crate) fn list_grants(&self, call: &Call<'_>, input: ListGrantsInput) -> Result<Value, Exception> {
+    pub(crate) fn list_grants(&self, call: &ApiCall<'_>, input: ListGrantsInput) -> Result<Value, Exception> {
         let rule = StateRule::Any;
         let found = self.find(call, &input.key_id, Names::Keys, "ListGrants", rule, &Facts::default())?;
         let (grantee, service) = (input.grantee_principal.as_deref(), &input.grantee_service_principal);
@@ -175,7 +178,7 @@ impl Kms {
 
     pub(crate) fn list_retirable_grants(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         input: ListRetirableInput,
     ) -> Result<Value, Exception> {
         let name = match (&input.retiring_principal, &input.retiring_service_principal) {
@@ -207,14 +210,14 @@ impl Kms {
         })
     }
 
-    pub(crate) fn revoke_grant(&self, call: &Call<'_>, input: EndGrantInput) -> Result<Value, Exception> {
+    pub(crate) fn revoke_grant(&self, call: &ApiCall<'_>, input: EndGrantInput) -> Result<Value, Exception> {
         let rule = StateRule::Any;
         let (key, id) = (input.key_id.unwrap_or_default(), input.grant_id.unwrap_or_default());
         let found = self.find(call, &key, Names::Keys, "RevokeGrant", rule, &Facts::default())?;
         self.end_grant(found.place(), &id, input.dry_run)
     }
 
-    pub(crate) fn retire_grant(&self, call: &Call<'_>, input: EndGrantInput) -> Result<Value, Exception> {
+    pub(crate) fn retire_grant(&self, call: &ApiCall<'_>, input: EndGrantInput) -> Result<Value, Exception> {
         let (place, id) = match (input.grant_token, input.key_id, input.grant_id) {
             (Some(token), None, None) => self.open_grant_token(&token)?,
             (None, Some(key), Some(id)) => {

@@ -76,8 +76,8 @@ fn is_service(name: &str) -> bool {
 /// Returns the account of a principal that a request names: an account, a user or a role in the partition of a region.
 pub(super) fn account_of(name: &str, region: &Region) -> Result<AccountId, Exception> {
     let principal = Principal::read(name, region);
-    if let Some(fault) = principal.as_ref().and_then(|principal| principal.fault(region)) {
-        return Err(errors::invalid_arn(format!("{fault}.")));
+    if let Some(violation) = principal.as_ref().and_then(|principal| principal.violation(region)) {
+        return Err(errors::invalid_arn(format!("{violation}.")));
     }
     principal.as_ref().and_then(Principal::account).cloned().ok_or_else(|| {
         errors::invalid_arn(format!("{} isn't the ARN of an account, a user or a role.", shown(name)))

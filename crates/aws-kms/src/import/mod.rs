@@ -15,7 +15,7 @@ use strongroom_aws::{Exception, Timestamp};
 use strongroom_model::{Blob, ObjectClass, ReturnCode};
 
 use crate::access::Found;
-use crate::call::Call;
+use crate::call::ApiCall;
 use crate::key_state::StateRule;
 use crate::keys::core_of;
 use crate::records::{Core, KeyPlace, WrappingKey};
@@ -64,7 +64,7 @@ pub(crate) struct DeleteImportInput {
 impl Kms {
     pub(crate) fn get_parameters_for_import(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         input: ParametersInput,
     ) -> Result<Value, Exception> {
         let found = self.importing(call, &input.key_id, StateRule::ImportParameters)?;
@@ -110,7 +110,7 @@ impl Kms {
 
     pub(crate) fn import_key_material(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         input: ImportInput,
     ) -> Result<Value, Exception> {
         let found = self.importing(call, &input.key_id, StateRule::Import)?;
@@ -153,7 +153,7 @@ impl Kms {
 
     pub(crate) fn delete_imported_key_material(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         input: DeleteImportInput,
     ) -> Result<Value, Exception> {
         let found = self.importing(call, &input.key_id, StateRule::ImportDeletion)?;
@@ -197,7 +197,7 @@ impl Kms {
         Ok(is_deleted)
     }
 
-    fn importing(&self, call: &Call<'_>, key: &str, rule: StateRule) -> Result<Found, Exception> {
+    fn importing(&self, call: &ApiCall<'_>, key: &str, rule: StateRule) -> Result<Found, Exception> {
         let found = self.managed(call, key, rule)?;
         if found.core.origin == KeyOrigin::External {
             return Ok(found);

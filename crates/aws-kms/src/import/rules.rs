@@ -20,7 +20,7 @@ pub(super) fn check_wrapping(key: KeySpec, algorithm: &str, wrapping: &str) -> R
         ));
     };
     let is_direct = !algorithm.starts_with("RSA_AES_");
-    let fault = match key.family() {
+    let violation = match key.family() {
         Family::Rsa if is_direct => {
             "An RSA key is too long for this WrappingAlgorithm: use RSA_AES_KEY_WRAP_SHA_256."
         }
@@ -35,7 +35,7 @@ pub(super) fn check_wrapping(key: KeySpec, algorithm: &str, wrapping: &str) -> R
         }
         _ => return Ok(wrapping),
     };
-    Err(errors::unsupported(fault))
+    Err(errors::unsupported(violation))
 }
 
 /// Checks the members that are only for symmetric keys, which can have several versions of key material.
@@ -76,7 +76,7 @@ pub(super) fn validity(input: &ImportInput, now: Timestamp) -> Result<Option<Tim
     }
 }
 
-/// Adds imported material to a key, or renews what it has. `id` is that of the material.
+/// Adds imported material to a key, or imports the same material again. `id` is that of the material.
 pub(super) fn with_import(
     mut core: Core,
     arn: &str,

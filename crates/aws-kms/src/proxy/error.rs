@@ -9,7 +9,7 @@ use strongroom_aws::{choices, shown};
 
 choices! {
     /// An error that a proxy reports.
-    Refusal {
+    ProxyException {
         /// A parameter is invalid.
         Validation = "ValidationException",
         /// The external key is disabled.
@@ -50,7 +50,7 @@ pub(crate) enum ProxyError {
     /// It isn't JSON, is too long, or breaks the specification.
     Invalid,
     /// The proxy reports an error.
-    Refused(Refusal),
+    Refused(ProxyException),
 }
 
 /// The sentence for a decryption whose result isn't what KMS had encrypted.
@@ -91,7 +91,7 @@ impl fmt::Display for ProxyError {
     }
 }
 
-impl Refusal {
+impl ProxyException {
     fn sentence(self) -> &'static str {
         match self {
             Self::Validation => UNREADABLE,

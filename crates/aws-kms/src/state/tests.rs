@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use strongroom_aws::{HostedService, Timestamp};
+use strongroom_aws::Timestamp;
 use strongroom_store::etcd::MemoryEtcd;
 use strongroom_store::{MemoryStore, Records, StoreFollower};
 

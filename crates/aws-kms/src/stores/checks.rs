@@ -2,7 +2,7 @@
 
 use strongroom_aws::{Exception, Secret};
 
-use crate::call::Call;
+use crate::call::ApiCall;
 use crate::clusters::CustomerCluster;
 use crate::proxy::NOT_CONNECTED;
 use crate::records::{Backing, ConnectionState, Core, KeyStore, ProxyRecord};
@@ -15,7 +15,7 @@ const ZONES: usize = 2;
 
 impl Kms {
     /// Returns a connected key store of the caller.
-    pub(crate) fn connected_store(&self, call: &Call<'_>, id: &str) -> Result<KeyStore, Exception> {
+    pub(crate) fn connected_store(&self, call: &ApiCall<'_>, id: &str) -> Result<KeyStore, Exception> {
         let store = self.store(call, id)?;
         match store.state {
             ConnectionState::Connected => Ok(store),
@@ -27,7 +27,7 @@ impl Kms {
     }
 
     /// Checks that a key can be created in a custom key store.
-    pub(crate) fn check_custom(&self, call: &Call<'_>, core: &Core) -> Result<(), Exception> {
+    pub(crate) fn check_custom(&self, call: &ApiCall<'_>, core: &Core) -> Result<(), Exception> {
         let id = core.store.as_ref().ok_or_else(|| {
             errors::validation(format!("A key with origin {} needs CustomKeyStoreId.", core.origin))
         })?;
@@ -74,7 +74,7 @@ impl Kms {
     /// Returns a customer's cluster that can be behind a key store.
     pub(crate) fn check_cluster(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         id: &str,
         anchor: Option<&str>,
     ) -> Result<CustomerCluster, Exception> {

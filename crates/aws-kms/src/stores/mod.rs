@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use strongroom_aws::{Exception, Secret};
 use strongroom_model::Blob;
 
-use crate::call::Call;
+use crate::call::ApiCall;
 use crate::records::{Backing, ConnectionState, KeyStore, ProxyRecord};
 use crate::state::{Entry, State};
 use crate::values::{Paging, random_hex, time};
@@ -80,7 +80,7 @@ impl KeyStore {
 impl Kms {
     pub(crate) fn create_custom_key_store(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         input: CreateStoreInput,
     ) -> Result<Value, Exception> {
         let backing = match input.custom_key_store_type.as_deref() {
@@ -161,7 +161,7 @@ impl Kms {
 
     pub(crate) fn describe_custom_key_stores(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         input: DescribeStoresInput,
     ) -> Result<Value, Exception> {
         let (id, name) = (&input.custom_key_store_id, &input.custom_key_store_name);
@@ -189,7 +189,7 @@ impl Kms {
 
     pub(crate) fn update_custom_key_store(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         input: UpdateStoreInput,
     ) -> Result<Value, Exception> {
         let store = self.store(call, &input.custom_key_store_id)?;
@@ -250,7 +250,7 @@ impl Kms {
 
     pub(crate) fn delete_custom_key_store(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         input: OneStore,
     ) -> Result<Value, Exception> {
         let store = self.store(call, &input.custom_key_store_id)?;
@@ -270,7 +270,7 @@ impl Kms {
 
     pub(crate) fn connect_custom_key_store(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         input: OneStore,
     ) -> Result<Value, Exception> {
         let store = self.store(call, &input.custom_key_store_id)?;
@@ -297,7 +297,7 @@ impl Kms {
 
     pub(crate) fn disconnect_custom_key_store(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         input: OneStore,
     ) -> Result<Value, Exception> {
         let store = self.store(call, &input.custom_key_store_id)?;
@@ -315,7 +315,7 @@ impl Kms {
         Ok(json!({}))
     }
 
-    fn note_store(&self, call: &Call<'_>, store: &KeyStore) {
+    fn note_store(&self, call: &ApiCall<'_>, store: &KeyStore) {
         call.note("customKeyStoreName", store.name.as_str());
         if let Some(cluster) = store.cluster() {
             call.note("clusterId", cluster);
@@ -323,7 +323,7 @@ impl Kms {
     }
 
     /// Returns a key store of the caller.
-    pub(crate) fn store(&self, call: &Call<'_>, id: &str) -> Result<KeyStore, Exception> {
+    pub(crate) fn store(&self, call: &ApiCall<'_>, id: &str) -> Result<KeyStore, Exception> {
         let state = self.records.read();
         let store = own(&state, call).find(|store| store.id == id).cloned();
         store.ok_or_else(|| unknown_store(id))
@@ -340,7 +340,7 @@ impl Kms {
 }
 
 /// Returns the caller's key stores, in the order of their ids.
-fn own<'a>(state: &'a State, call: &'a Call<'_>) -> impl Iterator<Item = &'a KeyStore> {
+fn own<'a>(state: &'a State, call: &'a ApiCall<'_>) -> impl Iterator<Item = &'a KeyStore> {
     let (account, region) = (&call.caller.account, &call.caller.region);
     state
         .stores

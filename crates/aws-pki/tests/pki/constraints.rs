@@ -139,7 +139,7 @@ fn ip_addresses_are_constrained_by_networks() {
 }
 
 #[test]
-fn subjects_and_directory_names_are_constrained_by_their_first_parts() {
+fn directory_names_are_constrained_by_prefix() {
     let directory = |text: &str| tlv(0xa4, name(text));
     let inside = ["O=Example Corp", "O= EXAMPLE  corp/CN=a"].map(directory);
     assert_subtree(
@@ -153,7 +153,7 @@ fn subjects_and_directory_names_are_constrained_by_their_first_parts() {
 }
 
 #[test]
-fn the_constraints_of_the_whole_chain_hold_for_what_the_certificate_really_has() {
+fn name_constraints_of_whole_chain_apply_to_final_names() {
     let basic = of_authority(None);
     let root = Outside::root(&[
         &basic,

@@ -18,7 +18,7 @@ fn three_levels() -> (Authority, [String; 3]) {
 }
 
 #[test]
-fn the_texts_stay_as_they_came_and_issued_certificates_get_clean_ones() {
+fn imported_pem_is_kept_and_issued_chain_is_normalized() {
     let (authority, [own, parent, root]) = three_levels();
     let (saved, chain) = (own.replace('\n', "\r\n"), format!("\n {}\u{feff}{root}\n\n", parent.trim_end()));
     let wide: Vec<u8> = format!("\u{feff}{saved}").encode_utf16().flat_map(u16::to_le_bytes).collect();
@@ -85,7 +85,7 @@ fn a_chain_leads_from_the_issuer_to_the_root() {
 }
 
 #[test]
-fn a_root_is_self_signed_and_has_no_chain_and_a_subordinate_is_the_opposite() {
+fn only_root_is_self_signed_and_without_chain() {
     let (mut authority, [own, parent, root]) = three_levels();
     let self_signed = Outside::root_with(authority.signer.clone(), &[&of_authority(None)]).chain;
     refused(authority.import(&own, None), "InvalidRequest", &["CertificateChain is missing"]);

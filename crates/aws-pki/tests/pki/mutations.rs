@@ -7,7 +7,7 @@ use der::{Any, Decode};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_json::json;
-use strongroom_aws_pki::{AuthorityType, Refusal, Summary};
+use strongroom_aws_pki::{AuthorityType, PkiError, Summary};
 use strongroom_crypto::x509::{PemKind, from_pem};
 
 use crate::authority::{Authority, extensions, parts};
@@ -68,7 +68,7 @@ fn no_change_of_a_csr_gives_a_leaf_the_rights_of_an_authority() {
                 assert_eq!(all, std::slice::from_ref(&leaf));
                 issued += 1;
             }
-            Err(refusal) => assert!(matches!(refusal, Refusal::MalformedCsr(_)), "{refusal:?}"),
+            Err(refusal) => assert!(matches!(refusal, PkiError::MalformedCsr(_)), "{refusal:?}"),
         }
     }
     // About one change in six leaves a valid CSR.
@@ -86,7 +86,7 @@ fn every_change_of_a_chain_is_refused() {
     for _ in 0..200 {
         for (own, chain) in [(&change(&own), &root.chain), (&own, &change(&root.chain))] {
             let refusal = authority.import(own, Some(chain)).unwrap_err();
-            assert!(!matches!(refusal, Refusal::Internal(_)), "{refusal:?}");
+            assert!(!matches!(refusal, PkiError::Internal(_)), "{refusal:?}");
         }
     }
 }

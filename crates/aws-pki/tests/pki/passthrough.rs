@@ -67,7 +67,7 @@ fn usages_and_policies_are_encoded() {
 }
 
 #[test]
-fn custom_attributes_keep_their_order_and_can_have_a_uuid_as_identifier() {
+fn custom_attributes_keep_order_and_accept_uuid_oids() {
     // The example of ITU-T X.667.
     let uuid = "2.25.329800735698586629295641978511506172918";
     let attributes = [("2.5.4.3", "a"), ("2.5.4.6", "US"), (uuid, "b")];
@@ -144,7 +144,7 @@ fn a_wrong_member_is_named() {
 fn each_pattern_of_the_model_compiles() {
     fn count_patterns(shape: &Shape) -> usize {
         match shape {
-            Shape::Text(text) => usize::from(text.fault("**").is_some()),
+            Shape::Text(text) => usize::from(text.violation("**").is_some()),
             Shape::List(of, ..) => count_patterns(of),
             Shape::Structure(members) => members.iter().map(|member| count_patterns(&member.shape)).sum(),
             _ => 0,

@@ -1,7 +1,9 @@
 //! CRLs and OCSP.
 
 use der::{Any, Decode, Encode};
-use strongroom_aws_pki::{Crl, OcspFailure, OcspRequest, RevocationReason, Revoked, Serial, key_hashes};
+use strongroom_aws_pki::{
+    Crl, OcspRequest, OcspResponseStatus, RevocationReason, Revoked, Serial, key_hashes,
+};
 use strongroom_crypto::digest::digest;
 use strongroom_model::Hash;
 use x509_cert::crl::CertificateList;
@@ -96,7 +98,7 @@ fn a_partition_names_its_url_and_an_empty_crl_has_no_list() {
 }
 
 #[test]
-fn an_ocsp_answer_repeats_the_question_and_has_the_status() {
+fn ocsp_response_has_cert_id_and_status() {
     let authority = subordinate();
     let id = certificate_id(&authority, "CN=issuing", SHA1, &[&[0][..], &SERIAL.0].concat());
     let request = request(&id).unwrap();
@@ -117,8 +119,12 @@ fn an_ocsp_answer_repeats_the_question_and_has_the_status() {
         let responder = tlv(0xa2, tlv(4, key_id(&authority.signer.info)));
         assert_eq!(parts(&basic)[0], seq(&[&responder, &at("120000"), &seq(&[&answer])]));
     }
-    let failures = [OcspFailure::MalformedRequest, OcspFailure::TryLater, OcspFailure::Unauthorized];
-    assert_eq!(failures.map(OcspFailure::der), [1, 3, 6].map(|status| seq(&[&[0x0a, 1, status]])));
+    let failures = [
+        OcspResponseStatus::MalformedRequest,
+        OcspResponseStatus::TryLater,
+        OcspResponseStatus::Unauthorized,
+    ];
+    assert_eq!(failures.map(OcspResponseStatus::der), [1, 3, 6].map(|status| seq(&[&[0x0a, 1, status]])));
 }
 
 #[test]
@@ -140,7 +146,7 @@ fn an_ocsp_request_names_the_issuer_by_both_hashes() {
 }
 
 #[test]
-fn an_ocsp_request_is_its_one_certificate_whatever_its_nonce_and_signature() {
+fn ocsp_request_ignores_nonce_and_signature() {
     let authority = subordinate();
     let with_serial = |serial: &[u8]| certificate_id(&authority, "CN=issuing", SHA1, serial);
     let (id, nonce) = (with_serial(&[7]), extension("1.3.6.1.5.5.7.48.1.2", false, &tlv(4, "nonce")));

@@ -151,7 +151,7 @@ fn the_template_wins_over_the_api_and_the_api_over_the_csr() {
 }
 
 #[test]
-fn without_a_passthrough_only_the_subject_and_the_names_come_from_the_csr() {
+fn plain_template_copies_only_subject_and_sans_from_csr() {
     let names = san(&dns("csr.example"));
     let csr = Signer::new().csr(&name("CN=csr"), &[&names, &extension(ONLY_IN_CSR, false, NULL)]);
     let order =

@@ -79,7 +79,7 @@ fn the_start_is_absolute_precedes_the_end_and_doesnt_move_it() {
 }
 
 #[test]
-fn short_lived_certificates_last_seven_days_and_a_roots_own_has_no_limit() {
+fn short_lived_mode_limits_leaves_to_seven_days() {
     let root = Authority::root();
     let short = |unit, value| period(&root, &json!({"ShortLived": true, "Validity": validity(unit, value)}));
     short("DAYS", 7).unwrap();

@@ -33,18 +33,18 @@ pub(super) struct Basis {
 
 impl<K: Eq + Hash> Cache<K> {
     /// Returns an answer that is still true, and in the first half of its life.
-    pub(super) fn get(&self, question: &K, basis: Basis, now: Timestamp) -> Option<Arc<Signed>> {
-        let signed = self.0.lock().get(question).cloned()?;
+    pub(super) fn get(&self, access_request: &K, basis: Basis, now: Timestamp) -> Option<Arc<Signed>> {
+        let signed = self.0.lock().get(access_request).cloned()?;
         let fresh = signed.made..signed.made.plus_seconds(basis.life / 2);
         (signed.basis == basis && fresh.contains(&now)).then_some(signed)
     }
 
-    pub(super) fn put(&self, question: K, signed: Signed) -> Arc<Signed> {
+    pub(super) fn put(&self, access_request: K, signed: Signed) -> Arc<Signed> {
         let (mut all, signed) = (self.0.lock(), Arc::new(signed));
         if all.len() >= MAX_ANSWERS {
             all.clear();
         }
-        all.insert(question, Arc::clone(&signed));
+        all.insert(access_request, Arc::clone(&signed));
         signed
     }
 }

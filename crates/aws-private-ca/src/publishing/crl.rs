@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use strongroom_aws::{Exception, Timestamp, s3};
 use strongroom_aws_pki::Crl;
-use strongroom_http::{Answer, Call};
+use strongroom_http::{HttpRequest, HttpResponse};
 
 use super::Unanswered;
 use super::cache::{Basis, Signed};
@@ -29,12 +29,12 @@ struct Named {
 
 impl PrivateCa {
     /// Answers as S3 does, because AWS's CRLs are in a bucket.
-    pub(super) fn answer_crl(&self, request: &Call<'_>, path: &str) -> Answer {
+    pub(super) fn answer_crl(&self, request: &HttpRequest<'_>, path: &str) -> HttpResponse {
         match self.crl(path) {
             Ok(crl) => {
                 let (version, content_type) = (format!("crl-{}", crl.made.millis()), "application/pkix-crl");
                 s3::Object { content: &crl.der, content_type, version: &version, modified: crl.made }
-                    .answer(request)
+                    .respond(request)
             }
             Err(Unanswered::Unknown) => {
                 s3::refusal(&Exception::new(404, "NoSuchKey", "There is no such CRL."))

@@ -9,8 +9,8 @@ mod ocsp;
 
 use parking_lot::Mutex;
 use strongroom_aws::{Exception, percent_decoded};
-use strongroom_aws_pki::{OcspRequest, Refusal, Unsigned};
-use strongroom_http::{Answer, Call};
+use strongroom_aws_pki::{OcspRequest, PkiError, Unsigned};
+use strongroom_http::{HttpRequest, HttpResponse};
 
 use crate::PrivateCa;
 use crate::access::Found;
@@ -39,21 +39,21 @@ impl PrivateCa {
     /// Answers a request for a CRL or of OCSP; `None` if it's another request.
     ///
     /// The authority's configuration and proxies can put anything at the start of the path, so only its end counts.
-    pub(crate) fn publish(&self, request: &Call<'_>) -> Option<Answer> {
+    pub(crate) fn publish(&self, request: &HttpRequest<'_>) -> Option<HttpResponse> {
         let path = percent_decoded(request.path.as_bytes());
-        let mut answer = match request.method {
+        let mut response = match request.method {
             "GET" | "HEAD" if path.ends_with(".crl") => self.answer_crl(request, &path),
             _ => self.answer_ocsp(request, &path)?,
         };
         // A revocation must show at once, also behind a proxy.
-        answer.headers.push(("cache-control", "no-cache".to_owned()));
-        Some(answer)
+        response.headers.push(("cache-control", "no-cache".to_owned()));
+        Some(response)
     }
 
     fn sign_published(
         &self,
         found: &Found,
-        unsigned: Result<Unsigned, Refusal>,
+        unsigned: Result<Unsigned, PkiError>,
     ) -> Result<Vec<u8>, Unanswered> {
         let arn = found.record().arn();
         let signed = unsigned.map_err(Exception::from).and_then(|unsigned| self.keys.sign(&arn, unsigned));

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use base64ct::{Base64, Encoding};
-use strongroom_aws_pki::{OcspFailure, OcspRequest};
-use strongroom_http::{Answer, Call};
+use strongroom_aws_pki::{OcspRequest, OcspResponseStatus};
+use strongroom_http::{HttpRequest, HttpResponse};
 
 use super::Unanswered;
 use super::cache::{Basis, Signed};
@@ -18,39 +18,40 @@ const MAX_STARTS: usize = 4;
 
 impl PrivateCa {
     /// Returns `None` if the request isn't one of OCSP.
-    pub(super) fn answer_ocsp(&self, request: &Call<'_>, path: &str) -> Option<Answer> {
+    pub(super) fn answer_ocsp(&self, request: &HttpRequest<'_>, path: &str) -> Option<HttpResponse> {
         let kind = request.headers.get("content-type").map(|kind| kind.as_bytes().to_ascii_lowercase());
         let is_meant = path.starts_with("/ocsp/")
             || kind.is_some_and(|kind| kind.starts_with(b"application/ocsp-request"));
-        let question = match request.method {
+        let access_request = match request.method {
             "POST" if is_meant => OcspRequest::read(request.body),
             "GET" | "HEAD" => in_path(path),
             _ => return None,
         };
-        let body = match question.map(|question| self.ocsp(question)) {
+        let body = match access_request.map(|access_request| self.ocsp(access_request)) {
             Some(Ok(signed)) => signed.der.clone(),
-            Some(Err(Unanswered::Unknown)) => OcspFailure::Unauthorized.der(),
-            Some(Err(Unanswered::Unavailable)) => OcspFailure::TryLater.der(),
-            None if is_meant => OcspFailure::MalformedRequest.der(),
+            Some(Err(Unanswered::Unknown)) => OcspResponseStatus::Unauthorized.der(),
+            Some(Err(Unanswered::Unavailable)) => OcspResponseStatus::TryLater.der(),
+            None if is_meant => OcspResponseStatus::MalformedRequest.der(),
             None => return None,
         };
-        Some(Answer {
+        Some(HttpResponse {
             status: 200,
             headers: vec![("content-type", "application/ocsp-response".to_owned())],
             body,
         })
     }
 
-    fn ocsp(&self, question: OcspRequest) -> Result<Arc<Signed>, Unanswered> {
+    fn ocsp(&self, access_request: OcspRequest) -> Result<Arc<Signed>, Unanswered> {
         self.check_current().map_err(|_| Unanswered::Unavailable)?;
         let now = self.clock.now();
         let named = || {
             let state = self.records.read();
-            let id = state.key_hashes.get(question.issuer_key_hash())?;
+            let id = state.key_hashes.get(access_request.issuer_key_hash())?;
             let found = self.lookup(&state, id, now)?;
-            let certificate = Arc::clone(state.issued(id).certificates.get(&question.serial()?)?);
+            let certificate = Arc::clone(state.issued(id).certificates.get(&access_request.serial()?)?);
             // The authority's present certificate can have another subject than the one that issued this.
-            let chain = state.chain(id, certificate.import).filter(|chain| question.names_issuer(chain))?;
+            let chain =
+                state.chain(id, certificate.import).filter(|chain| access_request.names_issuer(chain))?;
             (Rule::IN_USE.allows(found.status) && found.record().revocation.has_ocsp()).then_some((
                 found,
                 certificate,
@@ -61,13 +62,14 @@ impl PrivateCa {
         let revoked = certificate.revoked();
         let basis =
             Basis { import: certificate.import, revocations: usize::from(revoked.is_some()), life: LIFE };
-        if let Some(signed) = self.published.ocsp.get(&question, basis, now) {
+        if let Some(signed) = self.published.ocsp.get(&access_request, basis, now) {
             return Ok(signed);
         }
         let seconds = now.whole_seconds();
-        let unsigned = found.issuer(Some(&chain)).ocsp(&question, revoked, seconds, seconds + LIFE, seconds);
+        let unsigned =
+            found.issuer(Some(&chain)).ocsp(&access_request, revoked, seconds, seconds + LIFE, seconds);
         let der = self.sign_published(&found, unsigned)?;
-        Ok(self.published.ocsp.put(question, Signed { der, made: now, basis }))
+        Ok(self.published.ocsp.put(access_request, Signed { der, made: now, basis }))
     }
 }
 

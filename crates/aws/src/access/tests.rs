@@ -71,8 +71,14 @@ impl Request {
     fn verify(&self) -> Result<(String, Option<String>), &'static str> {
         let headers = self.headers();
         let peer = std::net::Ipv4Addr::LOCALHOST.into();
-        let call =
-            Call { peer, method: "POST", path: "/", query: self.query, headers: &headers, body: b"{}" };
+        let request = HttpRequest {
+            peer,
+            method: "POST",
+            path: "/",
+            query: self.query,
+            headers: &headers,
+            body: b"{}",
+        };
         let [day, region, service] = self.scope;
         let header = |signature: &str| {
             format!(
@@ -82,10 +88,10 @@ impl Request {
         };
         let unsigned = header("0");
         let instant = headers.get("x-amz-date").map_or("", |value| value.to_str().unwrap());
-        let right = signature(&call, &Authorization::parse(&unsigned).unwrap(), instant, self.secret);
+        let right = signature(&request, &Authorization::parse(&unsigned).unwrap(), instant, self.secret);
         let signed = header(&right);
         let now = Timestamp::from_millis(self.now * 1000);
-        let caller = access().verify(&call, &API, Some(&Authorization::parse(&signed)), now);
+        let caller = access().verify(&request, &API, Some(&Authorization::parse(&signed)), now);
         let text = |identity: Identity| identity.as_str().to_owned();
         caller
             .map(|(account, identity)| (account.to_string(), identity.map(text)))
@@ -211,15 +217,16 @@ fn verify_url(
     let headers = map(headers);
     let peer = std::net::Ipv4Addr::LOCALHOST.into();
     let unsigned = format!("{query}&X-Amz-Signature=0");
-    let call = Call { peer, method: "GET", path: "/", query: Some(&unsigned), headers: &headers, body: b"" };
+    let request =
+        HttpRequest { peer, method: "GET", path: "/", query: Some(&unsigned), headers: &headers, body: b"" };
     let parameters = Parameters::read(unsigned.as_bytes());
     let authorization = Authorization::presigned(&parameters).unwrap().unwrap();
     let secret = format!("of {}", authorization.access_key.to_ascii_lowercase());
-    let signed = format!("{query}&X-Amz-Signature={}", signature(&call, &authorization, INSTANT, &secret));
+    let signed = format!("{query}&X-Amz-Signature={}", signature(&request, &authorization, INSTANT, &secret));
     let parameters = Parameters::read(signed.as_bytes());
     let authorization = Authorization::presigned(&parameters);
-    let call = Call { query: Some(&signed), ..call };
-    let caller = access().verify(&call, api, authorization.as_ref(), Timestamp::from_millis(now * 1000));
+    let request = HttpRequest { query: Some(&signed), ..request };
+    let caller = access().verify(&request, api, authorization.as_ref(), Timestamp::from_millis(now * 1000));
     caller.map(|(account, _)| account.to_string()).map_err(|error| error.name)
 }
 
@@ -264,8 +271,8 @@ fn map(headers: &[(&'static str, &str)]) -> HeaderMap {
 fn admit(access: &Access, headers: &[(&'static str, &str)]) -> Result<Caller, Exception> {
     let map = map(headers);
     let peer = std::net::Ipv4Addr::new(127, 0, 0, 2).into();
-    let call = Call { peer, method: "POST", path: "/", query: None, headers: &map, body: b"" };
-    access.admit(&call, &API, "id")
+    let request = HttpRequest { peer, method: "POST", path: "/", query: None, headers: &map, body: b"" };
+    access.admit(&request, &API, "id")
 }
 
 #[test]

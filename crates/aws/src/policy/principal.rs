@@ -55,7 +55,7 @@ impl Principal {
     }
 
     /// Returns what is wrong with a principal of another partition than a region's.
-    pub fn fault(&self, region: &Region) -> Option<String> {
+    pub fn violation(&self, region: &Region) -> Option<String> {
         let Self::Foreign(arn) = self else { return None };
         Some(format!(
             "{} isn't in the partition of {region}: use an ARN that begins with arn:{}",

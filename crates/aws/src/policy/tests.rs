@@ -31,11 +31,11 @@ fn decide(statements: &str, caller: &Caller, action: &str) -> Decision {
         "kms:owner" => Some(vec!["team/ann".to_owned()]),
         _ => None,
     };
-    policy.decide(&Question { caller, action, resource: "arn:aws:kms:us-east-1:1:key/k", facts: &facts })
+    policy.decide(&AccessRequest { caller, action, resource: "arn:aws:kms:us-east-1:1:key/k", facts: &facts })
 }
 
 #[test]
-fn whom_statements_include() {
+fn statement_matches_its_principals() {
     let statement = |effect: &str, principal: &str| {
         format!(r#"{{"Effect":"{effect}","Principal":{principal},"Action":"kms:*","Resource":"*"}}"#)
     };
@@ -128,7 +128,7 @@ fn conditions() {
 }
 
 #[test]
-fn what_is_no_policy_is_refused() {
+fn malformed_policy_is_refused() {
     for (statement, why) in [
         ("[]", "no Statement"),
         (r#"{"Effect":"allow","Principal":"*","Action":"*"}"#, "use Allow or Deny"),
@@ -173,7 +173,7 @@ fn statements_without_action_or_resource_have_no_effect() {
 fn variables_need_the_version_that_has_them() {
     let ann = caller("111111111111", Some("user/ann"));
     let facts = |key: &str| (key == "aws:username" || key == "kms:owner").then(|| vec!["ann".to_owned()]);
-    let question = Question { caller: &ann, action: "kms:Encrypt", resource: "r", facts: &facts };
+    let access_request = AccessRequest { caller: &ann, action: "kms:Encrypt", resource: "r", facts: &facts };
     for (version, decision) in [
         (r#""Version":"2012-10-17","#, Decision::Allowed),
         (r#""Version":"2008-10-17","#, Decision::Undecided),
@@ -183,7 +183,7 @@ fn variables_need_the_version_that_has_them() {
             r#"{{{version}"Statement":{{"Effect":"Allow","Principal":"*","Action":"*","Resource":"*",
                 "Condition":{{"StringEquals":{{"kms:Owner":"${{aws:username}}"}}}}}}}}"#
         );
-        assert_eq!(Policy::read(&policy, &region()).unwrap().decide(&question), decision, "{version}");
+        assert_eq!(Policy::read(&policy, &region()).unwrap().decide(&access_request), decision, "{version}");
     }
 }
 
@@ -391,8 +391,8 @@ fn nobody_calls_from_another_partition() {
                 let right = if is_own { Decision::Allowed } else { otherwise };
                 assert_eq!(decide(&statements, &ann, "kms:Encrypt"), right, "{region} {statements}");
                 let policy = Policy::read(&format!(r#"{{"Statement":{statements}}}"#), &ann.region).unwrap();
-                let fault = policy.foreign_principal(&ann.region);
-                assert_eq!(fault.is_none(), is_own, "{region} {statements}: {fault:?}");
+                let violation = policy.foreign_principal(&ann.region);
+                assert_eq!(violation.is_none(), is_own, "{region} {statements}: {violation:?}");
             }
         }
     }

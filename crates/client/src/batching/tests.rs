@@ -45,7 +45,7 @@ fn call(batcher: &RequestBatcher, only: Option<NodeId>, number: u8) -> Seen {
             Seen::Answered
         }
         Joined::Done(Outcome::SendAlone) => Seen::Alone,
-        Joined::Done(Outcome::Failed(failure)) => panic!("{failure:?}"),
+        Joined::Done(Outcome::Failed(error)) => panic!("{error:?}"),
     }
 }
 
@@ -166,7 +166,7 @@ fn a_failure_applies_to_the_whole_batch() {
         let leader = first(&batcher);
         let join = || batcher.join(7, None, || Ok(vec![1]));
         let caller = scope.spawn(move || match join() {
-            Joined::Done(Outcome::Failed(Failure::NotSent(error))) => error.kind(),
+            Joined::Done(Outcome::Failed(SendError::NotSent(error))) => error.kind(),
             other => panic!("{other:?}"),
         });
         while lock(&batcher.queues[7].queue).waiting.is_empty() {
@@ -174,7 +174,7 @@ fn a_failure_applies_to_the_whole_batch() {
         }
         let mut leader = leader;
         leader.take_waiting();
-        leader.fail(&Failure::NotSent(io::ErrorKind::ConnectionRefused.into()));
+        leader.fail(&SendError::NotSent(io::ErrorKind::ConnectionRefused.into()));
         drop(leader);
         assert_eq!(caller.join().unwrap(), io::ErrorKind::ConnectionRefused);
     });

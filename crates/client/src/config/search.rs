@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_library_with_files_of_its_own_prefers_them_to_the_users_file() {
+    fn library_config_takes_precedence_over_user_config() {
         let dir = tempfile::tempdir().unwrap();
         let (own, named) = (dir.path().join("own.toml"), dir.path().join("named"));
         let own_files = [own.to_str().unwrap()];
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_named() {
+    fn missing_config_file_is_named() {
         let dir = tempfile::tempdir().unwrap();
         let missing = dir.path().join("none.toml");
         let error = searched(&[("STRONGROOM_CONFIG", &missing), ("HOME", dir.path())]).unwrap_err();

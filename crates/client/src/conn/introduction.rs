@@ -8,7 +8,7 @@ use strongroom_wire::{Frames, Hello, Rejection, Welcome, decode, encode};
 
 use super::{Conn, NOBODY};
 use crate::channel::Channel;
-use crate::resend::Failure;
+use crate::resend::SendError;
 
 /// How long a node may take to answer a [`Hello`].
 pub(crate) const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
@@ -18,13 +18,13 @@ impl Conn {
     ///
     /// # Errors
     ///
-    /// [`Failure::NotSent`]; [`Failure::Disconnected`] with the node's error if it rejects the client.
+    /// [`SendError::NotSent`]; [`SendError::Disconnected`] with the node's error if it rejects the client.
     pub(crate) fn open(
         channel: Channel,
         hello: &Hello,
         limit: Option<Duration>,
-    ) -> Result<(Self, Welcome), Failure> {
-        Self::introduce(channel, hello, limit).map_err(Failure::NotSent)?.map_err(Failure::Disconnected)
+    ) -> Result<(Self, Welcome), SendError> {
+        Self::introduce(channel, hello, limit).map_err(SendError::NotSent)?.map_err(SendError::Disconnected)
     }
 
     fn introduce(

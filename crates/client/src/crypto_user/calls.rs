@@ -3,7 +3,7 @@
 use std::sync::PoisonError;
 
 use strongroom_model::{AttributeType, Attributes, Blob, Handle, Mechanism, ObjectInfo, Value};
-use strongroom_wire::{Answer, Operation, Request, Response, UnexpectedResponse};
+use strongroom_wire::{AttributeResult, Operation, Request, Response, UnexpectedResponse};
 
 use super::{Attempt, CallError, CryptoUser};
 use crate::{Call, Route, Search, SendOptions};
@@ -139,7 +139,7 @@ impl CryptoUser {
     pub fn attribute(&self, handle: Handle, attribute: AttributeType) -> Result<Blob, CallError> {
         let request = Request::GetAttributes { handle, types: vec![attribute] };
         match self.send(None, &request, to_node_of(handle))?.into_attributes()?.pop() {
-            Some(Answer::Value(Value::Bytes(value))) => Ok(value),
+            Some(AttributeResult::Value(Value::Bytes(value))) => Ok(value),
             _ => Err(UnexpectedResponse.into()),
         }
     }

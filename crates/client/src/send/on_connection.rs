@@ -14,7 +14,7 @@ use crate::conn::{Conn, Generation, NOBODY, Outgoing, UNKNOWN};
 use crate::delivery_error::Named;
 use crate::log::Level;
 use crate::node_pool::NodePool;
-use crate::resend::{Failure, is_rejected, must_leave_batch, needs_login_again};
+use crate::resend::{SendError, is_rejected, must_leave_batch, needs_login_again};
 use crate::state::left_on_node;
 use crate::wait::InFlight;
 
@@ -26,7 +26,7 @@ impl Client {
         mut conn: Conn,
         pending: &PendingRequest<'_>,
         batch: &mut Batch<'_>,
-    ) -> Result<Reply, Failure> {
+    ) -> Result<Reply, SendError> {
         let PendingRequest { session, extras, request, long_data, destination, ref in_flight, .. } = *pending;
         let mut logged_in_again = false;
         let reply = loop {
@@ -34,14 +34,14 @@ impl Client {
             let message =
                 Outgoing { attach: attach.as_ref(), session, extras, request, long_data, destination };
             let result = conn.exchange(message, in_flight, batch);
-            if matches!(result, Err(Failure::OutcomeUnknown(_))) && request.leaves_session_state() {
+            if matches!(result, Err(SendError::OutcomeUnknown(_))) && request.leaves_session_state() {
                 self.state.write(|state| state.note(session, conn.node));
             }
             let reply = match result {
-                Err(failure) if failure.is_timeout() => {
+                Err(error) if error.is_timeout() => {
                     conn.give_up();
                     node_pool.hold(conn);
-                    return Err(failure);
+                    return Err(error);
                 }
                 result => result?,
             };
@@ -49,8 +49,11 @@ impl Client {
             if is_rejected(&reply) {
                 node_pool.give(conn);
                 let rejection = reply.result.err().unwrap_or_else(|| ReturnCode::DEVICE_ERROR.into());
-                let why =
-                    if reply.readiness == Readiness::Busy { Failure::Busy } else { Failure::Disconnected };
+                let why = if reply.readiness == Readiness::Busy {
+                    SendError::Busy
+                } else {
+                    SendError::Disconnected
+                };
                 return Err(why(rejection));
             }
             if node_pool.note_success() {

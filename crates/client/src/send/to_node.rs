@@ -18,7 +18,7 @@ use crate::conn::{Conn, at_once, frame};
 use crate::delivery_error::Named;
 use crate::log::Level;
 use crate::node_pool::NodePool;
-use crate::resend::Failure;
+use crate::resend::SendError;
 
 impl Client {
     /// Sends the request to a node, by itself or in a batch. Returns `None` if another node has to get it.
@@ -27,7 +27,7 @@ impl Client {
         node_pool: &Arc<NodePool>,
         pending: &PendingRequest<'_>,
         may_batch: bool,
-    ) -> Result<Option<Reply>, Failure> {
+    ) -> Result<Option<Reply>, SendError> {
         let is_bulk =
             pending.long_data.len() >= BULK && matches!(node_pool.address.endpoint(), Endpoint::Unix(_));
         let _bulk_request = is_bulk.then(|| self.bulk_requests.begin(self.wait.cores()));
@@ -44,7 +44,7 @@ impl Client {
         node_pool: &Arc<NodePool>,
         pending: &PendingRequest<'_>,
         batch: &mut Batch<'_>,
-    ) -> Result<Option<Reply>, Failure> {
+    ) -> Result<Option<Reply>, SendError> {
         let mut found_closed = false;
         while let Some(conn) = node_pool.take() {
             // With shared memory it takes a moment to notice that a node has stopped. Wait for that once, not for
@@ -64,7 +64,7 @@ impl Client {
         let conn = match self.connect(node_pool) {
             Ok(conn) => conn,
             Err(failure) => {
-                if let Failure::NotSent(error) = &failure
+                if let SendError::NotSent(error) = &failure
                     && !failure.is_timeout()
                     && node_pool.note_failure(self.now_ms())
                 {
@@ -83,7 +83,9 @@ impl Client {
             return Ok(None);
         }
         self.send_on_connection(node_pool, conn, pending, batch).map(Some).map_err(|failure| {
-            if matches!(failure, Failure::NotSent(_) | Failure::OutcomeUnknown(_)) && !failure.is_timeout() {
+            if matches!(failure, SendError::NotSent(_) | SendError::OutcomeUnknown(_))
+                && !failure.is_timeout()
+            {
                 node_pool.note_failure(self.now_ms());
             }
             self.back_off(node_pool, failure)
@@ -91,12 +93,12 @@ impl Client {
     }
 
     /// Makes other requests avoid a node for a while that doesn't answer or is disconnected from its cluster.
-    fn back_off(&self, node_pool: &NodePool, failure: Failure) -> Failure {
+    fn back_off(&self, node_pool: &NodePool, failure: SendError) -> SendError {
         if failure.is_timeout() {
             if node_pool.note_silence(self.now_ms()) {
                 self.log.say(Level::Info, format_args!("{} doesn't answer in time", Named(node_pool)));
             }
-        } else if let Failure::Disconnected(error) = &failure
+        } else if let SendError::Disconnected(error) = &failure
             && node_pool.note_failure(self.now_ms())
         {
             self.log.say(Level::Info, format_args!("{} rejects requests: {error}", Named(node_pool)));
@@ -116,10 +118,10 @@ impl Client {
         }
     }
 
-    fn connect(&self, node_pool: &Arc<NodePool>) -> Result<Conn, Failure> {
+    fn connect(&self, node_pool: &Arc<NodePool>) -> Result<Conn, SendError> {
         let (Some(instance), Some(process_group)) = (self.instance, self.process_group) else {
             let error = io::Error::other("the operating system provides no random bytes (getrandom)");
-            return Err(Failure::NotSent(error));
+            return Err(SendError::NotSent(error));
         };
         let hello = Hello {
             protocol: PROTOCOL,
@@ -129,18 +131,18 @@ impl Client {
             memory_channel: self.config.shared_memory,
         };
         let limit = self.config.call_timeout();
-        let channel = self.dial(node_pool, at_once(limit)).map_err(Failure::NotSent)?;
+        let channel = self.dial(node_pool, at_once(limit)).map_err(SendError::NotSent)?;
         let (conn, welcome) = Conn::open(channel, &hello, limit)?;
         if let Some(id) = self.config.cluster_id.as_ref().filter(|id| **id != welcome.cluster.name) {
             let message = format!(
                 "the node belongs to cluster {:?}, but cluster_id in the configuration is {id:?}",
                 welcome.cluster.name
             );
-            return Err(Failure::NotSent(io::Error::new(io::ErrorKind::PermissionDenied, message)));
+            return Err(SendError::NotSent(io::Error::new(io::ErrorKind::PermissionDenied, message)));
         }
         if welcome.cluster.members.len() > limits::MAX_NODES {
             let message = format!("the node lists more than {} nodes", limits::MAX_NODES);
-            return Err(Failure::NotSent(io::Error::new(io::ErrorKind::InvalidData, message)));
+            return Err(SendError::NotSent(io::Error::new(io::ErrorKind::InvalidData, message)));
         }
         let known = self.cluster();
         let is_new =

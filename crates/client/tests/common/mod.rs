@@ -32,7 +32,7 @@ impl Call for Client {
 
 /// A node's reaction to a request.
 pub enum Act {
-    Answer(Result<Response>),
+    Respond(Result<Response>),
     /// Sends the answer twice.
     Twice(Result<Response>),
     /// Answers with another request's number.
@@ -213,13 +213,13 @@ impl Shared {
             frames.wipe();
             let seen = Seen { conn, hello: hello.clone(), envelope };
             let act = match &seen.envelope.request {
-                Request::Info => Act::Answer(Ok(Response::Cluster(self.info.lock().unwrap().clone()))),
+                Request::Info => Act::Respond(Ok(Response::Cluster(self.info.lock().unwrap().clone()))),
                 _ => (self.script)(&seen),
             };
             self.seen.lock().unwrap().push(seen);
             out.clear();
             match act {
-                Act::Answer(result) => {
+                Act::Respond(result) => {
                     encode(&Numbered { number, message: self.reply(result) }, &mut out).unwrap();
                 }
                 Act::Twice(result) => {
@@ -247,7 +247,7 @@ impl Shared {
 /// Answers as a correct node does, without storing anything: `Login` gives the ticket `<instance>`, `Renew` the ticket
 /// `renewed`; everything else succeeds.
 pub fn obedient(seen: &Seen) -> Act {
-    Act::Answer(Ok(match &seen.envelope.request {
+    Act::Respond(Ok(match &seen.envelope.request {
         Request::Login(_) => Response::Ticket(ticket("first", 3600)),
         Request::Renew => Response::Ticket(ticket("renewed", 3600)),
         Request::Random { len } => Response::Bytes(Blob::zeroed(*len as usize)),
@@ -345,7 +345,7 @@ pub fn code(result: Result<Response>) -> ReturnCode {
 }
 
 pub fn refused(code: ReturnCode) -> Act {
-    Act::Answer(Err(Error::from(code)))
+    Act::Respond(Err(Error::from(code)))
 }
 
 /// Waits until a condition is true, for at most 5 seconds.

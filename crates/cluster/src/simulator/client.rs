@@ -56,7 +56,7 @@ pub(super) struct Conn {
 }
 
 /// An answer, with the state that determines whether it's correct.
-pub(super) struct Answer {
+pub(super) struct ObservedReply {
     pub(super) node: Arc<Node>,
     /// The node's view.
     pub(super) view: View,
@@ -71,7 +71,7 @@ pub(super) struct Answer {
     pub(super) connected_count: usize,
 }
 
-impl Answer {
+impl ObservedReply {
     /// Returns whether the table allows an operation by one of the possible views.
     pub(super) fn allows(&self, expected_operation: &ExpectedOperation<'_>) -> bool {
         self.views().any(|view| view.allows(self.who.as_ref(), expected_operation))
@@ -125,7 +125,7 @@ impl World {
         node: &Arc<Node>,
         extras: Option<Extras>,
         request: Request,
-    ) -> Result<Answer, String> {
+    ) -> Result<ObservedReply, String> {
         let (healthy, connected_count, now) =
             (self.is_healthy(node.id()), self.connected_count(), self.now());
         let mut view = View::of(node);
@@ -194,7 +194,7 @@ impl World {
             return Err(format!("a node that has everything calls itself {:?}", reply.readiness));
         }
         let connected_count = connected_count.min(self.connected_count());
-        Ok(Answer { node: Arc::clone(node), view, late, who, reply, healthy, connected_count })
+        Ok(ObservedReply { node: Arc::clone(node), view, late, who, reply, healthy, connected_count })
     }
 
     /// Shows the ticket of a login that has just ended to all nodes, as a client does that has kept a copy. Only a node that calls

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use strongroom_store::etcd::{
-    Acknowledged, Answer, DaemonId, EtcdClient, EtcdError, EtcdParts, EtcdRecord, EtcdRevision, EtcdStore,
-    MemoryMemo, PlainKeys, Signal, Transaction, Watch, Watcher,
+    Acknowledged, DaemonId, EtcdClient, EtcdError, EtcdParts, EtcdRecord, EtcdRevision, EtcdStore,
+    MemoryMemo, PlainKeys, Signal, Transaction, TxnResponse, Watch, Watcher,
 };
 use strongroom_store::{Revision, Store, StoreError};
 
@@ -161,7 +161,7 @@ impl EtcdLink {
 }
 
 impl EtcdClient for EtcdLink {
-    fn transact(&self, transaction: &Transaction) -> Result<Answer, EtcdError> {
+    fn transact(&self, transaction: &Transaction) -> Result<TxnResponse, EtcdError> {
         self.etcd.clock.pass(LATENCY);
         if self.etcd.rng.lock().chance(300) {
             self.carry_out_late();

@@ -10,7 +10,7 @@ use strongroom_node::Node;
 use strongroom_wire::{Extras, Operation, Request, Response};
 
 use super::action::Action;
-use super::client::{Answer, Login};
+use super::client::{Login, ObservedReply};
 use super::effects::Effect;
 use super::expected_access::ExpectedOperation;
 use super::sessions::SessionKey;
@@ -193,7 +193,7 @@ impl World {
     fn judge_key(
         &self,
         client: usize,
-        answer: &Answer,
+        answer: &ObservedReply,
         handle: Handle,
         expected_operation: &ExpectedOperation<'_>,
         sure: bool,
@@ -215,7 +215,7 @@ impl World {
     }
 
     /// Returns whether the caller has a session key on this node, or `None` if that isn't certain.
-    pub(super) fn may_touch(&self, client: usize, answer: &Answer, handle: Handle) -> Option<bool> {
+    pub(super) fn may_touch(&self, client: usize, answer: &ObservedReply, handle: Handle) -> Option<bool> {
         let instance = self.clients[client].instance();
         let key = self.session_keys.iter().find(|key| key.handle == handle);
         let key = key.filter(|key| key.node == answer.node.id() && key.instance == instance);
@@ -263,13 +263,13 @@ impl World {
         Action::new("no key", self.doing.clone())
     }
 
-    pub(super) fn concluded(&self, kind: &'static str, answer: &Answer, handle: Handle) -> Action {
+    pub(super) fn concluded(&self, kind: &'static str, answer: &ObservedReply, handle: Handle) -> Action {
         let what = format!("{} for {handle}", self.doing);
         Action::new(kind, what).ended(answer.word(), self.outcome(answer.is_ok()))
     }
 
     /// Returns whether enough nodes have the token keys for the client's availability check.
-    pub(super) fn is_available(&self, client: usize, answer: &Answer) -> bool {
+    pub(super) fn is_available(&self, client: usize, answer: &ObservedReply) -> bool {
         let two = self.clients[client].hello.availability.needs_two_nodes(answer.view.profile());
         !two || answer.connected_count >= 2
     }

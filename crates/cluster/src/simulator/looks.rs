@@ -7,7 +7,7 @@ use strongroom_node::Node;
 use strongroom_wire::{Request, Response};
 
 use super::action::Action;
-use super::client::Answer;
+use super::client::ObservedReply;
 use super::expected_access::ExpectedOperation;
 use super::world::World;
 
@@ -55,7 +55,7 @@ impl World {
         }
     }
 
-    fn judge_seen(&self, client: usize, answer: &Answer, handle: Handle) -> Result<(), String> {
+    fn judge_seen(&self, client: usize, answer: &ObservedReply, handle: Handle) -> Result<(), String> {
         let seen = match handle.location() {
             ObjectLocation::Cluster => {
                 answer.view.allows(answer.who.as_ref(), &ExpectedOperation::See(handle))

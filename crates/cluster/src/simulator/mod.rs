@@ -79,7 +79,7 @@ pub type Tally = BTreeMap<(&'static str, &'static str), u64>;
 
 /// A step after which a check failed.
 #[derive(Clone, Debug)]
-pub struct Failure {
+pub struct FailedRun {
     /// The seed that reproduces it.
     pub seed: u64,
     /// The number of the step, from 0.
@@ -90,7 +90,7 @@ pub struct Failure {
     pub violation: String,
 }
 
-impl std::fmt::Display for Failure {
+impl std::fmt::Display for FailedRun {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self { seed, step, action, violation } = self;
         write!(f, "seed {seed}, step {step} ({action}): {violation}")
@@ -101,10 +101,10 @@ impl std::fmt::Display for Failure {
 ///
 /// # Errors
 ///
-/// [`Failure`] at the first failed check.
-pub fn run(seed: u64, settings: &Settings, tell: &mut dyn FnMut(&str)) -> Result<Tally, Failure> {
+/// [`FailedRun`] at the first failed check.
+pub fn run(seed: u64, settings: &Settings, tell: &mut dyn FnMut(&str)) -> Result<Tally, FailedRun> {
     let failure =
-        |step, action: &str, violation| Failure { seed, step, action: action.to_owned(), violation };
+        |step, action: &str, violation| FailedRun { seed, step, action: action.to_owned(), violation };
     let mut world = world::World::new(seed, settings.planted)
         .map_err(|violation| failure(0, "creating the cluster", violation))?;
     for step in 0..=settings.steps {

@@ -35,7 +35,7 @@ struct Inner {
 
 enum Packet {
     Update(Arc<ReplicationLink>, Arc<Update>),
-    Answer(Arc<ReplicationLink>, Revision),
+    Ack(Arc<ReplicationLink>, Revision),
 }
 
 impl SimNet {
@@ -105,10 +105,10 @@ impl SimNet {
             Packet::Update(link, update) => {
                 let update = self.0.lock().spoil(update);
                 if let Some(revision) = link.deliver(&update) {
-                    self.travel(Packet::Answer(link, revision));
+                    self.travel(Packet::Ack(link, revision));
                 }
             }
-            Packet::Answer(link, revision) => link.answered(revision),
+            Packet::Ack(link, revision) => link.answered(revision),
         }
     }
 }
@@ -155,7 +155,7 @@ impl Packet {
     fn double(&self) -> Self {
         match self {
             Self::Update(link, update) => Self::Update(Arc::clone(link), Arc::clone(update)),
-            Self::Answer(link, revision) => Self::Answer(Arc::clone(link), *revision),
+            Self::Ack(link, revision) => Self::Ack(Arc::clone(link), *revision),
         }
     }
 }

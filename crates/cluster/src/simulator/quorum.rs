@@ -12,7 +12,7 @@ use strongroom_node::state::{Record, RecordKey};
 use strongroom_wire::{Approval, Extras, Operation, Request, Response, Signature};
 
 use super::action::Action;
-use super::client::{Answer, Login};
+use super::client::{Login, ObservedReply};
 use super::effects::Effect;
 use super::expected_access::ExpectedOperation;
 use super::users::{CRYPTO_USERS, OFFICERS, named};
@@ -164,7 +164,7 @@ impl World {
     fn used(
         &mut self,
         action: Action,
-        answer: &Answer,
+        answer: &ObservedReply,
         expected_operation: &ExpectedOperation<'_>,
         approved: &Approved,
         client: usize,
@@ -256,7 +256,7 @@ impl World {
     }
 
     /// Returns the number of valid approvals by the node's view.
-    fn count(&self, client: usize, answer: &Answer, approved: &Approved) -> usize {
+    fn count(&self, client: usize, answer: &ObservedReply, approved: &Approved) -> usize {
         answer
             .views()
             .map(|view| self.count_by(client, view, answer.who.as_ref(), approved))

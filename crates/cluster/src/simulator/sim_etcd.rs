@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 use strongroom_formats::{read, v2};
 use strongroom_store::Revision;
-use strongroom_store::etcd::{Answer, EtcdContent, EtcdError, Operation, Transaction};
+use strongroom_store::etcd::{EtcdContent, EtcdError, Operation, Transaction, TxnResponse};
 
 use super::clock::SimClock;
 use super::etcd_link::EtcdLink;
@@ -71,7 +71,7 @@ impl SimEtcd {
         }
     }
 
-    pub(super) fn transact(&self, transaction: &Transaction) -> Result<Answer, EtcdError> {
+    pub(super) fn transact(&self, transaction: &Transaction) -> Result<TxnResponse, EtcdError> {
         let mut inner = self.inner.lock();
         let writes = |operation: &Operation| matches!(operation, Operation::Put(..));
         if inner.is_full && transaction.then.iter().any(writes) {

@@ -11,7 +11,7 @@ use strongroom_node::state::{Change, Expect, Policy, Record, RecordKey, User};
 use strongroom_wire::{EarlierLogin, Extras, Login as Credentials, Readiness, Request, Response};
 
 use super::action::Action;
-use super::client::{Answer, Login};
+use super::client::{Login, ObservedReply};
 use super::effects::{Effect, Outcome};
 use super::expected_access::ExpectedOperation;
 use super::quorum::public_key;
@@ -236,7 +236,12 @@ impl World {
     }
 
     /// Returns the effects of deleting a user.
-    pub(super) fn deletion(&self, answer: &Answer, role: Role, user: &UserName) -> Result<Action, String> {
+    pub(super) fn deletion(
+        &self,
+        answer: &ObservedReply,
+        role: Role,
+        user: &UserName,
+    ) -> Result<Action, String> {
         let objects =
             || answer.views().flat_map(|view| &view.objects).map(|(handle, (_, object))| (handle, object));
         let last = answer.late.as_ref().unwrap_or(&answer.view);

@@ -14,7 +14,7 @@ use strongroom_wire::Availability;
 
 use super::action::Action;
 use super::check::Moment;
-use super::client::{Answer, Client};
+use super::client::{Client, ObservedReply};
 use super::clock::SimClock;
 use super::daemons::Several;
 use super::disk::SimDisk;
@@ -229,7 +229,7 @@ impl World {
     /// Compares an answer with the table. If `sure`, the node must have allowed what the table allows.
     pub(super) fn judge(
         &self,
-        answer: &Answer,
+        answer: &ObservedReply,
         expected_operation: &ExpectedOperation<'_>,
         sure: bool,
     ) -> Result<(), String> {

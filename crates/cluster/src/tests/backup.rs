@@ -45,7 +45,7 @@ fn epoch(cluster: &Cluster, name: &str) -> u64 {
 }
 
 #[test]
-fn a_restored_cluster_has_everything_and_its_own_life() {
+fn restored_cluster_is_complete_and_independent() {
     let fixture = Fixture::new();
     let cluster = fixture.create(&options()).unwrap();
     let handle = cluster.coordinator.fresh_handle().unwrap();
@@ -83,7 +83,7 @@ fn a_restored_cluster_has_everything_and_its_own_life() {
 }
 
 #[test]
-fn an_image_that_was_touched_is_refused_byte_by_byte_and_length_by_length() {
+fn modified_or_truncated_image_is_refused() {
     let fixture = Fixture::new();
     let cluster = fixture.create(&empty()).unwrap();
     let image = cluster.back_up(&roots(1, 2), "backup-one", 99).unwrap();
@@ -110,7 +110,7 @@ fn an_image_that_was_touched_is_refused_byte_by_byte_and_length_by_length() {
 }
 
 #[test]
-fn an_image_tells_nothing_and_is_never_the_same_twice() {
+fn image_is_encrypted_with_fresh_randomness() {
     let fixture = Fixture::new();
     let cluster = fixture.create(&options()).unwrap();
     let first = cluster.back_up(&roots(1, 2), "backup-x", 1).unwrap();
@@ -122,7 +122,7 @@ fn an_image_tells_nothing_and_is_never_the_same_twice() {
 }
 
 #[test]
-fn a_restore_that_was_cut_short_leaves_no_cluster_and_may_be_made_again() {
+fn interrupted_restore_leaves_no_cluster_and_can_be_retried() {
     let fixture = Fixture::new();
     let backup = {
         let cluster = fixture.create(&options()).unwrap();
@@ -138,7 +138,7 @@ fn a_restore_that_was_cut_short_leaves_no_cluster_and_may_be_made_again() {
 }
 
 #[test]
-fn a_restore_checks_what_it_is_to_make() {
+fn restore_validates_its_options() {
     let fixture = Fixture::new();
     let cluster = fixture.create(&empty()).unwrap();
     let backup = Backup::read(&roots(1, 2), &cluster.back_up(&roots(1, 2), "b", 1).unwrap()).unwrap();

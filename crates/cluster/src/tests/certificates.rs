@@ -283,7 +283,7 @@ fn an_anchor_of_the_first_version_without_extensions_will_do() {
 
 #[test]
 #[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl")]
-fn changed_bytes_are_never_taken_for_the_customers_and_never_end_it() {
+fn modified_certificate_is_refused_without_panic() {
     use strongroom_crypto::x509::{PemKind, from_pem, to_pem};
     let fixture = Fixture::new();
     let cluster = awaiting(&fixture);

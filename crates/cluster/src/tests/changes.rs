@@ -50,7 +50,7 @@ fn threads_that_come_together_share_flushes() {
 }
 
 #[test]
-fn a_change_that_builds_on_something_else_conflicts_whole() {
+fn change_on_outdated_record_conflicts_as_a_whole() {
     let fixture = Fixture::new();
     let cluster = fixture.create(&empty()).unwrap();
     let commit = |change| cluster.coordinator.commit(change);
@@ -73,7 +73,7 @@ fn a_change_that_builds_on_something_else_conflicts_whole() {
 }
 
 #[test]
-fn what_a_change_only_looks_at_must_be_so_too() {
+fn change_conflicts_on_records_it_only_read() {
     let fixture = Fixture::new();
     let cluster = fixture.create(&empty()).unwrap();
     let commit = |change| cluster.coordinator.commit(change);
@@ -109,7 +109,7 @@ fn what_a_change_only_looks_at_must_be_so_too() {
 }
 
 #[test]
-fn demands_are_made_of_what_is_committed_together_too() {
+fn constraints_cover_changes_of_the_same_commit() {
     let fixture = Fixture::new();
     let cluster = fixture.create(&empty()).unwrap();
     *fixture.store.delay.lock() = Duration::from_millis(2);

@@ -49,7 +49,7 @@ fn a_node_that_stops_is_a_member_that_comes_back_with_everything() {
 }
 
 #[test]
-fn a_node_that_starts_while_it_is_disconnected_hears_of_nothing() {
+fn node_started_while_disconnected_gets_no_updates() {
     let fixture = Fixture::new();
     let cluster = fixture.create(&empty()).unwrap();
     cluster.cut(ONE).unwrap();
@@ -117,7 +117,7 @@ fn the_29th_node_is_refused() {
 }
 
 #[test]
-fn a_node_that_cant_be_noted_isnt_there() {
+fn node_is_not_added_if_commit_fails() {
     let fixture = Fixture::new();
     let cluster = fixture.create(&empty()).unwrap();
     cluster.stop_node(ONE).unwrap();

@@ -78,7 +78,7 @@ fn the_largest_object_there_may_be_fits() {
 }
 
 #[test]
-fn a_token_with_all_the_objects_there_may_be_can_be_initialised() {
+fn init_token_works_at_the_object_limit() {
     let fixture = Fixture::new();
     let cluster = fixture.create(&empty()).unwrap();
     let objects = 1..=limits::MAX_TOKEN_OBJECTS as u64;

@@ -81,7 +81,7 @@ fn node_knows_whether_another_is_disconnected() {
 }
 
 #[test]
-fn under_cloudhsm_users_and_the_policy_stay_stale_until_they_are_replicated() {
+fn cloudhsm_users_and_policy_stay_stale_until_replicated() {
     let fixture = Fixture::new();
     let mut cluster = fixture.create(&cloudhsm()).unwrap();
     for name in ["changed", "deleted", "other"] {

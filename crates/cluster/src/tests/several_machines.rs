@@ -92,7 +92,7 @@ fn a_change_is_on_all_machines_when_it_returns() {
 }
 
 #[test]
-fn machines_that_write_at_once_lose_nothing_and_use_no_number_twice() {
+fn concurrent_machines_lose_no_write_and_reuse_no_number() {
     const EACH: u64 = 60;
     let machines = Machines::default();
     let first = machines.create(&empty());

@@ -86,7 +86,7 @@ mod tests {
     /// All points of order 1, 2, 4 and 8, in every way in which decoders have taken them; numbers that aren't less than
     /// p; a number that no point has.
     #[test]
-    fn what_cannot_be_a_key_is_refused() {
+    fn invalid_point_is_refused() {
         for key in [
             "0000000000000000000000000000000000000000000000000000000000000000",
             "0000000000000000000000000000000000000000000000000000000000000080",

@@ -229,7 +229,7 @@ fn the_prf_of_tls_answers_as_others_do() {
 }
 
 #[test]
-fn keys_of_a_connection_come_in_order_and_ivs_are_told_only_where_they_may_be() {
+fn tls_key_block_is_ordered_and_reveals_ivs_only_if_allowed() {
     let params = |iv| {
         let sizes = ConnectionSizes { mac: 20, key: 16, iv };
         let randoms = Randoms { client: Blob::from([1; 32]), server: Blob::from([2; 32]) };
@@ -312,7 +312,7 @@ fn a_readable_key_is_cut_as_short_as_wanted() {
 
 /// docs/attacks.md, A13.
 #[test]
-fn no_key_is_cut_so_short_that_the_old_one_can_be_found_by_trying() {
+fn extraction_refuses_lengths_that_allow_brute_force() {
     let base = [5; 32];
     let known = || Params::Data(Blob::from([0; 31]));
     let cases = [
@@ -356,7 +356,7 @@ fn no_byte_of_a_key_is_joined_to_a_known_one() {
 }
 
 #[test]
-fn a_secret_without_a_version_tells_none() {
+fn master_secret_without_version_returns_none() {
     let tls = |first: [u8; 2]| {
         let base = [&first[..], &[9; 46]].concat();
         let randoms = Randoms { client: Blob::from([1; 32]), server: Blob::from([2; 32]) };

@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_in_any_width() {
+    fn pem_round_trips_at_any_line_width() {
         for len in [1usize, 47, 48, 49, 96, 1000] {
             let der: Vec<u8> = (0..len).map(|at| at as u8).collect();
             let pem = to_pem(PemKind::Certificate, &der);
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn what_isnt_one_block_is_refused_by_its_reason() {
+    fn malformed_pem_is_refused_with_reason() {
         let pem = to_pem(PemKind::Certificate, b"content");
         let request = to_pem(PemKind::Request, b"content");
         for (text, why) in [

@@ -35,7 +35,7 @@ fn issue(issuer: Issuer<'_>, key: &Key, subject: &str, usage: Usage) -> Certific
 }
 
 #[test]
-fn what_is_made_says_what_was_ordered() {
+fn certificate_has_requested_fields() {
     let p521 = ec(&[0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x23]);
     for authority in [rsa(), p256(), p521] {
         let root = issue(
@@ -64,7 +64,7 @@ fn what_is_made_says_what_was_ordered() {
 }
 
 #[test]
-fn a_name_that_is_none_and_a_key_that_signs_no_certificates_are_refused() {
+fn invalid_name_and_non_signing_key_are_refused() {
     assert_eq!(request(&p256(), "no name").unwrap_err().code, ReturnCode::ARGUMENTS_BAD);
     let public = generate_pair(
         &Mechanism::plain(MechanismType::RSA_PKCS_KEY_PAIR_GEN),

@@ -46,7 +46,7 @@ fn keys_are_read_again_from_every_format() {
 
 /// Nonces are inverted by Fermat's theorem. In a group of composite order, signatures would be wrong and reveal the key.
 #[test]
-fn groups_that_are_none_are_refused() {
+fn invalid_dsa_parameters_are_refused() {
     let good = parameters(1024, 160);
     let pair = generate_pair(&plain(MechanismType::DSA_KEY_PAIR_GEN), &good).unwrap();
     for (attribute, value) in [

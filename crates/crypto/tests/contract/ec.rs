@@ -1,6 +1,7 @@
 use p256::ecdsa::signature::hazmat::{PrehashSigner, PrehashVerifier};
 use p256::pkcs8::DecodePrivateKey;
-use strongroom_crypto::{Input, digest::digest, sign, to_pkcs8, verify};
+use strongroom_crypto::digest::digest;
+use strongroom_crypto::{Input, sign, to_pkcs8, verify};
 use strongroom_model::{Hash, Mechanism, MechanismType, Params, ReturnCode};
 
 use crate::common::{CURVES, M, TestFolder, code, ec_pair, hash_name};
@@ -59,7 +60,7 @@ fn ecdsa_agrees_with_the_p256_crate() {
 }
 
 #[test]
-fn what_isnt_a_signature_is_refused() {
+fn malformed_ecdsa_signature_is_refused() {
     for (_, params, len) in CURVES {
         let pair = ec_pair(params);
         let mechanism = Mechanism::plain(M::ECDSA_SHA256);

@@ -18,7 +18,7 @@ fn set(attributes: &Attributes, attribute: AttributeType, value: impl Into<Value
 }
 
 #[test]
-fn what_an_rsa_key_lacks_is_worked_out() {
+fn missing_rsa_components_are_computed() {
     for exponent in [vec![3], vec![1, 0, 1], vec![0xff, 0xff, 0xff, 0xfb]] {
         let template =
             Attributes::new().with(A::MODULUS_BITS, 1024).with(A::PUBLIC_EXPONENT, exponent.clone());

@@ -74,7 +74,7 @@ fn all_keys() -> Vec<(KeyType, Key)> {
 }
 
 #[test]
-fn whatever_doesnt_fit_is_refused() {
+fn mismatched_key_and_mechanism_are_refused() {
     let (keys, params) = (all_keys(), all_params());
     for spec in MECHANISMS {
         let mut signers = 0;

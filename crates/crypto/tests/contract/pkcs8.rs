@@ -39,7 +39,7 @@ fn pkcs8(folder: &TestFolder, der: &[u8]) -> Vec<u8> {
 
 #[test]
 #[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl")]
-fn what_we_make_is_what_openssl_and_rustcrypto_read() {
+fn generated_pkcs8_is_read_by_openssl_and_rustcrypto() {
     let folder = TestFolder::new();
     let check = |key: &Key| {
         folder.put("key.der", &to_pkcs8(key).unwrap());
@@ -98,7 +98,7 @@ fn an_ec_key_may_come_without_public_point_and_with_inner_parameters() {
 
 #[test]
 #[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl")]
-fn what_isnt_one_private_key_is_refused() {
+fn malformed_pkcs8_is_refused() {
     let refused =
         |der: &[u8], what: &str| assert_eq!(code(from_pkcs8(der)), ReturnCode::WRAPPED_KEY_INVALID, "{what}");
     let pair = ec_pair(CURVES[1].1);

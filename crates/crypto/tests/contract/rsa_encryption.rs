@@ -124,7 +124,7 @@ fn oaep_agrees_with_the_rsa_crate() {
 }
 
 #[test]
-fn oaep_takes_any_pair_of_hashes_and_says_nothing_of_what_was_wrong() {
+fn oaep_accepts_any_hash_pair_and_fails_uniformly() {
     for hash in Hash::ALL {
         for mgf in Hash::ALL {
             let mechanism = oaep(hash, mgf, b"l");

@@ -122,7 +122,7 @@ fn a_stream_is_refused_at_once_where_it_can_be() {
 }
 
 #[test]
-fn what_must_be_whole_is_gathered_within_bounds() {
+fn buffered_input_is_bounded() {
     for (kind, key, mechanism, wanted) in [
         (StreamKind::Sign, &RSA.key, M::RSA_PKCS, ReturnCode::DATA_LEN_RANGE),
         (StreamKind::Decrypt, &RSA.key, M::RSA_PKCS, ReturnCode::ENCRYPTED_DATA_LEN_RANGE),

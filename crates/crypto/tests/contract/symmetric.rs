@@ -313,7 +313,7 @@ fn des() {
 
 /// CloudHSM's mechanisms generate the vector of AES-GCM, and accept only the standard's initial value for key wrapping.
 #[test]
-fn the_vendors_own() {
+fn vendor_mechanisms_match_known_answers() {
     let value = key(KeyType::Aes, &[7; 32]);
     let made = |kind| with(kind, Params::Gcm { iv: vec![].into(), aad: (*b"aad").into(), tag_bits: 128 });
     for kind in [M::CLOUDHSM_AES_GCM, M::AES_GCM] {

@@ -100,7 +100,7 @@ fn the_shared_secret_is_openssls() {
 
 /// Numbers of small order, also those that are written with p or more, or with the highest bit set.
 #[test]
-fn what_would_give_zeros_is_refused_as_peer_and_as_key() {
+fn low_order_points_are_refused() {
     let small = [
         (0, "0000000000000000000000000000000000000000000000000000000000000000"),
         (0, "0100000000000000000000000000000000000000000000000000000000000000"),

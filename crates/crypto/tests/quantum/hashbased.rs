@@ -135,7 +135,7 @@ fn layered_xmss_signatures_of_another_implementation_verify() {
 }
 
 #[test]
-fn keys_that_are_none_are_refused() {
+fn invalid_keys_are_refused() {
     let refused =
         |key_type, value: &[u8]| refusal(imported(ObjectClass::PublicKey, key_type, &public(value)));
     let invalid = ReturnCode::ATTRIBUTE_VALUE_INVALID;

@@ -82,7 +82,7 @@ fn signatures_are_those_of_the_second_implementation() {
 }
 
 #[test]
-fn what_was_changed_does_not_verify() {
+fn modified_input_fails_verification() {
     for (number, ..) in SETS {
         let pair = made(MechanismType::ML_DSA_KEY_PAIR_GEN, number);
         let mechanism = with(MechanismType::ML_DSA, Hedge::Preferred, b"context");

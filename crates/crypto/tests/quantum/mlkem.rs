@@ -109,7 +109,7 @@ fn a_seed_alone_has_the_same_length_for_each_set() {
 }
 
 #[test]
-fn keys_that_are_none_are_refused() {
+fn invalid_keys_are_refused() {
     for (number, ..) in SETS {
         let (pair, other) = (
             made(MechanismType::ML_KEM_KEY_PAIR_GEN, number),
@@ -145,7 +145,7 @@ fn keys_that_are_none_are_refused() {
 }
 
 #[test]
-fn the_wrong_half_ciphertexts_of_another_length_and_parameters_are_refused() {
+fn wrong_key_class_length_and_parameters_are_refused() {
     let pair = made(MechanismType::ML_KEM_KEY_PAIR_GEN, 2);
     assert_eq!(refusal(encapsulate(&pair.key, &KEM)), ReturnCode::KEY_TYPE_INCONSISTENT);
     let sent = encapsulate(&pair.public_key, &KEM).unwrap();

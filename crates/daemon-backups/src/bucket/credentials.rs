@@ -214,7 +214,7 @@ mod tests {
 
     use reqsign_core::StaticEnv;
 
-    use super::super::tests::{Answer, listen};
+    use super::super::tests::{CannedResponse, listen};
     use super::*;
 
     /// The sources with these variables, and the files `credentials` and `config` in a folder.
@@ -291,7 +291,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let token = dir.path().join("token");
         fs::write(&token, "the-token\n").unwrap();
-        let answer = |key: &str| -> Answer {
+        let answer = |key: &str| -> CannedResponse {
             let lent = format!(
                 "<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials>\
                  <AccessKeyId>{key}</AccessKeyId><SecretAccessKey>secret</SecretAccessKey>\

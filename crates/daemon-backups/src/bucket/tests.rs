@@ -15,13 +15,13 @@ pub(super) struct Asked {
 }
 
 /// A status, headers and a body.
-pub(super) type Answer = (&'static str, &'static str, String);
+pub(super) type CannedResponse = (&'static str, &'static str, String);
 
 /// A thread that returns the requests.
 pub(super) type Serving = thread::JoinHandle<Vec<Asked>>;
 
 /// Makes a bucket of a service.
-fn serve(answers: Vec<Answer>) -> (Bucket, Serving) {
+fn serve(answers: Vec<CannedResponse>) -> (Bucket, Serving) {
     let (address, serving) = listen(answers);
     let config = BucketConfig {
         endpoint: format!("http://{address}"),
@@ -37,11 +37,11 @@ fn serve(answers: Vec<Answer>) -> (Bucket, Serving) {
 }
 
 /// Starts a service that gives each answer once.
-pub(super) fn listen(answers: Vec<Answer>) -> (SocketAddr, Serving) {
+pub(super) fn listen(answers: Vec<CannedResponse>) -> (SocketAddr, Serving) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let serving = thread::spawn(move || {
-        let answer = |answer: &Answer| {
+        let answer = |answer: &CannedResponse| {
             let (mut client, _) = listener.accept().unwrap();
             let asked = read(&client, answer.0);
             let (status, headers, body) = answer;
@@ -101,7 +101,7 @@ fn an_upload_has_a_signed_checksum() {
 
 /// The service answers before it has the image, which is longer than what the system keeps for it.
 #[test]
-fn the_code_of_an_error_is_shown_however_early_and_long_the_answer_is() {
+fn s3_error_code_is_shown_for_early_and_long_responses() {
     let long = error("InvalidRequest", &format!("<HostId>{}</HostId>", "x".repeat(100_000)));
     let (bucket, serving) = serve(vec![("400 Bad Request", "", long)]);
     let refused = bucket.put("backup-a", &vec![7; 20_000_000]).unwrap_err().to_string();

@@ -8,8 +8,8 @@ use strongroom_model::{Error, Handle, ReturnCode};
 use strongroom_monitor::Call as Listed;
 use strongroom_node::Connection;
 use strongroom_wire::{
-    AnnouncedCall, CallFacts, CallVerdict, Envelope, Judgement, Numbered, Question, Reply, Request, Response,
-    encode,
+    AnnouncedCall, CallFacts, CallQuery, CallVerdict, Envelope, Judgement, Numbered, Reply, Request,
+    Response, encode,
 };
 
 use super::interception::{GAVE_UP, LOST};
@@ -66,7 +66,7 @@ impl Conversation<'_> {
         let plan = plan.as_deref();
         let session = (self.instance, call.session);
         let (numbers, line, verdict) = match announced.question {
-            Question::Verdict if can_fail(call.function) => {
+            CallQuery::Verdict if can_fail(call.function) => {
                 let outcome = self.with_judge(plan, |judge, now| judge.decide(call, now));
                 if let (Verdict::Busy, Some(line)) = (&outcome.verdict, outcome.line) {
                     cluster.note_throttled(session, line);
@@ -88,11 +88,11 @@ impl Conversation<'_> {
                 };
                 (numbers, line.or(throttled), verdict)
             }
-            Question::Verdict | Question::Facts => {
+            CallQuery::Verdict | CallQuery::Facts => {
                 let numbers = self.with_judge(plan, |judge, _| judge.look_up(call));
                 (numbers, cluster.take_throttled(session), CallVerdict::Begins)
             }
-            Question::Rest(number) => {
+            CallQuery::Rest(number) => {
                 let (line, verdict) = match cluster.take_waiting(self.instance, number) {
                     Some(outcome) => self.carry_out(connection, plan, call, announced.key, outcome),
                     None => (None, CallVerdict::Begins),

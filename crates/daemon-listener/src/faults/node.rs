@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn faults_come_and_go_and_none_is_nothing() {
+    fn faults_are_set_and_cleared() {
         let faults = Faults::default();
         assert_eq!(faults.now(), None);
         faults.change(|injected| injected.delay_ms = MAX_DELAY_MS);
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn percentages_are_what_they_say() {
+    fn fault_rates_match_their_percentages() {
         let injected = |drop_percent, throttle_percent| InjectedFaults {
             drop_percent,
             throttle_percent,
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_held_goes_on_when_the_fault_ends_or_the_connection() {
+    fn held_request_resumes_when_fault_or_connection_ends() {
         let faults = Arc::new(Faults::default());
         faults.change(|injected| {
             injected.hangs = true;

@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn each_member_goes_where_it_belongs() {
+    fn config_sections_reach_their_services() {
         let config = read(
             "listen = \"127.0.0.1:0\"\ntransition_delay_seconds = 2\nregions = [\"us-east-1\"]\nlimit_error = \"service\"\n",
         )

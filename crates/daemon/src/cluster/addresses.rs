@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn a_requested_address_is_given_unless_another_node_has_it_or_it_is_not_here() {
+    fn requested_address_must_be_free_and_local() {
         let (_dir, home) = home();
         let probe = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = probe.local_addr().unwrap().port();

@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn an_authority_is_made_once_and_its_key_is_nobodys_to_read() {
+    fn ca_is_created_once_with_private_key_file() {
         let (_dir, home) = home();
         let root = SealingKey::generate();
         let made = Authorities::new(&home, &root).customer().unwrap();

@@ -16,7 +16,7 @@ const RETRY_BACKUPS: Duration = Duration::from_secs(60);
 
 /// Why scheduled backups fail.
 #[derive(Debug)]
-pub(super) struct BackupProblem {
+pub(super) struct ScheduleError {
     message: String,
     since: Moment,
     next_try: Instant,
@@ -70,7 +70,7 @@ impl ClusterManager {
         *known = outcome.err().map(|problem| {
             tracing::warn!("backups: {problem}; retrying in {} s", RETRY_BACKUPS.as_secs());
             let since = known.as_ref().map_or_else(Moment::now, |known| known.since);
-            BackupProblem { message: problem.to_string(), since, next_try: Instant::now() + RETRY_BACKUPS }
+            ScheduleError { message: problem.to_string(), since, next_try: Instant::now() + RETRY_BACKUPS }
         });
     }
 

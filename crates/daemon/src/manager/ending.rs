@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_marked_is_gone_after_a_start_and_what_is_not_stays() {
+    fn startup_removes_only_marked_clusters() {
         let dir = tempfile::tempdir().unwrap();
         let home = Home::new(dir.path().join("home"));
         home.prepare().unwrap();

@@ -8,7 +8,7 @@ use std::{fs, io};
 use strongroom_daemon_control::{ClusterStatus, Fault, FaultPlanStatus};
 use strongroom_daemon_home::files::FileError;
 use strongroom_daemon_listener::RunningPlan;
-use strongroom_faults::{Capacity, DueEvent, Event, Inventory, Nodes, Plan, Problem};
+use strongroom_faults::{Capacity, DueEvent, Event, InvalidPlan, Inventory, Nodes, Plan};
 use strongroom_model::HsmType;
 use strongroom_monitor::{Mark, MarkKind, Moment};
 
@@ -24,7 +24,7 @@ pub enum PlanError {
     )]
     NotAllowed,
     #[error("the fault plan: {0}")]
-    Invalid(Problem),
+    Invalid(InvalidPlan),
     #[error("can't start a thread for the plan: {0}")]
     NoThread(io::Error),
     #[error(

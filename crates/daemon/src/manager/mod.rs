@@ -43,7 +43,7 @@ use crate::manager::authorities::Authorities;
 use crate::manager::clock::HsmClock;
 use crate::manager::disk_space::{DiskSpace, open_store};
 use crate::manager::expiry::ServiceCertificates;
-use backup_schedule::BackupProblem;
+use backup_schedule::ScheduleError;
 use machines::{finish_moves, open_shared, share_backups};
 use opening::{OpenError, Opened, cluster_names, open, unserved};
 use registry::{NameReservation, Registry};
@@ -77,7 +77,7 @@ pub struct ClusterManager {
     /// Whether fault plans may be loaded.
     allows_plans: AtomicBool,
     /// Why scheduled backups fail, if they do.
-    backup_problem: Mutex<Option<BackupProblem>>,
+    backup_problem: Mutex<Option<ScheduleError>>,
     // Fields are dropped in order, so the lock is released last.
     lock: File,
 }

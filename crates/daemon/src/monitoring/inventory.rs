@@ -8,7 +8,7 @@ use strongroom_cluster::Cluster;
 use strongroom_model::{
     AttributeType, Handle, KeyType, MechanismType, ObjectClass, Role, UserName, Value, hex,
 };
-use strongroom_monitor::{Refusal, Search, short};
+use strongroom_monitor::{Search, SourceError, short};
 use strongroom_node::StoredObject;
 
 /// The most bytes of a label that a search reads, and that a key's page shows.
@@ -55,9 +55,9 @@ pub(super) fn objects(
     json!({ "objects": listed.collect::<Vec<_>>(), "more": found.len() > limit })
 }
 
-pub(super) fn object(cluster: &Cluster, handle: Handle) -> Result<Json, Refusal> {
+pub(super) fn object(cluster: &Cluster, handle: Handle) -> Result<Json, SourceError> {
     let object = cluster.read(|state| state.token_object(handle).cloned()).ok_or_else(|| {
-        Refusal::Missing(format!(
+        SourceError::Missing(format!(
             "cluster {} has no token object {}: somebody has deleted it, or it's a session object",
             cluster.name(),
             handle.reference()

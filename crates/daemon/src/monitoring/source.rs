@@ -7,7 +7,7 @@ use strongroom_aws::HostedService;
 use strongroom_daemon_control::Fault;
 use strongroom_daemon_listener::CONSOLE_PLAN;
 use strongroom_model::NodeId;
-use strongroom_monitor::{Action, Figures, Moment, Part, Refusal, Source, short};
+use strongroom_monitor::{Action, Figures, Moment, Part, Source, SourceError, short};
 
 use super::{figures, inventory, overview};
 use crate::cluster::ClusterService;
@@ -25,19 +25,19 @@ impl ManagerSource {
         Self { manager: Arc::downgrade(manager), services: services.iter().map(Arc::downgrade).collect() }
     }
 
-    fn manager(&self) -> Result<Arc<ClusterManager>, Refusal> {
-        self.manager.upgrade().ok_or_else(|| Refusal::Failed("the daemon is stopping".to_owned()))
+    fn manager(&self) -> Result<Arc<ClusterManager>, SourceError> {
+        self.manager.upgrade().ok_or_else(|| SourceError::Failed("the daemon is stopping".to_owned()))
     }
 }
 
 impl Source for ManagerSource {
-    fn overview(&self) -> Result<Value, Refusal> {
+    fn overview(&self) -> Result<Value, SourceError> {
         Ok(overview::of(&*self.manager()?))
     }
 
-    fn part(&self, cluster: &str, part: &Part) -> Result<Value, Refusal> {
+    fn part(&self, cluster: &str, part: &Part) -> Result<Value, SourceError> {
         let manager = self.manager()?;
-        let service = manager.cluster_of(cluster).map_err(|error| Refusal::Missing(error.to_string()))?;
+        let service = manager.cluster_of(cluster).map_err(|error| SourceError::Missing(error.to_string()))?;
         let (timeline, common) = (&service.interceptor().timeline, manager.common());
         let (epoch, now) = (common.clock.epoch(), Moment::now());
         Ok(match part {
@@ -52,7 +52,7 @@ impl Source for ManagerSource {
         })
     }
 
-    fn act(&self, cluster: &str, action: Action) -> Result<(), Refusal> {
+    fn act(&self, cluster: &str, action: Action) -> Result<(), SourceError> {
         let manager = self.manager()?;
         let fault = |node, fault| {
             manager.cause_fault(cluster, NodeId(node), fault, "Somebody did that in the console").map(drop)
@@ -71,12 +71,12 @@ impl Source for ManagerSource {
             Action::ClearPlan {} => manager.clear_plan(cluster).map(drop),
         };
         done.map_err(|error| match error {
-            ManagerError::Plan(PlanError::Invalid(problem)) => Refusal::Mistake {
+            ManagerError::Plan(PlanError::Invalid(problem)) => SourceError::Mistake {
                 message: problem.message,
                 line: problem.place.line,
                 column: problem.place.column,
             },
-            error => Refusal::Failed(error.to_string()),
+            error => SourceError::Failed(error.to_string()),
         })
     }
 

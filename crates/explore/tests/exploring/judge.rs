@@ -36,7 +36,7 @@ fn a_fault_that_didnt_happen_shows_nothing() {
 }
 
 #[test]
-fn a_failed_call_must_be_made_good() {
+fn ignored_error_is_a_finding() {
     let usual = "C_GenerateRandom C_Sign C_CloseSession";
     for (calls, expected) in [
         ("!C_GenerateRandom=DEVICE_ERROR C_Sign C_CloseSession", RunResult::Silent),
@@ -144,7 +144,7 @@ fn numbers_of_keys_and_sizes_that_vary_arent_compared() {
 }
 
 #[test]
-fn a_text_may_tell_of_another_attempt_but_keeps_its_data() {
+fn output_may_mention_retry_but_must_keep_data() {
     let writing = |calls, text: &str| {
         let file = FileState::new(text.len() as u64, Some(text.as_bytes()));
         leaving(0, calls, State { objects: Vec::new(), files: [("result.json".to_owned(), file)].into() })
@@ -172,13 +172,13 @@ fn a_failure_lasts_if_the_work_goes_on_and_all_of_it_fails() {
 }
 
 #[test]
-fn many_more_calls_are_a_storm() {
+fn excess_calls_are_reported_as_retry_storm() {
     let repeating = |count: usize| of_calls("C_Sign", Outage, 1, &"!C_Sign=DEVICE_ERROR ".repeat(count));
     assert_eq!((repeating(53), repeating(54)), (RunResult::Error, RunResult::Storm));
 }
 
 #[test]
-fn the_next_run_must_put_a_failed_one_right() {
+fn failed_recovery_in_next_run_is_a_finding() {
     let whole = || state(&["ca"], &[("ca.pem", 500, 1)]);
     let failed = |left, second| Observation { second, ..leaving(1, "!C_Sign=DEVICE_ERROR", left) };
     let repeats = baseline(&[Observation { second: second(0, whole()), ..leaving(0, "C_Sign", whole()) }]);

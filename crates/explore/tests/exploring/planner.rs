@@ -21,7 +21,7 @@ fn calls(plans: &Plans) -> Vec<&str> {
 }
 
 #[test]
-fn one_call_stands_for_its_group_and_each_function_has_its_turn_first() {
+fn planner_tries_one_call_per_group_and_each_function_first() {
     let program = format!("C_Login C_FindObjects {} C_CloseSession", SIGN.repeat(50));
     let expected = [
         "C_Sign #1",

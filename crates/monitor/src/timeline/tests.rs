@@ -31,7 +31,7 @@ fn lines(timeline: &Timeline, filter: CallFilter, now: u64) -> Vec<(u64, u64)> {
 }
 
 #[test]
-fn equal_calls_of_a_second_are_one_line_and_each_filter_finds_its_own() {
+fn equal_calls_are_merged_and_filterable() {
     let timeline = Timeline::default();
     for (time, call) in [
         (100, sign(0, "tls")),
@@ -84,7 +84,7 @@ fn a_flood_of_different_calls_is_counted_and_pushes_no_error_out() {
 }
 
 #[test]
-fn plots_have_rates_by_code_and_percentiles_and_gaps_where_nothing_was_measured() {
+fn plots_show_rates_percentiles_and_gaps() {
     let timeline = Timeline::default();
     timeline.add(failed(ReturnCode::PIN_INCORRECT), at(500), None);
     for call in 0..100 {

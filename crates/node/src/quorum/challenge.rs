@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answered_challenges_make_room_when_they_are_too_old_to_be_used_again() {
+    fn expired_challenges_are_evicted() {
         let challenges = Challenges::default();
         let code = |time, now| {
             let user = UserName::first_officer();

@@ -111,7 +111,7 @@ fn passwords_have_limits_and_may_have_any_bytes() {
 
 /// A cluster has at most 1,024 users.
 #[test]
-fn there_is_a_last_user() {
+fn user_count_is_limited() {
     let cluster = cluster(Profile::CloudHsm, 1);
     let mut officer = cluster.officer("admin", 1);
     cluster.crowd(limits::MAX_USERS - 6);

@@ -105,7 +105,7 @@ fn a_value_takes_as_many_registered_officers() {
 
 /// The approval of the officer who does it counts, and each officer counts once.
 #[test]
-fn the_requester_counts_and_everybody_once() {
+fn each_approver_counts_once_including_requester() {
     let (_cluster, mut officer) = governed(3, 2);
     let data = officer.token(Service::User);
     let too_few =
@@ -120,7 +120,7 @@ fn the_requester_counts_and_everybody_once() {
 }
 
 #[test]
-fn nobody_signed() {
+fn token_without_signatures_is_refused() {
     let (_cluster, mut officer) = governed(2, 2);
     let data = officer.token(Service::User);
     assert_eq!(

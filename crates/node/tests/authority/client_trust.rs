@@ -103,7 +103,7 @@ fn an_anchor_is_valid_in_its_first_and_in_its_last_second() {
 }
 
 #[test]
-fn what_cant_be_an_anchor_is_refused() {
+fn invalid_trust_anchor_is_refused() {
     let cluster = cluster(Profile::Standard, 1);
     let mut admin = cluster.officer("admin", 1);
     let good = anchor(&ec(&P256));

@@ -9,7 +9,7 @@ use crate::world::{cluster, secure_cluster};
 
 /// A user who owns keys can't be deleted.
 #[test]
-fn who_owns_keys_stays() {
+fn key_owner_cannot_be_deleted() {
     let cluster = cluster(Profile::CloudHsm, 1);
     let mut app = cluster.app(1);
     let key = app.aes(Attributes::new().with(A::TOKEN, true));
@@ -44,7 +44,7 @@ fn shares_end_with_the_user() {
 
 /// A key with the quorum value 2 keeps two users who can approve.
 #[test]
-fn who_must_approve_the_use_of_a_key_stays() {
+fn required_key_approver_cannot_be_deleted() {
     let cluster = cluster(Profile::Standard, 1);
     let mut app = cluster.app(1);
     let terms = KeyTerms { share_with: vec![name("other")], manage_quorum: 2, use_quorum: 2 };
@@ -100,7 +100,7 @@ fn the_last_officer_stays() {
 
 /// Under `cloudhsm` a user who is logged in on any node can't be changed or deleted.
 #[test]
-fn under_cloudhsm_who_is_logged_in_is_neither_changed_nor_deleted() {
+fn cloudhsm_protects_logged_in_user_from_changes() {
     let cluster = cluster(Profile::CloudHsm, 2);
     let mut officer = cluster.officer("admin", 1);
     for node in 0..2 {

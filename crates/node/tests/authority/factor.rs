@@ -222,7 +222,7 @@ fn ones_own_password_change_keeps_the_second_factor() {
 
 /// The key of a second factor can approve like any registered key.
 #[test]
-fn who_has_a_second_factor_approves_with_it() {
+fn second_factor_key_signs_approvals() {
     let cluster = cluster(Profile::Standard, 1);
     let mut olga = cluster.officer("olga", 2);
     enable(&mut olga, Role::Admin, "olga", signer("olga")).unwrap();

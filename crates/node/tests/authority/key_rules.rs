@@ -21,7 +21,7 @@ fn ec_pair(app: &mut Client, private: Attributes) -> (Handle, Handle) {
 
 /// PKCS#11 3.2 section 5.6.8: a login of the type `CKU_CONTEXT_SPECIFIC` is for one operation of one session.
 #[test]
-fn a_key_that_needs_a_login_for_each_use_gets_one_use_for_each_login() {
+fn always_authenticate_key_allows_one_use_per_login() {
     let world = world(Profile::Standard);
     let mut app = world.app(1);
     let careful = || Attributes::new().with(A::ALWAYS_AUTHENTICATE, true).with(A::SIGN, true);

@@ -137,7 +137,7 @@ fn a_user_whom_another_node_locks_during_a_login_is_locked() {
 }
 
 #[test]
-fn a_right_password_still_works_when_nothing_can_be_committed_and_resets_nothing() {
+fn login_works_without_commit_and_keeps_failure_count() {
     let cluster = secure_cluster(Profile::Standard, 1);
     let mut client = cluster.client(0, 1);
     guess_wrong(&mut client, 3);

@@ -148,7 +148,7 @@ fn refused(client: &mut Client, ticket: Option<&Ticket>, request: Request) -> bo
 }
 
 #[test]
-fn every_cell_holds() {
+fn permission_table_is_enforced() {
     for profile in [Profile::Standard, Profile::CloudHsm, Profile::Strict] {
         let cluster = cluster(profile, 1);
         let (mut nobody, mut officer, mut app) =
@@ -220,7 +220,7 @@ fn officers_find_keys_and_read_no_secrets() {
     let (cluster, key) = with_key();
     let mut officer = cluster.officer("admin", 2);
     assert!(officer.find(Attributes::new()).contains(&key));
-    assert_eq!(officer.attribute(key, A::VALUE), strongroom_wire::Answer::Sensitive);
+    assert_eq!(officer.attribute(key, A::VALUE), strongroom_wire::AttributeResult::Sensitive);
 }
 
 fn with_key() -> (Cluster, Handle) {

@@ -110,7 +110,7 @@ fn a_key_is_registered_only_while_the_login_holds() {
 
 /// A session object that becomes a token object can't be changed or destroyed by its old handle at the same time.
 #[test]
-fn what_becomes_a_token_object_isnt_changed_or_destroyed_meanwhile() {
+fn object_is_frozen_while_it_is_persisted() {
     let cluster = cluster(Profile::Standard, 1);
     let not_extractable = Attributes::new().with(A::EXTRACTABLE, false);
     for destroys in [true, false] {
@@ -135,7 +135,7 @@ fn what_becomes_a_token_object_isnt_changed_or_destroyed_meanwhile() {
 
 /// Requests of an officer who was deleted meanwhile fail.
 #[test]
-fn what_an_officer_asks_for_ends_with_the_officer() {
+fn deleted_officers_pending_change_fails() {
     let cluster = two_officers();
     let mut admin = cluster.officer("admin", 1);
     for request in [
@@ -161,7 +161,7 @@ fn a_key_isnt_left_to_a_later_user_of_the_name() {
 }
 
 #[test]
-fn who_makes_a_key_meanwhile_isnt_deleted() {
+fn user_who_creates_a_key_concurrently_is_not_deleted() {
     let cluster = cluster(Profile::Standard, 1);
     asks(&cluster, cluster.app(1), vec![token_key()]);
     let refused = cluster.officer("admin", 2).ask(delete(Role::CryptoUser, "app")).unwrap_err();
@@ -169,7 +169,7 @@ fn who_makes_a_key_meanwhile_isnt_deleted() {
 }
 
 #[test]
-fn a_key_isnt_shared_with_who_is_deleted_meanwhile() {
+fn key_is_not_shared_with_concurrently_deleted_user() {
     let cluster = cluster(Profile::Standard, 1);
     let mut app = cluster.app(1);
     let key = app.object(token_key()).handle;
@@ -187,7 +187,7 @@ fn a_key_isnt_shared_with_who_is_deleted_meanwhile() {
 }
 
 #[test]
-fn of_two_officers_who_create_or_delete_one_user_only_the_first_succeeds() {
+fn concurrent_user_changes_have_one_winner() {
     let cluster = cluster(Profile::Standard, 1);
     let mut admin = cluster.officer("admin", 1);
     let count = |admin: &mut Client| admin.users().iter().filter(|user| user.name == name("bob")).count();

@@ -291,7 +291,7 @@ impl Client {
         }
     }
 
-    pub(crate) fn attribute(&mut self, handle: Handle, attribute: AttributeType) -> Answer {
+    pub(crate) fn attribute(&mut self, handle: Handle, attribute: AttributeType) -> AttributeResult {
         match self.ask(Request::GetAttributes { handle, types: vec![attribute] }) {
             Ok(Response::Answers(mut answers)) => answers.pop().unwrap(),
             other => panic!("{other:?}"),

@@ -5,7 +5,7 @@ use strongroom_model::{
     ObjectClass, Params, ProfileSettings, ReturnCode, Value,
 };
 use strongroom_node::rules::Origin;
-use strongroom_wire::{Answer, Request, Response};
+use strongroom_wire::{AttributeResult, Request, Response};
 
 use crate::common::{Client, P256, World, world_under};
 
@@ -50,7 +50,7 @@ impl Kit {
                     other => panic!("{other:?}"),
                 }
             });
-        let Answer::Value(Value::Bytes(point)) = app.attribute(public, A::EC_POINT) else {
+        let AttributeResult::Value(Value::Bytes(point)) = app.attribute(public, A::EC_POINT) else {
             panic!("no point")
         };
         Self { world, app, wrapping, wrapped_secret, wrapped_private, deriving, point }

@@ -4,7 +4,6 @@
 mod common;
 mod kit;
 
-use kit::{Kit, Way, ways};
 use strongroom_model::{
     AttributeType as A, Attributes, CloudHsmOptions, Handle, HsmType, Mode, ObjectClass, Profile,
     ProfileSettings, Quirk, Quirks, ReturnCode, Shape, Value,
@@ -12,7 +11,9 @@ use strongroom_model::{
 use strongroom_node::rules::{
     Fallback, Motion, Origin, Supply, cell, conflicts, difference, exists, is_told, motion,
 };
-use strongroom_wire::{Answer, Request};
+use strongroom_wire::{AttributeResult, Request};
+
+use kit::{Kit, Way, ways};
 
 /// The profiles, and the variants of `cloudhsm`. The last variant supports all classes.
 fn regimes() -> Vec<ProfileSettings> {
@@ -167,8 +168,8 @@ fn templates_hold_what_the_table_says() {
                         let answer = kit.app.attribute(object, attribute);
                         let empty = attribute == A::CHECK_VALUE || attribute.is_key_material();
                         let right = match told {
-                            true => empty || answer == Answer::Value(value.clone()),
-                            false => answer == Answer::Invalid,
+                            true => empty || answer == AttributeResult::Value(value.clone()),
+                            false => answer == AttributeResult::Invalid,
                         };
                         if !right {
                             wrong.push(format!("{place}: it says {answer:?}"));
@@ -203,11 +204,11 @@ fn check_default(kit: &mut Kit, profile_settings: ProfileSettings, way: &Way, ob
         way.origin, way.class, way.key
     );
     let Some(cell) = cell(profile_settings, attribute, way.class, way.key, way.origin) else {
-        assert_eq!(answer, Answer::Invalid, "{place}");
+        assert_eq!(answer, AttributeResult::Invalid, "{place}");
         return;
     };
     if !is_told(profile_settings, attribute, way.class, way.key) {
-        assert_eq!(answer, Answer::Invalid, "{place}");
+        assert_eq!(answer, AttributeResult::Invalid, "{place}");
         return;
     }
     let wanted = match cell.fallback {
@@ -216,7 +217,7 @@ fn check_default(kit: &mut Kit, profile_settings: ProfileSettings, way: &Way, ob
         Fallback::Zero => Value::Ulong(0),
         Fallback::Absent | Fallback::Able | Fallback::Empty => return,
     };
-    assert!(way.base.contains(attribute) || answer == Answer::Value(wanted), "{place}");
+    assert!(way.base.contains(attribute) || answer == AttributeResult::Value(wanted), "{place}");
 }
 
 /// Each attribute of existing objects, changed and copied by their owner, and changed by an officer.
@@ -238,9 +239,9 @@ fn attributes_change_as_the_table_says() {
                         format!("{profile_settings:?}\n{:?} {:?}: {attribute} {value:?}", way.class, way.key);
                     let object = kit.make(way, way.base.clone()).expect("an object");
                     let before = kit.app.attribute(object, attribute);
-                    let same = before == Answer::Value(value.clone());
+                    let same = before == AttributeResult::Value(value.clone());
                     // These attributes exist but aren't shown.
-                    let hidden = before == Answer::Invalid
+                    let hidden = before == AttributeResult::Invalid
                         && difference(profile_settings, attribute, way.class, way.key).is_some();
                     let copied = kit.app.code(Request::Copy { handle: object, template: template.clone() });
                     check_move(
@@ -257,7 +258,8 @@ fn attributes_change_as_the_table_says() {
                     if way.class != ObjectClass::Data {
                         let token = way.base.clone().with(A::TOKEN, true);
                         let shared = kit.make(way, token).expect("a token object");
-                        let same = kit.app.attribute(shared, attribute) == Answer::Value(value.clone());
+                        let same =
+                            kit.app.attribute(shared, attribute) == AttributeResult::Value(value.clone());
                         let moved = officer
                             .code(Request::SetAttributes { handle: shared, template: template.clone() });
                         check_move(

@@ -49,7 +49,7 @@ fn requests(key: Handle, own: Handle) -> Vec<Request> {
 
 /// The code and the message are those for a handle without an object (docs/attacks.md, A28).
 #[test]
-fn a_handle_one_may_not_see_is_as_none() {
+fn hidden_handle_looks_invalid() {
     for profile in PROFILES {
         let world = world_of_people(profile);
         let (mut ann, mut ben) = (world.person("ann"), world.person("ben"));
@@ -86,7 +86,7 @@ fn a_handle_one_may_not_see_is_as_none() {
 
 /// It takes the same time, however many users the key is shared with (docs/attacks.md, A28).
 #[test]
-fn a_handle_one_may_not_see_takes_as_long_as_none() {
+fn hidden_handle_takes_as_long_as_invalid_one() {
     let world = world_of_people(Profile::Standard);
     let (mut ann, mut ben) = (world.person("ann"), world.person("ben"));
     let hidden = ann.aes(on_token());

@@ -4,7 +4,7 @@ use super::*;
 
 /// Compares random requests of many users for many keys with a short model of the rules.
 #[test]
-fn who_may_what_holds_through_any_history() {
+fn access_rules_hold_for_random_histories() {
     struct Known {
         handle: Handle,
         owner: usize,

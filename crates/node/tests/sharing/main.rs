@@ -5,13 +5,14 @@ mod common;
 mod hidden_handles;
 mod histories;
 
-use common::people::{terms, world_of_people};
-use common::{Client, P256, World, operation, world};
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, Error, Handle, Mechanism, MechanismType, Params, Profile,
     ReturnCode, Role, Value,
 };
-use strongroom_wire::{Answer, Ownership, Request, Response, StreamKind};
+use strongroom_wire::{AttributeResult, Ownership, Request, Response, StreamKind};
+
+use common::people::{terms, world_of_people};
+use common::{Client, P256, World, operation, world};
 
 const PROFILES: [Profile; 3] = [Profile::Standard, Profile::CloudHsm, Profile::Strict];
 const KWP: MechanismType = MechanismType::CLOUDHSM_AES_KEY_WRAP_ZERO_PAD;
@@ -57,7 +58,7 @@ fn open_key(client: &mut Client) -> Handle {
 }
 
 fn ecdh(client: &mut Client, public: Handle) -> Mechanism {
-    let Answer::Value(Value::Bytes(point)) = client.attribute(public, A::EC_POINT) else { panic!() };
+    let AttributeResult::Value(Value::Bytes(point)) = client.attribute(public, A::EC_POINT) else { panic!() };
     let params = Params::Ecdh { kdf: None, shared: Blob::new(), public: point };
     Mechanism { kind: MechanismType::ECDH1_DERIVE, params }
 }
@@ -79,8 +80,8 @@ fn a_sharee_uses_a_key_and_does_nothing_else_with_it() {
         assert_eq!(ben.find(Attributes::new()), [key]);
         assert!(cyd.find(Attributes::new()).is_empty());
         assert_eq!(ben.attribute(key, A::KEY_TYPE), ann.attribute(key, A::KEY_TYPE));
-        assert_eq!(ben.attribute(key, A::VALUE), Answer::Sensitive, "reading is exporting");
-        assert!(matches!(ann.attribute(key, A::VALUE), Answer::Value(_)));
+        assert_eq!(ben.attribute(key, A::VALUE), AttributeResult::Sensitive, "reading is exporting");
+        assert!(matches!(ann.attribute(key, A::VALUE), AttributeResult::Value(_)));
 
         // Wrapping another key is a use of the shared key, and being wrapped isn't.
         let extractable = ben.aes(Attributes::new().with(A::EXTRACTABLE, true).with(A::WRAP, true));
@@ -106,7 +107,7 @@ fn a_sharee_uses_a_key_and_does_nothing_else_with_it() {
 
 /// Keys can't change their owner. A user owns the keys that it creates with a shared key.
 #[test]
-fn what_is_made_with_a_shared_key_belongs_to_its_maker() {
+fn key_created_with_shared_key_belongs_to_creator() {
     let world = world_of_people(Profile::Standard);
     let (mut ann, mut ben) = (world.person("ann"), world.person("ben"));
     let wrapping = open_key(&mut ann);
@@ -250,7 +251,7 @@ fn sharing_takes_the_owner_a_token_key_and_another_crypto_user() {
 }
 
 #[test]
-fn whose_a_key_is_may_be_asked_by_whoever_sees_it() {
+fn owner_is_readable_for_any_visible_key() {
     let world = world_of_people(Profile::CloudHsm);
     let (mut ann, mut ben, mut cyd) = (world.person("ann"), world.person("ben"), world.person("cyd"));
     let template = on_token().with(A::VALUE_LEN, 16);
@@ -284,8 +285,8 @@ fn an_officer_finds_keys_but_neither_material_nor_data() {
         let data = ann.object(create).handle;
         assert_eq!(officer.find(Attributes::new()), [key]);
         assert_eq!(officer.find(named("k")), [key]);
-        assert_eq!(officer.attribute(key, A::LABEL), Answer::Value(b"k".as_slice().into()));
-        assert_eq!(officer.attribute(key, A::VALUE), Answer::Sensitive);
+        assert_eq!(officer.attribute(key, A::LABEL), AttributeResult::Value(b"k".as_slice().into()));
+        assert_eq!(officer.attribute(key, A::VALUE), AttributeResult::Sensitive);
         assert_eq!(officer.code(Request::Object { handle: data }), ReturnCode::OBJECT_HANDLE_INVALID);
         assert_eq!(officer.code(encrypt(key)), ReturnCode::USER_NOT_LOGGED_IN);
         let destroy = Request::Destroy { handle: key };

@@ -16,7 +16,7 @@ pub trait EtcdClient: Send + Sync {
     /// # Errors
     ///
     /// See [`EtcdError`].
-    fn transact(&self, transaction: &Transaction) -> Result<Answer, EtcdError>;
+    fn transact(&self, transaction: &Transaction) -> Result<TxnResponse, EtcdError>;
 
     /// Returns the next records whose keys begin with `prefix`, as they were at a revision, in the order of their keys.
     /// `after` is the last key of the previous page. The page after the last is empty.
@@ -86,7 +86,7 @@ pub enum Operation {
 
 /// The answer to a transaction.
 #[derive(Clone, Debug)]
-pub struct Answer {
+pub struct TxnResponse {
     /// Whether the conditions held.
     pub succeeded: bool,
     /// The id of the etcd cluster.
@@ -97,7 +97,7 @@ pub struct Answer {
     pub records: Vec<EtcdRecord>,
 }
 
-impl Answer {
+impl TxnResponse {
     /// Returns a record that the transaction read.
     pub(super) fn record(&self, key: &[u8]) -> Option<&EtcdRecord> {
         self.records.iter().find(|record| record.key == key)

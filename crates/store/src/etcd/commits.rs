@@ -158,7 +158,7 @@ impl EtcdStore {
     }
 
     /// Finds out why a transaction's conditions didn't hold.
-    fn why_not(&self, answer: &Answer, position: Position) -> Result<Attempt, StoreError> {
+    fn why_not(&self, answer: &TxnResponse, position: Position) -> Result<Attempt, StoreError> {
         let fence = answer.record(&self.keys.fence);
         self.check_fence(fence)?;
         let head = answer.record(&self.keys.head);

@@ -172,7 +172,7 @@ impl EtcdStore {
     }
 
     /// Returns the revision of the last commit in an answer; `None` if it can't be read, or comes from another etcd.
-    fn last_revision(&self, answer: &Answer) -> Option<Revision> {
+    fn last_revision(&self, answer: &TxnResponse) -> Option<Revision> {
         if answer.cluster != self.state.lock().cluster {
             return None;
         }

@@ -62,7 +62,7 @@ impl EtcdStore {
         self.transact(Transaction { when, then, ..Transaction::default() }).map(drop)
     }
 
-    fn transact(&self, transaction: Transaction) -> Result<Answer, StoreError> {
+    fn transact(&self, transaction: Transaction) -> Result<TxnResponse, StoreError> {
         self.client.transact(&transaction).map_err(|error| Self::unreachable(&error))
     }
 }

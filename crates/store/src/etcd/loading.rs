@@ -29,7 +29,7 @@ impl EtcdStore {
                 return Err(StoreError::Stopped(LOSS_ELSEWHERE.to_owned()));
             }
         }
-        let present = |answer: &Answer| {
+        let present = |answer: &TxnResponse| {
             let record = answer.record(&self.keys.own)?;
             Some((record.changed, decode::<Presence>(&record.value).ok()?))
         };
@@ -75,7 +75,7 @@ impl EtcdStore {
     }
 
     /// Reads everything but the records.
-    pub(super) fn ask(&self) -> Result<Answer, StoreError> {
+    pub(super) fn ask(&self) -> Result<TxnResponse, StoreError> {
         let get = |key: &Vec<u8>| Operation::Get(key.clone());
         let then = vec![
             get(&self.keys.head),
@@ -89,12 +89,12 @@ impl EtcdStore {
     }
 
     /// Returns whether a daemon has told that etcd lacks something.
-    pub(super) fn has_loss(&self, answer: &Answer) -> bool {
+    pub(super) fn has_loss(&self, answer: &TxnResponse) -> bool {
         answer.record(&self.keys.loss).is_some_and(|record| Loss::is_noticed(&record.value))
     }
 
     /// Checks that etcd has what this daemon has acknowledged.
-    fn check_acknowledged(&self, answer: &Answer, acknowledged: Acknowledged) -> Result<(), StoreError> {
+    fn check_acknowledged(&self, answer: &TxnResponse, acknowledged: Acknowledged) -> Result<(), StoreError> {
         let Acknowledged { cluster, etcd, revision } = acknowledged;
         let head = answer.record(&self.keys.head).map(|record| decode::<Head>(&record.value)).transpose()?;
         let has = head.map_or(0, |head| head.revision);
@@ -126,7 +126,7 @@ impl EtcdStore {
         Err(Self::unreachable(&problem))
     }
 
-    fn records_at(&self, answer: &Answer) -> Result<Result<Snapshot, EtcdError>, StoreError> {
+    fn records_at(&self, answer: &TxnResponse) -> Result<Result<Snapshot, EtcdError>, StoreError> {
         let at = answer.revision;
         let found = match self.read_all(&self.keys.records(), at) {
             Err(error) => return Ok(Err(error)),
@@ -173,7 +173,7 @@ impl EtcdStore {
         }
     }
 
-    fn watch_from(&self, answer: &Answer, head: Position) {
+    fn watch_from(&self, answer: &TxnResponse, head: Position) {
         let watch = {
             let mut inner = self.state.lock();
             let now = self.client.now();

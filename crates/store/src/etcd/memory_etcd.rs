@@ -40,7 +40,7 @@ impl EtcdContent {
     /// # Errors
     ///
     /// [`EtcdError::Refused`] if it's too large.
-    pub fn transact(&mut self, transaction: &Transaction) -> Result<Answer, EtcdError> {
+    pub fn transact(&mut self, transaction: &Transaction) -> Result<TxnResponse, EtcdError> {
         let Transaction { when, then, otherwise } = transaction;
         if [when.len(), then.len(), otherwise.len()].into_iter().any(|count| count > MAX_OPERATIONS) {
             return Err(EtcdError::Refused("too many operations in txn request".to_owned()));
@@ -84,7 +84,7 @@ impl EtcdContent {
         if self.events.len() > before {
             self.revision = next;
         }
-        Ok(Answer { succeeded, cluster: self.cluster, revision: self.revision, records })
+        Ok(TxnResponse { succeeded, cluster: self.cluster, revision: self.revision, records })
     }
 
     /// Returns a page of records. It has the present ones only, so `at` must be the present revision.
@@ -200,7 +200,7 @@ impl MemoryEtcd {
 }
 
 impl EtcdClient for MemoryEtcd {
-    fn transact(&self, transaction: &Transaction) -> Result<Answer, EtcdError> {
+    fn transact(&self, transaction: &Transaction) -> Result<TxnResponse, EtcdError> {
         let mut watches = self.watches.lock();
         let (answer, events) = {
             let mut content = self.content.lock();

@@ -30,7 +30,7 @@ use parking_lot::Mutex;
 
 pub use self::acknowledged::{Acknowledged, AcknowledgedFile, Memo};
 pub use self::client::{
-    Answer, EtcdClient, EtcdError, EtcdEvent, EtcdRecord, EtcdRevision, Operation, Signal, Transaction,
+    EtcdClient, EtcdError, EtcdEvent, EtcdRecord, EtcdRevision, Operation, Signal, Transaction, TxnResponse,
     Watch, Watcher,
 };
 use self::guests::GuestList;

@@ -51,7 +51,7 @@ struct Known {
 
 impl EtcdStore {
     /// Returns whether an answer shows that the others wait for this daemon.
-    pub(super) fn is_awaited(&self, answer: &Answer) -> bool {
+    pub(super) fn is_awaited(&self, answer: &TxnResponse) -> bool {
         let own = answer.record(&self.keys.own).and_then(|record| decode::<Presence>(&record.value).ok());
         own.is_some_and(|own| !own.is_out && own.start == self.start)
     }
@@ -88,7 +88,7 @@ impl EtcdStore {
     }
 
     /// Asks the question. With the revision of this daemon's last presence, it also writes a new one.
-    fn ask_for_head(&self, applied: Revision, known: Option<EtcdRevision>) -> Result<Answer, EtcdError> {
+    fn ask_for_head(&self, applied: Revision, known: Option<EtcdRevision>) -> Result<TxnResponse, EtcdError> {
         let answer = self.client.transact(&self.question(applied, known))?;
         let present = answer.record(&self.keys.own).map(|record| record.changed);
         // An earlier presence is evidence of a restored etcd.
@@ -100,7 +100,7 @@ impl EtcdStore {
     }
 
     /// Notes what etcd has, so that a later start notices if it has less.
-    fn note_acknowledged(&self, answer: &Answer, revision: Revision) {
+    fn note_acknowledged(&self, answer: &TxnResponse, revision: Revision) {
         let acknowledged = Acknowledged { cluster: answer.cluster, etcd: answer.revision, revision };
         if let Err(error) = self.memo.lock().write(Some(acknowledged)) {
             tracing::warn!("{error}");
@@ -108,7 +108,7 @@ impl EtcdStore {
     }
 
     /// Evaluates the answer to a question that was asked at `sent`, with what was known then.
-    fn note_answer(&self, answer: &Answer, sent: Duration, applied: Revision, known: Known) {
+    fn note_answer(&self, answer: &TxnResponse, sent: Duration, applied: Revision, known: Known) {
         let now = self.client.now();
         let head = answer.record(&self.keys.head).and_then(|record| decode::<Head>(&record.value).ok());
         let revision = head.map_or(0, |head| head.revision);

@@ -37,7 +37,7 @@ impl Logouts {
 }
 
 #[test]
-fn a_logout_waits_for_the_issuer_and_for_daemons_with_the_program_as_a_guest() {
+fn logout_waits_for_issuer_and_guest_hosts() {
     for (program, issuer, waits) in [(OTHER, 1, false), (OTHER, 2, true), (GUEST, 1, true)] {
         let logouts = Logouts::new();
         let _guest = logouts.two.admit(GUEST).unwrap();
@@ -46,7 +46,7 @@ fn a_logout_waits_for_the_issuer_and_for_daemons_with_the_program_as_a_guest() {
 }
 
 #[test]
-fn a_daemon_learns_of_a_logout_that_did_not_wait_for_it_before_it_admits_the_program() {
+fn daemon_reads_missed_logout_before_admitting_client() {
     let logouts = Logouts::new();
     assert!(!logouts.waits(GUEST, 1));
     assert_eq!(logouts.two.admit(GUEST).unwrap().revision, 1);

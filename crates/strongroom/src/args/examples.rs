@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_documentation_tells_to_type_are_commands() {
+    fn documented_commands_parse() {
         let mut count = 0;
         for file in std::fs::read_dir(docs()).expect("the documentation") {
             let text = std::fs::read_to_string(file.expect("a file").path()).expect("a text");

@@ -25,12 +25,12 @@ use crate::args::{BackupCommand, BackupImage};
 use crate::daemon::{
     refused, {self},
 };
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, say};
 use crate::{client_config, files, module_path, secrets};
 
 /// Creates, lists, checks, changes and restores backups.
-pub(crate) fn run(command: &BackupCommand) -> Result<Output, Failure> {
+pub(crate) fn run(command: &BackupCommand) -> Result<Output, CliError> {
     match command {
         BackupCommand::Create(selection) => {
             let (home, cluster) = node::cluster_of(selection)?;
@@ -69,13 +69,13 @@ pub(crate) fn run(command: &BackupCommand) -> Result<Output, Failure> {
     }
 }
 
-fn list(home: &Home, cluster: Option<String>) -> Result<Output, Failure> {
+fn list(home: &Home, cluster: Option<String>) -> Result<Output, CliError> {
     let all: Vec<BackupInfo> =
         call(home, ControlRequest::Backup(Ask::List { cluster })).map_err(refused(ErrorCode::Backup))?;
     Ok(table(&all).with(json!({ "backups": all.iter().map(json).collect::<Vec<_>>() })))
 }
 
-fn verify(home: &Home, selection: &BackupImage) -> Result<Output, Failure> {
+fn verify(home: &Home, selection: &BackupImage) -> Result<Output, CliError> {
     let mut given = Given::open(selection)?;
     let _alone = lock(home)?;
     let (source, _staged) = given.source(home)?;
@@ -100,7 +100,7 @@ struct Restore<'a> {
     replace: bool,
 }
 
-fn restore(home: &Home, selection: &BackupImage, options: &Restore<'_>) -> Result<Output, Failure> {
+fn restore(home: &Home, selection: &BackupImage, options: &Restore<'_>) -> Result<Output, CliError> {
     // What is missing must be reported before the restore, not after it.
     let module = module_path::find()?;
     // Root may read files that the daemon's user can't.
@@ -108,7 +108,7 @@ fn restore(home: &Home, selection: &BackupImage, options: &Restore<'_>) -> Resul
     let is_running = daemon::status(home)?.is_some();
     if !is_running {
         up::act_as_owner(home)?;
-        home.prepare().map_err(Failure::from)?;
+        home.prepare().map_err(CliError::from)?;
     }
     let _alone = secrets::lock(home)?;
     let mut restore = || {
@@ -160,7 +160,7 @@ fn restore(home: &Home, selection: &BackupImage, options: &Restore<'_>) -> Resul
 }
 
 /// Returns the failure for the name of a cluster that works.
-fn taken(home: &Home, name: &str) -> Result<Failure, Failure> {
+fn taken(home: &Home, name: &str) -> Result<CliError, CliError> {
     let status = daemon::status(home)?;
     let found = status.iter().flat_map(|status| &status.clusters).find(|cluster| cluster.name == name);
     let message = match found {
@@ -172,7 +172,7 @@ fn taken(home: &Home, name: &str) -> Result<Failure, Failure> {
             "there is a cluster {name} already, and a restore never overwrites a cluster: choose another --name"
         ),
     };
-    Ok(Failure::new(ErrorCode::ClusterExists, message))
+    Ok(CliError::new(ErrorCode::ClusterExists, message))
 }
 
 /// Tells what a user needs to know after a restore.
@@ -189,12 +189,12 @@ fn message(home: &Home, restored: &Restored) -> String {
     message
 }
 
-fn changed(home: &Home, ask: Ask, sentence: impl Fn(&BackupInfo) -> String) -> Result<Output, Failure> {
+fn changed(home: &Home, ask: Ask, sentence: impl Fn(&BackupInfo) -> String) -> Result<Output, CliError> {
     let info = one(home, ask)?;
     Ok(say(sentence(&info)).with(json(&info)))
 }
 
-fn one(home: &Home, ask: Ask) -> Result<BackupInfo, Failure> {
+fn one(home: &Home, ask: Ask) -> Result<BackupInfo, CliError> {
     call(home, ControlRequest::Backup(ask)).map_err(refused(ErrorCode::Backup))
 }
 
@@ -206,7 +206,7 @@ struct Given {
 }
 
 impl Given {
-    fn open(selection: &BackupImage) -> Result<Self, Failure> {
+    fn open(selection: &BackupImage) -> Result<Self, CliError> {
         let file = selection.file.as_ref().map(|path| match File::open(path) {
             Ok(file) if file.metadata().is_ok_and(|found| found.is_file()) => Ok((path.clone(), file)),
             Ok(_) => Err(unusable(path, "read", &"it isn't a file")),
@@ -215,13 +215,13 @@ impl Given {
         let keys = selection.keys.as_ref().map(|folder| {
             let folder = Home::new(folder);
             let read = |path: PathBuf| files::read_small(&path);
-            Ok::<_, Failure>(KeyCopies { root: read(folder.root_key())?, maker: read(folder.maker_key())? })
+            Ok::<_, CliError>(KeyCopies { root: read(folder.root_key())?, maker: read(folder.maker_key())? })
         });
         Ok(Self { id: selection.id.clone(), file: file.transpose()?, keys: keys.transpose()? })
     }
 
     /// Returns the backup as the daemon finds it.
-    fn source(&mut self, home: &Home) -> Result<(BackupSource, Option<Staged>), Failure> {
+    fn source(&mut self, home: &Home) -> Result<(BackupSource, Option<Staged>), CliError> {
         match (&self.id, &mut self.file) {
             (Some(id), _) => Ok((BackupSource::Id(id.clone()), None)),
             (None, Some((path, file))) => {
@@ -231,7 +231,7 @@ impl Given {
                     .map_err(|error| unusable(path, "copied to the home directory", &error))?;
                 Ok((BackupSource::File(staged.0.clone()), Some(staged)))
             }
-            (None, None) => Err(Failure::new(ErrorCode::Usage, "name the backup with --id or --file")),
+            (None, None) => Err(CliError::new(ErrorCode::Usage, "name the backup with --id or --file")),
         }
     }
 }
@@ -241,7 +241,7 @@ impl Given {
 struct Staged(PathBuf);
 
 impl Staged {
-    fn new(home: &Home) -> Result<Self, Failure> {
+    fn new(home: &Home) -> Result<Self, CliError> {
         let path = home.path().join("image.new");
         // A command that was killed may have left it.
         match fs::remove_file(&path) {
@@ -265,10 +265,10 @@ impl Drop for Staged {
 }
 
 /// Writes the image of a backup to a new file.
-fn export(home: &Home, id: &str, to: &Path) -> Result<Output, Failure> {
+fn export(home: &Home, id: &str, to: &Path) -> Result<Output, CliError> {
     let mut target = File::options().write(true).create_new(true).mode(0o600).open(to).map_err(|error| {
         match error.kind() {
-            ErrorKind::AlreadyExists => Failure::new(
+            ErrorKind::AlreadyExists => CliError::new(
                 ErrorCode::FileExists,
                 format!("{} exists: choose another name, or delete it", to.display()),
             ),
@@ -289,19 +289,19 @@ fn export(home: &Home, id: &str, to: &Path) -> Result<Output, Failure> {
 }
 
 /// Locks a home directory, in which a daemon must run.
-fn lock(home: &Home) -> Result<File, Failure> {
+fn lock(home: &Home) -> Result<File, CliError> {
     match daemon::status(home)? {
         Some(_) => secrets::lock(home),
         None => Err(refused(ErrorCode::Backup)(ControlError::NotRunning { home: home.path().to_owned() })),
     }
 }
 
-fn unusable(path: &Path, what: &str, error: &dyn std::fmt::Display) -> Failure {
-    Failure::new(ErrorCode::File, format!("{} can't be {what}: {error}", path.display()))
+fn unusable(path: &Path, what: &str, error: &dyn std::fmt::Display) -> CliError {
+    CliError::new(ErrorCode::File, format!("{} can't be {what}: {error}", path.display()))
 }
 
 /// Makes a path absolute, because the output may be read elsewhere.
-fn absolute(path: &Path) -> Result<PathBuf, Failure> {
+fn absolute(path: &Path) -> Result<PathBuf, CliError> {
     std::path::absolute(path).map_err(|error| unusable(path, "resolved", &error))
 }
 

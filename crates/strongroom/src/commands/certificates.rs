@@ -9,26 +9,29 @@ use strongroom_daemon_control::{ClusterCertificates, ControlRequest, call};
 use super::node::select;
 use crate::args::{ClusterSelector, Initialize};
 use crate::daemon::refused;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::files;
 use crate::key_file::KeyFile;
 use crate::output::{Output, Text, say};
 
 /// Returns the certificates of a cluster, and writes them into a directory if one is given.
-pub(crate) fn show(selector: &ClusterSelector, save: Option<&Path>) -> Result<Output, Failure> {
+pub(crate) fn show(selector: &ClusterSelector, save: Option<&Path>) -> Result<Output, CliError> {
     let (home, cluster) = select(&selector.home, selector.cluster.as_deref())?;
     let found = call(&home, ControlRequest::Certificates { cluster }).map_err(refused(ErrorCode::Cluster))?;
     let parts = parts(&found);
     let mut text = Text::new();
     if let Some(folder) = save {
         fs::create_dir_all(folder).map_err(|error| {
-            Failure::new(
+            CliError::new(
                 ErrorCode::File,
                 format!("the directory {} can't be created: {error}", folder.display()),
             )
         })?;
         let folder = std::path::absolute(folder).map_err(|error| {
-            Failure::new(ErrorCode::File, format!("the path {} can't be resolved: {error}", folder.display()))
+            CliError::new(
+                ErrorCode::File,
+                format!("the path {} can't be resolved: {error}", folder.display()),
+            )
         })?;
         for (_, file, pem) in &parts {
             files::replace(&folder.join(file), 0o644, pem.as_bytes())?;
@@ -49,7 +52,7 @@ pub(crate) fn show(selector: &ClusterSelector, save: Option<&Path>) -> Result<Ou
 }
 
 /// Installs the certificate that the customer's CA has signed.
-pub(crate) fn initialize(arguments: &Initialize) -> Result<Output, Failure> {
+pub(crate) fn initialize(arguments: &Initialize) -> Result<Output, CliError> {
     let (home, cluster) = select(&arguments.selector.home, arguments.selector.cluster.as_deref())?;
     let text = say(format!("Initialized cluster {cluster}. Next, run `strongroom cluster activate`."));
     let request = ControlRequest::Initialize {

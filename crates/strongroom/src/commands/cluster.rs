@@ -6,7 +6,7 @@ use strongroom_wire::{ClusterInfo, Extras, Request, Response};
 
 use super::{certificates, mtls};
 use crate::args::{ClusterCommand, ClusterSelector};
-use crate::failure::Failure;
+use crate::error::CliError;
 use crate::output::Column::{Extra, Whole};
 use crate::output::{Output, Row, Text, plain, say};
 use crate::password::{self, PasswordArg, blob};
@@ -14,7 +14,7 @@ use crate::session::SessionManager;
 use crate::views;
 
 /// Activates and initializes a cluster and shows its nodes. The output is that of cloudhsm-cli.
-pub(crate) fn run(sessions: &SessionManager, command: &ClusterCommand) -> Result<Output, Failure> {
+pub(crate) fn run(sessions: &SessionManager, command: &ClusterCommand) -> Result<Output, CliError> {
     match command {
         ClusterCommand::Activate { selector, password } => activate(sessions, selector, password.as_ref()),
         ClusterCommand::Certificates { selector, save } => certificates::show(selector, save.as_deref()),
@@ -28,7 +28,7 @@ fn activate(
     sessions: &SessionManager,
     selector: &ClusterSelector,
     password: Option<&PasswordArg>,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     let session = sessions.anonymous(selector)?;
     let password = password::new("the password of the officer admin", password)?;
     session.done(&Extras::default(), &Request::Activate { password: blob(&password) })?;
@@ -36,7 +36,7 @@ fn activate(
     Ok(text.with("Cluster activation successful".into()))
 }
 
-fn hsm_info(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, Failure> {
+fn hsm_info(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, CliError> {
     let session = sessions.anonymous(selector)?;
     let answers = views::ask_all(&session, &Request::Info, |response| match response {
         Response::Cluster(info) => Some(info),

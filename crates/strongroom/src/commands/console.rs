@@ -10,14 +10,14 @@ use crate::args::{
     METRICS_ADDRESS, {self},
 };
 use crate::daemon::refused;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, say};
 
 /// A free port on the loopback.
 pub(super) const ANY: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
 /// Starts the console, unless it runs, and returns its address. Or stops it.
-pub(crate) fn run(arguments: &args::Console) -> Result<Output, Failure> {
+pub(crate) fn run(arguments: &args::Console) -> Result<Output, CliError> {
     let home = super::home(&arguments.home);
     if arguments.stop {
         call::<()>(&home, ControlRequest::StopConsole).map_err(refused(ErrorCode::Daemon))?;
@@ -36,7 +36,7 @@ pub(super) fn start(
     home: &Home,
     console: Option<SocketAddr>,
     metrics: Option<SocketAddr>,
-) -> Result<MonitorStatus, Failure> {
+) -> Result<MonitorStatus, CliError> {
     let request = ControlRequest::Monitor { console, metrics };
     let status: MonitorStatus = match call(home, request) {
         Ok(status) => status,
@@ -62,7 +62,7 @@ fn check_address(
     wanted: Option<SocketAddr>,
     actual: Option<SocketAddr>,
     home: &Home,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let (Some(wanted), Some(actual)) = (wanted, actual) else { return Ok(()) };
     if wanted == actual || wanted.port() == 0 {
         return Ok(());
@@ -72,7 +72,7 @@ fn check_address(
          `strongroom down --home {}`",
         home.path().display()
     );
-    Err(Failure::new(ErrorCode::DaemonRuns, message))
+    Err(CliError::new(ErrorCode::DaemonRuns, message))
 }
 
 /// Returns the console's address with its token, which browsers don't send to the server; null if it doesn't run.

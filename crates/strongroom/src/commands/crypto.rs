@@ -15,13 +15,13 @@ use crate::args::{
     SignWhole, SignatureOption, Verify, VerifyCommand, VerifyWhole, WholeMessage,
 };
 use crate::attributes::Filter;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, say};
 use crate::session::SessionManager;
 use crate::tokens::{from_base64, meanings, read_approvals, to_base64};
 
 /// Signs data and verifies signatures. The output is that of cloudhsm-cli.
-pub(crate) fn run(sessions: &SessionManager, command: &CryptoCommand) -> Result<Output, Failure> {
+pub(crate) fn run(sessions: &SessionManager, command: &CryptoCommand) -> Result<Output, CliError> {
     match command {
         CryptoCommand::Sign(SignCommand::Ecdsa(arguments)) => {
             sign(sessions, arguments, Algorithm::Ecdsa, None)
@@ -65,7 +65,7 @@ fn sign(
     arguments: &Sign,
     algorithm: Algorithm,
     pss: Option<Pss>,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     let message = &arguments.message;
     let filter = filter(&message.key_filter, ObjectClass::PrivateKey)?;
     let (mechanism, data) = (mechanism(algorithm, message, pss)?, digested(message)?);
@@ -81,7 +81,7 @@ enum Scheme {
     Ed25519ph(HashName),
 }
 
-fn sign_whole(sessions: &SessionManager, arguments: &SignWhole, scheme: Scheme) -> Result<Output, Failure> {
+fn sign_whole(sessions: &SessionManager, arguments: &SignWhole, scheme: Scheme) -> Result<Output, CliError> {
     let made = whole(&arguments.message, ObjectClass::PrivateKey, scheme)?;
     signed(sessions, &arguments.access, &arguments.approval, made)
 }
@@ -99,7 +99,7 @@ fn signed(
     access: &Access,
     approval: &ApprovalOption,
     made: SignatureInput,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     let SignatureInput { filter, mechanism, data, digested } = made;
     let approvals = read_approvals([&approval.approval])?;
     let session = sessions.login(access, Role::CryptoUser)?;
@@ -117,7 +117,7 @@ fn verify(
     arguments: &Verify,
     algorithm: Algorithm,
     pss: Option<Pss>,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     let message = &arguments.message;
     let filter = filter(&message.key_filter, ObjectClass::PublicKey)?;
     let (mechanism, data) = (mechanism(algorithm, message, pss)?, digested(message)?);
@@ -129,7 +129,7 @@ fn verify_whole(
     sessions: &SessionManager,
     arguments: &VerifyWhole,
     scheme: Scheme,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     let made = whole(&arguments.message, ObjectClass::PublicKey, scheme)?;
     verified(sessions, &arguments.access, &arguments.signature, made)
 }
@@ -139,18 +139,18 @@ fn verified(
     access: &Access,
     signature: &SignatureOption,
     made: SignatureInput,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     let SignatureInput { filter, mechanism, data, digested } = made;
     let signatures = match (&signature.signature, &signature.signature_path) {
         (Some(text), _) => vec![from_base64(text).ok_or_else(|| {
-            Failure::new(
+            CliError::new(
                 ErrorCode::Usage,
                 "--signature isn't base64: give the bytes in a file with --signature-path",
             )
         })?],
         (None, Some(path)) => meanings(crate::files::read_output(path)?, "signature"),
         (None, None) => {
-            return Err(Failure::new(
+            return Err(CliError::new(
                 ErrorCode::Usage,
                 "there is no signature: give --signature or --signature-path",
             ));
@@ -179,12 +179,12 @@ fn verified(
             }
         }
     }
-    Err(Failure::verbatim("Signature verification failed"))
+    Err(CliError::verbatim("Signature verification failed"))
 }
 
 /// Parses the filter for a key. Without a class in it, only keys of `class` match, because both keys of a pair often have the
 /// same label.
-fn filter(key_filter: &[String], class: ObjectClass) -> Result<Filter, Failure> {
+fn filter(key_filter: &[String], class: ObjectClass) -> Result<Filter, CliError> {
     let mut filter = Filter::parse(key_filter)?;
     if filter.reference.is_none() && !filter.template.contains(AttributeType::CLASS) {
         filter.template.set(AttributeType::CLASS, class.to_ck());
@@ -192,11 +192,11 @@ fn filter(key_filter: &[String], class: ObjectClass) -> Result<Filter, Failure> 
     Ok(filter)
 }
 
-fn mechanism(algorithm: Algorithm, message: &Message, pss: Option<Pss>) -> Result<Mechanism, Failure> {
+fn mechanism(algorithm: Algorithm, message: &Message, pss: Option<Pss>) -> Result<Mechanism, CliError> {
     let hash = message.hash_function.hash();
     let spec = MECHANISMS.iter().find(|spec| (spec.algorithm, spec.hash) == (algorithm, Some(hash)));
     let kind =
-        spec.ok_or_else(|| Failure::new(ErrorCode::Internal, format!("no mechanism has {hash:?}")))?.kind;
+        spec.ok_or_else(|| CliError::new(ErrorCode::Internal, format!("no mechanism has {hash:?}")))?.kind;
     let params = pss.map_or(Params::None, |pss| {
         let (mgf, salt) = pss.complete(hash);
         Params::Pss { hash, mgf, salt }
@@ -205,10 +205,10 @@ fn mechanism(algorithm: Algorithm, message: &Message, pss: Option<Pss>) -> Resul
 }
 
 /// Returns the key's handle. For Ed25519 it checks the curve, because other Edwards curves have the same mechanism.
-fn usable(key: ObjectInfo, mechanism: &Mechanism) -> Result<Handle, Failure> {
+fn usable(key: ObjectInfo, mechanism: &Mechanism) -> Result<Handle, CliError> {
     let is_other = key.key_type == Some(KeyType::EcEdwards) && key.size != ED25519_BITS;
     if mechanism.kind == MechanismType::EDDSA && is_other {
-        return Err(Failure::new(
+        return Err(CliError::new(
             ErrorCode::Key,
             format!(
                 "the key {} isn't an Ed25519 key: add attr.curve=ed25519 to the filter",
@@ -223,7 +223,7 @@ fn usable(key: ObjectInfo, mechanism: &Mechanism) -> Result<Handle, Failure> {
 const ED25519_BITS: u32 = 255;
 
 /// Prepares a message, or the 64 bytes of its digest, for a scheme that gets the whole message.
-fn whole(message: &WholeMessage, class: ObjectClass, scheme: Scheme) -> Result<SignatureInput, Failure> {
+fn whole(message: &WholeMessage, class: ObjectClass, scheme: Scheme) -> Result<SignatureInput, CliError> {
     let mut data = read(&message.data)?;
     let (mechanism, instead) = match (scheme, message.data_type) {
         (Scheme::MlDsa, DataType::Raw) => (Mechanism::plain(MechanismType::ML_DSA), "sign its mu instead"),
@@ -234,7 +234,7 @@ fn whole(message: &WholeMessage, class: ObjectClass, scheme: Scheme) -> Result<S
             (Mechanism::plain(MechanismType::EDDSA), "use ed25519ph, which signs its hash")
         }
         (Scheme::Ed25519, DataType::Digest) => {
-            return Err(Failure::new(
+            return Err(CliError::new(
                 ErrorCode::Usage,
                 "Ed25519 signs the message itself: use ed25519ph to sign its digest",
             ));
@@ -247,14 +247,14 @@ fn whole(message: &WholeMessage, class: ObjectClass, scheme: Scheme) -> Result<S
             (Mechanism { kind: MechanismType::EDDSA, params }, "a SHA-512 digest has 64 bytes")
         }
         (Scheme::Ed25519ph(_), _) => {
-            return Err(Failure::new(
+            return Err(CliError::new(
                 ErrorCode::Usage,
                 "Ed25519ph uses only SHA-512: give --hash-function sha512, or leave the option out",
             ));
         }
     };
     if data.len() > limits::MAX_DATA {
-        return Err(Failure::new(
+        return Err(CliError::new(
             ErrorCode::Usage,
             format!(
                 "the data has {} bytes, more than the {} of one message: {instead}",
@@ -267,24 +267,24 @@ fn whole(message: &WholeMessage, class: ObjectClass, scheme: Scheme) -> Result<S
     Ok(SignatureInput { filter, mechanism, data, digested: matches!(scheme, Scheme::Ed25519ph(_)) })
 }
 
-fn read(data: &DataOption) -> Result<Blob, Failure> {
+fn read(data: &DataOption) -> Result<Blob, CliError> {
     match (&data.data, &data.data_path) {
         (Some(text), _) => from_base64(text).ok_or_else(|| {
-            Failure::new(ErrorCode::Usage, "--data isn't base64: give the bytes in a file with --data-path")
+            CliError::new(ErrorCode::Usage, "--data isn't base64: give the bytes in a file with --data-path")
         }),
         (None, Some(path)) => crate::files::read_data(path),
-        (None, None) => Err(Failure::new(ErrorCode::Usage, "there is no data: give --data or --data-path")),
+        (None, None) => Err(CliError::new(ErrorCode::Usage, "there is no data: give --data or --data-path")),
     }
 }
 
 /// Returns the digest to sign. The command hashes the message itself, so the message can have any length.
-fn digested(message: &Message) -> Result<Blob, Failure> {
+fn digested(message: &Message) -> Result<Blob, CliError> {
     let data = read(&message.data)?;
     let hash: Hash = message.hash_function.hash();
     match message.data_type {
         DataType::Raw => Ok(Blob::from(digest(hash, &[&data]))),
         DataType::Digest if data.len() == hash.len() => Ok(data),
-        DataType::Digest => Err(Failure::new(
+        DataType::Digest => Err(CliError::new(
             ErrorCode::Usage,
             format!(
                 "the digest has {} bytes, but --hash-function {} produces {}: if the data is the message \

@@ -4,11 +4,11 @@ use serde_json::json;
 
 use crate::args::HomeOption;
 use crate::daemon;
-use crate::failure::Failure;
+use crate::error::CliError;
 use crate::output::{Output, say};
 
 /// Stops the daemon if one runs, and its service.
-pub(crate) fn run(option: &HomeOption) -> Result<Output, Failure> {
+pub(crate) fn run(option: &HomeOption) -> Result<Output, CliError> {
     let home = super::home(option);
     let was_running = daemon::end_with_service(&home)?;
     let text = match was_running {

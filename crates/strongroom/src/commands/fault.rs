@@ -11,19 +11,19 @@ use strongroom_daemon_control::{
 };
 use strongroom_daemon_home::Home;
 use strongroom_explore::report::{count, duration};
-use strongroom_faults::{Inventory, MAX_PLAN, Plan, Problem};
+use strongroom_faults::{InvalidPlan, Inventory, MAX_PLAN, Plan};
 use strongroom_model::NodeId;
 
 use super::node::{cluster_of, show};
 use crate::args::{FaultCommand, NodeArgs, NodeFault};
 use crate::daemon::refused;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::files;
 use crate::output::Column::{Extra, Prose, Whole};
 use crate::output::{Output, Row, Text, say};
 
 /// Injects or ends a fault of a node, or manages the fault plan.
-pub(crate) fn run(command: &FaultCommand) -> Result<Output, Failure> {
+pub(crate) fn run(command: &FaultCommand) -> Result<Output, CliError> {
     match command {
         FaultCommand::Node(fault) => node(fault),
         FaultCommand::Load { file, selection } => {
@@ -64,12 +64,12 @@ pub(super) struct FaultPlanFile {
 
 impl FaultPlanFile {
     /// Reads a plan. `-` is standard input.
-    pub(super) fn read(file: &Path) -> Result<Self, Failure> {
+    pub(super) fn read(file: &Path) -> Result<Self, CliError> {
         let text = if file == Path::new("-") {
             let mut text = Vec::new();
             let read = io::stdin().take(MAX_PLAN as u64 + 1).read_to_end(&mut text);
             read.map_err(|error| {
-                Failure::new(ErrorCode::Input, format!("standard input can't be read: {error}"))
+                CliError::new(ErrorCode::Input, format!("standard input can't be read: {error}"))
             })?;
             text
         } else {
@@ -83,7 +83,7 @@ impl FaultPlanFile {
     }
 
     /// Checks that the plan's faults can happen to a cluster that doesn't exist yet.
-    pub(super) fn check_for_new(&self, cluster: &str, nodes: u16) -> Result<(), Failure> {
+    pub(super) fn check_for_new(&self, cluster: &str, nodes: u16) -> Result<(), CliError> {
         let nodes = (0..nodes).map(NodeId).collect();
         let inventory = Inventory { cluster: cluster.to_owned(), nodes, has_backup: false, uses_disk: true };
         self.plan.check(&inventory).map_err(|problem| wrong(&self.source, &problem))
@@ -95,15 +95,15 @@ impl FaultPlanFile {
     }
 
     /// Loads the plan for a cluster.
-    pub(super) fn load(self, home: &Home, cluster: &str) -> Result<FaultPlanStatus, Failure> {
+    pub(super) fn load(self, home: &Home, cluster: &str) -> Result<FaultPlanStatus, CliError> {
         send(home, cluster, FaultPlanCommand::Load { source: self.source, text: self.text })
     }
 }
 
-fn wrong(source: &str, problem: &Problem) -> Failure {
+fn wrong(source: &str, problem: &InvalidPlan) -> CliError {
     // The test kits write to standard input, so their users know of no file.
     let named = if source == "-" { String::new() } else { format!(" {source}") };
-    Failure::new(ErrorCode::FaultPlan, format!("the fault plan{named}: {problem}"))
+    CliError::new(ErrorCode::FaultPlan, format!("the fault plan{named}: {problem}"))
 }
 
 /// Sends a command about the fault plan of a cluster.
@@ -111,7 +111,7 @@ pub(super) fn send(
     home: &Home,
     cluster: &str,
     command: FaultPlanCommand,
-) -> Result<FaultPlanStatus, Failure> {
+) -> Result<FaultPlanStatus, CliError> {
     let request = ControlRequest::FaultPlan { cluster: cluster.to_owned(), command };
     call(home, request).map_err(refused(ErrorCode::FaultPlan))
 }
@@ -127,7 +127,7 @@ fn describe(mut text: Text, status: &FaultPlanStatus) -> Output {
 }
 
 /// Injects or ends a fault of a node, and returns the state of the cluster's nodes.
-fn node(fault: &NodeFault) -> Result<Output, Failure> {
+fn node(fault: &NodeFault) -> Result<Output, CliError> {
     let (of, fault, done) = translate(fault);
     let (home, cluster) = cluster_of(&of.selection)?;
     let cluster: ClusterStatus = call(&home, ControlRequest::Fault { cluster, node: NodeId(of.node), fault })

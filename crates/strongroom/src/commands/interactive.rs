@@ -4,7 +4,7 @@ use clap::error::ErrorKind;
 use zeroize::Zeroizing;
 
 use crate::args::{self, Command, Form, Interactive};
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer};
 use crate::password;
 use crate::session::SessionManager;
@@ -12,7 +12,7 @@ use crate::shell::{Grammar, Lines, split};
 
 /// Runs one command for each line, until `quit` or the end of the input. Lines that begin with # are comments. A line
 /// without `--json` and `--human` has the form `usual`.
-pub(crate) fn run(arguments: &Interactive, usual: Form) -> Result<Output, Failure> {
+pub(crate) fn run(arguments: &Interactive, usual: Form) -> Result<Output, CliError> {
     let grammar = Grammar::new(&arguments.selector);
     let mut lines = Lines::new(&grammar)?;
     let sessions = SessionManager::of_many_commands();
@@ -63,7 +63,7 @@ const fn is_help(kind: ErrorKind) -> bool {
     matches!(kind, ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand)
 }
 
-fn carry_out(sessions: &SessionManager, command: Command, printer: Printer) -> Result<Output, Failure> {
+fn carry_out(sessions: &SessionManager, command: Command, printer: Printer) -> Result<Output, CliError> {
     let name = match &command {
         Command::Up(_) => "up",
         Command::Run(_) => "run",
@@ -74,7 +74,7 @@ fn carry_out(sessions: &SessionManager, command: Command, printer: Printer) -> R
         Command::Interactive(_) => "interactive",
         _ => return super::run(sessions, command, printer),
     };
-    Err(Failure::new(
+    Err(CliError::new(
         ErrorCode::Interactive,
         format!("`{name}` doesn't work in interactive mode: run `quit`, then `strongroom {name}`"),
     ))

@@ -6,18 +6,18 @@ use strongroom_wire::ChallengeKind;
 use super::second_factor;
 use super::user::named;
 use crate::args::{ClusterSelector, Login, SecondFactor};
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, say};
 use crate::password;
 use crate::secrets::Secrets;
 use crate::session::{Session, SessionManager};
 
 /// Logs in; in interactive mode until `logout`.
-pub(crate) fn login(sessions: &SessionManager, arguments: &Login) -> Result<Output, Failure> {
+pub(crate) fn login(sessions: &SessionManager, arguments: &Login) -> Result<Output, CliError> {
     let Login { selector, username, role, .. } = arguments;
     let session = sessions.anonymous(selector)?;
     if let Some(logged_in) = session.logged_in_user() {
-        return Err(Failure::new(
+        return Err(CliError::new(
             ErrorCode::Login,
             format!(
                 "{} {} is logged in to cluster {} already: run `logout` first",
@@ -58,7 +58,7 @@ pub(crate) fn login(sessions: &SessionManager, arguments: &Login) -> Result<Outp
 }
 
 /// Logs out.
-pub(crate) fn logout(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, Failure> {
+pub(crate) fn logout(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, CliError> {
     let session = sessions.anonymous(selector)?;
     session.require_login()?;
     session.log_out()?;
@@ -69,7 +69,7 @@ pub(crate) fn logout(sessions: &SessionManager, selector: &ClusterSelector) -> R
 fn known_password(
     session: &Session,
     arguments: &Login,
-) -> Result<Option<zeroize::Zeroizing<String>>, Failure> {
+) -> Result<Option<zeroize::Zeroizing<String>>, CliError> {
     let mut secrets = Secrets::if_readable(session.home())?;
     let known = secrets.user_mut(session.cluster(), arguments.role, &arguments.username);
     Ok(known.map(|known| known.password.clone().into()))

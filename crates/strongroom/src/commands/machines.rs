@@ -14,7 +14,7 @@ use crate::args::{HomeOption, Join, MoveStore, StoreCommand};
 use crate::daemon::{
     refused, {self},
 };
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, say};
 use crate::{client_config, module_path, secrets};
 
@@ -22,7 +22,7 @@ use crate::{client_config, module_path, secrets};
 const HOME: &str = "home";
 
 /// Creates an invitation for another machine.
-pub(crate) fn invite(option: &HomeOption) -> Result<Output, Failure> {
+pub(crate) fn invite(option: &HomeOption) -> Result<Output, CliError> {
     let home = super::home(option);
     let invited: Invited = call(&home, ControlRequest::Invite).map_err(refused(ErrorCode::Store))?;
     let text = String::from_utf8_lossy(&invited.invitation).into_owned();
@@ -36,7 +36,7 @@ pub(crate) fn invite(option: &HomeOption) -> Result<Output, Failure> {
 }
 
 /// Adds this machine to an installation.
-pub(crate) fn join(arguments: &Join) -> Result<Output, Failure> {
+pub(crate) fn join(arguments: &Join) -> Result<Output, CliError> {
     let module = module_path::find()?;
     let home = super::home(&arguments.home);
     up::act_as_owner(&home)?;
@@ -48,10 +48,10 @@ pub(crate) fn join(arguments: &Join) -> Result<Output, Failure> {
             status.pid,
             home.path().display()
         );
-        return Err(Failure::new(ErrorCode::DaemonRuns, message));
+        return Err(CliError::new(ErrorCode::DaemonRuns, message));
     }
     join_installation(&home, &invitation, &certificates)
-        .map_err(|error| Failure::new(ErrorCode::Store, error.to_string()))?;
+        .map_err(|error| CliError::new(ErrorCode::Store, error.to_string()))?;
     let _alone = secrets::lock(&home)?;
     daemon::start_for(&home, daemon::StartOptions::default(), |status| {
         let is_own = |name: &str| !is_service_cluster(name) && !is_managed_cluster(name);
@@ -79,7 +79,7 @@ pub(crate) fn join(arguments: &Join) -> Result<Output, Failure> {
 }
 
 /// Writes the clusters to client.toml.
-fn enter(home: &Home, status: &Status) -> Result<(), Failure> {
+fn enter(home: &Home, status: &Status) -> Result<(), CliError> {
     match status.clusters.iter().find(|cluster| !is_service_cluster(&cluster.name)) {
         Some(first) => client_config::update(home, &status.clusters, &first.name).map(drop),
         None => Ok(()),
@@ -87,13 +87,13 @@ fn enter(home: &Home, status: &Status) -> Result<(), Failure> {
 }
 
 /// Moves a cluster's store, or accepts an older one.
-pub(crate) fn store(command: &StoreCommand) -> Result<Output, Failure> {
+pub(crate) fn store(command: &StoreCommand) -> Result<Output, CliError> {
     match command {
         StoreCommand::Move(arguments) => move_store(arguments),
         StoreCommand::Accept(arguments) => {
             let (home, cluster) = node::select(&arguments.home, arguments.cluster.as_deref())?;
             up::act_as_owner(&home)?;
-            accept_older(&home, &cluster).map_err(Failure::from)?;
+            accept_older(&home, &cluster).map_err(CliError::from)?;
             let message = format!("the next start accepts the state that etcd has of cluster {cluster}");
             let text = say(format!("The next start accepts the state that etcd has of cluster {cluster}."));
             Ok(text.with(json!({ "cluster": cluster, "message": message })))
@@ -101,7 +101,7 @@ pub(crate) fn store(command: &StoreCommand) -> Result<Output, Failure> {
     }
 }
 
-fn move_store(arguments: &MoveStore) -> Result<Output, Failure> {
+fn move_store(arguments: &MoveStore) -> Result<Output, CliError> {
     let (home, cluster) = node::select(&arguments.home, arguments.cluster.as_deref())?;
     let to_etcd = !arguments.to.trim().eq_ignore_ascii_case(HOME);
     if to_etcd {

@@ -33,12 +33,12 @@ use strongroom_daemon_home::{Home, default_home};
 pub(crate) use configure::Tool;
 
 use crate::args::{Command, HomeOption};
-use crate::failure::Failure;
+use crate::error::CliError;
 use crate::output::{Output, Printer};
 use crate::session::SessionManager;
 
 /// Runs a command. Those that print while they run, or whose work depends on the form, get the printer.
-pub(crate) fn run(sessions: &SessionManager, command: Command, printer: Printer) -> Result<Output, Failure> {
+pub(crate) fn run(sessions: &SessionManager, command: Command, printer: Printer) -> Result<Output, CliError> {
     match command {
         Command::Up(arguments) => up::run(&arguments, printer),
         Command::Run(arguments) if arguments.supervise => {

@@ -9,7 +9,7 @@ use strongroom_model::{Blob, MtlsEnforcement, Role};
 use strongroom_wire::{Extras, Request, Response, TrustAnchorInfo, UnexpectedResponse};
 
 use crate::args::{Access, ApprovalOption, ClusterSelector, MtlsCommand};
-use crate::failure::Failure;
+use crate::error::CliError;
 use crate::key_file::KeyFile;
 use crate::output::{Output, Text, plain, say};
 use crate::session::{Session, SessionManager};
@@ -20,7 +20,7 @@ const LABEL: &str = "CERTIFICATE";
 const NOT_EVERYWHERE: &str = "A node lacks this trust anchor or doesn't answer: run `strongroom status`.";
 
 /// Manages which clients the cluster accepts.
-pub(crate) fn run(sessions: &SessionManager, command: &MtlsCommand) -> Result<Output, Failure> {
+pub(crate) fn run(sessions: &SessionManager, command: &MtlsCommand) -> Result<Output, CliError> {
     match command {
         MtlsCommand::RegisterTrustAnchor { access, path, approval } => {
             register(sessions, access, path, approval)
@@ -61,7 +61,7 @@ fn register(
     access: &Access,
     path: &Path,
     approval: &ApprovalOption,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     let certificate = Blob::from(KeyFile::read(path)?.certificate()?.der());
     let (session, extras) = officer(sessions, access, approval)?;
     let request = Request::RegisterTrustAnchor { certificate };
@@ -74,7 +74,7 @@ fn register(
     Ok(text.with(json!({"trust_anchor": shown(&added, everywhere)})))
 }
 
-fn list(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, Failure> {
+fn list(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, CliError> {
     let session = sessions.anonymous(selector)?;
     let anchors: Vec<Value> =
         seen(&session)?.values().map(|(anchor, everywhere)| shown(anchor, *everywhere)).collect();
@@ -105,13 +105,13 @@ fn officer(
     sessions: &SessionManager,
     access: &Access,
     approval: &ApprovalOption,
-) -> Result<(Session, Extras), Failure> {
+) -> Result<(Session, Extras), CliError> {
     let approvals = read_approvals([&approval.approval])?;
     Ok((sessions.login(access, Role::Admin)?, Extras { approvals, ..Extras::default() }))
 }
 
 /// Returns the trust anchors by reference, each with true if every node has it.
-fn seen(session: &Session) -> Result<BTreeMap<u32, (TrustAnchorInfo, bool)>, Failure> {
+fn seen(session: &Session) -> Result<BTreeMap<u32, (TrustAnchorInfo, bool)>, CliError> {
     let answers = views::ask_all(session, &Request::TrustAnchors, |response| match response {
         Response::TrustAnchors(anchors) => Some(anchors),
         _ => None,

@@ -10,13 +10,13 @@ use crate::args::{ClusterArgs, HomeOption, NodeArgs, NodeCommand};
 use crate::daemon::{
     refused, {self},
 };
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::output::Column::{Extra, Label, Prose, Whole};
 use crate::output::{Output, Row, Text, say};
 use crate::{client_config, secrets};
 
 /// Lists, adds and removes nodes.
-pub(crate) fn run(command: &NodeCommand) -> Result<Output, Failure> {
+pub(crate) fn run(command: &NodeCommand) -> Result<Output, CliError> {
     match command {
         NodeCommand::List(selection) => list(selection),
         NodeCommand::Add(selection) => add(selection),
@@ -24,13 +24,13 @@ pub(crate) fn run(command: &NodeCommand) -> Result<Output, Failure> {
     }
 }
 
-fn list(selection: &ClusterArgs) -> Result<Output, Failure> {
+fn list(selection: &ClusterArgs) -> Result<Output, CliError> {
     let (home, name) = cluster_of(selection)?;
     let status = daemon::status(&home)?
         .ok_or_else(|| refused(ErrorCode::Node)(ControlError::NotRunning { home: home.path().to_owned() }))?;
     let cluster = status.clusters.into_iter().find(|cluster| cluster.name == name);
     let cluster = cluster.ok_or_else(|| {
-        Failure::new(
+        CliError::new(
             ErrorCode::NoCluster,
             format!("the daemon has no cluster {name}: run `strongroom status`"),
         )
@@ -38,7 +38,7 @@ fn list(selection: &ClusterArgs) -> Result<Output, Failure> {
     Ok(show(Text::new(), &cluster))
 }
 
-fn add(selection: &ClusterArgs) -> Result<Output, Failure> {
+fn add(selection: &ClusterArgs) -> Result<Output, CliError> {
     let (home, cluster) = cluster_of(selection)?;
     let (node, cluster): (NodeId, ClusterStatus) =
         call(&home, ControlRequest::AddNode { cluster }).map_err(refused(ErrorCode::Node))?;
@@ -49,7 +49,7 @@ fn add(selection: &ClusterArgs) -> Result<Output, Failure> {
     Ok(table(text.gap(), &cluster).with(json(added)))
 }
 
-fn remove(of: &NodeArgs) -> Result<Output, Failure> {
+fn remove(of: &NodeArgs) -> Result<Output, CliError> {
     let (home, cluster) = cluster_of(&of.selection)?;
     let node = NodeId(of.node);
     let cluster: ClusterStatus =
@@ -59,26 +59,26 @@ fn remove(of: &NodeArgs) -> Result<Output, Failure> {
 }
 
 /// Writes the addresses of the cluster's nodes to client.toml.
-fn enter(home: &Home, cluster: &ClusterStatus) -> Result<(), Failure> {
+fn enter(home: &Home, cluster: &ClusterStatus) -> Result<(), CliError> {
     let entered = secrets::lock(home)
         .and_then(|_alone| client_config::update(home, std::slice::from_ref(cluster), &cluster.name));
-    entered.map(drop).map_err(|failure| failure.after(&format!("the nodes of {} were changed", cluster.name)))
+    entered.map(drop).map_err(|error| error.after(&format!("the nodes of {} were changed", cluster.name)))
 }
 
 /// Returns the home directory and the cluster that a command selects.
-pub(super) fn cluster_of(selection: &ClusterArgs) -> Result<(Home, String), Failure> {
+pub(super) fn cluster_of(selection: &ClusterArgs) -> Result<(Home, String), CliError> {
     select(&selection.home, selection.cluster.as_deref())
 }
 
 /// Does the same as [`cluster_of`] for commands with other options.
-pub(super) fn select(home: &HomeOption, cluster: Option<&str>) -> Result<(Home, String), Failure> {
+pub(super) fn select(home: &HomeOption, cluster: Option<&str>) -> Result<(Home, String), CliError> {
     let home = super::home(home);
     if let Some(cluster) = cluster {
         return Ok((home, cluster.to_owned()));
     }
-    let config = Config::from_file(&home.client_config()).map_err(Failure::from)?;
+    let config = Config::from_file(&home.client_config()).map_err(CliError::from)?;
     let first = config.clusters.into_iter().next();
-    let first = first.ok_or_else(|| Failure::new(ErrorCode::Usage, "name the cluster with --cluster"))?;
+    let first = first.ok_or_else(|| CliError::new(ErrorCode::Usage, "name the cluster with --cluster"))?;
     Ok((home, first.name))
 }
 

@@ -11,7 +11,7 @@ use super::key::find_one;
 use super::second_factor::challenges;
 use crate::args::{Access, ClusterSelector, Purpose, QuorumCommand, Scope, TokenSignCommand};
 use crate::attributes::Filter;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::output::Column::{Extra, Label, Whole};
 use crate::output::{Output, Row, Text, plain, say};
 use crate::session::{Session, SessionManager};
@@ -22,7 +22,7 @@ use crate::views::{self, INCONSISTENT, Views, coverage};
 pub(crate) fn run(
     sessions: &SessionManager,
     QuorumCommand::TokenSign(command): &QuorumCommand,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     match command {
         TokenSignCommand::Generate { access, service, token, filter } => {
             generate(sessions, access, *service, token, filter)
@@ -61,15 +61,15 @@ fn generate(
     purpose: Purpose,
     token: &Path,
     filter: &[String],
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     if token.exists() {
-        return Err(Failure::new(
+        return Err(CliError::new(
             ErrorCode::FileExists,
             format!("{} exists already: delete it, or choose another name", token.display()),
         ));
     }
     if !sessions.is_interactive() {
-        return Err(Failure::new(
+        return Err(CliError::new(
             ErrorCode::Interactive,
             format!(
                 "a quorum token ends with the login that generated it, so a single command can't use \
@@ -104,18 +104,18 @@ fn ask_for_token(
     service: Service,
     token: &Path,
     filter: &[String],
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let key = match (service.is_for_a_key(), filter.is_empty()) {
         (true, false) => Some(find_one(session, &Filter::parse(filter)?, "so there is no token")?.handle),
         (false, true) => None,
         (true, true) => {
-            return Err(Failure::new(
+            return Err(CliError::new(
                 ErrorCode::Usage,
                 format!("a token for {service} approves one key: name the key with --filter"),
             ));
         }
         (false, false) => {
-            return Err(Failure::new(
+            return Err(CliError::new(
                 ErrorCode::Usage,
                 format!("a token for {service} isn't for a key: leave --filter out"),
             ));
@@ -125,7 +125,7 @@ fn ask_for_token(
     write_token(token, &data, key.map(|key| (service, key)))
 }
 
-fn list(sessions: &SessionManager, access: &Access) -> Result<Output, Failure> {
+fn list(sessions: &SessionManager, access: &Access) -> Result<Output, CliError> {
     let session = sessions.login(access, Role::Admin)?;
     let answers = views::ask_all(&session, &Request::ListQuorumTokens, |response| match response {
         Response::QuorumTokens(tokens) => Some(tokens),
@@ -182,7 +182,7 @@ fn described(token: &QuorumTokenInfo, coverage: &str) -> Value {
 }
 
 /// Returns the settings of all nodes that answer.
-fn settings(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Vec<QuorumSettings>, Failure> {
+fn settings(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Vec<QuorumSettings>, CliError> {
     let session = sessions.anonymous(selector)?;
     let answers = views::ask_all(&session, &Request::QuorumSettings, |response| match response {
         Response::QuorumSettings(settings) => Some(settings),
@@ -201,7 +201,7 @@ fn agreed(settings: &[QuorumSettings], of: fn(&QuorumSettings) -> u32) -> Value 
     if settings.iter().all(|one| of(one) == first) { json!(first) } else { json!(INCONSISTENT) }
 }
 
-fn list_values(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, Failure> {
+fn list_values(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, CliError> {
     let settings = settings(sessions, selector)?;
     let mut values = json!({
         "user": agreed(&settings, |settings| settings.user.into()),
@@ -215,7 +215,7 @@ fn list_values(sessions: &SessionManager, selector: &ClusterSelector) -> Result<
     Ok(shown(values, "service", "approvals"))
 }
 
-fn list_timeouts(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, Failure> {
+fn list_timeouts(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, CliError> {
     let settings = settings(sessions, selector)?;
     let values = json!({
         "generated": agreed(&settings, |settings| settings.generated),

@@ -30,7 +30,7 @@ use tempfile::TempDir;
 
 use super::{console, up};
 use crate::daemon::StartOptions;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer};
 use crate::secrets::Secrets;
 use crate::{args, client_config, daemon, module_path};
@@ -56,9 +56,9 @@ pub(crate) fn run(arguments: &args::Run, printer: Printer) -> Output {
         Some((program, rest)) => cluster.run(program, rest),
         None => cluster.hold(printer),
     });
-    Output::Exit(outcome.unwrap_or_else(|failure| match arguments.command.is_empty() {
-        true => u8::from(!printer.print(Err(failure))),
-        false => complain(&failure.to_string(), NO_CLUSTER),
+    Output::Exit(outcome.unwrap_or_else(|error| match arguments.command.is_empty() {
+        true => u8::from(!printer.print(Err(error))),
+        false => complain(&error.to_string(), NO_CLUSTER),
     }))
 }
 
@@ -79,7 +79,7 @@ struct TemporaryCluster {
 }
 
 impl TemporaryCluster {
-    fn start(arguments: &args::Run) -> Result<Self, Failure> {
+    fn start(arguments: &args::Run) -> Result<Self, CliError> {
         let module = module_path::find()?;
         let folder = folder();
         let failed = |error| {
@@ -87,7 +87,7 @@ impl TemporaryCluster {
                 "no folder can be made in {}: {error}; set TMPDIR to a folder that you can write to",
                 folder.display()
             );
-            Failure::new(ErrorCode::File, message)
+            CliError::new(ErrorCode::File, message)
         };
         // Programs of other users may pass through to the sockets.
         let mode = Permissions::from_mode(0o711);
@@ -116,7 +116,7 @@ impl TemporaryCluster {
     }
 
     /// Starts the console and the server for metrics, as far as they are wanted.
-    fn watch(&mut self, home: &Home, arguments: &args::Run) -> Result<(), Failure> {
+    fn watch(&mut self, home: &Home, arguments: &args::Run) -> Result<(), CliError> {
         if !arguments.console && arguments.metrics.is_none() {
             return Ok(());
         }
@@ -198,11 +198,11 @@ pub(super) fn configure(
     home: &Home,
     cluster: &str,
     options: &[(String, toml::Value)],
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     for (option, value) in options {
         client_config::set(home, cluster, option, value.clone())?;
         let checked = Config::from_file(&home.client_config());
-        checked.map_err(|error| Failure::from(error).after(&format!("--client set {option}")))?;
+        checked.map_err(|error| CliError::from(error).after(&format!("--client set {option}")))?;
     }
     Ok(())
 }
@@ -214,7 +214,10 @@ fn folder() -> PathBuf {
 }
 
 /// Returns the variables by which `strongroom` and common clients find the cluster.
-pub(super) fn environment(home: &Home, described: &Value) -> Result<BTreeMap<&'static str, String>, Failure> {
+pub(super) fn environment(
+    home: &Home,
+    described: &Value,
+) -> Result<BTreeMap<&'static str, String>, CliError> {
     let text = |name: &str| described[name].as_str().unwrap_or_default().to_owned();
     let module = text("module");
     let mut variables = BTreeMap::from([
@@ -244,7 +247,7 @@ pub(super) fn environment(home: &Home, described: &Value) -> Result<BTreeMap<&'s
         let file = home.path().join("aws-profile");
         let client = AwsClient::new(endpoint, &file, |name| env::var(name).ok());
         fs::write(&file, client.profile).map_err(|error| {
-            Failure::new(ErrorCode::File, format!("{} can't be written: {error}", file.display()))
+            CliError::new(ErrorCode::File, format!("{} can't be written: {error}", file.display()))
         })?;
         variables.extend(client.variables);
     }

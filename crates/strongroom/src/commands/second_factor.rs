@@ -5,11 +5,10 @@ use std::path::Path;
 use strongroom_model::{Blob, Role, UserName};
 use strongroom_wire::{ChallengeKind, Request, Response, SignedChallenge};
 
-use crate::failure::Failure;
-use crate::prompt;
+use crate::error::CliError;
 use crate::session::Session;
 use crate::tokens::{Form, read_signed, write_challenges};
-use crate::views;
+use crate::{prompt, views};
 
 const WHERE: &str = "Enter signed token file path (press enter if same as the unsigned token file)";
 
@@ -19,7 +18,7 @@ pub(crate) fn challenges(
     kind: ChallengeKind,
     role: Role,
     user: &UserName,
-) -> Result<Vec<Blob>, Failure> {
+) -> Result<Vec<Blob>, CliError> {
     let request = Request::Challenge { kind, role, user: user.clone() };
     let drawn = views::ask_all(session, &request, |response| match response {
         Response::Bytes(challenge) => Some(challenge),
@@ -39,7 +38,7 @@ pub(crate) fn signed(
     role: Role,
     user: &UserName,
     token: &Path,
-) -> Result<Vec<SignedChallenge>, Failure> {
+) -> Result<Vec<SignedChallenge>, CliError> {
     let drawn = challenges(session, kind, role, user)?;
     write_challenges(token, &drawn, Form::SecondFactor)?;
     let answer = prompt::ask(WHERE)?;

@@ -9,11 +9,11 @@ use strongroom_daemon::{AwsError, ServeError, ServeOptions, StartError};
 
 use crate::args::Serve;
 use crate::daemon;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::output::Output;
 
 /// Runs the daemon until it's stopped.
-pub(crate) fn run(arguments: Serve) -> Result<Output, Failure> {
+pub(crate) fn run(arguments: Serve) -> Result<Output, CliError> {
     if arguments.background {
         // The daemon must outlive its terminal. The call fails only for the leader of a process group, as in a service,
         // which has no terminal.
@@ -37,7 +37,7 @@ pub(crate) fn run(arguments: Serve) -> Result<Output, Failure> {
 }
 
 /// Gives an error of the daemon's start its code.
-fn start_failure(error: ServeError) -> Failure {
+fn start_failure(error: ServeError) -> CliError {
     let message = error.to_string();
     let code = match error {
         ServeError::Home(error) => return error.into(),
@@ -50,5 +50,5 @@ fn start_failure(error: ServeError) -> Failure {
             StartError::Bucket(_) => ErrorCode::Backup,
         },
     };
-    Failure::new(code, message)
+    CliError::new(code, message)
 }

@@ -11,19 +11,19 @@ use strongroom_daemon_home::Home;
 use strongroom_model::{CloudHsmOptions, Profile, Quirk};
 
 use super::node;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::files::quoted;
 use crate::output::{Output, Printer, Text};
 use crate::{args, daemon};
 
 /// Shows the daemon and its clusters. With `--check`, it's a failure if no daemon runs, or if a cluster can't be served.
-pub(crate) fn run(arguments: &args::Status, printer: Printer) -> Result<Output, Failure> {
+pub(crate) fn run(arguments: &args::Status, printer: Printer) -> Result<Output, CliError> {
     let home = super::home(&arguments.home);
     let status = daemon::status(&home)?;
     if let Some(cluster) =
         status.as_ref().and_then(|status| status.unserved.first()).filter(|_| arguments.check)
     {
-        return Err(Failure::new(ErrorCode::Cluster, cluster.problem.as_str()));
+        return Err(CliError::new(ErrorCode::Cluster, cluster.problem.as_str()));
     }
     Ok(match status {
         Some(mut status) if printer.is_text() => {
@@ -34,7 +34,7 @@ pub(crate) fn run(arguments: &args::Status, printer: Printer) -> Result<Output, 
         Some(status) => Text::new().with(json(&status, daemon::has_fast_password_hashes(&home))),
         None if arguments.check => {
             let message = format!("no daemon runs in {}: run `strongroom up`", home.path().display());
-            return Err(Failure::new(ErrorCode::NoDaemon, message));
+            return Err(CliError::new(ErrorCode::NoDaemon, message));
         }
         None => Text::new()
             .warn(format!("No daemon runs in {}. Start one with:", home.path().display()))

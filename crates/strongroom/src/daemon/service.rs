@@ -17,7 +17,7 @@ use rustix::process::{Gid, Uid};
 use rustix::thread::{set_thread_gid, set_thread_res_uid};
 use strongroom_daemon_home::Home;
 
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 
 const NAME: &str = "strongroom.service";
 const HOME: &str = "/var/lib/strongroom";
@@ -46,7 +46,7 @@ impl Service {
     }
 
     /// Returns the service of a home directory, or `None` if it has none. Fails unless root runs this command.
-    pub(crate) fn of(home: &Home) -> Result<Option<Self>, Failure> {
+    pub(crate) fn of(home: &Home) -> Result<Option<Self>, CliError> {
         if !Self::is_installed_for(home) {
             return Ok(None);
         }
@@ -61,13 +61,13 @@ impl Service {
 
     /// Starts the service with options of `strongroom serve`, and with this command's variables for a daemon.
     /// Returns the daemon's process id, or `None` if it has ended already.
-    pub(crate) fn start(&self, options: &[String]) -> Result<Option<u32>, Failure> {
+    pub(crate) fn start(&self, options: &[String]) -> Result<Option<u32>, CliError> {
         if self.is_masked() {
             let message = format!(
                 "the service strongroom runs the daemon of {HOME}, but it's masked: run `systemctl unmask strongroom`, \
                  or choose another --home"
             );
-            return Err(Failure::new(ErrorCode::Daemon, message));
+            return Err(CliError::new(ErrorCode::Daemon, message));
         }
         if !self.property("ExecStart").contains(OPTIONS)
             || !self.property("EnvironmentFile").contains(SETTINGS)
@@ -89,14 +89,14 @@ impl Service {
                 .open(SETTINGS)?
                 .write_all(settings.as_bytes())
         })?
-        .map_err(|error| Failure::new(ErrorCode::File, format!("{SETTINGS} can't be written: {error}")))?;
+        .map_err(|error| CliError::new(ErrorCode::File, format!("{SETTINGS} can't be written: {error}")))?;
         // `start` would wait for the end of the pause that follows a crash.
         systemctl(&["restart"]).inspect_err(|_| self.give_up())?;
         Ok(Self::ask()?.property("MainPID").parse().ok().filter(|pid| *pid != 0))
     }
 
     /// Stops the service, also if it waits to start a crashed daemon again, and deletes what `start` has given it.
-    pub(crate) fn stop(&self) -> Result<(), Failure> {
+    pub(crate) fn stop(&self) -> Result<(), CliError> {
         forget_settings()?;
         if self.property("ActiveState") != "inactive" {
             systemctl(&["stop"])?;
@@ -123,7 +123,7 @@ impl Service {
         run("journalctl", &["--unit", NAME, "--output=cat", "--quiet", &since]).unwrap_or_default()
     }
 
-    fn ask() -> Result<Self, Failure> {
+    fn ask() -> Result<Self, CliError> {
         let wanted = "--property=LoadState,ActiveState,MainPID,ExecStart,EnvironmentFiles";
         systemctl(&["show", wanted]).map(|properties| Self { properties })
     }
@@ -161,21 +161,21 @@ fn settings(options: &[String], variables: impl Iterator<Item = (String, String)
         .collect()
 }
 
-fn forget_settings() -> Result<(), Failure> {
+fn forget_settings() -> Result<(), CliError> {
     match as_root(|| fs::remove_file(SETTINGS))? {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            Err(Failure::new(ErrorCode::File, format!("{SETTINGS} can't be deleted: {error}")))
+            Err(CliError::new(ErrorCode::File, format!("{SETTINGS} can't be deleted: {error}")))
         }
         _ => Ok(()),
     }
 }
 
-fn systemctl(words: &[&str]) -> Result<String, Failure> {
+fn systemctl(words: &[&str]) -> Result<String, CliError> {
     run("systemctl", &[words, &[NAME]].concat())
 }
 
 /// Runs a program of systemd as root, and returns its output.
-fn run(program: &str, words: &[&str]) -> Result<String, Failure> {
+fn run(program: &str, words: &[&str]) -> Result<String, CliError> {
     let output =
         as_root(|| Command::new(Path::new("/bin").join(program)).args(words).stdin(Stdio::null()).output())?;
     let why = match output {
@@ -187,11 +187,11 @@ fn run(program: &str, words: &[&str]) -> Result<String, Failure> {
     };
     let message =
         format!("`{program} {}` failed ({why}): read `systemctl status strongroom`", words.join(" "));
-    Err(Failure::new(ErrorCode::Daemon, message))
+    Err(CliError::new(ErrorCode::Daemon, message))
 }
 
 /// Does something as root in another thread. This thread goes on to act as the owner of the home directory.
-fn as_root<T: Send>(work: impl FnOnce() -> T + Send) -> Result<T, Failure> {
+fn as_root<T: Send>(work: impl FnOnce() -> T + Send) -> Result<T, CliError> {
     let as_root = || {
         set_thread_res_uid(Uid::ROOT, Uid::ROOT, Uid::ROOT)?;
         set_thread_gid(Gid::ROOT).map(|()| work())
@@ -200,7 +200,7 @@ fn as_root<T: Send>(work: impl FnOnce() -> T + Send) -> Result<T, Failure> {
         let message = format!(
             "the service strongroom runs the daemon of {HOME}, and only root may start it: run this command with sudo"
         );
-        Failure::new(ErrorCode::Daemon, message)
+        CliError::new(ErrorCode::Daemon, message)
     })
 }
 

@@ -17,7 +17,7 @@ use strongroom_daemon_control::Status;
 use strongroom_daemon_home::Home;
 
 use super::{Service, end_with_service, process_id, status};
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 
 /// The time limit for starting: the daemon first loads all clusters of the home directory.
 const START_LIMIT: Duration = Duration::from_secs(600);
@@ -63,12 +63,10 @@ enum Waited {
 pub(crate) fn start_for<T>(
     home: &Home,
     options: StartOptions,
-    work: impl FnOnce(Status) -> Result<T, Failure>,
-) -> Result<T, Failure> {
+    work: impl FnOnce(Status) -> Result<T, CliError>,
+) -> Result<T, CliError> {
     match Service::of(home)? {
-        Some(service) => {
-            work(start_service(&service, home, options)?).or_else(|failure| clean_up(home, failure))
-        }
+        Some(service) => work(start_service(&service, home, options)?).or_else(|error| clean_up(home, error)),
         None => launch_for(home, options, work),
     }
 }
@@ -77,19 +75,19 @@ pub(crate) fn start_for<T>(
 pub(crate) fn launch_for<T>(
     home: &Home,
     options: StartOptions,
-    work: impl FnOnce(Status) -> Result<T, Failure>,
-) -> Result<T, Failure> {
-    work(launch(home, options, false)?.1).or_else(|failure| clean_up(home, failure))
+    work: impl FnOnce(Status) -> Result<T, CliError>,
+) -> Result<T, CliError> {
+    work(launch(home, options, false)?.1).or_else(|error| clean_up(home, error))
 }
 
 /// Makes the daemons of a new, temporary home directory hash passwords at the lowest cost. Unlike an option, the file outlasts a
 /// restart. Unlike a variable, it doesn't reach the daemons of other home directories.
-pub(crate) fn configure_fast_password_hashes(home: &Home) -> Result<(), Failure> {
-    home.prepare().map_err(Failure::from)?;
+pub(crate) fn configure_fast_password_hashes(home: &Home) -> Result<(), CliError> {
+    home.prepare().map_err(CliError::from)?;
     let path = home.config();
     let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path);
     file.and_then(|mut file| file.write_all(b"insecure_fast_password_hashes = true\n")).map_err(|error| {
-        Failure::new(ErrorCode::File, format!("{} can't be written: {error}", path.display()))
+        CliError::new(ErrorCode::File, format!("{} can't be written: {error}", path.display()))
     })
 }
 
@@ -99,11 +97,12 @@ pub(crate) fn launch(
     home: &Home,
     options: StartOptions,
     is_temporary: bool,
-) -> Result<(Child, Status), Failure> {
-    home.prepare().map_err(Failure::from)?;
+) -> Result<(Child, Status), CliError> {
+    home.prepare().map_err(CliError::from)?;
     let path = home.log();
-    let failed =
-        |error| Failure::new(ErrorCode::File, format!("the log {} can't be opened: {error}", path.display()));
+    let failed = |error| {
+        CliError::new(ErrorCode::File, format!("the log {} can't be opened: {error}", path.display()))
+    };
     let log = OpenOptions::new().append(true).create(true).mode(0o600).open(&path).map_err(failed)?;
     // A second file handle, because the daemon's writes move the position of the first.
     let mut new_lines = File::open(&path).map_err(failed)?;
@@ -123,7 +122,7 @@ pub(crate) fn launch(
 }
 
 /// Starts the service, and waits until its daemon serves.
-fn start_service(service: &Service, home: &Home, options: StartOptions) -> Result<Status, Failure> {
+fn start_service(service: &Service, home: &Home, options: StartOptions) -> Result<Status, CliError> {
     // A daemon that doesn't answer is starting, as after a reboot, or stopping.
     match wait(home, || (!home.is_taken()).then(String::new))? {
         Waited::Serves(status) => return Ok(status),
@@ -134,17 +133,17 @@ fn start_service(service: &Service, home: &Home, options: StartOptions) -> Resul
     let pid = service.start(&options.arguments())?.map(process_id).transpose()?;
     // Not `is_taken`, whose short lock could keep the daemon from taking the home directory.
     let has_died = || pid.is_none_or(|pid| test_kill_process(pid) == Err(Errno::SRCH));
-    let failure = match wait(home, || has_died().then(String::new))? {
+    let error = match wait(home, || has_died().then(String::new))? {
         Waited::Serves(status) => return Ok(status),
         Waited::Died(_) => why_it_died(&Service::journal(since), JOURNAL, "in the service strongroom"),
         Waited::TooLong => too_long(home, ""),
     };
     service.give_up();
-    Err(failure)
+    Err(error)
 }
 
 /// Waits until a daemon serves. `died` says how it has ended, if it has.
-fn wait(home: &Home, mut died: impl FnMut() -> Option<String>) -> Result<Waited, Failure> {
+fn wait(home: &Home, mut died: impl FnMut() -> Option<String>) -> Result<Waited, CliError> {
     let started = Instant::now();
     let mut is_told = false;
     let mut pause = Duration::from_micros(500);
@@ -170,16 +169,16 @@ fn wait(home: &Home, mut died: impl FnMut() -> Option<String>) -> Result<Waited,
 }
 
 /// Stops a daemon that has nothing to serve after a failure, and returns the failure.
-fn clean_up<T>(home: &Home, failure: Failure) -> Result<T, Failure> {
-    let failure = explained(home, failure);
+fn clean_up<T>(home: &Home, error: CliError) -> Result<T, CliError> {
+    let error = explained(home, error);
     // A damaged cluster can be restored while the daemon runs.
     if status(home)?.is_some_and(|status| status.clusters.is_empty() && status.unserved.is_empty()) {
         end_with_service(home)?;
     }
-    Err(failure)
+    Err(error)
 }
 
-fn spawn(home: &Home, options: StartOptions, is_temporary: bool, log: &File) -> Result<Child, Failure> {
+fn spawn(home: &Home, options: StartOptions, is_temporary: bool, log: &File) -> Result<Child, CliError> {
     let outputs = log.try_clone().and_then(|out| Ok((out, log.try_clone()?)));
     let program = env::current_exe();
     let spawned = outputs.and_then(|(out, err)| {
@@ -195,37 +194,37 @@ fn spawn(home: &Home, options: StartOptions, is_temporary: bool, log: &File) -> 
             .stderr(err)
             .spawn()
     });
-    spawned.map_err(|error| Failure::new(ErrorCode::Daemon, format!("the daemon can't be started: {error}")))
+    spawned.map_err(|error| CliError::new(ErrorCode::Daemon, format!("the daemon can't be started: {error}")))
 }
 
 /// Returns the reason of a failure: the end of the daemon, if it has died since this command started it.
-pub(crate) fn explained(home: &Home, failure: Failure) -> Failure {
-    if home.is_taken() || !failure.is(ErrorCode::Daemon) {
-        return failure;
+pub(crate) fn explained(home: &Home, error: CliError) -> CliError {
+    if home.is_taken() || !error.is(ErrorCode::Daemon) {
+        return error;
     }
-    let Ok(mut log) = File::open(home.log()) else { return failure };
+    let Ok(mut log) = File::open(home.log()) else { return error };
     // A longer log begins earlier than this command. The position stays at the start of a shorter one.
     let _ = log.seek(SeekFrom::End(-LOG_END));
     why_it_died(&rest_of(log), &own_log(home), "its last lines tell why")
 }
 
 /// Returns the failure that the daemon printed to its log, or else the last lines of the log.
-fn why_it_died(text: &str, log: &str, how: &str) -> Failure {
+fn why_it_died(text: &str, log: &str, how: &str) -> CliError {
     let sentence = text.lines().rev().find_map(|line| {
         let printed: Value = serde_json::from_str(line).ok()?;
         printed.get("data")?.as_str().map(str::to_string)
     });
     if let Some(sentence) = sentence {
-        return Failure::printed(sentence);
+        return CliError::printed(sentence);
     }
     let lines: Vec<&str> = text.lines().collect();
     let end = lines[lines.len().saturating_sub(SHOWN_LINES)..].join("\n");
-    Failure::new(ErrorCode::Daemon, format!("the daemon stopped ({how}). The end of {log}:\n{end}"))
+    CliError::new(ErrorCode::Daemon, format!("the daemon stopped ({how}). The end of {log}:\n{end}"))
 }
 
-fn too_long(home: &Home, consequence: &str) -> Failure {
+fn too_long(home: &Home, consequence: &str) -> CliError {
     let (limit, log) = (START_LIMIT.as_secs(), own_log(home));
-    Failure::new(
+    CliError::new(
         ErrorCode::Daemon,
         format!("the daemon wasn't ready after {limit} seconds{consequence}: read {log}"),
     )

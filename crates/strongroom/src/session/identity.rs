@@ -1,15 +1,14 @@
 //! Finds the user to log in as.
 
-use std::env;
 use std::fs::File;
-use std::io;
+use std::{env, io};
 
 use strongroom_model::{Role, UserName};
 use zeroize::Zeroizing;
 
 use super::Session;
 use crate::args::Access;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::input;
 use crate::secrets::Secrets;
 
@@ -38,7 +37,7 @@ pub(super) enum Password {
 
 impl Session {
     /// Returns the user that the command line or the environment names, or whom `up` created for the role `usual`.
-    pub(super) fn identity(&self, access: &Access, usual: Role) -> Result<Identity, Failure> {
+    pub(super) fn identity(&self, access: &Access, usual: Role) -> Result<Identity, CliError> {
         if access.login_username.is_none()
             && access.login_role.is_none()
             && let Some(identity) = from_environment(LOGIN, usual)?
@@ -59,7 +58,7 @@ impl Session {
 
     /// Returns the same user for a cloned cluster. The password that is saved for this cluster comes first. A password of the
     /// other cluster counts as given, so that nothing saved is removed if it's wrong here.
-    pub(super) fn same_as(&self, other: Identity) -> Result<Identity, Failure> {
+    pub(super) fn same_as(&self, other: Identity) -> Result<Identity, CliError> {
         match other {
             Identity { role, user, password: Password::Saved(elsewhere) } => {
                 let mut secrets = Secrets::if_readable(self.home())?;
@@ -73,7 +72,7 @@ impl Session {
         }
     }
 
-    fn no_saved_user(&self, role: Role) -> Failure {
+    fn no_saved_user(&self, role: Role) -> CliError {
         let file = self.home().secrets();
         let why = match File::open(&file) {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
@@ -81,7 +80,7 @@ impl Session {
             }
             _ => format!("has no {role} of cluster {}", self.cluster()),
         };
-        Failure::new(
+        CliError::new(
             ErrorCode::Login,
             format!(
                 "there is no user to log in as: {} {why}. Log in with --login-username and --login-role, \
@@ -93,12 +92,12 @@ impl Session {
 }
 
 /// Returns the user that the environment names for the destination of a copy.
-pub(super) fn at_destination(usual: Role) -> Result<Option<Identity>, Failure> {
+pub(super) fn at_destination(usual: Role) -> Result<Option<Identity>, CliError> {
     from_environment(DESTINATION, usual)
 }
 
 /// Reads the first pair of variables that is set.
-fn from_environment(variables: [[&str; 2]; 2], usual: Role) -> Result<Option<Identity>, Failure> {
+fn from_environment(variables: [[&str; 2]; 2], usual: Role) -> Result<Option<Identity>, CliError> {
     let variable = |name: &str| env::var(name).ok().filter(|value| !value.is_empty());
     for [pin_variable, role_variable] in variables {
         let Some(pin) = variable(pin_variable).map(Zeroizing::new) else { continue };
@@ -107,7 +106,7 @@ fn from_environment(variables: [[&str; 2]; 2], usual: Role) -> Result<Option<Ide
             None => usual,
         };
         let Some((user, password)) = input::without_mark(&pin).split_once(':') else {
-            return Err(Failure::new(
+            return Err(CliError::new(
                 ErrorCode::Password,
                 format!("{pin_variable} has no colon: write user:password"),
             ));

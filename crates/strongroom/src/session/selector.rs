@@ -8,12 +8,12 @@ use strongroom_daemon_home::{Home, default_home};
 
 use crate::args::ClusterSelector;
 use crate::client_config;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 
 /// Returns the home directory and the client configuration. The directory of another configuration can also have a
 /// `secrets.json`.
-pub(super) fn find(selector: &ClusterSelector) -> Result<(Home, Config), Failure> {
-    let of_home = |home: PathBuf| -> Result<(Home, Config), Failure> {
+pub(super) fn find(selector: &ClusterSelector) -> Result<(Home, Config), CliError> {
+    let of_home = |home: PathBuf| -> Result<(Home, Config), CliError> {
         let home = Home::new(home);
         client_config::refresh(&home, selector.cluster.as_deref())?;
         let config = load(&home.client_config())?;
@@ -30,22 +30,22 @@ pub(super) fn find(selector: &ClusterSelector) -> Result<(Home, Config), Failure
     if Home::new(&home).client_config().exists() || Home::new(&home).control().exists() {
         return of_home(home);
     }
-    let config = Config::load().map_err(Failure::from)?;
+    let config = Config::load().map_err(CliError::from)?;
     Ok((Home::new(home), config))
 }
 
-pub(super) fn load(file: &Path) -> Result<Config, Failure> {
+pub(super) fn load(file: &Path) -> Result<Config, CliError> {
     if !file.exists() {
         let folder = file.parent().unwrap_or(Path::new("/")).display();
-        return Err(Failure::new(
+        return Err(CliError::new(
             ErrorCode::Config,
             format!("there is no {}: create a cluster with `strongroom up --home {folder}`", file.display()),
         ));
     }
-    Config::from_file(file).map_err(Failure::from)
+    Config::from_file(file).map_err(CliError::from)
 }
 
-pub(super) fn pick(config: Config, wanted: Option<&str>) -> Result<ClusterConfig, Failure> {
+pub(super) fn pick(config: Config, wanted: Option<&str>) -> Result<ClusterConfig, CliError> {
     let names: Vec<String> = config.clusters.iter().map(|cluster| cluster.name.clone()).collect();
     let mut clusters = config.clusters.into_iter();
     let picked = match wanted {
@@ -53,7 +53,7 @@ pub(super) fn pick(config: Config, wanted: Option<&str>) -> Result<ClusterConfig
         None => clusters.next(),
     };
     picked.ok_or_else(|| {
-        Failure::new(
+        CliError::new(
             ErrorCode::NoCluster,
             format!(
                 "the configuration has no cluster {}; it has {}",

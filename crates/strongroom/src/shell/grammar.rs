@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_are_about_where_one_is() {
+    fn shell_commands_use_current_cluster() {
         let home = HomeOption { home: Some("there".into()) };
         let grammar = Grammar::new(&ClusterSelector { home, cluster: Some("a".into()) });
         assert_eq!(selector(&grammar, "cluster hsm-info"), (Some("there".into()), Some("a".into())));

@@ -11,7 +11,7 @@ use super::complete::Assistant;
 use super::grammar::Grammar;
 use super::history;
 use super::words::split;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::input;
 
 const PROMPT: &str = "strongroom> ";
@@ -25,12 +25,12 @@ pub(crate) enum Lines {
 }
 
 impl Lines {
-    pub(crate) fn new(grammar: &Grammar) -> Result<Self, Failure> {
+    pub(crate) fn new(grammar: &Grammar) -> Result<Self, CliError> {
         if !io::stdin().is_terminal() {
             return Ok(Self::Read);
         }
         let failed = |error: ReadlineError| {
-            Failure::new(ErrorCode::Input, format!("the terminal can't be used: {error}"))
+            CliError::new(ErrorCode::Input, format!("the terminal can't be used: {error}"))
         };
         let config = Config::builder().max_history_size(history::KEPT).map_err(failed)?.build();
         let mut editor = Editor::with_config(config).map_err(failed)?;
@@ -48,7 +48,7 @@ impl Lines {
     }
 
     /// Returns the next line, or `None` at the end. Lines with a password aren't added to the history.
-    pub(crate) fn next(&mut self) -> Result<Option<Zeroizing<String>>, Failure> {
+    pub(crate) fn next(&mut self) -> Result<Option<Zeroizing<String>>, CliError> {
         let Self::Typed(editor) = self else { return read() };
         loop {
             match editor.readline(PROMPT).map(Zeroizing::new) {
@@ -62,7 +62,7 @@ impl Lines {
                 Err(ReadlineError::Interrupted) => {}
                 Err(ReadlineError::Eof) => return Ok(None),
                 Err(error) => {
-                    return Err(Failure::new(
+                    return Err(CliError::new(
                         ErrorCode::Input,
                         format!("the terminal can't be read: {error}"),
                     ));
@@ -80,6 +80,6 @@ fn remember(editor: &mut Editor<Assistant, FileHistory>, line: &str) {
     }
 }
 
-fn read() -> Result<Option<Zeroizing<String>>, Failure> {
+fn read() -> Result<Option<Zeroizing<String>>, CliError> {
     Ok(input::next_line()?.map(|line| Zeroizing::new(input::without_mark(&line).to_owned())))
 }

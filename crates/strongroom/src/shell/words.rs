@@ -2,13 +2,13 @@
 
 use zeroize::Zeroizing;
 
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 
 /// Splits a line as a shell does, but expands nothing. White space separates words, unless it's in `'...'` or `"..."`. Outside
 /// of `'...'`, a `\` quotes the next character.
 ///
 /// The words are wiped when they are dropped, because one may be a password.
-pub(crate) fn split(line: &str) -> Result<Vec<Zeroizing<String>>, Failure> {
+pub(crate) fn split(line: &str) -> Result<Vec<Zeroizing<String>>, CliError> {
     let mut words = Vec::new();
     let mut word: Option<Zeroizing<String>> = None;
     let mut characters = line.chars();
@@ -41,7 +41,7 @@ pub(crate) fn split(line: &str) -> Result<Vec<Zeroizing<String>>, Failure> {
                 let word = word.get_or_insert_with(|| Zeroizing::new(String::with_capacity(line.len())));
                 let plain = if character == '\\' { characters.next() } else { Some(character) };
                 word.push(plain.ok_or_else(|| {
-                    Failure::new(ErrorCode::Usage, "the line ends with \\, which needs a character after it")
+                    CliError::new(ErrorCode::Usage, "the line ends with \\, which needs a character after it")
                 })?);
             }
         }
@@ -50,8 +50,8 @@ pub(crate) fn split(line: &str) -> Result<Vec<Zeroizing<String>>, Failure> {
     Ok(words)
 }
 
-fn unclosed(quote: char) -> Failure {
-    Failure::new(ErrorCode::Usage, format!("the line has an opening {quote} without a closing one"))
+fn unclosed(quote: char) -> CliError {
+    CliError::new(ErrorCode::Usage, format!("the line has an opening {quote} without a closing one"))
 }
 
 #[cfg(test)]
@@ -61,7 +61,7 @@ mod tests {
     fn words(line: &str) -> Result<Vec<String>, String> {
         split(line)
             .map(|words| words.iter().map(|word| word.to_string()).collect())
-            .map_err(|failure| failure.to_string())
+            .map_err(|error| error.to_string())
     }
 
     #[test]
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_closed_is_refused() {
+    fn unclosed_quote_is_refused() {
         for line in ["'a", "\"a", "\"a\\", "a\\"] {
             assert!(words(line).is_err(), "{line}");
         }

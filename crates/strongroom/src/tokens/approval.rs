@@ -9,7 +9,7 @@ use strongroom_wire::{Approval, Signature};
 
 use super::challenges::SIGNATURE;
 use super::encoding::{from_base64, to_base64, write_new};
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::files::read_text;
 
 const VERSION: &str = "2.0";
@@ -40,7 +40,11 @@ struct Signed {
 }
 
 /// Writes a token for its approvers. For the services of keys, the file names the service and the key.
-pub(crate) fn write_token(path: &Path, data: &[u8], about: Option<(Service, Handle)>) -> Result<(), Failure> {
+pub(crate) fn write_token(
+    path: &Path,
+    data: &[u8],
+    about: Option<(Service, Handle)>,
+) -> Result<(), CliError> {
     let file = File {
         version: VERSION.into(),
         service: about.map(|(service, _)| service.to_string()),
@@ -49,23 +53,24 @@ pub(crate) fn write_token(path: &Path, data: &[u8], about: Option<(Service, Hand
         token: to_base64(&digest(Hash::Sha256, &[data])),
         signatures: Vec::new(),
     };
-    let text = serde_json::to_string_pretty(&file)
-        .map_err(|error| Failure::new(ErrorCode::Internal, format!("the token can't be encoded: {error}")))?;
+    let text = serde_json::to_string_pretty(&file).map_err(|error| {
+        CliError::new(ErrorCode::Internal, format!("the token can't be encoded: {error}"))
+    })?;
     write_new(path, 0o600, format!("{text}\n").as_bytes())
 }
 
 /// Reads the approvals in files of signed tokens.
 pub(crate) fn read_approvals<'a>(
     paths: impl IntoIterator<Item = &'a Option<PathBuf>>,
-) -> Result<Vec<Approval>, Failure> {
+) -> Result<Vec<Approval>, CliError> {
     paths.into_iter().flatten().map(|path| read_approval(path)).collect()
 }
 
 /// Checks a file as far as possible without the cluster. The nodes check the signatures.
-fn read_approval(path: &Path) -> Result<Approval, Failure> {
+fn read_approval(path: &Path) -> Result<Approval, CliError> {
     let shown = path.display();
     let file: File = serde_json::from_str(&read_text(path)?).map_err(|error| {
-        Failure::new(
+        CliError::new(
             ErrorCode::TokenFile,
             format!(
                 "{shown} isn't a quorum token: {error}. It may be cut short or edited: generate a new \
@@ -74,7 +79,7 @@ fn read_approval(path: &Path) -> Result<Approval, Failure> {
         )
     })?;
     if file.version != VERSION {
-        return Err(Failure::new(
+        return Err(CliError::new(
             ErrorCode::TokenFile,
             format!("{shown} has version {:?}, but this command reads version {VERSION:?}", file.version),
         ));
@@ -82,7 +87,7 @@ fn read_approval(path: &Path) -> Result<Approval, Failure> {
     let data =
         from_base64(&file.approval_data).filter(|data| !data.is_empty() && data.len().is_multiple_of(PART));
     let data = data.ok_or_else(|| {
-        Failure::new(
+        CliError::new(
             ErrorCode::TokenFile,
             format!(
                 "`approval_data` in {shown} isn't {PART} bytes for each node, in base64: generate a new \
@@ -91,7 +96,7 @@ fn read_approval(path: &Path) -> Result<Approval, Failure> {
         )
     })?;
     if from_base64(&file.token).is_none_or(|token| *token != digest(Hash::Sha256, &[&data])[..]) {
-        return Err(Failure::new(
+        return Err(CliError::new(
             ErrorCode::TokenFile,
             format!(
                 "`token` in {shown} isn't the SHA-256 of `approval_data`: the file was edited or mixed \
@@ -101,17 +106,17 @@ fn read_approval(path: &Path) -> Result<Approval, Failure> {
     }
     check_subject(path, &file, &data)?;
     if file.signatures.is_empty() {
-        return Err(Failure::verbatim("No token signatures provided"));
+        return Err(CliError::verbatim("No token signatures provided"));
     }
     let signatures =
         file.signatures.iter().map(|signed| signature(path, signed)).collect::<Result<_, _>>()?;
     Ok(Approval { data, signatures })
 }
 
-fn signature(path: &Path, signed: &Signed) -> Result<Signature, Failure> {
+fn signature(path: &Path, signed: &Signed) -> Result<Signature, CliError> {
     let shown = path.display();
     let bytes = from_base64(&signed.signature).filter(|bytes| bytes.len() == SIGNATURE).ok_or_else(|| {
-        Failure::new(ErrorCode::TokenFile, format!(
+        CliError::new(ErrorCode::TokenFile, format!(
             "InvalidQuorumSignature: the signature of {:?} in {shown} isn't an RSA-2048 signature in base64",
             signed.username
         ))
@@ -121,12 +126,12 @@ fn signature(path: &Path, signed: &Signed) -> Result<Signature, Failure> {
 }
 
 /// Refuses a file whose readable members differ from `approval_data`, which the approvers sign.
-fn check_subject(path: &Path, file: &File, data: &[u8]) -> Result<(), Failure> {
+fn check_subject(path: &Path, file: &File, data: &[u8]) -> Result<(), CliError> {
     let number =
         |from: usize, to: usize| data[from..to].iter().fold(0_u64, |sum, byte| sum << 8 | u64::from(*byte));
     let service = Service::ALL.into_iter().find(|service| u64::from(service.number()) == number(2, 4));
     let edited = |what: &str| {
-        Failure::new(
+        CliError::new(
             ErrorCode::TokenFile,
             format!("`{what}` in {} isn't what `approval_data` says: generate a new token", path.display()),
         )
@@ -168,7 +173,7 @@ mod tests {
         ]);
         edit(&mut file);
         std::fs::write(&path, file.to_string()).unwrap();
-        read_approval(&path).map_err(|failure| failure.to_string())
+        read_approval(&path).map_err(|error| error.to_string())
     }
 
     #[test]
@@ -198,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_with_a_token_is_said() {
+    fn malformed_token_is_refused_with_reason() {
         let said = |edit: fn(&mut Value)| after(edit).unwrap_err();
         assert_eq!(said(|file| file["signatures"] = json!([])), "No token signatures provided");
         assert!(

@@ -8,7 +8,7 @@ use strongroom_model::{Blob, Hash};
 use strongroom_wire::SignedChallenge;
 
 use super::encoding::{from_base64, to_base64, write_new};
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::files::read_text;
 
 const VERSION: &str = "2.0";
@@ -40,36 +40,37 @@ struct Token {
 }
 
 /// Writes the challenges, with an entry for each.
-pub(crate) fn write_challenges(path: &Path, challenges: &[Blob], form: Form) -> Result<(), Failure> {
+pub(crate) fn write_challenges(path: &Path, challenges: &[Blob], form: Form) -> Result<(), CliError> {
     let tokens = challenges.iter().map(|challenge| Token {
         approval_data: (form == Form::Registration).then(|| to_base64(challenge)),
         unsigned: to_base64(&unsigned(challenge)),
         signed: String::new(),
     });
     let file = File { version: VERSION.into(), tokens: tokens.collect() };
-    let text = serde_json::to_string_pretty(&file)
-        .map_err(|error| Failure::new(ErrorCode::Internal, format!("the token can't be encoded: {error}")))?;
+    let text = serde_json::to_string_pretty(&file).map_err(|error| {
+        CliError::new(ErrorCode::Internal, format!("the token can't be encoded: {error}"))
+    })?;
     write_new(path, 0o600, format!("{text}\n").as_bytes())
 }
 
 /// Reads signed challenges. All of them must be signed, in any order. `known` has the challenges for a file that contains only
 /// their digests.
-pub(crate) fn read_signed(path: &Path, known: Option<&[Blob]>) -> Result<Vec<SignedChallenge>, Failure> {
+pub(crate) fn read_signed(path: &Path, known: Option<&[Blob]>) -> Result<Vec<SignedChallenge>, CliError> {
     let shown = path.display();
     let file: File = serde_json::from_str(&read_text(path)?).map_err(|error| {
-        Failure::new(
+        CliError::new(
             ErrorCode::TokenFile,
             format!("{shown} isn't a token file: {error}. It may be cut short or edited: generate a new one"),
         )
     })?;
     if file.version != VERSION {
-        return Err(Failure::new(
+        return Err(CliError::new(
             ErrorCode::TokenFile,
             format!("{shown} has version {:?}, but this command reads version {VERSION:?}", file.version),
         ));
     }
     if file.tokens.is_empty() || file.tokens.iter().all(|token| token.signed.is_empty()) {
-        return Err(Failure::verbatim("No token signatures provided"));
+        return Err(CliError::verbatim("No token signatures provided"));
     }
     let all = file.tokens.len();
     let mut signed: Vec<SignedChallenge> = Vec::with_capacity(all);
@@ -81,7 +82,7 @@ pub(crate) fn read_signed(path: &Path, known: Option<&[Blob]>) -> Result<Vec<Sig
                 .find(|challenge| to_base64(&unsigned(challenge)) == token.unsigned)
                 .cloned()
                 .ok_or_else(|| {
-                    Failure::new(
+                    CliError::new(
                         ErrorCode::TokenFile,
                         format!(
                             "token {number} of {shown} isn't from this command: sign the file that it wrote"
@@ -89,7 +90,7 @@ pub(crate) fn read_signed(path: &Path, known: Option<&[Blob]>) -> Result<Vec<Sig
                     )
                 })?,
             None => stated(token).ok_or_else(|| {
-                Failure::new(
+                CliError::new(
                     ErrorCode::TokenFile,
                     format!(
                         "token {number} of {shown} was edited: `unsigned` isn't the SHA-256 of \
@@ -99,7 +100,7 @@ pub(crate) fn read_signed(path: &Path, known: Option<&[Blob]>) -> Result<Vec<Sig
             })?,
         };
         if token.signed.is_empty() {
-            return Err(Failure::new(
+            return Err(CliError::new(
                 ErrorCode::TokenFile,
                 format!(
                     "token {number} of {all} in {shown} isn't signed: sign all of them, one for each node"
@@ -108,17 +109,17 @@ pub(crate) fn read_signed(path: &Path, known: Option<&[Blob]>) -> Result<Vec<Sig
         }
         let signature = from_base64(&token.signed).filter(|signature| signature.len() == SIGNATURE);
         let signature = signature.ok_or_else(|| {
-            Failure::new(ErrorCode::TokenFile, format!(
+            CliError::new(ErrorCode::TokenFile, format!(
                 "InvalidQuorumSignature: `signed` of token {number} in {shown} isn't an RSA-2048 signature in base64"
             ))
         })?;
         if signed.iter().any(|earlier| earlier.data == data) {
-            return Err(Failure::new(ErrorCode::TokenFile, format!("{shown} has token {number} twice")));
+            return Err(CliError::new(ErrorCode::TokenFile, format!("{shown} has token {number} twice")));
         }
         signed.push(SignedChallenge { data, signature });
     }
     if let Some(known) = known.filter(|known| known.len() != signed.len()) {
-        return Err(Failure::new(
+        return Err(CliError::new(
             ErrorCode::TokenFile,
             format!("{shown} has {all} tokens, but {} were written: it may be cut short", known.len()),
         ));
@@ -161,7 +162,7 @@ mod tests {
         std::fs::write(&path, file.to_string()).unwrap();
         let known = drawn();
         read_signed(&path, (form == Form::SecondFactor).then_some(known.as_slice()))
-            .map_err(|failure| failure.to_string())
+            .map_err(|error| error.to_string())
     }
 
     #[test]
@@ -184,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_with_a_file_is_said() {
+    fn malformed_challenge_file_is_refused_with_reason() {
         let said = |edit: fn(&mut Value)| after(Form::Registration, edit).unwrap_err();
         assert!(said(|file| file["version"] = "1.0".into()).contains("version"));
         assert_eq!(said(|file| file["tokens"] = json!([])), "No token signatures provided");

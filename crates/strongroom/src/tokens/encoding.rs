@@ -9,7 +9,7 @@ use base64ct::{Base64, Encoding};
 use serde_json::Value;
 use strongroom_model::Blob;
 
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::input::without_mark;
 
 /// Encodes bytes in base64 with padding (RFC 4648, section 4).
@@ -40,7 +40,7 @@ pub(crate) fn meanings(file: Blob, name: &str) -> Vec<Blob> {
 }
 
 /// Creates a file. Never overwrites one, because it could have signatures or a key.
-pub(crate) fn write_new(path: &Path, mode: u32, content: &[u8]) -> Result<(), Failure> {
+pub(crate) fn write_new(path: &Path, mode: u32, content: &[u8]) -> Result<(), CliError> {
     let written = OpenOptions::new()
         .write(true)
         .create_new(true)
@@ -48,11 +48,11 @@ pub(crate) fn write_new(path: &Path, mode: u32, content: &[u8]) -> Result<(), Fa
         .open(path)
         .and_then(|mut file| file.write_all(content).and_then(|()| file.sync_all()));
     written.map_err(|error| match error.kind() {
-        io::ErrorKind::AlreadyExists => Failure::new(
+        io::ErrorKind::AlreadyExists => CliError::new(
             ErrorCode::FileExists,
             format!("{} exists already: delete it, or choose another name", path.display()),
         ),
-        _ => Failure::new(ErrorCode::File, format!("{} can't be written: {error}", path.display())),
+        _ => CliError::new(ErrorCode::File, format!("{} can't be written: {error}", path.display())),
     })
 }
 

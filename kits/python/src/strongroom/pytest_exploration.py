@@ -90,7 +90,7 @@ def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> 
     try:
         while waiting:
             trial = item.stash[_TRIAL] = Trial(waiting.pop(0), arguments)
-            _renew(item, properties)
+            _reset(item, properties)
             reports = [call_and_report(item, "setup", log=False)]
             if reports[0].passed:
                 reports.append(call_and_report(item, "call", log=False))
@@ -175,7 +175,7 @@ def pytest_report_teststatus(report: pytest.CollectReport | pytest.TestReport) -
     return (category, letter, f"{word} [{name}]") if word and isinstance(word, str) else status
 
 
-def _renew(item: pytest.Function, properties: list[tuple[str, object]]) -> None:
+def _reset(item: pytest.Function, properties: list[tuple[str, object]]) -> None:
     """Removes what the previous run left in a test: its fixtures, output and properties, and its class's instance."""
     item._initrequest()
     item._report_sections.clear()

@@ -54,7 +54,7 @@ fn signatures_are_as_long_as_the_key_says() {
 }
 
 #[test]
-fn every_mechanism_that_encrypts_has_a_cipher_and_every_one_that_signs_a_length() {
+fn every_mechanism_has_an_output_length() {
     for row in MECHANISMS {
         let params = match row.algorithm {
             Algorithm::AesCtr => Params::Ctr { bits: 128, block: [0; 16] },

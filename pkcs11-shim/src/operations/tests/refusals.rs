@@ -244,7 +244,7 @@ fn a_message_too_long_for_the_mechanism_is_refused() {
 }
 
 #[test]
-fn a_null_mechanism_gives_up_and_an_active_operation_stands_in_the_way() {
+fn null_mechanism_cancels_active_operation() {
     let world = World::new();
     let mut slot: Option<Digesting> = None;
     let ck = CK_MECHANISM { mechanism: CKM_SHA256, pParameter: std::ptr::null_mut(), ulParameterLen: 0 };

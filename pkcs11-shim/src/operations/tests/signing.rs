@@ -77,7 +77,7 @@ fn signatures_verify_whether_in_parts_or_not() {
 }
 
 #[test]
-fn an_ecdsa_signature_may_lack_the_zeros_that_both_halves_begin_with() {
+fn ecdsa_signature_may_omit_leading_zeros() {
     let world = World::new();
     let (public, private) = world.p256();
     let how = plain(MechanismType::ECDSA_SHA256);

@@ -92,7 +92,7 @@ fn a_backup_that_is_being_made_is_left_alone() {
 }
 
 #[test]
-fn backups_expire_but_the_last_what_is_kept_and_copies() {
+fn retention_keeps_last_backup_pinned_backups_and_copies() {
     let world = World::new();
     let ids = with_backups(&world, 4);
     keep(&world, &ids[1], true).unwrap();
@@ -159,7 +159,7 @@ fn a_script_deletes_what_is_older_than_a_date_page_by_page() {
 }
 
 #[test]
-fn filters_are_all_to_be_met_and_each_by_one_of_its_values() {
+fn describe_backups_requires_one_value_of_each_filter() {
     let world = World::new();
     let ids = with_backups(&world, 3);
     keep(&world, &ids[2], true).unwrap();
@@ -250,7 +250,7 @@ fn a_copy_in_another_region_outlives_its_source() {
 }
 
 #[test]
-fn a_cluster_of_a_backup_is_active_without_hsms_and_needs_its_source_no_more() {
+fn restored_cluster_is_active_and_outlives_its_backup() {
     let world = World::new();
     let id = world.active(&ann());
     world.plane.put(id.as_str(), "early");
@@ -285,7 +285,7 @@ fn a_cluster_of_a_backup_is_active_without_hsms_and_needs_its_source_no_more() {
 }
 
 #[test]
-fn a_cluster_of_a_backup_keeps_its_mode_and_may_have_newer_hsms() {
+fn restored_cluster_keeps_mode_and_may_upgrade_hsm_type() {
     let world = World::new();
     let older = CreateClusterInput { hsm_type: HsmType::Hsm1Medium, ..create_input() };
     let id = world.resources().create_cluster(&ann(), older).unwrap().cluster_id;

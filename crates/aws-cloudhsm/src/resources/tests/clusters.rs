@@ -9,7 +9,7 @@ fn states(world: &World, id: &ClusterId) -> (ClusterState, Vec<HsmState>) {
 }
 
 #[test]
-fn from_nothing_to_a_cluster_that_is_used() {
+fn cluster_goes_from_creation_to_active() {
     let world = World::new();
     let made = world.create(&ann());
     let id = made.cluster_id.clone();
@@ -149,7 +149,7 @@ fn a_cluster_without_hsms_comes_back_from_its_newest_backup() {
 }
 
 #[test]
-fn without_its_only_hsm_a_cluster_that_is_not_activated_has_another_key_or_the_same() {
+fn new_hsm_keeps_cluster_key_only_after_initialization() {
     let world = World::new();
     let id = world.create(&ann()).cluster_id;
     let csr = || world.cluster(&ann(), &id).certificates.unwrap().cluster_csr;
@@ -185,7 +185,7 @@ fn only_the_older_type_of_hsm_has_a_mode_of_its_own() {
 }
 
 #[test]
-fn the_type_of_hsm_changes_and_for_a_day_back() {
+fn modify_cluster_changes_hsm_type_and_can_roll_back() {
     let world = World::with(ResourceConfig { transition_delay_seconds: 10, ..ResourceConfig::default() });
     let older = CreateClusterInput { hsm_type: HsmType::Hsm1Medium, ..create_input() };
     let odd = CreateClusterInput { mode: Some(ClusterMode::NonFips), ..older.clone() };
@@ -228,7 +228,7 @@ fn the_type_of_hsm_changes_and_for_a_day_back() {
 }
 
 #[test]
-fn there_are_limits_and_they_are_configured() {
+fn quotas_are_enforced_and_configurable() {
     let config = ResourceConfig {
         hsms_per_account: 40,
         clusters_per_account: 2,
@@ -314,7 +314,7 @@ fn pages_of_clusters_are_whole_though_clusters_come_and_go() {
 }
 
 #[test]
-fn a_degraded_node_shows() {
+fn degraded_node_is_reported() {
     let world = World::new();
     let id = world.active(&ann());
     let node = world.plane.nodes(id.as_str()).unwrap()[0].node;

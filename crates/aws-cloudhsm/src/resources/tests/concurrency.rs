@@ -76,7 +76,7 @@ fn other_calls_are_answered_while_a_backup_is_copied() {
 }
 
 #[test]
-fn an_hsm_says_why_it_cannot_be_made_or_removed_and_is_tried_again() {
+fn failed_hsm_change_reports_reason_and_is_retried() {
     let world = World::new();
     let id = world.active(&ann());
     let hsms = || world.cluster(&ann(), &id).hsms;

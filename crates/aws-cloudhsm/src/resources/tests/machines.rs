@@ -70,7 +70,7 @@ impl Machine {
 }
 
 #[test]
-fn all_machines_answer_the_same_and_lose_nothing_when_they_write_at_once() {
+fn concurrent_writes_of_machines_are_all_kept() {
     const EACH: usize = 20;
     let machines = Machines::new();
     let all = [1, 2, 3].map(|number| machines.start(number));
@@ -93,7 +93,7 @@ fn all_machines_answer_the_same_and_lose_nothing_when_they_write_at_once() {
 }
 
 #[test]
-fn the_hsms_of_a_cluster_are_on_different_machines_and_another_takes_over() {
+fn hsms_spread_over_machines_and_fail_over() {
     let machines = Machines::new();
     let (one, two) = (machines.start(1), machines.start(2));
     let id = one.create();
@@ -121,7 +121,7 @@ fn the_hsms_of_a_cluster_are_on_different_machines_and_another_takes_over() {
 }
 
 #[test]
-fn initialize_cluster_succeeds_if_another_machine_records_the_certificate_first() {
+fn initialize_cluster_survives_race_with_another_machine() {
     let machines = Machines::new();
     let (one, two) = (machines.start(1), machines.start(2));
     let id = one.create();

@@ -7,7 +7,7 @@ use super::super::DataPlane as _;
 use super::*;
 
 #[test]
-fn every_state_that_passes_ends_after_a_restart_too() {
+fn transitional_states_end_after_restart() {
     let mut world = World::slow();
     let me = ann();
     let id = world.create(&me).cluster_id;
@@ -62,7 +62,7 @@ fn every_state_that_passes_ends_after_a_restart_too() {
 }
 
 #[test]
-fn an_hsm_that_was_begun_is_made_once_whatever_was_written() {
+fn interrupted_create_hsm_creates_one_node() {
     // Killed before the node was made, and after that.
     for node_is_made in [false, true] {
         let mut world = World::new();
@@ -86,7 +86,7 @@ fn an_hsm_that_was_begun_is_made_once_whatever_was_written() {
 }
 
 #[test]
-fn an_hsm_that_was_to_go_goes_once_whatever_was_written() {
+fn interrupted_delete_hsm_removes_one_node() {
     for node_is_gone in [false, true] {
         let mut world = World::new();
         let id = world.active(&ann());
@@ -108,7 +108,7 @@ fn an_hsm_that_was_to_go_goes_once_whatever_was_written() {
 }
 
 #[test]
-fn the_end_waits_for_the_node_that_is_being_made_and_the_next_start_makes_the_others() {
+fn shutdown_finishes_current_node_and_restart_the_rest() {
     let mut world = World::new();
     let id = world.active(&ann());
     let held = world.plane.hold_nodes();
@@ -129,7 +129,7 @@ fn the_end_waits_for_the_node_that_is_being_made_and_the_next_start_makes_the_ot
 }
 
 #[test]
-fn a_certificate_that_was_taken_counts_though_it_was_not_noted() {
+fn installed_certificate_counts_without_its_record() {
     let mut world = World::new();
     let id = world.create(&ann()).cluster_id;
     world.add_hsm(&ann(), &id).unwrap();
@@ -143,7 +143,7 @@ fn a_certificate_that_was_taken_counts_though_it_was_not_noted() {
 }
 
 #[test]
-fn what_cannot_be_written_is_refused_and_nothing_has_changed() {
+fn failed_write_changes_nothing() {
     let world = World::new();
     let id = world.active(&ann());
     let backup_id = world.backups(&ann())[0].backup_id.clone();

@@ -10,7 +10,7 @@ fn policy(account: &str, actions: &str) -> ResourcePolicy {
 }
 
 #[test]
-fn a_backup_is_shared_with_whom_its_policy_names() {
+fn backup_is_shared_with_policy_principals() {
     let world = World::new();
     world.active(&ann());
     let backup = world.backups(&ann()).remove(0);
@@ -61,7 +61,7 @@ fn a_backup_is_shared_with_whom_its_policy_names() {
 }
 
 #[test]
-fn policies_are_for_ones_own_backups() {
+fn only_owner_sets_backup_policy() {
     let world = World::new();
     let cluster = world.active(&ann());
     let backup = world.backups(&ann()).remove(0);

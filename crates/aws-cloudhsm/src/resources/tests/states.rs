@@ -130,7 +130,7 @@ fn the_second_hsm_before_activation_is_refused_in_the_words_of_aws() {
 }
 
 #[test]
-fn what_is_not_there_or_not_ones_own_is_not_found() {
+fn missing_and_foreign_resources_are_not_found() {
     let world = World::new();
     let id = world.active(&ann());
     let hsm = world.cluster(&ann(), &id).hsms[0].hsm_id.clone();
@@ -200,7 +200,7 @@ fn an_hsm_is_chosen_in_exactly_one_way() {
 }
 
 #[test]
-fn what_makes_no_sense_is_refused() {
+fn contradictory_requests_are_refused() {
     let world = World::new();
     let id = world.active(&ann());
     let nothing =

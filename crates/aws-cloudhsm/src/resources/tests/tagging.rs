@@ -71,7 +71,7 @@ fn a_backup_has_the_tags_that_its_cluster_had_when_it_was_made() {
 }
 
 #[test]
-fn there_are_fifty_tags_and_none_twice() {
+fn resource_has_at_most_50_distinct_tags() {
     let world = World::new();
     let id = world.create(&ann()).cluster_id;
     let many = |count: usize| (0..count).map(|at| tag(&format!("key{at:02}"), "v")).collect::<Vec<_>>();

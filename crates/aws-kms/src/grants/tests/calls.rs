@@ -195,7 +195,7 @@ fn retirable_grants_can_be_of_other_accounts_keys() {
 }
 
 #[test]
-fn who_can_retire_a_grant_can_name_it_in_two_ways() {
+fn retire_grant_accepts_token_or_ids() {
     let (kms, key) = kms();
     let app = format!("{OTHER} role/app");
     let request = json!({

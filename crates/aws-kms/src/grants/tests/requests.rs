@@ -7,7 +7,7 @@ use crate::grants::CreateGrantInput;
 use crate::grants::rules::{OPERATIONS, check};
 
 /// Returns the name and the message of the exception for a request, or two empty texts.
-fn fault(request: &Value, spec: KeySpec, usage: KeyUsage) -> (&'static str, String) {
+fn violation(request: &Value, spec: KeySpec, usage: KeyUsage) -> (&'static str, String) {
     let mut whole = json!({"KeyId": "x", "Operations": ["DescribeKey"]});
     whole.as_object_mut().unwrap().extend(request.as_object().unwrap().clone());
     let input: CreateGrantInput = serde_json::from_value(whole).unwrap();
@@ -44,7 +44,7 @@ fn a_grant_has_one_grantee_and_at_most_one_retirer() {
             "needs the constraint SourceArn",
         ),
     ] {
-        let (name, message) = fault(&request, KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt);
+        let (name, message) = violation(&request, KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt);
         let expected = if part.is_empty() { "" } else { "ValidationException" };
         assert!(name == expected && message.contains(part), "{request}: {name} {message}");
     }
@@ -69,8 +69,8 @@ fn principals_are_accounts_users_roles_and_services() {
             json!({"GranteePrincipal": name}),
             json!({"GranteePrincipal": role(OWNER), "RetiringPrincipal": name}),
         ] {
-            let (fault, _) = fault(&request, KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt);
-            assert_eq!(fault, if is_principal { "" } else { "InvalidArnException" }, "{request}");
+            let (violation, _) = violation(&request, KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt);
+            assert_eq!(violation, if is_principal { "" } else { "InvalidArnException" }, "{request}");
         }
     }
 }
@@ -93,17 +93,17 @@ fn a_grant_has_one_constraint_on_the_context() {
         (json!({equals: {}, subset: {}}), ""),
     ] {
         let request = json!({"GranteePrincipal": role(OWNER), "Constraints": constraints});
-        let (name, message) = fault(&request, KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt);
+        let (name, message) = violation(&request, KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt);
         let expected = if part.is_empty() { "" } else { "ValidationException" };
         assert!(name == expected && message.contains(part), "{request}: {name} {message}");
         // Other keys have no encryption context.
-        let (_, message) = fault(&request, KeySpec::Rsa2048, KeyUsage::EncryptDecrypt);
+        let (_, message) = violation(&request, KeySpec::Rsa2048, KeyUsage::EncryptDecrypt);
         let is_empty = constraints == json!({equals: {}, subset: {}});
         assert_eq!(message.is_empty(), is_empty, "{request}: {message}");
     }
     let source = json!({"SourceArn": "arn:aws:rds:us-east-1:111111111111:db:orders"});
     let request = json!({"GranteePrincipal": role(OWNER), "Constraints": source});
-    assert_eq!(fault(&request, KeySpec::Rsa2048, KeyUsage::SignVerify).0, "");
+    assert_eq!(violation(&request, KeySpec::Rsa2048, KeyUsage::SignVerify).0, "");
 }
 
 /// Developer guide, "Grant operations" and "Key type reference".
@@ -141,7 +141,7 @@ fn a_grant_has_operations_that_the_key_supports() {
             let request = json!({"GranteePrincipal": role(OWNER), "Operations": ["DescribeKey", operation]});
             let is_for_all = ["CreateGrant", "RetireGrant", "DescribeKey"].contains(operation);
             let expected = if is_for_all || own.contains(operation) { "" } else { "ValidationError" };
-            assert_eq!(fault(&request, spec, usage).0, expected, "{spec} {usage} {operation}");
+            assert_eq!(violation(&request, spec, usage).0, expected, "{spec} {usage} {operation}");
         }
     }
     for (operations, expected) in [
@@ -151,6 +151,6 @@ fn a_grant_has_operations_that_the_key_supports() {
         (&["RetireGrant"], ""),
     ] {
         let request = json!({"GranteePrincipal": role(OWNER), "Operations": operations});
-        assert_eq!(fault(&request, spec, usage).0, expected, "{operations:?}");
+        assert_eq!(violation(&request, spec, usage).0, expected, "{operations:?}");
     }
 }

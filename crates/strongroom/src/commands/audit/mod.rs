@@ -17,12 +17,12 @@ use strongroom_daemon_home::Home;
 use strongroom_model::NodeId;
 
 use crate::args::{AuditCommand, AuditFormat, AuditLogs, Form};
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::files;
 use crate::output::{Output, Printer, say};
 
 /// Shows, checks and exports audit logs.
-pub(crate) fn run(command: &AuditCommand, printer: Printer) -> Result<Output, Failure> {
+pub(crate) fn run(command: &AuditCommand, printer: Printer) -> Result<Output, CliError> {
     match command {
         AuditCommand::Show { logs, from, format, follow } => {
             let location = LogLocation::of(logs)?;
@@ -47,7 +47,7 @@ struct LogLocation {
 }
 
 impl LogLocation {
-    fn of(logs: &AuditLogs) -> Result<Self, Failure> {
+    fn of(logs: &AuditLogs) -> Result<Self, CliError> {
         let home = super::home(&logs.home);
         let cluster = match &logs.cluster {
             Some(cluster) => cluster.clone(),
@@ -55,12 +55,12 @@ impl LogLocation {
         };
         // The name becomes part of a path.
         if cluster.contains('/') || cluster.starts_with('.') {
-            return Err(Failure::new(ErrorCode::Usage, format!("{cluster:?} isn't a cluster's name")));
+            return Err(CliError::new(ErrorCode::Usage, format!("{cluster:?} isn't a cluster's name")));
         }
         let known = clusters(&home)?;
         if !known.contains(&cluster) {
             let message = format!("there is no audit log of cluster {cluster}, only of {}", known.join(", "));
-            return Err(Failure::new(ErrorCode::NoCluster, message));
+            return Err(CliError::new(ErrorCode::NoCluster, message));
         }
         let location = Self { home, cluster, node: logs.node.map(NodeId) };
         location.check_node()?;
@@ -68,7 +68,7 @@ impl LogLocation {
     }
 
     /// Checks that the node has a log, if one is named.
-    fn check_node(&self) -> Result<(), Failure> {
+    fn check_node(&self) -> Result<(), CliError> {
         let Some(node) = self.node else { return Ok(()) };
         let nodes = audit::nodes(&self.home, &self.cluster, None)?;
         if nodes.contains(&node) {
@@ -76,47 +76,47 @@ impl LogLocation {
         }
         let nodes: Vec<_> = nodes.iter().map(|node| node.0.to_string()).collect();
         let (node, cluster, nodes) = (node.0, &self.cluster, nodes.join(", "));
-        Err(Failure::new(
+        Err(CliError::new(
             ErrorCode::Node,
             format!("there is no audit log of node {node} of cluster {cluster}, only of {nodes}"),
         ))
     }
 
-    fn nodes(&self) -> Result<Vec<NodeId>, Failure> {
-        audit::nodes(&self.home, &self.cluster, self.node).map_err(Failure::from)
+    fn nodes(&self) -> Result<Vec<NodeId>, CliError> {
+        audit::nodes(&self.home, &self.cluster, self.node).map_err(CliError::from)
     }
 
-    fn streams(&self) -> Result<Vec<audit::Stream>, Failure> {
-        audit::streams(&self.home, &self.cluster, self.node).map_err(Failure::from)
+    fn streams(&self) -> Result<Vec<audit::Stream>, CliError> {
+        audit::streams(&self.home, &self.cluster, self.node).map_err(CliError::from)
     }
 }
 
 /// Returns the clusters of a home directory that have audit logs, or should have some. There is at least one.
-fn clusters(home: &Home) -> Result<Vec<String>, Failure> {
+fn clusters(home: &Home) -> Result<Vec<String>, CliError> {
     let clusters = audit::clusters(home)?;
     if clusters.is_empty() {
         let message = format!("there are no audit logs in {}", home.audit().display());
-        return Err(Failure::new(ErrorCode::Audit, message));
+        return Err(CliError::new(ErrorCode::Audit, message));
     }
     Ok(clusters)
 }
 
 /// Returns the first cluster of the client configuration, or the only one that has logs.
-fn first_cluster(home: &Home) -> Result<String, Failure> {
+fn first_cluster(home: &Home) -> Result<String, CliError> {
     let configured = Config::from_file(&home.client_config()).ok();
     if let Some(cluster) = configured.and_then(|config| config.clusters.into_iter().next()) {
         return Ok(cluster.name);
     }
     match clusters(home)?.as_slice() {
         [name] => Ok(name.clone()),
-        names => Err(Failure::new(
+        names => Err(CliError::new(
             ErrorCode::Usage,
             format!("name the cluster with --cluster: there are logs of {}", names.join(", ")),
         )),
     }
 }
 
-fn export(location: &LogLocation, to: Option<&Path>) -> Result<Output, Failure> {
+fn export(location: &LogLocation, to: Option<&Path>) -> Result<Output, CliError> {
     // This makes the daemon write the current end of each log to its head, which the export needs.
     verify::heads(&location.home)?;
     let streams = location.streams()?;
@@ -124,7 +124,7 @@ fn export(location: &LogLocation, to: Option<&Path>) -> Result<Output, Failure> 
         let mut out = io::stdout().lock();
         for stream in &streams {
             out.write_all(&stream.export()).map_err(|error| {
-                Failure::new(
+                CliError::new(
                     ErrorCode::File,
                     format!("standard output didn't take the whole export: {error}"),
                 )
@@ -133,7 +133,10 @@ fn export(location: &LogLocation, to: Option<&Path>) -> Result<Output, Failure> 
         return Ok(Output::Nothing);
     };
     fs::create_dir_all(folder).map_err(|error| {
-        Failure::new(ErrorCode::File, format!("the directory {} can't be created: {error}", folder.display()))
+        CliError::new(
+            ErrorCode::File,
+            format!("the directory {} can't be created: {error}", folder.display()),
+        )
     })?;
     let mut written = Vec::new();
     for stream in &streams {

@@ -12,7 +12,7 @@ use strongroom_model::NodeId;
 
 use super::{LogLocation, form};
 use crate::args::AuditFormat;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::output::Column::{Extra, Label, Whole};
 use crate::output::{
     Output, Row, Text, {self},
@@ -29,7 +29,7 @@ pub(super) fn lines(
     from: u64,
     format: AuditFormat,
     follow: bool,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     let mut tails = tails(location)?;
     let mut shown = None;
     loop {
@@ -47,7 +47,7 @@ pub(super) fn lines(
                     // The reader, such as `head`, has seen enough.
                     Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(Output::Nothing),
                     Err(error) => {
-                        return Err(Failure::new(
+                        return Err(CliError::new(
                             ErrorCode::File,
                             format!("standard output didn't take the whole log: {error}"),
                         ));
@@ -64,7 +64,7 @@ pub(super) fn lines(
 }
 
 /// Returns a table with a line for each record. The newest are last.
-pub(super) fn table(location: &LogLocation, from: u64) -> Result<Output, Failure> {
+pub(super) fn table(location: &LogLocation, from: u64) -> Result<Output, CliError> {
     let text = Text::new();
     let is_brief = text.width().is_some_and(|width| width < WIDE);
     let (mut rows, mut damaged) = (Vec::new(), 0);
@@ -115,13 +115,13 @@ pub(super) fn table(location: &LogLocation, from: u64) -> Result<Output, Failure
     Ok(text.alone())
 }
 
-fn tails(location: &LogLocation) -> Result<Vec<(NodeId, Tail)>, Failure> {
+fn tails(location: &LogLocation) -> Result<Vec<(NodeId, Tail)>, CliError> {
     let nodes = location.nodes()?.into_iter();
     Ok(nodes.map(|node| (node, Tail::new(&location.home, &location.cluster, node))).collect())
 }
 
-fn next(tail: &mut Tail) -> Result<Vec<Vec<u8>>, Failure> {
-    tail.next_lines().map_err(Failure::from)
+fn next(tail: &mut Tail) -> Result<Vec<Vec<u8>>, CliError> {
+    tail.next_lines().map_err(CliError::from)
 }
 
 /// Formats lines of a log. `shown` is the node whose heading was printed last.

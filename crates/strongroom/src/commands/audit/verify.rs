@@ -14,7 +14,7 @@ use strongroom_model::NodeId;
 use super::LogLocation;
 use crate::args::AuditLogs;
 use crate::daemon::refused;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::output::Column::{Extra, Label, Whole};
 use crate::output::{Output, Row, Text};
 
@@ -22,7 +22,7 @@ use crate::output::{Output, Row, Text};
 const MAX_TOLD: usize = 20;
 
 /// Checks the logs of one cluster or of all in a home directory: against the daemon if it runs, and against an earlier export.
-pub(super) fn logs(selection: &AuditLogs, from: u64, since: Option<&Path>) -> Result<Output, Failure> {
+pub(super) fn logs(selection: &AuditLogs, from: u64, since: Option<&Path>) -> Result<Output, CliError> {
     let home = crate::commands::home(&selection.home);
     let key = key(&home)?;
     let mut earlier = match since {
@@ -64,7 +64,7 @@ pub(super) fn logs(selection: &AuditLogs, from: u64, since: Option<&Path>) -> Re
 }
 
 /// Returns where the logs of all clusters are: those in the home directory, and those that the daemon writes.
-fn all(home: &Home, node: Option<NodeId>, heads: &[AuditHead]) -> Result<Vec<LogLocation>, Failure> {
+fn all(home: &Home, node: Option<NodeId>, heads: &[AuditHead]) -> Result<Vec<LogLocation>, CliError> {
     let mut clusters = super::clusters(home)?;
     clusters.extend(heads.iter().map(|head| head.cluster.clone()));
     clusters.sort();
@@ -79,7 +79,7 @@ fn all(home: &Home, node: Option<NodeId>, heads: &[AuditHead]) -> Result<Vec<Log
     let locations: Vec<_> = locations.into_iter().filter(has_node).collect();
     if locations.is_empty() {
         let message = format!("no cluster has an audit log of node {}", node.0);
-        return Err(Failure::new(ErrorCode::Node, message));
+        return Err(CliError::new(ErrorCode::Node, message));
     }
     Ok(locations)
 }
@@ -117,38 +117,38 @@ fn check(
 }
 
 /// Checks an export alone.
-pub(super) fn export(home: &Home, file: &Path, from: u64) -> Result<Output, Failure> {
+pub(super) fn export(home: &Home, file: &Path, from: u64) -> Result<Output, CliError> {
     let reports = audit::verify_export(&key(home)?, &read(file)?, from, &BTreeMap::new());
     let complaint = complaint(&file.display().to_string(), &reports);
     let checked: Vec<_> = reports.into_iter().map(|report| Checked { cluster: None, report }).collect();
     tell(&checked, complaint.as_slice(), false)
 }
 
-fn key(home: &Home) -> Result<ChainKey, Failure> {
+fn key(home: &Home) -> Result<ChainKey, CliError> {
     audit::key(home).map_err(|error| {
-        Failure::new(
+        CliError::new(
             ErrorCode::Home,
             format!("{error}. The audit log can only be checked with the root key of its home directory"),
         )
     })
 }
 
-fn read(file: &Path) -> Result<Vec<u8>, Failure> {
+fn read(file: &Path) -> Result<Vec<u8>, CliError> {
     fs::read(file)
-        .map_err(|error| Failure::new(ErrorCode::File, format!("{} can't be read: {error}", file.display())))
+        .map_err(|error| CliError::new(ErrorCode::File, format!("{} can't be read: {error}", file.display())))
 }
 
 /// Returns the last record of each stream in an export, after checking the export.
-fn ends(key: &ChainKey, file: &Path, from: u64) -> Result<BTreeMap<String, Anchor>, Failure> {
+fn ends(key: &ChainKey, file: &Path, from: u64) -> Result<BTreeMap<String, Anchor>, CliError> {
     let reports = audit::verify_export(key, &read(file)?, from, &BTreeMap::new());
     if let Some(complaint) = complaint(&file.display().to_string(), &reports) {
-        return Err(Failure::new(ErrorCode::Audit, complaint));
+        return Err(CliError::new(ErrorCode::Audit, complaint));
     }
     Ok(reports.into_iter().filter_map(|report| Some((report.hsm, report.last?))).collect())
 }
 
 /// Asks the daemon for the end of each log, which it then also writes to the log's head. Returns `None` if no daemon runs.
-pub(super) fn heads(home: &Home) -> Result<Option<Vec<AuditHead>>, Failure> {
+pub(super) fn heads(home: &Home) -> Result<Option<Vec<AuditHead>>, CliError> {
     match call(home, ControlRequest::AuditHeads) {
         Ok(heads) => Ok(Some(heads)),
         Err(ControlError::NotRunning { .. }) => Ok(None),
@@ -193,9 +193,9 @@ fn complaint(what: &str, reports: &[Report]) -> Option<String> {
     Some(format!("the audit log of {what} isn't as it was written: {told}{rest}"))
 }
 
-fn tell(checked: &[Checked], complaints: &[String], by_daemon: bool) -> Result<Output, Failure> {
+fn tell(checked: &[Checked], complaints: &[String], by_daemon: bool) -> Result<Output, CliError> {
     if !complaints.is_empty() {
-        return Err(Failure::new(ErrorCode::Audit, complaints.join("; ")));
+        return Err(CliError::new(ErrorCode::Audit, complaints.join("; ")));
     }
     let streams: Vec<Value> = checked.iter().map(described).collect();
     let mut data = json!({"clean": true, "checked_with_daemon": by_daemon, "streams": streams});

@@ -8,7 +8,7 @@ use strongroom_model::DEFAULT_PORT;
 
 use super::http::Endpoint;
 use super::sign::{Credentials, headers};
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 
 /// The default address of the AWS API.
 const ENDPOINT: &str = "http://127.0.0.1:5556";
@@ -19,7 +19,7 @@ pub(super) fn addresses(
     id: &str,
     endpoint: Option<&str>,
     region: Option<&str>,
-) -> Result<Vec<(String, u16)>, Failure> {
+) -> Result<Vec<(String, u16)>, CliError> {
     // A variable that a script filled from a file can end in a carriage return.
     let variable =
         |name| env::var(name).ok().map(|value| value.trim().to_owned()).filter(|value| !value.is_empty());
@@ -39,7 +39,7 @@ pub(super) fn addresses(
         _ => None,
     };
     if credentials.is_none() && !endpoint.is_loopback() {
-        return Err(Failure::new(
+        return Err(CliError::new(
             ErrorCode::Aws,
             format!(
                 "the AWS API at {} is on another machine, so the call must be signed: set \
@@ -59,7 +59,7 @@ pub(super) fn addresses(
     }
     let (status, answer) = endpoint.post(&sent, &body)?;
     let strange = || {
-        Failure::new(
+        CliError::new(
             ErrorCode::Aws,
             format!("the AWS API at {} sent an answer that can't be read", endpoint.authority),
         )
@@ -69,7 +69,7 @@ pub(super) fn addresses(
         let of = |key: &str| answer.get(key).and_then(Value::as_str);
         let message =
             of("message").or_else(|| of("Message")).or_else(|| of("__type")).unwrap_or("it doesn't say why");
-        return Err(Failure::new(
+        return Err(CliError::new(
             ErrorCode::Aws,
             format!("the AWS API at {} refused the call (status {status}): {message}", endpoint.authority),
         ));
@@ -78,10 +78,10 @@ pub(super) fn addresses(
 }
 
 /// Returns the nodes in an answer, or `None` if the answer has another format.
-fn nodes(id: &str, region: &str, answer: &Value) -> Option<Result<Vec<(String, u16)>, Failure>> {
+fn nodes(id: &str, region: &str, answer: &Value) -> Option<Result<Vec<(String, u16)>, CliError>> {
     let clusters = answer.get("Clusters")?.as_array()?;
     let Some(cluster) = clusters.iter().find(|cluster| cluster["ClusterId"] == id) else {
-        return Some(Err(Failure::new(
+        return Some(Err(CliError::new(
             ErrorCode::NoCluster,
             format!("there is no cluster {id} in region {region}: check --region and --endpoint"),
         )));
@@ -91,7 +91,7 @@ fn nodes(id: &str, region: &str, answer: &Value) -> Option<Result<Vec<(String, u
     let addresses: Vec<_> =
         active.filter_map(|node| Some((node["EniIp"].as_str()?.to_owned(), DEFAULT_PORT))).collect();
     Some(match addresses.is_empty() {
-        true => Err(Failure::new(
+        true => Err(CliError::new(
             ErrorCode::Aws,
             format!("cluster {id} has no active HSM: create one with `aws cloudhsmv2 create-hsm`"),
         )),

@@ -6,7 +6,7 @@ use serde_json::{Value as Json, json};
 use toml::{Table, Value as Toml};
 
 use super::Change;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::files;
 
 /// A configuration, including members that this code doesn't know.
@@ -19,9 +19,9 @@ pub(super) enum Document {
 impl Document {
     /// Reads a file, or returns an empty document if it doesn't exist. The extension of its name selects the format, unless
     /// `is_cloudhsm` does.
-    pub(super) fn read(path: &Path, is_cloudhsm: bool) -> Result<Self, Failure> {
+    pub(super) fn read(path: &Path, is_cloudhsm: bool) -> Result<Self, CliError> {
         let damaged = |problem: &dyn std::fmt::Display| {
-            Failure::new(
+            CliError::new(
                 ErrorCode::Config,
                 format!(
                     "{} can't be changed: {problem}. Correct it, or move it away to create a new one",
@@ -49,9 +49,9 @@ impl Document {
         }
     }
 
-    pub(super) fn text(&self) -> Result<String, Failure> {
+    pub(super) fn text(&self) -> Result<String, CliError> {
         let failed = |error: &dyn std::fmt::Display| {
-            Failure::new(ErrorCode::Internal, format!("the configuration can't be encoded: {error}"))
+            CliError::new(ErrorCode::Internal, format!("the configuration can't be encoded: {error}"))
         };
         match self {
             Self::Toml(table) => toml::to_string(table).map_err(|error| failed(&error)),
@@ -145,10 +145,10 @@ impl Document {
     }
 
     /// Adds a cluster.
-    pub(super) fn add(&mut self, change: &Change) -> Result<(), Failure> {
+    pub(super) fn add(&mut self, change: &Change) -> Result<(), CliError> {
         let id = change.cluster_id.as_deref().unwrap_or_default();
         if self.names().iter().any(|name| name == id) {
-            return Err(Failure::new(
+            return Err(CliError::new(
                 ErrorCode::ClusterExists,
                 format!(
                     "there is a cluster {id} already: change it with `strongroom configure --cluster-id \
@@ -161,7 +161,7 @@ impl Document {
     }
 
     /// Changes the cluster that `change` names, or the only one. Adds a cluster if there is none.
-    pub(super) fn change(&mut self, change: &Change) -> Result<(), Failure> {
+    pub(super) fn change(&mut self, change: &Change) -> Result<(), CliError> {
         let names = self.names();
         let at = match (&change.cluster_id, names.len()) {
             (_, 0) => {
@@ -176,7 +176,7 @@ impl Document {
             },
             (None, 1) => 0,
             (None, _) => {
-                return Err(Failure::new(
+                return Err(CliError::new(
                     ErrorCode::Usage,
                     format!(
                         "the file has several clusters: name one of them with --cluster-id: {}",
@@ -189,7 +189,7 @@ impl Document {
     }
 
     /// Removes a cluster.
-    pub(super) fn remove(&mut self, id: &str) -> Result<(), Failure> {
+    pub(super) fn remove(&mut self, id: &str) -> Result<(), CliError> {
         let names = self.names();
         let at = names.iter().position(|name| name == id).ok_or_else(|| unknown(id, &names))?;
         match self {
@@ -203,13 +203,13 @@ impl Document {
         Ok(())
     }
 
-    fn append(&mut self, name: &str) -> Result<(), Failure> {
+    fn append(&mut self, name: &str) -> Result<(), CliError> {
         match self {
             Self::Toml(table) => {
                 let clusters =
                     table.entry("cluster").or_insert_with(|| Toml::Array(Vec::new())).as_array_mut();
                 let clusters = clusters.ok_or_else(|| {
-                    Failure::new(ErrorCode::Config, "`cluster` isn't a list of tables: correct the file")
+                    CliError::new(ErrorCode::Config, "`cluster` isn't a list of tables: correct the file")
                 })?;
                 clusters.push(Toml::Table(Table::from_iter([("name".to_owned(), Toml::from(name))])));
             }
@@ -221,7 +221,7 @@ impl Document {
         Ok(())
     }
 
-    fn apply(&mut self, at: usize, change: &Change) -> Result<(), Failure> {
+    fn apply(&mut self, at: usize, change: &Change) -> Result<(), CliError> {
         match self {
             Self::Toml(table) => {
                 let cluster = table
@@ -229,7 +229,7 @@ impl Document {
                     .and_then(|clusters| clusters.get_mut(at))
                     .and_then(Toml::as_table_mut);
                 let cluster = cluster.ok_or_else(|| {
-                    Failure::new(ErrorCode::Config, "`cluster` isn't a list of tables: correct the file")
+                    CliError::new(ErrorCode::Config, "`cluster` isn't a list of tables: correct the file")
                 })?;
                 in_toml(cluster, change)
             }
@@ -241,10 +241,10 @@ impl Document {
     }
 }
 
-fn in_toml(cluster: &mut Table, change: &Change) -> Result<(), Failure> {
+fn in_toml(cluster: &mut Table, change: &Change) -> Result<(), CliError> {
     let of_log = [&change.log_level, &change.log_type, &change.log_rotation];
     if change.log_file.is_some() || of_log.into_iter().any(Option::is_some) {
-        return Err(Failure::new(
+        return Err(CliError::new(
             ErrorCode::Usage,
             "client.toml has no settings for the module's log: set STRONGROOM_LOG and \
              STRONGROOM_LOG_FILE, or write CloudHSM's own file with --config FILE.cfg",
@@ -332,15 +332,15 @@ fn in_cloudhsm(json: &mut Json, at: usize, change: &Change) {
     }
 }
 
-fn text(path: &Path) -> Result<Toml, Failure> {
+fn text(path: &Path) -> Result<Toml, CliError> {
     path.to_str().map(Toml::from).ok_or_else(|| {
-        Failure::new(ErrorCode::Usage, format!("the path {path:?} isn't UTF-8: choose another"))
+        CliError::new(ErrorCode::Usage, format!("the path {path:?} isn't UTF-8: choose another"))
     })
 }
 
-fn unknown(id: &str, names: &[String]) -> Failure {
+fn unknown(id: &str, names: &[String]) -> CliError {
     let names = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
-    Failure::new(
+    CliError::new(
         ErrorCode::NoCluster,
         format!(
             "the configuration has no cluster {id}; it has {names}. Add the cluster with `strongroom \

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ureq::Agent;
 use ureq::http::Uri;
 
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 
 /// How long the whole call may take.
 const LIMIT: Duration = Duration::from_secs(10);
@@ -26,10 +26,10 @@ pub(super) struct Endpoint {
 
 impl Endpoint {
     /// Reads `http://HOST[:PORT][/]`.
-    pub(super) fn parse(url: &str) -> Result<Self, Failure> {
+    pub(super) fn parse(url: &str) -> Result<Self, CliError> {
         let wrong = |why: &str| {
             let message = format!("--endpoint {url:?} can't be used, {why}: write http://HOST:PORT");
-            Failure::new(ErrorCode::Usage, message)
+            CliError::new(ErrorCode::Usage, message)
         };
         let uri: Uri = url.parse().map_err(|_| wrong("because it isn't a URL"))?;
         if uri.scheme_str() != Some("http") {
@@ -56,14 +56,14 @@ impl Endpoint {
     }
 
     /// Posts a body, and returns the status and the body of the answer.
-    pub(super) fn post(&self, headers: &[(String, String)], body: &str) -> Result<(u16, String), Failure> {
+    pub(super) fn post(&self, headers: &[(String, String)], body: &str) -> Result<(u16, String), CliError> {
         let failed = |error: ureq::Error| {
             let message = format!(
                 "the AWS API at {} doesn't answer ({error}): start the daemon there with --aws, or name another address \
                  with --endpoint",
                 self.authority
             );
-            Failure::new(ErrorCode::Aws, message)
+            CliError::new(ErrorCode::Aws, message)
         };
         let config = Agent::config_builder()
             .http_status_as_error(false)

@@ -15,7 +15,7 @@ use strongroom_client::Endpoint;
 use strongroom_model::DEFAULT_PORT;
 
 use crate::args::{Configure, ConfigureCommand, Settings};
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, say};
 use file::Document;
 use target::Target;
@@ -40,7 +40,7 @@ struct Change {
 }
 
 /// Changes a configuration and returns its clusters.
-pub(crate) fn run(arguments: &Configure) -> Result<Output, Failure> {
+pub(crate) fn run(arguments: &Configure) -> Result<Output, CliError> {
     match &arguments.command {
         None => change(&arguments.settings, false),
         Some(ConfigureCommand::AddCluster(settings)) => change(settings, true),
@@ -55,11 +55,11 @@ pub(crate) fn run(arguments: &Configure) -> Result<Output, Failure> {
     }
 }
 
-fn change(settings: &Settings, adds: bool) -> Result<Output, Failure> {
+fn change(settings: &Settings, adds: bool) -> Result<Output, CliError> {
     let target = Target::new(settings.config.as_deref())?;
     let mut document = target.read()?;
     if adds && settings.cluster_id.is_none() {
-        return Err(Failure::new(ErrorCode::Usage, "name the new cluster with --cluster-id"));
+        return Err(CliError::new(ErrorCode::Usage, "name the new cluster with --cluster-id"));
     }
     let change = wanted(settings, &document)?;
     match adds {
@@ -98,15 +98,15 @@ fn change(settings: &Settings, adds: bool) -> Result<Output, Failure> {
 }
 
 /// Returns the change that the command line asks for.
-fn wanted(settings: &Settings, document: &Document) -> Result<Change, Failure> {
+fn wanted(settings: &Settings, document: &Document) -> Result<Change, CliError> {
     let tool = Tool::invoked();
     let misplaced = settings.java.only_for_java().filter(|_| tool.is_some_and(|tool| !tool.is_for_java()));
     if let Some(problem) = settings.fixed.problem(tool.is_some()).or(misplaced) {
-        return Err(Failure::new(ErrorCode::Usage, problem));
+        return Err(CliError::new(ErrorCode::Usage, problem));
     }
     let pair = |certificate: &Option<PathBuf>, key: &Option<PathBuf>| match (certificate, key) {
         (Some(certificate), Some(key)) => Ok(Some((absolute(certificate)?, absolute(key)?))),
-        _ => Ok::<_, Failure>(None),
+        _ => Ok::<_, CliError>(None),
     };
     let named = settings.addresses.iter().map(|address| server(address)).collect::<Result<Vec<_>, _>>()?;
     let switch = |enable: bool, disable: bool| (enable || disable).then_some(enable);
@@ -144,9 +144,9 @@ fn wanted(settings: &Settings, document: &Document) -> Result<Change, Failure> {
 }
 
 /// Parses `HOST`, `HOST:PORT`, `[V6]` or `[V6]:PORT`.
-fn server(address: &str) -> Result<(String, u16), Failure> {
+fn server(address: &str) -> Result<(String, u16), CliError> {
     let wrong = || {
-        Failure::new(
+        CliError::new(
             ErrorCode::Usage,
             format!(
                 "{address:?} isn't the address of a node: write HOST or HOST:PORT, such as 10.0.1.5 or \
@@ -182,9 +182,9 @@ fn word(value: impl ValueEnum) -> String {
 }
 
 /// Makes a path absolute, because other processes read it elsewhere.
-fn absolute(path: &Path) -> Result<PathBuf, Failure> {
+fn absolute(path: &Path) -> Result<PathBuf, CliError> {
     std::path::absolute(path).map_err(|error| {
-        Failure::new(ErrorCode::File, format!("the path {} can't be resolved: {error}", path.display()))
+        CliError::new(ErrorCode::File, format!("the path {} can't be resolved: {error}", path.display()))
     })
 }
 

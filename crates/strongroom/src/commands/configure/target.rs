@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use strongroom_client::Config;
 
 use super::{Document, Tool, absolute};
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::files;
 
 /// Applications of other users must be able to read the file.
@@ -25,17 +25,17 @@ pub(super) struct Target {
 
 impl Target {
     /// Returns the file that is named, else that of AWS's tool if the program has its name, else the user's own.
-    pub(super) fn new(named: Option<&Path>) -> Result<Self, Failure> {
+    pub(super) fn new(named: Option<&Path>) -> Result<Self, CliError> {
         let tool = Tool::invoked().filter(|_| named.is_none());
         let path = named.map(Path::to_owned).or_else(|| tool.map(Tool::file)).or_else(Config::user_file);
         let path = path.ok_or_else(|| {
             let message = "the environment has no HOME: name the file to write with --config";
-            Failure::new(ErrorCode::Usage, message)
+            CliError::new(ErrorCode::Usage, message)
         })?;
         Ok(Self { path: absolute(&path)?, tool })
     }
 
-    pub(super) fn read(&self) -> Result<Document, Failure> {
+    pub(super) fn read(&self) -> Result<Document, CliError> {
         Document::read(&self.path, self.tool.is_some())
     }
 
@@ -59,11 +59,11 @@ impl Target {
     }
 
     /// Checks a configuration as the module does, and writes it. A configuration that other commands will complete isn't checked.
-    pub(super) fn write(&self, document: &mut Document) -> Result<Config, Failure> {
+    pub(super) fn write(&self, document: &mut Document) -> Result<Config, CliError> {
         let path = &self.path;
         let folder = path.parent().unwrap_or(Path::new("/"));
         let unchanged =
-            |code, why: &str| Failure::new(code, format!("{} wasn't changed: {why}", path.display()));
+            |code, why: &str| CliError::new(code, format!("{} wasn't changed: {why}", path.display()));
         let made = match self.tool {
             Some(tool) => {
                 document.set_defaults(&Tool::default_ca(path), &tool.default_log());

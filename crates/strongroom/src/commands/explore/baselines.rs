@@ -14,7 +14,7 @@ use super::subject::Subject;
 use super::supervisor::MAX_WRITTEN;
 use super::template::Template;
 use super::trial::{self, Again, Observed, Trial};
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::files::quoted;
 
 /// The most bytes in the recording of a baseline: some 300,000 calls.
@@ -34,7 +34,7 @@ pub(super) struct Baselines<'a> {
 
 impl Baselines<'_> {
     /// Runs the whole command once, to learn which tests make which calls.
-    pub(super) fn survey(&self, job: &mut Job) -> Result<Observed, Failure> {
+    pub(super) fn survey(&self, job: &mut Job) -> Result<Observed, CliError> {
         self.first(job, &self.context.words, "the command", Again::Never)
     }
 
@@ -44,7 +44,7 @@ impl Baselines<'_> {
         &self,
         jobs: &mut Vec<Job>,
         test: Option<&str>,
-    ) -> Result<(Subject, Vec<Recording>), Failure> {
+    ) -> Result<(Subject, Vec<Recording>), CliError> {
         let (words, name) = match (test, &self.context.arguments.test) {
             (Some(test), Some(line)) => (job::shell(&with_test(line, test)), format!("the test {test}")),
             _ => (self.context.words.clone(), "the command".to_owned()),
@@ -66,7 +66,7 @@ impl Baselines<'_> {
         words: &[OsString],
         name: &str,
         again: Again,
-    ) -> Result<Observed, Failure> {
+    ) -> Result<Observed, CliError> {
         let context = self.context;
         context.progress.begin(job.number, &format!("baseline of {name}"));
         // Another baseline and one run with a fault must fit, too.
@@ -85,7 +85,7 @@ impl Baselines<'_> {
         jobs: &mut Vec<Job>,
         subject: &mut Subject,
         name: &str,
-    ) -> Result<Vec<Observed>, Failure> {
+    ) -> Result<Vec<Observed>, CliError> {
         let context = self.context;
         let begun = Instant::now();
         let observe = |job: &mut Job| {
@@ -125,8 +125,8 @@ impl Baselines<'_> {
     }
 
     /// Saves a baseline that can't be used, and returns the failure.
-    fn refuse(&self, observed: &Observed, problem: String) -> Failure {
-        let failure = Failure::new(ErrorCode::Explore, problem);
+    fn refuse(&self, observed: &Observed, problem: String) -> CliError {
+        let failure = CliError::new(ErrorCode::Explore, problem);
         match self.context.out.save_baseline(observed) {
             Ok(Some(folder)) => failure.then(&format!("Its output and calls are in {}", folder.display())),
             Ok(None) | Err(_) => failure,
@@ -161,9 +161,9 @@ pub(super) fn add_notes(context: &Context, subject: &Subject) {
 }
 
 /// Fails if `--setup` has.
-pub(super) fn check_setup(context: &Context, ended: &Ended) -> Result<(), Failure> {
+pub(super) fn check_setup(context: &Context, ended: &Ended) -> Result<(), CliError> {
     if !ended.is_success() {
-        return Err(Failure::new(ErrorCode::Explore, failed(context, "--setup", ended)));
+        return Err(CliError::new(ErrorCode::Explore, failed(context, "--setup", ended)));
     }
     note_survivors(
         context,

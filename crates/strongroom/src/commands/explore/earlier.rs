@@ -8,7 +8,7 @@ use strongroom_explore::report::{Finding, Report};
 
 use super::out::{Out, Started};
 use crate::args::{self, Explore};
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 
 /// The last exploration.
 #[derive(Debug)]
@@ -24,7 +24,7 @@ pub(super) struct Earlier {
 
 impl Earlier {
     /// Reads the last exploration if the options need it. Without a command, they become those that it had.
-    pub(super) fn read(given: Explore) -> Result<(Explore, Option<Self>), Failure> {
+    pub(super) fn read(given: Explore) -> Result<(Explore, Option<Self>), CliError> {
         if given.replay.is_none() && !given.failed {
             return Ok((given, None));
         }
@@ -76,7 +76,7 @@ impl Earlier {
     }
 }
 
-fn find(report: &Report, name: &str) -> Result<Finding, Failure> {
+fn find(report: &Report, name: &str) -> Result<Finding, CliError> {
     let is_meant = |finding: &&Finding| {
         [&finding.name, &finding.id].iter().any(|has| has.eq_ignore_ascii_case(name.trim()))
     };
@@ -87,6 +87,6 @@ fn find(report: &Report, name: &str) -> Result<Finding, Failure> {
     })
 }
 
-fn refuse(message: String) -> Failure {
-    Failure::new(ErrorCode::Explore, message)
+fn refuse(message: String) -> CliError {
+    CliError::new(ErrorCode::Explore, message)
 }

@@ -15,7 +15,7 @@ use super::subject::{self, Subject};
 use super::template::Template;
 use super::trial::{self, Observed};
 use super::{Context, Outcome, reporting, resume, supervisor};
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 
 /// What the baselines have shown.
 pub(super) struct Prepared {
@@ -29,7 +29,7 @@ pub(super) struct Prepared {
 }
 
 /// Explores the command, lists the plans, or replays a finding.
-pub(super) fn run(context: &Context, earlier: Option<&Earlier>) -> Result<Outcome, Failure> {
+pub(super) fn run(context: &Context, earlier: Option<&Earlier>) -> Result<Outcome, CliError> {
     let arguments = &context.arguments;
     supervisor::remove_abandoned();
     if earlier.is_none() && !arguments.list {
@@ -102,7 +102,7 @@ impl Prepared {
         template: &Template,
         jobs: &mut Vec<Job>,
         earlier: Option<&Earlier>,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, CliError> {
         let baselines = Baselines { context, template };
         let selection = context.arguments.choice.selection();
         let mut planner = Planner::new(&selection);
@@ -122,7 +122,7 @@ impl Prepared {
         };
         if tests.is_empty() {
             let message = "the recording names no test that makes these calls: --test needs tests with one of Strongroom's kits";
-            return Err(Failure::new(ErrorCode::Explore, message));
+            return Err(CliError::new(ErrorCode::Explore, message));
         }
         let mut subjects = Vec::new();
         for test in &tests {
@@ -194,7 +194,7 @@ impl Prepared {
     }
 }
 
-fn check(plans: &Plans) -> Result<(), Failure> {
+fn check(plans: &Plans) -> Result<(), CliError> {
     let message = if plans.is_cut {
         format!(
             "more than {MAX_CALLS} calls would get plans: leave out --thorough, or choose functions with --calls"
@@ -204,5 +204,5 @@ fn check(plans: &Plans) -> Result<(), Failure> {
     } else {
         return Ok(());
     };
-    Err(Failure::new(ErrorCode::Explore, message))
+    Err(CliError::new(ErrorCode::Explore, message))
 }

@@ -23,7 +23,7 @@ use super::supervisor::{Program, Request};
 use super::workdir::Workdir;
 use super::{Context, own_clusters, tree};
 use crate::commands::run;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 
 pub(super) const TRACE: &str = "STRONGROOM_TRACE";
 
@@ -43,7 +43,7 @@ pub(super) struct Job {
 
 impl Job {
     /// Starts the supervisor.
-    pub(super) fn start(context: &Context, number: usize) -> Result<Self, Failure> {
+    pub(super) fn start(context: &Context, number: usize) -> Result<Self, CliError> {
         let start = || -> io::Result<_> {
             let (ours, theirs) = UnixStream::pair()?;
             let mut command = Command::new(env::current_exe()?);
@@ -61,7 +61,7 @@ impl Job {
     }
 
     /// Sends a request to the supervisor, and waits for the answer.
-    pub(super) fn ask<T: DeserializeOwned>(&mut self, request: &Request) -> Result<T, Failure> {
+    pub(super) fn ask<T: DeserializeOwned>(&mut self, request: &Request) -> Result<T, CliError> {
         let line = serde_json::to_string(request).expect("requests have texts and numbers") + "\n";
         self.connection.get_mut().write_all(line.as_bytes()).map_err(lost)?;
         receive(&mut self.connection)
@@ -78,11 +78,11 @@ impl Job {
     }
 
     /// Sets the variables for the programs of a run, whose cluster `up` has described.
-    pub(super) fn set_environment(&mut self, context: &Context, described: &Value) -> Result<(), Failure> {
+    pub(super) fn set_environment(&mut self, context: &Context, described: &Value) -> Result<(), CliError> {
         let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|listener| listener.local_addr());
         let port = port
             .map_err(|error| {
-                Failure::new(ErrorCode::Explore, format!("the loopback has no free port: {error}"))
+                CliError::new(ErrorCode::Explore, format!("the loopback has no free port: {error}"))
             })?
             .port();
         let mut variables = run::environment(&self.home, described)?;
@@ -122,7 +122,7 @@ impl Job {
     }
 
     /// Runs a program.
-    pub(super) fn run(&mut self, program: Program) -> Result<Ended, Failure> {
+    pub(super) fn run(&mut self, program: Program) -> Result<Ended, CliError> {
         self.ask(&Request::Run(program))
     }
 }
@@ -141,17 +141,17 @@ pub(super) fn shell(line: &str) -> Vec<OsString> {
     ["/bin/sh", "-ec", line].map(OsString::from).to_vec()
 }
 
-fn receive<T: DeserializeOwned>(connection: &mut BufReader<UnixStream>) -> Result<T, Failure> {
+fn receive<T: DeserializeOwned>(connection: &mut BufReader<UnixStream>) -> Result<T, CliError> {
     let mut line = String::new();
     connection.read_line(&mut line).map_err(lost)?;
     let answer: Result<T, String> =
         serde_json::from_str(&line).map_err(|_| lost(io::ErrorKind::UnexpectedEof.into()))?;
-    answer.map_err(Failure::printed)
+    answer.map_err(CliError::printed)
 }
 
-fn lost(error: io::Error) -> Failure {
+fn lost(error: io::Error) -> CliError {
     let message = format!(
         "the process that supervises the runs has failed: {error}; check that the machine has free memory, and try fewer --jobs"
     );
-    Failure::new(ErrorCode::Explore, message)
+    CliError::new(ErrorCode::Explore, message)
 }

@@ -20,13 +20,11 @@ mod tree;
 mod trial;
 mod workdir;
 
-use std::env;
 use std::ffi::OsString;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{env, io, thread};
 
 use parking_lot::Mutex;
 use signal_hook::consts::{SIGINT, SIGTERM};
@@ -36,7 +34,7 @@ use strongroom_explore::Known;
 use super::fault::FaultPlanFile;
 use super::run::BY_SIGNAL;
 use crate::args::Explore;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer};
 use crate::{files, module_path};
 use earlier::Earlier;
@@ -101,11 +99,11 @@ pub(crate) fn run(arguments: Explore, printer: Printer) -> Output {
 }
 
 /// Runs the exploration beside a thread that ends it in time.
-fn start(arguments: Explore) -> Result<(Result<Outcome, Failure>, Option<Reason>), Failure> {
+fn start(arguments: Explore) -> Result<(Result<Outcome, CliError>, Option<Reason>), CliError> {
     let (arguments, earlier) = Earlier::read(arguments)?;
     // Not SIGHUP, which `nohup` ignores. If it ends this process, the supervisors clean up.
     let signals = Signals::new([SIGINT, SIGTERM])
-        .map_err(|error| Failure::new(ErrorCode::Internal, format!("signals can't be watched: {error}")))?;
+        .map_err(|error| CliError::new(ErrorCode::Internal, format!("signals can't be watched: {error}")))?;
     let context = Context::new(arguments, earlier.as_ref())?;
     let (running, ended) = mpsc::channel::<()>();
     let outcome = thread::scope(|scope| {
@@ -124,7 +122,7 @@ fn start(arguments: Explore) -> Result<(Result<Outcome, Failure>, Option<Reason>
 }
 
 impl Context {
-    fn new(mut arguments: Explore, earlier: Option<&Earlier>) -> Result<Self, Failure> {
+    fn new(mut arguments: Explore, earlier: Option<&Earlier>) -> Result<Self, CliError> {
         let begun = Instant::now();
         let directory = match earlier.and_then(|earlier| earlier.directory.clone()) {
             Some(directory) => directory,
@@ -198,18 +196,18 @@ impl Context {
     }
 }
 
-fn read_known(named: Option<&Path>) -> Result<Known, Failure> {
+fn read_known(named: Option<&Path>) -> Result<Known, CliError> {
     let path = named.unwrap_or(Path::new(DEFAULT_KNOWN));
     if named.is_none() && !path.exists() {
         return Ok(Known::default());
     }
     Known::parse(&files::read_small(path)?).map_err(|error| {
-        Failure::new(ErrorCode::FileContent, format!("the known findings in {}: {error}", path.display()))
+        CliError::new(ErrorCode::FileContent, format!("the known findings in {}: {error}", path.display()))
     })
 }
 
 /// Returns a function that says that a file can't be `done`, such as "written".
-fn file_failure(done: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Failure + use<> {
+fn file_failure(done: &'static str, path: &Path) -> impl FnOnce(io::Error) -> CliError + use<> {
     let path = path.to_owned();
-    move |error| Failure::new(ErrorCode::File, format!("{} can't be {done}: {error}", path.display()))
+    move |error| CliError::new(ErrorCode::File, format!("{} can't be {done}: {error}", path.display()))
 }

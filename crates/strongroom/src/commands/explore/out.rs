@@ -12,7 +12,7 @@ use strongroom_explore::report::{self, Finding, Report};
 use super::trial::Observed;
 use super::{file_failure, tree};
 use crate::args::Explore;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::files;
 
 /// The file that says how the exploration was started. It marks the folder as ours.
@@ -70,9 +70,9 @@ impl Out {
     }
 
     /// Creates and locks the folder, so that two explorations don't mix their results.
-    pub(super) fn claim(&mut self) -> Result<(), Failure> {
+    pub(super) fn claim(&mut self) -> Result<(), CliError> {
         let refuse =
-            |why: String| Failure::new(ErrorCode::Explore, format!("{why}: name another folder with --out"));
+            |why: String| CliError::new(ErrorCode::Explore, format!("{why}: name another folder with --out"));
         for folder in self.copies().filter_map(|file| file.parent()).chain([self.path.as_path()]) {
             fs::create_dir_all(folder).map_err(file_failure("made", folder))?;
         }
@@ -108,13 +108,13 @@ impl Out {
         (!started.words.is_empty()).then_some(started)
     }
 
-    pub(super) fn save_started(&self, started: &Started) -> Result<(), Failure> {
+    pub(super) fn save_started(&self, started: &Started) -> Result<(), CliError> {
         // The command line can have passwords of the temporary clusters.
         files::replace(&self.path.join(STARTED), 0o600, json(started).as_bytes())
     }
 
     /// Returns the last report.
-    pub(super) fn report(&self) -> Result<Report, Failure> {
+    pub(super) fn report(&self) -> Result<Report, CliError> {
         let path = self.path.join(REPORT);
         let report = files::read(&path)?.and_then(|bytes| serde_json::from_slice(&bytes).ok());
         report.ok_or_else(|| {
@@ -122,7 +122,7 @@ impl Out {
                 "{} has no report: explore a command first, or name its folder with --out",
                 self.path.display()
             );
-            Failure::new(ErrorCode::Explore, message)
+            CliError::new(ErrorCode::Explore, message)
         })
     }
 
@@ -133,18 +133,18 @@ impl Out {
     }
 
     /// Deletes the reports of the last exploration, which would look like those of this one.
-    pub(super) fn remove_reports(&self) -> Result<(), Failure> {
+    pub(super) fn remove_reports(&self) -> Result<(), CliError> {
         let mut paths = [REPORT, HTML, JUNIT, FINDINGS].map(|name| self.path.join(name)).into_iter();
         paths.try_for_each(|path| tree::remove(&path).map_err(file_failure("deleted", &path)))
     }
 
     /// Replaces the list of runs.
-    pub(super) fn save_runs<'a>(&self, runs: impl Iterator<Item = &'a Judged>) -> Result<(), Failure> {
+    pub(super) fn save_runs<'a>(&self, runs: impl Iterator<Item = &'a Judged>) -> Result<(), CliError> {
         files::replace(&self.path.join(RUNS), 0o644, runs.map(json).collect::<String>().as_bytes())
     }
 
     /// Adds a finished run.
-    pub(super) fn append(&self, judged: &Judged) -> Result<(), Failure> {
+    pub(super) fn append(&self, judged: &Judged) -> Result<(), CliError> {
         let path = self.path.join(RUNS);
         let file = OpenOptions::new().append(true).create(true).open(&path);
         file.and_then(|mut file| file.write_all(json(judged).as_bytes()))
@@ -152,7 +152,7 @@ impl Out {
     }
 
     /// Saves the output and the calls of a baseline, and returns their folder.
-    pub(super) fn save_baseline(&self, observed: &Observed) -> Result<Option<PathBuf>, Failure> {
+    pub(super) fn save_baseline(&self, observed: &Observed) -> Result<Option<PathBuf>, CliError> {
         let folder = self.path.join(BASELINE);
         self.lock.as_ref().map(|_| save(&folder, &files_of(observed)).map(|_| folder)).transpose()
     }
@@ -163,7 +163,7 @@ impl Out {
         finding: &Finding,
         differences: &[String],
         observed: Option<&Observed>,
-    ) -> Result<Vec<String>, Failure> {
+    ) -> Result<Vec<String>, CliError> {
         let differences: String = differences.iter().map(|line| format!("{line}\n")).collect();
         let mut files =
             vec![("plan.toml", finding.plan.as_bytes()), ("differences.txt", differences.as_bytes())];
@@ -172,7 +172,7 @@ impl Out {
     }
 
     /// Writes the report in all forms.
-    pub(super) fn save_report(&self, report: &Report) -> Result<(), Failure> {
+    pub(super) fn save_report(&self, report: &Report) -> Result<(), CliError> {
         let forms = [
             (REPORT, None, json(report)),
             (HTML, self.html.as_ref(), report::html(report)),
@@ -201,7 +201,7 @@ fn files_of(observed: &Observed) -> Vec<(&'static str, &[u8])> {
 }
 
 /// Replaces a folder by one with these files, and returns their paths.
-fn save(folder: &Path, files: &[(&str, &[u8])]) -> Result<Vec<String>, Failure> {
+fn save(folder: &Path, files: &[(&str, &[u8])]) -> Result<Vec<String>, CliError> {
     tree::remove(folder).and_then(|()| fs::create_dir_all(folder)).map_err(file_failure("made", folder))?;
     let write = |(name, content): &(&str, &[u8])| {
         let path = folder.join(name);

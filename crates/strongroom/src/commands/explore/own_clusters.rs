@@ -18,12 +18,12 @@ use strongroom_explore::plan_source;
 
 use super::{file_failure, tree};
 use crate::commands::fault;
-use crate::failure::Failure;
+use crate::error::CliError;
 
 pub(super) const VARIABLE: &str = "STRONGROOM_EXPLORE";
 
 /// Prepares the folder for a run in which this cluster gets this plan.
-pub(super) fn prepare(folder: &Path, plan: Option<(u32, &str)>) -> Result<(), Failure> {
+pub(super) fn prepare(folder: &Path, plan: Option<(u32, &str)>) -> Result<(), CliError> {
     let write = || -> io::Result<()> {
         tree::remove(folder)?;
         fs::create_dir(folder)?;
@@ -33,7 +33,7 @@ pub(super) fn prepare(folder: &Path, plan: Option<(u32, &str)>) -> Result<(), Fa
 }
 
 /// Loads the plan for a cluster that was just created, if this process belongs to a run.
-pub(crate) fn adopt(home: &Home, cluster: &str) -> Result<(), Failure> {
+pub(crate) fn adopt(home: &Home, cluster: &str) -> Result<(), CliError> {
     let Some(folder) = env::var_os(VARIABLE).map(PathBuf::from).filter(|folder| folder.is_dir()) else {
         return Ok(());
     };

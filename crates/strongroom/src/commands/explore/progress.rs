@@ -59,7 +59,7 @@ impl Progress {
         self.state.lock().counts = Some((left, findings));
     }
 
-    /// Renews the line on a terminal.
+    /// Redraws the line on a terminal.
     pub(super) fn draw(&self) {
         if !self.is_terminal {
             return;

@@ -13,7 +13,7 @@ use super::trial::Observed;
 use super::{Context, DEFAULT_KNOWN, Outcome};
 use crate::commands::trace;
 use crate::commands::trace::plans::table;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::files::quoted;
 use crate::output::{Output, beside, say, visible};
 
@@ -22,7 +22,7 @@ const SHOWN_DIFFERENCES: usize = 20;
 const LAYOUT: Layout = |heading, text| beside(&io::stdout(), heading, text);
 
 /// Makes the report, and saves it with the files of its findings.
-pub(super) fn report(context: &Context, prepared: &Prepared, results: Results) -> Result<Report, Failure> {
+pub(super) fn report(context: &Context, prepared: &Prepared, results: Results) -> Result<Report, CliError> {
     let Results { runs: judged, examples, .. } = results;
     // A finding that a stop has left unconfirmed runs again.
     let is_settled =
@@ -88,7 +88,7 @@ pub(super) fn report(context: &Context, prepared: &Prepared, results: Results) -
 }
 
 /// Returns what to print about a report. Fails if no fault has happened, since an empty report would look like a good one.
-pub(super) fn outcome(context: &Context, report: &Report) -> Result<Outcome, Failure> {
+pub(super) fn outcome(context: &Context, report: &Report) -> Result<Outcome, CliError> {
     if report.counts.plans > 0 && report.runs.iter().all(|run| run.result == RunResult::NotReached) {
         if report.runs.is_empty() {
             context.stop.check()?;
@@ -98,7 +98,7 @@ pub(super) fn outcome(context: &Context, report: &Report) -> Result<Outcome, Fai
              it again without --failed",
             count(report.runs.len(), "run")
         );
-        return Err(Failure::new(ErrorCode::Explore, message));
+        return Err(CliError::new(ErrorCode::Explore, message));
     }
     let output = Output::Both(json!(report), format!("\n{}", report::text(report, LAYOUT)));
     Ok((output, report.counts.findings > 0))

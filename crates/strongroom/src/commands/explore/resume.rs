@@ -12,7 +12,7 @@ use super::exploration::Prepared;
 use super::job::Job;
 use super::out::Started;
 use super::schedule::Schedule;
-use crate::failure::Failure;
+use crate::error::CliError;
 
 /// Puts the runs that still hold into the schedule, and notes in the folder that this exploration has begun.
 pub(super) fn begin(
@@ -21,7 +21,7 @@ pub(super) fn begin(
     earlier: Option<&Earlier>,
     schedule: &mut Schedule<'_>,
     jobs: &mut [Job],
-) -> Result<Started, Failure> {
+) -> Result<Started, CliError> {
     let out = &context.out;
     let started = Started {
         words: earlier.and_then(|earlier| earlier.words.clone()).unwrap_or_else(|| env::args_os().collect()),

@@ -12,7 +12,7 @@ use super::stop::Reason;
 use super::subject::{self, Subject};
 use super::template::Template;
 use super::trial::{self, Observed};
-use crate::failure::Failure;
+use crate::error::CliError;
 
 /// How often a finding must happen again if chance can explain it. Otherwise once is enough.
 const REPEATS: usize = 3;
@@ -63,7 +63,7 @@ impl<'a> Schedule<'a> {
         &mut self,
         jobs: &mut [Job],
         places: impl IntoIterator<Item = usize>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         let results = self.results.get_mut();
         results.waiting = places.into_iter().collect();
         results.left = results.waiting.len();
@@ -77,7 +77,7 @@ impl<'a> Schedule<'a> {
         })
     }
 
-    fn work(&self, job: &mut Job) -> Result<(), Failure> {
+    fn work(&self, job: &mut Job) -> Result<(), CliError> {
         let stop = &self.context.stop;
         while stop.reason().is_none() {
             let Some(place) = self.results.lock().waiting.pop_front() else { break };
@@ -85,14 +85,14 @@ impl<'a> Schedule<'a> {
             self.context.progress.end(job.number);
             // Runs that a stop ends don't count.
             if done.is_err() && stop.reason().is_none() {
-                stop.now(Reason::Failure);
+                stop.now(Reason::CliError);
                 return done;
             }
         }
         Ok(())
     }
 
-    fn run_plan(&self, job: &mut Job, place: usize) -> Result<(), Failure> {
+    fn run_plan(&self, job: &mut Job, place: usize) -> Result<(), CliError> {
         let plan = &self.plans[place];
         let subject = subject::of(self.subjects, plan);
         let observed = {
@@ -131,7 +131,7 @@ impl<'a> Schedule<'a> {
         place: usize,
         first: &Observed,
         mut verdict: Verdict,
-    ) -> Result<Judged, Failure> {
+    ) -> Result<Judged, CliError> {
         let plan = &self.plans[place];
         let subject = subject::of(self.subjects, plan);
         let what = format!("confirming {}", plan.name);
@@ -158,7 +158,7 @@ impl<'a> Schedule<'a> {
     }
 
     /// Runs the command without a fault. Returns false if it fails by itself.
-    fn control(&self, job: &mut Job, subject: &Subject, what: &str) -> Result<bool, Failure> {
+    fn control(&self, job: &mut Job, subject: &Subject, what: &str) -> Result<bool, CliError> {
         let run = self.observe(job, subject, None, what)?.run;
         let is_success = run.ended.is_success() && run.check.as_ref().is_none_or(|check| check.is_success());
         if is_success {
@@ -193,13 +193,13 @@ impl<'a> Schedule<'a> {
         subject: &Subject,
         plan: Option<&Plan>,
         what: &str,
-    ) -> Result<Observed, Failure> {
+    ) -> Result<Observed, CliError> {
         self.context.stop.check()?;
         self.context.progress.begin(job.number, what);
         trial::observe(self.context, self.template, job, subject.trial(self.context, plan))
     }
 
-    fn finish(&self, place: usize, judged: Judged) -> Result<(), Failure> {
+    fn finish(&self, place: usize, judged: Judged) -> Result<(), CliError> {
         let mut results = self.results.lock();
         let saved = self.context.out.append(&judged);
         results.runs.insert(place, judged);

@@ -6,14 +6,14 @@ use std::sync::OnceLock;
 
 use parking_lot::Mutex;
 
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 
 /// Why an exploration ends early.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reason {
     Signal(i32),
     Budget,
-    Failure,
+    CliError,
 }
 
 /// Tells all jobs at once.
@@ -41,16 +41,16 @@ impl Stop {
     }
 
     /// Fails if the exploration must end.
-    pub(super) fn check(&self) -> Result<(), Failure> {
+    pub(super) fn check(&self) -> Result<(), CliError> {
         let message = match self.reason() {
             None => return Ok(()),
             Some(Reason::Budget) => {
                 "the budget ended before the first fault was tried: give a larger --budget, or a shorter command"
             }
-            Some(Reason::Signal(_) | Reason::Failure) => {
+            Some(Reason::Signal(_) | Reason::CliError) => {
                 "the exploration was interrupted before the first fault was tried"
             }
         };
-        Err(Failure::new(ErrorCode::Explore, message))
+        Err(CliError::new(ErrorCode::Explore, message))
     }
 }

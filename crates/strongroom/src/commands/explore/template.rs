@@ -13,7 +13,7 @@ use super::supervisor::Request;
 use super::{Context, baselines, file_failure, tree, workdir};
 use crate::commands::{run, up};
 use crate::daemon;
-use crate::failure::Failure;
+use crate::error::CliError;
 
 /// A stopped home directory and a working directory, in the folder of the first job.
 #[derive(Debug)]
@@ -27,7 +27,7 @@ pub(super) struct Template {
 
 impl Template {
     /// Creates the cluster and runs `--setup`.
-    pub(super) fn create(context: &Context, job: &mut Job) -> Result<Self, Failure> {
+    pub(super) fn create(context: &Context, job: &mut Job) -> Result<Self, CliError> {
         let arguments = &context.arguments;
         context.progress.begin(job.number, "setup");
         if !arguments.in_place {
@@ -56,7 +56,7 @@ impl Template {
     }
 
     /// Makes a job's folder ready for a run.
-    pub(super) fn copy_to(&self, job: &mut Job, stop: &Stop) -> Result<(), Failure> {
+    pub(super) fn copy_to(&self, job: &mut Job, stop: &Stop) -> Result<(), CliError> {
         let home = job.home.path();
         tree::remove(home)
             .and_then(|()| tree::copy_all(&self.home, home))
@@ -66,7 +66,7 @@ impl Template {
     }
 }
 
-fn empty_temporary(job: &Job) -> Result<(), Failure> {
+fn empty_temporary(job: &Job) -> Result<(), CliError> {
     let folder = job.temporary();
     tree::remove(&folder).and_then(|()| fs::create_dir(&folder)).map_err(file_failure("made", &folder))
 }

@@ -26,7 +26,7 @@ use crate::commands::{fault, up};
 use crate::daemon::{
     refused, {self},
 };
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 
 /// The longest file of test results that is read.
 const MAX_RESULTS: u64 = 64 << 20;
@@ -75,7 +75,7 @@ pub(super) fn observe(
     template: &Template,
     job: &mut Job,
     trial: Trial<'_>,
-) -> Result<Observed, Failure> {
+) -> Result<Observed, CliError> {
     let observed = Run { context, template, job, trial }.observe();
     // After a stop the supervisor has deleted the folder, and the error tells only that.
     context.stop.check()?;
@@ -91,7 +91,7 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
-    fn observe(&mut self) -> Result<Observed, Failure> {
+    fn observe(&mut self) -> Result<Observed, CliError> {
         let revision = self.start_cluster()?;
         let fault_line = self.load_plan()?;
         let begun = SystemTime::now();
@@ -135,7 +135,7 @@ impl Run<'_> {
         &self.context.arguments.new.cluster
     }
 
-    fn cluster_in(&self, status: Status) -> Result<ClusterStatus, Failure> {
+    fn cluster_in(&self, status: Status) -> Result<ClusterStatus, CliError> {
         daemon::check_served(&status, self.cluster())?;
         status
             .clusters
@@ -145,19 +145,19 @@ impl Run<'_> {
     }
 
     /// Copies the template, starts the daemon, and returns the cluster's revision.
-    fn start_cluster(&mut self) -> Result<u64, Failure> {
+    fn start_cluster(&mut self) -> Result<u64, CliError> {
         let Context { arguments, module, .. } = self.context;
         self.template.copy_to(self.job, &self.context.stop)?;
         let status: Status =
             self.job.ask(&Request::StartDaemon { aws: arguments.aws_address(), keeps_home: false })?;
         let revision = self.cluster_in(status.clone())?.revision;
-        let described = up::put_to_use(&self.job.home, module, &arguments.new, status)?;
+        let described = up::activate(&self.job.home, module, &arguments.new, status)?;
         self.job.set_environment(self.context, &described)?;
         Ok(revision)
     }
 
     /// Loads the faults of `--faults` and ours. Returns the line of ours.
-    fn load_plan(&self) -> Result<usize, Failure> {
+    fn load_plan(&self) -> Result<usize, CliError> {
         let (own, nested) = match self.trial.plan {
             Some(plan) if plan.cluster == 0 => (plan.text.as_str(), None),
             plan => ("", plan.map(|plan| (plan.cluster, plan.text.as_str()))),
@@ -169,7 +169,7 @@ impl Run<'_> {
     }
 
     /// Runs the command, and returns its end and its recording.
-    fn run_recorded(&mut self) -> Result<(Ended, Vec<u8>), Failure> {
+    fn run_recorded(&mut self) -> Result<(Ended, Vec<u8>), CliError> {
         let path = self.job.folder.join("calls.jsonl");
         // The workers of a server may run as another user. Only root's folder lets them through.
         let created =
@@ -185,24 +185,24 @@ impl Run<'_> {
         Ok((ended, fs::read(&path).map_err(file_failure("read", &path))?))
     }
 
-    fn run_again(&mut self) -> Result<SecondRun, Failure> {
+    fn run_again(&mut self) -> Result<SecondRun, CliError> {
         let ended = self.run(self.trial.words, self.trial.time_limit)?;
         let (state, _) = self.state()?;
         Ok(SecondRun { check: self.check(&ended)?, ended, state })
     }
 
     /// Runs `--check` if the command has succeeded.
-    fn check(&mut self, command: &Ended) -> Result<Option<Ended>, Failure> {
+    fn check(&mut self, command: &Ended) -> Result<Option<Ended>, CliError> {
         let line = self.context.arguments.check.as_ref().filter(|_| command.is_success());
         line.map(|line| self.run(&job::shell(line), self.trial.check_limit)).transpose()
     }
 
-    fn run(&mut self, words: &[OsString], limit: Duration) -> Result<Ended, Failure> {
+    fn run(&mut self, words: &[OsString], limit: Duration) -> Result<Ended, CliError> {
         self.job.run(self.job.program(self.context, words, limit, self.template.size))
     }
 
     /// Returns the objects and files, and whether any file may have changed.
-    fn state(&self) -> Result<(State, bool), Failure> {
+    fn state(&self) -> Result<(State, bool), CliError> {
         let request = ControlRequest::Objects { cluster: self.cluster().to_owned() };
         let objects: Vec<ObjectSummary> =
             call(&self.job.home, request).map_err(refused(ErrorCode::Cluster))?;

@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
-use std::fs;
-use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::symlink;
 use std::path::{Component, Path, PathBuf};
+use std::{fs, io};
 
 use strongroom_explore::FileState;
 
@@ -14,7 +13,7 @@ use super::stop::Stop;
 use super::supervisor::{self, MAX_WRITTEN};
 use super::tree::{self, Kind, Listing, Stamp};
 use super::{file_failure, out};
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 
 /// The most entries in a working directory.
 const MAX_ENTRIES: usize = 100_000;
@@ -56,7 +55,7 @@ impl Workdir {
     }
 
     /// Copies the user's directory, without the results of explorations.
-    pub(super) fn fill(&mut self, source: &Path, reports: &[PathBuf], stop: &Stop) -> Result<(), Failure> {
+    pub(super) fn fill(&mut self, source: &Path, reports: &[PathBuf], stop: &Stop) -> Result<(), CliError> {
         let (mut entries, mut bytes) = (0, 0);
         let listing = tree::list(source, |path, stamp| {
             let path = source.join(path);
@@ -76,7 +75,7 @@ impl Workdir {
                  the command needs, or add --in-place",
                 source.display()
             );
-            return Err(Failure::new(ErrorCode::Explore, message));
+            return Err(CliError::new(ErrorCode::Explore, message));
         }
         fs::create_dir(&self.path).map_err(file_failure("made", &self.path))?;
         for (path, stamp) in listing {
@@ -98,7 +97,7 @@ impl Workdir {
     }
 
     /// Makes the template from the present content.
-    pub(super) fn save(&mut self, folder: PathBuf) -> Result<Template, Failure> {
+    pub(super) fn save(&mut self, folder: PathBuf) -> Result<Template, CliError> {
         let names_job = |path: &PathBuf| {
             content(&self.path.join(path))
                 .is_some_and(|content| place(&content, self.job.as_os_str().as_bytes()).is_some())
@@ -110,7 +109,7 @@ impl Workdir {
     }
 
     /// Makes the directory equal to the template.
-    pub(super) fn restore(&mut self, template: &Template, stop: &Stop) -> Result<(), Failure> {
+    pub(super) fn restore(&mut self, template: &Template, stop: &Stop) -> Result<(), CliError> {
         if !self.path.is_dir() {
             fs::create_dir(&self.path).map_err(file_failure("made", &self.path))?;
         }

@@ -15,7 +15,7 @@ use self::source::Source;
 use self::target::Target;
 use super::up;
 use crate::args::{ImportCommand, ImportSoftHsm};
-use crate::failure::Failure;
+use crate::error::CliError;
 use crate::output::Output;
 use crate::{client_config, daemon, module_path, secrets};
 
@@ -24,19 +24,19 @@ const NEXT: &str = "In applications, replace libsofthsm2.so by this module, and 
                     `manufacturer` from PKCS#11 URIs. The PINs stay valid";
 
 /// Imports tokens of other software.
-pub(crate) fn run(command: &ImportCommand) -> Result<Output, Failure> {
+pub(crate) fn run(command: &ImportCommand) -> Result<Output, CliError> {
     match command {
         ImportCommand::Softhsm(arguments) => softhsm(arguments),
     }
 }
 
-fn softhsm(arguments: &ImportSoftHsm) -> Result<Output, Failure> {
+fn softhsm(arguments: &ImportSoftHsm) -> Result<Output, CliError> {
     let module = module_path::find()?;
     // All tokens are read before the first cluster is created.
     let sources = source::find(arguments)?;
     let home = super::home(&arguments.home);
     up::act_as_owner(&home)?;
-    home.prepare().map_err(Failure::from)?;
+    home.prepare().map_err(CliError::from)?;
     let _alone = secrets::lock(&home)?;
     let import = |status: Status| import(&home, &status, &sources, arguments.nodes);
     let clusters = match daemon::status(&home)? {
@@ -57,7 +57,7 @@ fn softhsm(arguments: &ImportSoftHsm) -> Result<Output, Failure> {
 }
 
 /// Creates a cluster from each token, after it has checked that none of their names is taken.
-fn import(home: &Home, status: &Status, sources: &[Source], nodes: u16) -> Result<Vec<Value>, Failure> {
+fn import(home: &Home, status: &Status, sources: &[Source], nodes: u16) -> Result<Vec<Value>, CliError> {
     sources.iter().try_for_each(|source| target::check(home, status, source))?;
     let mut clusters = Vec::new();
     for (at, source) in sources.iter().enumerate() {
@@ -66,9 +66,9 @@ fn import(home: &Home, status: &Status, sources: &[Source], nodes: u16) -> Resul
             // Applications read these public keys in the form that SoftHSM has.
             client_config::set(home, &source.cluster, "ec_point", "der")?;
         }
-        let imported = target.fill(source).map_err(|failure| {
+        let imported = target.fill(source).map_err(|error| {
             let left = sources[at..].iter().map(|left| format!(" --token {}", left.serial));
-            failure.then(&format!(
+            error.then(&format!(
                 "The cluster {} is incomplete. Run the command again with{}, which begins it anew",
                 source.cluster,
                 left.collect::<String>()

@@ -8,10 +8,10 @@ use strongroom_model::{
     AttributeType as A, Attributes, Handle, KeyType, ObjectClass, ReturnCode, Value, limits,
 };
 use strongroom_softhsm::Object;
-use strongroom_wire::{Answer, Request, Response, UnexpectedResponse};
+use strongroom_wire::{AttributeResult, Request, Response, UnexpectedResponse};
 
 use crate::attributes::{class_name, hex};
-use crate::failure::Failure;
+use crate::error::CliError;
 use crate::session::Session;
 
 /// What PKCS#11 doesn't let a client set: the history of a key, and sizes that follow from its value. Only an officer can set
@@ -51,35 +51,35 @@ pub(super) struct Imported {
 }
 
 /// Creates the objects. An object that the cluster's rules don't allow doesn't stop the others.
-pub(super) fn import(session: &Session, objects: &[Object]) -> Result<Imported, Failure> {
+pub(super) fn import(session: &Session, objects: &[Object]) -> Result<Imported, CliError> {
     let mut imported = Imported::default();
     for object in objects {
         match import_one(session, object, &mut imported) {
             Ok(()) => {}
-            Err(Refusal::Refused(reason)) => imported.refused.push(describe(object, &reason)),
-            Err(Refusal::Failed(failure)) => {
+            Err(SkipReason::Refused(reason)) => imported.refused.push(describe(object, &reason)),
+            Err(SkipReason::Failed(error)) => {
                 let done = format!("{} of {} objects were imported", imported.count, objects.len());
-                return Err(failure.after(&done));
+                return Err(error.after(&done));
             }
         }
     }
     Ok(imported)
 }
 
-fn import_one(session: &Session, object: &Object, imported: &mut Imported) -> Result<(), Refusal> {
+fn import_one(session: &Session, object: &Object, imported: &mut Imported) -> Result<(), SkipReason> {
     let handle = create(session, &object.attributes)?;
     imported.count += 1;
     if object.attributes.bool(A::TRUSTED) == Some(true) {
         imported.trusted.push(handle);
     }
-    for attribute in changed(session, handle, &object.attributes).map_err(Refusal::Failed)? {
+    for attribute in changed(session, handle, &object.attributes).map_err(SkipReason::Failed)? {
         *imported.changed.entry(attribute).or_default() += 1;
     }
     Ok(())
 }
 
 /// Marks objects as trusted. The officer is logged in.
-pub(super) fn trust(session: &Session, imported: &mut Imported) -> Result<(), Failure> {
+pub(super) fn trust(session: &Session, imported: &mut Imported) -> Result<(), CliError> {
     for handle in &imported.trusted {
         let request =
             Request::SetAttributes { handle: *handle, template: Attributes::new().with(A::TRUSTED, true) };
@@ -94,15 +94,17 @@ pub(super) fn trust(session: &Session, imported: &mut Imported) -> Result<(), Fa
 }
 
 /// Why an object isn't in the cluster.
-enum Refusal {
+enum SkipReason {
     /// The cluster's rules don't allow it.
     Refused(String),
-    Failed(Failure),
+    Failed(CliError),
 }
 
-fn create(session: &Session, attributes: &Attributes) -> Result<Handle, Refusal> {
+fn create(session: &Session, attributes: &Attributes) -> Result<Handle, SkipReason> {
     if attributes.is_empty() {
-        return Err(Refusal::Refused("it's empty: SoftHSM was interrupted while it created it".to_owned()));
+        return Err(SkipReason::Refused(
+            "it's empty: SoftHSM was interrupted while it created it".to_owned(),
+        ));
     }
     let is_set = |(attribute, _): &(A, &Value)| !NOT_SET.contains(attribute) && attribute.shape().is_some();
     let mut template: Attributes =
@@ -116,32 +118,34 @@ fn create(session: &Session, attributes: &Attributes) -> Result<Handle, Refusal>
     // A longer message couldn't be sent.
     if size > limits::MAX_OBJECT {
         let message = format!("it has {size} bytes, and an object can have {}", limits::MAX_OBJECT);
-        return Err(Refusal::Refused(message));
+        return Err(SkipReason::Refused(message));
     }
     match session.try_call(&Request::Create { template }) {
         Ok(Response::Object(info)) => Ok(info.handle),
-        Ok(_) => Err(Refusal::Failed(UnexpectedResponse.into())),
-        Err(error) if FAILURES.contains(&error.code) => Err(Refusal::Failed(error.into())),
-        Err(error) => Err(Refusal::Refused(Failure::from(error).to_string())),
+        Ok(_) => Err(SkipReason::Failed(UnexpectedResponse.into())),
+        Err(error) if FAILURES.contains(&error.code) => Err(SkipReason::Failed(error.into())),
+        Err(error) => Err(SkipReason::Refused(CliError::from(error).to_string())),
     }
 }
 
 /// Returns the attributes that the new object lacks or has with another value. `CKA_TRUSTED` comes later.
-fn changed(session: &Session, handle: Handle, attributes: &Attributes) -> Result<Vec<A>, Failure> {
+fn changed(session: &Session, handle: Handle, attributes: &Attributes) -> Result<Vec<A>, CliError> {
     let types = attributes.iter().map(|(attribute, _)| attribute);
     let types: Vec<A> =
         types.filter(|attribute| !attribute.is_key_material() && *attribute != A::TRUSTED).collect();
     let request = Request::GetAttributes { handle, types: types.clone() };
     let answers = session.call_about(handle, &request)?.into_attributes()?;
-    let differs = |(attribute, answer): &(A, Answer)| match (attributes.get(*attribute), answer) {
-        (Some(Value::Bytes(before)), Answer::Value(Value::Bytes(now))) if *attribute == A::EC_POINT => {
+    let differs = |(attribute, answer): &(A, AttributeResult)| match (attributes.get(*attribute), answer) {
+        (Some(Value::Bytes(before)), AttributeResult::Value(Value::Bytes(now)))
+            if *attribute == A::EC_POINT =>
+        {
             bare_point(before) != bare_point(now)
         }
         // A value that SoftHSM lacks can follow from the key.
-        (Some(before), Answer::Value(now)) => before != now && !is_empty(before),
+        (Some(before), AttributeResult::Value(now)) => before != now && !is_empty(before),
         // SoftHSM also stores it with domain parameters, which have no such attribute.
-        (_, Answer::Invalid) if *attribute == A::KEY_GEN_MECHANISM => false,
-        (Some(before), Answer::Invalid) => !is_empty(before),
+        (_, AttributeResult::Invalid) if *attribute == A::KEY_GEN_MECHANISM => false,
+        (Some(before), AttributeResult::Invalid) => !is_empty(before),
         _ => false,
     };
     Ok(types.into_iter().zip(answers).filter(differs).map(|(attribute, _)| attribute).collect())

@@ -6,7 +6,7 @@ use strongroom_softhsm::{Object, Token, TokenError, Tokens, read};
 use zeroize::Zeroizing;
 
 use crate::args::ImportSoftHsm;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::{files, password};
 
 /// The option of `softhsm2.conf` that names the directory of the tokens.
@@ -26,13 +26,13 @@ pub(super) struct Source {
 }
 
 /// Reads the tokens that the options select.
-pub(super) fn find(arguments: &ImportSoftHsm) -> Result<Vec<Source>, Failure> {
+pub(super) fn find(arguments: &ImportSoftHsm) -> Result<Vec<Source>, CliError> {
     let folder = folder(arguments)?;
     let tokens = select(read(&folder).map_err(refused)?, &arguments.tokens, &folder)?;
     if let (Some(_), [_, _, ..]) = (&arguments.cluster, &tokens[..]) {
         let message =
             format!("--cluster is for one token: choose it with --token. There are {}", names(&tokens));
-        return Err(Failure::new(ErrorCode::Usage, message));
+        return Err(CliError::new(ErrorCode::Usage, message));
     }
     let sources: Vec<Source> = tokens.iter().map(|token| open(token, arguments)).collect::<Result<_, _>>()?;
     for (at, source) in sources.iter().enumerate() {
@@ -43,23 +43,23 @@ pub(super) fn find(arguments: &ImportSoftHsm) -> Result<Vec<Source>, Failure> {
                 source.cluster,
                 names(&tokens)
             );
-            return Err(Failure::new(ErrorCode::Usage, message));
+            return Err(CliError::new(ErrorCode::Usage, message));
         }
     }
     Ok(sources)
 }
 
-fn open(token: &Token, arguments: &ImportSoftHsm) -> Result<Source, Failure> {
+fn open(token: &Token, arguments: &ImportSoftHsm) -> Result<Source, CliError> {
     let pin = match &arguments.pin {
         Some(pin) => pin.read_new()?,
         None => password::ask(&format!("the user PIN of the SoftHSM token {:?}", token.label()))
-            .map_err(|failure| failure.then("Use `--pin -` to read it from standard input"))?,
+            .map_err(|error| error.then("Use `--pin -` to read it from standard input"))?,
     };
     let objects = token.open(pin.as_bytes()).map_err(refused)?;
     let officer_pin = arguments.so_pin.as_ref().map(|pin| pin.read_new()).transpose()?;
     if officer_pin.as_ref().is_some_and(|pin| !token.is_officer_pin(pin.as_bytes())) {
         let message = format!("the SO PIN of the SoftHSM token {:?} is wrong", token.label());
-        return Err(Failure::new(ErrorCode::Password, message));
+        return Err(CliError::new(ErrorCode::Password, message));
     }
     Ok(Source {
         cluster: arguments.cluster.clone().unwrap_or_else(|| cluster_name(token.label())),
@@ -73,7 +73,7 @@ fn open(token: &Token, arguments: &ImportSoftHsm) -> Result<Source, Failure> {
 
 /// Returns the tokens with these labels or serial numbers, or all if none is named. An unreadable token can be any of those that are
 /// missing.
-fn select(found: Tokens, wanted: &[String], folder: &Path) -> Result<Vec<Token>, Failure> {
+fn select(found: Tokens, wanted: &[String], folder: &Path) -> Result<Vec<Token>, CliError> {
     let Tokens { tokens, mut unreadable } = found;
     let is_one = |token: &Token, wanted: &String| token.label() == wanted || token.serial() == wanted;
     let missing = wanted.iter().find(|wanted| !tokens.iter().any(|token| is_one(token, wanted)));
@@ -85,7 +85,7 @@ fn select(found: Tokens, wanted: &[String], folder: &Path) -> Result<Vec<Token>,
     if let Some(missing) = missing {
         let (folder, names) = (folder.display(), names(&tokens));
         let message = format!("{folder} has no token {missing:?}. There are {names}");
-        return Err(Failure::new(ErrorCode::Usage, message));
+        return Err(CliError::new(ErrorCode::Usage, message));
     }
     let is_wanted = |token: &Token| wanted.is_empty() || wanted.iter().any(|wanted| is_one(token, wanted));
     Ok(tokens.into_iter().filter(is_wanted).collect())
@@ -101,12 +101,12 @@ fn names(tokens: &[Token]) -> String {
 }
 
 /// Returns the directory of the tokens.
-fn folder(arguments: &ImportSoftHsm) -> Result<PathBuf, Failure> {
+fn folder(arguments: &ImportSoftHsm) -> Result<PathBuf, CliError> {
     let Some(config) = &arguments.config else { return Ok(arguments.tokendir.clone().unwrap_or_default()) };
     let text = files::read_text(config)?;
     tokendir(&text).map(PathBuf::from).ok_or_else(|| {
         let message = format!("{} has no line `{TOKENDIR} = DIR`: use --tokendir", config.display());
-        Failure::new(ErrorCode::FileContent, message)
+        CliError::new(ErrorCode::FileContent, message)
     })
 }
 
@@ -129,13 +129,13 @@ fn cluster_name(label: &str) -> String {
     if name.is_empty() { "softhsm".to_owned() } else { name.chars().take(MAX_NAME).collect() }
 }
 
-fn refused(error: TokenError) -> Failure {
+fn refused(error: TokenError) -> CliError {
     let code = match &error {
         TokenError::Damaged { .. } => ErrorCode::FileContent,
         TokenError::NoPin(_) | TokenError::WrongPin(_) => ErrorCode::Password,
         _ => ErrorCode::File,
     };
-    Failure::new(code, error.to_string())
+    CliError::new(code, error.to_string())
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use super::objects::{
 };
 use super::source::Source;
 use crate::commands::up::request_cluster;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::password::blob;
 use crate::secrets::{ClusterSecrets, Secrets, UserSecret};
 use crate::session::Session;
@@ -32,9 +32,9 @@ pub(super) struct Target {
 }
 
 /// Checks that there is no cluster with the name, or one that an interrupted import has left.
-pub(super) fn check(home: &Home, status: &Status, source: &Source) -> Result<(), Failure> {
+pub(super) fn check(home: &Home, status: &Status, source: &Source) -> Result<(), CliError> {
     match status.clusters.iter().find(|cluster| cluster.name == source.cluster) {
-        Some(cluster) if !is_unfinished(home, status, cluster, source)? => Err(Failure::new(
+        Some(cluster) if !is_unfinished(home, status, cluster, source)? => Err(CliError::new(
             ErrorCode::ClusterExists,
             format!(
                 "there is a cluster {} already, and an import doesn't change it: choose another name with --cluster, \
@@ -52,7 +52,7 @@ fn is_unfinished(
     status: &Status,
     cluster: &ClusterStatus,
     source: &Source,
-) -> Result<bool, Failure> {
+) -> Result<bool, CliError> {
     if cluster.profile != Profile::Standard {
         return Ok(false);
     }
@@ -69,7 +69,7 @@ fn is_unfinished(
 }
 
 /// Creates the cluster without users, unless an interrupted import has left it.
-pub(super) fn create(home: &Home, source: &Source, nodes: u16) -> Result<Target, Failure> {
+pub(super) fn create(home: &Home, source: &Source, nodes: u16) -> Result<Target, CliError> {
     let status = daemon::running_status(home)?;
     let left = status.clusters.iter().find(|cluster| cluster.name == source.cluster);
     let mut secrets = Secrets::load(home)?;
@@ -101,11 +101,11 @@ fn officer(
     source: &Source,
     left: Option<&ClusterStatus>,
     saved: Option<&ClusterSecrets>,
-) -> Result<UserSecret, Failure> {
+) -> Result<UserSecret, CliError> {
     let saved =
         saved.and_then(|saved| saved.officer.as_ref()).filter(|_| left.is_some_and(|left| left.initialized));
     match (saved, &source.officer_pin) {
-        (Some(saved), Some(pin)) if saved.password != **pin => Err(Failure::new(
+        (Some(saved), Some(pin)) if saved.password != **pin => Err(CliError::new(
             ErrorCode::ClusterExists,
             format!(
                 "an interrupted import has left the cluster {} with another SO PIN: choose another name with --cluster",
@@ -120,7 +120,7 @@ fn officer(
     }
 }
 
-fn user(source: &Source) -> Result<UserSecret, Failure> {
+fn user(source: &Source) -> Result<UserSecret, CliError> {
     Ok(UserSecret { username: USER.parse()?, password: source.pin.to_string() })
 }
 
@@ -136,7 +136,7 @@ fn mark() -> Attributes {
 
 impl Target {
     /// Creates the users and the objects of a token. First it deletes what an interrupted import has left.
-    pub(super) fn fill(&self, source: &Source) -> Result<Imported, Failure> {
+    pub(super) fn fill(&self, source: &Source) -> Result<Imported, CliError> {
         let label = source.label.clone();
         self.done(&Request::InitToken { password: blob(&self.officer.password), label })?;
         let mark = self.session.call(&Request::Create { template: mark() })?.into_object()?;
@@ -155,11 +155,11 @@ impl Target {
         Ok(imported)
     }
 
-    fn log_in_officer(&self) -> Result<(), Failure> {
+    fn log_in_officer(&self) -> Result<(), CliError> {
         Ok(self.session.log_in(Role::Admin, self.officer.username.clone(), &self.officer.password, None)?)
     }
 
-    fn done(&self, request: &Request) -> Result<(), Failure> {
+    fn done(&self, request: &Request) -> Result<(), CliError> {
         self.session.done(&Extras::default(), request)
     }
 }

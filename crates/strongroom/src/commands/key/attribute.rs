@@ -7,7 +7,7 @@ use strongroom_wire::{Extras, Request};
 use super::find_one;
 use crate::args::{ApprovalOption, OneKey};
 use crate::attributes::{self, Filter};
-use crate::failure::Failure;
+use crate::error::CliError;
 use crate::output::{Output, say};
 use crate::session::SessionManager;
 use crate::tokens::read_approvals;
@@ -19,7 +19,7 @@ pub(super) fn set(
     name: &str,
     value: &str,
     approval: &ApprovalOption,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     let (attribute, value) = attributes::parse(name, value)?;
     let filter = Filter::parse(filter)?;
     let approvals = read_approvals([&approval.approval])?;

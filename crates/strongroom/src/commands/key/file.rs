@@ -9,12 +9,12 @@ use strongroom_crypto::Key;
 use strongroom_model::{AttributeType as A, Attributes, Blob, ObjectClass, ObjectInfo, Role, Value};
 use strongroom_reference_pem::der::element;
 use strongroom_reference_pem::{Encoded, encode};
-use strongroom_wire::{Answer, Request};
+use strongroom_wire::{AttributeResult, Request};
 
 use super::{find, find_one};
 use crate::args::{Encoding, OneKey};
 use crate::attributes::{Filter, class_name};
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, say};
 use crate::session::{Session, SessionManager};
 use crate::tokens::write_new;
@@ -33,7 +33,7 @@ pub(super) fn run(
     OneKey { access, filter }: &OneKey,
     encoding: Encoding,
     path: &Path,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     let filter = Filter::parse(filter)?;
     let session = sessions.login(access, Role::CryptoUser)?;
     let key = find_one(&session, &filter, "so no file was written")?;
@@ -53,7 +53,7 @@ pub(super) fn run(
         }
     };
     let pem = pem_rfc7468::encode_string(label, LineEnding::LF, &der).map_err(|error| {
-        Failure::new(ErrorCode::Internal, format!("the key can't be written as PEM: {error}"))
+        CliError::new(ErrorCode::Internal, format!("the key can't be written as PEM: {error}"))
     })?;
     write_new(path, 0o644, pem.as_bytes())?;
     let content = match label {
@@ -65,9 +65,9 @@ pub(super) fn run(
         .with(json!({"message": format!("{message}: {}", path.display())})))
 }
 
-fn public_key(session: &Session, key: &ObjectInfo) -> Result<Vec<u8>, Failure> {
+fn public_key(session: &Session, key: &ObjectInfo) -> Result<Vec<u8>, CliError> {
     if key.class != ObjectClass::PublicKey {
-        return Err(Failure::new(
+        return Err(CliError::new(
             ErrorCode::Key,
             format!(
                 "the key is a {}, but --encoding pem needs a public key: add attr.class=public-key to \
@@ -85,20 +85,20 @@ fn public_key(session: &Session, key: &ObjectInfo) -> Result<Vec<u8>, Failure> {
     let values = parts.into_iter().zip(bytes(session, key, parts)?).filter(|(_, value)| !value.is_empty());
     let attributes =
         values.fold(Attributes::new(), |all, (attribute, value)| all.with(attribute, Value::Bytes(value)));
-    let key_type = key.key_type.ok_or_else(|| Failure::new(ErrorCode::Key, "the key has no type"))?;
+    let key_type = key.key_type.ok_or_else(|| CliError::new(ErrorCode::Key, "the key has no type"))?;
     Key::from_attributes(ObjectClass::PublicKey, key_type, &attributes)
         .and_then(|key| key.public_key_info())
         .map_err(|error| {
-            Failure::new(
+            CliError::new(
                 ErrorCode::Key,
                 format!("the public key can't be read from the key's attributes: {error}"),
             )
         })
 }
 
-fn check_private(key: &ObjectInfo, encoding: &str) -> Result<(), Failure> {
+fn check_private(key: &ObjectInfo, encoding: &str) -> Result<(), CliError> {
     if key.class != ObjectClass::PrivateKey {
-        return Err(Failure::new(
+        return Err(CliError::new(
             ErrorCode::Key,
             format!(
                 "the key is a {}, but --encoding {encoding} needs a private key: add \
@@ -111,7 +111,7 @@ fn check_private(key: &ObjectInfo, encoding: &str) -> Result<(), Failure> {
 }
 
 /// Returns the PKCS#11 URI (RFC 7512) that matches only this private key.
-fn uri(session: &Session, key: &ObjectInfo) -> Result<String, Failure> {
+fn uri(session: &Session, key: &ObjectInfo) -> Result<String, CliError> {
     let [id, label] = bytes(session, key, [A::ID, A::LABEL])?;
     let template = Attributes::new()
         .with(A::CLASS, ObjectClass::PrivateKey.to_ck())
@@ -119,7 +119,7 @@ fn uri(session: &Session, key: &ObjectInfo) -> Result<String, Failure> {
         .with(A::LABEL, Value::Bytes(label.clone()));
     let alike = find(session, &Filter { reference: None, template })?.len();
     if alike > 1 || (id.is_empty() && label.is_empty()) {
-        return Err(Failure::new(
+        return Err(CliError::new(
             ErrorCode::Key,
             format!(
                 "the key has no label and id of its own ({alike} private keys have the same): set one \
@@ -162,12 +162,12 @@ pub(super) fn bytes<const N: usize>(
     session: &Session,
     key: &ObjectInfo,
     types: [A; N],
-) -> Result<[Blob; N], Failure> {
+) -> Result<[Blob; N], CliError> {
     let request = Request::GetAttributes { handle: key.handle, types: types.to_vec() };
     let answers = session.call_about(key.handle, &request)?.into_attributes()?;
     let mut answers = answers.into_iter();
     Ok(std::array::from_fn(|_| match answers.next() {
-        Some(Answer::Value(Value::Bytes(bytes))) => bytes,
+        Some(AttributeResult::Value(Value::Bytes(bytes))) => bytes,
         _ => Blob::new(),
     }))
 }
@@ -177,7 +177,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_means_something_in_a_uri_is_escaped() {
+    fn reserved_uri_characters_are_escaped() {
         assert_eq!(escaped("a-b_c;d=é".as_bytes()), "a-b_c%3Bd%3D%C3%A9");
     }
 }

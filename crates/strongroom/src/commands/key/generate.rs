@@ -9,13 +9,13 @@ use strongroom_wire::{Extras, Request};
 use super::describe;
 use super::template::{self, KeyOrigin};
 use crate::args::{Pair, PairCommand, Symmetric, SymmetricCommand};
-use crate::failure::Failure;
+use crate::error::CliError;
 use crate::output::{Output, Text};
 use crate::session::SessionManager;
 use crate::{attributes, views};
 
 /// Generates a secret key.
-pub(super) fn symmetric(sessions: &SessionManager, command: &SymmetricCommand) -> Result<Output, Failure> {
+pub(super) fn symmetric(sessions: &SessionManager, command: &SymmetricCommand) -> Result<Output, CliError> {
     let (Symmetric { new_key, key_length_bytes, terms }, key_type, mechanism) = match command {
         SymmetricCommand::Aes(arguments) => (arguments, KeyType::Aes, MechanismType::AES_KEY_GEN),
         SymmetricCommand::GenericSecret(arguments) => {
@@ -30,7 +30,7 @@ pub(super) fn symmetric(sessions: &SessionManager, command: &SymmetricCommand) -
 }
 
 /// Generates a key pair.
-pub(super) fn pair(sessions: &SessionManager, command: &PairCommand) -> Result<Output, Failure> {
+pub(super) fn pair(sessions: &SessionManager, command: &PairCommand) -> Result<Output, CliError> {
     match command {
         PairCommand::Rsa { pair, modulus_size_bits, public_exponent } => {
             let exponent = public_exponent.to_be_bytes();
@@ -63,7 +63,7 @@ fn make_pair(
     key_type: KeyType,
     mechanism: MechanismType,
     material: Attributes,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     let half = |label: &str, given: &[String], class| {
         template::of_parts(sessions, label, pair.session, given, class, key_type, KeyOrigin::Generate)
     };

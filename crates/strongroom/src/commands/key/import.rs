@@ -11,7 +11,7 @@ use super::template::{self, KeyOrigin};
 use super::{file, find_one, made};
 use crate::args::{Import, KeyTypeClass, NewKeyArgs};
 use crate::attributes::Filter;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::key_file::KeyFile;
 use crate::output::Output;
 use crate::session::{Session, SessionManager};
@@ -23,12 +23,12 @@ const BY: MechanismType = MechanismType::AES_KEY_WRAP_KWP;
 pub(super) fn run(
     sessions: &SessionManager,
     Import::Pem { new_key, path, key_type_class, wrapping_filter }: &Import,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     let file = KeyFile::read(path)?;
     match key_type_class.class() {
         ObjectClass::PublicKey => public(sessions, new_key, *key_type_class, &file),
         ObjectClass::PrivateKey => private(sessions, new_key, *key_type_class, &file, wrapping_filter),
-        _ => Err(Failure::new(
+        _ => Err(CliError::new(
             ErrorCode::Usage,
             "a PEM file can't hold a secret key: set --key-type-class to ec-public, rsa-public, \
              ec-private or rsa-private",
@@ -41,7 +41,7 @@ fn public(
     new_key: &NewKeyArgs,
     kind: KeyTypeClass,
     file: &KeyFile,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     let (key_type, material) = from_public_key_info(&file.public_key()?)?;
     expect(key_type, kind, file)?;
     let mut template = template::of(sessions, new_key, ObjectClass::PublicKey, key_type, KeyOrigin::Create)?
@@ -60,12 +60,12 @@ fn private(
     kind: KeyTypeClass,
     file: &KeyFile,
     wrapping_filter: &[String],
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     let der = file.private_key()?;
     let (key_type, _) = from_pkcs8(&der)?;
     expect(key_type, kind, file)?;
     if wrapping_filter.is_empty() {
-        return Err(Failure::new(
+        return Err(CliError::new(
             ErrorCode::Usage,
             "a private key is imported under a wrapping key: name an AES key with encrypt=true and \
              unwrap=true, or an RSA private key with unwrap=true, with --wrapping-filter",
@@ -82,7 +82,7 @@ fn private(
         Some(KeyType::Aes) => by_aes(&session, &wrapping, &der)?,
         Some(KeyType::Rsa) => by_rsa(&session, &wrapping, &der)?,
         _ => {
-            return Err(Failure::new(
+            return Err(CliError::new(
                 ErrorCode::Key,
                 "the wrapping key must be an AES key with encrypt=true and unwrap=true, or an RSA \
                  private key with unwrap=true",
@@ -93,7 +93,7 @@ fn private(
     made("Imported", &session, session.call_with(Some(wrapping.handle), &Extras::default(), &request)?)
 }
 
-fn by_aes(session: &Session, wrapping: &ObjectInfo, der: &Blob) -> Result<(Mechanism, Blob), Failure> {
+fn by_aes(session: &Session, wrapping: &ObjectInfo, der: &Blob) -> Result<(Mechanism, Blob), CliError> {
     let mechanism = Mechanism::plain(BY);
     let operation = Operation { key: wrapping.handle, mechanism: mechanism.clone(), data: der.clone() };
     let encrypted = session.call_about(wrapping.handle, &Request::Encrypt(operation));
@@ -102,15 +102,15 @@ fn by_aes(session: &Session, wrapping: &ObjectInfo, der: &Blob) -> Result<(Mecha
 }
 
 /// Adds what to do under profiles whose AES key wrap takes only keys, not data.
-fn with_remedy(failure: Failure) -> Failure {
-    match failure.is_refusal(ReturnCode::MECHANISM_INVALID) {
-        true => failure.then("Name an RSA private key with unwrap=true in --wrapping-filter"),
-        false => failure,
+fn with_remedy(error: CliError) -> CliError {
+    match error.is_refusal(ReturnCode::MECHANISM_INVALID) {
+        true => error.then("Name an RSA private key with unwrap=true in --wrapping-filter"),
+        false => error,
     }
 }
 
 /// Wraps a private key under the public key of an RSA private key, whose attributes include the public key.
-fn by_rsa(session: &Session, wrapping: &ObjectInfo, der: &Blob) -> Result<(Mechanism, Blob), Failure> {
+fn by_rsa(session: &Session, wrapping: &ObjectInfo, der: &Blob) -> Result<(Mechanism, Blob), CliError> {
     let [modulus, exponent] = file::bytes(session, wrapping, [A::MODULUS, A::PUBLIC_EXPONENT])?;
     let attributes = Attributes::new()
         .with(A::MODULUS, Value::Bytes(modulus))
@@ -124,7 +124,7 @@ fn by_rsa(session: &Session, wrapping: &ObjectInfo, der: &Blob) -> Result<(Mecha
 }
 
 /// Refuses a file with another type of key than the option says. AWS CloudHSM calls keys on Edwards curves EC keys, too.
-fn expect(key_type: KeyType, kind: KeyTypeClass, file: &KeyFile) -> Result<(), Failure> {
+fn expect(key_type: KeyType, kind: KeyTypeClass, file: &KeyFile) -> Result<(), CliError> {
     let is_ec =
         matches!(key_type, KeyType::EcEdwards | KeyType::EcMontgomery) && kind.key_type() == KeyType::Ec;
     if key_type == kind.key_type() || is_ec {
@@ -132,7 +132,7 @@ fn expect(key_type: KeyType, kind: KeyTypeClass, file: &KeyFile) -> Result<(), F
     }
     let (has, said) =
         (crate::attributes::key_type_name(key_type), crate::attributes::key_type_name(kind.key_type()));
-    Err(Failure::new(
+    Err(CliError::new(
         ErrorCode::FileContent,
         format!("{} has a key of type {has}, but --key-type-class says {said}", file.path()),
     ))

@@ -2,12 +2,12 @@
 
 use serde_json::{Map, Value as Json, json};
 use strongroom_model::{AttributeType, Handle, ObjectInfo, Role};
-use strongroom_wire::{Answer, Request};
+use strongroom_wire::{AttributeResult, Request};
 
 use super::{describe, find};
 use crate::args::Access;
 use crate::attributes::{self, Filter};
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::output::Column::{Extra, Label, Whole};
 use crate::output::{Output, Row, Text, plain};
 use crate::session::{Session, SessionManager};
@@ -31,7 +31,7 @@ pub(super) fn run(
     verbose: bool,
     page: &Page<'_>,
     is_text: bool,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     let if_empty = match filter.is_empty() && page.starting_token.is_none() {
         true => "This user sees no keys. `strongroom key --help` shows how to create one.",
         false => "No key matches.",
@@ -88,12 +88,12 @@ pub(super) fn run(
     Ok(text.with(data))
 }
 
-fn briefly(session: &Session, key: &ObjectInfo) -> Result<Json, Failure> {
+fn briefly(session: &Session, key: &ObjectInfo) -> Result<Json, CliError> {
     let shown = values(session, key.handle, &[AttributeType::LABEL])?;
     Ok(json!({"key-reference": key.handle.reference(), "attributes": shown}))
 }
 
-fn row(session: &Session, key: &ObjectInfo) -> Result<Row, Failure> {
+fn row(session: &Session, key: &ObjectInfo) -> Result<Row, CliError> {
     let shown = values(session, key.handle, &[AttributeType::LABEL, AttributeType::ID])?;
     let [label, id] = ["label", "id"].map(|name| shown.get(name).map(plain).unwrap_or_default());
     Ok(Row::new(&[
@@ -106,19 +106,19 @@ fn row(session: &Session, key: &ObjectInfo) -> Result<Row, Failure> {
     ]))
 }
 
-fn values(session: &Session, handle: Handle, types: &[AttributeType]) -> Result<Map<String, Json>, Failure> {
+fn values(session: &Session, handle: Handle, types: &[AttributeType]) -> Result<Map<String, Json>, CliError> {
     let request = Request::GetAttributes { handle, types: types.to_vec() };
     let answers = session.call_about(handle, &request)?.into_attributes()?;
     let shown = types.iter().zip(&answers).filter_map(|(attribute, answer)| match answer {
-        Answer::Value(value) => attributes::shown(*attribute, value),
-        Answer::Sensitive | Answer::Invalid => None,
+        AttributeResult::Value(value) => attributes::shown(*attribute, value),
+        AttributeResult::Sensitive | AttributeResult::Invalid => None,
     });
     Ok(shown.map(|(name, value)| (name.to_string(), value)).collect())
 }
 
-fn parse_reference(text: &str) -> Result<u64, Failure> {
+fn parse_reference(text: &str) -> Result<u64, CliError> {
     u64::from_str_radix(text.trim_start_matches("0x"), 16).map_err(|_| {
-        Failure::new(
+        CliError::new(
             ErrorCode::Usage,
             format!("{text:?} isn't a starting token: give next_token of the previous page"),
         )

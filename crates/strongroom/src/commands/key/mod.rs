@@ -16,7 +16,7 @@ use strongroom_wire::{Extras, Request, Response, UnexpectedResponse};
 
 use crate::args::{KeyCommand, OneKey, ReplicationClusters, Share};
 use crate::attributes::Filter;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer, Text, say};
 use crate::session::{Session, SessionManager};
 use crate::tokens::read_approvals;
@@ -27,7 +27,7 @@ pub(crate) fn run(
     sessions: &SessionManager,
     command: &KeyCommand,
     printer: Printer,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     match command {
         KeyCommand::List { access, filter, verbose, max_items, starting_token } => {
             let page = list::Page {
@@ -53,7 +53,7 @@ pub(crate) fn run(
 }
 
 /// Returns all keys that match, ordered by reference. Other processes don't see session keys.
-pub(crate) fn find(session: &Session, filter: &Filter) -> Result<Vec<ObjectInfo>, Failure> {
+pub(crate) fn find(session: &Session, filter: &Filter) -> Result<Vec<ObjectInfo>, CliError> {
     // One node returns the token keys and its own session keys. The others can have more session keys.
     let mut keys = find_by(filter, |request| session.call(request))?;
     for node in session.nodes_of_session() {
@@ -66,8 +66,8 @@ pub(crate) fn find(session: &Session, filter: &Filter) -> Result<Vec<ObjectInfo>
 
 fn find_by(
     filter: &Filter,
-    ask: impl Fn(&Request) -> Result<Response, Failure>,
-) -> Result<Vec<ObjectInfo>, Failure> {
+    ask: impl Fn(&Request) -> Result<Response, CliError>,
+) -> Result<Vec<ObjectInfo>, CliError> {
     let mut keys = Vec::new();
     // Searches begin after a handle.
     let mut after = filter.reference.map(|reference| Handle(reference.saturating_sub(1)));
@@ -89,17 +89,21 @@ fn find_by(
 }
 
 /// Returns the only key that matches. `consequence` says in the message what the command didn't do.
-pub(crate) fn find_one(session: &Session, filter: &Filter, consequence: &str) -> Result<ObjectInfo, Failure> {
+pub(crate) fn find_one(
+    session: &Session,
+    filter: &Filter,
+    consequence: &str,
+) -> Result<ObjectInfo, CliError> {
     let mut keys = find(session, filter)?;
     match keys.len() {
-        0 => Err(Failure::new(
+        0 => Err(CliError::new(
             ErrorCode::KeyFilter,
             format!("no key matches the filter, {consequence}: run `strongroom key list`"),
         )),
         1 => Ok(keys.remove(0)),
         several => {
             let references: Vec<String> = keys.iter().take(5).map(|key| key.handle.reference()).collect();
-            Err(Failure::new(
+            Err(CliError::new(
                 ErrorCode::KeyFilter,
                 format!(
                     "{several} keys match the filter, {consequence}: add attr.class=... or \
@@ -113,13 +117,13 @@ pub(crate) fn find_one(session: &Session, filter: &Filter, consequence: &str) ->
 }
 
 /// Describes a new key with all attributes. `verb` says how it came to be.
-fn made(verb: &str, session: &Session, response: Response) -> Result<Output, Failure> {
+fn made(verb: &str, session: &Session, response: Response) -> Result<Output, CliError> {
     let key = response.into_object()?;
     let key = views::key(session, &key)?;
     Ok(describe::new_key(Text::new(), verb, &key).with(json!({"key": key})))
 }
 
-fn delete(sessions: &SessionManager, OneKey { access, filter }: &OneKey) -> Result<Output, Failure> {
+fn delete(sessions: &SessionManager, OneKey { access, filter }: &OneKey) -> Result<Output, CliError> {
     let filter = Filter::parse(filter)?;
     let session = sessions.login(access, Role::CryptoUser)?;
     let key = find_one(&session, &filter, "so none was deleted")?;
@@ -130,10 +134,10 @@ fn delete(sessions: &SessionManager, OneKey { access, filter }: &OneKey) -> Resu
     }
 }
 
-fn share(sessions: &SessionManager, arguments: &Share, shared: bool) -> Result<Output, Failure> {
+fn share(sessions: &SessionManager, arguments: &Share, shared: bool) -> Result<Output, CliError> {
     let Share { key: OneKey { access, filter }, username, role, approval } = arguments;
     if *role != Role::CryptoUser {
-        return Err(Failure::new(
+        return Err(CliError::new(
             ErrorCode::Usage,
             format!("keys can be shared only with crypto users, not with the role {role}"),
         ));
@@ -159,20 +163,20 @@ fn replicate(
     sessions: &SessionManager,
     OneKey { access, filter }: &OneKey,
     clusters: &ReplicationClusters,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     let filter = Filter::parse(filter)?;
     let two = sessions.two(access, clusters)?;
     let session = sessions.login(two.as_ref().map_or(access, |[source, _]| source), Role::CryptoUser)?;
     let key = find_one(&session, &filter, "so there is nothing to replicate")?;
     if !key.token {
-        return Err(Failure::new(
+        return Err(CliError::new(
             ErrorCode::Key,
             "a session key exists on one node only: make it a token key with `key set-attribute --name \
              token --value true`",
         ));
     }
     if !views::is_everywhere(&session, key.handle)? {
-        return Err(Failure::verbatim("The selected key is not synchronized throughout the cluster"));
+        return Err(CliError::verbatim("The selected key is not synchronized throughout the cluster"));
     }
     if let Some([source, destination]) = two {
         let to = sessions.login_beyond(&source, &destination, Role::CryptoUser)?;

@@ -6,7 +6,7 @@ use strongroom_wire::Extras;
 
 use crate::args::{KeyTermsArgs, NewKeyArgs};
 use crate::attributes;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::session::SessionManager;
 
 /// How a key is created. AWS CloudHSM accepts other attributes for each.
@@ -24,7 +24,7 @@ pub(super) fn of(
     class: ObjectClass,
     key_type: KeyType,
     origin: KeyOrigin,
-) -> Result<Attributes, Failure> {
+) -> Result<Attributes, CliError> {
     of_parts(sessions, &new_key.label, new_key.session, &new_key.attributes, class, key_type, origin)
 }
 
@@ -37,9 +37,9 @@ pub(super) fn of_parts(
     class: ObjectClass,
     key_type: KeyType,
     origin: KeyOrigin,
-) -> Result<Attributes, Failure> {
+) -> Result<Attributes, CliError> {
     if session && !sessions.is_interactive() {
-        return Err(Failure::new(
+        return Err(CliError::new(
             ErrorCode::Interactive,
             "a session key is deleted when this command ends: create it in `strongroom interactive`",
         ));
@@ -49,7 +49,7 @@ pub(super) fn of_parts(
         // cloudhsm-cli takes what agrees with its options.
         let agrees = decided == A::TOKEN && given.bool(A::TOKEN) == Some(!session);
         if given.contains(decided) && !agrees {
-            return Err(Failure::new(
+            return Err(CliError::new(
                 ErrorCode::Usage,
                 format!("{} can't be set as an attribute: {by}", attributes::name(decided)),
             ));
@@ -127,11 +127,11 @@ mod tests {
         let given: Vec<String> = given.iter().map(ToString::to_string).collect();
         let sessions = SessionManager::of_one_command();
         of_parts(&sessions, "l", false, &given, ObjectClass::SecretKey, KeyType::Aes, KeyOrigin::Generate)
-            .map_err(|failure| failure.to_string())
+            .map_err(|error| error.to_string())
     }
 
     #[test]
-    fn what_is_given_beats_the_defaults() {
+    fn explicit_attributes_override_defaults() {
         let template = made(&["encrypt=true", "extractable=false", "id=0x01", "token=true"]).unwrap();
         let flag = |attribute| template.bool(attribute);
         assert_eq!((flag(A::ENCRYPT), flag(A::EXTRACTABLE)), (Some(true), Some(false)));
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused() {
+    fn contradictory_attributes_are_refused() {
         for (given, said) in [
             (&["token=false"][..], "--session"),
             (&["label=x"][..], "label"),

@@ -8,20 +8,20 @@ use super::wrap::{NO_PAD, PKCS5_PAD, ZERO_PAD, gcm, oaep, rsa_aes};
 use super::{find_one, made};
 use crate::args::{Unwrap, UnwrapCommand};
 use crate::attributes::{Filter, parse_hex};
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::files::read_output;
 use crate::output::Output;
 use crate::session::SessionManager;
 use crate::tokens::{from_base64, meanings, read_approvals};
 
 /// Unwraps a key.
-pub(super) fn run(sessions: &SessionManager, command: &UnwrapCommand) -> Result<Output, Failure> {
+pub(super) fn run(sessions: &SessionManager, command: &UnwrapCommand) -> Result<Output, CliError> {
     let plain = Mechanism::plain;
     match command {
         UnwrapCommand::AesGcm { unwrap, gcm: arguments, initial_vector } => {
             let iv = parse_hex(initial_vector)?;
             if iv.is_empty() {
-                return Err(Failure::new(
+                return Err(CliError::new(
                     ErrorCode::Usage,
                     "--initial-vector is empty: give the IV that `key wrap` printed",
                 ));
@@ -48,14 +48,14 @@ pub(super) fn run(sessions: &SessionManager, command: &UnwrapCommand) -> Result<
 }
 
 /// Returns the wrapped key, or all that the file can mean.
-fn wrapped(arguments: &Unwrap) -> Result<Vec<Blob>, Failure> {
+fn wrapped(arguments: &Unwrap) -> Result<Vec<Blob>, CliError> {
     match (&arguments.data, &arguments.data_path) {
         (Some(text), _) => from_base64(text).map(|wrapped| vec![wrapped]).ok_or_else(|| {
-            Failure::new(ErrorCode::Usage, "--data isn't base64: give the bytes in a file with --data-path")
+            CliError::new(ErrorCode::Usage, "--data isn't base64: give the bytes in a file with --data-path")
         }),
         (None, Some(path)) => Ok(meanings(read_output(path)?, "wrapped_key_data")),
         (None, None) => {
-            Err(Failure::new(ErrorCode::Usage, "there is no wrapped key: give --data or --data-path"))
+            Err(CliError::new(ErrorCode::Usage, "there is no wrapped key: give --data or --data-path"))
         }
     }
 }
@@ -65,10 +65,10 @@ fn with(
     arguments: &Unwrap,
     mechanism: Mechanism,
     wrapped: Vec<Blob>,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     let (class, key_type) = (arguments.key_type_class.class(), arguments.key_type_class.key_type());
     if class == ObjectClass::PublicKey {
-        return Err(Failure::new(
+        return Err(CliError::new(
             ErrorCode::Usage,
             "a public key can't be unwrapped: import it with `strongroom key import pem`",
         ));
@@ -88,7 +88,7 @@ fn with(
         match session.call_with(Some(unwrapping), &extras, &request) {
             Ok(response) => return made("Unwrapped", &session, response),
             // The first meaning is the likely one, so its failure is the one to report.
-            Err(failure) => refused = refused.or(Some(failure)),
+            Err(error) => refused = refused.or(Some(error)),
         }
     }
     Err(refused.unwrap_or_else(|| UnexpectedResponse.into()))

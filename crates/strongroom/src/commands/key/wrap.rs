@@ -7,7 +7,7 @@ use strongroom_wire::{Extras, Request, UnexpectedResponse};
 use super::find_one;
 use crate::args::{Gcm, Oaep, Wrap, WrapCommand};
 use crate::attributes::{Filter, hex, parse_hex};
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, plain, say};
 use crate::session::SessionManager;
 use crate::tokens::{read_approvals, to_base64, write_new};
@@ -25,7 +25,7 @@ enum Iv {
 }
 
 /// Wraps a key with another.
-pub(super) fn run(sessions: &SessionManager, command: &WrapCommand) -> Result<Output, Failure> {
+pub(super) fn run(sessions: &SessionManager, command: &WrapCommand) -> Result<Output, CliError> {
     let plain = Mechanism::plain;
     match command {
         WrapCommand::AesGcm { wrap, gcm: arguments } => {
@@ -52,10 +52,10 @@ pub(super) const PKCS5_PAD: MechanismType = MechanismType::CLOUDHSM_AES_KEY_WRAP
 pub(super) const ZERO_PAD: MechanismType = MechanismType::CLOUDHSM_AES_KEY_WRAP_ZERO_PAD;
 
 /// Returns the mechanism for AES-GCM. Without an IV, the node generates one.
-pub(super) fn gcm(kind: MechanismType, arguments: &Gcm, iv: Blob) -> Result<Mechanism, Failure> {
+pub(super) fn gcm(kind: MechanismType, arguments: &Gcm, iv: Blob) -> Result<Mechanism, CliError> {
     let tag_bits = arguments.tag_length_bits;
     if !(64..=128).contains(&tag_bits) || !tag_bits.is_multiple_of(8) {
-        return Err(Failure::new(
+        return Err(CliError::new(
             ErrorCode::Usage,
             format!("a tag can't have {tag_bits} bits: --tag-length-bits is 64 to 128, in steps of 8"),
         ));
@@ -84,7 +84,7 @@ fn with(
     arguments: &Wrap,
     mechanism: Mechanism,
     iv: Iv,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     let (payload, wrapping) =
         (Filter::parse(&arguments.payload_filter)?, Filter::parse(&arguments.wrapping_filter)?);
     let approvals = read_approvals([&arguments.payload_approval, &arguments.wrapping_approval])?;

@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_daemon_understands_stays() {
+    fn supported_aws_variables_are_kept() {
         let own = client(&[
             ("AWS_DEFAULT_REGION", "eu-west-1"),
             ("AWS_REGION", ""),

@@ -1,16 +1,15 @@
 //! The variables by which programs find the OpenSSL engine and provider `cloudhsm`, without an installation.
 
-use std::env;
 use std::ffi::OsStr;
 use std::fs::{self, Permissions};
-use std::io;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::{env, io};
 
 use serde_json::Value;
 
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::module_path;
 
 /// The file that OpenSSL loads for the name `cloudhsm`.
@@ -19,14 +18,14 @@ const NAME: &str = "cloudhsm.so";
 const FOLDERS: [(&str, &str); 2] = [("OPENSSL_ENGINES", "-e"), ("OPENSSL_MODULES", "-m")];
 
 /// Returns the variables for a cluster that `up` has described. Makes OpenSSL's folders in `within`, unless they exist.
-pub(crate) fn environment(within: &Path, described: &Value) -> Result<Vec<(&'static str, String)>, Failure> {
+pub(crate) fn environment(within: &Path, described: &Value) -> Result<Vec<(&'static str, String)>, CliError> {
     let library = module_path::find_openssl_library()?;
     let mut variables = Vec::new();
     for (variable, option) in FOLDERS {
         let folder = within.join(variable.to_lowercase());
         if !folder.exists() {
             fill(&folder, &library, usual_folder(variable, option).as_deref()).map_err(|error| {
-                Failure::new(ErrorCode::File, format!("{} can't be made: {error}", folder.display()))
+                CliError::new(ErrorCode::File, format!("{} can't be made: {error}", folder.display()))
             })?;
         }
         variables.push((variable, folder.display().to_string()));

@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cloudhsm_refuses_is_named_with_its_first_line() {
+    fn advice_names_first_call_that_cloudhsm_refuses() {
         let mut summary = summary(&[("C_Sign", 1)]);
         let line = "{\"time\":\"t\",\"process\":1,\"thread\":1,\"function\":\"C_SetPIN\",\"result\":\"CKR_OK\",\
                     \"duration_us\":1,\"cloudhsm\":\"CKR_FUNCTION_NOT_SUPPORTED\"}";

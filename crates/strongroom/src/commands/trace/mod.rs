@@ -18,7 +18,7 @@ use strongroom_daemon_home::Home;
 use super::node::select;
 use crate::args::TraceCommand;
 use crate::daemon::refused;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer};
 use summary::Summary;
 
@@ -28,7 +28,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 const MAX_LINE: u64 = 1024 * 1024;
 
 /// Records calls, or reads a recording.
-pub(crate) fn run(command: &TraceCommand, printer: Printer) -> Result<Output, Failure> {
+pub(crate) fn run(command: &TraceCommand, printer: Printer) -> Result<Output, CliError> {
     match command {
         TraceCommand::Record { home, cluster } => {
             let (home, cluster) = select(home, cluster.as_deref())?;
@@ -47,7 +47,7 @@ pub(crate) fn run(command: &TraceCommand, printer: Printer) -> Result<Output, Fa
 }
 
 /// Prints calls until a signal ends the process, or nobody reads them any more.
-fn record(home: &Home, cluster: &str) -> Result<Output, Failure> {
+fn record(home: &Home, cluster: &str) -> Result<Output, CliError> {
     let mut from = None;
     loop {
         let calls = fetch(home, cluster, from)?;
@@ -67,7 +67,7 @@ fn record(home: &Home, cluster: &str) -> Result<Output, Failure> {
             Ok(()) => {}
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(Output::Nothing),
             Err(error) => {
-                return Err(Failure::new(ErrorCode::File, format!("the calls can't be written: {error}")));
+                return Err(CliError::new(ErrorCode::File, format!("the calls can't be written: {error}")));
             }
         }
         from = Some(calls.next);
@@ -76,7 +76,7 @@ fn record(home: &Home, cluster: &str) -> Result<Output, Failure> {
 }
 
 /// Begins to record, or goes on, and returns calls from a number on.
-fn fetch(home: &Home, cluster: &str, from: Option<u64>) -> Result<RecordedCalls, Failure> {
+fn fetch(home: &Home, cluster: &str, from: Option<u64>) -> Result<RecordedCalls, CliError> {
     let request = ControlRequest::Calls { cluster: cluster.to_owned(), from };
     call(home, request).map_err(refused(ErrorCode::NoCluster))
 }
@@ -102,9 +102,9 @@ pub(super) fn advice_for(recording: &[u8]) -> Vec<String> {
     advice::advice(&summary).into_iter().filter(is_apt).map(sentences).collect()
 }
 
-fn read(path: &Path) -> Result<Summary, Failure> {
+fn read(path: &Path) -> Result<Summary, CliError> {
     let failed = |error: io::Error| {
-        Failure::new(ErrorCode::File, format!("the recording {} can't be read: {error}", path.display()))
+        CliError::new(ErrorCode::File, format!("the recording {} can't be read: {error}", path.display()))
     };
     let mut summary = Summary::default();
     let mut input: Box<dyn BufRead> = if path == Path::new("-") {
@@ -126,13 +126,13 @@ fn read(path: &Path) -> Result<Summary, Failure> {
         }
         summary.add(number, &line).map_err(|problem| {
             let message = format!("line {number} of {} {problem}", path.display());
-            Failure::new(ErrorCode::FileContent, message)
+            CliError::new(ErrorCode::FileContent, message)
         })?;
     }
     if summary.is_empty() {
         let message =
             format!("the recording {} has no calls: record while the application runs", path.display());
-        return Err(Failure::new(ErrorCode::FileContent, message));
+        return Err(CliError::new(ErrorCode::FileContent, message));
     }
     Ok(summary)
 }

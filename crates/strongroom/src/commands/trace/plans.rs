@@ -15,7 +15,7 @@ use strongroom_explore::{FailureKind, MAX_CALLS, Plan, Planner, Recording, Selec
 use super::{PAUSE, fetch};
 use crate::args::Choice;
 use crate::daemon;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::output::Column::{Extra, Label, Whole};
 use crate::output::{Output, Printer, Row, Text, say};
 
@@ -25,7 +25,7 @@ const MAX_RECORDING: usize = 128 << 20;
 const USUAL_NODES: usize = 2;
 
 /// Returns the plans for a recording in a file.
-pub(super) fn of_file(path: &Path, choice: &Choice) -> Result<Output, Failure> {
+pub(super) fn of_file(path: &Path, choice: &Choice) -> Result<Output, CliError> {
     let mut bytes = Vec::new();
     let limit = MAX_RECORDING as u64 + 1;
     let read = match path == Path::new("-") {
@@ -33,11 +33,11 @@ pub(super) fn of_file(path: &Path, choice: &Choice) -> Result<Output, Failure> {
         false => File::open(path).and_then(|file| file.take(limit).read_to_end(&mut bytes)),
     };
     read.map_err(|error| {
-        Failure::new(ErrorCode::File, format!("the recording {} can't be read: {error}", path.display()))
+        CliError::new(ErrorCode::File, format!("the recording {} can't be read: {error}", path.display()))
     })?;
     check_length(&bytes)?;
     let text = strongroom_text::decode(&bytes).map_err(|why| {
-        Failure::new(ErrorCode::FileContent, format!("the recording {} {why}", path.display()))
+        CliError::new(ErrorCode::FileContent, format!("the recording {} {why}", path.display()))
     })?;
     plans(text.as_bytes(), choice, USUAL_NODES)
 }
@@ -48,7 +48,7 @@ pub(super) fn of_cluster(
     cluster: &str,
     choice: &Choice,
     printer: Printer,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     let mut next = fetch(home, cluster, None)?.next;
     let clusters = daemon::status(home)?.into_iter().flat_map(|status| status.clusters);
     let nodes = clusters.filter(|has| has.name == cluster).map(|has| has.nodes.len()).sum();
@@ -67,7 +67,7 @@ pub(super) fn of_cluster(
         loop {
             let calls = fetch(home, cluster, Some(next))?;
             if calls.lost > 0 {
-                return Err(Failure::new(
+                return Err(CliError::new(
                     ErrorCode::Explore,
                     "the calls came too fast to be recorded: let the test do each thing a few times",
                 ));
@@ -84,17 +84,17 @@ pub(super) fn of_cluster(
     }
 }
 
-fn plans(bytes: &[u8], choice: &Choice, nodes: usize) -> Result<Output, Failure> {
+fn plans(bytes: &[u8], choice: &Choice, nodes: usize) -> Result<Output, CliError> {
     let recording = Recording::of_one_cluster(bytes);
     if !recording.has_targets() {
         let message =
             "the recording has no PKCS#11 call that can fail: record while the application uses the module";
-        return Err(Failure::new(ErrorCode::Explore, message));
+        return Err(CliError::new(ErrorCode::Explore, message));
     }
     let mut selection: Selection = choice.selection();
     // Tests run with each commit, and round 1 finds the most.
     if selection.failures.is_empty() {
-        selection.failures = FailureKind::ALL.into_iter().filter(|failure| failure.round() == 1).collect();
+        selection.failures = FailureKind::ALL.into_iter().filter(|error| error.round() == 1).collect();
     }
     let calls = recording.len();
     let mut planner = Planner::new(&selection);
@@ -104,7 +104,7 @@ fn plans(bytes: &[u8], choice: &Choice, nodes: usize) -> Result<Output, Failure>
         let message = format!(
             "more than {MAX_CALLS} calls would get plans: leave out --thorough, or choose functions with --calls"
         );
-        return Err(Failure::new(ErrorCode::Explore, message));
+        return Err(CliError::new(ErrorCode::Explore, message));
     }
     let total = format!("{} for {}", count(plans.required.len(), "plan"), count(calls, "call"));
     Ok(table(Text::new(), &plans.required)
@@ -116,19 +116,20 @@ fn plans(bytes: &[u8], choice: &Choice, nodes: usize) -> Result<Output, Failure>
 /// Adds a table with a line for each plan.
 pub(crate) fn table(text: Text, plans: &[Plan]) -> Text {
     let row = |plan: &Plan| {
-        let failure = format!("{} {}", plan.failure, plan.code.as_deref().unwrap_or_default());
+        let error = format!("{} {}", plan.failure, plan.code.as_deref().unwrap_or_default());
         let [mechanism, key] = [&plan.mechanism, &plan.key].map(|text| text.as_deref().unwrap_or_default());
-        Row::new(&[&plan.call, &failure.trim_end(), &plan.failure.round(), &key, &mechanism])
+        Row::new(&[&plan.call, &error.trim_end(), &plan.failure.round(), &key, &mechanism])
     };
     let columns = [Whole("call"), Whole("failure"), Whole("round"), Label("key"), Extra("mechanism")];
     text.table(&columns, plans.iter().map(row))
 }
 
-fn check_length(bytes: &[u8]) -> Result<(), Failure> {
+fn check_length(bytes: &[u8]) -> Result<(), CliError> {
     match bytes.len() > MAX_RECORDING {
-        true => {
-            Err(Failure::new(ErrorCode::Explore, "the recording has more than 128 MiB: record a shorter run"))
-        }
+        true => Err(CliError::new(
+            ErrorCode::Explore,
+            "the recording has more than 128 MiB: record a shorter run",
+        )),
         false => Ok(()),
     }
 }

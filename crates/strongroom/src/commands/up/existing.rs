@@ -6,13 +6,13 @@ use strongroom_model::{Role, UserName};
 use zeroize::Zeroizing;
 
 use crate::args::NewCluster;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::password;
 use crate::secrets::{ClusterSecrets, Secrets, UserSecret};
 use crate::session::Session;
 
-fn refuse<T>(cluster: &str, what: &str) -> Result<T, Failure> {
-    Err(Failure::new(
+fn refuse<T>(cluster: &str, what: &str) -> Result<T, CliError> {
+    Err(CliError::new(
         ErrorCode::ClusterExists,
         format!(
             "there is a cluster {cluster} already, and {what}. `up` doesn't change an existing cluster: \
@@ -26,7 +26,7 @@ pub(super) fn check_same(
     new: &NewCluster,
     cluster: &ClusterStatus,
     known: Option<&ClusterSecrets>,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let refuse = |what: &str| refuse(&cluster.name, what);
     if let Some(nodes) = new.nodes.filter(|nodes| usize::from(*nodes) != cluster.nodes.len()) {
         return refuse(&format!("it has {} nodes, not {nodes}", cluster.nodes.len()));
@@ -46,7 +46,7 @@ pub(super) fn check_same(
 
 /// Checks the given and the saved passwords, because users can change them, for example with `C_SetPIN`. Saves the new ones and
 /// forgets wrong ones.
-pub(super) fn check_passwords(new: &NewCluster, home: &Home, secrets: &mut Secrets) -> Result<(), Failure> {
+pub(super) fn check_passwords(new: &NewCluster, home: &Home, secrets: &mut Secrets) -> Result<(), CliError> {
     let cluster = &new.cluster;
     let before = secrets.of(cluster).cloned();
     let mut users: Vec<(Role, UserSecret)> = Vec::new();
@@ -81,7 +81,7 @@ pub(super) fn check_passwords(new: &NewCluster, home: &Home, secrets: &mut Secre
             }
             // A saved password stays if it can't be checked, for example because no node answers.
             Err(_) if is_known => {}
-            Err(failure) => return Err(failure),
+            Err(error) => return Err(error),
         }
     }
     for (role, known) in users {
@@ -97,7 +97,7 @@ type Asked = (Role, UserName, Option<Zeroizing<String>>);
 
 /// Returns the users that the options name. Passwords are read in the same order as for a new cluster, because each can be a
 /// line of standard input.
-fn asked(new: &NewCluster) -> Result<Vec<Asked>, Failure> {
+fn asked(new: &NewCluster) -> Result<Vec<Asked>, CliError> {
     let mut asked = Vec::new();
     if let Some(given) = &new.officer_password {
         asked.push((Role::Admin, UserName::first_officer(), Some(given.read()?)));
@@ -110,6 +110,6 @@ fn asked(new: &NewCluster) -> Result<Vec<Asked>, Failure> {
 }
 
 /// Checks the password of a user.
-fn is_right(home: &Home, cluster: &str, role: Role, user: &UserSecret) -> Result<bool, Failure> {
+fn is_right(home: &Home, cluster: &str, role: Role, user: &UserSecret) -> Result<bool, CliError> {
     Ok(Session::at(home, cluster)?.is_password_of(role, &user.username, &user.password)?)
 }

@@ -27,7 +27,7 @@ use crate::args::{
 use crate::daemon::{
     Service, StartOptions, refused, {self},
 };
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer};
 use crate::password::{
     blob, {self},
@@ -43,7 +43,7 @@ const DEFAULT_CRYPTO_USER: &str = "app";
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Starts the daemon and creates a cluster. Changes nothing that exists.
-pub(crate) fn run(arguments: &args::Up, printer: Printer) -> Result<Output, Failure> {
+pub(crate) fn run(arguments: &args::Up, printer: Printer) -> Result<Output, CliError> {
     let home = super::home(&arguments.home);
     let mut described = start(arguments, &home)?;
     if arguments.console || arguments.metrics.is_some() {
@@ -61,10 +61,10 @@ pub(crate) fn run(arguments: &args::Up, printer: Printer) -> Result<Output, Fail
 }
 
 /// Starts the daemon and creates a cluster, unless they're there, and describes how to use it.
-fn start(arguments: &args::Up, home: &Home) -> Result<Value, Failure> {
+fn start(arguments: &args::Up, home: &Home) -> Result<Value, CliError> {
     let module = module_path::find()?;
     act_as_owner(home)?;
-    home.prepare().map_err(Failure::from)?;
+    home.prepare().map_err(CliError::from)?;
     // Two commands at once would both generate passwords, and one would save the wrong ones.
     let _alone = secrets::lock(home)?;
     let options = StartOptions {
@@ -78,7 +78,7 @@ fn start(arguments: &args::Up, home: &Home) -> Result<Value, Failure> {
     }
     if let Some(address) = &arguments.store {
         use_etcd(home, &arguments.certificates.settings(address))
-            .map_err(|error| Failure::new(ErrorCode::Store, error.to_string()))?;
+            .map_err(|error| CliError::new(ErrorCode::Store, error.to_string()))?;
     }
     let work = |status| {
         // The service may have been starting already, or its unit may lack the options.
@@ -95,16 +95,16 @@ fn start(arguments: &args::Up, home: &Home) -> Result<Value, Failure> {
 }
 
 /// Makes a running daemon put new clusters into etcd, if `--store` says so.
-fn use_store(arguments: &args::Up, home: &Home) -> Result<(), Failure> {
+fn use_store(arguments: &args::Up, home: &Home) -> Result<(), CliError> {
     let Some(address) = &arguments.store else { return Ok(()) };
     let request = ControlRequest::UseEtcd(arguments.certificates.settings(address));
     call(home, request).map_err(refused(ErrorCode::Store))
 }
 
 /// Waits until the daemon ends, and ends it at a signal.
-fn stay(home: &Home) -> Result<Output, Failure> {
+fn stay(home: &Home) -> Result<Output, CliError> {
     let mut signals = Signals::new([SIGHUP, SIGINT, SIGTERM])
-        .map_err(|error| Failure::new(ErrorCode::Internal, format!("signals can't be watched: {error}")))?;
+        .map_err(|error| CliError::new(ErrorCode::Internal, format!("signals can't be watched: {error}")))?;
     while home.is_taken() {
         if signals.pending().next().is_some() {
             daemon::end(home)?;
@@ -115,7 +115,7 @@ fn stay(home: &Home) -> Result<Output, Failure> {
 }
 
 /// Makes root act as the owner of the home directory. The packages have a user for it, who must own all files in it.
-pub(super) fn act_as_owner(home: &Home) -> Result<(), Failure> {
+pub(super) fn act_as_owner(home: &Home) -> Result<(), CliError> {
     let Some(owner) = fs::metadata(home.path()).ok().filter(|owner| owner.uid() != 0 && geteuid().is_root())
     else {
         return Ok(());
@@ -129,7 +129,7 @@ pub(super) fn act_as_owner(home: &Home) -> Result<(), Failure> {
         .and_then(|()| set_thread_res_uid(user, user, saved));
     acts.map_err(|error| {
         let message = format!("root can't act as the owner of {}: {error}", home.path().display());
-        Failure::new(ErrorCode::Home, message)
+        CliError::new(ErrorCode::Home, message)
     })
 }
 
@@ -139,7 +139,7 @@ pub(super) fn bring_up(
     module: &Path,
     new: &NewCluster,
     mut status: Status,
-) -> Result<Value, Failure> {
+) -> Result<Value, CliError> {
     // Its passwords are saved, and a new cluster would replace them.
     daemon::check_served(&status, &new.cluster)?;
     // Checked before there is a cluster that needs it.
@@ -160,16 +160,16 @@ pub(super) fn bring_up(
     if let Some(plan) = plan {
         plan.load(home, &new.cluster)?;
     }
-    put_to_use(home, module, new, status)
+    activate(home, module, new, status)
 }
 
 /// Applies the options that end with the daemon to a cluster that exists, and describes how to use it.
-pub(super) fn put_to_use(
+pub(super) fn activate(
     home: &Home,
     module: &Path,
     new: &NewCluster,
     mut status: Status,
-) -> Result<Value, Failure> {
+) -> Result<Value, CliError> {
     if new.capacity.is_some() {
         let request = ControlRequest::LimitCapacity { cluster: new.cluster.clone(), hsm_type: new.capacity };
         call::<()>(home, request).map_err(refused(ErrorCode::FaultPlan))?;
@@ -189,7 +189,7 @@ pub(super) fn put_to_use(
 }
 
 /// Fails if the daemon runs without something that the options ask for.
-fn check_options(options: StartOptions, status: &Status, home: &Home) -> Result<(), Failure> {
+fn check_options(options: StartOptions, status: &Status, home: &Home) -> Result<(), CliError> {
     let serves_aws = |wanted: Option<SocketAddr>| {
         status.aws.is_some_and(|has| {
             wanted.is_none_or(|wanted| has == wanted || (wanted.port() == 0 && has.ip() == wanted.ip()))
@@ -204,7 +204,7 @@ fn check_options(options: StartOptions, status: &Status, home: &Home) -> Result<
     } else {
         return Ok(());
     };
-    Err(Failure::new(
+    Err(CliError::new(
         ErrorCode::DaemonRuns,
         format!(
             "the daemon (process {}) runs already, {has}: run `strongroom down --home {}`, then this \
@@ -220,7 +220,7 @@ fn find<'a>(status: &'a Status, name: &str) -> Option<&'a ClusterStatus> {
 }
 
 /// Creates the cluster. It saves the passwords first, so that a crash can't lose them.
-fn create(new: &NewCluster, home: &Home, secrets: &mut Secrets) -> Result<(), Failure> {
+fn create(new: &NewCluster, home: &Home, secrets: &mut Secrets) -> Result<(), CliError> {
     let users = new_users(new, secrets.of(&new.cluster))?;
     secrets.set(&new.cluster, users.clone());
     secrets.save(home)?;
@@ -246,7 +246,7 @@ pub(super) fn request_cluster(
     home: &Home,
     secrets: &mut Secrets,
     request: CreateCluster,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let name = request.name.clone();
     match call(home, ControlRequest::CreateCluster(request)) {
         Ok(()) => Ok(()),
@@ -262,7 +262,7 @@ pub(super) fn request_cluster(
 }
 
 /// Returns the users to create: those of the options, those that an interrupted `up` has saved, or the default ones.
-fn new_users(new: &NewCluster, earlier: Option<&ClusterSecrets>) -> Result<ClusterSecrets, Failure> {
+fn new_users(new: &NewCluster, earlier: Option<&ClusterSecrets>) -> Result<ClusterSecrets, CliError> {
     if new.uninitialized || new.own_ca {
         return Ok(ClusterSecrets::default());
     }
@@ -270,13 +270,14 @@ fn new_users(new: &NewCluster, earlier: Option<&ClusterSecrets>) -> Result<Clust
     if let Some(earlier) = earlier.filter(|earlier| nothing_asked && earlier.officer.is_some()) {
         return Ok(earlier.clone());
     }
-    let secret = |username: UserName, given: Option<&password::PasswordArg>| -> Result<UserSecret, Failure> {
-        let password = match given {
-            Some(given) => given.read_new()?,
-            None => password::generate(),
+    let secret =
+        |username: UserName, given: Option<&password::PasswordArg>| -> Result<UserSecret, CliError> {
+            let password = match given {
+                Some(given) => given.read_new()?,
+                None => password::generate(),
+            };
+            Ok(UserSecret { username, password: password.to_string() })
         };
-        Ok(UserSecret { username, password: password.to_string() })
-    };
     let officer = secret(UserName::first_officer(), new.officer_password.as_ref())?;
     let usual = [CryptoUser { name: DEFAULT_CRYPTO_USER.parse()?, password: None }];
     let asked: &[CryptoUser] = if new.crypto_users.is_empty() { &usual } else { &new.crypto_users };

@@ -8,7 +8,7 @@ use strongroom_wire::{ChallengeKind, Extras, OwnKey, Request};
 use super::{approved, described, is_registered, set_password};
 use crate::args::{ApprovalOption, User};
 use crate::commands::second_factor;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 use crate::key_file::KeyFile;
 use crate::output::Output;
 use crate::session::{LoggedInUser, SessionManager};
@@ -21,11 +21,11 @@ pub(crate) fn register(
     token: &Path,
     change_password: bool,
     change_quorum: bool,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     let session = sessions.login(&user.access, user.role)?;
     let logged_in = session.require_login()?;
     if logged_in != (LoggedInUser { role: user.role, user: user.username.clone() }) {
-        return Err(Failure::new(
+        return Err(CliError::new(
             ErrorCode::Login,
             format!(
                 "only {} {} can set up that user's second factor, but {} {} is logged in",
@@ -34,7 +34,7 @@ pub(crate) fn register(
         ));
     }
     if !change_quorum && is_registered(&session, user)? {
-        return Err(Failure::new(
+        return Err(CliError::new(
             ErrorCode::Login,
             format!(
                 "{} {} has registered a key already: add --change-quorum to replace it",
@@ -51,7 +51,7 @@ pub(crate) fn register(
     session.done(&Extras::default(), &request)?;
     if let Some(password) = password {
         set_password(&session, user, &password, &Extras::default(), Request::ChangePassword)
-            .map_err(|failure| failure.after("the second factor is set up"))?;
+            .map_err(|error| error.after("the second factor is set up"))?;
     }
     Ok(described("Set up the second factor of", user))
 }
@@ -61,7 +61,7 @@ pub(crate) fn deregister(
     sessions: &SessionManager,
     user: &User,
     approval: &ApprovalOption,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     let extras = approved(approval)?;
     let session = sessions.login(&user.access, Role::Admin)?;
     let request = Request::ChangeMfa { role: user.role, user: user.username.clone(), key: None };

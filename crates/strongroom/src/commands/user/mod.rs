@@ -12,7 +12,7 @@ use crate::args::{
     Access, ApprovalOption, ChangeMfa, ChangeQuorum, ChangeQuorumTokenSign, ReplicationClusters, User,
     UserCommand, UserWithPassword,
 };
-use crate::failure::Failure;
+use crate::error::CliError;
 use crate::output::Column::{Extra, Label, Whole};
 use crate::output::{Output, Row, Text, plain, say};
 use crate::password::{self, blob};
@@ -22,7 +22,7 @@ use crate::tokens::read_approvals;
 use crate::views;
 
 /// Manages users. The output is that of cloudhsm-cli.
-pub(crate) fn run(sessions: &SessionManager, command: &UserCommand) -> Result<Output, Failure> {
+pub(crate) fn run(sessions: &SessionManager, command: &UserCommand) -> Result<Output, CliError> {
     match command {
         UserCommand::Create(arguments) => create(sessions, arguments),
         UserCommand::Delete { user, approval } => delete(sessions, user, approval),
@@ -50,7 +50,7 @@ pub(crate) fn run(sessions: &SessionManager, command: &UserCommand) -> Result<Ou
     }
 }
 
-fn create(sessions: &SessionManager, arguments: &UserWithPassword) -> Result<Output, Failure> {
+fn create(sessions: &SessionManager, arguments: &UserWithPassword) -> Result<Output, CliError> {
     let extras = approved(&arguments.approval)?;
     let session = sessions.login(&arguments.user.access, Role::Admin)?;
     let password = new_password(arguments)?;
@@ -58,14 +58,14 @@ fn create(sessions: &SessionManager, arguments: &UserWithPassword) -> Result<Out
     Ok(described("Created", &arguments.user))
 }
 
-fn delete(sessions: &SessionManager, user: &User, approval: &ApprovalOption) -> Result<Output, Failure> {
+fn delete(sessions: &SessionManager, user: &User, approval: &ApprovalOption) -> Result<Output, CliError> {
     let extras = approved(approval)?;
     let session = sessions.login(&user.access, Role::Admin)?;
     session.done(&extras, &Request::DeleteUser { role: user.role, user: user.username.clone() })?;
     let forgotten = Secrets::update(session.home(), |secrets| {
         secrets.forget(session.cluster(), user.role, &user.username)
     });
-    forgotten.map_err(|failure| failure.after("the user was deleted"))?;
+    forgotten.map_err(|error| error.after("the user was deleted"))?;
     Ok(described("Deleted", user))
 }
 
@@ -74,14 +74,14 @@ fn change_password(
     arguments: &UserWithPassword,
     deregister_mfa: bool,
     deregister_quorum: bool,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     let user = &arguments.user;
     let extras = approved(&arguments.approval)?;
     let session = sessions.login(&user.access, Role::Admin)?;
     let password = new_password(arguments)?;
     // The second factor and the approvals have the same key. A user without a second factor stays an approver unless the option
     // says otherwise.
-    let has_factor = || Ok::<_, Failure>(known(&session, user)?.is_some_and(|known| known.mfa));
+    let has_factor = || Ok::<_, CliError>(known(&session, user)?.is_some_and(|known| known.mfa));
     let request: fn(Login) -> Request = match deregister_quorum || (deregister_mfa && has_factor()?) {
         true => Request::ChangePasswordAndDeregister,
         false => Request::ChangePassword,
@@ -97,7 +97,7 @@ fn set_password(
     password: &str,
     extras: &Extras,
     request: fn(Login) -> Request,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let logged_in = session.logged_in_user();
     session.done(extras, &request(new_login(user, password)))?;
     // `up` prints the passwords of users that it created, so they must be current.
@@ -108,7 +108,7 @@ fn set_password(
             true
         })
     });
-    noted.map_err(|failure| failure.after("the password was changed"))?;
+    noted.map_err(|error| error.after("the password was changed"))?;
     if logged_in.is_some_and(|logged_in| (logged_in.role, &logged_in.user) == (user.role, &user.username)) {
         // A user with a second factor can't log in this way. The next command then asks for a login.
         let _ = session.log_in(user.role, user.username.clone(), password, None);
@@ -116,7 +116,7 @@ fn set_password(
     Ok(())
 }
 
-fn list(sessions: &SessionManager, access: &Access) -> Result<Output, Failure> {
+fn list(sessions: &SessionManager, access: &Access) -> Result<Output, CliError> {
     let session = sessions.anonymous(&access.selector)?;
     let users = views::users(&views::ask_all(&session, &Request::ListUsers, users_in)?);
     let columns =
@@ -143,7 +143,7 @@ fn replicate(
     user: &User,
     clusters: &ReplicationClusters,
     approval: &ApprovalOption,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     let extras = approved(approval)?;
     let (role, name) = (user.role, user.username.clone());
     match sessions.two(&user.access, clusters)? {
@@ -165,12 +165,12 @@ fn replicate(
 }
 
 /// Returns true if the user has registered a key.
-fn is_registered(session: &Session, user: &User) -> Result<bool, Failure> {
+fn is_registered(session: &Session, user: &User) -> Result<bool, CliError> {
     Ok(known(session, user)?.is_some_and(|known| known.mfa || known.quorum))
 }
 
 /// Returns what a node knows about the user.
-fn known(session: &Session, user: &User) -> Result<Option<UserInfo>, Failure> {
+fn known(session: &Session, user: &User) -> Result<Option<UserInfo>, CliError> {
     let users = users_in(session.call(&Request::ListUsers)?).unwrap_or_default();
     Ok(users.into_iter().find(|known| (known.role, &known.name) == (user.role, &user.username)))
 }
@@ -182,12 +182,12 @@ fn users_in(response: Response) -> Option<Vec<UserInfo>> {
     }
 }
 
-fn new_password(arguments: &UserWithPassword) -> Result<Zeroizing<String>, Failure> {
+fn new_password(arguments: &UserWithPassword) -> Result<Zeroizing<String>, CliError> {
     let what = format!("the new password of {}", arguments.user.username);
     password::new(&what, arguments.password.as_ref())
 }
 
-fn approved(option: &ApprovalOption) -> Result<Extras, Failure> {
+fn approved(option: &ApprovalOption) -> Result<Extras, CliError> {
     Ok(Extras { approvals: read_approvals([&option.approval])?, ..Extras::default() })
 }
 

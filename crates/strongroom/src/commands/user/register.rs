@@ -7,7 +7,7 @@ use strongroom_wire::{Extras, OwnKey, Request};
 
 use super::{name_and_role, named};
 use crate::args::Access;
-use crate::failure::Failure;
+use crate::error::CliError;
 use crate::key_file::KeyFile;
 use crate::output::{Output, say};
 use crate::session::SessionManager;
@@ -19,7 +19,7 @@ pub(crate) fn run(
     access: &Access,
     public_key: &Path,
     signed: &Path,
-) -> Result<Output, Failure> {
+) -> Result<Output, CliError> {
     let key =
         OwnKey { public_key: KeyFile::read(public_key)?.public_key()?, proof: read_signed(signed, None)? };
     let session = sessions.login(access, Role::Admin)?;

@@ -29,7 +29,7 @@ use super::tree;
 use crate::daemon::{
     StartOptions, {self},
 };
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 pub(super) use program::{MAX_WRITTEN, Program};
 
 /// How the names of the temporary folders begin.
@@ -105,7 +105,7 @@ fn handle(folder: &Path, request: Request, running: &mut Option<RunningDaemon>) 
     }
 }
 
-fn answer<T: Serialize>(result: Result<T, Failure>) {
+fn answer<T: Serialize>(result: Result<T, CliError>) {
     let line = serde_json::to_string(&result.map_err(|failure| failure.to_string()))
         .expect("answers have texts and numbers");
     // If `explore` has gone, standard input ends, too.
@@ -120,7 +120,7 @@ fn parent() -> PathBuf {
     if usual.as_os_str().len() > LONGEST_FOLDER { PathBuf::from("/tmp") } else { usual }
 }
 
-fn make_folder() -> Result<(PathBuf, File), Failure> {
+fn make_folder() -> Result<(PathBuf, File), CliError> {
     let parent = parent();
     // A server that root starts may change to another user.
     let mode = Permissions::from_mode(if geteuid().is_root() { 0o711 } else { 0o700 });
@@ -137,7 +137,7 @@ fn make_folder() -> Result<(PathBuf, File), Failure> {
             "no folder can be made in {}: {error}; set TMPDIR to a folder that you can write to",
             parent.display()
         );
-        Failure::new(ErrorCode::File, message)
+        CliError::new(ErrorCode::File, message)
     })
 }
 

@@ -18,7 +18,7 @@ use strongroom_explore::{Ended, Exit, Limit};
 
 use super::children;
 use crate::commands::explore::tree;
-use crate::failure::{ErrorCode, Failure};
+use crate::error::{CliError, ErrorCode};
 
 /// The most bytes that a run may print, and the most that it may write to files.
 pub(crate) const MAX_WRITTEN: u64 = 1 << 30;
@@ -61,12 +61,12 @@ impl Program {
         folder: &Path,
         daemon: Option<Pid>,
         to_daemon: Option<&mut ChildStdin>,
-    ) -> Result<Ended, Failure> {
+    ) -> Result<Ended, CliError> {
         let begun = Instant::now();
         let mut child = self.spawn().map_err(|error| {
             let hint =
                 "name a program in PATH, or a path such as ./run-tests; a shell line needs sh -c '...'";
-            Failure::new(
+            CliError::new(
                 ErrorCode::Explore,
                 format!("{} can't be run: {error}; {hint}", self.words[0].display()),
             )
@@ -90,7 +90,7 @@ impl Program {
         }
         let survivors = children::kill_all(daemon);
         streams.iter_mut().for_each(Stream::read);
-        let exit = exit.ok_or_else(|| Failure::new(ErrorCode::Explore, "a signal has stopped the run"))?;
+        let exit = exit.ok_or_else(|| CliError::new(ErrorCode::Explore, "a signal has stopped the run"))?;
         let is_cut = streams[0].is_cut();
         // Each job has another folder, which programs print.
         let [stdout, stderr] =

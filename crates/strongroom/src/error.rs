@@ -103,7 +103,7 @@ impl fmt::Display for ErrorCode {
 
 /// Why a command failed.
 #[derive(Debug)]
-pub(crate) struct Failure {
+pub(crate) struct CliError {
     message: String,
     code: Code,
 }
@@ -116,7 +116,7 @@ enum Code {
     None,
 }
 
-impl Failure {
+impl CliError {
     /// A failure with its message: what failed, why, and what to run.
     pub(crate) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self { message: message.into(), code: Code::Command(code) }
@@ -155,7 +155,7 @@ impl Failure {
     }
 }
 
-impl fmt::Display for Failure {
+impl fmt::Display for CliError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.message.as_str(), self.code) {
             (message, Code::None) => f.write_str(message),
@@ -166,14 +166,14 @@ impl fmt::Display for Failure {
     }
 }
 
-impl From<Error> for Failure {
+impl From<Error> for CliError {
     fn from(error: Error) -> Self {
         let code = if error.is_verbatim { Code::None } else { Code::Pkcs11(error.code) };
         Self { message: error.message, code }
     }
 }
 
-impl From<UnexpectedResponse> for Failure {
+impl From<UnexpectedResponse> for CliError {
     fn from(_: UnexpectedResponse) -> Self {
         Self::new(
             ErrorCode::Version,
@@ -182,13 +182,13 @@ impl From<UnexpectedResponse> for Failure {
     }
 }
 
-impl From<ConfigError> for Failure {
+impl From<ConfigError> for CliError {
     fn from(error: ConfigError) -> Self {
         Self::new(ErrorCode::Config, error.to_string())
     }
 }
 
-impl From<HomeError> for Failure {
+impl From<HomeError> for CliError {
     fn from(error: HomeError) -> Self {
         let code = match &error {
             HomeError::DamagedSettings { .. } => ErrorCode::Config,
@@ -205,7 +205,7 @@ impl From<HomeError> for Failure {
     }
 }
 
-impl From<SetupError> for Failure {
+impl From<SetupError> for CliError {
     fn from(error: SetupError) -> Self {
         match error {
             SetupError::Home(error) => error.into(),
@@ -214,7 +214,7 @@ impl From<SetupError> for Failure {
     }
 }
 
-impl From<ControlError> for Failure {
+impl From<ControlError> for CliError {
     fn from(error: ControlError) -> Self {
         let code = match &error {
             ControlError::NotRunning { .. } => ErrorCode::NoDaemon,
@@ -235,9 +235,9 @@ mod tests {
 
     #[test]
     fn a_failure_is_a_message_then_its_code() {
-        let refused: Failure = Error::new(ReturnCode::PIN_INCORRECT, "the password is wrong").into();
+        let refused: CliError = Error::new(ReturnCode::PIN_INCORRECT, "the password is wrong").into();
         assert_eq!(refused.to_string(), "the password is wrong (CKR_PIN_INCORRECT)");
-        let unread = Failure::new(ErrorCode::File, "the file a can't be read");
+        let unread = CliError::new(ErrorCode::File, "the file a can't be read");
         assert_eq!(unread.to_string(), "the file a can't be read (SR-FILE)");
         assert_eq!(
             unread.after("the key was made").to_string(),
@@ -248,8 +248,8 @@ mod tests {
     #[test]
     fn texts_of_cloudhsm_cli_stand_alone() {
         let text = "Quorum approval is required for this operation";
-        let failure: Failure = Error::verbatim(ReturnCode::FUNCTION_REJECTED, text).into();
-        assert_eq!(failure.to_string(), text);
+        let error: CliError = Error::verbatim(ReturnCode::FUNCTION_REJECTED, text).into();
+        assert_eq!(error.to_string(), text);
     }
 
     #[test]

@@ -4,11 +4,11 @@ use strongroom_aws::Exception;
 use thiserror::Error;
 
 /// The result of this crate's functions.
-pub type Result<T, E = Refusal> = std::result::Result<T, E>;
+pub type Result<T, E = PkiError> = std::result::Result<T, E>;
 
 /// Why a call failed, by the exception that AWS has for it. The message names the member of the request.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub enum Refusal {
+pub enum PkiError {
     /// A CSR is damaged or contradicts itself.
     #[error("{0}")]
     MalformedCsr(String),
@@ -27,27 +27,27 @@ pub enum Refusal {
     /// A certificate breaks a limit on its validity, path length or names.
     #[error("{0}")]
     Validation(String),
-    /// The fault isn't the client's.
+    /// The server failed, and the request was valid.
     #[error("{0}")]
     Internal(String),
 }
 
-impl From<Refusal> for Exception {
-    fn from(refusal: Refusal) -> Self {
-        match refusal {
-            Refusal::MalformedCsr(why) => Self::new(400, "MalformedCSRException", why),
-            Refusal::MalformedCertificate(why) => Self::new(400, "MalformedCertificateException", why),
-            Refusal::CertificateMismatch(why) => Self::new(400, "CertificateMismatchException", why),
-            Refusal::InvalidArgs(why) => Self::new(400, "InvalidArgsException", why),
-            Refusal::InvalidRequest(why) => Self::new(400, "InvalidRequestException", why),
-            Refusal::Validation(why) => Self::new(400, "ValidationException", why),
-            Refusal::Internal(why) => Self::new(500, "InternalFailure", why),
+impl From<PkiError> for Exception {
+    fn from(error: PkiError) -> Self {
+        match error {
+            PkiError::MalformedCsr(why) => Self::new(400, "MalformedCSRException", why),
+            PkiError::MalformedCertificate(why) => Self::new(400, "MalformedCertificateException", why),
+            PkiError::CertificateMismatch(why) => Self::new(400, "CertificateMismatchException", why),
+            PkiError::InvalidArgs(why) => Self::new(400, "InvalidArgsException", why),
+            PkiError::InvalidRequest(why) => Self::new(400, "InvalidRequestException", why),
+            PkiError::Validation(why) => Self::new(400, "ValidationException", why),
+            PkiError::Internal(why) => Self::new(500, "InternalFailure", why),
         }
     }
 }
 
 /// For encoding only: the readers of a client's data name the member instead.
-impl From<der::Error> for Refusal {
+impl From<der::Error> for PkiError {
     fn from(error: der::Error) -> Self {
         Self::Internal(format!("Strongroom can't encode the result ({error}). Report this as a bug."))
     }

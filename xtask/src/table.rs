@@ -75,7 +75,6 @@ pub(crate) const TABLE: &[Group] = &[
         subject: "docs", level: Level::Default,
         tests: &[
             "pkcs11::functions::documented", "manual::readme", "manual::typed_pages", "strongroom strongroom", "strongroom-node peers", "strongroom-node tables",
-            "strongroom-node strongroom_node audit::",
         ],
         needs: &[BASICS, JAVA, Python, SSH],
         paths: &["*.md", "crates/strongroom/"],

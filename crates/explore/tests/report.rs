@@ -4,10 +4,11 @@ mod report_samples;
 
 use std::collections::HashSet;
 
-use report_samples::{empty, good, incomplete, large, printed, realistic, with_suffix};
 use strongroom_explore::RunResult;
 use strongroom_explore::report::{self, Layout, Report, count, duration, finding_lines, html, junit};
 use strongroom_text::is_hidden;
+
+use report_samples::{empty, good, incomplete, large, printed, realistic, with_suffix};
 
 /// The layout for a pipe.
 const PIPE: Layout = |heading, text| format!("{heading}{text}\n");
@@ -55,46 +56,12 @@ fn a_terminal_may_divide_all_lines_but_those_that_people_copy() {
 
 #[test]
 fn the_text_has_the_findings_and_says_what_to_do_next() {
-    let expected = r#"F1  SILENT    exit code 0, but C_GenerateRandom never succeeded
-              C_GenerateRandom #1: error, and 1 other (id 5eed0030)
-F2  CRASH     signal 11 (SIGSEGV)
-              C_GetTokenInfo #1: error, and 1 other (id 5eed0000)
-F3  STUCK     exit code 1, and the next run fails, too
-              C_GenerateKeyPair #1: lost-reply (id 5eed0042)
-F4  HANG      no end within 17 s
-              C_Sign #1: logout (id 5eed0063)
-              unconfirmed: the exploration ended before it could repeat the run
-F5  LEFTOVER  it left contract.sig
-              C_Sign #1: outage (id 5eed0061)
-              known: the caller removes the file
-
-error       means: this one call returns CKR_DEVICE_ERROR
-outage      means: the HSM is gone, so this call and all later ones fail
-lost-reply  means: the HSM does the work, but its reply is lost
-logout      means: the login ends before this call
-hint        A session stays open after C_CloseSession #1: error.
-note        The command creates its own keys. Create them in --setup.
-coverage    9 functions, 3 mechanisms: CKM_ECDSA, CKM_EC_KEY_PAIR_GEN, CKM_SHA256
-not tried   CKM_SHA256
-advice      The command searches for the same key 3 times. Keep its handle.
-
-55 of 55 runs in 48 s: 5 with findings, 1 unconfirmed, 1 with known findings, 21 clean errors, 25 survived, 1 left sessions open, 1 not reached
-See one again: strongroom explore --replay F1
-To accept F1 as known, add this to explore-known.toml:
-    [[known]]
-    id = "5eed0030"
-    reason = "why it's acceptable"
-Report: explore.out/report.html
-"#;
-    assert_eq!(text(&realistic()), expected);
+    insta::assert_snapshot!("findings", text(&realistic()));
 }
 
 #[test]
 fn the_text_of_a_good_exploration_is_short() {
-    let expected = "coverage    9 functions, 2 mechanisms: CKM_ECDSA, CKM_EC_KEY_PAIR_GEN\n\n\
-                    55 of 55 runs in 48 s: no findings, 27 clean errors, 28 survived\n\
-                    Report: explore.out/report.html\n";
-    assert_eq!(text(&good()), expected);
+    insta::assert_snapshot!("no_findings", text(&good()));
 }
 
 #[test]

@@ -201,49 +201,37 @@ fn a_rate_is_for_each_node() {
 #[test]
 fn a_mistake_is_named_with_its_place_and_the_nearest_word() {
     let cases = [
-        ("[[fault]]\nfunction = \"C_Sing\"\nreturn = \"CKR_DEVICE_ERROR\"\n", (2, 12), "`C_Sign`"),
-        ("[[fault]]\nreturn = \"CKR_DEVICE_EROR\"\n", (2, 10), "`CKR_DEVICE_ERROR`"),
-        ("[[fault]]\nmechanism = \"CKM_RSA_PKCS_PS\"\nhang = \"1s\"\n", (2, 13), "`CKM_RSA_PKCS_PSS`"),
-        ("[[fault]]\nfuncton = \"C_Sign\"\n", (2, 1), "`function`"),
-        (
-            "[[fault]]\n  from = \"5s\"\n  until = \"2s\"\n  return = \"CKR_DEVICE_ERROR\"",
-            (3, 11),
-            "later than `from`",
-        ),
-        ("[[fault]]\nnth = 0\nhang = \"1s\"\n", (2, 7), "from 1 on"),
-        ("[[fault]]\nprobability = 1.5\nhang = \"1s\"\n", (2, 15), "up to 1"),
-        ("[[fault]]\ndelay = 50\n", (2, 9), "\"50ms\""),
-        ("[[fault]]\nfunction = \"C_Finalize\"\nhang = \"1s\"\n", (2, 12), "neither a slot nor a session"),
-        ("[[fault]]\nfunction = \"C_Sign\"\nfull = \"sessions\"\n", (2, 12), "only to C_OpenSession"),
-        ("[[fault]]\nreturn = \"CKR_DEVICE_ERROR\"\nhang = \"1s\"\n", (3, 8), "two [[fault]]"),
-        ("[[fault]]\nfunction = \"C_Sign\"\n", (1, 1), "doesn't say what happens"),
-        ("[fault]\nhang = \"1s\"\n", (1, 1), "two brackets"),
-        ("seed = 1\nfunction = \"C_Sign\"\n", (2, 1), "write [[fault]] on the line above"),
-        ("for = \"5s\"\nstop = 1\n", (1, 1), "write [[fault]]"),
-        ("[[fault]]\nclock = \"8 days\"\n", (2, 9), "\"+8d\""),
-        (
-            "[[fault]]\nfunction = \"C_OpenSession\"\nsession = 1\nhang = \"1s\"\n",
-            (3, 11),
-            "no session that a plan knows",
-        ),
-        (
-            "[[fault]]\nfunction = \"C_GenerateKey\"\nkey = \"x\"\nhang = \"1s\"\n",
-            (3, 7),
-            "C_GenerateKey has no key",
-        ),
-        ("[[fault]]\nfunction = \"C_Digest\"\nforget = \"key\"\n", (3, 10), "leave `forget` out"),
+        ("[[fault]]\nfunction = \"C_Sing\"\nreturn = \"CKR_DEVICE_ERROR\"\n", (2, 12)),
+        ("[[fault]]\nreturn = \"CKR_DEVICE_EROR\"\n", (2, 10)),
+        ("[[fault]]\nmechanism = \"CKM_RSA_PKCS_PS\"\nhang = \"1s\"\n", (2, 13)),
+        ("[[fault]]\nfuncton = \"C_Sign\"\n", (2, 1)),
+        ("[[fault]]\n  from = \"5s\"\n  until = \"2s\"\n  return = \"CKR_DEVICE_ERROR\"", (3, 11)),
+        ("[[fault]]\nnth = 0\nhang = \"1s\"\n", (2, 7)),
+        ("[[fault]]\nprobability = 1.5\nhang = \"1s\"\n", (2, 15)),
+        ("[[fault]]\ndelay = 50\n", (2, 9)),
+        ("[[fault]]\nfunction = \"C_Finalize\"\nhang = \"1s\"\n", (2, 12)),
+        ("[[fault]]\nfunction = \"C_Sign\"\nfull = \"sessions\"\n", (2, 12)),
+        ("[[fault]]\nreturn = \"CKR_DEVICE_ERROR\"\nhang = \"1s\"\n", (3, 8)),
+        ("[[fault]]\nfunction = \"C_Sign\"\n", (1, 1)),
+        ("[fault]\nhang = \"1s\"\n", (1, 1)),
+        ("seed = 1\nfunction = \"C_Sign\"\n", (2, 1)),
+        ("for = \"5s\"\nstop = 1\n", (1, 1)),
+        ("[[fault]]\nclock = \"8 days\"\n", (2, 9)),
+        ("[[fault]]\nfunction = \"C_OpenSession\"\nsession = 1\nhang = \"1s\"\n", (3, 11)),
+        ("[[fault]]\nfunction = \"C_GenerateKey\"\nkey = \"x\"\nhang = \"1s\"\n", (3, 7)),
+        ("[[fault]]\nfunction = \"C_Digest\"\nforget = \"key\"\n", (3, 10)),
         (
             "[[fault]]\nfunction = [\"C_Login\", \"C_DestroyObject\"]\nmechanism = \"CKM_ECDSA\"\nhang = \"1s\"\n",
             (3, 13),
-            "C_Login has no mechanism",
         ),
-        ("[[fault]]\nfunction = C_Sign\n", (2, 12), ""),
+        ("[[fault]]\nfunction = C_Sign\n", (2, 12)),
     ];
-    for (plan, place, part) in cases {
-        let problem = Plan::parse(plan.as_bytes()).unwrap_err();
-        assert_eq!((problem.place.line, problem.place.column), place, "{plan}: {problem}");
-        assert!(problem.message.contains(part), "{plan}: {problem}");
-    }
+    let errors = cases.map(|(plan, place)| {
+        let error = Plan::parse(plan.as_bytes()).unwrap_err();
+        assert_eq!((error.place.line, error.place.column), place, "{plan}: {error}");
+        format!("{plan:?}\n=> {}\n", error.message)
+    });
+    insta::assert_snapshot!("errors", errors.join("\n"));
 }
 
 #[test]

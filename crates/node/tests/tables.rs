@@ -1,40 +1,42 @@
-//! Generates `docs/attributes.md` and `docs/mechanisms.md` from the tables. To regenerate them after a change:
-//! `STRONGROOM_REGENERATE=1 cargo test -p strongroom-node --test tables`.
+//! Generates the pages and tables of the manual that describe the node.
+
+#[path = "../../../tests/support/generated.rs"]
+mod generated;
 
 use std::fmt::Write as _;
-use std::{env, fs};
 
 use strongroom_model::{
     CloudHsmOptions, HsmType, KeyType, MECHANISMS, MechanismType, Mode, ObjectClass, Profile,
     ProfileSettings, Purposes, Quirk,
 };
+use strongroom_node::audit::{LogType, opcode};
 use strongroom_node::rules::{
     COLUMNS, Fallback, Kind, Motion, RULES, Supply, UNLIKE_WRAPPING, allowed, letters, motion,
 };
 
+use generated::assert_current;
+
 #[test]
 fn the_page_on_attributes_is_current() {
-    compare("attributes.md", &attributes());
+    assert_current("attributes.md", &attributes());
 }
 
 #[test]
 fn the_page_on_mechanisms_is_current() {
-    compare("mechanisms.md", &mechanisms());
+    assert_current("mechanisms.md", &mechanisms());
 }
 
-#[track_caller]
-fn compare(name: &str, wanted: &str) {
-    let path = format!("{}/../../docs/{name}", env!("CARGO_MANIFEST_DIR"));
-    if env::var_os("STRONGROOM_REGENERATE").is_some() {
-        fs::write(&path, wanted).expect("the documentation can be written");
+#[test]
+fn table_of_opcodes_is_current() {
+    let mut table = "| log type | opcodes and their numbers |\n|---|---|\n".to_owned();
+    let mut unlisted = opcode::ALL.to_vec();
+    for log in [LogType::Minimal, LogType::User, LogType::Keys, LogType::Unknown, LogType::Generic] {
+        let row = unlisted.extract_if(.., |opcode| opcode.log == log);
+        let row: Vec<_> = row.map(|opcode| format!("`{}` {:#x}", opcode.name, opcode.number)).collect();
+        writeln!(table, "| {} | {} |", log.label().0, row.join(", ")).unwrap();
     }
-    let found = fs::read_to_string(&path).unwrap_or_default();
-    let differs = found.lines().zip(wanted.lines()).find(|(found, wanted)| found != wanted);
-    assert!(
-        found == wanted,
-        "docs/{name} is out of date: {differs:?}. Regenerate it with `STRONGROOM_REGENERATE=1 cargo test -p strongroom-node --test \
-         tables`"
-    );
+    assert_eq!(unlisted, []);
+    assert_current("audit-log.md", &table);
 }
 
 fn attributes() -> String {

@@ -4,9 +4,10 @@ mod common;
 
 use std::fs;
 
-use common::{data, refusal};
 use serde_json::{Value, json};
 use strongroom_testkit::{Cluster, run};
+
+use common::{data, refusal};
 
 /// What differs from run to run, taken out of a node's state.
 fn steady(mut node: Value) -> Value {
@@ -128,18 +129,8 @@ fn a_new_password_stays_written_down_though_a_node_has_missed_it() {
 }
 
 #[test]
-fn help_teaches_and_tables_are_for_people() {
+fn node_commands_print_the_same_table() {
     let cluster = Cluster::start();
-    for (arguments, lessons) in [
-        (["fault", "node", "--help"].as_slice(), ["strongroom fault node delay 1 200", "end when the"]),
-        (&["fault", "--help"], ["strongroom fault node stop 1", "as in a crash"]),
-        (&["node", "--help"], ["strongroom node remove 1", "learn the change"]),
-        (&["fault", "node", "cut", "--help"], ["misses changes", "NODE"]),
-    ] {
-        let mut command = cluster.command(strongroom_testkit::strongroom());
-        let help = run(command.args(arguments)).stdout();
-        assert!(lessons.iter().all(|lesson| help.contains(lesson)), "{help}");
-    }
     for arguments in [["node", "list"].as_slice(), &["node", "add"], &["fault", "node", "delay", "0", "1"]] {
         let table = run(&mut cluster.strongroom(&[arguments, &["--human"]].concat())).stdout();
         // A sentence tells a change before the table.

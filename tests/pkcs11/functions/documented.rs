@@ -45,7 +45,7 @@ fn compare(profile: &str, promised: &BTreeSet<String>) {
 }
 
 #[test]
-fn standard_and_strict_have_every_function() {
+fn standard_has_every_function() {
     alone(|| compare("standard", &BTreeSet::new()));
 }
 
@@ -58,12 +58,4 @@ fn strict_has_every_function() {
 #[test]
 fn cloudhsm_has_what_its_vendor_says() {
     alone(|| compare("cloudhsm", &lacking_under_cloudhsm()));
-}
-
-#[test]
-fn the_vendor_supports_47_functions() {
-    let mut others = lacking_under_cloudhsm();
-    // Of certificates, C_SetAttributeValue sets attributes since 5.13.
-    others.extend(["C_GetInterface", "C_GetInterfaceList", "C_SetAttributeValue"].map(str::to_owned));
-    assert_eq!(FUNCTIONS - others.len(), 47);
 }

@@ -201,25 +201,21 @@ mod tests {
 
     #[test]
     fn errors_name_the_mistake() {
-        for (text, expected) in [
-            ("", "no cluster"),
-            ("[[cluster]]\nname = 'a'\nnodes = []", "has no nodes"),
-            ("[[cluster]]\nname = 'a'\nnodes = ['tcp:1']", "isn't the address of a node"),
-            ("[[cluster]]\nname = 'a'\nnodes = ['unix:s/0']", "must begin with /"),
-            ("[[cluster]]\nname = 'a'\nnodes = ['unix:/0']\nretires = 3", "retires"),
-            ("[[cluster]]\nname = 'a'\nnodes = ['unix:/0']\nspin_us = 5000", "0 to 1000"),
-            (
-                "[[cluster]]\nname = 'a'\nnodes = ['unix:/0']\n[[cluster]]\nname = 'a'\nnodes = ['unix:/1']",
-                "two clusters",
-            ),
-            ("[[cluster]]\nname = 'a'", "nodes"),
-            ("[[cluster]]\nname = 'a'\nservers = [{host = '127.0.0.2'}]", "no ca_file"),
-            ("[[cluster]]\nname = 'a'\nservers = [{host = 'h'}]\nca_file = 'ca'", "must begin with /"),
-            ("[[cluster]]\nname = 'a'\nservers = [{host = 'h'}]\nca_file = '/none'", "/none can't be read"),
-            ("[[cluster]]\nname = 'a'\nservers = [{host = 'h'}]\nclient_key = '/k'", "belong together"),
-        ] {
-            let error = Config::from_toml(text).unwrap_err().to_string();
-            assert!(error.contains(expected), "{error}");
-        }
+        let files = [
+            "",
+            "[[cluster]]\nname = 'a'\nnodes = []",
+            "[[cluster]]\nname = 'a'\nnodes = ['tcp:1']",
+            "[[cluster]]\nname = 'a'\nnodes = ['unix:s/0']",
+            "[[cluster]]\nname = 'a'\nnodes = ['unix:/0']\nretires = 3",
+            "[[cluster]]\nname = 'a'\nnodes = ['unix:/0']\nspin_us = 5000",
+            "[[cluster]]\nname = 'a'\nnodes = ['unix:/0']\n[[cluster]]\nname = 'a'\nnodes = ['unix:/1']",
+            "[[cluster]]\nname = 'a'",
+            "[[cluster]]\nname = 'a'\nservers = [{host = '127.0.0.2'}]",
+            "[[cluster]]\nname = 'a'\nservers = [{host = 'h'}]\nca_file = 'ca'",
+            "[[cluster]]\nname = 'a'\nservers = [{host = 'h'}]\nca_file = '/none'",
+            "[[cluster]]\nname = 'a'\nservers = [{host = 'h'}]\nclient_key = '/k'",
+        ];
+        let errors = files.map(|text| format!("{text:?}\n=> {}\n", Config::from_toml(text).unwrap_err()));
+        insta::assert_snapshot!("errors", errors.join("\n"));
     }
 }

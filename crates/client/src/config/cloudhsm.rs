@@ -173,35 +173,19 @@ mod tests {
 
     #[test]
     fn errors_name_the_key_and_the_correction() {
-        for (text, expected) in [
-            ("{", "strongroom configure"),
-            ("{}", "missing field `clusters`"),
-            (r#"{"clusters":[]}"#, "is empty"),
-            (r#"{"clusters":[{"cluster":{"servers":[]}}]}"#, "\"servers\""),
-            (
-                r#"{"clusters":[{"cluster":{"servers":[{"hostname":"127.0.0.2","enable":false}]}}]}"#,
-                "enabled",
-            ),
-            (
-                r#"{"clusters":[{"cluster":{"servers":[{"hostname":"127.0.0.2"}]}}]}"#,
-                "\"hsm_ca_file\" is missing",
-            ),
-            (
-                r#"{"clusters":[{"cluster":{"servers":[{"hostname":"127.0.0.2"}],"hsm_ca_file":"none.crt"}}]}"#,
-                "must begin with /",
-            ),
-            (
-                r#"{"clusters":[{"cluster":{"servers":[{"hostname":"h"}],"hsm_ca_file":"/none.crt","client_cert_path":"/c"}}]}"#,
-                "client_key_path",
-            ),
-            (
-                r#"{"clusters":[{"cluster":{"servers":[{"hostname":"h"}],"hsm_ca_file":"/none.crt"}}]}"#,
-                "/none.crt can't be read",
-            ),
-            (r#"{"clusters":[{"cluster":{"servers":[{"hostname":"h","port":70000}]}}]}"#, "70000"),
-        ] {
-            let error = parse(text, None).unwrap_err();
-            assert!(error.contains(expected), "{text}: {error}");
-        }
+        let files = [
+            "{",
+            "{}",
+            r#"{"clusters":[]}"#,
+            r#"{"clusters":[{"cluster":{"servers":[]}}]}"#,
+            r#"{"clusters":[{"cluster":{"servers":[{"hostname":"127.0.0.2","enable":false}]}}]}"#,
+            r#"{"clusters":[{"cluster":{"servers":[{"hostname":"127.0.0.2"}]}}]}"#,
+            r#"{"clusters":[{"cluster":{"servers":[{"hostname":"127.0.0.2"}],"hsm_ca_file":"none.crt"}}]}"#,
+            r#"{"clusters":[{"cluster":{"servers":[{"hostname":"h"}],"hsm_ca_file":"/none.crt","client_cert_path":"/c"}}]}"#,
+            r#"{"clusters":[{"cluster":{"servers":[{"hostname":"h"}],"hsm_ca_file":"/none.crt"}}]}"#,
+            r#"{"clusters":[{"cluster":{"servers":[{"hostname":"h","port":70000}]}}]}"#,
+        ];
+        let errors = files.map(|text| format!("{text}\n=> {}\n", parse(text, None).unwrap_err()));
+        insta::assert_snapshot!("errors", errors.join("\n"));
     }
 }

@@ -190,24 +190,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_page_has_the_table() {
-        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/audit-log.md");
-        let page = std::fs::read_to_string(page).unwrap();
-        let mut listed = 0;
-        for log in ALL.iter().map(|opcode| opcode.log).collect::<HashSet<_>>() {
-            let start = format!("| {} | ", log.label().0);
-            let row = page.lines().find(|line| line.starts_with(&start)).unwrap_or_default();
-            for opcode in ALL.iter().filter(|opcode| opcode.log == log) {
-                let entry = format!("`{}` {:#x}", opcode.name, opcode.number);
-                let is_listed = row.split([',', '|']).any(|text| text.trim() == entry);
-                assert!(is_listed, "docs/audit-log.md lacks {entry} in the row {start}");
-            }
-            listed += row.split(',').count();
-        }
-        assert_eq!(listed, ALL.len());
-    }
-
-    #[test]
     fn names_and_numbers_are_unique_and_ours_are_in_our_range() {
         let names: HashSet<_> = ALL.iter().map(|opcode| opcode.name).collect();
         let numbers: HashSet<_> = ALL.iter().map(|opcode| opcode.number).collect();

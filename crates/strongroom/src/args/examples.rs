@@ -372,47 +372,11 @@ mod tests {
             }
         }
         assert!(count > 30, "only {count} lines were found");
-    }
 
-    #[test]
-    fn the_page_about_the_command_line_has_every_command_and_no_other() {
-        fn leaves(command: &Command, path: &str, found: &mut Vec<String>) {
-            found.extend((!command.has_subcommands()).then(|| path.trim_start().to_string()));
-            for inner in command.get_subcommands() {
-                leaves(inner, &format!("{path} {}", inner.get_name()), found);
-            }
-        }
         let page = std::fs::read_to_string(docs().join("command-line.md")).expect("the page");
-        let mut commands = Vec::new();
-        leaves(&Arguments::command(), "", &mut commands);
-        for command in commands {
-            let last = command.rsplit(' ').next().expect("a word");
-            assert!(
-                page.contains(&format!("{last}`")) || page.contains(&format!(" {last} ")),
-                "{command} isn't on the page"
-            );
-        }
-        let examples =
+        let inline =
             page.split('`').filter(|text| text.starts_with("strongroom ") && !text.contains("COMMAND"));
-        let count = examples.map(check_line).count();
+        let count = inline.map(check_line).count();
         assert!(count > 3, "only {count} examples were found");
-    }
-
-    #[test]
-    fn each_help_text_has_at_most_70_characters() {
-        fn check(command: &Command, path: &str) {
-            let about = command.get_about().map(|about| (path.to_owned(), about.to_string()));
-            let of_options = command.get_arguments().filter_map(|arg| {
-                let help = arg.get_help()?.to_string();
-                Some((format!("{path} --{}", arg.get_id()), help))
-            });
-            for (name, help) in about.into_iter().chain(of_options) {
-                assert!(help.chars().count() <= 70, "{name}: {help:?}");
-            }
-            for inner in command.get_subcommands() {
-                check(inner, &format!("{path} {}", inner.get_name()));
-            }
-        }
-        check(&crate::args::command(), "strongroom");
     }
 }

@@ -2,6 +2,8 @@
 
 mod groups;
 mod layout;
+#[cfg(test)]
+mod page;
 
 use std::ffi::OsString;
 
@@ -246,12 +248,11 @@ mod tests {
     }
 
     #[test]
-    fn no_group_has_more_than_ten_options_and_the_common_ones_are_last() {
-        for (command, help) in all() {
-            let groups = options(&command);
-            let long = groups.iter().find(|group| group.matches("\n  \u{1b}").count() > 10);
-            assert!(long.is_none(), "add groups for this to groups.rs:\n{help}");
-            assert!(groups.last().is_some_and(|last| last.contains(groups::COMMON)), "{help}");
+    fn help_matches_snapshots() {
+        for path in ["strongroom", "strongroom node", "strongroom fault", "strongroom fault node"] {
+            let words = path.split(' ').chain(["--help"]);
+            let help = with_helps(args::command()).try_get_matches_from(words).unwrap_err();
+            insta::assert_snapshot!(path.replace(' ', "_"), help);
         }
     }
 

@@ -122,22 +122,13 @@ impl Session {
         self.read_write
     }
 
-    /// Sends a request of this session to a node. The slot's cache learns the objects in the answer. `long_data` is as
-    /// in [`SendOptions`].
+    /// Sends a request of this session to a node. The slot's cache learns the objects in the answer. `long_data` and
+    /// `destination` are as in [`SendOptions`].
     ///
     /// # Errors
     ///
     /// Those of [`Client::send`].
-    pub(crate) fn send(&self, route: Route, request: &Request, long_data: &[u8]) -> Result<NodeResponse> {
-        self.send_into(route, request, long_data, None)
-    }
-
-    /// Sends a request as [`Self::send`] does. `destination` is as in [`SendOptions`].
-    ///
-    /// # Errors
-    ///
-    /// Those of [`Client::send`].
-    pub(crate) fn send_into(
+    pub(crate) fn send(
         &self,
         route: Route,
         request: &Request,
@@ -174,7 +165,7 @@ impl Session {
     ///
     /// Those of [`Client::send`].
     pub(crate) fn call(&self, route: Route, request: &Request) -> Result<Response> {
-        self.send(route, request, &[]).map(|answer| answer.response)
+        self.send(route, request, &[], None).map(|answer| answer.response)
     }
 
     /// Returns the notes about the call that is being recorded.
@@ -189,7 +180,7 @@ impl Session {
     /// Those of a login.
     pub(crate) fn authenticate_for(&self, key: Handle, password: Blob) -> Result<()> {
         *lock(&self.authenticated) = None;
-        let answer = self.send(Route::Of(key), &Request::Confirm { key, password }, &[])?;
+        let answer = self.send(Route::Of(key), &Request::Confirm { key, password }, &[], None)?;
         *lock(&self.authenticated) = Some((key, answer.node));
         Ok(())
     }

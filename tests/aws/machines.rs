@@ -18,7 +18,7 @@ use strongroom_tests::etcd::Member;
 use strongroom_tests::installation::{PATIENCE, Site, install};
 use strongroom_tests::{alone, alone_with_own_network};
 
-use crate::cloudhsm::rust_sdk::wait_for;
+use crate::cloudhsm::rust_sdk::{block_on, describe_cluster, wait_for_cluster};
 
 const PORT: u16 = 5556;
 
@@ -55,22 +55,6 @@ impl Apis {
             kms: aws_sdk_kms::Client::from_conf(kms.build()),
         }
     }
-
-    async fn cluster(&self, id: &str) -> Cluster {
-        let found = self.cloudhsm.describe_clusters().filters("clusterIds", vec![id.to_owned()]).send().await;
-        found.expect("the clusters").clusters().first().expect("the cluster").clone()
-    }
-
-    async fn until(&self, id: &str, what: &str, done: impl Fn(&Cluster) -> bool) -> Cluster {
-        for _ in 0..600 {
-            let found = self.cluster(id).await;
-            if done(&found) {
-                return found;
-            }
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-        panic!("{what}: this didn't happen in 30 seconds: {:?}", self.cluster(id).await);
-    }
 }
 
 /// Starts the daemons again, with the APIs at the machines' addresses.
@@ -94,19 +78,19 @@ fn the_apis_are_the_same_on_all_machines_and_one_can_die() {
         let sites = install(&env::temp_dir(), 3);
         serve_apis(&sites);
         let apis: Vec<_> = sites.iter().map(Apis::of).collect();
-        let cluster = wait_for(use_cloudhsm(&sites, &apis));
-        let (key, sealed) = wait_for(use_kms(&apis));
-        wait_for(use_key_store(&sites, &apis, &cluster));
+        let cluster = block_on(use_cloudhsm(&sites, &apis));
+        let (key, sealed) = block_on(use_kms(&apis));
+        block_on(use_key_store(&sites, &apis, &cluster));
         use_private_ca(&apis);
 
         sites[0].signal_daemon(Signal::KILL);
-        wait_for(async {
+        block_on(async {
             let opened = apis[2].kms.decrypt().ciphertext_blob(sealed).send().await.expect("the text");
             assert_eq!(opened.plaintext().expect("the text").as_ref(), b"text");
             apis[1].kms.schedule_key_deletion().key_id(&key).send().await.expect("a deletion");
             let found = apis[2].kms.describe_key().key_id(&key).send().await.expect("the key");
             assert!(found.key_metadata().is_some_and(|key| key.deletion_date().is_some()));
-            let found = apis[1].cluster(&cluster).await;
+            let found = describe_cluster(&apis[1].cloudhsm, &cluster).await;
             assert_eq!(found.hsms().len(), 2, "{found:?}");
         });
         use_private_ca(&apis[1..]);
@@ -133,7 +117,7 @@ async fn use_cloudhsm(sites: &[Site], apis: &[Apis]) -> String {
         |api: &Apis, zone: &str| api.cloudhsm.create_hsm().cluster_id(&id).availability_zone(zone).send();
     let state = |wanted: ClusterState| move |cluster: &Cluster| cluster.state() == Some(&wanted);
     add_hsm(&apis[1], "us-east-1a").await.expect("an HSM");
-    let found = apis[2].until(&id, "the HSM is there", has_hsms(1)).await;
+    let found = wait_for_cluster(&apis[2].cloudhsm, &id, "the HSM is there", has_hsms(1)).await;
     let csr = found.certificates().and_then(|known| known.cluster_csr()).expect("a request");
     let folder = env::temp_dir();
     fs::write(folder.join("cluster.csr"), csr).expect("the test's own file");
@@ -144,12 +128,13 @@ async fn use_cloudhsm(sites: &[Site], apis: &[Apis]) -> String {
     let read = |file: &str| fs::read_to_string(folder.join(file)).expect("a certificate");
     let call = apis[0].cloudhsm.initialize_cluster().cluster_id(&id);
     call.signed_cert(read("cluster.crt")).trust_anchor(read("own.crt")).send().await.expect("initialised");
-    apis[1].until(&id, "the cluster is initialised", state(ClusterState::Initialized)).await;
+    wait_for_cluster(&apis[1].cloudhsm, &id, "the cluster is initialised", state(ClusterState::Initialized))
+        .await;
     let activate = ["cluster", "activate", "--cluster", &id, "--password", "officers-password"];
     run(&mut sites[1].strongroom(&activate));
-    apis[2].until(&id, "the cluster is activated", state(ClusterState::Active)).await;
+    wait_for_cluster(&apis[2].cloudhsm, &id, "the cluster is activated", state(ClusterState::Active)).await;
     add_hsm(&apis[1], "us-east-1b").await.expect("another HSM");
-    apis[1].until(&id, "both HSMs are there", has_hsms(2)).await;
+    wait_for_cluster(&apis[1].cloudhsm, &id, "both HSMs are there", has_hsms(2)).await;
     let listed = run(&mut sites[2].strongroom(&["node", "list", "--cluster", &id])).stdout();
     let listed: Value = serde_json::from_str(&listed).expect("JSON");
     let machines: Vec<_> = listed["data"]["nodes"]
@@ -287,7 +272,7 @@ fn an_installation_that_uses_the_apis_moves_to_etcd_and_back() {
         };
         let api = start("a", &[]);
         let text = || Blob::new("text");
-        let sealed = wait_for(async {
+        let sealed = block_on(async {
             let made = api.kms.create_key().send().await.expect("a key");
             let key = made.key_metadata().expect("a key").key_id().to_owned();
             let sealed = api.kms.encrypt().key_id(key).plaintext(text()).send().await.expect("a ciphertext");
@@ -307,7 +292,7 @@ fn an_installation_that_uses_the_apis_moves_to_etcd_and_back() {
         run_with(&mut command("b", &["join", "-"]), invitation.as_bytes(), PATIENCE).expect_success();
         run(&mut command("b", &["down"]));
         let opens = |api: &Apis| {
-            wait_for(async {
+            block_on(async {
                 let opened =
                     api.kms.decrypt().ciphertext_blob(sealed.clone()).send().await.expect("the text");
                 assert_eq!(opened.plaintext(), Some(&text()));

@@ -6,4 +6,5 @@ mod kms;
 mod lifecycle;
 mod machines;
 mod private_ca;
+mod service;
 mod step_by_step;

@@ -2,12 +2,11 @@
 //! back, check values.
 
 use cryptoki_sys::*;
-use strongroom_model::ReturnCode;
+use strongroom_model::{ReturnCode, hex};
 use strongroom_testkit::Cluster;
 use strongroom_tests::alone;
 use strongroom_tests::conversation::Conversation;
 use strongroom_tests::raw::{Mechanism, Raw, Rv, Session, Template, ZERO_PAD};
-use strongroom_tests::workbench::hex;
 
 const PROFILES: [&str; 3] = ["standard", "strict", "cloudhsm"];
 

@@ -1,4 +1,4 @@
-"""A temporary daemon with a cluster, for the tests in tests/openssl and tests/jce."""
+"""Starts temporary daemons for the tests that are written in Python."""
 
 import contextlib
 import itertools
@@ -153,6 +153,35 @@ class Daemon:
         yield
         found = {operation: self.count(operation) - before[operation] for operation in counts}
         assert found == counts, f"the nodes carried out {found}, not {counts}"
+
+
+class AwsDaemon(Daemon):
+    """A daemon with the AWS APIs at `endpoint`, and no cluster yet. `settings` continue its section `[aws]`."""
+
+    def __init__(self, settings=""):
+        self.settings = settings
+        self.port = free_port()
+        self.endpoint = f"http://127.0.0.1:{self.port}"
+        super().__init__()
+
+    def start(self):
+        """Starts the daemon, always at the same address."""
+        metrics = f"127.0.0.1:{free_port()}"
+        self.up = {"metrics": f"http://{metrics}/metrics"}
+        text = f'fault_plans = true\n[metrics]\nlisten = "{metrics}"\n[aws]\nlisten = "127.0.0.1:{self.port}"\n'
+        config = self.file(text + self.settings, "config.toml")
+        config.chmod(0o600)
+        log = self.root / "daemon.log"
+        with log.open("a") as output:
+            line = [BIN / "strongroom", "serve", "--home", self.home, "--config", config, FAST_HASHES]
+            self.daemon = subprocess.Popen(line, env=self.plain, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
+
+        def listens():
+            assert self.daemon.poll() is None, log.read_text()
+            with socket.socket() as probe:
+                return probe.connect_ex(("127.0.0.1", self.port)) == 0
+
+        wait_until(listens, log.read_text)
 
 
 class DaemonCase(unittest.TestCase):

@@ -6,6 +6,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
+use strongroom_model::{hex, unhex};
 use strongroom_testkit::{Cluster, Finished, run, run_any};
 
 use crate::openssl::plain;
@@ -196,26 +197,6 @@ pub fn listed(said: &str) -> Vec<Listed> {
         }
     }
     objects
-}
-
-/// Bytes from hex digits.
-///
-/// # Panics
-///
-/// When they aren't any.
-#[track_caller]
-pub fn unhex(digits: &str) -> Vec<u8> {
-    let digits: Vec<u32> = digits
-        .chars()
-        .map(|digit| digit.to_digit(16).unwrap_or_else(|| panic!("not hex: {digits}")))
-        .collect();
-    assert_eq!(digits.len() % 2, 0, "half a byte");
-    digits.chunks(2).map(|pair| u8::try_from(pair[0] * 16 + pair[1]).expect("two hex digits")).collect()
-}
-
-/// Lowercase hex digits of bytes.
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// A SubjectPublicKeyInfo (RFC 5480) from the `EC_PARAMS` and `EC_POINT` of a public key.

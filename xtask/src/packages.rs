@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::step::{TaskError, cannot, output, step};
+use crate::step::{TaskError, cannot, create_folder, output, step};
 use crate::target;
 
 /// What `quickstart` uses.
@@ -144,7 +144,7 @@ pub(crate) fn unpack_prometheus() -> Result<(), TaskError> {
     };
     if package().is_some() || !folder.join("usr/bin/promtool").is_file() {
         let _ = fs::remove_dir_all(&folder);
-        fs::create_dir_all(&folder).map_err(|error| cannot("create", &folder, &error))?;
+        create_folder(&folder)?;
         let mut download = Command::new("apt-get");
         download.args(["-qq", "download", "prometheus"]).current_dir(&folder);
         // The lists of packages may be missing or old.
@@ -201,7 +201,7 @@ pub(crate) fn fill_once(
         return Ok(());
     }
     let _ = fs::remove_dir_all(folder);
-    fs::create_dir_all(folder).map_err(|error| cannot("create", folder, &error))?;
+    create_folder(folder)?;
     fill(folder)?;
     fs::write(&mark, source).map_err(|error| cannot("write", &mark, &error))
 }
@@ -233,7 +233,7 @@ pub(crate) fn install_node() -> Result<(), TaskError> {
         if output(Command::new("npm").arg("--version")).is_err() {
             install(&["nodejs", "npm", "libnode-dev"])?;
         }
-        fs::create_dir_all(&folder).map_err(|error| cannot("create", &folder, &error))?;
+        create_folder(&folder)?;
         let wanted: Vec<String> = NODE.iter().map(|(name, version)| format!("{name}@{version}")).collect();
         let mut npm = Command::new("npm");
         npm.args(["install", "--no-audit", "--no-fund", "--silent", "--prefix"]).arg(&folder).args(&wanted);

@@ -124,3 +124,9 @@ fn describe(command: &Command) -> String {
         .collect();
     words.join(" ")
 }
+
+/// Creates a folder and those above it, and returns it.
+pub(crate) fn create_folder<P: AsRef<Path>>(path: P) -> Result<P, TaskError> {
+    std::fs::create_dir_all(&path).map_err(|error| cannot("create", path.as_ref(), &error))?;
+    Ok(path)
+}

@@ -268,7 +268,6 @@ pub(crate) const TABLE: &[Group] = &[
         needs: &[AWS_CLI, BASICS, Python],
         paths: &[
             "crates/aws/", "crates/http/", "crates/aws-kms/", "crates/daemon/src/aws/kms.rs", "crates/daemon/src/aws/xks.rs",
-            "tests/aws/cloudhsm/service.rs",
         ],
     },
     Group {
@@ -283,7 +282,6 @@ pub(crate) const TABLE: &[Group] = &[
         needs: &[AWS_CLI, BASICS, GO, JAVA, NGINX, Python],
         paths: &[
             "crates/aws/", "crates/http/", "crates/aws-pki/", "crates/aws-private-ca/",
-            "tests/aws/cloudhsm/service.rs",
         ],
     },
     Group {

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use sha2::Sha256;
 use strongroom_aws::Exception;
-use strongroom_model::{Blob, MechanismType, Params, hex};
+use strongroom_model::{Blob, MechanismType, Params, hex, without_leading_zeros};
 
 use crate::errors;
 use crate::values::{Bytes, base64};
@@ -149,7 +149,7 @@ fn enveloped(encrypted_key: &[u8], iv: &[u8], content: &[u8]) -> Vec<u8> {
 fn item(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     let content = parts.concat();
     let len = content.len().to_be_bytes();
-    let digits = &len[len.iter().take_while(|byte| **byte == 0).count()..];
+    let digits = without_leading_zeros(&len);
     let mut item = vec![tag];
     match content.len() {
         short @ 0..0x80 => item.push(u8::try_from(short).unwrap_or_default()),

@@ -9,9 +9,10 @@ use std::time::Duration;
 
 use strongroom_client::{Client, ClusterConfig, Retry, Route};
 use strongroom_model::{Blob, ReturnCode};
+use strongroom_testkit::wait_until;
 use strongroom_wire::{Attach, Request, Response};
 
-use common::{Act, Call, FakeNode, client, config, generate, login, obedient, refused, sign, until};
+use common::{Act, Call, FakeNode, TIMEOUT, client, config, generate, login, obedient, refused, sign};
 
 /// Returns the most requests in flight without batching.
 fn few() -> usize {
@@ -162,7 +163,7 @@ fn a_child_forked_during_requests_can_send_its_own() {
                 }
             });
         }
-        until(|| node.seen().len() > 200);
+        wait_until("requests arrive", TIMEOUT, || node.seen().len() > 200);
         for _ in 0..5 {
             parent.before_fork();
             let child = parent.fork_child();
@@ -181,7 +182,7 @@ fn many_callers_wait_for_a_node_that_restarts() {
     let client = client(&[&path]);
     std::thread::scope(|scope| {
         let callers = scope.spawn(|| sign_at_once(&client, few() + 4 * cores(), 40));
-        until(|| node.seen().len() > 100);
+        wait_until("requests arrive", TIMEOUT, || node.seen().len() > 100);
         drop(node);
         let _node = FakeNode::start(&path, 0, slow);
         callers.join().unwrap();

@@ -8,11 +8,12 @@ use std::time::{Duration, Instant};
 
 use strongroom_client::{Client, Retry, Route, SendOptions};
 use strongroom_model::{Blob, Error, ReturnCode};
+use strongroom_testkit::wait_until;
 use strongroom_wire::{Rejection, Request, Response, Welcome, encode};
 
 use common::{
-    AT_ONCE, Act, Call, FakeNode, client, cluster, code, config, generate, obedient, patient_client, random,
-    sign, until,
+    AT_ONCE, Act, Call, FakeNode, TIMEOUT, client, cluster, code, config, generate, obedient, patient_client,
+    random, sign,
 };
 
 #[test]
@@ -29,7 +30,7 @@ fn requests_one_after_another_share_a_connection() {
     assert_eq!(client.cluster().unwrap().name, "test");
     assert_eq!(client.revision(), 1);
     drop(client);
-    until(|| node.open() == 0);
+    wait_until("the connections are closed", TIMEOUT, || node.open() == 0);
 }
 
 /// A caller must never get the signature for another caller.
@@ -158,7 +159,7 @@ fn connections_that_the_node_closed_are_replaced() {
         client.call(Route::Any, 0, &generate()).unwrap();
         assert_eq!(node.connections(), round);
         node.close_connections();
-        until(|| node.open() == 0);
+        wait_until("the connections are closed", TIMEOUT, || node.open() == 0);
     }
 }
 
@@ -204,7 +205,7 @@ fn a_request_that_the_node_did_not_read_is_sent_again() {
     let client = client(&[&path]);
     std::thread::scope(|scope| {
         scope.spawn(|| {
-            until(|| node.connections() > 2);
+            wait_until("the node has the expected connections", TIMEOUT, || node.connections() > 2);
             node.be_deaf(false);
         });
         client.call(Route::Any, 0, &generate()).unwrap();
@@ -320,7 +321,7 @@ fn an_answer_to_another_request_is_an_error() {
     assert!(matches!(&signature, Response::Bytes(bytes) if bytes[..] == b"mine"[..]), "{signature:?}");
     assert_eq!(node.connections(), 2, "it's asked again on another connection");
     node.close_connections();
-    until(|| node.open() == 0);
+    wait_until("the connections are closed", TIMEOUT, || node.open() == 0);
     let error = client.call(Route::Any, 0, &generate()).unwrap_err();
     assert_eq!(error.code, ReturnCode::DEVICE_ERROR);
     assert!(error.message.contains("answered request 0 of the connection instead of 1"), "{}", error.message);

@@ -4,9 +4,10 @@ mod common;
 
 use strongroom_client::Route;
 use strongroom_model::{NodeId, ReturnCode, Role};
+use strongroom_testkit::wait_until;
 use strongroom_wire::Request;
 
-use common::{Call, FakeNode, client, generate, login, obedient, random, until};
+use common::{Call, FakeNode, TIMEOUT, client, generate, login, obedient, random};
 
 #[test]
 fn a_child_is_another_instance_of_the_same_process_group() {
@@ -56,11 +57,11 @@ fn inherited_connections_are_closed_when_the_child_has_its_own() {
     drop(parent);
     assert_eq!((node.connections(), node.open()), (1, 1));
     child.call(Route::Any, 0, &random()).unwrap();
-    until(|| node.open() == 1);
+    wait_until("the node has the expected connections", TIMEOUT, || node.open() == 1);
     assert_eq!(node.connections(), 2);
     assert_eq!(node.seen().iter().filter(|seen| seen.conn == 0).count(), 1);
     drop(child);
-    until(|| node.open() == 0);
+    wait_until("the connections are closed", TIMEOUT, || node.open() == 0);
 }
 
 #[test]
@@ -116,7 +117,7 @@ fn a_child_waits_for_a_node_that_its_parent_has_reached() {
         scope.spawn(|| {
             std::thread::sleep(std::time::Duration::from_millis(50));
             let node = FakeNode::start(&path, 0, obedient);
-            until(|| !node.seen().is_empty());
+            wait_until("requests arrive", TIMEOUT, || !node.seen().is_empty());
         });
         child.call(Route::Any, 0, &random()).unwrap();
     });

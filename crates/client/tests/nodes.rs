@@ -7,11 +7,12 @@ use std::time::{Duration, Instant};
 
 use strongroom_client::{Client, ClusterConfig, Retry, Route};
 use strongroom_model::{Error, Handle, NodeId, ReturnCode};
+use strongroom_testkit::wait_until;
 use strongroom_wire::{Operation, Readiness, Reply, Request, Response, StreamKind};
 
 use common::{
-    AT_ONCE, Act, Call, FakeNode, client, cluster, code, config, generate, obedient, patient_client, random,
-    sign, until,
+    AT_ONCE, Act, Call, FakeNode, TIMEOUT, client, cluster, code, config, generate, obedient, patient_client,
+    random, sign,
 };
 
 const NODES: usize = 3;
@@ -75,7 +76,7 @@ fn after_a_failure_the_client_prefers_other_nodes() {
     assert!(begun.elapsed() < AT_ONCE);
 
     let back = FakeNode::start_in(&paths[1], 1, members(&paths), on(1));
-    until(|| {
+    wait_until("the client has noticed the change", TIMEOUT, || {
         client.call(Route::Any, 0, &random()).unwrap();
         back.connections() > 0
     });
@@ -326,5 +327,5 @@ fn the_client_uses_new_members_and_no_removed_ones() {
     info.epoch = 9;
     nodes.iter().for_each(|node| node.set_info(info.clone()));
     client.call(Route::Any, 0, &random()).unwrap();
-    until(|| nodes[2].open() == 0);
+    wait_until("the connections are closed", TIMEOUT, || nodes[2].open() == 0);
 }

@@ -9,9 +9,10 @@ use std::time::{Duration, Instant};
 
 use strongroom_client::{Client, ClusterConfig, Retry, Route};
 use strongroom_model::{Handle, NodeId, ReturnCode};
+use strongroom_testkit::wait_until;
 use strongroom_wire::{Frames, Hello, Response, Stream, Welcome, decode, encode};
 
-use common::{Act, Call, FakeNode, cluster, code, config, generate, obedient, object, random, sign, until};
+use common::{Act, Call, FakeNode, TIMEOUT, cluster, code, config, generate, obedient, object, random, sign};
 
 /// Long enough for a busy machine, and short enough for a test.
 const LIMIT_MS: u64 = 400;
@@ -103,7 +104,7 @@ fn connections_to_a_silent_node_stay_open_until_there_is_another() {
     assert_eq!((node.connections(), node.open()), (1, 1));
     client.call(Route::Any, 0, &random()).unwrap();
     assert_eq!(node.connections(), 2);
-    until(|| node.open() == 1);
+    wait_until("the node has the expected connections", TIMEOUT, || node.open() == 1);
 }
 
 #[test]

@@ -167,7 +167,7 @@ pub(crate) fn check_shape(name: &str, nodes: u16) -> Result<(), ClusterError> {
 
 /// Generates a token's serial number: 16 hexadecimal digits.
 pub(crate) fn new_serial() -> String {
-    random::bytes::<8>().map(|byte| format!("{byte:02x}")).concat()
+    strongroom_model::hex(&random::bytes::<8>())
 }
 
 /// Writes a new cluster into an empty store.

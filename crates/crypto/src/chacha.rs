@@ -1,13 +1,12 @@
 //! ChaCha20 and ChaCha20-Poly1305 (RFC 8439), with nonces of 64, 96 and 192 bits (PKCS#11 3.2 sections 6.58 and 6.61).
 
-use strongroom_model::{Blob, Error, Params, Result, ReturnCode, limits};
+use strongroom_model::{Algorithm, Blob, Error, Params, Result, ReturnCode, limits};
 use zeroize::Zeroizing;
 
 use crate::family::{AlgorithmFamily, Job, Order, no_params};
 use crate::ffi::cipher::chacha::{self as ffi, Aead, BLOCK, KEY, TAG};
 use crate::random;
 use crate::stream::{self, Running, StreamKind};
-use strongroom_model::Algorithm;
 
 /// ChaCha20.
 pub(crate) struct ChaCha;
@@ -218,8 +217,9 @@ fn bad_params(message: impl Into<String>) -> Error {
 
 #[cfg(test)]
 mod tests {
+    use strongroom_model::{hex, unhex};
+
     use super::*;
-    use crate::digest::hex::{hex, unhex};
 
     /// draft-irtf-cfrg-xchacha-03 section 2.2.1.
     #[test]

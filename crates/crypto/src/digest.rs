@@ -85,29 +85,10 @@ impl DigestStream {
 /// AWS-LC's hash functions fail only without memory. Rust's own allocations panic then, too.
 const OUT_OF_MEMORY: &str = "no memory for a digest";
 
-/// Reads and writes hexadecimal text, for test vectors.
-#[cfg(test)]
-pub(crate) mod hex {
-    /// Converts hexadecimal text to bytes. Ignores white space.
-    pub(crate) fn unhex(text: &str) -> Vec<u8> {
-        let digits: Vec<u8> = text
-            .chars()
-            .filter(|digit| !digit.is_whitespace())
-            .map(|digit| digit.to_digit(16).expect("a hexadecimal digit") as u8)
-            .collect();
-        assert!(digits.len().is_multiple_of(2), "half a byte in {text:?}");
-        digits.chunks_exact(2).map(|pair| pair[0] << 4 | pair[1]).collect()
-    }
-
-    /// Converts bytes to hexadecimal text.
-    pub(crate) fn hex(bytes: &[u8]) -> String {
-        bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use super::hex::hex;
+    use strongroom_model::hex;
+
     use super::*;
 
     /// The standards' example message "abc", and the empty one.

@@ -186,8 +186,9 @@ impl Xaes {
 
 #[cfg(test)]
 mod tests {
+    use strongroom_model::{hex, unhex};
+
     use super::*;
-    use crate::digest::hex::{hex, unhex};
 
     /// The vectors of c2sp.org/XAES-256-GCM: the most significant bit of CMAC's L is 0, then 1.
     #[test]

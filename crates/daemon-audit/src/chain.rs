@@ -129,15 +129,11 @@ pub(super) fn hash(line: &[u8]) -> Hash {
 
 /// Decodes lowercase hexadecimal digits.
 pub(super) fn unhex(text: &str) -> Option<Hash> {
-    let digits = text.as_bytes();
-    let (mut hash, digit) = (START, |at: usize| char::from(digits[at]).to_digit(16));
-    if digits.len() != 2 * hash.len() || text.bytes().any(|byte| byte.is_ascii_uppercase()) {
+    // Only one spelling is valid, so that a check notices every changed byte.
+    if text.bytes().any(|byte| byte.is_ascii_uppercase()) {
         return None;
     }
-    for (at, byte) in hash.iter_mut().enumerate() {
-        *byte = u8::try_from(digit(2 * at)? << 4 | digit(2 * at + 1)?).ok()?;
-    }
-    Some(hash)
+    strongroom_model::parse_hex(text)?.try_into().ok()
 }
 
 #[cfg(test)]

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{NodeId, Role};
 use strongroom_node::audit::{AuditSink, Event, HsmReturn, NODE_SESSION, opcode};
+use strongroom_testkit::wait_until;
 
 use super::settler::Settler;
 use super::sink::{FileSink, Found};
@@ -471,11 +472,9 @@ fn a_settler_writes_heads_a_moment_later() {
     };
     for at in 0..20 {
         sink.write(&[event(at)]).unwrap();
-        let deadline = Instant::now() + Duration::from_secs(10);
-        while bench.key.open_head(&fs::read(bench.head()).unwrap()).unwrap().sequence != Some(at) {
-            assert!(Instant::now() < deadline, "head {at} isn't written");
-            std::thread::sleep(Duration::from_millis(1));
-        }
+        wait_until(&format!("head {at} is written"), Duration::from_secs(10), || {
+            bench.key.open_head(&fs::read(bench.head()).unwrap()).unwrap().sequence == Some(at)
+        });
     }
     settler.end();
     thread.join().unwrap();

@@ -119,14 +119,7 @@ pub(super) fn member(_: &StoreSettings) -> Option<String> {
 }
 
 fn id_from(text: &str) -> Option<DaemonId> {
-    let mut id = [0; 16];
-    if text.len() != 32 || !text.is_ascii() {
-        return None;
-    }
-    for (at, byte) in id.iter_mut().enumerate() {
-        *byte = u8::from_str_radix(&text[2 * at..2 * at + 2], 16).ok()?;
-    }
-    Some(DaemonId(id))
+    Some(DaemonId(strongroom_model::parse_hex(text)?.try_into().ok()?))
 }
 
 #[cfg(test)]

@@ -6,9 +6,10 @@ use std::io::Write;
 use std::time::{Duration, Instant};
 
 use strongroom_model::{AttributeType as A, Attributes, ObjectClass, limits};
+use strongroom_testkit::wait_until;
 use strongroom_wire::{PROTOCOL, Rejection, Request, Welcome, encode};
 
-use common::{Client, TestHome, create, wait_until};
+use common::{Client, LONG, TestHome, create};
 
 /// The reply to a client's first message.
 type Handshake = Result<Welcome, Rejection>;
@@ -62,7 +63,7 @@ fn many_clients_at_once() {
     };
     assert_eq!(connections(), CLIENTS as u64);
     drop(clients);
-    wait_until("all are gone", || connections() == 0);
+    wait_until("all are gone", LONG, || connections() == 0);
 }
 
 /// Short messages don't wait for the memory of long ones, nor users' long ones for those of unauthenticated clients.

@@ -18,9 +18,10 @@ use strongroom_daemon_control::{
 };
 use strongroom_daemon_home::Home;
 use strongroom_model::{AttributeType as A, Attributes, Mechanism, MechanismType, NodeId, Params};
+use strongroom_testkit::wait_until;
 use strongroom_wire::{Numbered, Reply, Request, Response};
 
-use common::{Client, Process, TestHome, cluster, create};
+use common::{Client, LONG, Process, TestHome, cluster, create};
 
 #[test]
 fn a_daemon_is_controlled_by_its_socket() {
@@ -91,10 +92,10 @@ fn a_log_that_was_moved_away_is_begun_anew() {
     let home = TestHome::new();
     let mut daemon = home.spawn();
     let (log, moved) = (home.home.log(), home.path().join("daemon.log.1"));
-    common::wait_until("it says so in the log", || home.log().contains("serving"));
+    wait_until("it says so in the log", LONG, || home.log().contains("serving"));
     fs::rename(&log, &moved).unwrap();
     daemon.signal(Signal::HUP);
-    common::wait_until("the log is there again", || home.log().contains("reopened the log"));
+    wait_until("the log is there again", LONG, || home.log().contains("reopened the log"));
     assert!(fs::read_to_string(&moved).unwrap().contains("serving"));
     assert_eq!(fs::metadata(&log).unwrap().permissions().mode() & 0o777, 0o600);
     create(&home.home, "default");
@@ -111,7 +112,7 @@ fn a_daemon_whose_log_cannot_be_written_serves_on() {
     symlink("/dev/full", home.home.log()).unwrap();
     let full = File::options().write(true).open("/dev/full").unwrap();
     let mut daemon = Process(home.command().stderr(full).spawn().unwrap());
-    common::wait_until("the daemon serves", || {
+    wait_until("the daemon serves", LONG, || {
         assert_eq!(daemon.0.try_wait().unwrap(), None, "the daemon ended");
         call::<()>(&home.home, ControlRequest::Status).is_ok()
     });
@@ -201,7 +202,7 @@ fn a_port_that_somebody_took_costs_one_node_its_tcp_address_alone() {
 
     let other = TcpListener::bind(address).unwrap();
     let mut daemon = None;
-    common::wait_until("nobody else has the home", || {
+    wait_until("nobody else has the home", LONG, || {
         daemon = start().ok();
         daemon.is_some()
     });
@@ -326,7 +327,7 @@ fn only_problem(daemon: &ClusterManager, name: &str) -> String {
 
 fn started_again(home: &Home) -> ClusterManager {
     let mut daemon = None;
-    common::wait_until("nobody else has the home", || {
+    wait_until("nobody else has the home", LONG, || {
         daemon = ClusterManager::start(home).ok();
         daemon.is_some()
     });

@@ -9,12 +9,13 @@ use std::os::fd::OwnedFd;
 use std::time::Duration;
 
 use strongroom_model::{Blob, Role};
+use strongroom_testkit::wait_until;
 use strongroom_wire::{
     CAPACITY, Envelope, Frames, Login, Numbered, Rejection, Reply, Request, Response, SharedMemoryChannel,
     Stream, Welcome, decode, encode,
 };
 
-use common::{Client, LONG, PASSWORD, TestHome, hello_with, wait_until};
+use common::{Client, LONG, PASSWORD, TestHome, hello_with};
 
 /// A client that is connected by its socket.
 struct Sharing {
@@ -166,7 +167,7 @@ fn garbage_in_memory_costs_only_its_sender_the_connection() {
         SharedMemoryChannel::open(memory.into()).unwrap().hang_up();
         assert!(good.is_served());
     }
-    wait_until("the bad ones are gone", || daemon.status().clusters[0].nodes[0].connections == 1);
+    wait_until("the bad ones are gone", LONG, || daemon.status().clusters[0].nodes[0].connections == 1);
     assert!(good.is_served());
 }
 

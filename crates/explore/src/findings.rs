@@ -54,7 +54,7 @@ impl Judged {
 
 /// Returns a short hash, which is the same in all versions.
 pub fn digest(text: &str) -> String {
-    Sha256::digest(text)[..ID_LENGTH].iter().map(|byte| format!("{byte:02x}")).collect()
+    strongroom_model::hex(&Sha256::digest(text)[..ID_LENGTH])
 }
 
 /// Returns the runs for a report, and their findings, which have no files yet. The runs must be in the order of their plans.

@@ -1,5 +1,7 @@
 //! What the functions of PKCS#11 are good for.
 
+use strongroom_model::{CREATE_OBJECT_FUNCTIONS, OBJECT_FUNCTIONS};
+
 macro_rules! names {
     ($([$($name:ident)*])*) => { &[$($(stringify!($name),)*)*] };
 }
@@ -7,24 +9,9 @@ macro_rules! names {
 /// All functions, in the standard's order.
 pub(crate) const ALL: &[&str] = strongroom_model::functions!(names);
 
-/// The functions that create an object.
-const CREATING: [&str; 9] = [
-    "C_CreateObject",
-    "C_CopyObject",
-    "C_GenerateKey",
-    "C_GenerateKeyPair",
-    "C_UnwrapKey",
-    "C_UnwrapKeyAuthenticated",
-    "C_DeriveKey",
-    "C_EncapsulateKey",
-    "C_DecapsulateKey",
-];
 /// The other functions that change the token.
 const CHANGING: [&str; 5] =
     ["C_DestroyObject", "C_SetAttributeValue", "C_InitToken", "C_InitPIN", "C_SetPIN"];
-/// The functions that name an object without using it as a key.
-const ABOUT_OBJECT: [&str; 5] =
-    ["C_CopyObject", "C_DestroyObject", "C_GetObjectSize", "C_GetAttributeValue", "C_SetAttributeValue"];
 /// The functions that end something. A program can ignore their errors.
 const CLOSING: [&str; 7] = [
     "C_CloseSession",
@@ -38,7 +25,7 @@ const CLOSING: [&str; 7] = [
 
 /// Reports whether a function creates an object.
 pub(crate) fn creates(function: &str) -> bool {
-    CREATING.contains(&function)
+    CREATE_OBJECT_FUNCTIONS.contains(&function)
 }
 
 /// Reports whether a function creates, changes or destroys something.
@@ -48,7 +35,7 @@ pub(crate) fn changes(function: &str) -> bool {
 
 /// Reports whether a function that names an object uses it as a key.
 pub(crate) fn uses_as_key(function: &str) -> bool {
-    !ABOUT_OBJECT.contains(&function)
+    !OBJECT_FUNCTIONS.contains(&function)
 }
 
 /// Reports whether a function ends something.
@@ -71,7 +58,7 @@ pub(crate) fn result_of(function: &str) -> Option<&'static str> {
         "C_WrapKey" | "C_WrapKeyAuthenticated" => "C_WrapKey",
         "C_GenerateRandom" => "C_GenerateRandom",
         "C_SetAttributeValue" => "C_SetAttributeValue",
-        _ => return CREATING.into_iter().find(|name| *name == function),
+        _ => return CREATE_OBJECT_FUNCTIONS.into_iter().find(|name| *name == function),
     })
 }
 
@@ -97,7 +84,7 @@ mod tests {
 
     #[test]
     fn the_lists_name_functions_of_the_standard() {
-        for name in [&CREATING[..], &CHANGING, &ABOUT_OBJECT, &CLOSING].concat() {
+        for name in [&CREATE_OBJECT_FUNCTIONS[..], &CHANGING, &OBJECT_FUNCTIONS, &CLOSING].concat() {
             assert!(ALL.contains(&name), "{name}");
         }
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use strongroom_model::ReturnCode;
+use strongroom_model::{CREATE_OBJECT_FUNCTIONS, OBJECT_FUNCTIONS, ReturnCode};
 
 use crate::counting::Numbers;
 use crate::judge::Call;
@@ -13,22 +13,6 @@ use crate::words::MODULE_FUNCTIONS;
 const OPENS_SESSION: &[&str] = &["C_OpenSession"];
 /// Functions that log a user in.
 const LOGS_IN: &[&str] = &["C_Login", "C_LoginUser"];
-/// Functions that create keys.
-const CREATES_KEY: &[&str] = &[
-    "C_CreateObject",
-    "C_CopyObject",
-    "C_GenerateKey",
-    "C_GenerateKeyPair",
-    "C_UnwrapKey",
-    "C_UnwrapKeyAuthenticated",
-    "C_DeriveKey",
-    "C_EncapsulateKey",
-    "C_DecapsulateKey",
-];
-/// Functions that use objects of any class. Their code for an unknown handle differs.
-const USES_OBJECT: [&str; 5] =
-    ["C_CopyObject", "C_DestroyObject", "C_GetObjectSize", "C_GetAttributeValue", "C_SetAttributeValue"];
-
 /// Functions of a slot, which have no session.
 const OF_SLOT: &[&str] = &[
     "C_GetSlotInfo",
@@ -80,7 +64,7 @@ impl Part {
         let lacking: &[&[&str]] = match self {
             Self::Session => &[MODULE_FUNCTIONS, OF_SLOT],
             Self::Key => &[MODULE_FUNCTIONS, OF_SLOT, OF_SESSION, WITHOUT_KEY],
-            Self::Mechanism => &[MODULE_FUNCTIONS, OF_SLOT, OF_SESSION, &USES_OBJECT],
+            Self::Mechanism => &[MODULE_FUNCTIONS, OF_SLOT, OF_SESSION, &OBJECT_FUNCTIONS],
         };
         let lacks = |function: &&str| lacking.iter().any(|names| names.contains(function));
         functions.first().copied().filter(|_| functions.iter().all(lacks))
@@ -92,7 +76,7 @@ impl Action {
     pub(crate) fn functions(&self) -> Option<&'static [&'static str]> {
         match self {
             Self::Full(Resource::Sessions) => Some(OPENS_SESSION),
-            Self::Full(Resource::Keys) => Some(CREATES_KEY),
+            Self::Full(Resource::Keys) => Some(&CREATE_OBJECT_FUNCTIONS),
             Self::Forget(Forgotten::User) => Some(LOGS_IN),
             _ => None,
         }
@@ -133,7 +117,7 @@ impl Conditions {
 impl Call<'_> {
     /// Returns the code for a key that doesn't exist.
     pub(crate) fn no_key(&self) -> ReturnCode {
-        match USES_OBJECT.contains(&self.function) {
+        match OBJECT_FUNCTIONS.contains(&self.function) {
             true => ReturnCode::OBJECT_HANDLE_INVALID,
             false => ReturnCode::KEY_HANDLE_INVALID,
         }
@@ -157,7 +141,15 @@ mod tests {
 
     #[test]
     fn the_lists_name_functions_of_the_standard() {
-        let lists = [OPENS_SESSION, LOGS_IN, CREATES_KEY, &USES_OBJECT, OF_SLOT, OF_SESSION, WITHOUT_KEY];
+        let lists = [
+            OPENS_SESSION,
+            LOGS_IN,
+            &CREATE_OBJECT_FUNCTIONS,
+            &OBJECT_FUNCTIONS,
+            OF_SLOT,
+            OF_SESSION,
+            WITHOUT_KEY,
+        ];
         for name in lists.into_iter().flatten() {
             assert_eq!(words::function(name), Ok(*name));
         }

@@ -5,7 +5,7 @@ use std::fmt::Debug;
 
 use strongroom_formats::v2::*;
 use strongroom_formats::{Stored, read, write};
-use strongroom_model::{AttributeType as A, Attributes, Blob, Value};
+use strongroom_model::{AttributeType as A, Attributes, Blob, Value, hex, unhex};
 
 /// Names, and the bytes that format 1 and format 2 have in hex.
 const BYTES: &str = include_str!("bytes.txt");
@@ -26,11 +26,10 @@ const SUM: [u8; 32] = [
 fn check<T: Stored + PartialEq + Debug>(name: &str, content: &T) {
     let line = BYTES.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
     let (first, second) = line.and_then(|line| line.split_once(' ')).unwrap_or_default();
-    let written = write(content).iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+    let written = hex(&write(content));
     assert_eq!(written, second, "{name} is written otherwise than before");
-    for (format, hex) in [(1, first), (2, second)] {
-        let bytes: Vec<u8> =
-            (0..hex.len() / 2).map(|at| u8::from_str_radix(&hex[2 * at..2 * at + 2], 16).unwrap()).collect();
+    for (format, digits) in [(1, first), (2, second)] {
+        let bytes = unhex(digits);
         assert_eq!(read::<T>(format, &bytes).as_ref(), Ok(content), "{name} of format {format}");
         for len in 0..bytes.len() {
             assert!(

@@ -11,7 +11,7 @@ use strongroom_formats::{Stored, read, write};
 #[track_caller]
 fn check<T: Stored + PartialEq + Debug>(content: &T, expected: &str) {
     let written = write(content);
-    let hex: String = written.iter().map(|byte| format!("{byte:02x}")).collect();
+    let hex = strongroom_model::hex(&written);
     assert_eq!(hex, expected);
     assert_eq!(read::<T>(2, &written).as_ref(), Ok(content));
     assert!(read::<T>(1, &written).is_err());

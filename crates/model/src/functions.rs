@@ -34,3 +34,20 @@ macro_rules! functions {
         }
     };
 }
+
+/// The functions that create an object.
+pub const CREATE_OBJECT_FUNCTIONS: [&str; 9] = [
+    "C_CreateObject",
+    "C_CopyObject",
+    "C_GenerateKey",
+    "C_GenerateKeyPair",
+    "C_UnwrapKey",
+    "C_UnwrapKeyAuthenticated",
+    "C_DeriveKey",
+    "C_EncapsulateKey",
+    "C_DecapsulateKey",
+];
+
+/// The functions that name an object without using it as a key. Their code for an unknown handle differs.
+pub const OBJECT_FUNCTIONS: [&str; 5] =
+    ["C_CopyObject", "C_DestroyObject", "C_GetObjectSize", "C_GetAttributeValue", "C_SetAttributeValue"];

@@ -12,6 +12,7 @@ mod error;
 mod functions;
 mod handle;
 mod hex;
+mod integer;
 pub mod limits;
 mod mechanism;
 mod object;
@@ -27,8 +28,10 @@ pub use blob::{Blob, wipe};
 pub use bounded::at_most;
 pub use cluster_names::{CA_CLUSTER, KMS_CLUSTER, is_managed_cluster, is_service_cluster};
 pub use error::{Error, Result, ReturnCode};
+pub use functions::{CREATE_OBJECT_FUNCTIONS, OBJECT_FUNCTIONS};
 pub use handle::{Handle, NodeId, ObjectLocation};
-pub use hex::hex;
+pub use hex::{hex, parse_hex, unhex};
+pub use integer::without_leading_zeros;
 pub use limits::{DEFAULT_PORT, Limits};
 pub use mechanism::{
     AgreementKdf, Algorithm, ConnectionSizes, Family, Hash, Hedge, Hkdf, Ike, Kbkdf, KbkdfField, MECHANISMS,

@@ -1,5 +1,7 @@
 //! Writes the few elements of DER that key files and signatures have (ITU-T X.690).
 
+use strongroom_model::without_leading_zeros;
+
 /// The tag of an INTEGER.
 pub(crate) const INTEGER: u8 = 0x02;
 const BIT_STRING: u8 = 0x03;
@@ -40,11 +42,6 @@ pub(crate) fn bit_string(bytes: &[u8]) -> Vec<u8> {
 
 pub(crate) fn oid(content: &[u8]) -> Vec<u8> {
     element(OBJECT_IDENTIFIER, content)
-}
-
-/// Removes the zeros at the beginning of a number.
-pub fn without_leading_zeros(number: &[u8]) -> &[u8] {
-    &number[number.iter().take_while(|byte| **byte == 0).count()..]
 }
 
 #[cfg(test)]

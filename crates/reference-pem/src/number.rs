@@ -1,6 +1,6 @@
 //! The private number of a key file: filler words, the handle, and filler words to the end.
 
-use crate::der::without_leading_zeros;
+use strongroom_model::without_leading_zeros;
 
 const FILLER: [u8; 4] = [0xea, 0xfc, 0xfc, 0xee];
 /// The bytes of a handle, which has its lowest byte first.

@@ -57,6 +57,8 @@ fn decrypt(key: &[u8], sealed: &[u8]) -> Option<Blob> {
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use strongroom_model::unhex;
+
     use super::*;
 
     /// Encrypts as SoftHSM does, with a fixed initialisation vector.
@@ -95,10 +97,4 @@ pub(crate) mod tests {
     const KEY_OF_SOFTHSM: &str = "84976b8d4395d05e41c61b4c99926d533132a3d929e56c3e5aadb42107dca495\
         40671af16f3798f5eb0ea8d71807bb789db59f4f9f92da3fe993fff637f81bdde4acef975f2c7d44";
     const LABEL_OF_SOFTHSM: &str = "f07447897d302bacf2b050a6f8ff370a42750d190aba2760baa2f25883ad0ccb";
-
-    fn unhex(text: &str) -> Vec<u8> {
-        let digits: Vec<u8> =
-            text.chars().filter_map(|digit| digit.to_digit(16)).map(|digit| digit as u8).collect();
-        digits.chunks_exact(2).map(|pair| pair[0] << 4 | pair[1]).collect()
-    }
 }

@@ -156,7 +156,7 @@ mod tests {
     fn a_state_has_the_bytes_that_it_always_had() {
         let mut state = State { generation: 3, revision: 7, count: 1, previous: [9; 32], ..State::default() };
         state.sum.add(&hash_record(b"k", b"v"));
-        assert_eq!(state.encode().iter().map(|byte| format!("{byte:02x}")).collect::<String>(), STATE);
+        assert_eq!(strongroom_model::hex(&state.encode()), STATE);
     }
 
     #[test]

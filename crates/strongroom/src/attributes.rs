@@ -186,7 +186,7 @@ pub(crate) fn curve_type(name: &str) -> KeyType {
 
 /// Parses hexadecimal digits, with or without 0x before them.
 pub(crate) fn parse_hex(text: &str) -> Result<Blob, CliError> {
-    let bytes = unhex(text.strip_prefix("0x").unwrap_or(text));
+    let bytes = strongroom_model::parse_hex(text.strip_prefix("0x").unwrap_or(text));
     bytes.map(Blob::from).ok_or_else(|| {
         CliError::new(ErrorCode::Usage, format!("{text:?} isn't hexadecimal; it looks like 0x01af"))
     })
@@ -276,7 +276,7 @@ fn parse_value(form: Form, text: &str) -> Option<Value> {
         Form::Bool => Value::Bool(text.parse().ok()?),
         Form::Text => Value::from(text.as_bytes()),
         Form::Number => Value::Ulong(text.parse().ok()?),
-        Form::Hex => Value::from(unhex(text.strip_prefix("0x").unwrap_or(text))?),
+        Form::Hex => Value::from(strongroom_model::parse_hex(text.strip_prefix("0x").unwrap_or(text))?),
         Form::Class => Value::Ulong(CLASSES.iter().find(|(name, _)| *name == text)?.1.to_ck()),
         Form::KeyType => Value::Ulong(KEY_TYPES.iter().find(|(name, _)| *name == text)?.1.to_ck()),
         Form::Curve => Value::from(CURVES.iter().find(|(name, _)| *name == text)?.1),
@@ -286,13 +286,6 @@ fn parse_value(form: Form, text: &str) -> Option<Value> {
 /// Formats bytes in hexadecimal, with 0x in front.
 pub(crate) fn hex(bytes: &[u8]) -> String {
     format!("0x{}", strongroom_model::hex(bytes))
-}
-
-fn unhex(text: &str) -> Option<Vec<u8>> {
-    if !text.bytes().all(|digit| digit.is_ascii_hexdigit()) || !text.len().is_multiple_of(2) {
-        return None;
-    }
-    (0..text.len()).step_by(2).map(|at| u8::from_str_radix(&text[at..at + 2], 16).ok()).collect()
 }
 
 #[cfg(test)]

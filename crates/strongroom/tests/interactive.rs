@@ -1,14 +1,13 @@
 //! `strongroom interactive`, with commands piped in and at a terminal.
 
-use std::fs;
 use std::io::{Read, Write};
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 use serde_json::Value;
-use strongroom_testkit::{Cluster, Finished, bin_dir, run, run_with};
+use strongroom_testkit::{Cluster, Finished, bin_dir, run, run_with, wait_until};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -164,11 +163,7 @@ fn at_a_terminal_lines_are_completed_and_passwords_are_kept_nowhere() {
     terminal.wait_for("fips-state");
     terminal.wait_for("strongroom> ");
     terminal.type_in("quit\r");
-    let deadline = Instant::now() + LIMIT;
-    while terminal.child.try_wait().expect("a child").is_none() {
-        assert!(Instant::now() < deadline, "`quit` doesn't end it");
-        thread::sleep(Duration::from_millis(10));
-    }
+    wait_until("`quit` ends the session", LIMIT, || terminal.child.try_wait().expect("a child").is_some());
     let history =
         fs::read_to_string(cluster.folder().join(".local/state/strongroom/history")).expect("a history");
     assert!(history.contains("cluster hsm-info"), "{history}");

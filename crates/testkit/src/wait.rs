@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 
-/// Calls `done` until it returns true: every 10 ms at first, and every 100 ms after two seconds.
+/// Calls `done` until it returns true: every millisecond at first, and every 100 ms after two seconds.
 ///
 /// # Panics
 ///
@@ -19,7 +19,7 @@ pub fn wait_until(what: &str, limit: Duration, mut done: impl FnMut() -> bool) {
     while !done() {
         assert!(began.elapsed() < limit, "waited {limit:?} in vain until {what}");
         // Many conditions start a process, which would keep a core busy during a long wait.
-        thread::sleep((began.elapsed() / 20).clamp(Duration::from_millis(10), Duration::from_millis(100)));
+        thread::sleep((began.elapsed() / 20).clamp(Duration::from_millis(1), Duration::from_millis(100)));
     }
 }
 

@@ -227,7 +227,7 @@ impl Ciphering {
             Direction::Encrypt => Request::Encrypt(operation),
             Direction::Decrypt => Request::Decrypt(operation),
         };
-        let response = nodes.send_into(route, &request, long_data, destination).map(|answer| answer.response);
+        let response = nodes.send(route, &request, long_data, destination).map(|answer| answer.response);
         if let Request::Encrypt(operation) | Request::Decrypt(operation) = request {
             self.keyed.mechanism = operation.mechanism;
         }

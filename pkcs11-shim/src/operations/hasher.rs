@@ -76,11 +76,9 @@ hashers! {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use strongroom_model::hex;
 
-    fn hex(bytes: &[u8]) -> String {
-        bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-    }
+    use super::*;
 
     /// The first bytes of the digests of "abc" (examples of FIPS 180-4 and FIPS 202; RFC 1321).
     #[test]

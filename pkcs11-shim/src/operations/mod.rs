@@ -198,22 +198,18 @@ pub(crate) trait Nodes {
     fn make(&self, templates: &[&Attributes], uses: &[Handle], request: &Request) -> Result<Response>;
 
     /// Sends a request to a node. `long_data` is its data if the request has none itself ([`stream::split`]).
-    fn send(&self, route: Route, request: &Request, long_data: &[u8]) -> Result<NodeResponse>;
-
-    /// Sends a request as [`Self::send`] does. The data of the answer may go to `destination` instead.
-    fn send_into(
+    /// The data of the response may go to `destination` instead.
+    fn send(
         &self,
         route: Route,
         request: &Request,
         long_data: &[u8],
-        _destination: Option<&Destination<'_>>,
-    ) -> Result<NodeResponse> {
-        self.send(route, request, long_data)
-    }
+        destination: Option<&Destination<'_>>,
+    ) -> Result<NodeResponse>;
 
     /// Sends a request to a node, for callers that don't need to know which one.
     fn call(&self, route: Route, request: &Request) -> Result<Response> {
-        self.send(route, request, &[]).map(|answer| answer.response)
+        self.send(route, request, &[], None).map(|answer| answer.response)
     }
 }
 
@@ -374,17 +370,13 @@ impl Nodes for Session {
         Session::call(self, Route::of_all(uses), request)
     }
 
-    fn send(&self, route: Route, request: &Request, long_data: &[u8]) -> Result<NodeResponse> {
-        Session::send(self, route, request, long_data)
-    }
-
-    fn send_into(
+    fn send(
         &self,
         route: Route,
         request: &Request,
         long_data: &[u8],
         destination: Option<&Destination<'_>>,
     ) -> Result<NodeResponse> {
-        Session::send_into(self, route, request, long_data, destination)
+        Session::send(self, route, request, long_data, destination)
     }
 }

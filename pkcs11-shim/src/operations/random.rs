@@ -102,7 +102,7 @@ mod tests {
 
     use strongroom_client::NodeResponse;
     use strongroom_model::{Attributes, Handle, NodeId, ObjectInfo, ReturnCode};
-    use strongroom_wire::Response;
+    use strongroom_wire::{Destination, Response};
 
     use super::*;
 
@@ -165,7 +165,13 @@ mod tests {
             unreachable!("random numbers are no objects")
         }
 
-        fn send(&self, _: Route, request: &Request, _: &[u8]) -> Result<NodeResponse> {
+        fn send(
+            &self,
+            _: Route,
+            request: &Request,
+            _: &[u8],
+            _: Option<&Destination<'_>>,
+        ) -> Result<NodeResponse> {
             let Request::Random { len } = request else { panic!("{request:?}") };
             lock(&self.asked).push(*len);
             if self.fails.load(Ordering::Relaxed) {

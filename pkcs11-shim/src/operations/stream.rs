@@ -36,7 +36,7 @@ impl Stream {
             rest = more;
         }
         let request = Request::Open { kind, operation };
-        let NodeResponse { node, response } = nodes.send(route, &request, long_data)?;
+        let NodeResponse { node, response } = nodes.send(route, &request, long_data, None)?;
         let (number, mut output) = response.into_stream()?;
         let stream = Self { node, number };
         if !rest.is_empty() {
@@ -55,7 +55,7 @@ impl Stream {
         for part in data.chunks(CHUNK) {
             let (data, long_data) = split(part);
             let request = Request::Update { stream: self.number, data };
-            let given = bytes(nodes.send(Route::Node(self.node), &request, long_data)?.response)?;
+            let given = bytes(nodes.send(Route::Node(self.node), &request, long_data, None)?.response)?;
             if output.is_empty() {
                 output = given;
             } else {

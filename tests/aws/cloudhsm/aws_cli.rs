@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::Value;
 use strongroom_testkit::{Finished, run_any, wait_until};
 
-use crate::cloudhsm::service::Service;
+use crate::service::Service;
 
 fn call(service: &Service, command: &str, arguments: &[&str]) -> Finished {
     let mut aws = service.client("/usr/bin/aws");

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use strongroom_testkit::{run, run_with, wait_until};
 
-use crate::cloudhsm::service::Service;
+use crate::service::Service;
 
 macro_rules! scenarios {
     ($($scenario:ident)*) => {

@@ -12,8 +12,8 @@ use strongroom_aws_cloudhsm::{API, OPERATIONS};
 use strongroom_testkit::{python, run, run_any};
 
 use crate::cloudhsm::echo::exceptions;
-use crate::cloudhsm::rust_sdk::{client, wait_for};
-use crate::cloudhsm::service::{client_at, python_program};
+use crate::cloudhsm::rust_sdk::{block_on, client};
+use crate::service::{client_at, python_program};
 
 /// Refuses everything: the first tag's key names the exception.
 struct Refuses;
@@ -76,7 +76,7 @@ fn in_the_aws_cli() {
 #[test]
 fn in_the_rust_sdk() {
     let (_server, endpoint) = server();
-    wait_for(async {
+    block_on(async {
         let client = client(&endpoint);
         for name in names() {
             let tag = SdkTag::builder().key(name).value("x").build().expect("a tag");

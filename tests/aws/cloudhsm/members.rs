@@ -7,7 +7,7 @@ use strongroom_aws::{ApiConfig, ApiServer};
 use strongroom_testkit::{python, run};
 
 use crate::cloudhsm::echo::Echo;
-use crate::cloudhsm::service::{Service, client_at, python_program};
+use crate::service::{Service, client_at, python_program};
 
 #[test]
 fn in_boto3() {

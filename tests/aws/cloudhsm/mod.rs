@@ -11,5 +11,4 @@ mod echo;
 mod exceptions;
 mod members;
 pub(crate) mod rust_sdk;
-pub(crate) mod service;
 mod terraform;

@@ -7,7 +7,7 @@ use aws_sdk_cloudhsmv2::config::{BehaviorVersion, Config, Credentials, Region};
 use aws_sdk_cloudhsmv2::types::{BackupState, Cluster, ClusterMode, ClusterState, HsmState, Tag};
 use strongroom_testkit::run;
 
-use crate::cloudhsm::service::Service;
+use crate::service::Service;
 
 /// A client of an endpoint, without TLS.
 pub(crate) fn client(endpoint: &str) -> Client {
@@ -22,32 +22,37 @@ pub(crate) fn client(endpoint: &str) -> Client {
 }
 
 /// Runs asynchronous code to its end.
-pub(crate) fn wait_for<T>(future: impl Future<Output = T>) -> T {
+pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime").block_on(future)
 }
 
-async fn cluster(client: &Client, name: &str) -> Cluster {
+pub(crate) async fn describe_cluster(client: &Client, name: &str) -> Cluster {
     let call = client.describe_clusters().filters("clusterIds", vec![name.to_owned()]);
     let found = call.send().await.expect("clusters");
     found.clusters()[0].clone()
 }
 
-/// Polls until a cluster is as wanted.
-async fn until(client: &Client, name: &str, what: &str, done: impl Fn(&Cluster) -> bool) -> Cluster {
+/// Polls until a cluster is as wanted, for at most 30 seconds.
+pub(crate) async fn wait_for_cluster(
+    client: &Client,
+    name: &str,
+    what: &str,
+    done: impl Fn(&Cluster) -> bool,
+) -> Cluster {
     for _ in 0..600 {
-        let found = cluster(client, name).await;
+        let found = describe_cluster(client, name).await;
         if done(&found) {
             return found;
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    panic!("{what} didn't come about in 30 seconds");
+    panic!("{what} didn't happen in 30 seconds: {:?}", describe_cluster(client, name).await);
 }
 
 #[test]
 fn lifecycle() {
     let service = Service::start();
-    wait_for(live(&service));
+    block_on(live(&service));
 }
 
 async fn live(service: &Service) {
@@ -60,9 +65,9 @@ async fn live(service: &Service) {
     let name = made.cluster_id().expect("an id").to_owned();
     let state = |wanted: ClusterState| move |cluster: &Cluster| cluster.state() == Some(&wanted);
 
-    until(&client, &name, "the cluster", state(ClusterState::Uninitialized)).await;
+    wait_for_cluster(&client, &name, "the cluster", state(ClusterState::Uninitialized)).await;
     client.create_hsm().cluster_id(&name).availability_zone("us-east-1a").send().await.expect("an HSM");
-    let with_hsm = until(&client, &name, "the HSM", |cluster| {
+    let with_hsm = wait_for_cluster(&client, &name, "the HSM", |cluster| {
         cluster.hsms().len() == 1 && cluster.hsms()[0].state() == Some(&HsmState::Active)
     });
     let found = with_hsm.await;
@@ -75,9 +80,9 @@ async fn live(service: &Service) {
     let read = |file: &str| std::fs::read_to_string(service.folder().join(file)).expect("a certificate");
     let call = client.initialize_cluster().cluster_id(&name);
     call.signed_cert(read("cluster.crt")).trust_anchor(read("ca.crt")).send().await.expect("initialised");
-    until(&client, &name, "the certificates", state(ClusterState::Initialized)).await;
+    wait_for_cluster(&client, &name, "the certificates", state(ClusterState::Initialized)).await;
     service.strongroom(&["cluster", "activate", "--cluster", &name, "--password", "officers-password"]);
-    let found = until(&client, &name, "activation", state(ClusterState::Active)).await;
+    let found = wait_for_cluster(&client, &name, "activation", state(ClusterState::Active)).await;
 
     let mut pages = client.describe_backups().sort_ascending(true).into_paginator().page_size(1).send();
     let mut states = Vec::new();
@@ -89,7 +94,7 @@ async fn live(service: &Service) {
     );
     let one = found.hsms()[0].hsm_id();
     client.delete_hsm().cluster_id(&name).hsm_id(one).send().await.expect("deleted");
-    until(&client, &name, "the HSM's end", |cluster| cluster.hsms().is_empty()).await;
+    wait_for_cluster(&client, &name, "the HSM's end", |cluster| cluster.hsms().is_empty()).await;
     let deleted = client.delete_cluster().cluster_id(&name).send().await.expect("deleted");
     assert_eq!(deleted.cluster().and_then(Cluster::state), Some(&ClusterState::DeleteInProgress));
 

@@ -2,7 +2,7 @@
 
 use strongroom_testkit::run;
 
-use crate::cloudhsm::service::Service;
+use crate::service::Service;
 
 #[test]
 fn clusters_and_hsms_are_applied_planned_imported_and_destroyed() {

@@ -5,8 +5,8 @@ use std::process::Command;
 
 use strongroom_testkit::{free_port, run};
 
-use crate::cloudhsm::service::Service;
 use crate::kms::{command, play};
+use crate::service::Service;
 
 #[test]
 fn each_failed_connection_has_its_cause() {

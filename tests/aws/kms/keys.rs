@@ -1,7 +1,7 @@
 //! Keys of KMS's own.
 
-use crate::cloudhsm::service::Service;
 use crate::kms::play;
+use crate::service::Service;
 
 #[test]
 fn other_software_agrees_with_each_kind_of_key() {

@@ -11,7 +11,7 @@ use std::process::Command;
 
 use strongroom_testkit::{Finished, python, run};
 
-use crate::cloudhsm::service::Service;
+use crate::service::Service;
 
 /// Runs a program in `tests/aws/kms` with a daemon. The program checks by itself.
 #[track_caller]

@@ -1,7 +1,7 @@
 //! Keys in several regions.
 
-use crate::cloudhsm::service::Service;
 use crate::kms::play;
+use crate::service::Service;
 
 #[test]
 fn replicas_stay_in_their_partition_and_obey_their_own_policies() {

@@ -5,8 +5,8 @@ use aws_sdk_kms::primitives::Blob;
 use aws_sdk_kms::types::{KeySpec, KeyUsageType, MessageType, SigningAlgorithmSpec};
 use aws_sdk_kms::{Client, Config};
 
-use crate::cloudhsm::service::Service;
 use crate::kms::play;
+use crate::service::Service;
 
 #[test]
 fn the_encryption_sdk_and_the_client_for_dynamodb() {

@@ -5,8 +5,6 @@ To run the tests of a file: STRONGROOM_BIN_DIR=target/debug target/python/bin/py
 
 import copy
 import os
-import socket
-import subprocess
 import sys
 import unittest
 from pathlib import Path
@@ -20,7 +18,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding
 
 sys.path.append(str(Path(__file__).resolve().parents[2] / "support"))
-from daemon import BIN, FAST_HASHES, LIMIT, Daemon, end, free_port, main, wait_until
+from daemon import BIN, LIMIT, AwsDaemon, end, free_port, main, wait_until
 
 __all__ = ["BIN", "LIMIT", "end", "free_port", "main", "wait_until"]
 
@@ -43,36 +41,14 @@ for variable in [variable for variable in os.environ if variable.startswith("AWS
 os.environ.update(SETTINGS)
 
 
-class Service(Daemon):
-    """A daemon with the AWS APIs at `endpoint`, and no cluster yet. `settings` continue its section `[aws]`."""
+class Service(AwsDaemon):
+    """A daemon with the helpers for Private CA."""
 
     def __init__(self, settings=""):
-        self.settings = settings
-        self.port = free_port()
-        self.endpoint = f"http://127.0.0.1:{self.port}"
-        super().__init__()
+        super().__init__(settings)
         # The environment of a client's program.
         self.env = self.plain | SETTINGS | {"AWS_ENDPOINT_URL": self.endpoint, "AWS_DEFAULT_REGION": "us-east-1"}
         self.env |= {"AWS_ACCESS_KEY_ID": OWNER, "AWS_SECRET_ACCESS_KEY": "unused"}
-
-    def start(self):
-        """Starts the daemon, always at the same address."""
-        metrics = f"127.0.0.1:{free_port()}"
-        self.up = {"metrics": f"http://{metrics}/metrics"}
-        text = f'fault_plans = true\n[metrics]\nlisten = "{metrics}"\n[aws]\nlisten = "127.0.0.1:{self.port}"\n'
-        config = self.file(text + self.settings, "config.toml")
-        config.chmod(0o600)
-        log = self.root / "daemon.log"
-        with log.open("a") as output:
-            line = [BIN / "strongroom", "serve", "--home", self.home, "--config", config, FAST_HASHES]
-            self.daemon = subprocess.Popen(line, env=self.plain, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
-
-        def listens():
-            assert self.daemon.poll() is None, log.read_text()
-            with socket.socket() as probe:
-                return probe.connect_ex(("127.0.0.1", self.port)) == 0
-
-        wait_until(listens, log.read_text)
 
     def client(self, *arguments, **more):
         return client(self.endpoint, *arguments, **more)

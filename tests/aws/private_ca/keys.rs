@@ -15,7 +15,7 @@ use strongroom_testkit::{run, strongroom};
 use strongroom_tests::program;
 use strongroom_wire::{AttributeResult, Request, Response};
 
-use crate::cloudhsm::service::Service;
+use crate::service::Service;
 
 const CLUSTER: &str = "aws-private-ca";
 

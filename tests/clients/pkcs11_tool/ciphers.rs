@@ -1,7 +1,8 @@
 //! What openssl encrypts, the cluster's keys decrypt, and the other way round.
 
+use strongroom_model::hex;
 use strongroom_testkit::Cluster;
-use strongroom_tests::workbench::{Workbench, hex};
+use strongroom_tests::workbench::Workbench;
 
 use crate::pkcs11_tool::DIGESTS;
 

@@ -1,7 +1,8 @@
 //! Signatures and MACs of the cluster's keys hold elsewhere, and the cluster's own verification agrees.
 
+use strongroom_model::hex;
 use strongroom_testkit::Cluster;
-use strongroom_tests::workbench::{Workbench, hex};
+use strongroom_tests::workbench::Workbench;
 
 use crate::pkcs11_tool::{CURVES, DIGESTS};
 

@@ -1,7 +1,8 @@
 //! Keys leave the cluster wrapped, are understood elsewhere, and come back.
 
+use strongroom_model::unhex;
 use strongroom_testkit::Cluster;
-use strongroom_tests::workbench::{Workbench, unhex};
+use strongroom_tests::workbench::Workbench;
 
 use crate::pkcs11_tool::value;
 

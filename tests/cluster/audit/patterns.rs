@@ -236,7 +236,7 @@ fn imported_key_material_is_not_told() {
             Template::key(CKO_SECRET_KEY, CKK_AES).placed(true, "imported").bytes(CKA_VALUE, &value);
         let key = session.create(&template).expect("C_CreateObject");
         let bytes = bytes(&cluster);
-        let hex: String = value.iter().map(|byte| format!("{byte:02x}")).collect();
+        let hex = strongroom_model::hex(&value);
         for secret in [&value[..16], &value[16..], &hex.as_bytes()[..32], &hex.as_bytes()[32..], b"imported"]
         {
             assert!(!bytes.windows(secret.len()).any(|window| window == secret));

@@ -1,10 +1,11 @@
 //! Looks for secrets in bytes, in every form that they may have.
 
 use std::collections::{BTreeSet, HashMap};
-use std::fmt::Write;
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+
+use strongroom_model::hex;
 
 /// How many bytes of a secret in a row are a find.
 const CHUNK: usize = 16;
@@ -131,13 +132,6 @@ fn files(folder: &Path) -> Vec<PathBuf> {
         }
     }
     files
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
 }
 
 /// RFC 4648, of a number of bytes that needs no padding.

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use cryptoki_sys::*;
 use serde_json::Value;
-use strongroom_model::{AttributeType, ReturnCode};
+use strongroom_model::{AttributeType, ReturnCode, unhex};
 use strongroom_testkit::{Cluster, run};
 use strongroom_tests::raw::{Mechanism, P256, Pair, Raw, Session, Template};
 use strongroom_tests::{alone, program};
@@ -254,9 +254,4 @@ fn reported(imported: &Value) -> BTreeMap<String, u64> {
         (name, changed["objects"].as_u64().expect("a number"))
     };
     imported["changed"].as_array().expect("a list").iter().map(entry).collect()
-}
-
-fn unhex(text: &str) -> Vec<u8> {
-    let pairs = (0..text.len()).step_by(2);
-    pairs.map(|at| u8::from_str_radix(&text[at..at + 2], 16).expect("hexadecimal")).collect()
 }

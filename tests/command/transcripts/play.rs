@@ -1,16 +1,15 @@
 //! Playing transcripts.
 
-use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Mutex};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use std::{fs, thread};
 
 use serde_json::Value;
-use strongroom_testkit::{Cluster, bin_dir, run_any};
+use strongroom_testkit::{Cluster, bin_dir, run_any, wait_until};
 
 use crate::transcripts::matching::Names;
 use crate::transcripts::script::{Meanwhile, Step, What, folder, parse};
@@ -216,24 +215,16 @@ impl Session {
 
     /// Waits until the command asks for a line.
     fn wait_for_question(&self, place: &str) {
-        let deadline = Instant::now() + PATIENCE;
-        while !self.questions.lock().expect("a lock").ends_with(": ") {
-            assert!(Instant::now() < deadline, "{place}: no question was asked");
-            thread::sleep(Duration::from_millis(5));
-        }
+        wait_until(&format!("{place} asks a question"), PATIENCE, || {
+            self.questions.lock().expect("a lock").ends_with(": ")
+        });
     }
 
     fn quit(mut self, place: &str) {
         self.write("quit");
         drop(self.input.take());
-        let deadline = Instant::now() + PATIENCE;
-        let status = loop {
-            if let Some(status) = self.child.try_wait().expect("a child") {
-                break status;
-            }
-            assert!(Instant::now() < deadline, "{place}: the session doesn't end");
-            thread::sleep(Duration::from_millis(5));
-        };
+        wait_until(&format!("{place} ends"), PATIENCE, || self.child.try_wait().expect("a child").is_some());
+        let status = self.child.wait().expect("a child");
         assert_eq!(status.success(), !self.failed, "{place}: the session ended with {status}");
     }
 }

@@ -6,13 +6,15 @@ mod names;
 mod player;
 
 use cryptoki_sys::*;
-use player::Player;
 use rsa::pkcs1v15::{Signature, VerifyingKey};
 use rsa::signature::Verifier;
+use strongroom_model::unhex;
 use strongroom_testkit::Cluster;
 use strongroom_tests::alone;
 use strongroom_tests::raw::{Raw, Template};
-use strongroom_tests::workbench::{Workbench, unhex};
+use strongroom_tests::workbench::Workbench;
+
+use player::Player;
 
 #[test]
 fn baseline_provider() {

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::ptr;
 
 use cryptoki_sys::*;
-use strongroom_model::ReturnCode;
+use strongroom_model::{ReturnCode, hex, unhex};
 use strongroom_tests::raw::{Mechanism, Raw, Rv, Template, call};
-use strongroom_tests::workbench::{hex, unhex};
 
 use super::case::{Item, Step};
 use super::names::{attribute, flags, mechanism, value};

@@ -14,9 +14,9 @@ use serde_json::{Value, json};
 use super::binaries::{COMMAND, MODULE};
 use super::processor::Processor;
 use super::stage::Stage;
-use super::{Dist, copy, create_folder, write};
+use super::{Dist, copy, write};
 use crate::packages::bootstrap;
-use crate::step::{TaskError, announce, cannot, output};
+use crate::step::{TaskError, announce, cannot, create_folder, output};
 use crate::target;
 
 /// The user of the daemon in the image.
@@ -40,9 +40,7 @@ pub(super) fn build(dist: &Dist, stages: &[Stage]) -> Result<(), TaskError> {
     let images = stages.iter().map(|stage| Ok((stage.processor.debian, layers(stage)?)));
     layout.fill(&format!("strongroom:{}", dist.version), &images.collect::<Result<Vec<_>, TaskError>>()?)?;
     // With the file `oci-layout`, new versions of Docker would read the index, and then not find the image by its short name.
-    let mut tar = Command::new("tar");
-    tar.args(["--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--create", "--file"]);
-    tar.arg(dist.folder.join(format!("strongroom-{}-image.tar", dist.version)));
+    let mut tar = super::tar(&dist.folder.join(format!("strongroom-{}-image.tar", dist.version)));
     output(tar.arg("--directory").arg(&layout.0).args(["manifest.json", "index.json", "blobs"])).map(drop)
 }
 

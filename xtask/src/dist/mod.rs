@@ -10,7 +10,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::step::{TaskError, announce, cannot, metadata, step};
+use crate::step::{TaskError, announce, cannot, create_folder, metadata, step};
 use crate::{USAGE, packages, target};
 use binaries::{Binaries, JCE};
 use processor::Processor;
@@ -168,9 +168,11 @@ fn files(folder: &Path) -> Result<Vec<PathBuf>, TaskError> {
     Ok(files)
 }
 
-fn create_folder(path: PathBuf) -> Result<PathBuf, TaskError> {
-    fs::create_dir_all(&path).map_err(|error| cannot("create", &path, &error))?;
-    Ok(path)
+/// Returns a command that creates an archive with a fixed order and root as the owner.
+fn tar(archive: &Path) -> Command {
+    let mut tar = Command::new("tar");
+    tar.args(["--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--create", "--file"]).arg(archive);
+    tar
 }
 
 fn read(path: &Path) -> Result<String, TaskError> {

@@ -1,14 +1,13 @@
 //! The packages of one processor.
 
-use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::binaries::{Binaries, COMMAND, MODULE, OPENSSL};
 use super::processor::Processor;
-use super::{Dist, copy, create_folder, files, python_folder, read, write};
-use crate::step::{TaskError, cannot, output, step};
+use super::{Dist, copy, files, python_folder, read, write};
+use crate::step::{TaskError, cannot, create_folder, output, step};
 
 /// The Java provider in other packages. Its name has no version, so that links to it outlast an upgrade.
 const JAR: &str = "strongroom-jce.jar";
@@ -98,7 +97,7 @@ impl<'a> Stage<'a> {
         ];
         for (from, to) in content {
             let to = self.folder.join(&name).join(to);
-            fs::create_dir_all(to.parent().unwrap_or(&to)).map_err(|error| cannot("create", &to, &error))?;
+            create_folder(to.parent().unwrap_or(&to))?;
             copy(&self.folder.join(from), &to)?;
         }
         self.add_libraries(&self.folder.join(&name))?;
@@ -109,7 +108,7 @@ impl<'a> Stage<'a> {
     /// `OPENSSL_MODULES` can name it.
     pub(super) fn add_libraries(&self, prefix: &Path) -> Result<(), TaskError> {
         let folder = prefix.join("lib/strongroom");
-        fs::create_dir_all(&folder).map_err(|error| cannot("create", &folder, &error))?;
+        create_folder(&folder)?;
         for file in [OPENSSL, JAR, "cloudhsm-links"] {
             copy(&self.folder.join(file), &folder.join(file))?;
         }
@@ -119,20 +118,8 @@ impl<'a> Stage<'a> {
 
     /// Packs a subfolder into an archive of that name.
     pub(super) fn compress(&self, name: &str) -> Result<(), TaskError> {
-        let mut tar = Command::new("tar");
-        tar.args([
-            "--sort=name",
-            "--owner=0",
-            "--group=0",
-            "--numeric-owner",
-            "--gzip",
-            "--create",
-            "--file",
-        ]);
-        tar.arg(self.dist.folder.join(format!("{name}.tar.gz")))
-            .arg("--directory")
-            .arg(&self.folder)
-            .arg(name);
+        let mut tar = super::tar(&self.dist.folder.join(format!("{name}.tar.gz")));
+        tar.args(["--gzip", "--directory"]).arg(&self.folder).arg(name);
         step(&format!("make {name}.tar.gz"), &mut tar)
     }
 

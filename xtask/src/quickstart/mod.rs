@@ -9,7 +9,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::step::{TaskError, announce, cannot, cargo, output, step};
+use crate::step::{TaskError, announce, cannot, cargo, create_folder, output, step};
 use crate::{packages, target};
 
 const RSA_KEY: &str = "quickstart-rsa";
@@ -33,7 +33,7 @@ pub(crate) fn run(home: Option<&Path>) -> Result<(), TaskError> {
     // The same command as in the README, which then has nothing left to compile.
     step("build", &mut cargo(&["build"]))?;
     let folder = target().join("quickstart");
-    fs::create_dir_all(&folder).map_err(|error| cannot("create", &folder, &error))?;
+    create_folder(&folder)?;
     announce("bring up a cluster of two nodes");
     let home = match home {
         Some(home) => home.to_path_buf(),

@@ -6,6 +6,7 @@ use hmac::{Hmac, KeyInit, Mac};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use strongroom_aws::{ApiConfig, ApiServer, Credential, Limits, Secret, StartError};
+use strongroom_model::hex;
 
 use crate::echo::id;
 use crate::http::{Reply, Server, api, config, json_request};
@@ -63,10 +64,6 @@ impl Default for Signed {
             spoil: |header| header,
         }
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn hmac(key: &[u8], data: &str) -> Vec<u8> {

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 use strongroom_aws::{ApiServer, Limits, MAX_BODY, StartError};
+use strongroom_testkit::wait_until;
 
 use crate::http::{Reply, Server, api, config, json_request};
 
@@ -16,11 +17,7 @@ fn impatient(time: Duration) -> Server {
 
 /// Waits until the server has begun its first call.
 fn wait_for_a_call(server: &Server) {
-    let deadline = Instant::now() + Duration::from_secs(20);
-    while server.echo.count() == 0 {
-        assert!(Instant::now() < deadline, "no call has arrived");
-        sleep(Duration::from_millis(1));
-    }
+    wait_until("a call arrives", Duration::from_secs(20), || server.echo.count() > 0);
 }
 
 /// Waits for the server to close a connection. Returns whether it did.

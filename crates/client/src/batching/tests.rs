@@ -4,6 +4,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Barrier;
 use std::thread::{Scope, ScopedJoinHandle};
 
+use strongroom_testkit::wait_until;
 use strongroom_wire::{Readiness, Response};
 
 use super::*;
@@ -58,11 +59,9 @@ fn queue<'scope>(
     let spawn = |(number, only): (usize, &Option<NodeId>)| {
         let only = *only;
         let caller = scope.spawn(move || call(batcher, only, number as u8));
-        let end = Instant::now() + Duration::from_secs(5);
-        while lock(&batcher.queues[7].queue).waiting.len() <= number {
-            assert!(Instant::now() < end, "no request was queued");
-            std::thread::sleep(Duration::from_millis(1));
-        }
+        wait_until("the request is queued", Duration::from_secs(5), || {
+            lock(&batcher.queues[7].queue).waiting.len() > number
+        });
         caller
     };
     only.iter().enumerate().map(spawn).collect()

@@ -7,11 +7,10 @@ mod logging;
 mod search;
 mod tls;
 
-use std::fmt;
-use std::io;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
+use std::{fmt, io};
 
 use serde::Deserialize;
 use strongroom_model::{Error, ReturnCode};
@@ -19,7 +18,7 @@ use strongroom_wire::Availability;
 
 pub use cloudhsm::{CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE, CLOUDHSM_JCE_FILE, CLOUDHSM_PROVIDER_FILE};
 pub use logging::Logging;
-pub use search::is_privileged;
+pub use search::{CLOUDHSM_VARIABLE, is_privileged};
 pub use tls::{Tls, TlsFiles};
 
 /// The name of the file in each directory that the client searches.

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use super::{CLOUDHSM_FILE, Config, ConfigError, FILE, client_toml, cloudhsm};
 use crate::process_log::variable;
 
-/// The variable with which AWS CloudHSM's libraries take another file than their own.
-const CLOUDHSM_VARIABLE: &str = "CLOUDHSM_CONFIG_FILENAME";
+/// The variable that names the configuration file of AWS CloudHSM's client.
+pub const CLOUDHSM_VARIABLE: &str = "CLOUDHSM_CONFIG_FILENAME";
 
 impl Config {
     /// Reads the configuration file:

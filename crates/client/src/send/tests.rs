@@ -1,6 +1,8 @@
 use std::sync::Mutex;
 
-use super::common::{Call, FakeNode, client, generate, obedient, random, until};
+use strongroom_testkit::wait_until;
+
+use super::common::{Call, FakeNode, TIMEOUT, client, generate, obedient, random};
 use super::*;
 
 #[test]
@@ -18,7 +20,7 @@ fn a_descriptor_that_the_host_took_over_is_neither_used_nor_closed() {
     let on: Vec<_> = node.seen().iter().map(|seen| seen.conn).collect();
     assert_eq!(on, [0, 1]);
     drop((node_pool, client));
-    until(|| node.open() == 1);
+    wait_until("the node has the expected connections", TIMEOUT, || node.open() == 1);
     std::thread::sleep(Duration::from_millis(5));
     assert_eq!(node.open(), 1, "the stranger's descriptor was closed");
 }
@@ -38,7 +40,7 @@ fn idle_connections_are_few_after_a_burst() {
         }
     });
     assert!(node.connections() > 64);
-    until(|| node.open() == 64);
+    wait_until("the node has the expected connections", TIMEOUT, || node.open() == 64);
 }
 
 #[test]

@@ -1,9 +1,12 @@
 use std::io::Write;
 use std::os::unix::net::UnixStream;
 
+use strongroom_testkit::wait_until;
 use strongroom_wire::Stream;
 
 use super::*;
+
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 fn pair() -> (Channel, Stream) {
     let (one, other) = UnixStream::pair().unwrap();
@@ -35,7 +38,7 @@ fn timeouts_make_spinning_rare_until_one_succeeds() {
         }
         std::thread::scope(|scope| {
             scope.spawn(|| {
-                until(|| !spins || kind.skip.load(Ordering::Relaxed) > 0);
+                wait_until("spinning pauses", TIMEOUT, || !spins || kind.skip.load(Ordering::Relaxed) > 0);
                 peer.write_all(b"x").unwrap();
             });
             assert_eq!(answer.read(&mut [0; 9]).unwrap(), 1);
@@ -61,7 +64,7 @@ fn spinning_pauses_when_other_threads_take_the_core_repeatedly() {
         let in_flight = wait.begin();
         std::thread::scope(|scope| {
             scope.spawn(|| {
-                until(done);
+                wait_until("spinning pauses", TIMEOUT, done);
                 peer.write_all(b"x").unwrap();
             });
             assert_eq!(in_flight.answer(&mut ours, &Request::Info).read(&mut [0; 9]).unwrap(), 1);
@@ -138,20 +141,12 @@ fn a_second_request_ends_the_spinning() {
                     std::fs::read_to_string(std::path::Path::new("/proc").join(&this_thread).join("stat"));
                 stat.unwrap().rsplit(')').next().unwrap().trim_start().chars().next()
             };
-            until(|| state() == Some('R'));
+            wait_until("the reader runs", TIMEOUT, || state() == Some('R'));
             let _second = wait.begin();
-            until(|| state() == Some('S'));
+            wait_until("the reader sleeps", TIMEOUT, || state() == Some('S'));
             peer.write_all(b"x").unwrap();
         });
         assert_eq!(first.answer(&mut ours, &Request::Info).read(&mut [0; 9]).unwrap(), 1);
     });
     assert_eq!(wait.kinds[kind_of(&Request::Info.properties())].penalty.load(Ordering::Relaxed), 1);
-}
-
-fn until(condition: impl Fn() -> bool) {
-    let end = Instant::now() + Duration::from_secs(5);
-    while !condition() && Instant::now() < end {
-        std::thread::sleep(Duration::from_millis(1));
-    }
-    assert!(condition(), "the condition is still false after 5 seconds");
 }

@@ -6,7 +6,7 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use strongroom_client::{Client, ClusterConfig, Endpoint, Route, SendOptions};
 use strongroom_model::{
@@ -328,6 +328,8 @@ pub fn client(paths: &[&Path]) -> Client {
 
 /// How long calls may take that must not wait for a node. A [`patient_client`] that waits takes six times as long.
 pub const AT_ONCE: Duration = Duration::from_secs(10);
+/// How long a test waits for a condition.
+pub const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Creates a client that waits a minute for a node, so that no stall of a busy machine looks like that wait.
 pub fn patient_client(paths: &[&Path]) -> Client {
@@ -346,15 +348,6 @@ pub fn code(result: Result<Response>) -> ReturnCode {
 
 pub fn refused(code: ReturnCode) -> Act {
     Act::Respond(Err(Error::from(code)))
-}
-
-/// Waits until a condition is true, for at most 5 seconds.
-pub fn until(mut condition: impl FnMut() -> bool) {
-    let end = Instant::now() + Duration::from_secs(5);
-    while !condition() {
-        assert!(Instant::now() < end, "the condition is still false after 5 seconds");
-        std::thread::sleep(Duration::from_millis(1));
-    }
 }
 
 fn mechanism() -> Mechanism {

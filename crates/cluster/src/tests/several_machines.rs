@@ -1,7 +1,7 @@
 //! Clusters whose store is in etcd, with daemons on several machines.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use strongroom_crypto::password::HashCost;
@@ -10,10 +10,13 @@ use strongroom_model::{Blob, NodeId, Profile, Role};
 use strongroom_node::state::{Change, ClusterHandle, Expect, Record, RecordKey, Replica};
 use strongroom_store::etcd::{DaemonId, EtcdParts, EtcdStore, MemoryEtcd, MemoryMemo};
 use strongroom_store::{MemoryStore, Store};
+use strongroom_testkit::wait_until;
 use strongroom_wire::Member;
 
 use super::{HandClock, ONE, ZERO, cluster_handle, content, empty, epoch, set_user, user, user_key, write};
 use crate::{Cluster, ClusterError, CreateOptions, RecordKeyCipher};
+
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 struct Machines {
@@ -58,15 +61,6 @@ impl Machines {
 
 fn with_address(node: NodeId) -> Member {
     Member { node, socket: format!("/s/{}", node.0), address: Some(format!("10.0.0.{}:2223", node.0)) }
-}
-
-#[track_caller]
-fn wait_until(what: &str, done: impl Fn() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(10);
-    while !done() {
-        assert!(Instant::now() < deadline, "{what}");
-        std::thread::sleep(Duration::from_millis(5));
-    }
 }
 
 #[test]
@@ -153,7 +147,7 @@ fn clients_learn_the_nodes_of_all_machines() {
     let two = machines.open(2);
     two.set_sockets(with_address).unwrap();
     let node = two.add_node().unwrap();
-    wait_until("both know all nodes", || one.nodes()[0].info().members.len() == 3);
+    wait_until("both know all nodes", TIMEOUT, || one.nodes()[0].info().members.len() == 3);
     let member = |node: u16, socket: &str| Member { socket: socket.to_owned(), ..with_address(NodeId(node)) };
     assert_eq!(one.nodes()[0].info().members, [member(0, "/s/0"), member(1, "/s/1"), member(2, "")]);
     assert_eq!(node.info().members, [member(0, ""), member(1, ""), member(2, "/s/2")]);
@@ -178,13 +172,13 @@ fn machines_count_for_the_availability_of_keys() {
     let two = machines.open(2);
     two.add_node().unwrap();
     let counts = |cluster: &Cluster, count| cluster.coordinator.connected_count() == count;
-    wait_until("both count two machines", || counts(&one, 2) && counts(&two, 2));
+    wait_until("both count two machines", TIMEOUT, || counts(&one, 2) && counts(&two, 2));
     two.cut(NodeId(2)).unwrap();
-    wait_until("a machine without a connected node doesn't count", || counts(&one, 1));
+    wait_until("a machine without a connected node doesn't count", TIMEOUT, || counts(&one, 1));
     two.heal(NodeId(2)).unwrap();
-    wait_until("it counts again", || counts(&one, 2));
+    wait_until("it counts again", TIMEOUT, || counts(&one, 2));
     drop(two);
-    wait_until("a machine that has left doesn't count", || counts(&one, 1));
+    wait_until("a machine that has left doesn't count", TIMEOUT, || counts(&one, 1));
 }
 
 #[test]
@@ -195,12 +189,12 @@ fn under_cloudhsm_users_differ_between_machines_that_were_apart() {
     let two = machines.open(2);
     two.add_node().unwrap();
     two.cut(NodeId(2)).unwrap();
-    wait_until("the other machine knows", || one.coordinator.disconnected_nodes() == [NodeId(2)]);
+    wait_until("the other machine knows", TIMEOUT, || one.coordinator.disconnected_nodes() == [NodeId(2)]);
     write(&one, "bob", 2);
     two.heal(NodeId(2)).unwrap();
-    wait_until("it has the change itself", || two.info().revision == one.info().revision);
+    wait_until("it has the change itself", TIMEOUT, || two.info().revision == one.info().revision);
     assert_eq!((epoch(&one, ONE, "bob"), epoch(&two, NodeId(2), "bob")), (Some(2), Some(1)));
-    wait_until("it counts as connected", || one.coordinator.disconnected_nodes().is_empty());
+    wait_until("it counts as connected", TIMEOUT, || one.coordinator.disconnected_nodes().is_empty());
     one.coordinator.replicate_user(Role::CryptoUser, &"bob".parse().unwrap()).unwrap();
     assert_eq!(epoch(&two, NodeId(2), "bob"), Some(2));
 }

@@ -1,9 +1,8 @@
 //! Published answers.
 
-use strongroom_model::{Blob, MechanismSpec, MechanismType, Params};
+use strongroom_model::{Blob, MechanismSpec, MechanismType, Params, hex, unhex};
 
 use super::{decrypt, encrypt, unwrap, wrap};
-use crate::digest::hex::{hex, unhex};
 
 const KEY_128: &str = "2b7e151628aed2a6abf7158809cf4f3c";
 const KEY_192: &str = "8e73b0f7da0e6452c810f32b809079e562f8ead2522c6b7b";

@@ -1,8 +1,7 @@
-use strongroom_model::{Mechanism, MechanismType, ObjectClass};
+use strongroom_model::{Mechanism, MechanismType, ObjectClass, unhex};
 
 use super::group::ffdhe;
 use super::*;
-use crate::digest::hex::unhex;
 use crate::ffi::dh as ffi;
 use crate::{derive, generate_pair, generate_parameters};
 

@@ -4,7 +4,7 @@
 
 use p256::pkcs8::der::asn1::{BitStringRef, ObjectIdentifier, OctetStringRef, UintRef};
 use p256::pkcs8::der::{self, Decode, Reader, SliceReader, Tag};
-use strongroom_model::ReturnCode;
+use strongroom_model::{ReturnCode, without_leading_zeros};
 
 use super::{Curve, parse_point};
 use crate::ffi::Failed;
@@ -59,8 +59,4 @@ impl<'a> EcParameters<'a> {
 pub(super) fn find<'c>(der: &[u8], known: &'c [Curve]) -> Option<&'c Curve> {
     let parameters = EcParameters::decode(der).ok()?;
     known.iter().find(|curve| parameters.are_of(curve).unwrap_or(false))
-}
-
-fn without_leading_zeros(number: &[u8]) -> &[u8] {
-    &number[number.iter().take_while(|byte| **byte == 0).count()..]
 }

@@ -58,8 +58,9 @@ pub(super) fn public_448(bytes: &[u8]) -> Option<VerifyingKey> {
 
 #[cfg(test)]
 mod tests {
+    use strongroom_model::unhex;
+
     use super::*;
-    use crate::digest::hex::unhex;
 
     fn is_public(hex: &str) -> bool {
         let bytes = unhex(hex);

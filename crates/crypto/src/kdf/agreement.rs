@@ -85,8 +85,9 @@ pub fn x963(hash: Hash, z: &[u8], shared_info: &[u8], len: usize) -> Result<Blob
 
 #[cfg(test)]
 mod tests {
+    use strongroom_model::unhex;
+
     use super::*;
-    use crate::digest::hex::unhex;
 
     /// NIST CAVP, "ANS X9.63 KDF" (ansx963_2001.rsp), SHA-256.
     #[test]

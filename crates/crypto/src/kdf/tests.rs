@@ -4,11 +4,10 @@ use std::sync::Arc;
 
 use strongroom_model::{
     AgreementKdf, ConnectionSizes, Hash, Hkdf, Ike, Kbkdf, KbkdfField, KeyType, Mechanism, MechanismType,
-    NumberFormat, PasswordBased, Prf, Randoms, Result, Salt, Tls,
+    NumberFormat, PasswordBased, Prf, Randoms, Result, Salt, Tls, hex, unhex,
 };
 
 use super::*;
-use crate::digest::hex::{hex, unhex};
 use crate::{derive_all, generate_key, sign};
 
 fn secret(value: &[u8]) -> Key {

@@ -1,10 +1,9 @@
 //! Known answers, refusals, and data in parts.
 
 use proptest::prelude::*;
-use strongroom_model::MechanismType;
+use strongroom_model::{MechanismType, hex, unhex};
 
 use super::*;
-use crate::digest::hex::{hex, unhex};
 
 const HMACS: [MechanismType; 5] = [
     MechanismType::SHA_1_HMAC,

@@ -1,7 +1,7 @@
 //! Generates RSA key pairs.
 
 use strongroom_model::algorithm_sizes::MIN_RSA_BITS;
-use strongroom_model::{AttributeType, Attributes, Error, Result, ReturnCode};
+use strongroom_model::{AttributeType, Attributes, Error, Result, ReturnCode, without_leading_zeros};
 
 use super::{MAX_BITS, RsaPrivate, public_attributes};
 use crate::ffi::bignum::Number;
@@ -74,8 +74,7 @@ fn numbers(bits: u32, e: &Number) -> std::result::Result<Attributes, Failed> {
 }
 
 fn check_exponent(exponent: &[u8]) -> Result<()> {
-    let zeros = exponent.iter().take_while(|byte| **byte == 0).count();
-    match &exponent[zeros..] {
+    match without_leading_zeros(exponent) {
         [.., last] if last % 2 == 0 => invalid_exponent(),
         [] | [1] => invalid_exponent(),
         number if number.len() > MAX_EXPONENT => Err(Error::new(

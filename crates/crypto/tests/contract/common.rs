@@ -63,17 +63,6 @@ pub(crate) fn hash_name(hash: Hash) -> &'static str {
     }
 }
 
-/// Vectors are published in hexadecimal.
-pub(crate) fn unhex(text: &str) -> Vec<u8> {
-    assert!(text.len().is_multiple_of(2), "half a byte in {text:?}");
-    let byte = |at: usize| u8::from_str_radix(&text[at..at + 2], 16).expect("hexadecimal digits");
-    (0..text.len()).step_by(2).map(byte).collect()
-}
-
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 /// A temporary directory for the files that a command reads.
 pub(crate) struct TestFolder(tempfile::TempDir);
 

@@ -1,5 +1,6 @@
-use strongroom_crypto::{Key, derive, digest::digest, to_pkcs8};
-use strongroom_model::{Attributes, Hash, KeyType, Mechanism, ObjectClass, Params, ReturnCode};
+use strongroom_crypto::digest::digest;
+use strongroom_crypto::{Key, derive, to_pkcs8};
+use strongroom_model::{Attributes, Hash, KeyType, Mechanism, ObjectClass, Params, ReturnCode, hex};
 
 use crate::common::{A, CURVES, M, TestFolder, code, ec_pair, hash_name};
 
@@ -73,7 +74,6 @@ fn the_kdf_is_that_of_x9_63() {
     let point = point(&theirs, 48);
     let secret = derive(&ours.key, &ecdh(None, b"", &point), None).unwrap();
     let folder = TestFolder::new();
-    let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     for hash in Hash::ALL {
         let mechanism = ecdh(Some(hash), b"info", &point);
         // By definition: hashes over secret, counter and shared data.

@@ -1,9 +1,9 @@
 //! MACs with secret keys: known answers, in one call and in parts of any size.
 
 use strongroom_crypto::{Input, Key, Stream, StreamKind, encrypt, sign, verify};
-use strongroom_model::{KeyType, Mechanism, Params, ReturnCode};
+use strongroom_model::{KeyType, Mechanism, Params, ReturnCode, hex, unhex};
 
-use crate::common::{M, code, hex, unhex};
+use crate::common::{M, code};
 use crate::symmetric::{AES128, BLOCKS, iv, key, with};
 
 /// Compares a MAC with the expected one, in one call and in parts, and checks that wrong ones are refused.

@@ -3,12 +3,13 @@ use rsa::{Pkcs1v15Sign, Pss};
 use sha1::Sha1;
 use sha2::{Sha224, Sha256, Sha384, Sha512, Sha512_224, Sha512_256};
 use sha3::{Sha3_224, Sha3_256, Sha3_384, Sha3_512};
-use strongroom_crypto::{Input, Key, digest::digest, encrypt, from_public_key_info, sign, to_pkcs8, verify};
+use strongroom_crypto::digest::digest;
+use strongroom_crypto::{Input, Key, encrypt, from_public_key_info, sign, to_pkcs8, verify};
 use strongroom_model::{
-    Attributes, Hash, KeyType, Mechanism, MechanismType, ObjectClass, Params, ReturnCode,
+    Attributes, Hash, KeyType, Mechanism, MechanismType, ObjectClass, Params, ReturnCode, unhex,
 };
 
-use crate::common::{A, M, RSA, TestFolder, code, hash_name, other_rsa, rsa_pair, unhex};
+use crate::common::{A, M, RSA, TestFolder, code, hash_name, other_rsa, rsa_pair};
 
 const MESSAGE: &[u8] = b"Who signs this, and with what?";
 const PKCS: [(MechanismType, Hash); 5] = [

@@ -4,10 +4,10 @@ use strongroom_crypto::{
     Key, Stream, StreamKind, decrypt, encrypt, generate_secret, unwrap, unwrap_secret, wrap,
 };
 use strongroom_model::{
-    Attributes, Blob, KeyType, Mechanism, MechanismType, ObjectClass, Params, Result, ReturnCode,
+    Attributes, Blob, KeyType, Mechanism, MechanismType, ObjectClass, Params, Result, ReturnCode, hex, unhex,
 };
 
-use crate::common::{A, M, code, hex, unhex};
+use crate::common::{A, M, code};
 
 pub(crate) fn key(key_type: KeyType, value: &[u8]) -> Key {
     imported(key_type, value).unwrap()

@@ -4,7 +4,7 @@ use strongroom_crypto::{
     Input, Key, KeyPair, Stream, StreamKind, from_pkcs8, from_public_key_info, generate_pair, sign, to_pkcs8,
     verify,
 };
-use strongroom_model::{Attributes, KeyType, Mechanism, ObjectClass, Params, ReturnCode};
+use strongroom_model::{Attributes, KeyType, Mechanism, ObjectClass, Params, ReturnCode, unhex};
 
 use crate::common::{A, M, TestFolder, code};
 
@@ -132,10 +132,6 @@ const VECTORS: [Vector; 11] = [
          c027beceea1ec40a",
     ),
 ];
-
-pub(crate) fn unhex(text: &str) -> Vec<u8> {
-    (0..text.len()).step_by(2).map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap()).collect()
-}
 
 fn eddsa(context: Option<&[u8]>, prehash: bool) -> Mechanism {
     let params = context.map_or(Params::None, |context| Params::Eddsa { prehash, context: context.into() });

@@ -1,10 +1,11 @@
 //! X25519 and X448 against RFC 7748's vectors and the `openssl` command.
 
 use strongroom_crypto::{Key, KeyPair, derive, from_pkcs8, from_public_key_info, generate_pair, to_pkcs8};
-use strongroom_model::{Attributes, Hash, KeyType, Mechanism, ObjectClass, Params, Result, ReturnCode};
+use strongroom_model::{
+    Attributes, Hash, KeyType, Mechanism, ObjectClass, Params, Result, ReturnCode, unhex,
+};
 
 use crate::common::{A, M, TestFolder, code};
-use crate::edwards::unhex;
 
 /// The curve's name, its OID in DER, bytes of a key.
 const MONTGOMERY: [(&str, &[u8], usize); 2] =

@@ -2,7 +2,8 @@
 
 use strongroom_crypto::{Key, KeyPair, derive, generate_pair, unwrap, wrap};
 use strongroom_model::{
-    AttributeType, Attributes, Blob, Hash, KeyType, Mechanism, MechanismType, ObjectClass, Params, ReturnCode,
+    AttributeType, Attributes, Blob, Hash, KeyType, Mechanism, MechanismType, ObjectClass, Params,
+    ReturnCode, hex,
 };
 
 use crate::common::{A, CURVES, M, RSA, TestFolder, code, ec_pair};
@@ -23,10 +24,6 @@ fn ecdh_aes(kind: MechanismType, key_len: u8, kdf: Option<Hash>, shared: &[u8]) 
 fn montgomery_pair(params: &[u8]) -> KeyPair {
     let template = Attributes::new().with(AttributeType::EC_PARAMS, params);
     generate_pair(&Mechanism::plain(M::EC_MONTGOMERY_KEY_PAIR_GEN), &template).unwrap()
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// AES key wrap with padding by the second implementation.

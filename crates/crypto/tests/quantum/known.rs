@@ -3,6 +3,7 @@
 use strongroom_crypto::{Input, digest, sign, verify};
 use strongroom_model::{
     AttributeType as A, Attributes, Hash, Hedge, KeyType, Mechanism, MechanismType, ObjectClass, ReturnCode,
+    unhex,
 };
 
 use crate::common::{imported, refusal, set, with};
@@ -13,17 +14,10 @@ fn vectors<const WORDS: usize, const BYTES: usize>(text: &str) -> Vec<([&str; WO
     let read = |line| {
         let fields: Vec<&str> = str::split(line, ' ').collect();
         let (words, bytes) = fields.split_at(WORDS);
-        let bytes: Vec<_> = bytes.iter().map(|field| unhex(field)).collect();
+        let bytes: Vec<_> = bytes.iter().map(|field| unhex(field.trim_start_matches('-'))).collect();
         (words.try_into().expect("words"), bytes.try_into().expect("fields"))
     };
     lines.map(read).collect()
-}
-
-/// `-` is nothing.
-fn unhex(field: &str) -> Vec<u8> {
-    let digits = if field == "-" { "" } else { field };
-    let pairs = (0..digits.len()).step_by(2);
-    pairs.map(|at| u8::from_str_radix(&digits[at..at + 2], 16).expect("hexadecimal digits")).collect()
 }
 
 /// The mechanism that hashes first.

@@ -7,7 +7,7 @@ use std::io::{
 };
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use strongroom_crypto::password::HashCost;
 use strongroom_daemon::{ClusterManager, Network};
@@ -15,6 +15,7 @@ use strongroom_daemon_backups::BackupPolicy;
 use strongroom_daemon_control::{ClusterStatus, ControlRequest, CreateCluster, call};
 use strongroom_daemon_home::Home;
 use strongroom_model::{AttributeType as A, Attributes, Blob, NodeId, ObjectClass, Profile, Role};
+use strongroom_testkit::wait_until;
 use strongroom_wire::{
     Envelope, Frames, Hello, InstanceId, Login, Numbered, Reply, Request, Response, Stream, Welcome, decode,
     encode,
@@ -60,7 +61,7 @@ impl TestHome {
     /// Starts a daemon in its own process, and waits until it serves.
     pub(crate) fn spawn(&self) -> Process {
         let mut process = Process(self.command().spawn().unwrap());
-        wait_until("the daemon serves", || {
+        wait_until("the daemon serves", LONG, || {
             assert_eq!(process.0.try_wait().unwrap(), None, "the daemon ended: {}", self.log());
             call::<()>(&self.home, ControlRequest::Status).is_ok()
         });
@@ -96,7 +97,7 @@ impl Process {
 
     /// Returns its exit code, or `None` if a signal ended it.
     pub(crate) fn wait(&mut self) -> Option<i32> {
-        wait_until("the process ends", || self.0.try_wait().unwrap().is_some());
+        wait_until("the process ends", LONG, || self.0.try_wait().unwrap().is_some());
         self.0.wait().unwrap().code()
     }
 }
@@ -230,12 +231,4 @@ pub(crate) fn hello_with(instance: u8, memory_channel: bool) -> Vec<u8> {
     let mut frame = Vec::new();
     encode(&hello, &mut frame).unwrap();
     frame
-}
-
-pub(crate) fn wait_until(what: &str, mut done: impl FnMut() -> bool) {
-    let deadline = Instant::now() + LONG;
-    while !done() {
-        assert!(Instant::now() < deadline, "not within {LONG:?}: {what}");
-        std::thread::sleep(Duration::from_millis(5));
-    }
 }

@@ -2,6 +2,7 @@
 
 use strongroom_model::{
     AttributeType as A, Attributes, Error, KeyType, ProfileSettings, Quirk, Result, ReturnCode,
+    without_leading_zeros,
 };
 
 /// CloudHSM's curves: secp224r1, secp256r1, secp384r1, secp521r1, secp256k1 and edwards25519, as OIDs in DER.
@@ -117,12 +118,12 @@ fn defect(profile_settings: ProfileSettings, key: KeyType, attributes: &Attribut
 
 /// Reads a big-endian number, if it fits.
 fn number(bytes: &[u8]) -> Option<u64> {
-    let bytes = &bytes[bytes.iter().take_while(|byte| **byte == 0).count()..];
+    let bytes = without_leading_zeros(bytes);
     (bytes.len() <= 8).then(|| bytes.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)))
 }
 
 fn bits(bytes: &[u8]) -> u64 {
-    let bytes = &bytes[bytes.iter().take_while(|byte| **byte == 0).count()..];
+    let bytes = without_leading_zeros(bytes);
     bytes.first().map_or(0, |first| bytes.len() as u64 * 8 - u64::from(first.leading_zeros()))
 }
 

@@ -316,7 +316,7 @@ pub(super) fn of(path: &str) -> Option<String> {
 mod tests {
     use std::path::PathBuf;
 
-    use clap::{Command, CommandFactory};
+    use clap::CommandFactory;
 
     use super::*;
     use crate::args::Arguments;

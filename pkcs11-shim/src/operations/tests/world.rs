@@ -12,7 +12,7 @@ use strongroom_model::{
 };
 use strongroom_node::{Clock, Connection};
 use strongroom_store::MemoryStore;
-use strongroom_wire::{Envelope, Hello, InstanceId, Login, Request, Response};
+use strongroom_wire::{Destination, Envelope, Hello, InstanceId, Login, Request, Response};
 
 use super::super::{NodeResponse, Nodes, Route};
 use crate::abi::{In, Out};
@@ -157,7 +157,13 @@ impl Nodes for World {
         self.call(uses.first().map_or(home, |key| Route::Of(*key)), request)
     }
 
-    fn send(&self, route: Route, request: &Request, long_data: &[u8]) -> Result<NodeResponse> {
+    fn send(
+        &self,
+        route: Route,
+        request: &Request,
+        long_data: &[u8],
+        _: Option<&Destination<'_>>,
+    ) -> Result<NodeResponse> {
         let turn = self.calls.fetch_add(1, Ordering::Relaxed);
         let node = match route {
             Route::Node(node) | Route::Authenticated { node, .. } => usize::from(node.0),

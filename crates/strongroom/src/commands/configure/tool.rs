@@ -3,7 +3,9 @@
 use std::env;
 use std::path::{Path, PathBuf};
 
-use strongroom_client::{CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE, CLOUDHSM_JCE_FILE, CLOUDHSM_PROVIDER_FILE};
+use strongroom_client::{
+    CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE, CLOUDHSM_JCE_FILE, CLOUDHSM_PROVIDER_FILE, CLOUDHSM_VARIABLE,
+};
 
 const TOOLS: [Tool; 4] = [
     Tool { name: "configure-dyn", usual_file: CLOUDHSM_ENGINE_FILE },
@@ -38,7 +40,7 @@ impl Tool {
 
     /// Returns the file that the tool changes.
     pub(super) fn file(self) -> PathBuf {
-        let named = env::var_os("CLOUDHSM_CONFIG_FILENAME").filter(|named| !named.is_empty());
+        let named = env::var_os(CLOUDHSM_VARIABLE).filter(|named| !named.is_empty());
         named.map_or_else(|| self.usual_file.into(), PathBuf::from)
     }
 

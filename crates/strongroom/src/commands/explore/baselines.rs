@@ -14,11 +14,10 @@ use super::subject::Subject;
 use super::supervisor::MAX_WRITTEN;
 use super::template::Template;
 use super::trial::{self, Again, Observed, Trial};
+use crate::commands::trace::MAX_RECORDING;
 use crate::error::{CliError, ErrorCode};
 use crate::files::quoted;
 
-/// The most bytes in the recording of a baseline: some 300,000 calls.
-const MAX_RECORDING: u64 = 128 << 20;
 /// How much of its last output a message about a program has, in characters.
 const QUOTED: usize = 400;
 const SERVER: &str = "If it's a server, write a script that starts it, uses it and stops it";

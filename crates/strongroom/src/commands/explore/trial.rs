@@ -27,6 +27,7 @@ use crate::daemon::{
     refused, {self},
 };
 use crate::error::{CliError, ErrorCode};
+use crate::secrets::Secrets;
 
 /// The longest file of test results that is read.
 const MAX_RESULTS: u64 = 64 << 20;
@@ -151,7 +152,8 @@ impl Run<'_> {
         let status: Status =
             self.job.ask(&Request::StartDaemon { aws: arguments.aws_address(), keeps_home: false })?;
         let revision = self.cluster_in(status.clone())?.revision;
-        let described = up::activate(&self.job.home, module, &arguments.new, status)?;
+        let secrets = Secrets::load(&self.job.home)?;
+        let described = up::activate(&self.job.home, module, &arguments.new, &secrets, status)?;
         self.job.set_environment(self.context, &described)?;
         Ok(revision)
     }

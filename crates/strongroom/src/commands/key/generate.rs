@@ -3,6 +3,7 @@
 use serde_json::json;
 use strongroom_model::{
     AttributeType as A, Attributes, KeyType, Mechanism, MechanismType, ObjectClass, Role,
+    without_leading_zeros,
 };
 use strongroom_wire::{Extras, Request};
 
@@ -34,10 +35,9 @@ pub(super) fn pair(sessions: &SessionManager, command: &PairCommand) -> Result<O
     match command {
         PairCommand::Rsa { pair, modulus_size_bits, public_exponent } => {
             let exponent = public_exponent.to_be_bytes();
-            let zeros = exponent.iter().take_while(|byte| **byte == 0).count();
             let material = Attributes::new()
                 .with(A::MODULUS_BITS, u64::from(*modulus_size_bits))
-                .with(A::PUBLIC_EXPONENT, &exponent[zeros..]);
+                .with(A::PUBLIC_EXPONENT, without_leading_zeros(&exponent));
             make_pair(sessions, pair, KeyType::Rsa, MechanismType::RSA_PKCS_KEY_PAIR_GEN, material)
         }
         PairCommand::Ec { pair, curve } => {

@@ -92,6 +92,21 @@ pub(super) fn advice(summary: &Summary) -> Vec<Advice> {
     all
 }
 
+/// Returns the advice that suits a command under `explore`, as sentences for its report.
+pub(super) fn for_explore(summary: &Summary) -> Vec<String> {
+    let sentences = |advice: Advice| {
+        let place = if advice.code == "refused-by-cloudhsm" {
+            " The lines are those of baseline/calls.jsonl."
+        } else {
+            ""
+        };
+        format!("{}{place} {}", advice.finding, advice.instead)
+    };
+    // A command that does one thing has no habits.
+    let is_apt = |advice: &Advice| summary.operations() > 1 || !advice.code.ends_with("per-operation");
+    advice(summary).into_iter().filter(is_apt).map(sentences).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

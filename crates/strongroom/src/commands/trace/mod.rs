@@ -22,6 +22,9 @@ use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer};
 use summary::Summary;
 
+/// The size limit of a recording from which plans are made, in bytes.
+pub(super) const MAX_RECORDING: u64 = 128 << 20;
+
 /// How often the daemon is asked for calls.
 const PAUSE: Duration = Duration::from_millis(100);
 /// The longest line of a recording, in bytes.
@@ -88,18 +91,7 @@ pub(super) fn advice_for(recording: &[u8]) -> Vec<String> {
         // A killed process leaves half a line.
         let _ = summary.add(number, line);
     }
-    let sentences = |advice: advice::Advice| {
-        let place = if advice.code == "refused-by-cloudhsm" {
-            " The lines are those of baseline/calls.jsonl."
-        } else {
-            ""
-        };
-        format!("{}{place} {}", advice.finding, advice.instead)
-    };
-    // A command that does one thing has no habits.
-    let is_apt =
-        |advice: &advice::Advice| summary.operations() > 1 || !advice.code.ends_with("per-operation");
-    advice::advice(&summary).into_iter().filter(is_apt).map(sentences).collect()
+    advice::for_explore(&summary)
 }
 
 fn read(path: &Path) -> Result<Summary, CliError> {

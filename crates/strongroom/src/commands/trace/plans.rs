@@ -12,22 +12,20 @@ use strongroom_daemon_home::Home;
 use strongroom_explore::report::count;
 use strongroom_explore::{FailureKind, MAX_CALLS, Plan, Planner, Recording, Selection};
 
-use super::{PAUSE, fetch};
+use super::{MAX_RECORDING, PAUSE, fetch};
 use crate::args::Choice;
 use crate::daemon;
 use crate::error::{CliError, ErrorCode};
 use crate::output::Column::{Extra, Label, Whole};
 use crate::output::{Output, Printer, Row, Text, say};
 
-/// The most bytes of a recording.
-const MAX_RECORDING: usize = 128 << 20;
 /// The nodes of a cluster that only a file tells about.
 const USUAL_NODES: usize = 2;
 
 /// Returns the plans for a recording in a file.
 pub(super) fn of_file(path: &Path, choice: &Choice) -> Result<Output, CliError> {
     let mut bytes = Vec::new();
-    let limit = MAX_RECORDING as u64 + 1;
+    let limit = MAX_RECORDING + 1;
     let read = match path == Path::new("-") {
         true => io::stdin().take(limit).read_to_end(&mut bytes),
         false => File::open(path).and_then(|file| file.take(limit).read_to_end(&mut bytes)),
@@ -125,7 +123,7 @@ pub(crate) fn table(text: Text, plans: &[Plan]) -> Text {
 }
 
 fn check_length(bytes: &[u8]) -> Result<(), CliError> {
-    match bytes.len() > MAX_RECORDING {
+    match bytes.len() as u64 > MAX_RECORDING {
         true => Err(CliError::new(
             ErrorCode::Explore,
             "the recording has more than 128 MiB: record a shorter run",

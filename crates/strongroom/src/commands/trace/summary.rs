@@ -89,7 +89,7 @@ impl Summary {
     pub(super) fn add(&mut self, number: u64, line: &[u8]) -> Result<(), String> {
         let text = strongroom_text::decode(line).map_err(|why| why.to_string())?;
         // Under `explore`, the kits write the names of tests between the calls.
-        if text.trim().is_empty() || text.starts_with("{\"test\":") {
+        if text.trim().is_empty() || text.trim_start().starts_with("{\"test\":") {
             return Ok(());
         }
         let line: Line = serde_json::from_str(&text)

@@ -160,7 +160,7 @@ pub(super) fn bring_up(
     if let Some(plan) = plan {
         plan.load(home, &new.cluster)?;
     }
-    activate(home, module, new, status)
+    activate(home, module, new, &secrets, status)
 }
 
 /// Applies the options that end with the daemon to a cluster that exists, and describes how to use it.
@@ -168,6 +168,7 @@ pub(super) fn activate(
     home: &Home,
     module: &Path,
     new: &NewCluster,
+    secrets: &Secrets,
     mut status: Status,
 ) -> Result<Value, CliError> {
     if new.capacity.is_some() {
@@ -181,7 +182,6 @@ pub(super) fn activate(
     }
     let slot = client_config::update(home, &status.clusters, &new.cluster)?;
     let cluster = find(&status, &new.cluster).ok_or(ControlError::UnexpectedResponse)?;
-    let secrets = Secrets::load(home)?;
     let secrets = secrets.of(&cluster.name);
     let mut described = describe(home, module, slot, cluster, secrets, status.pid);
     described["aws_endpoint"] = super::status::aws_endpoint(&status);

@@ -45,14 +45,7 @@ public final class Cluster implements AutoCloseable {
         FutureTask<String> errors = Command.inBackground(() -> Command.text(process.getErrorStream()));
         BufferedReader output =
                 new BufferedReader(new InputStreamReader(process.getInputStream(), StandardCharsets.UTF_8));
-        String line = Command.await(Command.inBackground(output::readLine), process, command);
-        String printed = line == null ? "" : line;
-        Object data = Command.data(printed);
-        if (!(data instanceof Map)) {
-            closeInput();
-            throw Command.failure(command, printed, Command.await(errors, process, command));
-        }
-        started = (Map<?, ?>) data;
+        started = Command.nextData(output, errors, process, command);
         cloudHsm = isCloudHsm ? new CloudHsm(this, providerType, implicitLogin) : null;
     }
 
@@ -321,7 +314,7 @@ public final class Cluster implements AutoCloseable {
                 deselect = null;
             }
         }
-        closeInput();
+        Command.closeInput(process);
         try {
             if (!process.waitFor(END_SECONDS, TimeUnit.SECONDS)) {
                 process.destroyForcibly();
@@ -331,14 +324,6 @@ public final class Cluster implements AutoCloseable {
         } catch (InterruptedException error) {
             // It ends by itself, because its input has ended.
             Thread.currentThread().interrupt();
-        }
-    }
-
-    private void closeInput() {
-        try {
-            process.getOutputStream().close();
-        } catch (IOException error) {
-            // The process has ended.
         }
     }
 

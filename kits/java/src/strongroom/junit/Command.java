@@ -1,5 +1,6 @@
 package strongroom.junit;
 
+import java.io.BufferedReader;
 import java.io.File;
 import java.io.IOException;
 import java.io.InputStream;
@@ -107,6 +108,32 @@ final class Command {
             throw new StrongroomException("the output of `" + describe(command) + "` can't be read", error.getCause());
         } catch (InterruptedException error) {
             throw interrupted(process, error);
+        }
+    }
+
+    /**
+     * Returns the member {@code data} of the next line that a running command prints.
+     *
+     * @throws StrongroomException if the line reports a failure; the command has ended then
+     */
+    static Map<?, ?> nextData(
+            BufferedReader output, FutureTask<String> errors, Process process, ProcessBuilder command) {
+        String line = await(inBackground(output::readLine), process, command);
+        String printed = line == null ? "" : line;
+        Object data = data(printed);
+        if (!(data instanceof Map)) {
+            closeInput(process);
+            throw failure(command, printed, await(errors, process, command));
+        }
+        return (Map<?, ?>) data;
+    }
+
+    /** Closes the standard input of a command, which tells it to end. */
+    static void closeInput(Process process) {
+        try {
+            process.getOutputStream().close();
+        } catch (IOException error) {
+            // The process has ended.
         }
     }
 

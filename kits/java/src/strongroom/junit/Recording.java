@@ -1,7 +1,6 @@
 package strongroom.junit;
 
 import java.io.BufferedReader;
-import java.io.IOException;
 import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
 import java.util.List;
@@ -23,15 +22,15 @@ final class Recording {
         process = started;
         output = new BufferedReader(new InputStreamReader(started.getInputStream(), StandardCharsets.UTF_8));
         errors = Command.inBackground(() -> Command.text(started.getErrorStream()));
-        answer();
+        Command.nextData(output, errors, process, command);
     }
 
     /** Ends the recording, and returns the failures of its calls. Throws an exception if there are none. */
     List<Failure> finish() {
-        closeInput();
+        Command.closeInput(process);
         Map<?, ?> recorded;
         try {
-            recorded = answer();
+            recorded = Command.nextData(output, errors, process, command);
         } catch (StrongroomException error) {
             throw new StrongroomException("no failure was tried, because " + error.getMessage()
                     + ". Only calls count that the test method makes before clearPlan,"
@@ -43,25 +42,5 @@ final class Recording {
                     + " calls; change failures or calls");
         }
         return plans.stream().map(Failure::new).collect(Collectors.toList());
-    }
-
-    /** Returns the member {@code data} of the next line. */
-    private Map<?, ?> answer() {
-        String line = Command.await(Command.inBackground(output::readLine), process, command);
-        String printed = line == null ? "" : line;
-        Object data = Command.data(printed);
-        if (!(data instanceof Map)) {
-            closeInput();
-            throw Command.failure(command, printed, Command.await(errors, process, command));
-        }
-        return (Map<?, ?>) data;
-    }
-
-    private void closeInput() {
-        try {
-            process.getOutputStream().close();
-        } catch (IOException error) {
-            // The process has ended.
-        }
     }
 }

@@ -1,4 +1,4 @@
-//! A daemon that serves the API, with a home of its own.
+//! A daemon that serves the AWS APIs, with a home directory of its own.
 
 use std::ffi::OsStr;
 use std::fs::{self, File, Permissions};
@@ -127,6 +127,7 @@ impl Service {
 pub(crate) fn client_at(endpoint: &str, program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new(program);
     command.env_remove("AWS_PROFILE").envs([
+        ("AWS_ENDPOINT_URL", endpoint),
         ("AWS_ENDPOINT_URL_CLOUDHSM_V2", endpoint),
         ("AWS_ENDPOINT_URL_STS", endpoint),
         ("AWS_ACCESS_KEY_ID", "123456789012"),

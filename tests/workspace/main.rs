@@ -1,4 +1,6 @@
 //! The rules of the workspace, and its fuzz targets.
 
 mod fuzz;
+mod layers;
+mod sources;
 mod tidy;

@@ -1,9 +1,10 @@
 //! Checks rules of the workspace that are easy to forget.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::{env, fs};
+use std::fs;
+use std::path::Path;
+
+use crate::sources::{assert_none, crates_in, read, root, sources, tracked, words};
 
 /// The most lines of a file. Files aim for 300.
 const MAX_LINES: usize = 800;
@@ -19,49 +20,6 @@ const UNSAFE_FOLDERS: [&str; 7] = [
     "benches/",
 ];
 
-/// Ends of the names of files that are read as text.
-const SOURCES: [&str; 13] =
-    [".rs", ".toml", ".md", ".sh", ".py", ".java", ".js", ".c", ".h", ".map", ".yml", ".txt", ".ci/run"];
-
-struct Source {
-    path: String,
-    text: String,
-}
-
-fn root() -> PathBuf {
-    // As cargo says now: the workspace may have moved since this was built.
-    let tests =
-        env::var_os("CARGO_MANIFEST_DIR").map_or_else(|| env!("CARGO_MANIFEST_DIR").into(), PathBuf::from);
-    tests.parent().expect("this crate lies in the workspace").to_path_buf()
-}
-
-/// Every file under version control, new ones that aren't added yet included.
-fn tracked() -> Vec<String> {
-    let listed = Command::new("git")
-        .args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"])
-        .current_dir(root())
-        .output()
-        .expect("git runs");
-    assert!(listed.status.success(), "git: {}", String::from_utf8_lossy(&listed.stderr));
-    let names = String::from_utf8(listed.stdout).expect("names of files are text");
-    // A name may be listed although the file is gone.
-    names.split('\0').filter(|name| root().join(name).is_file()).map(str::to_string).collect()
-}
-
-fn sources() -> Vec<Source> {
-    let sources: Vec<Source> = tracked()
-        .into_iter()
-        .filter(|path| SOURCES.iter().any(|end| path.ends_with(end)))
-        .map(|path| {
-            let text =
-                fs::read_to_string(root().join(&path)).unwrap_or_else(|error| panic!("{path}: {error}"));
-            Source { path, text }
-        })
-        .collect();
-    assert!(sources.len() > 50, "only {} files were found, so this would show nothing", sources.len());
-    sources
-}
-
 /// Lines of all sources that `is_bad` objects to, as `path:line: text`.
 fn offences(mut is_bad: impl FnMut(&str, &str) -> bool) -> Vec<String> {
     let this = Path::new(file!()).file_name().expect("a name").to_string_lossy().into_owned();
@@ -74,10 +32,6 @@ fn offences(mut is_bad: impl FnMut(&str, &str) -> bool) -> Vec<String> {
             bad.map(|(at, line)| format!("{}:{}: {}", source.path, at + 1, line.trim())).collect::<Vec<_>>()
         })
         .collect()
-}
-
-fn assert_none(offences: &[String], rule: &str) {
-    assert!(offences.is_empty(), "{rule}\n{}", offences.join("\n"));
 }
 
 #[test]
@@ -118,7 +72,7 @@ fn crates_without_unsafe_code_say_so() {
         .filter(|path| path.ends_with("/src/lib.rs") || path.ends_with("/src/main.rs"))
         .filter(|path| !with.iter().any(|name| path.starts_with(name)))
         .filter(|path| {
-            let text = fs::read_to_string(root().join(path)).expect("a source file");
+            let text = read(path);
             !text.contains("#![forbid(unsafe_code)]")
         })
         .collect();
@@ -154,7 +108,7 @@ fn only_the_testkit_has_examples_in_its_documentation() {
 
 #[test]
 fn every_dependency_has_a_reason() {
-    let reasons = fs::read_to_string(root().join("docs/dependencies.md")).expect("docs/dependencies.md");
+    let reasons = read("docs/dependencies.md");
     let missing: Vec<String> = crates_in("Cargo.toml", "workspace.dependencies")
         .into_iter()
         .filter(|name| !name.starts_with("strongroom-"))
@@ -163,21 +117,9 @@ fn every_dependency_has_a_reason() {
     assert_none(&missing, "docs/dependencies.md has no line about:");
 }
 
-/// Returns the names of the crates in a table of a manifest.
-fn crates_in(manifest: &str, table: &str) -> BTreeSet<String> {
-    let text = fs::read_to_string(root().join(manifest)).expect("a manifest");
-    let (_, rest) = text.split_once(&format!("\n[{table}]\n")).expect("a table of dependencies");
-    rest.lines()
-        .take_while(|line| !line.starts_with('['))
-        .filter(|line| !line.starts_with('#'))
-        .filter_map(|line| line.split_once(" = "))
-        .map(|(key, _)| key.trim().trim_end_matches(".workspace").to_owned())
-        .collect()
-}
-
 #[test]
 fn every_return_code_is_explained() {
-    let explained = fs::read_to_string(root().join("docs/errors.md")).expect("docs/errors.md");
+    let explained = read("docs/errors.md");
     let product = |path: &str| {
         path.ends_with(".rs") && (path.starts_with("crates/") || path.starts_with("pkcs11-shim/"))
     };
@@ -232,7 +174,7 @@ fn each_attack_has_a_test() {
         .flat_map(|text| text.trim_end().lines().rev().take_while(|line| line.trim().starts_with("///")))
         .flat_map(words)
         .collect();
-    let page = fs::read_to_string(root().join("docs/attacks.md")).expect("docs/attacks.md");
+    let page = read("docs/attacks.md");
     let rows: Vec<&str> = page.lines().filter(|line| line.starts_with("| A")).collect();
     assert!(rows.len() > 40, "only {} attacks were found, so this would show nothing", rows.len());
     let untested: Vec<String> = rows
@@ -290,10 +232,6 @@ fn fuzz_corpus_is_small() {
     let kept: Vec<String> = tracked().into_iter().filter(|path| path.starts_with("fuzz/corpus/")).collect();
     let size: u64 = kept.iter().map(|path| fs::metadata(root().join(path)).expect("a file").len()).sum();
     assert!(!kept.is_empty() && size < 200 << 10, "{} files in fuzz/corpus have {size} bytes", kept.len());
-}
-
-fn words(line: &str) -> impl Iterator<Item = &str> {
-    line.split(|letter: char| !letter.is_alphanumeric() && letter != '_')
 }
 
 /// Whether a line has `/home/` followed by somebody's name; documentation may say `/home/you`.

@@ -8,7 +8,7 @@ use crate::root;
 use crate::table::{Group, Level, TABLE, any_matches, matches};
 
 /// The tests that any file can break.
-const ALWAYS: &str = "workspace::tidy";
+const ALWAYS: [&str; 2] = ["workspace::layers", "workspace::tidy"];
 
 /// The chosen tests.
 #[derive(Debug, Default)]
@@ -45,7 +45,9 @@ impl Selection {
     /// Chooses the tests that changed files can affect, and returns the files that the table doesn't know.
     pub(crate) fn affected<'a>(files: &'a [String], crates: &[Crate]) -> (Self, Vec<&'a str>) {
         let mut selection = Self::default();
-        selection.add(ALWAYS, false);
+        for pattern in ALWAYS {
+            selection.add(pattern, false);
+        }
         let unknown: Vec<_> =
             files.iter().map(String::as_str).filter(|file| !selection.add_file(file, crates)).collect();
         selection.whole = !unknown.is_empty();

@@ -67,14 +67,15 @@ pub(crate) const TABLE: &[Group] = &[
     // The workspace and its manual.
     Group {
         subject: "tidy", level: Level::Default,
-        tests: &["workspace::tidy"],
+        tests: &["workspace::layers", "workspace::tidy"],
         needs: &[],
         paths: &["benches/", "LICENSE", "rustfmt.toml", ".gitignore", "xtask/unlinted.txt"],
     },
     Group {
         subject: "docs", level: Level::Default,
         tests: &[
-            "pkcs11::functions::documented", "manual::readme", "manual::typed_pages", "strongroom strongroom", "strongroom-node peers", "strongroom-node tables",
+            "pkcs11::functions::documented", "manual::readme", "manual::typed_pages", "strongroom strongroom",
+            "strongroom-node peers", "strongroom-node tables",
         ],
         needs: &[BASICS, JAVA, Python, SSH],
         paths: &["*.md", "crates/strongroom/"],
@@ -82,7 +83,9 @@ pub(crate) const TABLE: &[Group] = &[
     // Crates whose own tests start other programs.
     Group {
         subject: "crates", level: Level::Default,
-        tests: &["strongroom", "strongroom-cluster", "strongroom-crypto", "strongroom-softhsm", "strongroom-store"],
+        tests: &[
+            "strongroom", "strongroom-cluster", "strongroom-crypto", "strongroom-softhsm", "strongroom-store",
+        ],
         needs: &[Debian(&["bsdutils", "fish", "mount", "openssh-client", "openssl", "procps", "sqlite3", "util-linux", "zsh"])],
         paths: &[],
     },
@@ -90,8 +93,10 @@ pub(crate) const TABLE: &[Group] = &[
     Group {
         subject: "module", level: Level::Default,
         tests: &[
-            "pkcs11::bad_input", "pkcs11::drawn_iv", "pkcs11::exit", "pkcs11::fork", "pkcs11::functions", "pkcs11::key_limits", "pkcs11::mechanisms", "pkcs11::profile_at_init", "pkcs11::profiles", "pkcs11::quantum",
-            "pkcs11::shared_memory", "pkcs11::threads", "pkcs11::unique_ids", "pkcs11::vendor_limits", "pkcs11::vendor_templates", "pkcs11::wycheproof",
+            "pkcs11::bad_input", "pkcs11::drawn_iv", "pkcs11::exit", "pkcs11::fork", "pkcs11::functions",
+            "pkcs11::key_limits", "pkcs11::mechanisms", "pkcs11::profile_at_init", "pkcs11::profiles",
+            "pkcs11::quantum", "pkcs11::shared_memory", "pkcs11::threads", "pkcs11::unique_ids",
+            "pkcs11::vendor_limits", "pkcs11::vendor_templates", "pkcs11::wycheproof",
         ],
         needs: &[BASICS, Python, SOFTHSM, Debian(&["valgrind"])],
         paths: &["crates/slhdsa/"],
@@ -117,7 +122,11 @@ pub(crate) const TABLE: &[Group] = &[
     // Clients of PKCS#11.
     Group {
         subject: "clients", level: Level::Default,
-        tests: &["clients::cryptoki", "clients::graphene", "clients::java", "clients::nginx", "clients::nss", "clients::openssh", "clients::p11tool", "clients::pkcs11_tool", "clients::python", "clients::stunnel"],
+        tests: &[
+            "clients::cryptoki", "clients::graphene", "clients::java", "clients::nginx", "clients::nss",
+            "clients::openssh", "clients::p11tool", "clients::pkcs11_tool", "clients::python",
+            "clients::stunnel",
+        ],
         needs: &[BASICS, JAVA, NGINX, Node, Python, SSH, Debian(&["gnutls-bin", "libnss3-tools", "stunnel4"])],
         paths: &[],
     },
@@ -142,7 +151,10 @@ pub(crate) const TABLE: &[Group] = &[
     // OpenSSL.
     Group {
         subject: "openssl", level: Level::Default,
-        tests: &["openssl", "clients::libp11", "strongroom-reference-pem", "manual::typed_pages::the_engine_and_the_provider"],
+        tests: &[
+            "openssl", "clients::libp11", "strongroom-reference-pem",
+            "manual::typed_pages::the_engine_and_the_provider",
+        ],
         needs: &[BASICS, NGINX, Python, Conda(&[OPENSSL_3_5]), Debian(&["apache2-bin", "haproxy", "stunnel4"])],
         paths: &["crates/openssl/", "crates/reference-pem/", "tests/openssl/"],
     },
@@ -187,8 +199,10 @@ pub(crate) const TABLE: &[Group] = &[
     Group {
         subject: "security", level: Level::Default,
         tests: &[
-            "cluster::accounts", "cluster::attacks", "cluster::attacks_on_keys", "cluster::attacks_on_wrapping", "cluster::hostile", "cluster::key_rules", "cluster::permissions", "cluster::quorum_rules",
-            "cluster::secrecy", "cluster::sharing", "cluster::two_users", "command::saved_settings",
+            "cluster::accounts", "cluster::attacks", "cluster::attacks_on_keys",
+            "cluster::attacks_on_wrapping", "cluster::hostile", "cluster::key_rules", "cluster::permissions",
+            "cluster::quorum_rules", "cluster::secrecy", "cluster::sharing", "cluster::two_users",
+            "command::saved_settings",
         ],
         needs: &[BASICS],
         paths: &[],
@@ -201,7 +215,10 @@ pub(crate) const TABLE: &[Group] = &[
     },
     Group {
         subject: "backups", level: Level::Default,
-        tests: &["cluster::backups", "aws::bucket", "command::transcripts", "aws::lifecycle", "aws::machines::backups", "released", "manual::typed_pages::backups"],
+        tests: &[
+            "cluster::backups", "aws::bucket", "command::transcripts", "aws::lifecycle",
+            "aws::machines::backups", "released", "manual::typed_pages::backups",
+        ],
         needs: &[BASICS, Python],
         paths: &["crates/daemon-backups/src/", "crates/strongroom/src/commands/backup", "tests/released/"],
     },
@@ -233,28 +250,36 @@ pub(crate) const TABLE: &[Group] = &[
         subject: "tls", level: Level::Default,
         tests: &["cluster::tls", "command::transcripts"],
         needs: &[BASICS],
-        paths: &["crates/tls/", "crates/strongroom/src/commands/configure/", "crates/strongroom/src/commands/mtls.rs"],
+        paths: &[
+            "crates/tls/", "crates/strongroom/src/commands/configure/",
+            "crates/strongroom/src/commands/mtls.rs",
+        ],
     },
     Group {
         subject: "etcd", level: Level::Default,
         tests: &["aws::machines", "cluster::several_machines"],
         needs: &[BASICS, ETCD, Python],
-        paths: &["crates/etcd/", "crates/daemon-machines/src/", "crates/strongroom/src/commands/machines.rs", "crates/tls/"],
+        paths: &[
+            "crates/etcd/", "crates/daemon-machines/src/", "crates/strongroom/src/commands/machines.rs",
+            "crates/tls/",
+        ],
     },
     Group {
         subject: "etcd", level: Level::Full("random failures of three machines, and their speed"),
         tests: &["cluster::several_machines::failures", "cluster::several_machines::figures"],
         needs: &[],
-        paths: &["crates/cluster/src/", "crates/etcd/", "crates/store/src/", "tests/cluster/several_machines/"],
+        paths: &[
+            "crates/cluster/src/", "crates/etcd/", "crates/store/src/", "tests/cluster/several_machines/",
+        ],
     },
     // The AWS APIs.
     Group {
         subject: "cloudhsm", level: Level::Default,
-        tests: &["aws::cloudhsm", "aws::kms::key_stores", "aws::lifecycle", "aws::machines", "aws::step_by_step"],
-        needs: &[AWS_CLI, BASICS, Python],
-        paths: &[
-            "crates/aws/", "crates/aws-cloudhsm/", "crates/http/", "crates/daemon/src/aws",
+        tests: &[
+            "aws::cloudhsm", "aws::kms::key_stores", "aws::lifecycle", "aws::machines", "aws::step_by_step",
         ],
+        needs: &[AWS_CLI, BASICS, Python],
+        paths: &["crates/aws/", "crates/aws-cloudhsm/", "crates/http/", "crates/daemon/src/aws"],
     },
     Group {
         subject: "cloudhsm", level: Level::Default,
@@ -264,10 +289,14 @@ pub(crate) const TABLE: &[Group] = &[
     },
     Group {
         subject: "kms", level: Level::Default,
-        tests: &["workspace::fuzz", "aws::kms", "aws::machines::the_apis", "aws::machines::an_installation", "released"],
+        tests: &[
+            "workspace::fuzz", "aws::kms", "aws::machines::the_apis", "aws::machines::an_installation",
+            "released",
+        ],
         needs: &[AWS_CLI, BASICS, Python],
         paths: &[
-            "crates/aws/", "crates/http/", "crates/aws-kms/", "crates/daemon/src/aws/kms.rs", "crates/daemon/src/aws/xks.rs",
+            "crates/aws/", "crates/http/", "crates/aws-kms/", "crates/daemon/src/aws/kms.rs",
+            "crates/daemon/src/aws/xks.rs",
         ],
     },
     Group {
@@ -278,11 +307,11 @@ pub(crate) const TABLE: &[Group] = &[
     },
     Group {
         subject: "private-ca", level: Level::Default,
-        tests: &["workspace::fuzz", "aws::machines::the_apis", "aws::private_ca", "released", "strongroom-aws-pki"],
-        needs: &[AWS_CLI, BASICS, GO, JAVA, NGINX, Python],
-        paths: &[
-            "crates/aws/", "crates/http/", "crates/aws-pki/", "crates/aws-private-ca/",
+        tests: &[
+            "workspace::fuzz", "aws::machines::the_apis", "aws::private_ca", "released", "strongroom-aws-pki",
         ],
+        needs: &[AWS_CLI, BASICS, GO, JAVA, NGINX, Python],
+        paths: &["crates/aws/", "crates/http/", "crates/aws-pki/", "crates/aws-private-ca/"],
     },
     Group {
         subject: "private-ca", level: Level::Default,
@@ -294,7 +323,10 @@ pub(crate) const TABLE: &[Group] = &[
         subject: "private-ca", level: Level::Full("Terraform with versions 5 and 6 of its provider"),
         tests: &["aws::private_ca::clients::terraform"],
         needs: &[Conda(TERRAFORM)],
-        paths: &["crates/aws-private-ca/", "tests/aws/private_ca/with_terraform.py", "tests/aws/private_ca/private_ca.tf"],
+        paths: &[
+            "crates/aws-private-ca/", "tests/aws/private_ca/with_terraform.py",
+            "tests/aws/private_ca/private_ca.tf",
+        ],
     },
     // Faults and monitoring.
     Group {
@@ -302,9 +334,10 @@ pub(crate) const TABLE: &[Group] = &[
         tests: &["workspace::fuzz", "harness", "strongroom-testkit"],
         needs: &[BASICS, JAVA, NGINX, Prometheus, Python, Debian(&["chromium", "chromium-driver"])],
         paths: &[
-            "crates/faults/", "crates/http/", "crates/monitor/", "crates/daemon-listener/src/faults/", "crates/daemon/src/manager/fault_plans.rs", "crates/daemon/src/monitoring",
-            "crates/strongroom/src/commands/console.rs", "crates/strongroom/src/commands/fault.rs", "crates/strongroom/src/commands/trace/",
-            "packaging/monitoring/", "tests/clients/java/Pool.java",
+            "crates/faults/", "crates/http/", "crates/monitor/", "crates/daemon-listener/src/faults/",
+            "crates/daemon/src/manager/fault_plans.rs", "crates/daemon/src/monitoring",
+            "crates/strongroom/src/commands/console.rs", "crates/strongroom/src/commands/fault.rs",
+            "crates/strongroom/src/commands/trace/", "packaging/monitoring/", "tests/clients/java/Pool.java",
         ],
     },
     Group {
@@ -329,7 +362,10 @@ pub(crate) const TABLE: &[Group] = &[
         subject: "explore", level: Level::Default,
         tests: &["explore", "strongroom-testkit exploration"],
         needs: &[BASICS, JAVA, Python],
-        paths: &["crates/explore/", "crates/faults/", "crates/strongroom/src/args/explore.rs", "crates/strongroom/src/commands/explore/", "tests/explore/"],
+        paths: &[
+            "crates/explore/", "crates/faults/", "crates/strongroom/src/args/explore.rs",
+            "crates/strongroom/src/commands/explore/", "tests/explore/",
+        ],
     },
     Group {
         subject: "explore", level: Level::Default,
@@ -361,8 +397,8 @@ pub(crate) const TABLE: &[Group] = &[
         tests: &["packages::kits"],
         needs: &[BASICS, GO, Node, Packages, Python, Wheels],
         paths: &[
-            "crates/strongroom/src/commands/run", "docs/java.md", "docs/python.md", "kits/go/", "kits/java/", "kits/node/", "kits/python/",
-            "kits/rust/", "pyproject.toml",
+            "crates/strongroom/src/commands/run", "docs/java.md", "docs/python.md", "kits/go/", "kits/java/",
+            "kits/node/", "kits/python/", "kits/rust/", "pyproject.toml",
         ],
     },
     Group {
@@ -387,7 +423,10 @@ pub(crate) const TABLE: &[Group] = &[
         subject: "packages", level: Level::Full("the service under systemd, and upgrades of the .deb under full load"),
         tests: &["packages::systemd_service", "packages::without_systemd_deb"],
         needs: &[Debian(&["systemd-container"])],
-        paths: &["crates/strongroom/src/daemon", "docs/backups.md", "packaging/", "tests/packages/", "xtask/src/dist/"],
+        paths: &[
+            "crates/strongroom/src/daemon", "docs/backups.md", "packaging/", "tests/packages/",
+            "xtask/src/dist/",
+        ],
     },
 ];
 

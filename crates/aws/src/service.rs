@@ -71,7 +71,7 @@ impl Operation {
     pub fn check(&self, api: &Api, mut request: Value) -> Result<Value, Exception> {
         match check::check(self.input, &mut request) {
             Ok(()) => Ok(request),
-            Err(problems) => Err(api.invalid(format!("{}: {problems}", self.name))),
+            Err(violations) => Err(api.invalid(format!("{}: {violations}", self.name))),
         }
     }
 }
@@ -112,7 +112,7 @@ pub trait Service: Send + Sync {
 
     /// Answers a request that isn't a call of an operation, such as one for a CRL; `None` if the service has nothing at its path.
     /// Nobody has checked who sent it.
-    fn fetch(&self, _call: &HttpRequest<'_>, _access: &Access) -> Option<HttpResponse> {
+    fn fetch(&self, _request: &HttpRequest<'_>, _access: &Access) -> Option<HttpResponse> {
         None
     }
 }

@@ -1,8 +1,6 @@
 //! The daemon, which serves the clusters of a home directory.
 //!
-//! [`serve`] implements `strongroom serve`. It assembles the parts, each of which uses only those before it here: `cluster`
-//! (one cluster), `manager` (all clusters of a home directory), then `aws` and `monitoring`. The crates `daemon-*` are below
-//! all of them.
+//! [`serve`] implements `strongroom serve`. It assembles the parts, which `docs/ARCHITECTURE.md` shows in their order.
 
 #![forbid(unsafe_code)]
 

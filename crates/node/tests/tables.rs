@@ -43,7 +43,7 @@ fn attributes() -> String {
     let mut page = String::from(
         "# Attributes\n\n\
          This page lists the attributes of objects: which templates can have them, their defaults, and how they can change. It's\n\
-         generated from the tables in `crates/node/src/rules/`, which the nodes use. Don't edit it: `crates/node/tests/tables.rs`\n\
+         generated from the tables in `crates/node/src/rules/`, which the nodes use. Don't edit it: `CONTRIBUTING.md`\n\
          says how to regenerate it.\n\n\
          | word | meaning |\n|---|---|\n\
          | must | The template must have the attribute, else `CKR_TEMPLATE_INCOMPLETE` |\n\
@@ -150,7 +150,7 @@ fn mechanisms() -> String {
     let mut page = String::from(
         "# Mechanisms\n\n\
          This page lists the mechanisms of each profile. It's generated from the tables in `crates/model/src/mechanism/` and\n\
-         `crates/node/src/rules/mechanisms.rs`, which the nodes use. Don't edit it: `crates/node/tests/tables.rs` says how to regenerate\n\
+         `crates/node/src/rules/mechanisms.rs`, which the nodes use. Don't edit it: `CONTRIBUTING.md` says how to regenerate\n\
          it. `C_GetMechanismList` and `C_GetMechanismInfo` return the same.\n\n\
          | letter | the mechanism |\n|---|---|\n\
          | G | generates keys |\n| S | signs and verifies |\n| R | signs and verifies with recovery |\n| D | digests |\n\

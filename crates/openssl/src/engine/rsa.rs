@@ -155,7 +155,7 @@ unsafe fn operate(
     in_cluster: impl FnOnce(&Reference, &[u8]) -> Result<Blob>,
 ) -> Option<c_int> {
     let engine = engine();
-    // SAFETY: the caller promises it.
+    // SAFETY: the caller guarantees what this function's section on safety requires.
     unsafe {
         let reference = reference(key)?;
         let room = usize::try_from((engine.rsa.functions.RSA_size)(key)).unwrap_or(0);
@@ -170,7 +170,7 @@ unsafe fn operate(
 unsafe fn generate(key: Opaque, bits: c_int, exponent: Opaque, _progress: Opaque) -> c_int {
     let engine = engine();
     engine.errors.status(|| {
-        // SAFETY: OpenSSL passes a number.
+        // SAFETY: OpenSSL passes a valid `BIGNUM`.
         let exponent = unsafe { engine.numbers.bytes(exponent) };
         let Reference { public_key_info, handle } =
             hsm::generate_rsa(u64::try_from(bits).unwrap_or(0), &exponent)?;

@@ -89,7 +89,7 @@ impl Errors {
                 ),
             }
         };
-        // SAFETY: it has no arguments.
+        // SAFETY: the function takes no arguments, so it has no preconditions.
         let number = unsafe { (queue.ERR_get_next_error_library)() };
         // The place of the library's number in a code, as `ERR_PACK` has it.
         let shift = if matches!(raise, Raise::Since3(..)) { 23 } else { 24 };
@@ -120,10 +120,10 @@ impl Errors {
 
     /// Removes the errors that `body` leaves in the queue. A server would take them for the reason of a later failure.
     pub(crate) fn quietly<T>(&self, body: impl FnOnce() -> T) -> T {
-        // SAFETY: it has no arguments.
+        // SAFETY: the function takes no arguments, so it has no preconditions.
         unsafe { (self.queue.ERR_set_mark)() };
         let result = body();
-        // SAFETY: it has no arguments.
+        // SAFETY: the function takes no arguments, so it has no preconditions.
         unsafe { (self.queue.ERR_pop_to_mark)() };
         result
     }

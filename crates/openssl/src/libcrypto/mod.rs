@@ -96,7 +96,7 @@ fn file_at(address: *const c_void) -> Option<libc::Dl_info> {
 ///
 /// `data` is null or points to `len` bytes that nobody changes during the call.
 pub(crate) unsafe fn bytes<'a>(data: *const u8, len: usize) -> &'a [u8] {
-    // SAFETY: the caller promises it.
+    // SAFETY: the caller guarantees what this function's section on safety requires.
     if data.is_null() { &[] } else { unsafe { std::slice::from_raw_parts(data, len) } }
 }
 

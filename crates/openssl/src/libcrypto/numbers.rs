@@ -39,11 +39,11 @@ impl Numbers {
     pub(crate) fn create<const N: usize>(&self, numbers: [&[u8]; N]) -> Result<[Opaque; N]> {
         let created = numbers.map(|bytes| {
             let len = c_int::try_from(bytes.len()).unwrap_or(0);
-            // SAFETY: the bytes are there.
+            // SAFETY: the pointer and the length are those of a slice that outlives the call.
             unsafe { (self.BN_bin2bn)(bytes.as_ptr(), len, std::ptr::null_mut()) }
         });
         if created.iter().any(|number| number.is_null()) {
-            // SAFETY: each is null or a new number.
+            // SAFETY: each pointer is null, or a `BIGNUM` that this function created and still owns.
             created.into_iter().for_each(|number| unsafe { (self.BN_clear_free)(number) });
             return Err(Error::of_openssl("BN_bin2bn"));
         }

@@ -148,7 +148,7 @@ pub(super) const NO_PARAMS: &[Param<'static>] = &[Param::END];
 ///
 /// `text` is null or a C string.
 pub(super) unsafe fn optional<'a>(text: *const c_char) -> Option<&'a CStr> {
-    // SAFETY: the caller promises it.
+    // SAFETY: the caller guarantees what this function's section on safety requires.
     (!text.is_null()).then(|| unsafe { CStr::from_ptr(text) }).filter(|text| !text.is_empty())
 }
 

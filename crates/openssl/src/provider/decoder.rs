@@ -53,7 +53,7 @@ unsafe fn decode<const ALGORITHM: usize>(
     }
     let algorithm = Algorithm::ALL[ALGORITHM];
     provider.errors.guard(0, || {
-        // SAFETY: OpenSSL passes its input.
+        // SAFETY: OpenSSL passes a valid `OSSL_CORE_BIO` to read from.
         let file = provider
             .errors
             .quietly(|| unsafe { read_sequence(provider, input) })

@@ -57,7 +57,7 @@ unsafe fn digest_sign_init(
     key: Option<&Key>,
     params: Params<'_>,
 ) -> c_int {
-    // SAFETY: OpenSSL passes a name or null.
+    // SAFETY: OpenSSL passes the digest's name as a C string, or a null pointer.
     operation
         .begin(key, Purpose::Sign, params, |operation| begin_digest(operation, unsafe { optional(hash) }))
 }
@@ -68,7 +68,7 @@ unsafe fn digest_verify_init(
     key: Option<&Key>,
     params: Params<'_>,
 ) -> c_int {
-    // SAFETY: OpenSSL passes a name or null.
+    // SAFETY: OpenSSL passes the digest's name as a C string, or a null pointer.
     operation
         .begin(key, Purpose::Verify, params, |operation| begin_digest(operation, unsafe { optional(hash) }))
 }

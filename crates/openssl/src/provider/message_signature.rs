@@ -95,7 +95,7 @@ unsafe fn sign_init(
     key: Option<&Key>,
     params: Params<'_>,
 ) -> c_int {
-    // SAFETY: OpenSSL passes a name or null.
+    // SAFETY: OpenSSL passes the digest's name as a C string, or a null pointer.
     operation.begin(key, Purpose::SignMessage, params, |_| unsafe { refuse_hash(hash) })
 }
 
@@ -105,7 +105,7 @@ unsafe fn verify_init(
     key: Option<&Key>,
     params: Params<'_>,
 ) -> c_int {
-    // SAFETY: OpenSSL passes a name or null.
+    // SAFETY: OpenSSL passes the digest's name as a C string, or a null pointer.
     operation.begin(key, Purpose::VerifyMessage, params, |_| unsafe { refuse_hash(hash) })
 }
 
@@ -113,7 +113,7 @@ unsafe fn verify_init(
 ///
 /// `hash` is null or a C string.
 unsafe fn refuse_hash(hash: *const c_char) -> Result<()> {
-    // SAFETY: the caller promises it.
+    // SAFETY: the caller guarantees what this function's section on safety requires.
     match unsafe { optional(hash) } {
         // OpenSSL asks with hashes to learn that a key takes none, so this is no mistake of the user.
         Some(hash) => Err(Reason::WrongData

@@ -86,7 +86,7 @@ impl Provider {
     /// `handle` and `core` are the arguments of `OSSL_provider_init`.
     unsafe fn new(handle: Opaque, core: *const Dispatch) -> Result<Self> {
         let function = |id| {
-            // SAFETY: the list goes on until the number 0.
+            // SAFETY: OpenSSL's dispatch table is valid up to its terminator, whose ID is 0.
             let mut all = (0..).map(|at| unsafe { &*core.add(at) }).take_while(|entry| entry.id != 0);
             let missing = || {
                 Reason::Unsupported.because(format!("OpenSSL doesn't offer its function {id} to providers"))

@@ -89,7 +89,7 @@ impl Operation {
         compute: impl FnOnce(&mut Self) -> Result<Blob>,
     ) -> c_int {
         self.provider.errors.status(|| {
-            // SAFETY: the caller promises it.
+            // SAFETY: the caller guarantees what this function's section on safety requires.
             unsafe {
                 len.write(if output.is_null() {
                     self.public()?.max_result()

@@ -38,14 +38,14 @@ pub(crate) struct Digest {
 impl Digest {
     /// Creates a context without an algorithm.
     pub(super) fn empty(provider: &'static Provider) -> Result<Self> {
-        // SAFETY: it has no arguments.
+        // SAFETY: the function takes no arguments, so it has no preconditions.
         Ok(Self { provider, context: created(unsafe { (provider.evp.EVP_MD_CTX_new)() }, "EVP_MD_CTX_new")? })
     }
 
     /// Begins a digest.
     pub(crate) fn begin(provider: &'static Provider, name: &CStr) -> Result<Self> {
         let digest = Self::empty(provider)?;
-        // SAFETY: both are objects of OpenSSL.
+        // SAFETY: both pointers are valid objects that OpenSSL created.
         let status = with_algorithm(provider, name, |algorithm| unsafe {
             (provider.evp.EVP_DigestInit_ex)(digest.context, algorithm, ptr::null_mut())
         })?;
@@ -53,7 +53,7 @@ impl Digest {
     }
 
     pub(crate) fn update(&mut self, data: &[u8]) -> Result<()> {
-        // SAFETY: the bytes are there.
+        // SAFETY: the pointer and the length are those of a slice that outlives the call.
         succeeded(
             unsafe { (self.provider.evp.EVP_DigestUpdate)(self.context, data.as_ptr(), data.len()) },
             "EVP_DigestUpdate",
@@ -72,7 +72,7 @@ impl Digest {
 
     pub(crate) fn duplicate(&self) -> Result<Self> {
         let copy = Self::empty(self.provider)?;
-        // SAFETY: both are contexts.
+        // SAFETY: both pointers are valid contexts that OpenSSL created.
         succeeded(
             unsafe { (self.provider.evp.EVP_MD_CTX_copy_ex)(copy.context, self.context) },
             "EVP_MD_CTX_copy_ex",
@@ -91,7 +91,7 @@ impl Drop for Digest {
 impl Provider {
     /// Returns the hash that OpenSSL knows by a name.
     pub(in crate::provider) fn hash(&self, name: &CStr) -> Result<Hash> {
-        // SAFETY: it's an algorithm.
+        // SAFETY: the pointer is a valid `EVP_MD` that OpenSSL fetched.
         let number =
             with_algorithm(self, name, |algorithm| unsafe { (self.evp.EVP_MD_get_type)(algorithm) })?;
         let hash = HASHES.into_iter().find(|(known, _)| *known == number).map(|(_, hash)| hash);

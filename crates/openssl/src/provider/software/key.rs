@@ -33,7 +33,7 @@ impl SoftwareKey {
 
     fn decode(provider: &'static Provider, decode: Decode, der: &[u8]) -> Result<Self> {
         let len = c_long::try_from(der.len()).unwrap_or(0);
-        // SAFETY: the bytes are there.
+        // SAFETY: the pointer and the length are those of a slice that outlives the call.
         let key = unsafe { decode(ptr::null_mut(), &mut der.as_ptr(), len, provider.context, ptr::null()) };
         Ok(Self { provider, key: created(key, "decoder of keys")? })
     }
@@ -68,7 +68,7 @@ impl SoftwareKey {
     pub(crate) unsafe fn export(&self, selection: c_int, callback: Callback, argument: Opaque) -> c_int {
         let selection =
             if selection & PRIVATE_KEY == 0 { selection } else { selection & !PRIVATE_KEY | PUBLIC_KEY };
-        // SAFETY: the caller promises it.
+        // SAFETY: the caller guarantees what this function's section on safety requires.
         unsafe { (self.provider.evp.EVP_PKEY_export)(self.key, selection, callback, argument) }
     }
 
@@ -81,23 +81,23 @@ impl SoftwareKey {
     pub(crate) fn equals(&self, other: &Self, only_parameters: bool) -> bool {
         let evp = &self.provider.evp;
         let compare = if only_parameters { evp.EVP_PKEY_parameters_eq } else { evp.EVP_PKEY_eq };
-        // SAFETY: both are keys.
+        // SAFETY: both values hold a reference to a valid `EVP_PKEY`.
         unsafe { compare(self.key, other.key) == 1 }
     }
 
     pub(crate) fn get_params(&self, params: Params<'_>) -> c_int {
-        // SAFETY: OpenSSL has passed the list.
+        // SAFETY: the list of parameters comes from OpenSSL, and is valid during this call.
         unsafe { (self.provider.evp.EVP_PKEY_get_params)(self.key, params.as_ptr()) }
     }
 
     pub(crate) fn bits(&self) -> usize {
-        // SAFETY: it's a key.
+        // SAFETY: `self.key` is a valid `EVP_PKEY`, of which this value holds a reference.
         usize::try_from(unsafe { (self.provider.evp.EVP_PKEY_get_bits)(self.key) }).unwrap_or(0)
     }
 
     /// Returns the most bytes of a signature or a plaintext.
     pub(crate) fn max_result(&self) -> usize {
-        // SAFETY: it's a key.
+        // SAFETY: `self.key` is a valid `EVP_PKEY`, of which this value holds a reference.
         usize::try_from(unsafe { (self.provider.evp.EVP_PKEY_get_size)(self.key) }).unwrap_or(0)
     }
 
@@ -137,7 +137,7 @@ impl SoftwareKey {
 
 impl Clone for SoftwareKey {
     fn clone(&self) -> Self {
-        // SAFETY: it's a key.
+        // SAFETY: `self.key` is a valid `EVP_PKEY`, of which this value holds a reference.
         unsafe { (self.provider.evp.EVP_PKEY_up_ref)(self.key) };
         Self { provider: self.provider, key: self.key }
     }

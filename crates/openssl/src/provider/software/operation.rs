@@ -58,7 +58,7 @@ impl SoftwareOperation {
     fn for_message(key: &SoftwareKey, begin: BeginMessage) -> Result<Self> {
         let (provider, mut context) = (key.provider, ptr::null_mut());
         let owner = Digest::empty(provider)?;
-        // SAFETY: both are objects of OpenSSL.
+        // SAFETY: both pointers are valid objects that OpenSSL created.
         let status = unsafe {
             begin(
                 owner.context,
@@ -80,7 +80,7 @@ impl SoftwareOperation {
     pub(crate) fn duplicate(&self) -> Result<Self> {
         let evp = &self.provider.evp;
         let owner = self.owner.as_ref().map(Digest::duplicate).transpose()?;
-        // SAFETY: both are contexts.
+        // SAFETY: both pointers are valid contexts that OpenSSL created.
         let context = unsafe {
             owner.as_ref().map_or_else(
                 || (evp.EVP_PKEY_CTX_dup)(self.context),
@@ -119,19 +119,19 @@ impl SoftwareOperation {
         } else {
             evp.EVP_PKEY_verify_recover
         };
-        // SAFETY: the caller promises it.
+        // SAFETY: the caller guarantees what this function's section on safety requires.
         unsafe { transform(self.context, output, len, input.as_ptr(), input.len()) > 0 }
     }
 
     pub(crate) fn set_params(&mut self, params: Params<'_>) -> bool {
-        // SAFETY: OpenSSL has passed the list.
+        // SAFETY: the list of parameters comes from OpenSSL, and is valid during this call.
         params.iter().next().is_none()
             || unsafe { (self.provider.evp.EVP_PKEY_CTX_set_params)(self.context, params.as_ptr()) > 0 }
     }
 
     pub(crate) fn set_text(&mut self, name: &'static CStr, text: &CStr) -> Result<()> {
         let params = [Param::text(name, text), Param::END];
-        // SAFETY: the list has an end.
+        // SAFETY: the list of parameters ends with the terminator that OpenSSL expects.
         succeeded(
             unsafe { (self.provider.evp.EVP_PKEY_CTX_set_params)(self.context, params.as_ptr()) },
             "EVP_PKEY_CTX_set_params",
@@ -139,17 +139,17 @@ impl SoftwareOperation {
     }
 
     pub(crate) fn get_params(&self, params: Params<'_>) -> c_int {
-        // SAFETY: OpenSSL has passed the list.
+        // SAFETY: the list of parameters comes from OpenSSL, and is valid during this call.
         unsafe { (self.provider.evp.EVP_PKEY_CTX_get_params)(self.context, params.as_ptr()) }
     }
 
     pub(crate) fn gettable_params(&self) -> *const Param<'static> {
-        // SAFETY: it's a context.
+        // SAFETY: `self.context` is a valid `EVP_PKEY_CTX`, which this value owns.
         unsafe { (self.provider.evp.EVP_PKEY_CTX_gettable_params)(self.context) }
     }
 
     pub(crate) fn settable_params(&self) -> *const Param<'static> {
-        // SAFETY: it's a context.
+        // SAFETY: `self.context` is a valid `EVP_PKEY_CTX`, which this value owns.
         unsafe { (self.provider.evp.EVP_PKEY_CTX_settable_params)(self.context) }
     }
 
@@ -178,7 +178,7 @@ impl SoftwareOperation {
     /// Fills a parameter, and returns the length of its value.
     fn get(&self, param: Param<'_>) -> Result<usize> {
         let mut params = [param, Param::END];
-        // SAFETY: the list has an end.
+        // SAFETY: the list of parameters ends with the terminator that OpenSSL expects.
         let status =
             unsafe { (self.provider.evp.EVP_PKEY_CTX_get_params)(self.context, params.as_mut_ptr()) };
         succeeded(status, "EVP_PKEY_CTX_get_params")?;

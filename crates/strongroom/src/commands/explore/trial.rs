@@ -32,7 +32,7 @@ use crate::secrets::Secrets;
 /// The longest file of test results that is read.
 const MAX_RESULTS: u64 = 64 << 20;
 
-/// What to run.
+/// The command line, the fault plan and the limits of one run.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Trial<'a> {
     pub(super) words: &'a [OsString],
@@ -70,7 +70,7 @@ pub(super) struct Observed {
     pub(super) check_seconds: f64,
 }
 
-/// Does a run.
+/// Runs the command once, and returns what was observed.
 pub(super) fn observe(
     context: &Context,
     template: &Template,

@@ -1,0 +1,70 @@
+//! Reads the files of the workspace.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::process::Command;
+use std::{env, fs};
+
+/// Ends of the names of files that are read as text.
+const SOURCES: [&str; 13] =
+    [".rs", ".toml", ".md", ".sh", ".py", ".java", ".js", ".c", ".h", ".map", ".yml", ".txt", ".ci/run"];
+
+pub(crate) struct Source {
+    pub(crate) path: String,
+    pub(crate) text: String,
+}
+
+pub(crate) fn root() -> PathBuf {
+    // As cargo says now: the workspace may have moved since this was built.
+    let tests =
+        env::var_os("CARGO_MANIFEST_DIR").map_or_else(|| env!("CARGO_MANIFEST_DIR").into(), PathBuf::from);
+    tests.parent().expect("this crate lies in the workspace").to_path_buf()
+}
+
+/// Every file under version control, new ones that aren't added yet included.
+pub(crate) fn tracked() -> Vec<String> {
+    let listed = Command::new("git")
+        .args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"])
+        .current_dir(root())
+        .output()
+        .expect("git runs");
+    assert!(listed.status.success(), "git: {}", String::from_utf8_lossy(&listed.stderr));
+    let names = String::from_utf8(listed.stdout).expect("names of files are text");
+    // A name may be listed although the file is gone.
+    names.split('\0').filter(|name| root().join(name).is_file()).map(str::to_string).collect()
+}
+
+pub(crate) fn sources() -> Vec<Source> {
+    let sources: Vec<Source> = tracked()
+        .into_iter()
+        .filter(|path| SOURCES.iter().any(|end| path.ends_with(end)))
+        .map(|path| Source { text: read(&path), path })
+        .collect();
+    assert!(sources.len() > 50, "only {} files were found, so this would show nothing", sources.len());
+    sources
+}
+
+pub(crate) fn assert_none(offences: &[String], rule: &str) {
+    assert!(offences.is_empty(), "{rule}\n{}", offences.join("\n"));
+}
+
+/// Returns the names of the crates in a table of a manifest.
+pub(crate) fn crates_in(manifest: &str, table: &str) -> BTreeSet<String> {
+    let text = read(manifest);
+    let (_, rest) = text.split_once(&format!("\n[{table}]\n")).expect("a table of dependencies");
+    rest.lines()
+        .take_while(|line| !line.starts_with('['))
+        .filter(|line| !line.starts_with('#'))
+        .filter_map(|line| line.split_once(" = "))
+        .map(|(key, _)| key.trim().trim_end_matches(".workspace").to_owned())
+        .collect()
+}
+
+pub(crate) fn words(line: &str) -> impl DoubleEndedIterator<Item = &str> {
+    line.split(|letter: char| !letter.is_alphanumeric() && letter != '_')
+}
+
+/// Returns the text of a file, by its path from the root.
+pub(crate) fn read(path: &str) -> String {
+    fs::read_to_string(root().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
+}

@@ -2,6 +2,7 @@
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
-    // Java closes a library when it collects its class loader. Threads that have used the library call it once more when they end.
+    // Java closes a library when it collects its class loader. Threads that have used the library call it
+    // once more when they end.
     println!("cargo::rustc-cdylib-link-arg=-Wl,-z,nodelete");
 }

@@ -1,4 +1,5 @@
-//! Links the library so that it needs only the C library, calls its own functions whatever else is loaded, and stays loaded.
+//! Links the library so that it needs only the C library, calls its own functions whatever else is loaded,
+//! and stays loaded.
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
@@ -8,6 +9,7 @@ fn main() {
     }
     // Other engines and providers export the same names.
     println!("cargo::rustc-cdylib-link-arg=-Wl,-Bsymbolic");
-    // Keys keep the engine's methods after OpenSSL has closed the library, and a fork handler can't be unloaded.
+    // Keys keep the engine's methods after OpenSSL has closed the library, and a fork handler can't be
+    // unloaded.
     println!("cargo::rustc-cdylib-link-arg=-Wl,-z,nodelete");
 }

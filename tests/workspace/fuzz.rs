@@ -1,6 +1,6 @@
-//! What a peer may send, without a fuzzer: the inputs that `fuzz/corpus` keeps, these with some bytes changed, and
-//! random ones. Templates and parameters have the same in `pkcs11-shim/src/fuzzing/tests.rs`, since nothing else
-//! enters the module there.
+//! What a peer may send, without a fuzzer: the inputs that `fuzz/corpus` keeps, these with some bytes
+//! changed, and random ones. Templates and parameters have the same in `pkcs11-shim/src/fuzzing/tests.rs`,
+//! since nothing else enters the module there.
 
 #[path = "../../fuzz/targets/checking.rs"]
 mod checking;

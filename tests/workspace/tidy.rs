@@ -185,8 +185,9 @@ fn each_attack_has_a_test() {
     assert_none(&untested, "no test's doc comment cites the id of:");
 }
 
-/// Code and documentation cite only documents that a reader finds here, by the path from the root or from the citing file's folder. Code
-/// that reads a page may also name it within `docs/`. Web addresses are other people's documents.
+/// Code and documentation cite only documents that a reader finds here, by the path from the root or from the
+/// citing file's folder. Code that reads a page may also name it within `docs/`. Web addresses are other
+/// people's documents.
 #[test]
 fn cited_documents_exist() {
     let citing = [".rs", ".py", ".md", ".toml"];

@@ -1,11 +1,12 @@
 //! Which tests belong to which level, what they need, and which files they cover.
 //!
-//! A pattern names tests by the beginning of their ID: `aws` and `aws::kms::keys` for end-to-end tests, and `strongroom-node` or
-//! `strongroom-node sharing` for a crate and one of its test programs. The tests of a crate need no group. They belong to the default
-//! level, and run when the crate or one of its direct dependencies changes.
+//! A pattern names tests by the beginning of their ID: `aws` and `aws::kms::keys` for end-to-end tests, and
+//! `strongroom-node` or `strongroom-node sharing` for a crate and one of its test programs. The tests of a
+//! crate need no group. They belong to the default level, and run when the crate or one of its direct
+//! dependencies changes.
 //!
-//! A file that no group of the default level covers selects that whole level. So the crates that every test depends on, such as
-//! `crates/node/`, stand only in groups of the full level.
+//! A file that no group of the default level covers selects that whole level. So the crates that every test
+//! depends on, such as `crates/node/`, stand only in groups of the full level.
 
 use crate::conda::{OPENSSL_3_5, OTHER_JDKS, OTHER_OPENSSLS, TERRAFORM};
 use crate::needs::Need::{self, *};
@@ -20,8 +21,8 @@ pub(crate) struct Group {
     pub(crate) tests: &'static [&'static str],
     /// A group of the full level names only what it needs beyond the default group of its tests.
     pub(crate) needs: &'static [Need],
-    /// The files whose change selects the group: by the beginning of their path, or after `*` by its end. A file in `tests/` also
-    /// selects the tests of its own folder.
+    /// The files whose change selects the group: by the beginning of their path, or after `*` by its end. A
+    /// file in `tests/` also selects the tests of its own folder.
     pub(crate) paths: &'static [&'static str],
 }
 
@@ -30,7 +31,8 @@ pub(crate) struct Group {
 pub(crate) enum Level {
     /// At both levels, unless a group with [`Level::Full`] has them too.
     Default,
-    /// At both levels. At the full one they find `STRONGROOM_TEST_FULL`, and use larger counts or more versions.
+    /// At both levels. At the full one they find `STRONGROOM_TEST_FULL`, and use larger counts or more
+    /// versions.
     Larger(&'static str),
     /// Only at the full level.
     Full(&'static str),
@@ -465,7 +467,8 @@ pub(crate) const FIRST: &[&str] = &["jce", "explore", "packages", "strongroom-cl
 /// Tests that may take an hour. Any other may take ten minutes.
 pub(crate) const VERY_LONG: &[&str] = &["explore::whole_catalog", "aws::private_ca::clients::terraform"];
 
-/// Returns whether a pattern names a test. Only one with `::` may end within a word, so that `strongroom` isn't `strongroom-node`.
+/// Returns whether a pattern names a test. Only one with `::` may end within a word, so that `strongroom`
+/// isn't `strongroom-node`.
 pub(crate) fn matches(pattern: &str, id: &str) -> bool {
     id.strip_prefix(pattern)
         .is_some_and(|rest| pattern.contains("::") || rest.is_empty() || rest.starts_with([' ', ':']))

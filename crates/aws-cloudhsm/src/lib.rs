@@ -1,7 +1,7 @@
 //! The AWS API `cloudhsmv2`: its operations, and the clusters, HSMs and backups behind them.
 //!
-//! [`shapes`] has the inputs and outputs of the 18 operations. [`resources::ResourceManager`] carries them out, as a
-//! [`Service`](strongroom_aws::Service) with the table [`OPERATIONS`].
+//! [`shapes`] has the inputs and outputs of the 18 operations. [`resources::ResourceManager`] carries them
+//! out, as a [`Service`](strongroom_aws::Service) with the table [`OPERATIONS`].
 
 #![forbid(unsafe_code)]
 

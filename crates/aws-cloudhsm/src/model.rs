@@ -53,7 +53,8 @@ pub(crate) static DELETE_HSM: &[Member] = &[
     optional("EniIp", Shape::Text(&IP_ADDRESS)),
 ];
 
-/// `GetResourcePolicy` and `DeleteResourcePolicy`. The member is optional in the model, but a call without it has no effect.
+/// `GetResourcePolicy` and `DeleteResourcePolicy`. The member is optional in the model, but a call without it
+/// has no effect.
 pub(crate) static ONE_RESOURCE: &[Member] = &[required("ResourceArn", Shape::Text(&CLOUDHSM_ARN))];
 
 pub(crate) static PUT_RESOURCE_POLICY: &[Member] =

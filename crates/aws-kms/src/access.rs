@@ -199,7 +199,8 @@ pub(crate) fn denied(caller: &Caller, action: &str, place: &KeyPlace) -> Excepti
     ))
 }
 
-/// Returns the error for a caller whom a statement of the policy denies an action. Only the key's own account learns that.
+/// Returns the error for a caller whom a statement of the policy denies an action. Only the key's own account
+/// learns that.
 fn explicitly_denied(caller: &Caller, action: &str, place: &KeyPlace) -> Exception {
     errors::access_denied(format!(
         "User: {} is not authorized to perform: kms:{action} on resource: {} with an explicit deny in a resource-based policy",

@@ -119,7 +119,8 @@ fn entry(place: &AliasPlace, alias: &Alias) -> Value {
     })
 }
 
-/// Returns whether an alias can move from one key to another: both are symmetric, asymmetric or for HMAC, and have the same usage.
+/// Returns whether an alias can move from one key to another: both are symmetric, asymmetric or for HMAC, and
+/// have the same usage.
 fn can_replace(old: &Core, new: &Core) -> bool {
     // The usage of keys for HMAC is theirs alone.
     (old.spec.is_asymmetric(), old.usage) == (new.spec.is_asymmetric(), new.usage)

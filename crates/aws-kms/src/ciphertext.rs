@@ -1,8 +1,8 @@
 //! The format of ciphertexts of symmetric keys.
 //!
-//! A ciphertext has the byte 1, the id of the key material (32 bytes), and the output of the cluster's AES-256-GCM: initialisation
-//! vector (12 bytes), encrypted data, and tag (16 bytes). The additional data is authenticated, and isn't in the ciphertext: the byte
-//! and the id, the key's id, and the encryption context.
+//! A ciphertext has the byte 1, the id of the key material (32 bytes), and the output of the cluster's
+//! AES-256-GCM: initialisation vector (12 bytes), encrypted data, and tag (16 bytes). The additional data is
+//! authenticated, and isn't in the ciphertext: the byte and the id, the key's id, and the encryption context.
 
 use crate::access::Context;
 
@@ -33,7 +33,8 @@ pub(crate) fn write(material: &str, sealed: &[u8]) -> Vec<u8> {
     [&header(material)[..], sealed].concat()
 }
 
-/// Returns the additional data for the cluster. Each text follows its length, so that no two contexts have the same bytes.
+/// Returns the additional data for the cluster. Each text follows its length, so that no two contexts have
+/// the same bytes.
 pub(crate) fn additional_data(material: &str, key_id: &str, context: &Context) -> Vec<u8> {
     let mut data = header(material);
     let mut add = |text: &str| {

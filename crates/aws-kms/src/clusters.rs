@@ -10,7 +10,8 @@ pub const KMS_USER: &str = "kmsuser";
 
 /// The clusters of a daemon.
 pub trait Clusters: Send + Sync {
-    /// Returns KMS's own cluster. Its first use creates it if it doesn't exist, with this password for [`KMS_USER`].
+    /// Returns KMS's own cluster. Its first use creates it if it doesn't exist, with this password for
+    /// [`KMS_USER`].
     fn own(&self, password: Blob) -> LazyHsm;
 
     /// Returns a customer's cluster, or `None` if the account has no such cluster in the region.

@@ -1,5 +1,5 @@
-//! The condition keys of AWS KMS, and their values for a call (AWS KMS Developer Guide, "AWS KMS condition keys":
-//! <https://docs.aws.amazon.com/kms/latest/developerguide/conditions-kms.html>).
+//! The condition keys of AWS KMS, and their values for a call (AWS KMS Developer Guide, "AWS KMS condition
+//! keys": <https://docs.aws.amazon.com/kms/latest/developerguide/conditions-kms.html>).
 
 mod global;
 
@@ -63,8 +63,8 @@ const PAIRS: &[&str] = &["GenerateDataKeyPair", "GenerateDataKeyPairWithoutPlain
 const SIGNATURES: &[&str] = &["Sign", "Verify"];
 const WRAPPING: &[&str] = &["GetParametersForImport"];
 
-/// The condition keys without `kms:`, the permissions for which they have values, and where these come from. `CreateKey` isn't in the
-/// list, because no key's policy is asked about it.
+/// The condition keys without `kms:`, the permissions for which they have values, and where these come from.
+/// `CreateKey` isn't in the list, because no key's policy is asked about it.
 const KEYS: &[(&str, &[&str], Source)] = &[
     ("BypassPolicyLockoutSafetyCheck", &["PutKeyPolicy"], Member("/BypassPolicyLockoutSafetyCheck")),
     ("CallerAccount", ALL, Other(|about| one(&about.call.caller.account))),
@@ -252,7 +252,8 @@ fn one(value: impl ToString) -> Values {
     Some(vec![value.to_string()])
 }
 
-/// Returns the values of a member as texts. Times are in whole seconds, which dates and numbers can be compared with.
+/// Returns the values of a member as texts. Times are in whole seconds, which dates and numbers can be
+/// compared with.
 fn texts(value: &Value) -> Values {
     match value {
         Value::String(text) => one(text),
@@ -263,7 +264,8 @@ fn texts(value: &Value) -> Values {
     }
 }
 
-/// Returns the value of the pair with a name, whose case doesn't matter. Several names can differ only in case.
+/// Returns the value of the pair with a name, whose case doesn't matter. Several names can differ only in
+/// case.
 fn named<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>, name: &str) -> Values {
     let fits = |(key, _): &(&str, &str)| key.to_lowercase() == name.to_lowercase();
     Some(pairs.into_iter().filter(fits).map(|(_, value)| value.to_owned()).collect())

@@ -53,8 +53,8 @@ impl Kms {
         }
     }
 
-    /// Returns the connection to a connected key store's cluster. It's a new one after a restart of the daemon, and after another
-    /// machine has changed the password.
+    /// Returns the connection to a connected key store's cluster. It's a new one after a restart of the
+    /// daemon, and after another machine has changed the password.
     fn hsm_of_store(&self, id: &str) -> Result<Arc<Hsm>, Exception> {
         let store = self.records.read().stores.get(id).cloned();
         let cut = || errors::invalid_state("KMS cannot communicate with your CloudHSM cluster.");
@@ -175,7 +175,8 @@ impl Kms {
         })
     }
 
-    /// Connects and disconnects the key stores that wait for it. One machine does it for all, but each has connections to end.
+    /// Connects and disconnects the key stores that wait for it. One machine does it for all, but each has
+    /// connections to end.
     pub(crate) fn work_on_stores(&self) -> Result<(), Exception> {
         let stores: Vec<_> = self.records.read().stores.values().cloned().collect();
         let leads = self.records.leads();

@@ -1,4 +1,5 @@
-//! Keys in external key stores. KMS encrypts with its own key material first, and the proxy encrypts the result.
+//! Keys in external key stores. KMS encrypts with its own key material first, and the proxy encrypts the
+//! result.
 
 use base64ct::{Base64, Encoding};
 use serde_json::{Value, json};

@@ -125,7 +125,8 @@ impl KeyState {
 mod tests {
     use super::*;
 
-    /// The table's rows about imported key material. AWS's has no entry for `Unavailable`, which no such key can be.
+    /// The table's rows about imported key material. AWS's has no entry for `Unavailable`, which no such key
+    /// can be.
     #[test]
     fn states_allow_imports_as_on_aws() {
         use KeyState as S;

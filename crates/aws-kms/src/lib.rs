@@ -1,8 +1,9 @@
 //! The AWS KMS API. Records of keys, policies and grants are in a store; key material is in clusters.
 //!
-//! [`Kms`] is a service of the AWS API. `model.rs` has the inputs of its operations, and `service.rs` the table of them. Each
-//! operation is a method in the file of its subject. `access.rs` finds the key that a call names, and decides whether the caller may
-//! use it. `connections.rs` reaches the clusters, and `ciphertext.rs` has the format of ciphertexts.
+//! [`Kms`] is a service of the AWS API. `model.rs` has the inputs of its operations, and `service.rs` the
+//! table of them. Each operation is a method in the file of its subject. `access.rs` finds the key that a
+//! call names, and decides whether the caller may use it. `connections.rs` reaches the clusters, and
+//! `ciphertext.rs` has the format of ciphertexts.
 
 #![forbid(unsafe_code)]
 

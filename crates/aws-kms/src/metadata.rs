@@ -70,9 +70,10 @@ impl Kms {
     }
 }
 
-/// Returns when the first imported key material of a key expires, because the key needs all of it (AWS KMS API Reference, "KeyMetadata",
-/// `ValidTo`: <https://docs.aws.amazon.com/kms/latest/APIReference/API_KeyMetadata.html>). It's `Some(None)` if none expires, and `None` if
-/// the key has no imported key material.
+/// Returns when the first imported key material of a key expires, because the key needs all of it (AWS KMS
+/// API Reference, "KeyMetadata", `ValidTo`:
+/// <https://docs.aws.amazon.com/kms/latest/APIReference/API_KeyMetadata.html>). It's `Some(None)` if none
+/// expires, and `None` if the key has no imported key material.
 fn first_end(materials: &[Material], now: Timestamp) -> Option<Option<Timestamp>> {
     let used = materials.iter().filter(|material| material.since.is_some() && material.is_there(now));
     let ends = used.filter_map(|material| material.import.as_ref()).map(|import| import.valid_to);

@@ -135,8 +135,8 @@ impl Kms {
     }
 }
 
-/// Refuses the conditions that AWS KMS refuses in key policies: on tags and aliases of the key, and those that hold for requests without
-/// the one name that they are about.
+/// Refuses the conditions that AWS KMS refuses in key policies: on tags and aliases of the key, and those
+/// that hold for requests without the one name that they are about.
 fn check_conditions(policy: &Policy) -> Result<(), Exception> {
     for key in policy.condition_keys() {
         let name = key.name.to_ascii_lowercase();

@@ -1,7 +1,8 @@
 //! The client of external key stores' proxies (AWS KMS External Keystore (XKS) Proxy API Specification:
 //! <https://github.com/aws/aws-kms-xksproxy-api-spec>).
 //!
-//! Callers of the API choose a proxy's host name, so KMS only calls those in the configuration, at the addresses given there.
+//! Callers of the API choose a proxy's host name, so KMS only calls those in the configuration, at the
+//! addresses given there.
 
 mod error;
 
@@ -50,8 +51,9 @@ impl Proxies {
         Self(proxies.iter().map(|proxy| (proxy.host.to_ascii_lowercase(), agent(proxy))).collect())
     }
 
-    /// Calls an operation of a proxy, and calls once more if it's late, as AWS does (AWS KMS Developer Guide, "Monitor external key
-    /// stores": <https://docs.aws.amazon.com/kms/latest/developerguide/xks-monitoring.html>).
+    /// Calls an operation of a proxy, and calls once more if it's late, as AWS does (AWS KMS Developer Guide,
+    /// "Monitor external key stores":
+    /// <https://docs.aws.amazon.com/kms/latest/developerguide/xks-monitoring.html>).
     pub(crate) fn call(
         &self,
         proxy: &ProxyRecord,

@@ -1,9 +1,10 @@
-//! Encryption for a recipient in a Nitro enclave: answers then have the secret for the enclave's public key only.
+//! Encryption for a recipient in a Nitro enclave: answers then have the secret for the enclave's public key
+//! only.
 //!
-//! The attestation document says which key that is (AWS Nitro Enclaves User Guide, "Cryptographic attestation":
-//! <https://docs.aws.amazon.com/enclaves/latest/user/verify-root.html>). The answer is a CMS EnvelopedData (RFC 5652 section 6.1) with
-//! RSAES-OAEP and AES-256-CBC. Strongroom doesn't check who signed the document, because enclaves in tests have no hardware that
-//! signs.
+//! The attestation document says which key that is (AWS Nitro Enclaves User Guide, "Cryptographic
+//! attestation": <https://docs.aws.amazon.com/enclaves/latest/user/verify-root.html>). The answer is a CMS
+//! EnvelopedData (RFC 5652 section 6.1) with RSAES-OAEP and AES-256-CBC. Strongroom doesn't check who signed
+//! the document, because enclaves in tests have no hardware that signs.
 
 use ciborium::Value as Cbor;
 use rsa::pkcs8::DecodePublicKey;
@@ -25,8 +26,8 @@ pub(crate) struct Recipient {
     attestation_document: Option<Bytes>,
 }
 
-/// Adds a secret to an answer as `member`, or encrypted if the request names a recipient. Like AWS's, answers for recipients don't name
-/// the key material.
+/// Adds a secret to an answer as `member`, or encrypted if the request names a recipient. Like AWS's, answers
+/// for recipients don't name the key material.
 pub(crate) fn add_secret(
     answer: &mut Value,
     member: &str,
@@ -83,8 +84,8 @@ fn public_key(document: &[u8]) -> Option<RsaPublicKey> {
     RsaPublicKey::from_public_key_der(member(&content(document)?, "public_key")?.as_bytes()?).ok()
 }
 
-/// Returns a register of an attestation document, in hexadecimal digits. `name` is what follows `kms:RecipientAttestation:` in the
-/// condition key, in lower case.
+/// Returns a register of an attestation document, in hexadecimal digits. `name` is what follows
+/// `kms:RecipientAttestation:` in the condition key, in lower case.
 pub(crate) fn measurement(document: &[u8], name: &str) -> Option<String> {
     let (registers, number) = match (name.strip_prefix("pcr"), name.strip_prefix("nitrotpmpcr")) {
         (Some(number), _) => ("pcrs", number),

@@ -1,4 +1,5 @@
-//! The records of KMS. They are stored as JSON, so a member that is added later is an `Option` or has a default.
+//! The records of KMS. They are stored as JSON, so a member that is added later is an `Option` or has a
+//! default.
 
 use std::collections::BTreeMap;
 
@@ -195,7 +196,8 @@ pub(crate) struct GrantConstraints {
     pub(crate) source_arn: Option<String>,
 }
 
-/// Reads a constraint. An empty one is none: clients such as Terraform send it for the constraint that they don't use.
+/// Reads a constraint. An empty one is none: clients such as Terraform send it for the constraint that they
+/// don't use.
 fn with_content<'de, D: Deserializer<'de>>(from: D) -> Result<Option<BTreeMap<String, String>>, D::Error> {
     let pairs = Option::<BTreeMap<String, String>>::deserialize(from)?;
     Ok(pairs.filter(|pairs| !pairs.is_empty()))

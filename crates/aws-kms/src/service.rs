@@ -162,8 +162,8 @@ impl HostedService for Kms {
     }
 }
 
-/// Drops the answer to a dry run. The call was carried out, because only that finds every error. Operations that change something end before
-/// they do.
+/// Drops the answer to a dry run. The call was carried out, because only that finds every error. Operations
+/// that change something end before they do.
 fn dry_run(mut answer: Value) -> Exception {
     wipe(&mut answer);
     errors::dry_run()

@@ -152,9 +152,9 @@ impl Kms {
     }
 }
 
-/// Returns whether the message takes the place of the digest that the algorithm computes. Ed25519ph hashes it nevertheless: what the caller
-/// has hashed once is hashed again (AWS KMS API Reference, "Sign", `MessageType`:
-/// <https://docs.aws.amazon.com/kms/latest/APIReference/API_Sign.html>).
+/// Returns whether the message takes the place of the digest that the algorithm computes. Ed25519ph hashes it
+/// nevertheless: what the caller has hashed once is hashed again (AWS KMS API Reference, "Sign",
+/// `MessageType`: <https://docs.aws.amazon.com/kms/latest/APIReference/API_Sign.html>).
 fn is_digested(input: &SignInput) -> bool {
     input.message_type.as_deref() == Some("DIGEST") && input.signing_algorithm != "ED25519_PH_SHA_512"
 }

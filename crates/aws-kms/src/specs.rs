@@ -180,7 +180,8 @@ impl KeySpec {
         }
     }
 
-    /// Returns the mechanism that generates keys, and the attributes that it needs: in the public key if there is one.
+    /// Returns the mechanism that generates keys, and the attributes that it needs: in the public key if
+    /// there is one.
     pub(crate) fn generation(self) -> (Mechanism, Attributes) {
         let (mechanism, attributes) = match self {
             Self::SymmetricDefault => (MechanismType::AES_KEY_GEN, Attributes::new().with(A::VALUE_LEN, 32)),
@@ -225,7 +226,8 @@ impl KeySpec {
         }
     }
 
-    /// Returns the attributes for the usages of a key's halves: of the public or only key, and of the private key.
+    /// Returns the attributes for the usages of a key's halves: of the public or only key, and of the private
+    /// key.
     pub(crate) fn usage_attributes(self, usage: KeyUsage) -> (&'static [A], &'static [A]) {
         match (usage, self.is_asymmetric()) {
             (KeyUsage::EncryptDecrypt, true) => (&[A::ENCRYPT], &[A::DECRYPT]),

@@ -53,8 +53,8 @@ pub(crate) enum Entry {
 }
 
 impl Kms {
-    /// Makes the changes that `plan` decides on, by one commit, and returns its result. Changes wait for each other. If another
-    /// machine was faster, `plan` decides again.
+    /// Makes the changes that `plan` decides on, by one commit, and returns its result. Changes wait for each
+    /// other. If another machine was faster, `plan` decides again.
     pub(crate) fn change<T>(
         &self,
         plan: impl FnMut(&State) -> Result<(Vec<Entry>, T), Exception>,

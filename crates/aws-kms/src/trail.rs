@@ -23,7 +23,8 @@ use crate::records::KeyPlace;
 use form::{in_other_region, of_call, of_kms};
 pub(crate) use members::parameters;
 
-/// The greatest size of a file, in bytes. Then it gets the ending `.1`, and replaces the earlier one with that.
+/// The greatest size of a file, in bytes. Then it gets the ending `.1`, and replaces the earlier one with
+/// that.
 const MAX_FILE: u64 = 64 * 1024 * 1024;
 
 /// What KMS does after a change of something that multi-region keys share.

@@ -61,8 +61,8 @@ pub(crate) struct Paging {
 impl Paging {
     /// Returns the answer with a page of a list.
     ///
-    /// `list` identifies the list, so that a marker works for the same one only. `items` returns the items after a key, with their
-    /// keys, in order. `name` is the member with the items.
+    /// `list` identifies the list, so that a marker works for the same one only. `items` returns the items
+    /// after a key, with their keys, in order. `name` is the member with the items.
     pub(crate) fn answer<I: Iterator<Item = (String, Value)>>(
         &self,
         list: &str,

@@ -139,8 +139,8 @@ impl Kms {
         due
     }
 
-    /// Deletes a key with its aliases and grants, and its material if no other region has the key. Does nothing if somebody has
-    /// cancelled the deletion.
+    /// Deletes a key with its aliases and grants, and its material if no other region has the key. Does
+    /// nothing if somebody has cancelled the deletion.
     fn delete(&self, place: &KeyPlace, now: Timestamp) -> Result<(), Exception> {
         let deleted = self.change(|state| {
             let is_due = |found: &Found| {

@@ -1,5 +1,5 @@
-//! A proxy of an external key store, with the keys of a cluster: AWS KMS can use them (AWS KMS External Keystore (XKS) Proxy API
-//! Specification: <https://github.com/aws/aws-kms-xksproxy-api-spec>).
+//! A proxy of an external key store, with the keys of a cluster: AWS KMS can use them (AWS KMS External
+//! Keystore (XKS) Proxy API Specification: <https://github.com/aws/aws-kms-xksproxy-api-spec>).
 
 use std::sync::Arc;
 
@@ -68,7 +68,8 @@ struct Decrypt {
 }
 
 impl XksServer {
-    /// Creates the proxy. `config` has the accepted credentials, `prefix` is the part of the path before `/kms/xks/v1`.
+    /// Creates the proxy. `config` has the accepted credentials, `prefix` is the part of the path before
+    /// `/kms/xks/v1`.
     pub fn new(config: ApiConfig, prefix: &str, cluster: LazyHsm) -> Self {
         let path = format!("{}{PATH}", prefix.trim_end_matches('/'));
         Self { access: Access::new(config), path, cluster }
@@ -155,7 +156,8 @@ impl XksServer {
             "authenticationTag": Base64::encode_string(tag),
         });
         if vouches {
-            // The digest comes before the trial, so that a later change of the bytes doesn't fit it (Appendix C of the specification).
+            // The digest comes before the trial, so that a later change of the bytes doesn't fit it (Appendix
+            // C of the specification).
             let parts = [aad.as_slice(), iv, ciphertext, tag];
             let digest = parts.iter().fold(Sha256::new(), Digest::chain_update).finalize();
             if hsm.open(&key, &aad, &sealed).map_err(xks_error)? != request.plaintext.0 {

@@ -73,8 +73,9 @@ pub(crate) enum Scheme {
     Ecdsa,
 }
 
-/// The algorithms that sign a digest (RFC 3279, RFC 4055, RFC 5758). AWS documents no least strength for CSRs and imported chains, so
-/// those can have SHA-1. DSA is missing, because the check of one key would take a tenth of a second.
+/// The algorithms that sign a digest (RFC 3279, RFC 4055, RFC 5758). AWS documents no least strength for CSRs
+/// and imported chains, so those can have SHA-1. DSA is missing, because the check of one key would take a
+/// tenth of a second.
 pub(crate) const DIGESTING: [(Oid, Scheme, Hash, MechanismType); 15] = {
     use Hash::{Sha1, Sha224, Sha256, Sha384, Sha512};
     use MechanismType as M;
@@ -113,7 +114,8 @@ pub(crate) fn hash_named(oid: &Oid) -> Option<Hash> {
 }
 
 impl KeyAlgorithm {
-    /// Returns the mechanism that generates such a key pair, and the attributes of its public key. Returns `None` for SM2.
+    /// Returns the mechanism that generates such a key pair, and the attributes of its public key. Returns
+    /// `None` for SM2.
     pub fn generation(self) -> Option<(Mechanism, Attributes)> {
         let (mechanism, attributes) = match self {
             Self::Rsa2048 => rsa(2048),

@@ -1,6 +1,7 @@
 //! The structures that certificates, CSRs, CRLs and OCSP share (RFC 5280 section 4.1).
 //!
-//! Those of the crate `x509-cert` sort the parts of a name, and refuse some object identifiers. These keep a client's bytes.
+//! Those of the crate `x509-cert` sort the parts of a name, and refuse some object identifiers. These keep a
+//! client's bytes.
 
 use std::collections::HashSet;
 use std::time::Duration;

@@ -12,7 +12,8 @@ use crate::{AuthorityType, PkiError, Result, import, oid};
 
 const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
 const END: &str = "-----END CERTIFICATE-----";
-/// The greatest number of certificates in `CertificateChain`. AWS supports five levels, and each level checks all names below it.
+/// The greatest number of certificates in `CertificateChain`. AWS supports five levels, and each level checks
+/// all names below it.
 const MAX_PARENTS: usize = 16;
 /// The longest serial number in bytes. RFC 5280 allows 20, which some authorities exceed.
 const MAX_SERIAL: usize = 64;
@@ -95,7 +96,8 @@ impl Chain {
         self.chain_text.as_deref()
     }
 
-    /// Returns the `CertificateChain` of an issued certificate: the issuer first, and no line feed at the end.
+    /// Returns the `CertificateChain` of an issued certificate: the issuer first, and no line feed at the
+    /// end.
     pub fn for_issued(&self) -> &str {
         &self.for_issued
     }
@@ -121,8 +123,9 @@ impl Chain {
     }
 }
 
-/// Returns how many authorities can follow below the first of some links, and the certificate that sets this limit. A negative number
-/// means that the first is one too many. Certificates that only renew a key don't count (RFC 5280 section 6.1.4).
+/// Returns how many authorities can follow below the first of some links, and the certificate that sets this
+/// limit. A negative number means that the first is one too many. Certificates that only renew a key don't
+/// count (RFC 5280 section 6.1.4).
 pub(crate) fn levels_below(links: &[Link]) -> Option<(i128, &Certificate)> {
     let mut between = 0;
     let limits = links.iter().filter_map(|Link { certificate, .. }| {
@@ -133,7 +136,8 @@ pub(crate) fn levels_below(links: &[Link]) -> Option<(i128, &Certificate)> {
     limits.min_by_key(|(left, _)| *left)
 }
 
-/// Checks the names of a certificate against the name constraints of the links above it. `members` are the sources of both.
+/// Checks the names of a certificate against the name constraints of the links above it. `members` are the
+/// sources of both.
 pub(crate) fn check_names(
     above: &[Link],
     subject: &Name,
@@ -193,7 +197,8 @@ fn text_of(file: &[u8], member: &str) -> Result<String> {
     decode(file).map(|text| text.to_string()).map_err(|why| malformed(member, &why.to_string()))
 }
 
-/// Decodes a text that has only certificates and blanks. Clients get this text back, and some of them fail on anything else.
+/// Decodes a text that has only certificates and blanks. Clients get this text back, and some of them fail on
+/// anything else.
 fn certificates(text: &str, member: &str) -> Result<Vec<Vec<u8>>> {
     if let Some(other) = blocks(text).iter().find(|block| block.label() != "CERTIFICATE") {
         return Err(malformed(

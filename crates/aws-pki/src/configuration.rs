@@ -71,7 +71,8 @@ impl Configuration {
     /// Checks everything that needs no key.
     ///
     /// # Errors
-    /// `InvalidArgs` if the algorithms don't suit each other, or the subject or an extension can't be encoded.
+    /// `InvalidArgs` if the algorithms don't suit each other, or the subject or an extension can't be
+    /// encoded.
     pub fn check(&self) -> Result<()> {
         self.key_algorithm.check_signs(self.signing_algorithm, &format!("{MEMBER}.SigningAlgorithm"))?;
         self.name()?;

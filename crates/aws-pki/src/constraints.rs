@@ -1,7 +1,7 @@
 //! Name constraints (RFC 5280 section 4.2.1.10).
 //!
-//! Each name becomes a key: bytes that begin with its most general part. A subtree is then a prefix of keys, and a binary search
-//! finds it. So many names and many subtrees don't multiply their costs.
+//! Each name becomes a key: bytes that begin with its most general part. A subtree is then a prefix of keys,
+//! and a binary search finds it. So many names and many subtrees don't multiply their costs.
 
 use std::net::IpAddr;
 
@@ -71,7 +71,8 @@ impl Constraints {
         Ok(Self { permitted: by_form(given.permitted)?, excluded: by_form(given.excluded)? })
     }
 
-    /// Checks a subject, and the e-mail addresses in it. The error describes the name that breaks the constraints.
+    /// Checks a subject, and the e-mail addresses in it. The error describes the name that breaks the
+    /// constraints.
     pub(crate) fn check_subject(&self, subject: &Name) -> Result<(), String> {
         if !subject.is_empty() && !self.allows(Form::Directory, || Some(subject.comparable())) {
             return Err(format!("the subject {}", shown(&subject.to_string())));

@@ -18,7 +18,8 @@ use crate::template::Role;
 use crate::usage::key_usage;
 use crate::{Order, Result, constraints};
 
-/// Returns the extensions of a certificate. `issuer` is `None` for a root's own; `from_api` is what the template lets pass.
+/// Returns the extensions of a certificate. `issuer` is `None` for a root's own; `from_api` is what the
+/// template lets pass.
 pub(crate) fn merged(
     order: &Order<'_>,
     issuer: Option<&Certificate>,
@@ -87,8 +88,8 @@ pub(crate) fn authority_key_id(issuer: &Certificate) -> der::Result<Extension> {
     Extension::new(oid::AUTHORITY_KEY_ID, false, &value)
 }
 
-/// Checks the structure of the extensions that most clients decode, because they refuse the whole certificate otherwise. The error
-/// continues a sentence that begins with the name of the member.
+/// Checks the structure of the extensions that most clients decode, because they refuse the whole certificate
+/// otherwise. The error continues a sentence that begins with the name of the member.
 pub(crate) fn check_readable(extension: &Extension) -> Result<(), String> {
     type Check = fn(&Extension) -> der::Result<()>;
     fn filled<T>(list: der::Result<Vec<T>>) -> der::Result<()> {

@@ -1,4 +1,5 @@
-//! The checks of an import (<https://docs.aws.amazon.com/privateca/latest/APIReference/API_ImportCertificateAuthorityCertificate.html>).
+//! The checks of an import
+//! (<https://docs.aws.amazon.com/privateca/latest/APIReference/API_ImportCertificateAuthorityCertificate.html>).
 
 use der::Decode;
 use strongroom_aws::shown;

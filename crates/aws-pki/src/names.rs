@@ -66,8 +66,8 @@ impl Name {
         addresses.map(|attribute| text(&attribute.value).unwrap_or_default())
     }
 
-    /// Returns bytes that are the same for names that match, whatever their case, blanks and types of text (RFC 5280 section 7.1).
-    /// They begin with those of each name above this one.
+    /// Returns bytes that are the same for names that match, whatever their case, blanks and types of text
+    /// (RFC 5280 section 7.1). They begin with those of each name above this one.
     pub(crate) fn comparable(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         for part in &self.parts {

@@ -148,7 +148,8 @@ impl OcspResponseStatus {
 impl Issuer<'_> {
     /// Creates the response about a certificate that the authority has issued.
     ///
-    /// The response has no certificates: the client has the issuer's, and Go's library would take one for that of a delegate.
+    /// The response has no certificates: the client has the issuer's, and Go's library would take one for
+    /// that of a delegate.
     ///
     /// # Errors
     /// `InvalidRequest` if the authority has no certificate.
@@ -179,7 +180,8 @@ impl Issuer<'_> {
     }
 }
 
-/// Returns the hashes by which a request can name the key of a SubjectPublicKeyInfo: SHA-1, SHA-256, SHA-384 and SHA-512.
+/// Returns the hashes by which a request can name the key of a SubjectPublicKeyInfo: SHA-1, SHA-256, SHA-384
+/// and SHA-512.
 pub fn key_hashes(public_key_info: &[u8]) -> Vec<Vec<u8>> {
     SubjectPublicKeyInfo::from_der(public_key_info)
         .map(|key| HASHES.map(|hash| key.hash(hash)).to_vec())

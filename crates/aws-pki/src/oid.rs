@@ -1,7 +1,7 @@
 //! Object identifiers.
 //!
-//! The type of the crate `der` holds arcs of 32 bits only, and no identifier below 2.999. Certificates also have those, and UUIDs
-//! below 2.25.
+//! The type of the crate `der` holds arcs of 32 bits only, and no identifier below 2.999. Certificates also
+//! have those, and UUIDs below 2.25.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -114,7 +114,8 @@ impl<'a> DecodeValue<'a> for Oid {
     fn decode_value<R: Reader<'a>>(reader: &mut R, header: Header) -> der::Result<Self> {
         let oid = Self(reader.read_slice(header.length())?.to_vec().into());
         let is_whole = oid.0.len() <= MAX_OID && oid.0.last().is_some_and(|last| *last < 0x80);
-        // With leading zeros, an extension would have two identifiers, and could pass the template under the second.
+        // With leading zeros, an extension would have two identifiers, and could pass the template under the
+        // second.
         if !is_whole || oid.arcs().any(|arc| arc.starts_with(&[0x80])) {
             return Err(reader.error(Self::TAG.value_error()));
         }

@@ -96,7 +96,8 @@ impl ApiPassthrough {
         all.extend(given.key_usage.as_ref().and_then(KeyUsage::extension).transpose()?);
         let purposes = each(&given.extended_key_usage, "ExtendedKeyUsage", ExtendedKeyUsage::oid)?;
         if !purposes.is_empty() {
-            // Clients refuse time stamps from a certificate whose extension isn't critical (RFC 3161 section 2.3).
+            // Clients refuse time stamps from a certificate whose extension isn't critical (RFC 3161 section
+            // 2.3).
             let is_critical = purposes == [Purpose::TimeStamps.oid()];
             all.push(Extension::new(oid::EXTENDED_KEY_USAGE, is_critical, &purposes)?);
         }

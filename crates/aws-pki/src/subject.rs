@@ -12,7 +12,8 @@ use crate::names::{self, Name};
 use crate::oid::{self, Oid};
 use crate::{PkiError, Result};
 
-/// Defines a structure of the API whose members are all optional. Absent members stay absent when it's stored or returned.
+/// Defines a structure of the API whose members are all optional. Absent members stay absent when it's stored
+/// or returned.
 macro_rules! optional_members {
     ($(#[$meta:meta])* $name:ident { $($(#[$about:meta])* $member:ident: $kind:ty,)+ }) => {
         $(#[$meta])*
@@ -85,7 +86,8 @@ struct EdiPartyName {
 impl Subject {
     /// Encodes the name in a member. Empty texts count as absent, so the name can be empty.
     pub(crate) fn name(&self, member: &str) -> Result<Name> {
-        // This is the order of AWS's certificates: <https://docs.aws.amazon.com/privateca/latest/userguide/PCACertInstall.html>.
+        // This is the order of AWS's certificates:
+        // <https://docs.aws.amazon.com/privateca/latest/userguide/PCACertInstall.html>.
         let standard = [
             (oid::COUNTRY, &self.country),
             (oid::ORGANIZATION, &self.organization),

@@ -1,4 +1,5 @@
-//! The templates of certificates (<https://docs.aws.amazon.com/privateca/latest/userguide/template-definitions.html>).
+//! The templates of certificates
+//! (<https://docs.aws.amazon.com/privateca/latest/userguide/template-definitions.html>).
 
 use std::fmt;
 
@@ -75,7 +76,8 @@ static FAMILIES: &[Family] = families! {
     "BlankRootCACertificate": Root, &[], &[], ANY_LENGTH, &[Api];
 };
 
-/// The templates that a policy can allow to other accounts (<https://docs.aws.amazon.com/privateca/latest/userguide/pca-rbp.html>).
+/// The templates that a policy can allow to other accounts
+/// (<https://docs.aws.amazon.com/privateca/latest/userguide/pca-rbp.html>).
 const FOR_OTHER_ACCOUNTS: [&str; 6] = [
     "EndEntityCertificate",
     "EndEntityClientAuthCertificate",
@@ -85,7 +87,8 @@ const FOR_OTHER_ACCOUNTS: [&str; 6] = [
     "SubordinateCACertificate_PathLen0",
 ];
 
-/// A template: the extensions that a certificate must have, and the sources of the others. The default is `EndEntityCertificate`.
+/// A template: the extensions that a certificate must have, and the sources of the others. The default is
+/// `EndEntityCertificate`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Template {
     pub(crate) family: &'static Family,
@@ -158,8 +161,8 @@ impl Template {
         matches!(self.family.purposes, [Code | Ocsp])
     }
 
-    /// Returns whether a certificate can name a CRL. Nobody can revoke a root, but mobile driving licences (ISO/IEC 18013-5) want
-    /// the extension, and AWS has the blank templates for them.
+    /// Returns whether a certificate can name a CRL. Nobody can revoke a root, but mobile driving licences
+    /// (ISO/IEC 18013-5) want the extension, and AWS has the blank templates for them.
     pub(crate) fn can_name_crl(self) -> bool {
         !self.is_root() || self.family.uses.is_empty()
     }

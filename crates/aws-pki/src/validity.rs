@@ -35,7 +35,8 @@ pub struct Validity {
     unit: Unit,
 }
 
-/// Returns the first and the last second of a certificate. `issuer_ends` is `None` for a root's own certificate, which has no limits.
+/// Returns the first and the last second of a certificate. `issuer_ends` is `None` for a root's own
+/// certificate, which has no limits.
 pub(crate) fn period(order: &Order<'_>, issuer_ends: Option<i64>) -> Result<(i64, i64)> {
     let end = order.validity.time(order.now, "Validity")?;
     let refused = |why: String| Err(PkiError::Validation(format!("Validity ends at {}, {why}.", date(end))));
@@ -97,7 +98,8 @@ impl Validity {
     }
 }
 
-/// Reads the digits of a GeneralizedTime or a UTCTime. As a number, the latter has lost the zeros at its start.
+/// Reads the digits of a GeneralizedTime or a UTCTime. As a number, the latter has lost the zeros at its
+/// start.
 fn end_date(digits: i64) -> Option<i64> {
     let two = |place: u32| u8::try_from(digits / 100_i64.pow(place) % 100).ok();
     let year = match u16::try_from(digits / 100_i64.pow(5)).ok()? {

@@ -12,7 +12,8 @@ use crate::oid;
 /// Why a signature isn't accepted.
 #[derive(Debug)]
 pub(crate) enum Unverified {
-    /// The key or the algorithm is unknown or damaged. The text continues a sentence that begins with the name of the signed object.
+    /// The key or the algorithm is unknown or damaged. The text continues a sentence that begins with the
+    /// name of the signed object.
     Unsupported(String),
     /// Another key has signed, or the content has changed.
     Wrong,

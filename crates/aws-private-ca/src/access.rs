@@ -81,7 +81,8 @@ impl Found {
 }
 
 impl PrivateCa {
-    /// Returns the authority that a call names, if the caller may perform the operation on it, and its state allows that.
+    /// Returns the authority that a call names, if the caller may perform the operation on it, and its state
+    /// allows that.
     pub(crate) fn find(&self, call: &ApiCall<'_>, rule: Rule) -> Result<Found, Exception> {
         self.find_in(&self.records.read(), call, rule)
     }

@@ -18,7 +18,8 @@ use crate::tags::{Tag, add_tags};
 use crate::view::AuthorityView;
 use crate::{DAY, PrivateCa, errors};
 
-/// The greatest number of an account's authorities in a region. Deleted ones count while they can be restored.
+/// The greatest number of an account's authorities in a region. Deleted ones count while they can be
+/// restored.
 const MAX_AUTHORITIES: usize = 200;
 /// How long a deleted authority can be restored by default, in days.
 const RESTORATION_DAYS: i64 = 30;
@@ -185,8 +186,8 @@ fn new_record(call: &ApiCall<'_>, input: CreateInput) -> Result<AuthorityRecord,
     })
 }
 
-/// Returns the authority that an earlier call has created with the same idempotency token. If there is none, checks that the account
-/// may have another.
+/// Returns the authority that an earlier call has created with the same idempotency token. If there is none,
+/// checks that the account may have another.
 fn earlier_or_room(state: &State, new: &AuthorityRecord) -> Result<Option<AuthorityArn>, Exception> {
     let now = new.created;
     let all = state.authorities.values().map(|authority| &authority.record);

@@ -17,7 +17,8 @@ use crate::state::{Entry, State};
 use crate::status::Rule;
 use crate::{PrivateCa, errors};
 
-/// The greatest number of an authority's certificates. AWS allows more without a complete CRL, but the daemon has all in memory.
+/// The greatest number of an authority's certificates. AWS allows more without a complete CRL, but the daemon
+/// has all in memory.
 const MAX_CERTIFICATES: usize = 1_000_000;
 
 #[derive(Deserialize)]
@@ -74,7 +75,8 @@ impl PrivateCa {
         let record = match known {
             Some(record) => record,
             None => {
-                // The records aren't locked while the cluster signs, so the state and the token are checked again.
+                // The records aren't locked while the cluster signs, so the state and the token are checked
+                // again.
                 let signed = self.sign_certificate(call, &found, template, &input)?;
                 self.change(|state| {
                     self.find_in(state, call, rule)?;

@@ -32,7 +32,8 @@ impl Keys {
         Self { hsm, unused: Mutex::default() }
     }
 
-    /// Generates the key of a new authority, and its CSR. Returns `None` if clusters don't have the algorithm.
+    /// Generates the key of a new authority, and its CSR. Returns `None` if clusters don't have the
+    /// algorithm.
     pub(crate) fn generate(
         &self,
         arn: &AuthorityArn,

@@ -1,8 +1,10 @@
-//! The AWS Private CA API. Records of authorities and certificates are in a store; the authorities' keys are in a cluster.
+//! The AWS Private CA API. Records of authorities and certificates are in a store; the authorities' keys are
+//! in a cluster.
 //!
-//! [`PrivateCa`] is a service of the AWS API. `model.rs` has the inputs of its operations, and `service.rs` the table of them. Each
-//! operation is a method in the file of its subject. `access.rs` finds the authority that a call names, and decides whether the caller
-//! may use it. `publishing/` serves CRLs and OCSP. The crate `strongroom-aws-pki` makes and checks everything that is X.509.
+//! [`PrivateCa`] is a service of the AWS API. `model.rs` has the inputs of its operations, and `service.rs`
+//! the table of them. Each operation is a method in the file of its subject. `access.rs` finds the authority
+//! that a call names, and decides whether the caller may use it. `publishing/` serves CRLs and OCSP. The
+//! crate `strongroom-aws-pki` makes and checks everything that is X.509.
 
 #![forbid(unsafe_code)]
 
@@ -95,7 +97,8 @@ impl PrivateCa {
         })
     }
 
-    /// Tells the service the address of its server. No certificate is issued before, because certificates can name that address.
+    /// Tells the service the address of its server. No certificate is issued before, because certificates can
+    /// name that address.
     pub fn listens_at(&self, address: SocketAddr) {
         let configured = self.config.revocation_url.clone();
         self.revocation_url.get_or_init(|| configured.unwrap_or_else(|| RevocationUrl::from(address)));

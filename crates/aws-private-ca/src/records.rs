@@ -100,7 +100,8 @@ pub(crate) struct Report {
     pub(crate) revocations: usize,
 }
 
-/// An imported certificate of an authority. Earlier ones stay, as the chains of what the authority has issued with them.
+/// An imported certificate of an authority. Earlier ones stay, as the chains of what the authority has issued
+/// with them.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct ImportRecord {
     pub(crate) certificate: String,

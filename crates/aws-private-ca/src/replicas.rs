@@ -1,4 +1,5 @@
-//! The operations for replicas in other regions, and for resources of other services. No authority here has any.
+//! The operations for replicas in other regions, and for resources of other services. No authority here has
+//! any.
 
 use serde_json::Value;
 use strongroom_aws::Exception;

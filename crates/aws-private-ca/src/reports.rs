@@ -1,5 +1,6 @@
-//! Audit reports: the lists of an authority's certificates, which AWS writes into a bucket (AWS Private CA User Guide, "Use audit
-//! reports with your private CA": <https://docs.aws.amazon.com/privateca/latest/userguide/PcaAuditReport.html>).
+//! Audit reports: the lists of an authority's certificates, which AWS writes into a bucket (AWS Private CA
+//! User Guide, "Use audit reports with your private CA":
+//! <https://docs.aws.amazon.com/privateca/latest/userguide/PcaAuditReport.html>).
 
 mod content;
 

@@ -1,5 +1,5 @@
-//! Policies for other accounts, and the permission of AWS Certificate Manager (AWS Private CA User Guide, "Resource-based policies":
-//! <https://docs.aws.amazon.com/privateca/latest/userguide/pca-rbp.html>).
+//! Policies for other accounts, and the permission of AWS Certificate Manager (AWS Private CA User Guide,
+//! "Resource-based policies": <https://docs.aws.amazon.com/privateca/latest/userguide/pca-rbp.html>).
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

@@ -1,5 +1,5 @@
-//! The states of an authority, and the operations that each allows (AWS Private CA User Guide, "Understand AWS Private CA CA status":
-//! <https://docs.aws.amazon.com/privateca/latest/userguide/PcaUpdateStatus.html>).
+//! The states of an authority, and the operations that each allows (AWS Private CA User Guide, "Understand
+//! AWS Private CA CA status": <https://docs.aws.amazon.com/privateca/latest/userguide/PcaUpdateStatus.html>).
 
 use strongroom_aws::{Exception, choices};
 

@@ -1,4 +1,5 @@
-//! What Private CA does by itself: it removes unused keys, and the authorities that can't be restored any more.
+//! What Private CA does by itself: it removes unused keys, and the authorities that can't be restored any
+//! more.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Access control. If credentials are configured, calls must be signed; otherwise everybody who reaches the port can call.
+//! Access control. If credentials are configured, calls must be signed; otherwise everybody who reaches the
+//! port can call.
 
 use hyper::HeaderMap;
 use strongroom_http::HttpRequest;
@@ -70,8 +71,8 @@ impl Access {
         Ok(Caller { account, region, identity, request_id: request_id.to_owned(), origin })
     }
 
-    /// Checks the host name of an unsigned call. Otherwise a web page could call the API through a DNS name that resolves to
-    /// this address.
+    /// Checks the host name of an unsigned call. Otherwise a web page could call the API through a DNS name
+    /// that resolves to this address.
     fn check_host(&self, headers: &HeaderMap, api: &Api) -> Result<(), Exception> {
         let host = text(headers, "host")?.unwrap_or_default();
         let name = match host.rsplit_once(':') {

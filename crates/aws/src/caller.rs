@@ -59,8 +59,8 @@ impl Caller {
         }
     }
 
-    /// Returns the unique id of the caller, as the condition key `aws:userid` has it: the account, or an id that follows from the ARN.
-    /// That of a role has the name of the session, which is the role's.
+    /// Returns the unique id of the caller, as the condition key `aws:userid` has it: the account, or an id
+    /// that follows from the ARN. That of a role has the name of the session, which is the role's.
     pub fn unique_id(&self) -> String {
         let Some(identity) = &self.identity else { return self.account.to_string() };
         let digest = Sha256::digest(self.arn());

@@ -9,8 +9,8 @@ use crate::{MAX_FILTER_VALUES, MAX_FILTERS, Member, Shape, Text, shown};
 /// The greatest number of problems in one response.
 const MAX_PROBLEMS: usize = 10;
 
-/// Checks the members of an input. Removes unknown members and those without a value, and converts texts that stand for
-/// booleans, so that the rest can be decoded as the operation's input.
+/// Checks the members of an input. Removes unknown members and those without a value, and converts texts that
+/// stand for booleans, so that the rest can be decoded as the operation's input.
 ///
 /// # Errors
 ///

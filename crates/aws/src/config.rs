@@ -15,7 +15,8 @@ pub const DEFAULT_PORT: u16 = 5556;
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ApiConfig {
-    /// The address, by default `127.0.0.1:5556`. An address outside of the loopback range requires credentials.
+    /// The address, by default `127.0.0.1:5556`. An address outside of the loopback range requires
+    /// credentials.
     pub listen: SocketAddr,
     /// The region of calls without one.
     pub region: Region,
@@ -81,8 +82,8 @@ pub struct Credential {
     pub session_token: Option<Secret>,
     /// Its account. By default [`ApiConfig::account`].
     pub account: Option<AccountId>,
-    /// The user or the role that key policies and grants name, such as `user/ann`. Without it the caller has the permissions of
-    /// every user and role of the account.
+    /// The user or the role that key policies and grants name, such as `user/ann`. Without it the caller has
+    /// the permissions of every user and role of the account.
     pub identity: Option<Identity>,
 }
 

@@ -1,4 +1,5 @@
-//! Handles one call, from the bytes of the request to those of the response. [`crate::server`] has the sockets.
+//! Handles one call, from the bytes of the request to those of the response. [`crate::server`] has the
+//! sockets.
 
 use std::sync::Arc;
 

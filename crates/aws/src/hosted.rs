@@ -10,8 +10,8 @@ use crate::{Exception, Service, Worker};
 /// The pause after a round of background work that failed.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 
-/// All that the daemon knows of a service. [`Service`] has its calls; this adds its records, its background work,
-/// and what can be wrong with it.
+/// All that the daemon knows of a service. [`Service`] has its calls; this adds its records, its background
+/// work, and what can be wrong with it.
 pub trait HostedService: Service {
     /// Returns the store with the service's records.
     fn store(&self) -> &Arc<dyn Store>;
@@ -25,7 +25,8 @@ pub trait HostedService: Service {
     /// Does the background work that is due. Returns how long to pause, unless the worker is woken.
     fn work(&self) -> Result<Duration, Exception>;
 
-    /// Returns the certificates that the service's clients rely on: the ARN of each, and its last valid second.
+    /// Returns the certificates that the service's clients rely on: the ARN of each, and its last valid
+    /// second.
     fn certificate_expiries(&self) -> Vec<(String, i64)> {
         Vec::new()
     }

@@ -1,5 +1,5 @@
-//! The keys of a service in a cluster. KMS, Private CA and the XKS proxy use them as any application would, and
-//! find them by label.
+//! The keys of a service in a cluster. KMS, Private CA and the XKS proxy use them as any application would,
+//! and find them by label.
 
 use std::sync::Arc;
 
@@ -21,8 +21,8 @@ const RECONNECT_MS: u64 = 1000;
 /// A service's connection to a cluster, as a crypto user. Dropping it logs out.
 pub struct Hsm(CryptoUser);
 
-/// Opens an [`Hsm`] when a service first needs it, and again when the user's password has changed. So a service
-/// whose password was refused recovers as soon as an officer has set the right one.
+/// Opens an [`Hsm`] when a service first needs it, and again when the user's password has changed. So a
+/// service whose password was refused recovers as soon as an officer has set the right one.
 pub struct LazyHsm {
     connect: Box<dyn Fn() -> std::result::Result<Hsm, String> + Send + Sync>,
     user_epoch: Box<dyn Fn() -> Option<u64> + Send + Sync>,
@@ -76,8 +76,8 @@ impl KeyName {
 }
 
 impl LazyHsm {
-    /// `connect` returns a connection that hasn't logged in, or why there is none. `user_epoch` returns the login
-    /// epoch of its user, or `None` if the cluster or the user doesn't exist.
+    /// `connect` returns a connection that hasn't logged in, or why there is none. `user_epoch` returns the
+    /// login epoch of its user, or `None` if the cluster or the user doesn't exist.
     pub fn new(
         connect: impl Fn() -> std::result::Result<Hsm, String> + Send + Sync + 'static,
         user_epoch: impl Fn() -> Option<u64> + Send + Sync + 'static,
@@ -88,7 +88,8 @@ impl LazyHsm {
     /// Returns the connection, or the error of `connect`.
     pub fn get(&self) -> std::result::Result<Arc<Hsm>, String> {
         let mut current = self.current.lock();
-        // Without an epoch the cluster may be lost, and `connect` would create an empty one in place of its backup.
+        // Without an epoch the cluster may be lost, and `connect` would create an empty one in place of its
+        // backup.
         if let Some((hsm, epoch)) = &*current
             && (self.user_epoch)().is_none_or(|now| Some(now) == *epoch)
         {
@@ -177,7 +178,8 @@ impl Hsm {
         let _ = self.send(Route::Of(handle), &Request::Destroy { handle });
     }
 
-    /// Generates a key pair whose private key can't leave the cluster. `size` has the attributes that the mechanism needs.
+    /// Generates a key pair whose private key can't leave the cluster. `size` has the attributes that the
+    /// mechanism needs.
     pub fn generate_pair(
         &self,
         key: &KeyName,

@@ -16,7 +16,8 @@ pub struct CaFileError {
     pub error: TlsError,
 }
 
-/// Trusts the authorities in a file, or else those that the system trusts. `member` names the file in the configuration.
+/// Trusts the authorities in a file, or else those that the system trusts. `member` names the file in the
+/// configuration.
 pub fn tls(ca_file: Option<&Path>, member: &'static str) -> Result<TlsConfig, CaFileError> {
     let roots = match ca_file {
         None => RootCerts::PlatformVerifier,

@@ -1,8 +1,9 @@
 //! Recognizes repeated calls, so that a retry doesn't create a second cluster.
 //!
-//! Clients repeat a call when the connection breaks or the response is late. All attempts have the same invocation id, and the
-//! client counts them. The first one is always carried out, because different calls can have one id, too: tests replace the function
-//! that makes ids. Its response is stored for some minutes. A later attempt waits for the former one, and gets its response.
+//! Clients repeat a call when the connection breaks or the response is late. All attempts have the same
+//! invocation id, and the client counts them. The first one is always carried out, because different calls
+//! can have one id, too: tests replace the function that makes ids. Its response is stored for some minutes.
+//! A later attempt waits for the former one, and gets its response.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -24,7 +25,8 @@ const LONGEST_ID: usize = 128;
 
 /// The headers with the invocation id. The second is that of the SDKs for PHP and Android.
 const IDS: [&str; 2] = ["amz-sdk-invocation-id", "aws-sdk-invocation-id"];
-/// The headers with the number of earlier attempts, such as `0/0/500`: of the same SDKs, and of the first ones for Java 2.
+/// The headers with the number of earlier attempts, such as `0/0/500`: of the same SDKs, and of the first
+/// ones for Java 2.
 const RETRIES: [&str; 2] = ["amz-sdk-retry", "aws-sdk-retry"];
 
 /// An attempt at a call.
@@ -51,7 +53,8 @@ impl Attempt {
     }
 }
 
-/// Returns whether the client says that it has sent the call before, as in `amz-sdk-request: attempt=2; max=3`.
+/// Returns whether the client says that it has sent the call before, as in
+/// `amz-sdk-request: attempt=2; max=3`.
 fn is_repeated(headers: &HeaderMap) -> bool {
     let pairs = text(headers, "amz-sdk-request").unwrap_or_default().split(';');
     let attempt = pairs.filter_map(|pair| pair.trim().strip_prefix("attempt=")).next();
@@ -79,7 +82,8 @@ struct Kept {
 }
 
 impl ResponseCache {
-    /// Calls `perform`, or returns the stored response if the attempt repeats an earlier one. Errors aren't stored.
+    /// Calls `perform`, or returns the stored response if the attempt repeats an earlier one. Errors aren't
+    /// stored.
     pub(crate) fn once(
         &self,
         attempt: Option<Attempt>,
@@ -107,7 +111,8 @@ impl ResponseCache {
 }
 
 impl Kept {
-    /// Returns the place of the former attempt's response if this one repeats it. Else it stores `own` as the place for the latest.
+    /// Returns the place of the former attempt's response if this one repeats it. Else it stores `own` as the
+    /// place for the latest.
     fn place(&mut self, attempt: &Attempt, own: &Slot, now: Instant) -> Option<Slot> {
         while let Some((since, id, oldest)) = self.order.front() {
             if self.order.len() < MOST && now.duration_since(*since) < KEPT {

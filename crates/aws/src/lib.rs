@@ -1,10 +1,11 @@
-//! What the APIs of AWS have in common: their protocols, signatures, access control, and the checks of requests.
+//! What the APIs of AWS have in common: their protocols, signatures, access control, and the checks of
+//! requests.
 //!
-//! Each API is a [`Service`]. An [`ApiServer`] checks a request against the service's model before it calls the service: types,
-//! lengths, patterns and required members. The service checks the rest.
+//! Each API is a [`Service`]. An [`ApiServer`] checks a request against the service's model before it calls
+//! the service: types, lengths, patterns and required members. The service checks the rest.
 //!
-//! A new service lists its operations with [`operations!`], and implements [`HostedService`] for the daemon. It uses
-//! [`tags`], [`paging`], [`stored`] for its records, and [`hsm`] for its keys.
+//! A new service lists its operations with [`operations!`], and implements [`HostedService`] for the daemon.
+//! It uses [`tags`], [`paging`], [`stored`] for its records, and [`hsm`] for its keys.
 
 #![forbid(unsafe_code)]
 

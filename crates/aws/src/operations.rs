@@ -2,9 +2,9 @@
 
 /// Defines `OPERATIONS`, and a function `dispatch` that calls the method of an operation.
 ///
-/// Each row has the operation's name, its method, the members of its input in the module `model`, and whether it
-/// changes anything. `dispatch(service, name, request)` calls `$invoke(service, request, method)`, which decodes the
-/// method's input and encodes its output.
+/// Each row has the operation's name, its method, the members of its input in the module `model`, and whether
+/// it changes anything. `dispatch(service, name, request)` calls `$invoke(service, request, method)`, which
+/// decodes the method's input and encodes its output.
 #[macro_export]
 macro_rules! operations {
     (

@@ -1,5 +1,5 @@
-//! Divides lists into pages. A page begins after the key of the previous page's last item, even if that item was
-//! deleted meanwhile.
+//! Divides lists into pages. A page begins after the key of the previous page's last item, even if that item
+//! was deleted meanwhile.
 
 use base64ct::{Base64UrlUnpadded, Encoding};
 use sha2::{Digest, Sha256};
@@ -8,8 +8,8 @@ const DIGEST_LEN: usize = 8;
 
 /// Identifies a list by its operation, account, region and filters.
 ///
-/// A token (`NextToken`, `Marker`) is only a position and gives no access. It has a digest of its list, so that
-/// the token of another list is refused instead of skipping items.
+/// A token (`NextToken`, `Marker`) is only a position and gives no access. It has a digest of its list, so
+/// that the token of another list is refused instead of skipping items.
 #[derive(Debug)]
 pub struct List(pub String);
 
@@ -37,7 +37,8 @@ impl List {
     }
 }
 
-/// Takes up to `limit` items, which come with their keys. Also returns the key of the last one, if more follow.
+/// Takes up to `limit` items, which come with their keys. Also returns the key of the last one, if more
+/// follow.
 pub fn take_page<K, T>(items: impl IntoIterator<Item = (K, T)>, limit: usize) -> (Vec<T>, Option<K>) {
     let mut items = items.into_iter();
     let (mut keys, page): (Vec<K>, Vec<T>) = items.by_ref().take(limit).unzip();

@@ -30,7 +30,8 @@ impl Parameters {
         self.0
     }
 
-    /// Returns the query as signatures cover it (IAM User Guide, "Create a signed AWS API request", canonical query string:
+    /// Returns the query as signatures cover it (IAM User Guide, "Create a signed AWS API request", canonical
+    /// query string:
     /// <https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_sigv-create-signed-request.html>).
     pub(crate) fn canonical(&self) -> String {
         let signed = self.0.iter().filter(|(name, _)| name != SIGNATURE);

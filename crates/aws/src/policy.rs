@@ -1,5 +1,5 @@
-//! IAM's policy language, as resources' policies use it (AWS IAM User Guide, "Grammar of the IAM JSON policy language":
-//! <https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_grammar.html>).
+//! IAM's policy language, as resources' policies use it (AWS IAM User Guide, "Grammar of the IAM JSON policy
+//! language": <https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_grammar.html>).
 
 mod condition;
 mod global;
@@ -52,7 +52,8 @@ pub struct AccessRequest<'a> {
     pub facts: Facts<'a>,
 }
 
-/// Returns the values of a condition key, whose name is in lower case. A request without the key has `None` or no value.
+/// Returns the values of a condition key, whose name is in lower case. A request without the key has `None`
+/// or no value.
 pub type Facts<'a> = &'a dyn Fn(&str) -> Option<Vec<String>>;
 
 /// A condition key in a policy.
@@ -129,7 +130,8 @@ struct RawStatement {
 }
 
 impl Policy {
-    /// Parses the policy of something in a region. It can have principals of another partition, which no caller is.
+    /// Parses the policy of something in a region. It can have principals of another partition, which no
+    /// caller is.
     ///
     /// # Errors
     ///
@@ -168,13 +170,15 @@ impl Policy {
             .flat_map(|statement| statement.conditions.iter().map(|condition| condition.key(&statement.name)))
     }
 
-    /// Returns what is wrong with the first principal of another partition than a region's. AWS refuses a new policy with one.
+    /// Returns what is wrong with the first principal of another partition than a region's. AWS refuses a new
+    /// policy with one.
     pub fn foreign_principal(&self, region: &Region) -> Option<String> {
         let mut principals = self.statements.iter().flat_map(|statement| statement.principals.all());
         principals.find_map(|principal| principal.violation(region))
     }
 
-    /// Returns the names of the statements that have no effect, because they lack an action, a resource or a principal.
+    /// Returns the names of the statements that have no effect, because they lack an action, a resource or a
+    /// principal.
     pub fn without_effect(&self) -> impl Iterator<Item = &str> {
         let lacks = |statement: &&Statement| {
             statement.actions.is_nothing()

@@ -87,7 +87,8 @@ impl Protocol {
         self.read_input(body, &[])
     }
 
-    /// Decodes the input of an operation. Those of its members that are bytes become Base64, as JSON has them.
+    /// Decodes the input of an operation. Those of its members that are bytes become Base64, as JSON has
+    /// them.
     pub(crate) fn read_input(self, body: &[u8], members: &[Member]) -> Result<Value, Exception> {
         if body.is_empty() {
             return Ok(Value::Object(Map::new()));
@@ -170,8 +171,8 @@ fn json_target<'a>(request: &HttpRequest<'a>, api: &Api) -> Result<&'a str, Exce
     operation.ok_or_else(|| unknown("The header X-Amz-Target is not for this service."))
 }
 
-/// Returns the operation in the path. Requires the header `smithy-protocol`, because web pages can't send it without this
-/// server's permission.
+/// Returns the operation in the path. Requires the header `smithy-protocol`, because web pages can't send it
+/// without this server's permission.
 fn cbor_target<'a>(request: &HttpRequest<'a>, api: &Api) -> Result<&'a str, Exception> {
     if api.cbor_namespace.is_none() {
         return Err(Exception::unknown_operation(format!(
@@ -223,7 +224,8 @@ fn describe_cbor_error(error: &ciborium::de::Error<std::io::Error>) -> String {
     }
 }
 
-/// Converts CBOR into JSON. Bytes that are left are in the wrong place, so they become a value that no member accepts.
+/// Converts CBOR into JSON. Bytes that are left are in the wrong place, so they become a value that no member
+/// accepts.
 fn plain(value: Cbor) -> Result<Value, Exception> {
     Ok(match value {
         Cbor::Bool(yes) => Value::Bool(yes),

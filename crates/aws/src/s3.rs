@@ -37,7 +37,8 @@ pub struct Object<'a> {
 }
 
 impl Object<'_> {
-    /// Returns the response with the object, or with the part that the header `Range` asks for. The server omits the body for `HEAD`.
+    /// Returns the response with the object, or with the part that the header `Range` asks for. The server
+    /// omits the body for `HEAD`.
     pub fn respond(&self, request: &HttpRequest<'_>) -> HttpResponse {
         let len = self.content.len();
         let modified =

@@ -1,4 +1,5 @@
-//! What AWS signature version 4 adds to a request: the header `Authorization`, or parameters of a presigned URL.
+//! What AWS signature version 4 adds to a request: the header `Authorization`, or parameters of a presigned
+//! URL.
 
 use std::fmt;
 

@@ -58,7 +58,8 @@ pub struct Operation {
     pub name: &'static str,
     /// The members of its input.
     pub input: &'static [Member],
-    /// Whether it creates, changes or deletes something. The response to a repeated call is that of the first one.
+    /// Whether it creates, changes or deletes something. The response to a repeated call is that of the first
+    /// one.
     pub changes: bool,
 }
 
@@ -110,8 +111,8 @@ pub trait Service: Send + Sync {
     /// Reports a call that failed before [`Self::perform`].
     fn refused(&self, _caller: &Caller, _operation: Operation, _exception: &Exception) {}
 
-    /// Answers a request that isn't a call of an operation, such as one for a CRL; `None` if the service has nothing at its path.
-    /// Nobody has checked who sent it.
+    /// Answers a request that isn't a call of an operation, such as one for a CRL; `None` if the service has
+    /// nothing at its path. Nobody has checked who sent it.
     fn fetch(&self, _request: &HttpRequest<'_>, _access: &Access) -> Option<HttpResponse> {
         None
     }

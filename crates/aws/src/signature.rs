@@ -31,7 +31,8 @@ impl Signed<'_> {
         self.headers.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(";")
     }
 
-    /// Returns the signature in hexadecimal. `scope` is day, region and service; `instant` is the header `X-Amz-Date`.
+    /// Returns the signature in hexadecimal. `scope` is day, region and service; `instant` is the header
+    /// `X-Amz-Date`.
     pub fn signature(&self, secret: &str, scope: [&str; 3], instant: &str) -> String {
         self.signature_with(&hex(&Sha256::digest(self.body)), secret, scope, instant)
     }

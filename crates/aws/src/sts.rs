@@ -52,8 +52,8 @@ impl Service for Sts {
     }
 }
 
-/// Returns the ARN that STS tells a caller. For a role, it's that of a session, which has the role's name as in
-/// [`Caller::unique_id`].
+/// Returns the ARN that STS tells a caller. For a role, it's that of a session, which has the role's name as
+/// in [`Caller::unique_id`].
 fn session_arn(caller: &Caller) -> String {
     match caller.identity.as_ref().map(Identity::parts) {
         Some(("role", name)) => {

@@ -57,8 +57,8 @@ impl Timestamp {
         format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z")
     }
 
-    /// Parses a time as people write it in policies: seconds since 1970, or a date such as `2026-11-22` with or without a time in UTC,
-    /// such as `T03:40:59Z`.
+    /// Parses a time as people write it in policies: seconds since 1970, or a date such as `2026-11-22` with
+    /// or without a time in UTC, such as `T03:40:59Z`.
     pub fn read(text: &str) -> Option<Self> {
         if let Ok(seconds) = text.parse::<u32>() {
             return Some(Self(i64::from(seconds) * 1000));

@@ -18,7 +18,8 @@ struct State {
 }
 
 impl Worker {
-    /// Calls `round` again and again until [`Self::stop`]. It returns how long to pause before the next round.
+    /// Calls `round` again and again until [`Self::stop`]. It returns how long to pause before the next
+    /// round.
     pub fn run(&self, mut round: impl FnMut() -> Duration) {
         while !self.is_stopped() {
             let pause = round();

@@ -25,7 +25,8 @@ pub(crate) fn error(exception: &Exception, request_id: &str) -> Vec<u8> {
     format!("<ErrorResponse xmlns=\"{NAMESPACE}\"><Error>{parts}</Error>{id}</ErrorResponse>").into_bytes()
 }
 
-/// Returns the name that an exception has in this protocol. Clients look for some of them, such as that for expired credentials.
+/// Returns the name that an exception has in this protocol. Clients look for some of them, such as that for
+/// expired credentials.
 pub(crate) fn code(name: &'static str) -> &'static str {
     match name {
         "IncompleteSignatureException" => "IncompleteSignature",

@@ -1,5 +1,5 @@
-//! Measures requests to a node that answers at once, or after the time that an operation takes. Prints the median and
-//! the 99th percentile in microseconds, and the requests per second.
+//! Measures requests to a node that answers at once, or after the time that an operation takes. Prints the
+//! median and the 99th percentile in microseconds, and the requests per second.
 //!
 //! Run with `cargo bench -p strongroom-client`; `-- <seconds>` sets the time per line.
 #![allow(clippy::print_stdout, reason = "a benchmark prints its results")]

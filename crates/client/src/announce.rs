@@ -1,4 +1,5 @@
-//! Announces calls of PKCS#11 functions to a daemon, for its fault plan or a recording, and reports them when they have ended.
+//! Announces calls of PKCS#11 functions to a daemon, for its fault plan or a recording, and reports them when
+//! they have ended.
 
 use std::sync::atomic::Ordering;
 use std::time::Instant;
@@ -32,7 +33,8 @@ pub struct Announced {
 }
 
 impl Client {
-    /// Announces a call, and waits as long as the daemon's fault plan says. `options` has its session and its route.
+    /// Announces a call, and waits as long as the daemon's fault plan says. `options` has its session and its
+    /// route.
     pub fn announce(&self, call: &AnnouncedCall, scope: Scope, options: SendOptions<'_>) -> Announced {
         let meets_plan = self.has_plan() && call.question == CallQuery::Verdict;
         if meets_plan {
@@ -77,12 +79,13 @@ impl Client {
         Announced { facts, failure }
     }
 
-    /// Makes calls go to the nodes in turn after a new plan, beginning with the first, so that the same calls always meet the same
-    /// nodes.
+    /// Makes calls go to the nodes in turn after a new plan, beginning with the first, so that the same calls
+    /// always meet the same nodes.
     fn follow_plan(&self, scope: Scope) {
         let plan = self.watch.flags() / NEXT_PLAN;
         let known = match scope {
-            // The turns begin with the first call of a slot or session, whatever the application calls before it.
+            // The turns begin with the first call of a slot or session, whatever the application calls before
+            // it.
             Scope::Module => self.watch.plan.load(Ordering::Relaxed),
             Scope::Cluster => self.watch.plan.swap(plan, Ordering::Relaxed),
         };
@@ -131,7 +134,8 @@ impl Client {
         }
     }
 
-    /// Returns the code with which AWS CloudHSM would refuse a request; `None` if it would carry it out, or nobody knows.
+    /// Returns the code with which AWS CloudHSM would refuse a request; `None` if it would carry it out, or
+    /// nobody knows.
     pub fn rehearse(&self, request: &Request, node: NodeId, options: SendOptions<'_>) -> Option<ReturnCode> {
         let library = options.extras.map(|extras| extras.library).unwrap_or_default();
         let extras = Extras { is_rehearsal: true, library, ..Extras::default() };

@@ -1,22 +1,24 @@
 //! Sends quick requests of several callers in one write, when there are more callers than cores.
 //!
-//! The system calls and wake-ups of a request take about as long as a signature. Requests in a batch share them. The
-//! callers on one core have a queue. The first one becomes the leader: it takes the requests that wait in the queue,
-//! sends them together with its own, reads the answers, hands them out, and makes the first caller that still waits
-//! the next leader. So each leader works for one batch only.
+//! The system calls and wake-ups of a request take about as long as a signature. Requests in a batch share
+//! them. The callers on one core have a queue. The first one becomes the leader: it takes the requests that
+//! wait in the queue, sends them together with its own, reads the answers, hands them out, and makes the
+//! first caller that still waits the next leader. So each leader works for one batch only.
 //!
-//! The rest of the client uses [`RequestBatcher::send`] and the methods of [`Batch`], nothing else. Without this module
-//! every request would be sent with [`Batch::empty`].
+//! The rest of the client uses [`RequestBatcher::send`] and the methods of [`Batch`], nothing else. Without
+//! this module every request would be sent with [`Batch::empty`].
 //!
-//! - Batching begins at two calls a core ([`InFlight::should_batch`](crate::wait::InFlight::should_batch)): with
-//!   fewer, a caller often finds a free core, and waiting for a leader costs more than its own system calls.
+//! - Batching begins at two calls a core ([`InFlight::should_batch`](crate::wait::InFlight::should_batch)):
+//!   with fewer, a caller often finds a free core, and waiting for a leader costs more than its own system
+//!   calls.
 //! - Only quick requests are batched, in limited number, so that no caller waits long for the others.
-//! - Each core has its own queue, since waking a thread on the same core is several times cheaper than on another.
-//! - A leader lets other threads on its core run before it takes the requests. Those that the last batch woke are
-//!   about to send their next request. If the last batch had one request only, the leader doesn't wait.
-//! - If another program uses the core meanwhile, and not only once, requests are sent without batches for a while.
-//!   The scheduler divides the core among the threads that want it, and callers that wait for one leader get a single
-//!   thread's share.
+//! - Each core has its own queue, since waking a thread on the same core is several times cheaper than on
+//!   another.
+//! - A leader lets other threads on its core run before it takes the requests. Those that the last batch woke
+//!   are about to send their next request. If the last batch had one request only, the leader doesn't wait.
+//! - If another program uses the core meanwhile, and not only once, requests are sent without batches for a
+//!   while. The scheduler divides the core among the threads that want it, and callers that wait for one
+//!   leader get a single thread's share.
 //! - A forked child has new queues ([`NodePool::in_child`](crate::node_pool::NodePool::in_child)).
 
 mod waker;
@@ -41,12 +43,13 @@ const QUEUES: usize = 64;
 const MAX_REQUESTS: usize = 16;
 /// The most bytes of other callers' requests in a batch. A single longer request is allowed.
 const MAX_BYTES: usize = 32 * 1024;
-/// How often a leader yields its core before it takes the requests. The threads that were woken with it may be
-/// anywhere in the core's run queue, so one yield lets only some of them queue their requests.
+/// How often a leader yields its core before it takes the requests. The threads that were woken with it may
+/// be anywhere in the core's run queue, so one yield lets only some of them queue their requests.
 const YIELDS: usize = 2;
 /// If a yield takes longer than this, another program used the core.
 const CORE_TAKEN: Duration = if cfg!(test) { Duration::MAX } else { Duration::from_micros(500) };
-/// Batching stops if it happens a second time within this many batches. Once may be a pause of a virtual machine.
+/// Batching stops if it happens a second time within this many batches. Once may be a pause of a virtual
+/// machine.
 const WATCHED_BATCHES: u32 = 256;
 /// How many requests are then sent without a batch.
 const UNBATCHED_REQUESTS: u32 = 4096;
@@ -112,9 +115,9 @@ enum Joined<'a> {
     Done(Outcome),
 }
 
-/// Requests of other callers that are sent along with the leader's. When it's dropped, also by a panic, the callers
-/// get their outcomes, and the first caller that still waits becomes the leader. A request without an outcome is sent
-/// by its caller.
+/// Requests of other callers that are sent along with the leader's. When it's dropped, also by a panic, the
+/// callers get their outcomes, and the first caller that still waits becomes the leader. A request without an
+/// outcome is sent by its caller.
 #[derive(Debug)]
 pub(crate) struct Batch<'a> {
     /// `None`: the leader's request is sent alone.
@@ -136,8 +139,9 @@ impl Default for RequestBatcher {
 }
 
 impl RequestBatcher {
-    /// Sends a request in a batch. The leader's caller runs `send`, which sends the leader's own request and the
-    /// batch. Other callers pass the `frame` of theirs on and wait. `only` is the only node that may get the request.
+    /// Sends a request in a batch. The leader's caller runs `send`, which sends the leader's own request and
+    /// the batch. Other callers pass the `frame` of theirs on and wait. `only` is the only node that may get
+    /// the request.
     pub(crate) fn send(
         &self,
         only: Option<NodeId>,
@@ -213,8 +217,8 @@ impl<'a> Batch<'a> {
         self.requests.is_empty()
     }
 
-    /// Appends the frames for a node to `out`. The leader's request has `number`, the others the numbers after it.
-    /// Requests that another node must get are sent back to their callers. Returns the last number.
+    /// Appends the frames for a node to `out`. The leader's request has `number`, the others the numbers
+    /// after it. Requests that another node must get are sent back to their callers. Returns the last number.
     pub(crate) fn write(&mut self, node: NodeId, mut number: u32, out: &mut Vec<u8>) -> u32 {
         let fits = |request: &Arc<BatchedRequest>| request.only.is_none_or(|only| only == node);
         if !self.requests.iter().all(fits) {
@@ -278,8 +282,8 @@ impl<'a> Batch<'a> {
 }
 
 impl Drop for Batch<'_> {
-    /// Wakes the next leader together with the callers that have their answers, so that their next requests can join
-    /// its batch.
+    /// Wakes the next leader together with the callers that have their answers, so that their next requests
+    /// can join its batch.
     fn drop(&mut self) {
         while !self.is_empty() {
             self.finish_next(Outcome::SendAlone);

@@ -1,8 +1,8 @@
 //! Limits how many requests with very long data are in flight to nodes on this machine.
 //!
-//! Such a request needs several buffers as long as its data, in the client and in the node. With more requests than
-//! cores, the threads take turns, and each finds that the others have pushed its buffers out of the caches. One request
-//! for each core uses the cores fully, and fewer connections keep large buffers.
+//! Such a request needs several buffers as long as its data, in the client and in the node. With more
+//! requests than cores, the threads take turns, and each finds that the others have pushed its buffers out of
+//! the caches. One request for each core uses the cores fully, and fewer connections keep large buffers.
 
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::Duration;

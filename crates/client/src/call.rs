@@ -1,4 +1,5 @@
-//! Shows the work of the libraries for OpenSSL and Java to fault plans and recordings, as calls of PKCS#11 functions.
+//! Shows the work of the libraries for OpenSSL and Java to fault plans and recordings, as calls of PKCS#11
+//! functions.
 
 use strongroom_model::{Handle, MechanismType, NodeId, Profile, Result, ReturnCode};
 use strongroom_wire::{AnnouncedCall, Argument, CallQuery, CallRecord, Request, Response};
@@ -44,8 +45,8 @@ impl Client {
         self.run(call, send, |node| if is_cloudhsm() { None } else { self.rehearse(request, node, options) })
     }
 
-    /// Runs a call unless the fault plan makes it fail, and records it. `run` gets the session for its requests, and also returns
-    /// the node that answered.
+    /// Runs a call unless the fault plan makes it fail, and records it. `run` gets the session for its
+    /// requests, and also returns the node that answered.
     ///
     /// # Errors
     ///
@@ -58,7 +59,8 @@ impl Client {
         self.run(call, run, |_| None)
     }
 
-    /// As [`Self::watched`]. `rehearse` returns the code with which AWS CloudHSM would refuse what a node has carried out.
+    /// As [`Self::watched`]. `rehearse` returns the code with which AWS CloudHSM would refuse what a node has
+    /// carried out.
     fn run<T>(
         &self,
         call: Call<'_>,

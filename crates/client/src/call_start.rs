@@ -19,7 +19,8 @@ impl CallStart {
         Self { since_1970, instant: Instant::now() }
     }
 
-    /// Returns the record of a call that ends now in this thread. The caller adds what it knows about the call.
+    /// Returns the record of a call that ends now in this thread. The caller adds what it knows about the
+    /// call.
     pub fn record(self, function: &str, result: ReturnCode) -> CallRecord {
         CallRecord {
             time: micros(self.since_1970),

@@ -13,8 +13,8 @@ use strongroom_wire::{Destination, SharedMemoryChannel, Stream, WakePolicy};
 
 use crate::descriptor::Guarded;
 
-/// A connected socket, with TLS or shared memory if the connection uses it. Dropping it closes the socket without a
-/// message to the node.
+/// A connected socket, with TLS or shared memory if the connection uses it. Dropping it closes the socket
+/// without a message to the node.
 #[derive(Debug)]
 pub(crate) struct Channel {
     stream: Guarded<Stream>,
@@ -34,7 +34,8 @@ impl Channel {
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` if the node isn't trusted or doesn't trust the client, with the reason; and those of the socket.
+    /// `PermissionDenied` if the node isn't trusted or doesn't trust the client, with the reason; and those
+    /// of the socket.
     pub(crate) fn secured(
         stream: Stream,
         tls: &ClientTls,
@@ -59,15 +60,15 @@ impl Channel {
         &self.stream
     }
 
-    /// Reports whether the application has left the socket's descriptor alone. Shared memory seldom uses the socket,
-    /// and checks the descriptor itself when it does.
+    /// Reports whether the application has left the socket's descriptor alone. Shared memory seldom uses the
+    /// socket, and checks the descriptor itself when it does.
     pub(crate) fn is_ours(&self) -> bool {
         self.is_shared() || self.stream.is_ours()
     }
 
-    /// Closes the sending half of a Unix socket. The node then drops the requests that it hasn't begun on, but keeps
-    /// the client's session objects until the connection is closed. Over TCP it would delete those, so there the
-    /// socket stays as it is. A late answer doesn't stay in the shared memory.
+    /// Closes the sending half of a Unix socket. The node then drops the requests that it hasn't begun on,
+    /// but keeps the client's session objects until the connection is closed. Over TCP it would delete those,
+    /// so there the socket stays as it is. A late answer doesn't stay in the shared memory.
     pub(crate) fn give_up(&self) {
         if let Some(memory_channel) = &self.memory_channel {
             memory_channel.abandon();
@@ -81,8 +82,8 @@ impl Channel {
         self.memory_channel.is_some()
     }
 
-    /// Maps the memory that the node offered, and tells the node whether that worked. `limit` is the longest time for
-    /// which the node may leave a message unread.
+    /// Maps the memory that the node offered, and tells the node whether that worked. `limit` is the longest
+    /// time for which the node may leave a message unread.
     pub(crate) fn share(&mut self, limit: Option<Duration>) -> io::Result<()> {
         let memory_channel = self
             .received_fd
@@ -103,7 +104,8 @@ impl Channel {
         }
     }
 
-    /// Reports whether the node is known to have begun reading the last message. Only shared memory shows that.
+    /// Reports whether the node is known to have begun reading the last message. Only shared memory shows
+    /// that.
     pub(crate) fn was_begun(&self) -> bool {
         self.memory_channel.as_ref().is_some_and(|memory_channel| memory_channel.was_taken())
     }
@@ -117,8 +119,8 @@ impl Channel {
         !self.stream.is_ours() || self.stream.is_over()
     }
 
-    /// Reports whether the node has closed a TCP connection. What the client writes then is lost. Writing to a closed
-    /// Unix socket fails, so there this returns false.
+    /// Reports whether the node has closed a TCP connection. What the client writes then is lost. Writing to
+    /// a closed Unix socket fails, so there this returns false.
     pub(crate) fn is_over(&self) -> bool {
         self.tls.is_some() && self.stream.is_over()
     }
@@ -128,8 +130,8 @@ impl Channel {
         self.stream.simulate_replacement();
     }
 
-    /// Reads without waiting. Returns `None` if no bytes have come, and 0 at the end of the connection. With TLS, the
-    /// node has announced that end.
+    /// Reads without waiting. Returns `None` if no bytes have come, and 0 at the end of the connection. With
+    /// TLS, the node has announced that end.
     pub(crate) fn try_read(&mut self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
         if let Some(memory_channel) = &mut self.memory_channel {
             return memory_channel.try_read(ours(&self.stream), buffer);
@@ -191,7 +193,8 @@ impl Channel {
         memory_channel.write_with_data(ours(&self.stream), frame, data)
     }
 
-    /// Returns the data that came with the last frame in the data area, as [`SharedMemoryChannel::take_data`].
+    /// Returns the data that came with the last frame in the data area, as
+    /// [`SharedMemoryChannel::take_data`].
     pub(crate) fn take_data(&mut self, destination: Option<&Destination<'_>>) -> io::Result<Option<Blob>> {
         self.memory_channel.as_mut().map_or(Ok(None), |memory_channel| memory_channel.take_data(destination))
     }
@@ -224,8 +227,8 @@ fn ours<'a>(stream: &'a Guarded<Stream>) -> impl Fn() -> Option<&'a Stream> {
     || stream.is_ours().then_some(&**stream)
 }
 
-/// Explains an error of TLS. In TLS 1.3, a node rejects a client's certificate only after the client has finished the
-/// handshake.
+/// Explains an error of TLS. In TLS 1.3, a node rejects a client's certificate only after the client has
+/// finished the handshake.
 fn rejected_by_node(error: io::Error) -> io::Error {
     match error.kind() {
         io::ErrorKind::ConnectionAborted => {

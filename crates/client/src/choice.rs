@@ -9,8 +9,8 @@ use strongroom_wire::{InstanceId, Member};
 use crate::config::Endpoint;
 use crate::node_pool::NodePool;
 
-/// How many requests in a row go to one node before the next node's turn. Each change of nodes wakes another thread
-/// of the daemon, possibly on a sleeping core.
+/// How many requests in a row go to one node before the next node's turn. Each change of nodes wakes another
+/// thread of the daemon, possibly on a sleeping core.
 pub(crate) const RUN: usize = 64;
 
 /// The nodes that may get a request.
@@ -23,8 +23,8 @@ pub enum Route {
     Node(NodeId),
     /// Any node for a token object; for a session object, the node that has it.
     Of(Handle),
-    /// The node at which the user authenticated for one use of the key (`CKU_CONTEXT_SPECIFIC`). If that node has
-    /// stopped, as
+    /// The node at which the user authenticated for one use of the key (`CKU_CONTEXT_SPECIFIC`). If that node
+    /// has stopped, as
     /// [`Self::Of`]: the next node then asks for the authentication.
     Authenticated {
         /// The key.
@@ -35,7 +35,8 @@ pub enum Route {
 }
 
 impl Route {
-    /// Returns the route for a request that uses these objects. If one is a session object, the request must go to its node.
+    /// Returns the route for a request that uses these objects. If one is a session object, the request must
+    /// go to its node.
     pub fn of_all(uses: &[Handle]) -> Self {
         let on_node = |handle: &&Handle| matches!(handle.location(), ObjectLocation::Node(_));
         uses.iter().find(on_node).map_or(Self::Any, |handle| Self::Of(*handle))
@@ -54,9 +55,10 @@ impl Route {
     }
 }
 
-/// Returns the node to try next, without those that were tried: the one whose turn it is, then those after it. Near nodes
-/// come before others, which [`follow`] puts behind them. Nodes in a backoff come last, the one whose backoff ends first before the others. If only one node may get the request,
-/// nodes whose number isn't known yet come after it, since one of them may be that node.
+/// Returns the node to try next, without those that were tried: the one whose turn it is, then those after
+/// it. Near nodes come before others, which [`follow`] puts behind them. Nodes in a backoff come last, the
+/// one whose backoff ends first before the others. If only one node may get the request, nodes whose number
+/// isn't known yet come after it, since one of them may be that node.
 pub(crate) fn next(
     node_pools: &[Arc<NodePool>],
     only: Option<NodeId>,
@@ -88,9 +90,9 @@ pub(crate) fn turn_of(process_group: InstanceId) -> usize {
     usize::from(process_group.0[0]) * RUN
 }
 
-/// Returns the pools for a cluster's members. Nodes from the configuration stay under the address given there, since
-/// a container may see the sockets elsewhere. Members without a pool get one, if the client can reach them. Nodes that the
-/// cluster listed before and no longer lists are removed. Near nodes come first.
+/// Returns the pools for a cluster's members. Nodes from the configuration stay under the address given
+/// there, since a container may see the sockets elsewhere. Members without a pool get one, if the client can
+/// reach them. Nodes that the cluster listed before and no longer lists are removed. Near nodes come first.
 pub(crate) fn follow(node_pools: &[Arc<NodePool>], members: &[Member], has_tls: bool) -> Vec<Arc<NodePool>> {
     let member_at = |endpoint: &Endpoint| members.iter().find(|member| is_at(member, endpoint));
     // A client that only uses TCP may be on another machine, so it can't use sockets.

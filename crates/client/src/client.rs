@@ -123,9 +123,9 @@ impl Client {
         self.ask_for_cluster(Patience::Probe)
     }
 
-    /// Asks any node about the cluster. If the client has reached the cluster before, it waits up to `reconnect_ms`
-    /// for a daemon that restarts. It does so only once until the daemon is back, so that an application that polls
-    /// for the cluster isn't held up each time.
+    /// Asks any node about the cluster. If the client has reached the cluster before, it waits up to
+    /// `reconnect_ms` for a daemon that restarts. It does so only once until the daemon is back, so that an
+    /// application that polls for the cluster isn't held up each time.
     ///
     /// # Errors
     ///
@@ -154,8 +154,8 @@ impl Client {
         self.state.read().cluster.clone()
     }
 
-    /// Returns the highest revision of the cluster's state in an answer. It keeps growing if another cluster replaces
-    /// this one.
+    /// Returns the highest revision of the cluster's state in an answer. It keeps growing if another cluster
+    /// replaces this one.
     pub fn revision(&self) -> u64 {
         self.revision.load(Ordering::Acquire)
     }
@@ -165,13 +165,14 @@ impl Client {
         self.state.read().sessions.get(&session).cloned().unwrap_or_default()
     }
 
-    /// Returns the nodes that may have session objects that this process can see: those on which its own sessions or
-    /// the processes that it was forked from created some. A search has to ask each of them.
+    /// Returns the nodes that may have session objects that this process can see: those on which its own
+    /// sessions or the processes that it was forked from created some. A search has to ask each of them.
     pub fn used_nodes(&self) -> Vec<NodeId> {
         self.state.read().used_nodes().into_iter().collect()
     }
 
-    /// Closes a session on the nodes on which it created something. A node that can't be reached has lost that anyway.
+    /// Closes a session on the nodes on which it created something. A node that can't be reached has lost
+    /// that anyway.
     pub fn close_session(&self, session: u64) {
         if !self.state.read().sessions.contains_key(&session) {
             return;
@@ -196,20 +197,21 @@ impl Client {
         sessions.into_iter().for_each(|session| self.close_session(session));
     }
 
-    /// Waits until no other thread changes the client's state, and keeps them from doing so. The thread that forks
-    /// calls this before the fork. It takes microseconds, and never more than a fraction of a second.
+    /// Waits until no other thread changes the client's state, and keeps them from doing so. The thread that
+    /// forks calls this before the fork. It takes microseconds, and never more than a fraction of a second.
     pub fn before_fork(&self) {
         self.state.stop_writers();
     }
 
-    /// Lets other threads change the state again. The parent calls this after the fork, once for each [`Self::before_fork`].
+    /// Lets other threads change the state again. The parent calls this after the fork, once for each
+    /// [`Self::before_fork`].
     pub fn after_fork_parent(&self) {
         self.state.resume_writers();
     }
 
-    /// Creates the client for a forked child; the child calls it. The new client is another instance of the same
-    /// process group, with its own connections. It closes the inherited ones without a message when a node has
-    /// accepted it, and exchanges the parent's ticket for its own with its first request.
+    /// Creates the client for a forked child; the child calls it. The new client is another instance of the
+    /// same process group, with its own connections. It closes the inherited ones without a message when a
+    /// node has accepted it, and exchanges the parent's ticket for its own with its first request.
     pub fn fork_child(&self) -> Self {
         let state = match self.state.read_in_child() {
             Some(state) => state.in_child(),
@@ -273,7 +275,8 @@ impl Client {
     }
 }
 
-/// Returns the first turn. It's different in each process, so that short-lived ones don't all use the first node.
+/// Returns the first turn. It's different in each process, so that short-lived ones don't all use the first
+/// node.
 fn first_turn(instance: Option<InstanceId>) -> usize {
     instance.map_or(0, |InstanceId(id)| usize::from(id[0]) * choice::RUN)
 }

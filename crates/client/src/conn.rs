@@ -77,8 +77,8 @@ pub(crate) fn frame(session: u64, request: &Request) -> io::Result<Vec<u8>> {
 }
 
 impl Conn {
-    /// Reports whether the application has left the descriptor alone. Callers check that before each use. They
-    /// needn't check whether the node is still there, since writing to a closed Unix socket fails.
+    /// Reports whether the application has left the descriptor alone. Callers check that before each use.
+    /// They needn't check whether the node is still there, since writing to a closed Unix socket fails.
     pub(crate) fn is_ours(&self) -> bool {
         self.channel.is_ours()
     }
@@ -98,8 +98,8 @@ impl Conn {
         self.channel.simulate_replacement();
     }
 
-    /// Sends a request together with a batch, and reads the answers. Those to the batch are stored in it. After a
-    /// failure the connection can't be used again.
+    /// Sends a request together with a batch, and reads the answers. Those to the batch are stored in it.
+    /// After a failure the connection can't be used again.
     pub(crate) fn exchange(
         &mut self,
         message: Outgoing<'_>,
@@ -156,8 +156,8 @@ impl Conn {
                 "the node closed the connection",
             ))),
             Ok(None) => Err(SendError::OutcomeUnknown(io::ErrorKind::UnexpectedEof.into())),
-            // A Unix socket returns this error if the node closed it before it read all our bytes. So the node never
-            // read the complete request, if there was only one. Over shared memory, it read none.
+            // A Unix socket returns this error if the node closed it before it read all our bytes. So the
+            // node never read the complete request, if there was only one. Over shared memory, it read none.
             Err(error)
                 if (single || self.channel.is_shared())
                     && !self.channel.is_tls()
@@ -184,7 +184,8 @@ impl Conn {
         Ok(reply)
     }
 
-    /// Sends a request with long data, which never is in a batch. The node can't carry it out before it has all data.
+    /// Sends a request with long data, which never is in a batch. The node can't carry it out before it has
+    /// all data.
     fn send_long(&mut self, message: Numbered<Outgoing<'_>>) -> Result<(), SendError> {
         let data = message.message.long_data;
         let sent = if self.channel.has_data_room(data.len()) {
@@ -204,8 +205,8 @@ impl Conn {
         self.number = batch.write(self.node, message.number(), &mut self.out);
         let sent = match self.channel.write(&self.out) {
             Ok(written) => match self.channel.write_all(&self.out[written..]) {
-                // The node can't have carried out a request that wasn't written completely, but it may have carried
-                // out those before it.
+                // The node can't have carried out a request that wasn't written completely, but it may have
+                // carried out those before it.
                 Err(error) if !batch.is_empty() => Err(SendError::OutcomeUnknown(write_error(error))),
                 sent => sent.map_err(|error| SendError::NotSent(write_error(error))),
             },

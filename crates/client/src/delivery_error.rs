@@ -1,4 +1,5 @@
-//! The errors that a caller gets if no node answered its request. `resend.rs` has the table of causes and return codes.
+//! The errors that a caller gets if no node answered its request. `resend.rs` has the table of causes and
+//! return codes.
 
 use std::fmt::{self, Display, Write};
 use std::io;
@@ -11,8 +12,8 @@ use crate::config::Endpoint;
 use crate::node_pool::NodePool;
 
 impl Client {
-    /// Returns the error for a request that only one node can carry out, and no process listens there. The node's
-    /// session objects and operations are lost, even if it restarts.
+    /// Returns the error for a request that only one node can carry out, and no process listens there. The
+    /// node's session objects and operations are lost, even if it restarts.
     pub(crate) fn node_stopped(&self, node: NodeId, request: &Request, reasons: &str) -> Error {
         let message = format!(
             "node {} of cluster {:?} has stopped; its session objects and unfinished operations are lost: {reasons}",
@@ -21,8 +22,8 @@ impl Client {
         Error::new(request.properties().node_gone, message)
     }
 
-    /// Returns the error for a request that reached no suitable node. `reached_before`: this process has reached the
-    /// cluster before.
+    /// Returns the error for a request that reached no suitable node. `reached_before`: this process has
+    /// reached the cluster before.
     pub(crate) fn unreachable(
         &self,
         only: Option<NodeId>,

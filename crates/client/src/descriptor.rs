@@ -5,8 +5,9 @@ use std::os::fd::AsFd;
 
 use rustix::fs::fstat;
 
-/// A descriptor, with the device and inode that it belongs to. Some daemons close all descriptors (`closefrom`) and
-/// open their own under the same numbers. The module must neither write to those nor close them.
+/// A descriptor, with the device and inode that it belongs to. Some daemons close all descriptors
+/// (`closefrom`) and open their own under the same numbers. The module must neither write to those nor close
+/// them.
 #[derive(Debug)]
 pub(crate) struct Guarded<T: AsFd> {
     inner: Option<T>,

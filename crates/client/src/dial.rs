@@ -1,9 +1,9 @@
 //! Connects to a node over TCP or its Unix socket, even after the process lost access to the socket's path.
 //!
-//! A daemon such as NGINX initialises the module as root. Then it becomes a user that can't enter the directories
-//! above the socket, or it changes its root directory. So the client keeps the socket's directory open from the first
-//! connection on, and connects to `/proc/self/fd/<number>/<file>` when the path fails. That also works for paths that
-//! are too long for a socket address.
+//! A daemon such as NGINX initialises the module as root. Then it becomes a user that can't enter the
+//! directories above the socket, or it changes its root directory. So the client keeps the socket's directory
+//! open from the first connection on, and connects to `/proc/self/fd/<number>/<file>` when the path fails.
+//! That also works for paths that are too long for a socket address.
 
 use std::io;
 use std::net::{IpAddr, ToSocketAddrs};
@@ -73,7 +73,8 @@ impl Address {
                 // The directory can't be used either.
                 (io::ErrorKind::PermissionDenied, io::ErrorKind::PermissionDenied) => denied(),
                 (io::ErrorKind::PermissionDenied, io::ErrorKind::NotFound) => error,
-                // The directory is where the node listens or used to listen, so this error is the relevant one.
+                // The directory is where the node listens or used to listen, so this error is the relevant
+                // one.
                 _ => in_directory,
             }
         })

@@ -1,8 +1,9 @@
 //! A lock whose value a forked child can read.
 //!
-//! If another thread holds a lock during a fork, the lock stays locked in the child. So the thread that forks first
-//! keeps writers out and waits for those that have begun. Readers don't keep the child from reading. Writers do no
-//! I/O, so the wait is short. These are steps 2 and 3 of the protocol at the top of `pkcs11-shim/src/state.rs`.
+//! If another thread holds a lock during a fork, the lock stays locked in the child. So the thread that forks
+//! first keeps writers out and waits for those that have begun. Readers don't keep the child from reading.
+//! Writers do no I/O, so the wait is short. These are steps 2 and 3 of the protocol at the top of
+//! `pkcs11-shim/src/state.rs`.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{PoisonError, RwLock, RwLockReadGuard};
@@ -48,8 +49,8 @@ impl<T> ForkSafeLock<T> {
         self.in_progress.fetch_sub(FORK, Ordering::SeqCst);
     }
 
-    /// Reads the value in the child of a fork, where no thread is left that could unlock it. Returns `None` if the
-    /// process forked without [`Self::stop_writers`] during a change.
+    /// Reads the value in the child of a fork, where no thread is left that could unlock it. Returns `None`
+    /// if the process forked without [`Self::stop_writers`] during a change.
     pub(crate) fn read_in_child(&self) -> Option<RwLockReadGuard<'_, T>> {
         match self.value.try_read() {
             Ok(value) => Some(value),

@@ -1,11 +1,11 @@
 //! Connects to the nodes of a cluster: configuration, choice of node, failover, login, fork.
 //!
-//! [`Config`] has the clusters and their nodes' addresses. A [`Client`] sends requests to one cluster ([`Client::send`]).
-//! A [`CryptoUser`] adds a login that lasts, and typed calls.
+//! [`Config`] has the clusters and their nodes' addresses. A [`Client`] sends requests to one cluster
+//! ([`Client::send`]). A [`CryptoUser`] adds a login that lasts, and typed calls.
 //!
-//! Applications load this crate through the PKCS#11 module or the libraries for OpenSSL and Java. So it starts no threads, installs no
-//! signal handlers, and has no thread-local state and no exit handlers. A client writes only to sockets that it opened itself. A forked
-//! child can go on using it.
+//! Applications load this crate through the PKCS#11 module or the libraries for OpenSSL and Java. So it
+//! starts no threads, installs no signal handlers, and has no thread-local state and no exit handlers. A
+//! client writes only to sockets that it opened itself. A forked child can go on using it.
 
 #![forbid(unsafe_code)]
 

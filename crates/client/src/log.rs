@@ -17,8 +17,8 @@ pub enum Level {
     Trace,
 }
 
-/// Receives the client's log messages. It must neither panic nor call the client. Messages never contain key material
-/// or passwords.
+/// Receives the client's log messages. It must neither panic nor call the client. Messages never contain key
+/// material or passwords.
 pub type LogFn = fn(Level, &str);
 
 /// The function to log to, if there is one.

@@ -16,8 +16,8 @@ pub(crate) struct Login {
     /// `None`: the default user of the role.
     pub(crate) user: Option<UserName>,
     pub(crate) ticket: Ticket,
-    /// True if the ticket belongs to the parent process. A logout with it would end the parent's login, so the client
-    /// only exchanges or forgets such a ticket.
+    /// True if the ticket belongs to the parent process. A logout with it would end the parent's login, so
+    /// the client only exchanges or forgets such a ticket.
     pub(crate) inherited: bool,
 }
 

@@ -1,7 +1,7 @@
 //! One node from the client's point of view: its address, its idle connections, and its recent failures.
 //!
-//! A caller takes the connection that was last used on its core. The node's thread for that connection then slept on
-//! the same core, so neither thread has to wake another one.
+//! A caller takes the connection that was last used on its core. The node's thread for that connection then
+//! slept on the same core, so neither thread has to wake another one.
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -14,7 +14,8 @@ use crate::config::Endpoint;
 use crate::conn::{Conn, HELLO_TIMEOUT};
 use crate::dial::Address;
 
-/// How long the client avoids a node after its first failure, in milliseconds. Each further failure doubles it.
+/// How long the client avoids a node after its first failure, in milliseconds. Each further failure doubles
+/// it.
 const BACKOFF_MS: u64 = 100;
 /// The longest such time.
 const MAX_BACKOFF_MS: u64 = 10_000;
@@ -36,8 +37,9 @@ pub(crate) struct NodePool {
     pub(crate) batcher: RequestBatcher,
     node: AtomicU32,
     idle: Mutex<Vec<Conn>>,
-    /// Connections that stay open unused until there is a new one: those of the parent process, and those to a node
-    /// that doesn't answer. A node deletes the session objects of a process group when its last connection closes.
+    /// Connections that stay open unused until there is a new one: those of the parent process, and those to
+    /// a node that doesn't answer. A node deletes the session objects of a process group when its last
+    /// connection closes.
     held: Mutex<Vec<Conn>>,
     failures: AtomicU32,
     /// When the backoff ends, in milliseconds since the client was created.
@@ -73,7 +75,8 @@ impl NodePool {
     pub(crate) fn in_child(&self) -> Self {
         let mut child =
             Self::at(self.address.in_child(), self.configured, self.node()).preferred(self.is_near);
-        // If another thread held the lock during the fork, it stays locked in the child. The connections then stay open.
+        // If another thread held the lock during the fork, it stays locked in the child. The connections then
+        // stay open.
         for pool in [&self.idle, &self.held] {
             if let (Ok(mut pool), Ok(held)) = (pool.try_lock(), child.held.get_mut()) {
                 held.append(&mut pool);

@@ -1,4 +1,5 @@
-//! The form of a PIN: `user:password`, split at the first colon. Without a colon it's the password of the role's default user.
+//! The form of a PIN: `user:password`, split at the first colon. Without a colon it's the password of the
+//! role's default user.
 
 use strongroom_model::{Blob, Error, Result, ReturnCode, UserName};
 

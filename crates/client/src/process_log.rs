@@ -1,6 +1,6 @@
-//! The log of the library that an application has loaded: the module, or one for OpenSSL or Java. `STRONGROOM_LOG` sets its level
-//! and switches it on. It goes to the file in `STRONGROOM_LOG_FILE`, or else to standard error. It has function names, return codes and
-//! error messages, and never a secret.
+//! The log of the library that an application has loaded: the module, or one for OpenSSL or Java.
+//! `STRONGROOM_LOG` sets its level and switches it on. It goes to the file in `STRONGROOM_LOG_FILE`, or else
+//! to standard error. It has function names, return codes and error messages, and never a secret.
 
 use std::ffi::{OsStr, OsString};
 use std::fmt;
@@ -33,8 +33,8 @@ impl Level {
 }
 
 static LEVEL: AtomicU8 = AtomicU8::new(0);
-/// The absolute path of the log file at the first [`set_up`]. An application may change its working directory and
-/// its environment later.
+/// The absolute path of the log file at the first [`set_up`]. An application may change its working directory
+/// and its environment later.
 static FILE: OnceLock<Option<PathBuf>> = OnceLock::new();
 
 /// The settings from the first configuration file.
@@ -98,8 +98,8 @@ pub fn write(level: Level, message: fmt::Arguments<'_>) {
     let configured = || CONFIGURED.get().and_then(|logging| logging.file_at(now.as_secs()));
     // The application must not fail because of the log.
     let _ = match FILE.get().cloned().flatten().or_else(configured) {
-        // Opened for each message. Some daemons close all descriptors that they don't know, and open others under the
-        // same numbers.
+        // Opened for each message. Some daemons close all descriptors that they don't know, and open others
+        // under the same numbers.
         Some(path) => std::fs::OpenOptions::new()
             .append(true)
             .create(true)

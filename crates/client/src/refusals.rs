@@ -1,4 +1,5 @@
-//! Tells the calls that the module refuses itself from those that fail by a request. Only the module can report the first to a console.
+//! Tells the calls that the module refuses itself from those that fail by a request. Only the module can
+//! report the first to a console.
 
 use std::cell::Cell;
 

@@ -26,8 +26,8 @@ use crate::conn::{Generation, NOBODY};
 /// | Any of these, in another caller's batch ([`must_leave_batch`]) | By itself, under the same rules | The same |
 /// | The user logged in for one use of the key, and the node with that login has stopped | Once, to any node with the key | The node's |
 ///
-/// (1) `CKR_TOKEN_NOT_PRESENT` if this process has never reached the cluster. If only one node had the key or the object and
-/// it has stopped, the error is in the table of [`strongroom_wire::Request::properties`].
+/// (1) `CKR_TOKEN_NOT_PRESENT` if this process has never reached the cluster. If only one node had the key or
+/// the object and it has stopped, the error is in the table of [`strongroom_wire::Request::properties`].
 #[derive(Debug)]
 pub(crate) enum SendError {
     /// No node read the complete request.
@@ -48,12 +48,14 @@ pub(crate) struct ResendRules {
     after_busy: bool,
     /// True if the request may be sent once more after [`SendError::OutcomeUnknown`].
     after_unknown_outcome: bool,
-    /// True for an announcement or a record. Otherwise a plan would miss the call that finds the connection of a stopped node.
+    /// True for an announcement or a record. Otherwise a plan would miss the call that finds the connection
+    /// of a stopped node.
     describes_call: bool,
 }
 
 impl ResendRules {
-    /// Creates the rules for a request. A node accepts an approval only once, so a request with approvals isn't repeated.
+    /// Creates the rules for a request. A node accepts an approval only once, so a request with approvals
+    /// isn't repeated.
     pub(crate) fn new(retry: Retry, request: &Request, has_approvals: bool) -> Self {
         let after_busy = retry == Retry::Standard;
         let describes_call = match request {
@@ -80,8 +82,8 @@ impl ResendRules {
 }
 
 impl SendError {
-    /// Reports whether the request may be sent on another connection to the same node. The node may have restarted
-    /// since this connection was used last.
+    /// Reports whether the request may be sent on another connection to the same node. The node may have
+    /// restarted since this connection was used last.
     pub(crate) fn allows_other_connection(&self) -> bool {
         matches!(self, Self::NotSent(_)) && !self.is_timeout()
     }
@@ -130,14 +132,14 @@ pub(crate) const fn is_rejected(reply: &Reply) -> bool {
     matches!(reply.readiness, Readiness::Disconnected | Readiness::Busy)
 }
 
-/// Reports whether the node no longer accepts a login that it accepted on this connection before, for example since
-/// the password was changed. The answer to the ticket then shows whether the login is still valid.
+/// Reports whether the node no longer accepts a login that it accepted on this connection before, for example
+/// since the password was changed. The answer to the ticket then shows whether the login is still valid.
 pub(crate) fn needs_login_again(reply: &Reply, login: Generation, sent_ticket: bool) -> bool {
     !sent_ticket && lacks_login(reply, login)
 }
 
-/// Reports whether a request that was sent in another caller's batch must be sent again by itself. The login can end
-/// between two requests of a batch, so a ticket with the first one proves nothing about the others.
+/// Reports whether a request that was sent in another caller's batch must be sent again by itself. The login
+/// can end between two requests of a batch, so a ticket with the first one proves nothing about the others.
 pub(crate) fn must_leave_batch(reply: &Reply, login: Generation) -> bool {
     is_rejected(reply) || lacks_login(reply, login)
 }
@@ -147,8 +149,9 @@ fn lacks_login(reply: &Reply, login: Generation) -> bool {
     login != NOBODY && reply.result.as_ref().is_err_and(not_logged_in)
 }
 
-/// Reports whether a request that failed at the node where the user authenticated for one use of the key may go to
-/// another. That node has stopped, so it can't have carried the request out; the others ask for the authentication.
+/// Reports whether a request that failed at the node where the user authenticated for one use of the key may
+/// go to another. That node has stopped, so it can't have carried the request out; the others ask for the
+/// authentication.
 pub(crate) fn may_try_without_authentication(error: &Error) -> bool {
     error.code == ReturnCode::KEY_HANDLE_INVALID
 }

@@ -1,5 +1,5 @@
-//! Searches for objects. Any node finds the token objects. The session objects are on each node where this process
-//! has created some.
+//! Searches for objects. Any node finds the token objects. The session objects are on each node where this
+//! process has created some.
 
 use std::collections::VecDeque;
 
@@ -50,7 +50,8 @@ impl Search {
         let Some(&Source { route, after }) = self.sources.front() else { return Ok(Vec::new()) };
         let request =
             Request::Find { template: self.template.clone(), after, limit: limits::MAX_FOUND as u32 };
-        // All nodes have the token objects, so there's no need to wait for a node that is disconnected from its cluster.
+        // All nodes have the token objects, so there's no need to wait for a node that is disconnected from
+        // its cluster.
         let patience = match route {
             Route::Node(_) if wants_tokens(after) => Patience::TryOnce,
             _ => Patience::Reconnect,
@@ -58,8 +59,8 @@ impl Search {
         let Found { mut objects, mut more } = match send(&request, route, patience) {
             Ok(response) => response.into_found()?,
             Err(error) if route == Route::Any => return Err(error),
-            // Another node finds the token objects. If this one is only disconnected from its cluster, it still finds
-            // its session objects. Otherwise they are lost.
+            // Another node finds the token objects. If this one is only disconnected from its cluster, it
+            // still finds its session objects. Otherwise they are lost.
             Err(_) => {
                 self.sources.pop_front();
                 if wants_tokens(after) {
@@ -71,7 +72,8 @@ impl Search {
         };
         self.sources.pop_front();
         if route == Route::Any && !self.sources.is_empty() {
-            // This node answered instead of one that failed. The search asks each node for its session objects separately.
+            // This node answered instead of one that failed. The search asks each node for its session
+            // objects separately.
             let tokens =
                 objects.partition_point(|object| object.handle.location() == ObjectLocation::Cluster);
             more &= tokens == objects.len();
@@ -84,8 +86,8 @@ impl Search {
     }
 }
 
-/// Asks the first node for all objects, and the others in `nodes` for their session objects only. Session objects
-/// have higher handles than token objects.
+/// Asks the first node for all objects, and the others in `nodes` for their session objects only. Session
+/// objects have higher handles than token objects.
 fn plan(token: Option<bool>, nodes: impl Iterator<Item = Route>) -> VecDeque<Source> {
     let only_session = Some(Handle(Handle::MAX_TOKEN));
     if token == Some(true) {

@@ -1,8 +1,8 @@
 //! Sends a request to a node and returns its answer.
 //!
-//! This file chooses the nodes to try and decides when to give up. `send/to_node.rs` chooses a connection to one
-//! node, `send/on_connection.rs` adds the login and reads what the answer says about the cluster. `resend.rs` has the
-//! rules for sending a request again.
+//! This file chooses the nodes to try and decides when to give up. `send/to_node.rs` chooses a connection to
+//! one node, `send/on_connection.rs` adds the login and reads what the answer says about the cluster.
+//! `resend.rs` has the rules for sending a request again.
 
 mod on_connection;
 mod to_node;
@@ -34,12 +34,13 @@ pub struct SendOptions<'a> {
     pub route: Route,
     /// The session that the request belongs to. Objects and multi-part operations end with it.
     pub session: u64,
-    /// Additions to the request. One with approvals or the terms of a new key isn't repeated after its answer was lost.
+    /// Additions to the request. One with approvals or the terms of a new key isn't repeated after its answer
+    /// was lost.
     pub extras: Option<&'a Extras>,
     /// How long to wait if no node can be reached.
     pub patience: Patience,
-    /// The data of a request that ends with it ([`Request::last_data`]) and has none itself. The client sends it from
-    /// where it is, which pays for [`strongroom_wire::LONG`] data.
+    /// The data of a request that ends with it ([`Request::last_data`]) and has none itself. The client sends
+    /// it from where it is, which pays for [`strongroom_wire::LONG`] data.
     pub long_data: &'a [u8],
     /// The memory for the data of the answer to such a request. The client may leave it unused.
     pub destination: Option<&'a Destination<'a>>,
@@ -79,14 +80,15 @@ struct PendingRequest<'a> {
 }
 
 impl Client {
-    /// Sends a request to a node, for the user who is logged in, and returns the answer. Module `resend` has the
-    /// rules by which the client sends a request again.
+    /// Sends a request to a node, for the user who is logged in, and returns the answer. Module `resend` has
+    /// the rules by which the client sends a request again.
     ///
     /// # Errors
     ///
-    /// The node's error. `CKR_TOKEN_NOT_PRESENT` if this process has never reached a node. `CKR_DEVICE_ERROR` if it
-    /// can't reach one any more, or if the answer was lost and the request isn't safe to repeat.
-    /// `CKR_KEY_HANDLE_INVALID` or `CKR_OBJECT_HANDLE_INVALID` if the node with the session object has stopped.
+    /// The node's error. `CKR_TOKEN_NOT_PRESENT` if this process has never reached a node. `CKR_DEVICE_ERROR`
+    /// if it can't reach one any more, or if the answer was lost and the request isn't safe to repeat.
+    /// `CKR_KEY_HANDLE_INVALID` or `CKR_OBJECT_HANDLE_INVALID` if the node with the session object has
+    /// stopped.
     pub fn send(&self, request: &Request, options: SendOptions<'_>) -> Result<NodeResponse> {
         // These work without a login, or end or renew it.
         if !matches!(request, Request::Info | Request::Renew | Request::Logout | Request::CloseSession) {
@@ -113,7 +115,8 @@ impl Client {
             Patience::Probe => None,
         };
         let turn = match self.process_group {
-            // Session objects can be used together only if they are on the same node. A logout deletes them there.
+            // Session objects can be used together only if they are on the same node. A logout deletes them
+            // there.
             Some(process_group) if matches!(request, Request::Logout) || request.makes_session_object() => {
                 choice::turn_of(process_group)
             }

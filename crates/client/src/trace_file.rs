@@ -1,4 +1,5 @@
-//! The recording of one application: `STRONGROOM_TRACE` names a file, to which its library appends a line of JSON for each call.
+//! The recording of one application: `STRONGROOM_TRACE` names a file, to which its library appends a line of
+//! JSON for each call.
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -10,7 +11,8 @@ use strongroom_wire::{CallLine, CallRecord};
 
 use crate::process_log;
 
-/// The absolute path of the file at the first [`set_up`], since an application may change its working directory later.
+/// The absolute path of the file at the first [`set_up`], since an application may change its working
+/// directory later.
 static FILE: OnceLock<Option<PathBuf>> = OnceLock::new();
 
 /// Reads the environment variable.
@@ -32,15 +34,16 @@ pub fn write(record: &CallRecord) {
     let Some(path) = FILE.get().and_then(Option::as_ref) else { return };
     let Ok(mut line) = crate::to_json(&CallLine(record)) else { return };
     line.push('\n');
-    // Opened for each line, as the log is, since some daemons close all descriptors that they don't know. One write for the line, so
-    // that processes can share the file.
+    // Opened for each line, as the log is, since some daemons close all descriptors that they don't know. One
+    // write for the line, so that processes can share the file.
     let written = OpenOptions::new()
         .append(true)
         .create(true)
         .mode(0o600)
         .open(path)
         .and_then(|mut file| file.write_all(line.as_bytes()));
-    // Who sets the variable counts on the recording. One message is enough, since later calls mostly fail for the same reason.
+    // Who sets the variable counts on the recording. One message is enough, since later calls mostly fail for
+    // the same reason.
     static TOLD: Once = Once::new();
     if let Err(error) = written {
         TOLD.call_once(|| {

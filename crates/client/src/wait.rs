@@ -1,19 +1,21 @@
 //! Busy-waits for an answer before it sleeps.
 //!
-//! A core that falls asleep while a node signs takes longer to wake up than the signature takes, above all on a
-//! virtual machine. So a single caller polls its socket for up to `spin_us` before it sleeps. That pays only while
+//! A core that falls asleep while a node signs takes longer to wake up than the signature takes, above all on
+//! a virtual machine. So a single caller polls its socket for up to `spin_us` before it sleeps. That pays
+//! only while
 //!
-//! - this client has no other request in flight: with two, the cores stay awake anyway, and polling would take them
-//!   from the node;
-//! - there is a second core, and no other thread wants this one. The caller yields between two polls. If another
-//!   thread takes the core, the caller sleeps, and if that happens to many calls, the next callers sleep at once, too.
-//!   Interrupts and pauses of a virtual machine cause gaps as well, but in few calls;
-//! - the answer comes in time. The client learns that for each kind of request: after a timeout it sleeps at once for
-//!   the next request of that kind, then for the next two, four, up to [`MAX_SKIPPED`]. One success resets that. So
-//!   it doesn't spin for RSA.
+//! - this client has no other request in flight: with two, the cores stay awake anyway, and polling would
+//!   take them from the node;
+//! - there is a second core, and no other thread wants this one. The caller yields between two polls. If
+//!   another thread takes the core, the caller sleeps, and if that happens to many calls, the next callers
+//!   sleep at once, too. Interrupts and pauses of a virtual machine cause gaps as well, but in few calls;
+//! - the answer comes in time. The client learns that for each kind of request: after a timeout it sleeps at
+//!   once for the next request of that kind, then for the next two, four, up to [`MAX_SKIPPED`]. One success
+//!   resets that. So it doesn't spin for RSA.
 //!
-//! The node's side (`crates/daemon-listener/src/busy_wait.rs`) has code of its own, since it decides by other facts: it sees the
-//! requests of all clients, and doesn't know whether another request will come. `benches/echo.rs` measures this side.
+//! The node's side (`crates/daemon-listener/src/busy_wait.rs`) has code of its own, since it decides by other
+//! facts: it sees the requests of all clients, and doesn't know whether another request will come.
+//! `benches/echo.rs` measures this side.
 
 use std::io::{self, Read};
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
@@ -27,18 +29,18 @@ use crate::channel::Channel;
 const KINDS: usize = 64;
 /// The most requests of a kind that sleep at once before the client spins again.
 const MAX_SKIPPED: u32 = 256;
-/// A longer gap between two polls means that another thread wanted the core. A thread that yields may then get the
-/// core back only after a full time slice, but a thread that sleeps is woken at once.
+/// A longer gap between two polls means that another thread wanted the core. A thread that yields may then
+/// get the core back only after a full time slice, but a thread that sleeps is woken at once.
 const GAP: Duration = Duration::from_micros(3);
 /// A longer gap means that another program used a full time slice.
 const TIME_SLICE: Duration = Duration::from_micros(500);
-/// A short gap adds this to a score, and each request that spins subtracts 1. So the score grows if more than a
-/// quarter of the requests have a gap.
+/// A short gap adds this to a score, and each request that spins subtracts 1. So the score grows if more than
+/// a quarter of the requests have a gap.
 const GAP_SCORE: u32 = 4;
 /// At this score, the gaps count as caused by other threads.
 const MAX_SCORE: u32 = 16;
-/// How many requests of a kind sleep at once after that. A success doesn't reset this: with more clients than cores, some of
-/// them succeed at the cost of the others.
+/// How many requests of a kind sleep at once after that. A success doesn't reset this: with more clients than
+/// cores, some of them succeed at the cost of the others.
 const SKIPPED_AFTER_GAPS: u32 = 64;
 /// How many do so if a full time slice follows other gaps. It lasts as long as hundreds of requests.
 const SKIPPED_AFTER_SLICES: u32 = 4096;
@@ -61,7 +63,8 @@ pub(crate) struct Wait {
     kinds: [Kind; KINDS],
 }
 
-/// The history of spinning for one kind of request. Threads may overwrite each other's changes; only speed depends on them.
+/// The history of spinning for one kind of request. Threads may overwrite each other's changes; only speed
+/// depends on them.
 #[derive(Debug)]
 struct Kind {
     /// How many more requests sleep at once.
@@ -72,8 +75,8 @@ struct Kind {
     gaps: AtomicU32,
 }
 
-/// A value that every request writes. It has cache lines of its own, so that writing it doesn't slow down readers of
-/// its neighbours.
+/// A value that every request writes. It has cache lines of its own, so that writing it doesn't slow down
+/// readers of its neighbours.
 #[derive(Debug)]
 #[repr(align(128))]
 pub(crate) struct OwnCacheLine<T>(pub(crate) T);
@@ -227,7 +230,8 @@ impl Read for SpinningReader<'_> {
     }
 }
 
-/// Decrements a count unless it's 0. Returns whether it was above 0. Threads may overwrite each other's changes.
+/// Decrements a count unless it's 0. Returns whether it was above 0. Threads may overwrite each other's
+/// changes.
 pub(crate) fn count_down(count: &AtomicU32) -> bool {
     let left = count.load(Ordering::Relaxed);
     if left > 0 {

@@ -1,7 +1,8 @@
-//! Notices when a daemon wants to know about the calls of the application: for its fault plan, or to record them.
+//! Notices when a daemon wants to know about the calls of the application: for its fault plan, or to record
+//! them.
 //!
-//! The module asks [`is_watched`] before each call, so that costs a few instructions and needs no lock. Only if it returns true, the
-//! module looks at the client of the call's cluster.
+//! The module asks [`is_watched`] before each call, so that costs a few instructions and needs no lock. Only
+//! if it returns true, the module looks at the client of the call's cluster.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -15,7 +16,8 @@ use crate::config::{ClusterConfig, Endpoint};
 /// The first daemon that this process uses, and its flags. They are apart, because each call reads the flags.
 static FIRST: OnceLock<Arc<WatchPage>> = OnceLock::new();
 static FIRST_FLAGS: OnceLock<&'static AtomicU32> = OnceLock::new();
-/// The number of other reasons to look at each call: another daemon, a daemon that is reached over TCP and said so, or a trace file.
+/// The number of other reasons to look at each call: another daemon, a daemon that is reached over TCP and
+/// said so, or a trace file.
 static OTHERS: AtomicU32 = AtomicU32::new(0);
 
 /// The flags for which the module looks at a call.
@@ -91,7 +93,8 @@ impl Drop for Watch {
     }
 }
 
-/// Maps the page of a daemon. The first stays mapped as long as the process lives, because calls read it without a lock.
+/// Maps the page of a daemon. The first stays mapped as long as the process lives, because calls read it
+/// without a lock.
 fn open(path: &Path) -> Option<Arc<WatchPage>> {
     let page = Arc::new(WatchPage::open(path).ok()?);
     let first = FIRST.get_or_init(|| Arc::clone(&page));
@@ -104,7 +107,8 @@ fn open(path: &Path) -> Option<Arc<WatchPage>> {
 }
 
 impl Client {
-    /// Looks for the daemon's page if the client hasn't reached the cluster yet. The daemon may have started after the client.
+    /// Looks for the daemon's page if the client hasn't reached the cluster yet. The daemon may have started
+    /// after the client.
     pub fn look_for_daemon(&self) {
         if !self.established.load(Ordering::Relaxed) {
             self.watch.find_page(&self.config);

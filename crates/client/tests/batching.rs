@@ -114,8 +114,8 @@ fn without_retries_each_caller_gets_the_error() {
     assert!(node.seen().iter().all(|seen| matches!(seen.envelope.request, Request::Sign { .. })));
 }
 
-/// The node forgets the login of a connection after some requests, and sometimes right after the one with the ticket,
-/// but accepts the ticket.
+/// The node forgets the login of a connection after some requests, and sometimes right after the one with the
+/// ticket, but accepts the ticket.
 #[test]
 fn rejected_batch_is_retried_with_ticket() {
     let dir = tempfile::tempdir().unwrap();

@@ -1,4 +1,5 @@
-//! The client of a forked child. The same process acts as the child, so that it has the parent's actual connections.
+//! The client of a forked child. The same process acts as the child, so that it has the parent's actual
+//! connections.
 
 mod common;
 
@@ -53,7 +54,8 @@ fn inherited_connections_are_closed_when_the_child_has_its_own() {
     let parent = client(&[&path]);
     parent.call(Route::Any, 0, &random()).unwrap();
     let child = parent.fork_child();
-    // If it were closed now and the parent had ended, the node would delete the process group's session objects.
+    // If it were closed now and the parent had ended, the node would delete the process group's session
+    // objects.
     drop(parent);
     assert_eq!((node.connections(), node.open()), (1, 1));
     child.call(Route::Any, 0, &random()).unwrap();

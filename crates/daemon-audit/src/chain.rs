@@ -1,8 +1,8 @@
 //! Chains and authenticates the records of a stream.
 //!
-//! The line of a record is `{...,"previous":"HASH","mac":"MAC"}`. `HASH` is the SHA-256 of the previous line (zeros for
-//! the first). `MAC` is the HMAC-SHA-256 (FIPS 198-1) of everything before `,"mac"`. The head is such a line, too. Its
-//! MAC is computed differently, so a head can't pass for a record.
+//! The line of a record is `{...,"previous":"HASH","mac":"MAC"}`. `HASH` is the SHA-256 of the previous line
+//! (zeros for the first). `MAC` is the HMAC-SHA-256 (FIPS 198-1) of everything before `,"mac"`. The head is
+//! such a line, too. Its MAC is computed differently, so a head can't pass for a record.
 
 use serde::{Deserialize, Serialize};
 use strongroom_crypto::seal::SealingKey;

@@ -42,13 +42,15 @@ impl Stream {
         format!("-{}", self.node.0)
     }
 
-    /// Returns the name that the stream itself has: of its head, or of a record. Returns `None` if neither is intact.
+    /// Returns the name that the stream itself has: of its head, or of a record. Returns `None` if neither is
+    /// intact.
     pub fn hsm(&self, key: &ChainKey) -> Option<String> {
         let of_head = self.head.as_ref().and_then(|line| key.open_head(line)).map(|head| head.hsm);
         of_head.or_else(|| self.lines().find_map(|(.., line)| key.open(line)).map(|record| record.hsm))
     }
 
-    /// Returns the lines up to the record that the head names, and the head. [`super::verify_export`] checks them.
+    /// Returns the lines up to the record that the head names, and the head. [`super::verify_export`] checks
+    /// them.
     pub fn export(&self) -> Vec<u8> {
         let end = self.head.as_deref().and_then(end_of);
         let is_within = |line: &[u8]| {
@@ -71,7 +73,8 @@ impl Stream {
     }
 }
 
-/// Returns the names of the clusters that have streams, and of those in the home directory that must have some, in order.
+/// Returns the names of the clusters that have streams, and of those in the home directory that must have
+/// some, in order.
 ///
 /// # Errors
 ///
@@ -119,8 +122,8 @@ pub fn nodes(home: &Home, cluster: &str, node: Option<NodeId>) -> Result<Vec<Nod
     Ok(nodes)
 }
 
-/// Returns the bytes in the directories of a cluster's streams, also of removed nodes. Reads no file. Leaves out files that somebody
-/// moves away meanwhile.
+/// Returns the bytes in the directories of a cluster's streams, also of removed nodes. Reads no file. Leaves
+/// out files that somebody moves away meanwhile.
 pub fn size(home: &Home, cluster: &str) -> u64 {
     let entries = |dir: PathBuf| fs::read_dir(dir).into_iter().flatten().flatten();
     let files = entries(home.audit_of(cluster)).flat_map(|stream| entries(stream.path()));
@@ -168,8 +171,8 @@ impl Tail {
         Self { dir: home.audit_of_node(cluster, node), at: None }
     }
 
-    /// Returns the complete lines since the last call, at most those of one file. Returns none if there are no new
-    /// ones.
+    /// Returns the complete lines since the last call, at most those of one file. Returns none if there are
+    /// no new ones.
     ///
     /// # Errors
     ///

@@ -1,5 +1,5 @@
-//! Writes the JSON of a [`Record`](super::Record) without building one. Each new session key has two records, and their
-//! many small strings would take longer than the key.
+//! Writes the JSON of a [`Record`](super::Record) without building one. Each new session key has two records,
+//! and their many small strings would take longer than the key.
 
 use std::fmt::Arguments;
 use std::io::Write;
@@ -16,7 +16,8 @@ const VERSION: &str = "1.0";
 /// Enough bytes for nearly every description.
 const DESCRIPTION: usize = 384;
 
-/// The members of a record that depend only on its event, each after a comma. A node writes them before it locks the stream.
+/// The members of a record that depend only on its event, each after a comma. A node writes them before it
+/// locks the stream.
 pub(super) struct Description(Vec<u8>);
 
 /// The position of a record in its stream.
@@ -83,7 +84,8 @@ impl Members<'_> {
         serde_json::to_writer(&mut *self.0, &value).expect("strings and numbers can be written as JSON");
     }
 
-    /// Adds a string of this program, which needs no escaping. Text from clients must go through [`Self::add`].
+    /// Adds a string of this program, which needs no escaping. Text from clients must go through
+    /// [`Self::add`].
     fn label(&mut self, name: &str, text: Arguments<'_>) {
         self.name(name);
         self.0.push(b'"');
@@ -99,8 +101,8 @@ impl Members<'_> {
     }
 }
 
-/// Derives the number of a user. CloudHSM counts users when they are created, but these nodes would have to agree on a
-/// count.
+/// Derives the number of a user. CloudHSM counts users when they are created, but these nodes would have to
+/// agree on a count.
 fn user_id(role: Role, name: &UserName) -> u32 {
     match (role, name.as_str()) {
         (Role::Admin | Role::UnactivatedAdmin, "admin") => 1,

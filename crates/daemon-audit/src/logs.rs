@@ -18,8 +18,8 @@ use super::chain::ChainKey;
 use super::settler::Settler;
 use super::sink::{FileSink, Found};
 
-/// The highest revision of a cluster that may have no logs yet, because the daemon was killed before it wrote any. Only
-/// the creation and two starts lead to this revision, so no log would have another event.
+/// The highest revision of a cluster that may have no logs yet, because the daemon was killed before it wrote
+/// any. Only the creation and two starts lead to this revision, so no log would have another event.
 const MAX_YOUNG: u64 = 3;
 
 /// The streams of all nodes. A stopped node's stream stays open until the node starts again.
@@ -65,8 +65,8 @@ impl Logs {
         settle(&self.open);
     }
 
-    /// Opens the log of a node, before the node serves. `is_added` is true if the node has just copied an existing
-    /// state: that of its cluster, or of a backup.
+    /// Opens the log of a node, before the node serves. `is_added` is true if the node has just copied an
+    /// existing state: that of its cluster, or of a backup.
     pub fn attach(&self, cluster: &str, node: &Arc<Node>, is_added: bool) -> Result<(), HomeError> {
         let dir = self.home.audit_of_node(cluster, node.id());
         let failed = |error: strongroom_model::Error| {
@@ -108,8 +108,8 @@ impl Logs {
         }
     }
 
-    /// Closes the logs of a cluster that was removed before it served. If they are new, deletes them, so that a later
-    /// cluster of the same name doesn't continue them.
+    /// Closes the logs of a cluster that was removed before it served. If they are new, deletes them, so that
+    /// a later cluster of the same name doesn't continue them.
     pub fn forget(&self, cluster: &str, are_new: bool) {
         self.open.lock().retain(|(of, _), _| of != cluster);
         if !are_new {

@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 
 /// An event with the fields of AWS CloudHSM's audit logs, in their order.
 ///
-/// A new member changes the format, even as an `Option`. Because of `deny_unknown_fields`, earlier versions can't read a record
-/// that has it, and report the log as changed. `docs/audit-log.md` promises that all versions read the format, so put further
-/// information into `note`. `line.rs` writes these members.
+/// A new member changes the format, even as an `Option`. Because of `deny_unknown_fields`, earlier versions
+/// can't read a record that has it, and report the log as changed. `docs/audit-log.md` promises that all
+/// versions read the format, so put further information into `note`. `line.rs` writes these members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Record {
@@ -24,8 +24,8 @@ pub struct Record {
     pub command_type: String,
     /// The opcode with its number, such as `CN_LOGIN (0xd)`.
     pub opcode: String,
-    /// The user who was logged in: 1 is the first officer, 2 the appliance user. For others, the number is derived from
-    /// role and name.
+    /// The user who was logged in: 1 is the first officer, 2 the appliance user. For others, the number is
+    /// derived from role and name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user_id: Option<u32>,
     /// The role and the name of that user, such as `crypto-user:app`. CloudHSM doesn't have this field.

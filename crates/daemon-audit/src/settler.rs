@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 
-/// The delay between a record and its head. If somebody kills the daemon and removes the records of this time, the
-/// files alone don't reveal that.
+/// The delay between a record and its head. If somebody kills the daemon and removes the records of this
+/// time, the files alone don't reveal that.
 pub(crate) const DELAY: Duration = Duration::from_millis(20);
 
 /// Wakes the thread that writes heads.

@@ -30,8 +30,9 @@ use super::{MAX_FILE, MAX_FILES, MAX_GROUP, MAX_PENDING};
 /// The space that is reserved in the file for the records of requests that have begun, in bytes.
 const MARGIN: u64 = 256 * 1024;
 
-/// Writes the stream of a node. One `write` appends each record before its request is answered, so the record survives
-/// the death of the daemon. It may not survive that of the machine, because the stream isn't flushed to the disk.
+/// Writes the stream of a node. One `write` appends each record before its request is answered, so the record
+/// survives the death of the daemon. It may not survive that of the machine, because the stream isn't flushed
+/// to the disk.
 pub(crate) struct FileSink {
     dir: PathBuf,
     hsm: String,
@@ -43,7 +44,8 @@ pub(crate) struct FileSink {
     settler: Option<Arc<Settler>>,
     /// Whether a fault plan makes the disk full.
     is_disk_full: Arc<AtomicBool>,
-    /// True if all events are written and the file has reserved space, so that a request needn't lock the state to check.
+    /// True if all events are written and the file has reserved space, so that a request needn't lock the
+    /// state to check.
     is_ready: AtomicBool,
     state: Mutex<State>,
 }
@@ -82,8 +84,8 @@ pub(crate) enum Found {
 }
 
 impl FileSink {
-    /// Opens or creates a stream. Leaves damaged files as they are, and continues in a new one, whose first record
-    /// reports the damage.
+    /// Opens or creates a stream. Leaves damaged files as they are, and continues in a new one, whose first
+    /// record reports the damage.
     pub(crate) fn open(
         dir: &Path,
         hsm: &str,
@@ -386,8 +388,8 @@ impl End {
     ) -> std::result::Result<Self, HomeError> {
         let head = head_line.map(|line| key.open_head(line));
         let mut checker = Checker::of_end(key, hsm, head.clone());
-        // The last file has no record if the daemon was killed after it had begun it. Otherwise the files before it needn't be
-        // read: problems in them have been reported.
+        // The last file has no record if the daemon was killed after it had begun it. Otherwise the files
+        // before it needn't be read: problems in them have been reported.
         let mut end = Vec::new();
         for number in numbers.iter().rev().take(2) {
             let path = files::path(dir, *number);

@@ -35,13 +35,15 @@ pub struct Report {
     pub records: u64,
     /// The sequence number of the first one.
     pub first: Option<u64>,
-    /// The sequence number and the hash of the last one. Store them elsewhere, and use them as an [`Anchor`] later.
+    /// The sequence number and the hash of the last one. Store them elsewhere, and use them as an [`Anchor`]
+    /// later.
     pub last: Option<Anchor>,
     /// The problems.
     pub problems: Vec<Finding>,
     /// The number of further problems.
     pub more: u64,
-    /// True if the stream ends with an incomplete record, which a killed daemon leaves. Its request was never answered.
+    /// True if the stream ends with an incomplete record, which a killed daemon leaves. Its request was never
+    /// answered.
     pub unfinished: bool,
 }
 
@@ -54,8 +56,8 @@ pub struct Anchor {
     pub hash: String,
 }
 
-/// Checks a stream from the record `from` on; earlier ones can be missing. The records must have the name `hsm`, if
-/// given, and include those in `anchors`.
+/// Checks a stream from the record `from` on; earlier ones can be missing. The records must have the name
+/// `hsm`, if given, and include those in `anchors`.
 pub fn verify(key: &ChainKey, stream: &Stream, hsm: Option<&str>, from: u64, anchors: &[Anchor]) -> Report {
     let hsm = hsm.map_or_else(|| stream.end_of_name(), str::to_owned);
     let head = stream.head.as_ref().map(|line| key.open_head(line));
@@ -67,7 +69,8 @@ pub fn verify(key: &ChainKey, stream: &Stream, hsm: Option<&str>, from: u64, anc
     checker.finish()
 }
 
-/// Checks an export: each stream in it from the record `from` on, and its head. `anchors` has known records by stream.
+/// Checks an export: each stream in it from the record `from` on, and its head. `anchors` has known records
+/// by stream.
 pub fn verify_export(
     key: &ChainKey,
     content: &[u8],
@@ -88,7 +91,8 @@ pub fn verify_export(
         if key.open_head(line).is_some() {
             continue;
         }
-        // Where a line belongs is believed when its MAC is right. That others are gone is found by their numbers.
+        // Where a line belongs is believed when its MAC is right. That others are gone is found by their
+        // numbers.
         let Some(Record { hsm, .. }) = key.open(line) else {
             strays.complain(FILE, at + 1, VerifyError::Changed);
             continue;
@@ -150,7 +154,8 @@ pub(super) struct Checker<'a> {
 }
 
 impl<'a> Checker<'a> {
-    /// Creates a checker for the stream `hsm`. This can be the end of the name; the first record then has the rest.
+    /// Creates a checker for the stream `hsm`. This can be the end of the name; the first record then has the
+    /// rest.
     fn new(
         key: &'a ChainKey,
         hsm: &str,

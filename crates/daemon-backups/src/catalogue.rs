@@ -24,7 +24,8 @@ const MAX_COPIED: u64 = 64 * 1024 * 1024;
 /// The backups of a home directory.
 pub(super) struct Catalogue {
     local: Arc<LocalList>,
-    /// Locked while a backup is changed, from reading its entry to writing it. Once the list is shared, `shared` does that.
+    /// Locked while a backup is changed, from reading its entry to writing it. Once the list is shared,
+    /// `shared` does that.
     changing: Mutex<()>,
     /// The list of all machines, if there are several.
     shared: OnceLock<Records<SharedList>>,
@@ -171,8 +172,8 @@ impl Catalogue {
         self.modify(id, |info| Ok(BackupInfo { never_expires, ..check_ready(info)? }))
     }
 
-    /// Deletes the image, then the entry. Returns false if the backup has changed meanwhile: its deletion may have been
-    /// cancelled.
+    /// Deletes the image, then the entry. Returns false if the backup has changed meanwhile: its deletion may
+    /// have been cancelled.
     pub(super) fn purge(&self, info: &BackupInfo) -> Result<bool, BackupError> {
         // Nobody can have it back from here on, however long the service of a bucket takes.
         let is_deleted = self.change(|| {

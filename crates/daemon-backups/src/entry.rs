@@ -17,8 +17,8 @@ pub(super) struct Entry {
     info: BackupInfo,
 }
 
-/// Tells serde how the file differs from the control socket's form of [`BackupInfo`]. The compiler checks that no member is
-/// missing. A member that is added later is an `Option`, or has a `#[serde(default)]`.
+/// Tells serde how the file differs from the control socket's form of [`BackupInfo`]. The compiler checks
+/// that no member is missing. A member that is added later is an `Option`, or has a `#[serde(default)]`.
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "BackupInfo")]
 struct Stored {
@@ -147,7 +147,8 @@ mod tests {
         assert!(matches!(Entry::read(later.as_bytes()), Err(EntryError::LaterFormat(4000))));
     }
 
-    /// The words are those of types that other code uses, too. Renaming a variant there would change the files.
+    /// The words are those of types that other code uses, too. Renaming a variant there would change the
+    /// files.
     #[test]
     fn all_stored_words_are_read_and_written() {
         let reasons = ["requested", "activated", "node-added", "scheduled", "copied"]

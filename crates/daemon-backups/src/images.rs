@@ -1,7 +1,8 @@
 //! Where images are: a folder of the home, and the bucket that they move to if there is one.
 //!
-//! An image is written to the folder first, which is quick and needs nobody, so that a backup never fails for a
-//! service that doesn't answer; it leaves the folder when the bucket has it. Other machines can have further images.
+//! An image is written to the folder first, which is quick and needs nobody, so that a backup never fails for
+//! a service that doesn't answer; it leaves the folder when the bucket has it. Other machines can have
+//! further images.
 
 use std::fs::{
     File, {self},
@@ -21,8 +22,8 @@ use strongroom_daemon_home::files::{
 use super::BackupError;
 use super::bucket::Bucket;
 
-/// Disk space that an image leaves, in bytes: twice what a store wants to be free before it commits. One that runs out of space in
-/// the middle of a commit takes no more until the daemon is started again.
+/// Disk space that an image leaves, in bytes: twice what a store wants to be free before it commits. One that
+/// runs out of space in the middle of a commit takes no more until the daemon is started again.
 const LEFT: u64 = 16 * 1024 * 1024;
 
 /// The images of a home directory.

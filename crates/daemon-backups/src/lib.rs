@@ -1,8 +1,8 @@
 //! Makes, stores and deletes the backups of a home directory's clusters.
 //!
-//! The images are in `backups/` in the home directory, or in a bucket ([`images`]). The home directory also has the
-//! properties of each backup ([`Catalogue`]). Several machines share a list in etcd ([`shared_list`]).
-//! [`strongroom_cluster::Backup`] reads and writes the images.
+//! The images are in `backups/` in the home directory, or in a bucket ([`images`]). The home directory also
+//! has the properties of each backup ([`Catalogue`]). Several machines share a list in etcd
+//! ([`shared_list`]). [`strongroom_cluster::Backup`] reads and writes the images.
 
 #![forbid(unsafe_code)]
 
@@ -158,7 +158,8 @@ impl Backups {
         all
     }
 
-    /// Reads and verifies an image, with the root keys of this home directory or with others. Returns whether it needed the others.
+    /// Reads and verifies an image, with the root keys of this home directory or with others. Returns whether
+    /// it needed the others.
     pub fn read_with(
         &self,
         source: &BackupSource,
@@ -220,7 +221,8 @@ impl Backups {
             reason: BackupReason::Copied,
             source: Some(info.id.clone()),
             never_expires: false,
-            // It keeps its source's number: what is in it is no newer, and a cluster without nodes comes back from the newest.
+            // It keeps its source's number: what is in it is no newer, and a cluster without nodes comes back
+            // from the newest.
             origin: None,
             ..info
         };
@@ -297,8 +299,8 @@ impl Backups {
         self.policy.due(&all, &info.serial, info.initialized, now)
     }
 
-    /// Moves images to the bucket, the oldest first. Stops at the first error and returns it; the images that are left
-    /// stay in the home directory.
+    /// Moves images to the bucket, the oldest first. Stops at the first error and returns it; the images that
+    /// are left stay in the home directory.
     pub fn move_out(&self) -> Result<(), BackupError> {
         for info in self.catalogue.list() {
             if self.catalogue.images().move_out(&info.id)? {

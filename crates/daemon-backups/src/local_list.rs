@@ -62,8 +62,8 @@ impl LocalList {
         })
     }
 
-    /// Returns all backups, the oldest first. Their numbers decide, because the clock can be set back. Earlier versions
-    /// stored no numbers.
+    /// Returns all backups, the oldest first. Their numbers decide, because the clock can be set back.
+    /// Earlier versions stored no numbers.
     pub(super) fn list(&self) -> Vec<BackupInfo> {
         let mut all: Vec<_> = self.entries.lock().values().cloned().collect();
         all.sort_by(|a, b| (a.number, a.created, &a.id).cmp(&(b.number, b.created, &b.id)));
@@ -110,8 +110,8 @@ impl LocalList {
         self.remove_entry(id)
     }
 
-    /// Removes the image of a forgotten backup, also from a bucket, and then its entry. After a failure, the list has the backup
-    /// again, so that the deletion is repeated.
+    /// Removes the image of a forgotten backup, also from a bucket, and then its entry. After a failure, the
+    /// list has the backup again, so that the deletion is repeated.
     pub(super) fn remove_everywhere(&self, info: &BackupInfo) -> Result<(), BackupError> {
         self.images.remove(&info.id).and_then(|()| self.remove_entry(&info.id)).inspect_err(|_| {
             self.entries.lock().insert(info.id.clone(), info.clone());

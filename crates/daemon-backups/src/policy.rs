@@ -17,8 +17,8 @@ pub(super) const DELETION_WINDOW: u64 = 7 * SECONDS_PER_DAY;
 pub struct BackupPolicy {
     /// The hours between backups of a cluster. 0 turns them off, also the one after the activation.
     pub every_hours: u32,
-    /// The days after which a backup expires: 7 to 379. The last backup of a cluster, copies and those that are marked
-    /// don't expire.
+    /// The days after which a backup expires: 7 to 379. The last backup of a cluster, copies and those that
+    /// are marked don't expire.
     pub retention_days: u32,
     /// The bucket for images; `None` for the home directory.
     pub bucket: Option<BucketConfig>,

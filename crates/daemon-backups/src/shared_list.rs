@@ -1,7 +1,8 @@
 //! The list of backups in etcd, which all machines share.
 //!
-//! Each machine also has the whole list in its home directory, so that it can read its backups while etcd is unreachable. Deleted
-//! backups stay in etcd's list without properties. Otherwise a machine that missed the deletion would add them again.
+//! Each machine also has the whole list in its home directory, so that it can read its backups while etcd is
+//! unreachable. Deleted backups stay in etcd's list without properties. Otherwise a machine that missed the
+//! deletion would add them again.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

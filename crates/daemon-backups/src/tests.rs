@@ -69,7 +69,8 @@ fn retention_keeps_last_backup_pinned_backups_and_copies() {
     assert_eq!(policy.expired(std::slice::from_ref(&deleted), 9 * DAY), [deleted.id]);
 }
 
-/// Or else a cluster would come back as it was earlier, and nothing would be backed up until the clock is there again.
+/// Or else a cluster would come back as it was earlier, and nothing would be backed up until the clock is
+/// there again.
 #[test]
 fn a_clock_that_was_set_back_makes_no_old_backup_the_newest() {
     let policy = BackupPolicy::default();

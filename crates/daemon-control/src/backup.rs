@@ -8,8 +8,8 @@ pub use strongroom_model::{BackupInfo, BackupOrigin, BackupReason, BackupState};
 
 use super::ClusterStatus;
 
-/// A request about backups. The response is [`ControlResponse::Backup`](super::ControlResponse::Backup) unless another is
-/// named.
+/// A request about backups. The response is [`ControlResponse::Backup`](super::ControlResponse::Backup)
+/// unless another is named.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum BackupCommand {
     /// Makes a backup of a cluster.

@@ -14,7 +14,8 @@ use zeroize::Zeroize;
 use super::FromResponse;
 use super::message::{ControlRequest, ControlResponse, RequestError, VERSION, Versioned};
 
-/// How long a daemon may take to answer. Creating a cluster takes long, because password hashes are slow on purpose.
+/// How long a daemon may take to answer. Creating a cluster takes long, because password hashes are slow on
+/// purpose.
 const TIMEOUT: Duration = Duration::from_secs(120);
 /// How long it may take to return its status, or to accept a shutdown. It does both at once.
 const SHORT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -73,8 +74,8 @@ pub enum ControlError {
     },
 }
 
-/// Sends a request to the daemon of a home directory, and returns the content of the response. [`ControlRequest`] names
-/// the response to each request, and `()` accepts any.
+/// Sends a request to the daemon of a home directory, and returns the content of the response.
+/// [`ControlRequest`] names the response to each request, and `()` accepts any.
 ///
 /// # Errors
 ///

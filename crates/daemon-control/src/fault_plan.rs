@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 pub use strongroom_faults::FaultStatus;
 use strongroom_model::ObjectClass;
 
-/// A request about the fault plan of a cluster. The response is [`ControlResponse::FaultPlan`](super::ControlResponse::FaultPlan).
+/// A request about the fault plan of a cluster. The response is
+/// [`ControlResponse::FaultPlan`](super::ControlResponse::FaultPlan).
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum FaultPlanCommand {
     /// Loads a plan in place of the one that the cluster has.

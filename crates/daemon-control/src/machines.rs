@@ -9,7 +9,8 @@ use strongroom_model::Blob;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct StoreSettings {
-    /// The address: `etcd://HOST:PORT`, with commas between several members, and the beginning of the keys after a slash.
+    /// The address: `etcd://HOST:PORT`, with commas between several members, and the beginning of the keys
+    /// after a slash.
     pub etcd: String,
     /// The certificates of the authorities that can certify members of etcd.
     #[serde(default)]

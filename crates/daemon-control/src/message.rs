@@ -16,8 +16,8 @@ pub use strongroom_cluster::Certificates as ClusterCertificates;
 
 /// The version of these messages. A command and a daemon with different versions return an error.
 pub(crate) const VERSION: u16 = 10;
-/// The greatest length of a request, in bytes. Responses can have the length of a frame, because they list thousands of
-/// backups.
+/// The greatest length of a request, in bytes. Responses can have the length of a frame, because they list
+/// thousands of backups.
 pub(crate) const MAX_REQUEST: usize = 1024 * 1024;
 
 /// A request of a command. The type of the response is named with each.
@@ -78,7 +78,8 @@ pub enum ControlRequest {
         /// What to do.
         command: FaultPlanCommand,
     },
-    /// Limits each node of a cluster to the capacity of one HSM of a type, until the daemon stops: [`ControlResponse::Cluster`].
+    /// Limits each node of a cluster to the capacity of one HSM of a type, until the daemon stops:
+    /// [`ControlResponse::Cluster`].
     LimitCapacity {
         /// The cluster's name.
         cluster: String,
@@ -112,13 +113,15 @@ pub enum ControlRequest {
     Invite,
     /// Stops the daemon after the calls that it has: [`ControlResponse::Ending`], which comes before that.
     Shutdown,
-    /// Returns the token objects of all users, if the daemon allows fault plans: [`ControlResponse::Objects`].
+    /// Returns the token objects of all users, if the daemon allows fault plans:
+    /// [`ControlResponse::Objects`].
     Objects {
         /// The cluster's name.
         cluster: String,
     },
-    /// Returns some token keys of all users, for completion: [`ControlResponse::Objects`]. They are sorted by label, or else by
-    /// handle. The last of them is the last of all that fit, so they have the same beginning in common as all that fit.
+    /// Returns some token keys of all users, for completion: [`ControlResponse::Objects`]. They are sorted by
+    /// label, or else by handle. The last of them is the last of all that fit, so they have the same
+    /// beginning in common as all that fit.
     Keys {
         /// The cluster's name.
         cluster: String,
@@ -131,15 +134,17 @@ pub enum ControlRequest {
     Troubles,
     /// Stops the console, and forgets its address and its token: [`ControlResponse::Monitor`].
     StopConsole,
-    /// Returns whether the daemon hashes passwords at the lowest cost: [`ControlResponse::FastPasswordHashes`]. It isn't part of
-    /// [`Status`], whose encoding older commands and daemons rely on.
+    /// Returns whether the daemon hashes passwords at the lowest cost:
+    /// [`ControlResponse::FastPasswordHashes`]. It isn't part of [`Status`], whose encoding older commands
+    /// and daemons rely on.
     FastPasswordHashes,
 }
 
 /// A fault to inject into a node, for testing applications. All faults end when the daemon stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Fault {
-    /// Stops the node at once, as a crash does: connections break, and session objects and multi-part operations are lost.
+    /// Stops the node at once, as a crash does: connections break, and session objects and multi-part
+    /// operations are lost.
     Stop,
     /// Starts the node again. Its other faults continue.
     Start,
@@ -157,7 +162,8 @@ pub enum Fault {
         /// The share of calls, in percent.
         percent: u8,
     },
-    /// Answers some calls with `CKR_FUNCTION_FAILED` and the response code 187, which CloudHSM uses for "busy"; 0 ends this.
+    /// Answers some calls with `CKR_FUNCTION_FAILED` and the response code 187, which CloudHSM uses for
+    /// "busy"; 0 ends this.
     Throttle {
         /// The share of calls, in percent.
         percent: u8,
@@ -185,7 +191,8 @@ pub struct CreateCluster {
     pub crypto_users: Vec<(UserName, Blob)>,
     /// Whether to create no users, so that `C_InitToken` creates the officer.
     pub uninitialized: bool,
-    /// Whether the customer's authority signs the cluster's certificate. Otherwise the authority in the home directory does.
+    /// Whether the customer's authority signs the cluster's certificate. Otherwise the authority in the home
+    /// directory does.
     pub own_ca: bool,
 }
 
@@ -302,7 +309,8 @@ pub struct NodeStatus {
     pub socket: PathBuf,
     /// Its state.
     pub state: NodeState,
-    /// Its faults. Each text continues a sentence that begins with "it": "is stopped", "delays answers by 50 ms".
+    /// Its faults. Each text continues a sentence that begins with "it": "is stopped", "delays answers by 50
+    /// ms".
     pub faults: Vec<String>,
     /// The revision of the last change that it has applied, or 0 while it's stopped.
     pub revision: u64,
@@ -310,12 +318,13 @@ pub struct NodeStatus {
     pub connections: u64,
     /// The number of requests since its start.
     pub requests: u64,
-    /// The number of users and policies that it has in an older version than the cluster. Under the profile `cloudhsm` they
-    /// don't catch up by themselves.
+    /// The number of users and policies that it has in an older version than the cluster. Under the profile
+    /// `cloudhsm` they don't catch up by themselves.
     pub stale_records: u64,
     /// Its TCP address, if it has one.
     pub address: Option<SocketAddrV4>,
-    /// The host name of its machine, if another one serves it. Its connections, requests and faults are known only there.
+    /// The host name of its machine, if another one serves it. Its connections, requests and faults are known
+    /// only there.
     pub machine: Option<String>,
 }
 

@@ -16,8 +16,8 @@ use strongroom_wire::{Frames, Stream, decode};
 use super::client::{send, version};
 use super::message::{ControlRequest, ControlResponse, MAX_REQUEST, RequestError, VERSION, Versioned};
 
-/// How long a client may take to send its request or to read the answer. Also how long requests may take when the daemon
-/// stops.
+/// How long a client may take to send its request or to read the answer. Also how long requests may take when
+/// the daemon stops.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The most requests that are handled at the same time. Others wait.
 const MAX_COMMANDS: usize = 32;
@@ -28,8 +28,8 @@ pub trait Handler: Send + Sync {
     fn handle(&self, request: ControlRequest) -> Result<ControlResponse, RequestError>;
 }
 
-/// The control socket of a daemon. Dropping this closes it. Each request has its own thread, because removing a node can take
-/// half a minute.
+/// The control socket of a daemon. Dropping this closes it. Each request has its own thread, because removing
+/// a node can take half a minute.
 pub struct ControlServer {
     listener: Arc<UnixListener>,
     file: SocketFile,
@@ -48,7 +48,8 @@ struct InFlight {
 struct Command(Arc<InFlight>);
 
 impl ControlServer {
-    /// Starts listening. The caller holds the lock of the home directory, so an existing socket is a dead daemon's.
+    /// Starts listening. The caller holds the lock of the home directory, so an existing socket is a dead
+    /// daemon's.
     pub fn start(home: &Home, handler: Arc<dyn Handler>) -> Result<Self, HomeError> {
         let path = home.control();
         check_socket_path(&path)?;
@@ -134,8 +135,8 @@ fn answer(socket: UnixStream, at: &Path, handler: &dyn Handler) -> io::Result<()
     let mut stream = Stream::new(socket);
     let mut frames = Frames::new();
     let Some(body) = frames.next(&mut stream, MAX_REQUEST)? else { return Ok(()) };
-    // With this mode only the daemon's user and root can connect. The daemon can't check the peer's credentials instead: a
-    // process outside of its container has the id 0, which rustix doesn't accept.
+    // With this mode only the daemon's user and root can connect. The daemon can't check the peer's
+    // credentials instead: a process outside of its container has the id 0, which rustix doesn't accept.
     let result = if let Err(exposed @ HomeError::Exposed { .. }) = check_private(at, 0o077, 0o600) {
         Err(RequestError::Failed(exposed.to_string()))
     } else if version(body) == Some(VERSION) {

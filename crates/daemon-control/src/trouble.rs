@@ -12,7 +12,8 @@ pub struct ClusterTroubles {
     pub troubles: Vec<Trouble>,
 }
 
-/// Something that is wrong. The texts are sentences without a full stop, and may contain labels and other texts of users.
+/// Something that is wrong. The texts are sentences without a full stop, and may contain labels and other
+/// texts of users.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Trouble {
     /// How bad it is.

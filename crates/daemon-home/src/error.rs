@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 
 use super::root_keys::KeyFileError;
 
-/// Why a home directory, or a file or socket in it, can't be used. Each message says what failed, why, and what to do.
+/// Why a home directory, or a file or socket in it, can't be used. Each message says what failed, why, and
+/// what to do.
 #[derive(Debug, thiserror::Error)]
 pub enum HomeError {
     /// A file with settings that the daemon has written is damaged.

@@ -36,7 +36,8 @@ impl Home {
         self.format().map(drop)
     }
 
-    /// Notes that the home directory has the newest format. Call it before anything is written in that format.
+    /// Notes that the home directory has the newest format. Call it before anything is written in that
+    /// format.
     ///
     /// # Errors
     ///

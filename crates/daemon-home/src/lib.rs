@@ -56,8 +56,8 @@ impl AwsApi {
     }
 }
 
-/// Returns the default home directory: `$STRONGROOM_HOME`, else `/var/lib/strongroom` for root, else `strongroom` under
-/// `$XDG_DATA_HOME` or `~/.local/share`.
+/// Returns the default home directory: `$STRONGROOM_HOME`, else `/var/lib/strongroom` for root, else
+/// `strongroom` under `$XDG_DATA_HOME` or `~/.local/share`.
 pub fn default_home() -> PathBuf {
     let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     if let Some(home) = variable("STRONGROOM_HOME") {
@@ -224,8 +224,8 @@ impl Home {
         self.sockets().join(format!("{cluster}-{}.sock", node.0))
     }
 
-    /// Removes the sockets that a daemon left that was killed: nobody answers there, and a node may be a member no
-    /// more. The caller holds the home.
+    /// Removes the sockets that a daemon left that was killed: nobody answers there, and a node may be a
+    /// member no more. The caller holds the home.
     pub fn remove_sockets(&self) {
         let Ok(entries) = fs::read_dir(self.sockets()) else { return };
         let sockets = entries.flatten().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_socket()));
@@ -240,8 +240,9 @@ impl Home {
     /// # Errors
     ///
     /// [`HomeError::LaterFormat`] if a later version wrote the home; then nothing is touched.
-    /// [`HomeError::Exposed`] if others may read or write the home; [`HomeError::NoHome`] if it was made for something else;
-    /// [`HomeError::NotOurs`] if it's another user's; [`HomeError::PathTooLong`]; [`HomeError::Io`].
+    /// [`HomeError::Exposed`] if others may read or write the home; [`HomeError::NoHome`] if it was made for
+    /// something else; [`HomeError::NotOurs`] if it's another user's; [`HomeError::PathTooLong`];
+    /// [`HomeError::Io`].
     pub fn prepare(&self) -> Result<(), HomeError> {
         check_socket_path(&self.control())?;
         if let Some(parent) = self.0.parent() {

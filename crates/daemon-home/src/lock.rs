@@ -22,8 +22,9 @@ impl Home {
         })
     }
 
-    /// Returns the process id of the daemon that has locked the home directory. The system knows it, also if the daemon's socket
-    /// is missing. Returns `None` if there is no such daemon, or if it has no process id here, as in another container.
+    /// Returns the process id of the daemon that has locked the home directory. The system knows it, also if
+    /// the daemon's socket is missing. Returns `None` if there is no such daemon, or if it has no process id
+    /// here, as in another container.
     pub fn holder(&self) -> Option<u32> {
         let lock = fs::metadata(self.lock()).ok()?;
         let device = format!("{:02x}:{:02x}", major(lock.dev()), minor(lock.dev()));
@@ -68,8 +69,8 @@ impl Home {
         Ok(file)
     }
 
-    /// Returns whether the home directory is still the one that was locked. If somebody deletes it, another daemon can create a new
-    /// one at the same path.
+    /// Returns whether the home directory is still the one that was locked. If somebody deletes it, another
+    /// daemon can create a new one at the same path.
     pub fn is_still(&self, locked: &File) -> bool {
         match (fs::metadata(self.lock()), locked.metadata()) {
             (Ok(present), Ok(own)) => (present.dev(), present.ino()) == (own.dev(), own.ino()),

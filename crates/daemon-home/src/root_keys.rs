@@ -1,4 +1,5 @@
-//! The key files in the home directory: the root key, and the manufacturer's key for backups. The first start creates them.
+//! The key files in the home directory: the root key, and the manufacturer's key for backups. The first start
+//! creates them.
 
 use std::fs;
 use std::io::{
@@ -171,7 +172,8 @@ fn load(home: &Home, path: &Path) -> Result<Option<SealingKey>, HomeError> {
     }
 }
 
-/// Returns the command that gives both key files to the daemon alone. Somebody who has copied one has copied the other, too.
+/// Returns the command that gives both key files to the daemon alone. Somebody who has copied one has copied
+/// the other, too.
 fn make_private(home: &Home, owner: Option<u32>) -> String {
     let files = [home.root_key(), home.maker_key()].into_iter().filter(|path| path.exists());
     let files: String = files.map(|path| format!(" {}", path.display())).collect();

@@ -30,8 +30,8 @@ impl SocketFile {
         Ok((socket, Self { path: path.to_owned(), id }))
     }
 
-    /// Removes the file, unless another daemon's socket has its path now. That happens if somebody deletes the home directory while
-    /// this daemon runs, and starts another.
+    /// Removes the file, unless another daemon's socket has its path now. That happens if somebody deletes
+    /// the home directory while this daemon runs, and starts another.
     pub fn remove(&self) {
         if id(&self.path).is_ok_and(|id| id == self.id) {
             let _ = fs::remove_file(&self.path);

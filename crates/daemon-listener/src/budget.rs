@@ -1,8 +1,8 @@
 //! Limits the memory for messages of all connections together.
 //!
-//! A connection's buffers grow up to the length of a frame, and anybody can connect. So a connection takes what it needs above
-//! [`FREE`] from a common budget. If the budget is used up, the connection waits, and is closed if that takes too long.
-//! Connections without a logged-in user can use only half of the budget.
+//! A connection's buffers grow up to the length of a frame, and anybody can connect. So a connection takes
+//! what it needs above [`FREE`] from a common budget. If the budget is used up, the connection waits, and is
+//! closed if that takes too long. Connections without a logged-in user can use only half of the budget.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -92,7 +92,8 @@ impl Share<'_> {
         Ok(())
     }
 
-    /// Records the present size of the connection's buffers. Returns whether an idle connection should free them.
+    /// Records the present size of the connection's buffers. Returns whether an idle connection should free
+    /// them.
     pub(crate) fn note(&mut self, size: usize) -> bool {
         let now = counted(size);
         if now == self.held {

@@ -1,15 +1,15 @@
 //! Busy-waiting for the next request of a client that is alone.
 //!
-//! On a virtual machine, waking a sleeping core takes longer than a request. So a thread that has just answered polls its
-//! socket for a moment before it sleeps. It does so only if
+//! On a virtual machine, waking a sleeping core takes longer than a request. So a thread that has just
+//! answered polls its socket for a moment before it sleeps. It does so only if
 //!
-//! - no other connection is active: the last [`LONE`] requests of the daemon were this connection's, or the last [`LONE_AGAIN`] if
-//!   it was alone before, and the daemon carries out no other request. With several active clients the cores stay awake anyway, and
-//!   polling would take time from them;
+//! - no other connection is active: the last [`LONE`] requests of the daemon were this connection's, or the
+//!   last [`LONE_AGAIN`] if it was alone before, and the daemon carries out no other request. With several
+//!   active clients the cores stay awake anyway, and polling would take time from them;
 //! - there is a second core for the client;
 //! - no other thread needed the core lately;
-//! - earlier polls succeeded. After a poll without a request the thread skips the next answer, then two, four, up to
-//!   [`MAX_SKIPPED`]. A successful poll resets this.
+//! - earlier polls succeeded. After a poll without a request the thread skips the next answer, then two,
+//!   four, up to [`MAX_SKIPPED`]. A successful poll resets this.
 //!
 //! Between polls the thread yields its core.
 
@@ -26,10 +26,11 @@ const LONE_AGAIN: u32 = 2;
 const BUDGET: Duration = Duration::from_micros(60);
 /// The greatest number of answers without a busy-wait after them.
 const MAX_SKIPPED: u32 = 256;
-/// A gap between two polls that shows that another thread used the core. A thread that yields gets its core back only after the
-/// scheduler's time slice, while a sleeping thread is woken at once.
+/// A gap between two polls that shows that another thread used the core. A thread that yields gets its core
+/// back only after the scheduler's time slice, while a sleeping thread is woken at once.
 const INTERRUPTED: Duration = Duration::from_micros(40);
-/// A longer gap shows that the other thread had a full time slice. Shorter ones are mostly the kernel's own work.
+/// A longer gap shows that the other thread had a full time slice. Shorter ones are mostly the kernel's own
+/// work.
 const TIME_SLICE: Duration = Duration::from_micros(500);
 /// For each such gap, the threads owe a rest from busy-waiting, which is this multiple of its length.
 const REST: u32 = 32;
@@ -125,7 +126,8 @@ impl<'a> Waiter<'a> {
         InFlight(counters)
     }
 
-    /// Records another request that came with the last one, which means that several threads use the connection.
+    /// Records another request that came with the last one, which means that several threads use the
+    /// connection.
     pub(crate) fn goes_on(&mut self) {
         self.in_a_row = 0;
         self.needed = LONE;

@@ -90,7 +90,8 @@ impl<'a> Channel<'a> {
         Ok(retry_on_intr(|| recv(self.stream, &mut *buffer, RecvFlags::empty()))?.1)
     }
 
-    /// Waits until there may be something to read, or the client has closed the connection, or `limit` has passed.
+    /// Waits until there may be something to read, or the client has closed the connection, or `limit` has
+    /// passed.
     pub(crate) fn wait(&self, limit: Option<Duration>) -> io::Result<()> {
         match self.memory_channel.get() {
             Some(memory_channel) => memory_channel.borrow_mut().wait(|| Some(self.stream), limit),
@@ -103,8 +104,9 @@ impl<'a> Channel<'a> {
         self.sees(PollFlags::RDHUP, Duration::ZERO)
     }
 
-    /// Waits until a client that has given up closes the connection, or `is_over` returns true. The client keeps the connection
-    /// open for its session objects. Over TCP, a half-closed connection looks like a closed one, so this doesn't wait there.
+    /// Waits until a client that has given up closes the connection, or `is_over` returns true. The client
+    /// keeps the connection open for its session objects. Over TCP, a half-closed connection looks like a
+    /// closed one, so this doesn't wait there.
     pub(crate) fn wait_for_close(&self, is_over: impl Fn() -> bool) {
         while !self.is_remote() && self.has_given_up() && !is_over() {
             if self.sees(PollFlags::empty(), POLL_INTERVAL) {
@@ -147,7 +149,8 @@ impl<'a> Channel<'a> {
         }
     }
 
-    /// Puts the data from the data area into the request that came with it. Gives a user who sends long data room there.
+    /// Puts the data from the data area into the request that came with it. Gives a user who sends long data
+    /// room there.
     pub(crate) fn add_data(&self, request: &mut Request, speaks_for_user: bool) -> io::Result<()> {
         let Some(memory_channel) = self.memory_channel.get() else { return Ok(()) };
         let mut memory_channel = memory_channel.borrow_mut();

@@ -71,8 +71,9 @@ impl Connections {
         open.past + open.entries.values().map(|entry| entry.requests.load(Ordering::Relaxed)).sum::<u64>()
     }
 
-    /// Stops reading from clients. The node still answers what they have sent; with shared memory, only what it has begun to
-    /// read. Clients get an error when they send more, so they know that it wasn't carried out.
+    /// Stops reading from clients. The node still answers what they have sent; with shared memory, only what
+    /// it has begun to read. Clients get an error when they send more, so they know that it wasn't carried
+    /// out.
     pub(crate) fn close(&self) {
         self.shut(Shutdown::Read);
     }

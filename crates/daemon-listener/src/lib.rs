@@ -50,8 +50,8 @@ pub use faults::node::{InjectedFaults, MAX_DELAY_MS};
 pub use faults::plan::{CONSOLE_PLAN, RunningPlan};
 pub use tls::{AcceptError, TlsPolicy};
 
-/// The stack size of a connection's thread, in bytes. Generating an RSA-8192 key and checking a password need less than a
-/// sixteenth of it. Only the part in use takes memory.
+/// The stack size of a connection's thread, in bytes. Generating an RSA-8192 key and checking a password need
+/// less than a sixteenth of it. Only the part in use takes memory.
 pub(crate) const STACK: usize = 256 * 1024;
 /// The delay after the system had no descriptors or threads left.
 pub(crate) const RECOVER: Duration = Duration::from_millis(50);
@@ -111,7 +111,8 @@ pub(crate) struct ListenerContext {
 }
 
 impl Listener {
-    /// Starts listening. The caller holds the lock of the home directory, so an existing socket is a dead daemon's.
+    /// Starts listening. The caller holds the lock of the home directory, so an existing socket is a dead
+    /// daemon's.
     pub fn start(
         cluster: &str,
         node: &Arc<Node>,

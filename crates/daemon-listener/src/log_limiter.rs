@@ -20,7 +20,8 @@ struct State {
 }
 
 impl LogLimiter {
-    /// Returns `None` if a line must not be logged now, or else how many lines were suppressed since the last one.
+    /// Returns `None` if a line must not be logged now, or else how many lines were suppressed since the last
+    /// one.
     pub(crate) fn pass(&self) -> Option<u64> {
         self.pass_at(Instant::now())
     }

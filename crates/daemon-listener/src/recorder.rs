@@ -121,7 +121,8 @@ impl Recorder {
         }
     }
 
-    /// Begins to record, or goes on, and returns at most `most` calls of a cluster from a number on. `None` begins with the next call.
+    /// Begins to record, or goes on, and returns at most `most` calls of a cluster from a number on. `None`
+    /// begins with the next call.
     pub fn follow(&self, cluster: &str, from: Option<u64>, most: usize) -> Recorded {
         let mut calls = self.calls.lock();
         calls.asked = Some(Instant::now());

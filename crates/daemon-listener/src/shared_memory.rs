@@ -57,8 +57,8 @@ impl SharedMemoryPool {
         Self { channels: quota(channels), data_areas: quota(data_areas) }
     }
 
-    /// Creates a channel. Returns `None` if the limit is reached or the system has no memory; the connection then uses its
-    /// socket.
+    /// Creates a channel. Returns `None` if the limit is reached or the system has no memory; the connection
+    /// then uses its socket.
     pub(crate) fn make(&self) -> Option<PooledChannel> {
         let mut counted = Counted::of(&self.channels);
         if !counted.grow_to(1) {
@@ -84,8 +84,8 @@ impl PooledChannel {
         }
     }
 
-    /// Sends the reply to the client's first message together with the client's end of the channel. Switches to the channel if
-    /// the client accepts it.
+    /// Sends the reply to the client's first message together with the client's end of the channel. Switches
+    /// to the channel if the client accepts it.
     pub(crate) fn offer(
         self,
         channel: &Channel<'_>,

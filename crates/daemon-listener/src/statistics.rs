@@ -30,7 +30,8 @@ const OPERATIONS: [(Work, &str); 13] = [
     (Work::Encapsulate, "encapsulate"),
 ];
 
-/// The kinds of work of PKCS#11 functions, by the beginnings of their names. Others read or change attributes, or need no node.
+/// The kinds of work of PKCS#11 functions, by the beginnings of their names. Others read or change
+/// attributes, or need no node.
 const FUNCTIONS: [(&str, Work); 18] = [
     ("Sign", Work::Sign),
     ("Verify", Work::Verify),

@@ -20,7 +20,8 @@ use crate::{ListenerContext, RECOVER, STACK};
 
 /// How long a client may take for its handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long the node reads from a rejected client, so that the client can read the reason before the connection is reset.
+/// How long the node reads from a rejected client, so that the client can read the reason before the
+/// connection is reset.
 const LINGER: Duration = Duration::from_millis(500);
 
 /// Returns the cluster's certificate and its rules for clients' certificates, or why there is no certificate.
@@ -162,8 +163,8 @@ fn shake_hands(
     Ok(session)
 }
 
-/// Reads what a rejected client still sends. If a socket is closed with unread bytes, the system resets the connection, and the
-/// client may lose the reason for its rejection.
+/// Reads what a rejected client still sends. If a socket is closed with unread bytes, the system resets the
+/// connection, and the client may lose the reason for its rejection.
 fn linger(stream: &Stream) {
     let _ = rustix::net::shutdown(stream, Shutdown::Write);
     let mut waste = [0; 4096];

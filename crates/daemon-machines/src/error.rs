@@ -82,7 +82,8 @@ pub enum MachinesError {
     File(#[from] FileError),
 }
 
-/// Why a home directory can't begin or end its use of etcd. The command reports the two causes with different codes.
+/// Why a home directory can't begin or end its use of etcd. The command reports the two causes with different
+/// codes.
 #[derive(Debug, thiserror::Error)]
 pub enum SetupError {
     /// The home directory can't be used.

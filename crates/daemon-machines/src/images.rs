@@ -18,7 +18,8 @@ const PATIENCE: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(50);
 
 impl SharedStores {
-    /// Sends the part of an image that another machine requests, if this one has the image. Returns whether it did.
+    /// Sends the part of an image that another machine requests, if this one has the image. Returns whether
+    /// it did.
     pub fn send_part(&self, backups: &Backups, request: &EtcdRecord) -> Result<bool, MachinesError> {
         let daemon = &request.key[self.key("w/", &[]).len()..];
         let wanted: ImageRequest = decode(&request.value)?;

@@ -1,7 +1,8 @@
 //! Invitations of machines. Each is valid once, for an hour.
 //!
-//! The invitation that the user copies has a secret. The new machine proves that it knows it, and sends a public key. Any daemon of
-//! the installation answers with the root keys, encrypted for that key. All messages go through etcd, which learns none of them.
+//! The invitation that the user copies has a secret. The new machine proves that it knows it, and sends a
+//! public key. Any daemon of the installation answers with the root keys, encrypted for that key. All
+//! messages go through etcd, which learns none of them.
 
 use std::fs;
 

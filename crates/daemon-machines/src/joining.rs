@@ -60,8 +60,9 @@ pub enum JoinError {
     File(#[from] FileError),
 }
 
-/// Joins the installation that an invitation names: writes its keys into a new home directory. The daemon must not run yet.
-/// `certificates` replaces the files that the inviting machine uses for etcd, where it names some.
+/// Joins the installation that an invitation names: writes its keys into a new home directory. The daemon
+/// must not run yet. `certificates` replaces the files that the inviting machine uses for etcd, where it
+/// names some.
 ///
 /// # Errors
 ///
@@ -130,7 +131,8 @@ fn exchange(
             transact(Transaction { then, ..Transaction::default() })?;
             return Ok(decode(&plain)?);
         }
-        // The answer and the end of the message are one transaction, so the answer can have come since it was looked for.
+        // The answer and the end of the message are one transaction, so the answer can have come since it was
+        // looked for.
         if transact(get(&message))?.records.is_empty() && transact(get(&answer))?.records.is_empty() {
             check_open(&transact(get(&invitation))?)?;
             return Err(InvitationError::Refused.into());

@@ -1,4 +1,5 @@
-//! Leaving etcd: after the last cluster has moved into the home directory, the next start takes the other records there, too.
+//! Leaving etcd: after the last cluster has moved into the home directory, the next start takes the other
+//! records there, too.
 
 use std::fs;
 use std::path::PathBuf;

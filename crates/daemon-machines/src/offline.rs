@@ -25,8 +25,8 @@ pub fn accepted_marker(home: &Home, name: &str) -> PathBuf {
     home.shared().join(format!("{name}.accepted"))
 }
 
-/// Makes the next start accept the state that etcd has of a cluster, even if it's older than what this machine has acknowledged.
-/// The daemon must not run.
+/// Makes the next start accept the state that etcd has of a cluster, even if it's older than what this
+/// machine has acknowledged. The daemon must not run.
 ///
 /// # Errors
 ///

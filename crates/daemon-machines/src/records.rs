@@ -17,7 +17,8 @@ use super::{SetupError, SharedStores};
 
 /// The extension of the files that say what this daemon has acknowledged.
 const MEMO: &str = "records";
-/// The size of the records at which a copy begins another commit, in bytes. All certificates of Private CA may not fit into one.
+/// The size of the records at which a copy begins another commit, in bytes. All certificates of Private CA
+/// may not fit into one.
 const COPIED_AT_ONCE: usize = MAX_COMMIT / 4;
 
 impl SharedStores {
@@ -86,7 +87,8 @@ fn remove(local: &Path) -> io::Result<()> {
     gone(fs::remove_dir_all(&moved))
 }
 
-/// Forgets what this daemon has acknowledged of all records, after somebody has accepted an older state of etcd.
+/// Forgets what this daemon has acknowledged of all records, after somebody has accepted an older state of
+/// etcd.
 pub(crate) fn forget_acknowledged(home: &Home) -> Result<(), HomeError> {
     let folder = home.shared();
     let unreadable = |error| HomeError::io("read", &folder, error);

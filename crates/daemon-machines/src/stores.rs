@@ -214,8 +214,8 @@ fn machine_name() -> String {
     rustix::system::uname().nodename().to_string_lossy().into_owned()
 }
 
-/// Returns the address by which this machine reaches etcd, unless that is on its loopback interface. Other machines can reach the
-/// nodes there.
+/// Returns the address by which this machine reaches etcd, unless that is on its loopback interface. Other
+/// machines can reach the nodes there.
 pub fn own_address(settings: &StoreSettings) -> Option<Ipv4Addr> {
     // This sends nothing.
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).ok()?;

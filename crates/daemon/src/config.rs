@@ -20,7 +20,8 @@ use crate::monitoring::{MetricsConfig, MonitorError};
 pub(crate) struct Config {
     /// The home directory, unless the command gives one.
     pub(crate) home: Option<PathBuf>,
-    /// The log filter, such as `debug` or `strongroom_node=trace,warn`. The variable `STRONGROOM_LOG` overrides it.
+    /// The log filter, such as `debug` or `strongroom_node=trace,warn`. The variable `STRONGROOM_LOG`
+    /// overrides it.
     pub(crate) log: Option<String>,
     /// The schedule and the retention of backups.
     #[serde(default)]

@@ -1,6 +1,7 @@
 //! The daemon, which serves the clusters of a home directory.
 //!
-//! [`serve`] implements `strongroom serve`. It assembles the parts, which `docs/ARCHITECTURE.md` shows in their order.
+//! [`serve`] implements `strongroom serve`. It assembles the parts, which `docs/ARCHITECTURE.md` shows in
+//! their order.
 
 #![forbid(unsafe_code)]
 

@@ -17,7 +17,8 @@ use tracing_subscriber::filter::ParseError;
 const VARIABLE: &str = "STRONGROOM_LOG";
 const DEFAULT: &str = "info";
 
-/// Targets that filters for version 0.2 can name, and their names now. A target also selects those that begin with it.
+/// Targets that filters for version 0.2 can name, and their names now. A target also selects those that begin
+/// with it.
 const RENAMED_TARGETS: [(&str, &str); 8] = [
     ("strongroom_server::audit", "strongroom_daemon_audit"),
     ("strongroom_server::backups", "strongroom_daemon_backups"),
@@ -36,8 +37,8 @@ pub(crate) struct LogFile {
     file: Arc<Mutex<File>>,
 }
 
-/// Starts logging to `daemon.log` in the home directory, which it returns, or to standard error. Does nothing in a process that
-/// logs already.
+/// Starts logging to `daemon.log` in the home directory, which it returns, or to standard error. Does nothing
+/// in a process that logs already.
 pub(crate) fn start(
     home: &Home,
     to_file: bool,
@@ -53,8 +54,8 @@ pub(crate) fn start(
     let lines = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_ansi(false)
-        // Otherwise a line that can't be written is reported to standard error, and the daemon panics if that fails too, as on
-        // a full disk.
+        // Otherwise a line that can't be written is reported to standard error, and the daemon panics if that
+        // fails too, as on a full disk.
         .log_internal_errors(false);
     let file = to_file.then(|| LogFile::open(home.log())).transpose()?;
     let started = match file.clone() {

@@ -27,7 +27,8 @@ fn no_core_dumps() {
     }
 }
 
-/// Locks memory, so that keys aren't swapped out. Does so only without a limit, because beyond it the system refuses memory.
+/// Locks memory, so that keys aren't swapped out. Does so only without a limit, because beyond it the system
+/// refuses memory.
 fn lock_memory() {
     let unlimited = Rlimit { current: None, maximum: None };
     let allowed =

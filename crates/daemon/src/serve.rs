@@ -33,20 +33,22 @@ pub struct ServeOptions {
     pub config: Option<PathBuf>,
     /// Whether to log to `daemon.log` in the home directory instead of standard error.
     pub log_to_file: bool,
-    /// Whether to serve the AWS APIs even if the configuration doesn't say so, and the address if it isn't the configured one.
+    /// Whether to serve the AWS APIs even if the configuration doesn't say so, and the address if it isn't
+    /// the configured one.
     pub aws: Option<Option<SocketAddr>>,
-    /// Whether to stop and to delete the home directory when standard input ends. A line in it is the id of a process to kill
-    /// then.
+    /// Whether to stop and to delete the home directory when standard input ends. A line in it is the id of a
+    /// process to kill then.
     pub is_temporary: bool,
     /// Whether to hash passwords at the lowest cost even if the configuration doesn't say so.
     pub insecure_fast_password_hashes: bool,
 }
 
-/// Serves a home directory until the process gets `SIGTERM` or `SIGINT`, or a request to stop by its control socket. At
-/// `SIGHUP` it reopens its log file, so that the log can be rotated. Without a log file `SIGHUP` stops it, because its terminal
-/// has gone.
+/// Serves a home directory until the process gets `SIGTERM` or `SIGINT`, or a request to stop by its control
+/// socket. At `SIGHUP` it reopens its log file, so that the log can be rotated. Without a log file `SIGHUP`
+/// stops it, because its terminal has gone.
 ///
-/// This changes the whole process (no core dumps, locked memory, the umask), so call it in a process of its own.
+/// This changes the whole process (no core dumps, locked memory, the umask), so call it in a process of its
+/// own.
 ///
 /// # Errors
 ///
@@ -95,8 +97,8 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     };
     let control = ControlServer::start(&home, Arc::new(handler))?;
     tracing::info!("serving {}", home.path().display());
-    // Backups have their own thread, because a bucket's service can be slow. One that is being written when the process ends is
-    // complete or doesn't exist.
+    // Backups have their own thread, because a bucket's service can be slow. One that is being written when
+    // the process ends is complete or doesn't exist.
     each_second("backups", &manager, ClusterManager::keep_backups)
         .and_then(|()| follow_machines(&manager))
         .and_then(|()| each_second("timelines", &manager, keep_timelines))
@@ -149,8 +151,8 @@ fn watch_signals(end: Sender<()>, log: Option<LogFile>) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Stops the daemon when its home directory has been deleted: nothing that it accepts would last, and it would write into the home
-/// directory of a later daemon.
+/// Stops the daemon when its home directory has been deleted: nothing that it accepts would last, and it
+/// would write into the home directory of a later daemon.
 fn watch_home(manager: &Arc<ClusterManager>, end: Sender<()>) -> std::io::Result<()> {
     let manager = Arc::clone(manager);
     std::thread::Builder::new().name("home".to_owned()).spawn(move || {

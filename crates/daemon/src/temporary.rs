@@ -8,8 +8,8 @@ use std::sync::mpsc::Sender;
 
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
-/// Sends `end` when standard input ends: a pipe, which the system closes whatever ends the other process. Each line in it is the id
-/// of a process that uses the cluster and is killed then.
+/// Sends `end` when standard input ends: a pipe, which the system closes whatever ends the other process.
+/// Each line in it is the id of a process that uses the cluster and is killed then.
 pub(crate) fn watch_input(end: Sender<()>) -> io::Result<()> {
     std::thread::Builder::new().name("input".to_owned()).spawn(move || {
         let lines = io::stdin().lock().lines().map_while(Result::ok);

@@ -66,7 +66,8 @@ fn many_clients_at_once() {
     wait_until("all are gone", LONG, || connections() == 0);
 }
 
-/// Short messages don't wait for the memory of long ones, nor users' long ones for those of unauthenticated clients.
+/// Short messages don't wait for the memory of long ones, nor users' long ones for those of unauthenticated
+/// clients.
 #[test]
 fn partial_messages_before_login_use_bounded_memory() {
     const STRANGERS: u8 = 60;

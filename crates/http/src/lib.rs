@@ -1,6 +1,7 @@
 //! A small HTTP server. One thread reads and writes, and others answer the calls.
 //!
-//! It limits sizes, times and numbers, so that no client can take the daemon's memory or threads. [`Handler`] has the rest.
+//! It limits sizes, times and numbers, so that no client can take the daemon's memory or threads. [`Handler`]
+//! has the rest.
 
 #![forbid(unsafe_code)]
 

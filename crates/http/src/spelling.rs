@@ -1,4 +1,5 @@
-//! The spelling of header names. HTTP ignores their case, but some clients don't: they look for `Content-Length` as AWS writes it.
+//! The spelling of header names. HTTP ignores their case, but some clients don't: they look for
+//! `Content-Length` as AWS writes it.
 
 use std::cell::RefCell;
 use std::convert::Infallible;
@@ -17,7 +18,8 @@ const NAMES: [&str; 3] = ["x-amzn-RequestId", "x-amzn-ErrorType", "smithy-protoc
 
 /// Returns what makes hyper write these names as they are here, if a response has it.
 ///
-/// hyper keeps that private, and creates it only for requests, so that a proxy can pass it on. So this lets it read one.
+/// hyper keeps that private, and creates it only for requests, so that a proxy can pass it on. So this lets
+/// it read one.
 pub(crate) async fn of_aws() -> Extensions {
     let lines: String = NAMES.iter().map(|name| format!("{name}: 1\r\n")).collect();
     let request = format!("GET / HTTP/1.0\r\n{lines}\r\n");

@@ -1,4 +1,5 @@
-//! Carries out Java's messages. Each begins with a command and the number of a connection; `Hsm.java` writes the rest.
+//! Carries out Java's messages. Each begins with a command and the number of a connection; `Hsm.java` writes
+//! the rest.
 
 use strongroom_client::Call;
 use strongroom_model::{AttributeType, Handle, Library, Mechanism, Result, ReturnCode, Value};
@@ -8,7 +9,8 @@ use crate::connection::Connection;
 use crate::connections;
 use crate::message::{Reader, Writer, malformed};
 
-/// Returns the answer to a message. A command that is named like a PKCS#11 function is a call of it for fault plans and recordings.
+/// Returns the answer to a message. A command that is named like a PKCS#11 function is a call of it for fault
+/// plans and recordings.
 pub(crate) fn answer(message: &[u8]) -> Result<Writer> {
     let message = &mut Reader(message);
     let command = std::str::from_utf8(message.bytes()?).map_err(|_| malformed())?;
@@ -83,7 +85,8 @@ fn send(connection: &Connection, command: &str, message: &mut Reader<'_>) -> Res
         _ => return Err(malformed()),
     };
     let call = command.starts_with("C_").then_some(Call { key: keys.first().copied(), ..call });
-    // The client can't send requests together if they name a library. Java knows which operations need its rules.
+    // The client can't send requests together if they name a library. Java knows which operations need its
+    // rules.
     let is_plain = match request {
         Request::Sign { .. } | Request::Verify { .. } => !message.flag()?,
         Request::Encrypt(_) | Request::Decrypt(_) => true,

@@ -59,8 +59,8 @@ impl Connection {
         self.user.log_out().map_err(|error| self.explain(error))
     }
 
-    /// Sends a request that uses `keys`, under the rules for a library. Fault plans and recordings see it if it
-    /// stands for a `call`.
+    /// Sends a request that uses `keys`, under the rules for a library. Fault plans and recordings see it if
+    /// it stands for a `call`.
     pub(crate) fn send(
         &self,
         call: Option<Call<'_>>,
@@ -81,7 +81,8 @@ impl Connection {
         Ok(objects)
     }
 
-    /// Returns the error for Java. Only `login` may throw a `LoginException`, so other calls lack a login instead.
+    /// Returns the error for Java. Only `login` may throw a `LoginException`, so other calls lack a login
+    /// instead.
     fn explain(&self, error: CallError) -> Error {
         match error {
             CallError::Login(Error {

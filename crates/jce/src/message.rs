@@ -1,7 +1,8 @@
-//! The messages between Java and this library. `Message.java` and `Answer.java` in `kits/jce` are the other side.
+//! The messages between Java and this library. `Message.java` and `Answer.java` in `kits/jce` are the other
+//! side.
 //!
-//! A message consists of numbers, which have eight bytes in big-endian order, and of byte strings after their lengths. An answer
-//! begins with a return code. After any other than `CKR_OK` comes a text.
+//! A message consists of numbers, which have eight bytes in big-endian order, and of byte strings after their
+//! lengths. An answer begins with a return code. After any other than `CKR_OK` comes a text.
 
 use strongroom_model::{
     AttributeType, Attributes, Blob, Error, Handle, KeyType, ObjectInfo, Result, ReturnCode, Shape, Usage,

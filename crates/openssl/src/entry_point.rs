@@ -1,7 +1,7 @@
 //! Creates every function that OpenSSL calls, so that none lacks the guard against panics.
 //!
-//! A panic that unwinds into C aborts the process, and a system's `openssl.cnf` can load this library into every
-//! program. The crate's own functions are plain Rust: [`entry_points!`] declares the C signatures, and
+//! A panic that unwinds into C aborts the process, and a system's `openssl.cnf` can load this library into
+//! every program. The crate's own functions are plain Rust: [`entry_points!`] declares the C signatures, and
 //! [`entry_point!`] binds a function to one. A function with another signature doesn't compile.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -10,7 +10,8 @@ use crate::error::Error;
 
 /// Declares entry points. After `else` stands the result that tells OpenSSL of a failure.
 ///
-/// - `fn name(..) -> R, else X;` creates a module for [`entry_point!`]. `fn name = 7(..)` also gives it a `NUMBER`.
+/// - `fn name(..) -> R, else X;` creates a module for [`entry_point!`]. `fn name = 7(..)` also gives it a
+///   `NUMBER`.
 /// - `export fn name(..) -> R, else X => function;` creates a symbol of the library.
 macro_rules! entry_points {
     ($(fn $name:ident $(= $number:literal)? ($($argument:ident: $type:ty),*) -> $result:ty, else $failed:expr;)*) => {$(

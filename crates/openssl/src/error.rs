@@ -76,8 +76,8 @@ impl Error {
         reason.because(format!("can't {action}: {error}"))
     }
 
-    /// Logs the failure, and prints it once if the user must correct something. Many programs drop OpenSSL's errors, or show only the
-    /// reason.
+    /// Logs the failure, and prints it once if the user must correct something. Many programs drop OpenSSL's
+    /// errors, or show only the reason.
     pub(crate) fn log(&self) {
         static PRINTED: Mutex<Vec<String>> = Mutex::new(Vec::new());
         process_log::write(Level::Warn, format_args!("{}", self.message));

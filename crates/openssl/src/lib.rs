@@ -7,7 +7,8 @@
 //! | `hsm/` | settings, login, and the requests to the cluster |
 //! | `libcrypto/` | calls the OpenSSL that has loaded the library, which links none |
 //!
-//! The library starts no threads, changes no signal handlers, catches panics (`entry_point.rs`), and runs no code at exit.
+//! The library starts no threads, changes no signal handlers, catches panics (`entry_point.rs`), and runs no
+//! code at exit.
 
 mod engine;
 mod entry_point;

@@ -206,7 +206,8 @@ pub(super) fn created(image: &BackupInfo) -> Timestamp {
     Timestamp::from_millis(instant(image.created).millis().saturating_add(image.millis.into()))
 }
 
-/// Returns whether the retention policy ignores a backup. It also ignores a copy that `strongroom backup copy` made.
+/// Returns whether the retention policy ignores a backup. It also ignores a copy that
+/// `strongroom backup copy` made.
 pub(super) fn never_expires(image: &BackupInfo) -> bool {
     image.never_expires || (image.source.is_some() && image.origin.is_none())
 }

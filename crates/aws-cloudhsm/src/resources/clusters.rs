@@ -68,7 +68,8 @@ impl ResourceManager {
         caller: &Caller,
         input: InitializeClusterInput,
     ) -> Result<InitializeClusterOutput, Exception> {
-        // If another machine is faster, the certificates stay installed, and a second attempt would find the wrong state.
+        // If another machine is faster, the certificates stay installed, and a second attempt would find the
+        // wrong state.
         let mut installed: Option<InitializeClusterOutput> = None;
         let result = self.with(caller, |resources, now| {
             if let Some(output) = &installed {
@@ -113,8 +114,8 @@ impl ResourceManager {
         }
     }
 
-    /// Changes a cluster's retention of backups or its HSM type. A change of the type makes a backup first, while other calls
-    /// are answered. What was checked before is checked again after it.
+    /// Changes a cluster's retention of backups or its HSM type. A change of the type makes a backup first,
+    /// while other calls are answered. What was checked before is checked again after it.
     pub(crate) fn modify_cluster(
         &self,
         caller: &Caller,

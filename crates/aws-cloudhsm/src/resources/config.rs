@@ -8,8 +8,8 @@ use crate::constraints::REGION;
 use crate::errors;
 use crate::shapes::Region;
 
-/// The greatest number of HSMs in a cluster. It's fixed, as on AWS (AWS CloudHSM User Guide, "AWS CloudHSM Quotas":
-/// <https://github.com/awsdocs/aws-cloudhsm-user-guide>).
+/// The greatest number of HSMs in a cluster. It's fixed, as on AWS (AWS CloudHSM User Guide, "AWS CloudHSM
+/// Quotas": <https://github.com/awsdocs/aws-cloudhsm-user-guide>).
 pub(super) const MAX_HSMS_OF_CLUSTER: usize = limits::MAX_NODES;
 
 /// Limits of clusters and HSMs, and the duration of states.

@@ -141,7 +141,8 @@ impl ResourceManager {
         })
     }
 
-    /// Copies a backup for a new cluster, so that the cluster's first HSM can be created after the source is deleted.
+    /// Copies a backup for a new cluster, so that the cluster's first HSM can be created after the source is
+    /// deleted.
     pub(super) fn seed(
         &self,
         record: &ClusterRecord,

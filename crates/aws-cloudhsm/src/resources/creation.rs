@@ -1,4 +1,5 @@
-//! CreateCluster. Reading and copying the backup for a new cluster can take minutes, so other calls are answered meanwhile.
+//! CreateCluster. Reading and copying the backup for a new cluster can take minutes, so other calls are
+//! answered meanwhile.
 
 use strongroom_aws::{Caller, Exception};
 use strongroom_model::BackupInfo;
@@ -26,8 +27,8 @@ struct Seed {
 }
 
 impl ResourceManager {
-    /// Creates a cluster without HSMs, empty or from a backup. What was checked before the backup was copied is checked again
-    /// after it.
+    /// Creates a cluster without HSMs, empty or from a backup. What was checked before the backup was copied
+    /// is checked again after it.
     pub(crate) fn create_cluster(
         &self,
         caller: &Caller,
@@ -131,8 +132,8 @@ impl ResourceManager {
     }
 }
 
-/// Returns the kind of a new cluster. An hsm2m.medium has two modes, and AWS leaves the choice to the caller (Terraform's AWS
-/// provider, "aws_cloudhsm_v2_cluster":
+/// Returns the kind of a new cluster. An hsm2m.medium has two modes, and AWS leaves the choice to the caller
+/// (Terraform's AWS provider, "aws_cloudhsm_v2_cluster":
 /// <https://github.com/hashicorp/terraform-provider-aws>, website/docs/r/cloudhsm_v2_cluster.html.markdown).
 fn new_kind(hsm: HsmType, mode: Option<ClusterMode>) -> Result<Kind, Exception> {
     match (hsm, mode) {

@@ -1,8 +1,8 @@
 //! The interface between the AWS API and the clusters that it manages.
 //!
-//! [`ResourceManager`](super::ResourceManager) decides what happens and when; a data plane only carries it out. Each call does
-//! everything or nothing. After a crash the resource manager repeats what it had begun, and asks [`DataPlane::nodes`] first
-//! what is done already.
+//! [`ResourceManager`](super::ResourceManager) decides what happens and when; a data plane only carries it
+//! out. Each call does everything or nothing. After a crash the resource manager repeats what it had begun,
+//! and asks [`DataPlane::nodes`] first what is done already.
 
 use std::fmt;
 use std::net::Ipv4Addr;
@@ -13,15 +13,16 @@ use crate::shapes::Certificates;
 
 /// The clusters behind the API, by the ids that the API gives them, and the images of their backups.
 ///
-/// Calls that create, restore, close or back up a cluster, add or remove a node, or read or copy an image, can take long. All
-/// others must return at once, also for a cluster that another thread is creating or closing.
+/// Calls that create, restore, close or back up a cluster, add or remove a node, or read or copy an image,
+/// can take long. All others must return at once, also for a cluster that another thread is creating or
+/// closing.
 pub trait DataPlane: Send + Sync {
-    /// Returns the nodes of a cluster by their numbers, or `None` if the cluster doesn't exist, as while it has no HSM. It takes a
-    /// second until a machine knows of a cluster that another has created.
+    /// Returns the nodes of a cluster by their numbers, or `None` if the cluster doesn't exist, as while it
+    /// has no HSM. It takes a second until a machine knows of a cluster that another has created.
     fn nodes(&self, cluster: &str) -> Option<Vec<PlacedNode>>;
 
-    /// Returns an address for a new node of a cluster: the requested one, or any that is free. `promised` are the addresses of
-    /// other nodes that are still to be made.
+    /// Returns an address for a new node of a cluster: the requested one, or any that is free. `promised` are
+    /// the addresses of other nodes that are still to be made.
     ///
     /// # Errors
     ///
@@ -33,7 +34,8 @@ pub trait DataPlane: Send + Sync {
         promised: &[Ipv4Addr],
     ) -> Result<Ipv4Addr, DataPlaneError>;
 
-    /// Creates a cluster with one node, the profile `cloudhsm`, no users, and a request for the customer to sign.
+    /// Creates a cluster with one node, the profile `cloudhsm`, no users, and a request for the customer to
+    /// sign.
     ///
     /// # Errors
     ///
@@ -72,22 +74,24 @@ pub trait DataPlane: Send + Sync {
     /// [`DataPlaneError`]; then nothing has changed.
     fn remove_node(&self, cluster: &str, node: NodeId) -> Result<(), DataPlaneError>;
 
-    /// Removes a cluster with all its nodes. With `keep`, makes a backup after the nodes have stopped taking calls, so that it
-    /// has every change that a client saw acknowledged.
+    /// Removes a cluster with all its nodes. With `keep`, makes a backup after the nodes have stopped taking
+    /// calls, so that it has every change that a client saw acknowledged.
     ///
     /// # Errors
     ///
     /// [`DataPlaneError`]; then the cluster serves as before.
     fn close(&self, cluster: &str, keep: bool) -> Result<(), DataPlaneError>;
 
-    /// Returns the certificates of a cluster that has nodes; the request only until the cluster is initialized.
+    /// Returns the certificates of a cluster that has nodes; the request only until the cluster is
+    /// initialized.
     ///
     /// # Errors
     ///
     /// [`DataPlaneError`] if the cluster has none.
     fn certificates(&self, cluster: &str) -> Result<Certificates, DataPlaneError>;
 
-    /// Installs the cluster's certificate that the customer signed, and the customer's trust anchor. Both are PEM.
+    /// Installs the cluster's certificate that the customer signed, and the customer's trust anchor. Both are
+    /// PEM.
     ///
     /// # Errors
     ///
@@ -104,7 +108,8 @@ pub trait DataPlane: Send + Sync {
     /// [`DataPlaneError`]; then nothing has changed.
     fn change_kind(&self, cluster: &str, options: CloudHsmOptions) -> Result<(), DataPlaneError>;
 
-    /// Makes a backup of a cluster. A cluster has one backup for [`BackupReason::Activated`]: a second call returns the first.
+    /// Makes a backup of a cluster. A cluster has one backup for [`BackupReason::Activated`]: a second call
+    /// returns the first.
     ///
     /// # Errors
     ///

@@ -63,8 +63,8 @@ impl ResourceManager {
         })
     }
 
-    /// Has the activation of a cluster recorded, if it has just happened. The caller needn't wait until the background thread
-    /// notices it.
+    /// Has the activation of a cluster recorded, if it has just happened. The caller needn't wait until the
+    /// background thread notices it.
     fn wait_for_activation(&self, caller: &Caller, id: &ClusterId) -> Result<(), Exception> {
         let was_just_activated =
             || self.with(caller, |resources, _| Ok(self.was_just_activated(resources.cluster(caller, id)?)));

@@ -14,7 +14,8 @@ impl ResourceManager {
         self.records.shared().map(|shared| shared.daemon().to_string())
     }
 
-    /// Returns whether this machine makes and removes the node of an HSM. If the HSM's own machine doesn't answer, another does it.
+    /// Returns whether this machine makes and removes the node of an HSM. If the HSM's own machine doesn't
+    /// answer, another does it.
     pub(super) fn is_responsible(&self, hsm: &HsmRecord) -> bool {
         let Some(shared) = self.records.shared() else { return true };
         let machine = hsm.machine.as_deref();
@@ -39,7 +40,8 @@ impl ResourceManager {
         saved.map_err(|error| StoreError::Etcd(error.message).into())
     }
 
-    /// Chooses the machine for a new HSM: the one with the fewest of the cluster, so that the others go on if a machine fails.
+    /// Chooses the machine for a new HSM: the one with the fewest of the cluster, so that the others go on if
+    /// a machine fails.
     pub(super) fn machine_for(&self, cluster: &ClusterRecord) -> Option<String> {
         let shared = self.records.shared()?;
         let own = shared.daemon().to_string();

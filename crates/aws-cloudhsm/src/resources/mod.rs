@@ -1,8 +1,8 @@
 //! The clusters, HSMs and backups of all accounts and regions, as the AWS API shows them.
 //!
-//! [`ResourceManager`] answers the API's operations. Most change only records in a store, by one commit, and return. A
-//! background thread ([`HostedService::run`]) then has a [`DataPlane`] make and remove nodes. A state that ends by itself is
-//! stored with the time of its end, so it also ends after a restart.
+//! [`ResourceManager`] answers the API's operations. Most change only records in a store, by one commit, and
+//! return. A background thread ([`HostedService::run`]) then has a [`DataPlane`] make and remove nodes. A
+//! state that ends by itself is stored with the time of its end, so it also ends after a restart.
 
 mod backups;
 mod clusters;
@@ -50,8 +50,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Clusters, HSMs and backups of all accounts and regions.
 ///
-/// Each operation is a method in the file of its subject. Its input has been checked against the API's model, and its change is
-/// durable when it returns `Ok`.
+/// Each operation is a method in the file of its subject. Its input has been checked against the API's model,
+/// and its change is durable when it returns `Ok`.
 pub struct ResourceManager {
     config: ResourceConfig,
     plane: Arc<dyn DataPlane>,
@@ -79,7 +79,8 @@ struct Progress {
 }
 
 impl ResourceManager {
-    /// Reads the records of a store, which may be empty. Work that was interrupted goes on with [`HostedService::run`].
+    /// Reads the records of a store, which may be empty. Work that was interrupted goes on with
+    /// [`HostedService::run`].
     ///
     /// # Errors
     ///
@@ -99,7 +100,8 @@ impl ResourceManager {
         Ok(manager)
     }
 
-    /// Brings the records up to date, and carries out the work that they ask for. Other calls are answered meanwhile.
+    /// Brings the records up to date, and carries out the work that they ask for. Other calls are answered
+    /// meanwhile.
     pub fn reconcile(&self) {
         let _reconciling = self.reconciling.lock();
         while let Some(work) = self.begin_work() {
@@ -128,7 +130,8 @@ impl ResourceManager {
         begun.ok().flatten()
     }
 
-    /// Carries out a step of a call as [`Self::change`] does, and wakes [`HostedService::run`] if there is work.
+    /// Carries out a step of a call as [`Self::change`] does, and wakes [`HostedService::run`] if there is
+    /// work.
     fn with<T>(
         &self,
         caller: &Caller,
@@ -144,7 +147,8 @@ impl ResourceManager {
         })
     }
 
-    /// Makes the changes that are due, and calls `act`. If another machine was faster, [`Records::change`] repeats both.
+    /// Makes the changes that are due, and calls `act`. If another machine was faster, [`Records::change`]
+    /// repeats both.
     ///
     /// Other calls wait meanwhile, so `act` must not make or remove a node, or copy a backup.
     fn change<T>(
@@ -156,7 +160,8 @@ impl ResourceManager {
             let now = self.clock.now();
             self.advance(resources, now);
             if resources.has_lost() {
-                // `act` can change the data plane, so it must not decide by stale records. No caller sees this error.
+                // `act` can change the data plane, so it must not decide by stale records. No caller sees
+                // this error.
                 return Err(errors::internal("another machine was faster"));
             }
             act(resources, now)

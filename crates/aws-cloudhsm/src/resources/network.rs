@@ -1,4 +1,5 @@
-//! Assigns subnets to a VPC and to availability zones. There is no real network, so the result depends on the names only.
+//! Assigns subnets to a VPC and to availability zones. There is no real network, so the result depends on the
+//! names only.
 
 use std::collections::BTreeMap;
 
@@ -15,8 +16,8 @@ pub(super) fn vpc(owner: &Owner) -> String {
     hex_id_of("vpc", &format!("{} {}", owner.account, owner.region))
 }
 
-/// Returns the subnet in each zone. A subnet that another cluster of the account uses keeps its zone. The others get the first
-/// free zones in the order of the request.
+/// Returns the subnet in each zone. A subnet that another cluster of the account uses keeps its zone. The
+/// others get the first free zones in the order of the request.
 pub(super) fn zones(
     resources: &Resources,
     owner: &Owner,

@@ -39,7 +39,8 @@ struct Statement {
 }
 
 impl SharedAction {
-    /// Returns the names of the action, in lower case. AWS's guide and its API have different names for creating a cluster.
+    /// Returns the names of the action, in lower case. AWS's guide and its API have different names for
+    /// creating a cluster.
     fn names(&self) -> &'static [&'static str] {
         match self {
             Self::Describe => &["cloudhsm:describebackups"],
@@ -49,7 +50,8 @@ impl SharedAction {
 }
 
 impl Policy {
-    /// Parses the policy of a backup in a region. Rejects one that does anything else than allow actions to accounts.
+    /// Parses the policy of a backup in a region. Rejects one that does anything else than allow actions to
+    /// accounts.
     pub(super) fn read(text: &str, region: &Region) -> Result<Self, Exception> {
         let policy: Self = serde_json::from_str(text)
             .map_err(|error| errors::invalid(format!("the policy can't be read: {error}")))?;

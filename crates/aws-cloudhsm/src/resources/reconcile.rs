@@ -1,5 +1,5 @@
-//! Changes that need no call: states that end after their time, clusters that were initialized by command, and backups that
-//! expire.
+//! Changes that need no call: states that end after their time, clusters that were initialized by command,
+//! and backups that expire.
 
 use std::collections::BTreeMap;
 
@@ -19,8 +19,8 @@ const DAY: i64 = 24 * 3600;
 const SEEDING: i64 = 3600;
 /// How long a deleted cluster is listed at least, in seconds.
 const MEMORY: i64 = DAY;
-/// How long the deletion of a backup can be undone, in seconds (AWS CloudHSM User Guide, "Deleting and Restoring an AWS
-/// CloudHSM Cluster Backup": <https://github.com/awsdocs/aws-cloudhsm-user-guide>).
+/// How long the deletion of a backup can be undone, in seconds (AWS CloudHSM User Guide, "Deleting and
+/// Restoring an AWS CloudHSM Cluster Backup": <https://github.com/awsdocs/aws-cloudhsm-user-guide>).
 pub(super) const DELETION_WINDOW: i64 = 7 * DAY;
 /// How long a cluster can go back to its former HSM type, in seconds: 24 hours on AWS.
 const ROLLBACK_WINDOW: i64 = DAY;
@@ -141,9 +141,9 @@ impl ResourceManager {
         }
     }
 
-    /// Returns the backups that have expired, and when to delete each. The last good backup of a cluster doesn't expire, nor do
-    /// copies (AWS CloudHSM User Guide, "Configuring AWS CloudHSM backup retention policy":
-    /// <https://github.com/awsdocs/aws-cloudhsm-user-guide>).
+    /// Returns the backups that have expired, and when to delete each. The last good backup of a cluster
+    /// doesn't expire, nor do copies (AWS CloudHSM User Guide, "Configuring AWS CloudHSM backup retention
+    /// policy": <https://github.com/awsdocs/aws-cloudhsm-user-guide>).
     fn expired<'a>(
         &self,
         resources: &Resources,

@@ -1,7 +1,7 @@
 //! The records of clusters and HSMs, and the notes beside the catalogue of backups.
 //!
-//! The stored JSON is derived from these types, so a member's name must not change. A member that is added later is an `Option`,
-//! or has a `#[serde(default)]`.
+//! The stored JSON is derived from these types, so a member's name must not change. A member that is added
+//! later is an `Option`, or has a `#[serde(default)]`.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -67,7 +67,8 @@ pub(super) struct HsmRecord {
     pub(super) eni: EniId,
     /// The address that it has, or that was wished for while there is no node.
     pub(super) address: Option<Ipv4Addr>,
-    /// Which node it is. None in `CREATE_IN_PROGRESS`: it's still to be made; in `DELETE_IN_PROGRESS`: it's gone.
+    /// Which node it is. None in `CREATE_IN_PROGRESS`: it's still to be made; in `DELETE_IN_PROGRESS`: it's
+    /// gone.
     pub(super) node: Option<NodeId>,
     pub(super) state: HsmState,
     /// When the state ends, if it's one that passes by itself.

@@ -1,4 +1,5 @@
-//! All records in memory, and their stored form: a byte for the format, then the JSON that [`super::records`] derives.
+//! All records in memory, and their stored form: a byte for the format, then the JSON that [`super::records`]
+//! derives.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -49,8 +49,8 @@ impl ResourceManager {
         }
     }
 
-    /// Returns the request and the hardware's certificates until the cluster is initialized, and after that the signed
-    /// certificate.
+    /// Returns the request and the hardware's certificates until the cluster is initialized, and after that
+    /// the signed certificate.
     fn certificates_of(&self, record: &ClusterRecord) -> Certificates {
         match record.state {
             ClusterState::Uninitialized | ClusterState::InitializeInProgress

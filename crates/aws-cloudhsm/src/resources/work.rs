@@ -1,8 +1,9 @@
 //! Work that takes long: making and removing the nodes of HSMs, and the backup at a cluster's activation.
 //!
-//! [`ResourceManager::reconcile`](super::ResourceManager::reconcile) carries it out, one piece after the other and without the
-//! lock on the records, so that other calls are answered meanwhile. A crash can come between any two steps. The records then
-//! still ask for the work, so it's repeated, and what is done already is left as it is.
+//! [`ResourceManager::reconcile`](super::ResourceManager::reconcile) carries it out, one piece after the
+//! other and without the lock on the records, so that other calls are answered meanwhile. A crash can come
+//! between any two steps. The records then still ask for the work, so it's repeated, and what is done already
+//! is left as it is.
 
 use std::collections::BTreeMap;
 
@@ -182,14 +183,15 @@ impl ResourceManager {
         self.plane.add_node(id, hsm.address)
     }
 
-    /// Returns a node here that belongs to no HSM. It was made for one before a crash, and the records don't say so yet.
+    /// Returns a node here that belongs to no HSM. It was made for one before a crash, and the records don't
+    /// say so yet.
     pub(super) fn unclaimed_node(&self, cluster: &ClusterRecord) -> Option<PlacedNode> {
         let is_claimed = |node: &PlacedNode| cluster.hsms.iter().any(|hsm| hsm.node == Some(node.node));
         self.plane.nodes(cluster.id.as_str())?.into_iter().find(|node| node.is_here && !is_claimed(node))
     }
 
-    /// Removes the node of an HSM, if it's still there. Removing the last one closes the cluster, whose content stays in a
-    /// backup.
+    /// Removes the node of an HSM, if it's still there. Removing the last one closes the cluster, whose
+    /// content stays in a backup.
     fn remove_node(&self, cluster: &ClusterRecord, hsm: &HsmRecord) -> Result<(), DataPlaneError> {
         let id = cluster.id.as_str();
         let (Some(nodes), Some(node)) = (self.plane.nodes(id), hsm.node) else { return Ok(()) };

@@ -60,7 +60,8 @@ pub struct CopyBackupToRegionInput {
     pub tag_list: Option<Vec<Tag>>,
 }
 
-/// A copy in another region. To get its id, call DescribeBackups in that region with the filter `sourceBackupIds`.
+/// A copy in another region. To get its id, call DescribeBackups in that region with the filter
+/// `sourceBackupIds`.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct DestinationBackup {

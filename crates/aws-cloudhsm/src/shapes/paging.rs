@@ -15,8 +15,8 @@ pub struct Page<T> {
     pub next_token: Option<Position>,
 }
 
-/// The position of a page's last item in the order of the list. The next page begins after it, even if items were added or
-/// deleted. Callers see it as `NextToken`.
+/// The position of a page's last item in the order of the list. The next page begins after it, even if items
+/// were added or deleted. Callers see it as `NextToken`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Position {

@@ -6,7 +6,8 @@ use super::{ResourceArn, ResourcePolicy};
 
 /// The input of PutResourcePolicy.
 ///
-/// The API's model requires neither member. Strongroom requires both, because a call without them has no effect.
+/// The API's model requires neither member. Strongroom requires both, because a call without them has no
+/// effect.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct PutResourcePolicyInput {

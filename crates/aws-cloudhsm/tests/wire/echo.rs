@@ -152,7 +152,8 @@ fn page<T>(after: Option<Position>, most: Option<u32>, item: fn(i64) -> T) -> Pa
     Page { items: (first..=last).map(item).collect(), next_token }
 }
 
-/// Returns the seven exceptions of the model with a message, each with the name and the status that it must have.
+/// Returns the seven exceptions of the model with a message, each with the name and the status that it must
+/// have.
 pub(crate) fn exceptions(message: &str) -> [(Exception, &'static str, u16); 7] {
     [
         (errors::denied(message), "CloudHsmAccessDeniedException", 400),

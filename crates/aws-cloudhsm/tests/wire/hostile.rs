@@ -104,7 +104,8 @@ fn slow_heads_and_bodies_end() {
     assert_eq!(server.echo.count(), 0);
 }
 
-/// When idle connections use up the limit, further clients get the status 503, until the idle ones are closed.
+/// When idle connections use up the limit, further clients get the status 503, until the idle ones are
+/// closed.
 #[test]
 fn too_many_connections() {
     // The idle connections must outlast a stall of a busy machine.

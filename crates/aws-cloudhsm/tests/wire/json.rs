@@ -88,7 +88,8 @@ fn every_operation_with_every_member() {
     );
 }
 
-/// Unknown members are ignored, because newer clients send them. `null` means absent, and the body may be empty.
+/// Unknown members are ignored, because newer clients send them. `null` means absent, and the body may be
+/// empty.
 #[test]
 fn absent_and_unknown_members_are_tolerated() {
     let server = Server::start();

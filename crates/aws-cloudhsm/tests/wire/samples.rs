@@ -95,7 +95,8 @@ fn repeated(item: Value, times: usize) -> Value {
     Value::Array(vec![item; times])
 }
 
-/// Returns invalid values of a member, each with a part of the expected message. Wrong types are tested separately.
+/// Returns invalid values of a member, each with a part of the expected message. Wrong types are tested
+/// separately.
 pub(crate) fn bad_values(operation: &str, member: &str) -> Vec<(Value, &'static str)> {
     let near_miss = |right: &str, expect: &'static str| {
         let mut bad: Vec<(Value, &str)> =

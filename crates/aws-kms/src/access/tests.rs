@@ -194,7 +194,8 @@ fn conditions_that_key_policies_cannot_have_are_refused() {
     }
 }
 
-/// AWS IAM User Guide, "AWS JSON policy elements: Principal": each must exist, and accounts of other partitions don't exist here.
+/// AWS IAM User Guide, "AWS JSON policy elements: Principal": each must exist, and accounts of other
+/// partitions don't exist here.
 #[test]
 fn principals_of_other_partitions_are_refused_and_never_match() {
     let kms = empty_kms();

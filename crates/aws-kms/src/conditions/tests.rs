@@ -7,8 +7,8 @@ use super::*;
 use crate::records::{Alias, AliasPlace};
 use crate::specs::{KeyOrigin, KeySpec, KeyUsage};
 
-/// The condition keys in AWS's service reference for KMS, and in the developer guide's table of permissions. Those of attestation documents
-/// have numbers.
+/// The condition keys in AWS's service reference for KMS, and in the developer guide's table of permissions.
+/// Those of attestation documents have numbers.
 const REFERENCE: &[&str] = &[
     "BypassPolicyLockoutSafetyCheck",
     "CallerAccount",
@@ -125,7 +125,8 @@ impl Asked {
     }
 }
 
-/// Each row has a permission, the request, a condition key, and the values that AWS documents. `None` stands for an absent key.
+/// Each row has a permission, the request, a condition key, and the values that AWS documents. `None` stands
+/// for an absent key.
 #[test]
 fn requests_give_condition_keys_their_values() {
     let constraints =

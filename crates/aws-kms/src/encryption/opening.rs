@@ -57,8 +57,8 @@ impl Kms {
         Ok(Opener { found, algorithm: algorithm.to_owned(), material })
     }
 
-    /// Returns the symmetric key that encrypted a ciphertext, and the id of the key material. If the request names a key, it must be
-    /// that one.
+    /// Returns the symmetric key that encrypted a ciphertext, and the id of the key material. If the request
+    /// names a key, it must be that one.
     fn encrypted_by(
         &self,
         call: &ApiCall<'_>,

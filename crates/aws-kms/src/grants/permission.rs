@@ -14,8 +14,9 @@ impl Grant {
             && self.constraints.hold(action, context)
     }
 
-    /// Returns whether a caller may retire the grant. The key's policy has no say in it (AWS KMS Developer Guide, "Retiring and
-    /// revoking grants"), and the daemon assumes that the accounts' own policies allow it.
+    /// Returns whether a caller may retire the grant. The key's policy has no say in it (AWS KMS Developer
+    /// Guide, "Retiring and revoking grants"), and the daemon assumes that the accounts' own policies allow
+    /// it.
     pub(super) fn can_be_retired_by(&self, caller: &Caller) -> bool {
         includes(self.retiring.as_deref(), caller)
             || self.allows(caller, "RetireGrant", None)
@@ -64,7 +65,8 @@ fn includes(principal: Option<&str>, caller: &Caller) -> bool {
     principal.is_some_and(|principal| principal.includes(caller, true))
 }
 
-/// Returns whether two names are those of the same principal in a region. The number of an account stands for its root.
+/// Returns whether two names are those of the same principal in a region. The number of an account stands for
+/// its root.
 pub(super) fn is_same_principal(one: &str, other: &str, region: &Region) -> bool {
     let account = |name: &str| match Principal::read(name, region) {
         Some(Principal::Account(account)) => Some(account),

@@ -73,7 +73,8 @@ fn is_service(name: &str) -> bool {
     name.ends_with(".amazonaws.com") && !name.contains([':', '/'])
 }
 
-/// Returns the account of a principal that a request names: an account, a user or a role in the partition of a region.
+/// Returns the account of a principal that a request names: an account, a user or a role in the partition of
+/// a region.
 pub(super) fn account_of(name: &str, region: &Region) -> Result<AccountId, Exception> {
     let principal = Principal::read(name, region);
     if let Some(violation) = principal.as_ref().and_then(|principal| principal.violation(region)) {
@@ -147,7 +148,8 @@ fn supports(core: &Core, operation: &str) -> bool {
     core.usage == usage
 }
 
-/// Checks that one of the caller's other grants for the key allows the caller to create a grant, and allows as much itself.
+/// Checks that one of the caller's other grants for the key allows the caller to create a grant, and allows
+/// as much itself.
 pub(super) fn check_passed_on<'a>(
     caller: &Caller,
     mut others: impl Iterator<Item = &'a Arc<Grant>>,

@@ -1,7 +1,7 @@
 //! Imported key material.
 //!
-//! `GetParametersForImport` generates a key pair in KMS's cluster. The caller encrypts the key material for it, and the cluster
-//! decrypts it: KMS never has it outside of the cluster.
+//! `GetParametersForImport` generates a key pair in KMS's cluster. The caller encrypts the key material for
+//! it, and the cluster decrypts it: KMS never has it outside of the cluster.
 
 mod rules;
 mod unwrapping;
@@ -28,7 +28,8 @@ use unwrapping::{generate_wrapping, unwrap, wrapping_name};
 
 /// How long an import token is valid, in seconds.
 const TOKEN_SECONDS: i64 = 24 * 3600;
-/// The greatest number of valid tokens for one key, because each has a key pair in the cluster. A new one ends the oldest.
+/// The greatest number of valid tokens for one key, because each has a key pair in the cluster. A new one
+/// ends the oldest.
 const MAX_TOKENS: usize = 100;
 /// What an import token is authenticated as.
 const TOKEN: &[u8] = b"import token";
@@ -99,7 +100,8 @@ impl Kms {
         }))
     }
 
-    /// Deletes wrapping keys in the cluster, whose records are deleted already. What fails stays there, and does no harm.
+    /// Deletes wrapping keys in the cluster, whose records are deleted already. What fails stays there, and
+    /// does no harm.
     pub(crate) fn delete_wrapping(&self, keys: &[WrappingKey]) {
         for key in keys {
             if let Err(error) = self.own_hsm().map(|hsm| hsm.delete(&wrapping_name(key))) {
@@ -164,8 +166,8 @@ impl Kms {
         Ok(json!({"KeyId": found.arn(), "KeyMaterialId": wanted}))
     }
 
-    /// Deletes imported key material, or returns false if it's valid at a time. Its record stays, because only the same material can
-    /// replace it.
+    /// Deletes imported key material, or returns false if it's valid at a time. Its record stays, because
+    /// only the same material can replace it.
     pub(crate) fn forget_import(
         &self,
         core: &Core,

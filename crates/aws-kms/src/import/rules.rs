@@ -1,4 +1,5 @@
-//! Which key material can be imported into a key, and how (AWS KMS API Reference, "GetParametersForImport" and "ImportKeyMaterial":
+//! Which key material can be imported into a key, and how (AWS KMS API Reference, "GetParametersForImport"
+//! and "ImportKeyMaterial":
 //! <https://docs.aws.amazon.com/kms/latest/APIReference/API_ImportKeyMaterial.html>).
 
 use strongroom_aws::{Exception, Timestamp};

@@ -31,7 +31,8 @@ pub(crate) fn generate_wrapping(hsm: &Hsm, wrapping: &WrappingKey, spec: KeySpec
     hsm.attribute(private.handle, A::PUBLIC_HALF)
 }
 
-/// Decrypts key material in the cluster, and stores it there. Returns its id, which is the same for the same material.
+/// Decrypts key material in the cluster, and stores it there. Returns its id, which is the same for the same
+/// material.
 pub(crate) fn unwrap(
     hsm: &Hsm,
     wrapping: &WrappingKey,

@@ -1,7 +1,7 @@
 //! Why a call of a proxy fails, and what KMS tells its caller then.
 //!
-//! The exceptions of KMS can't tell these failures apart, so clients compare the sentences. They are those of the specification: section
-//! "Error codes", "KMS Considerations".
+//! The exceptions of KMS can't tell these failures apart, so clients compare the sentences. They are those of
+//! the specification: section "Error codes", "KMS Considerations".
 
 use std::fmt;
 

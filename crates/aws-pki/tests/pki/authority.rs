@@ -99,7 +99,8 @@ impl Authority {
         csr_pem(&self.sign(self.configuration.request(&self.signer.info).unwrap()))
     }
 
-    /// Issues a certificate, by default for a day. `members` has those of the API, and `Template`, `ShortLived`, `Crl` and `Ocsp`.
+    /// Issues a certificate, by default for a day. `members` has those of the API, and `Template`,
+    /// `ShortLived`, `Crl` and `Ocsp`.
     pub(crate) fn issue(&self, csr: &[u8], members: &Value) -> Result<Vec<u8>> {
         let member = |name: &str| members.get(name).cloned();
         let template =

@@ -1,4 +1,5 @@
-//! What the crate promises. The tests encode their inputs by hand, sign as a node does, and read the results with `x509-cert`.
+//! What the crate promises. The tests encode their inputs by hand, sign as a node does, and read the results
+//! with `x509-cert`.
 
 mod authority;
 #[path = "../../../../fuzz/targets/certifying.rs"]

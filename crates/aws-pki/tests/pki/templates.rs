@@ -89,7 +89,8 @@ fn passthrough(wishes: &Extensions) -> Value {
     })
 }
 
-/// The extensions that the guide's table of a template fixes, apart from the key identifiers and the revocation.
+/// The extensions that the guide's table of a template fixes, apart from the key identifiers and the
+/// revocation.
 fn fixed(template: &str) -> Extensions {
     let length = template.split_once("PathLen").map(|(_, rest)| tlv(2, [rest.as_bytes()[0] - b'0']));
     let basic = match template.contains("CACertificate") {

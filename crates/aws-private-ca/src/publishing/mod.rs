@@ -1,7 +1,8 @@
 //! Serves CRLs and OCSP over HTTP.
 //!
-//! Anybody can send these requests. So a refusal never says why, and the cluster signs only for a request that names an authority's
-//! random id or a certificate's random serial number, and only if no earlier answer is still true.
+//! Anybody can send these requests. So a refusal never says why, and the cluster signs only for a request
+//! that names an authority's random id or a certificate's random serial number, and only if no earlier answer
+//! is still true.
 
 mod cache;
 mod crl;
@@ -38,7 +39,8 @@ enum Unanswered {
 impl PrivateCa {
     /// Answers a request for a CRL or of OCSP; `None` if it's another request.
     ///
-    /// The authority's configuration and proxies can put anything at the start of the path, so only its end counts.
+    /// The authority's configuration and proxies can put anything at the start of the path, so only its end
+    /// counts.
     pub(crate) fn publish(&self, request: &HttpRequest<'_>) -> Option<HttpResponse> {
         let path = percent_decoded(request.path.as_bytes());
         let mut response = match request.method {

@@ -1,4 +1,5 @@
-//! Answers requests of OCSP, in its profile for many clients (RFC 5019): one certificate for each request, and no nonce.
+//! Answers requests of OCSP, in its profile for many clients (RFC 5019): one certificate for each request,
+//! and no nonce.
 
 use std::sync::Arc;
 
@@ -73,8 +74,8 @@ impl PrivateCa {
     }
 }
 
-/// Returns the request at the end of a path, in Base64 (RFC 6960 appendix A.1). Some clients don't escape its slashes, so it can
-/// begin after any slash. DER's first byte makes it begin with `M`.
+/// Returns the request at the end of a path, in Base64 (RFC 6960 appendix A.1). Some clients don't escape its
+/// slashes, so it can begin after any slash. DER's first byte makes it begin with `M`.
 fn in_path(path: &str) -> Option<OcspRequest> {
     let mut starts = path.match_indices("/M").take(MAX_STARTS);
     starts.find_map(|(at, _)| OcspRequest::read(&Base64::decode_vec(&path[at + 1..]).ok()?))

@@ -69,7 +69,8 @@ fn json(row: &Row) -> String {
     Value::from_iter(members).to_string()
 }
 
-/// Returns a line by RFC 4180. A subject begins with the name of an attribute, so no spreadsheet takes it for a formula.
+/// Returns a line by RFC 4180. A subject begins with the name of an attribute, so no spreadsheet takes it for
+/// a formula.
 fn csv(row: &Row) -> String {
     let field = |value: &Option<String>| match value.as_deref().unwrap_or_default() {
         text if text.contains([',', '"', '\r', '\n']) => format!("\"{}\"", text.replace('"', "\"\"")),

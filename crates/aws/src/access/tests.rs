@@ -1,4 +1,5 @@
-//! Who is admitted: signed calls with known credentials, or all calls that don't come through a foreign host name.
+//! Who is admitted: signed calls with known credentials, or all calls that don't come through a foreign host
+//! name.
 
 use hyper::header::{HeaderName, HeaderValue};
 
@@ -207,7 +208,8 @@ fn only_right_signatures_are_accepted() {
     }
 }
 
-/// Signs the query of a URL with the right secret. Returns the account of the caller, or the name of the exception.
+/// Signs the query of a URL with the right secret. Returns the account of the caller, or the name of the
+/// exception.
 fn verify_url(
     api: &Api,
     query: &str,

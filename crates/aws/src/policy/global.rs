@@ -19,8 +19,8 @@ pub struct GlobalFacts<'a> {
 }
 
 impl GlobalFacts<'_> {
-    /// Returns the values of a condition key, whose name is in lower case. Keys about services of AWS, organisations and networks
-    /// have none.
+    /// Returns the values of a condition key, whose name is in lower case. Keys about services of AWS,
+    /// organisations and networks have none.
     pub fn get(&self, name: &str) -> Option<Vec<String>> {
         let caller = self.caller;
         if let Some(key) = name.strip_prefix("aws:resourcetag/") {
@@ -44,7 +44,8 @@ impl GlobalFacts<'_> {
                 _ => return None,
             },
             "aws:principalisawsservice" | "aws:viaawsservice" => "false".to_owned(),
-            // AWS accepts no calls without TLS, so a policy that denies those must not deny all calls to this daemon.
+            // AWS accepts no calls without TLS, so a policy that denies those must not deny all calls to this
+            // daemon.
             "aws:securetransport" => "true".to_owned(),
             _ => return None,
         };

@@ -22,8 +22,9 @@ impl Pattern {
         Self(text.chars().map(part).collect())
     }
 
-    /// Replaces variables such as `${aws:username}` by their values, whose wildcards stand for themselves. `${aws:username, 'nobody'}`
-    /// has a value for requests without one, and `${*}` is a star. Returns `None` if a variable has no value.
+    /// Replaces variables such as `${aws:username}` by their values, whose wildcards stand for themselves.
+    /// `${aws:username, 'nobody'}` has a value for requests without one, and `${*}` is a star. Returns `None`
+    /// if a variable has no value.
     pub(super) fn with_variables(text: &str, value_of: impl Fn(&str) -> Option<String>) -> Option<Self> {
         let mut pattern = Self(Vec::new());
         let mut rest = text;
@@ -59,7 +60,8 @@ impl Pattern {
         matches_parts(&self.0, text)
     }
 
-    /// Compares ARNs. In each of the six parts between colons, a star stands only for characters of that part.
+    /// Compares ARNs. In each of the six parts between colons, a star stands only for characters of that
+    /// part.
     pub(super) fn matches_arn(&self, arn: &str) -> bool {
         let patterns: Vec<_> = self.0.splitn(6, |part| *part == Part::Character(':')).collect();
         if patterns.len() < 6 {
@@ -79,7 +81,8 @@ pub fn matches(pattern: &str, text: &str) -> bool {
 fn matches_parts(pattern: &[Part], text: &str) -> bool {
     let text: Vec<char> = text.chars().collect();
     let (mut at, mut of_text) = (0, 0);
-    // The position after the last star, and that in the text from which the star stands for one character more.
+    // The position after the last star, and that in the text from which the star stands for one character
+    // more.
     let mut retry = None;
     while of_text < text.len() {
         match pattern.get(at) {

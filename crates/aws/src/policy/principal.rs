@@ -13,14 +13,16 @@ pub enum Principal {
     Account(AccountId),
     /// A user or a role of an account, such as `user/ann`.
     Identity(AccountId, String),
-    /// The ARN of an account, a user or a role in another partition of AWS. Partitions share nothing, so none of them calls this API.
+    /// The ARN of an account, a user or a role in another partition of AWS. Partitions share nothing, so none
+    /// of them calls this API.
     Foreign(String),
     /// A service of AWS or an identity provider. None of them calls this API.
     Other,
 }
 
 impl Principal {
-    /// Parses `*`, an account's number, or an ARN of IAM or STS, as a region has them. The session of a role counts as the role.
+    /// Parses `*`, an account's number, or an ARN of IAM or STS, as a region has them. The session of a role
+    /// counts as the role.
     pub fn read(text: &str, region: &Region) -> Option<Self> {
         if text == "*" {
             return Some(Self::All);
@@ -64,8 +66,8 @@ impl Principal {
         ))
     }
 
-    /// Returns whether a caller is among them. A caller without a name has what is allowed to any user or role of its account, and
-    /// nothing that is denied to single ones applies to it.
+    /// Returns whether a caller is among them. A caller without a name has what is allowed to any user or
+    /// role of its account, and nothing that is denied to single ones applies to it.
     pub fn includes(&self, caller: &Caller, allows: bool) -> bool {
         match self {
             Self::All => true,

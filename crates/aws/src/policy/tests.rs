@@ -55,7 +55,8 @@ fn statement_matches_its_principals() {
             decide(&statement("Allow", principal), &caller("111111111111", identity), "kms:Encrypt");
         assert_eq!(decision == Decision::Allowed, is_included, "{principal} {identity:?}");
     }
-    // A caller without a name has every permission of the account, so what is denied to one user isn't denied to it.
+    // A caller without a name has every permission of the account, so what is denied to one user isn't denied
+    // to it.
     let ann = r#"{"AWS":"arn:aws:iam::111111111111:user/ann"}"#;
     let nameless = caller("111111111111", None);
     assert_eq!(decide(&statement("Allow", ann), &nameless, "kms:Encrypt"), Decision::Allowed);
@@ -367,7 +368,8 @@ fn principals_are_accounts_users_and_roles() {
     assert_eq!(identity("user/ann").unwrap().account(), Some(&account()));
 }
 
-/// AWS IAM User Guide, "Amazon Resource Names (ARNs)": a partition is a group of regions, and an account is in one of them.
+/// AWS IAM User Guide, "Amazon Resource Names (ARNs)": a partition is a group of regions, and an account is
+/// in one of them.
 #[test]
 fn nobody_calls_from_another_partition() {
     for (partition, region, is_own) in [

@@ -1,4 +1,5 @@
-//! Wakes several waiting callers by one system call. They then run one after another, without the waking thread in between.
+//! Wakes several waiting callers by one system call. They then run one after another, without the waking
+//! thread in between.
 
 use std::num::NonZeroU32;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -13,8 +14,8 @@ pub(super) struct GroupWaker {
     waiters: AtomicU32,
 }
 
-/// Callers to wake: a set of 32 bits. Two callers that wait at the same time may share a bit; then one of them wakes
-/// up needlessly.
+/// Callers to wake: a set of 32 bits. Two callers that wait at the same time may share a bit; then one of
+/// them wakes up needlessly.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct WaiterSet(u32);
 
@@ -33,8 +34,8 @@ impl GroupWaker {
         self.count.load(Ordering::Acquire)
     }
 
-    /// Waits until one of `waiters` is woken. Returns at once if any caller was woken since `count` was read. May
-    /// return too early.
+    /// Waits until one of `waiters` is woken. Returns at once if any caller was woken since `count` was read.
+    /// May return too early.
     pub(super) fn wait(&self, count: u32, waiters: WaiterSet) {
         if let Some(waiters) = waiters.bits() {
             let _ = futex::wait_bitset(&self.count, futex::Flags::PRIVATE, count, None, waiters);

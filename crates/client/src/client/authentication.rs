@@ -57,8 +57,9 @@ impl Client {
         Ok(())
     }
 
-    /// Changes the password of the user in `login`, which has the current password (`C_SetPIN`). The cluster then
-    /// rejects the user's tickets. If that user is logged in, the client logs in again with the new password.
+    /// Changes the password of the user in `login`, which has the current password (`C_SetPIN`). The cluster
+    /// then rejects the user's tickets. If that user is logged in, the client logs in again with the new
+    /// password.
     ///
     /// # Errors
     ///
@@ -93,9 +94,9 @@ impl Client {
         state.login.as_ref().is_some_and(same)
     }
 
-    /// Logs out: a node revokes the tickets of this process, and the client forgets its own. It does the latter even
-    /// if no node can be reached. A ticket inherited from the parent process is only forgotten, since the parent
-    /// still uses it.
+    /// Logs out: a node revokes the tickets of this process, and the client forgets its own. It does the
+    /// latter even if no node can be reached. A ticket inherited from the parent process is only forgotten,
+    /// since the parent still uses it.
     ///
     /// # Errors
     ///
@@ -153,9 +154,10 @@ impl Client {
         self.generation.store(generation, Ordering::Release);
     }
 
-    /// Exchanges the ticket for a new one if it's time. One thread does that, the others go on with the old ticket.
-    /// [`Self::send`] begins with it. Call it also before [`Self::identity`] if no request came before: a forked
-    /// child has its parent's login until then, and that login may have ended with the parent.
+    /// Exchanges the ticket for a new one if it's time. One thread does that, the others go on with the old
+    /// ticket. [`Self::send`] begins with it. Call it also before [`Self::identity`] if no request came
+    /// before: a forked child has its parent's login until then, and that login may have ended with the
+    /// parent.
     pub fn renew_if_due(&self) {
         let due = self.renew_at.load(Ordering::Acquire);
         if due == NEVER {

@@ -1,5 +1,5 @@
-//! The configuration file of AWS CloudHSM's client, as its `configure` tools write it (AWS CloudHSM User Guide, "AWS
-//! CloudHSM Client SDK 5 configuration syntax":
+//! The configuration file of AWS CloudHSM's client, as its `configure` tools write it (AWS CloudHSM User
+//! Guide, "AWS CloudHSM Client SDK 5 configuration syntax":
 //! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/configure-tool-syntax5.html>).
 //!
 //! Unknown keys are ignored, since each version of that client has others.
@@ -20,7 +20,8 @@ pub const CLOUDHSM_ENGINE_FILE: &str = "/opt/cloudhsm/etc/cloudhsm-dyn.cfg";
 pub const CLOUDHSM_PROVIDER_FILE: &str = "/opt/cloudhsm/etc/cloudhsm-openssl-provider.cfg";
 /// The configuration file of AWS CloudHSM's JCE provider.
 pub const CLOUDHSM_JCE_FILE: &str = "/opt/cloudhsm/etc/cloudhsm-jce.cfg";
-/// The certificates that come with AWS CloudHSM's client. Its tools write these paths even if the files don't exist.
+/// The certificates that come with AWS CloudHSM's client. Its tools write these paths even if the files don't
+/// exist.
 const BUNDLED: [&str; 2] = ["/opt/cloudhsm/etc/ssl-client.crt", "/opt/cloudhsm/etc/client.crt"];
 
 #[derive(Deserialize)]
@@ -116,8 +117,8 @@ impl Cluster {
             );
         };
         let ca = resolve(folder, &ca).map_err(|problem| format!("\"hsm_ca_file\": {problem}"))?;
-        // AWS CloudHSM has two layers of TLS, Strongroom one. The certificate for the inner layer identifies the
-        // client to the HSM.
+        // AWS CloudHSM has two layers of TLS, Strongroom one. The certificate for the inner layer identifies
+        // the client to the HSM.
         let inner = pair(
             self.client_cert_hsm_tls_file,
             self.client_key_hsm_tls_file,

@@ -15,13 +15,14 @@ pub struct Logging {
     pub log_file: Option<PathBuf>,
     /// `error`, `warn`, `info`, `debug` or `trace`.
     pub log_level: Option<String>,
-    /// `daily` or `hourly`: a file for each day or hour in UTC, which is the end of its name. Anything else: one file.
+    /// `daily` or `hourly`: a file for each day or hour in UTC, which is the end of its name. Anything else:
+    /// one file.
     pub log_interval: Option<String>,
 }
 
 impl Logging {
-    /// Returns the log file for a time in seconds since 1970. Returns `None` if the log doesn't go to a file, or if
-    /// the path is relative.
+    /// Returns the log file for a time in seconds since 1970. Returns `None` if the log doesn't go to a file,
+    /// or if the path is relative.
     pub fn file_at(&self, seconds: u64) -> Option<PathBuf> {
         let file = self.log_file.as_ref().filter(|_| self.log_type.as_deref() != Some("term"))?;
         let DateTime { year, month, day, hour, .. } = DateTime::from_unix(seconds);

@@ -1,5 +1,6 @@
-//! The client's configuration: the clusters and their nodes' addresses. It comes from `client.toml` ([`client_toml`])
-//! or from AWS CloudHSM's own file ([`cloudhsm`]); [`search`] has the order in which the client looks for them.
+//! The client's configuration: the clusters and their nodes' addresses. It comes from `client.toml`
+//! ([`client_toml`]) or from AWS CloudHSM's own file ([`cloudhsm`]); [`search`] has the order in which the
+//! client looks for them.
 
 mod client_toml;
 mod cloudhsm;
@@ -27,8 +28,8 @@ const FILE: &str = "client.toml";
 const RECONNECT_MS: u64 = 3000;
 /// The default of `call_timeout_ms`. A commit to a slow disk or an overloaded node can take seconds.
 const CALL_TIMEOUT_MS: u64 = 60_000;
-/// The default of `spin_us`: about as long as a virtual machine needs to wake a core. Most signatures take less, and so do
-/// key agreements and new key pairs on P-256.
+/// The default of `spin_us`: about as long as a virtual machine needs to wake a core. Most signatures take
+/// less, and so do key agreements and new key pairs on P-256.
 const SPIN_US: u64 = 100;
 /// The default port of nodes, the same as AWS CloudHSM's.
 pub(crate) const PORT: u16 = 2223;
@@ -51,9 +52,9 @@ pub struct ClusterConfig {
     pub nodes: Vec<Endpoint>,
     /// How long a request waits for nodes that the client has reached before, in milliseconds.
     pub reconnect_ms: u64,
-    /// How long a request waits for a node's answer, in milliseconds; 0: without limit. Generating and deriving keys
-    /// may take ten times as long. After that the client prefers other nodes for a while, and repeats the request if
-    /// that does no harm.
+    /// How long a request waits for a node's answer, in milliseconds; 0: without limit. Generating and
+    /// deriving keys may take ten times as long. After that the client prefers other nodes for a while, and
+    /// repeats the request if that does no harm.
     pub call_timeout_ms: u64,
     /// The policy for repeating requests.
     pub retry: Retry,

@@ -13,14 +13,15 @@ pub const CLOUDHSM_VARIABLE: &str = "CLOUDHSM_CONFIG_FILENAME";
 impl Config {
     /// Reads the configuration file:
     ///
-    /// 1. `$STRONGROOM_CONFIG`, or else `client.toml` in `$STRONGROOM_HOME`. If either is set, the file must exist.
-    /// 2. Otherwise the first `client.toml` that exists in these directories: `strongroom` under `$XDG_CONFIG_HOME`
-    ///    (or `~/.config`), under `$XDG_DATA_HOME` (or `~/.local/share`, where `strongroom up` writes it) and under
-    ///    `/etc`; `/var/lib/strongroom`.
+    /// 1. `$STRONGROOM_CONFIG`, or else `client.toml` in `$STRONGROOM_HOME`. If either is set, the file must
+    ///    exist.
+    /// 2. Otherwise the first `client.toml` that exists in these directories: `strongroom` under
+    ///    `$XDG_CONFIG_HOME` (or `~/.config`), under `$XDG_DATA_HOME` (or `~/.local/share`, where
+    ///    `strongroom up` writes it) and under `/etc`; `/var/lib/strongroom`.
     /// 3. Otherwise `$CLOUDHSM_CONFIG_FILENAME`, or else [`CLOUDHSM_FILE`].
     ///
-    /// A file whose name ends in `.cfg` or `.json` has AWS CloudHSM's format. A setuid or setgid program ignores the
-    /// environment, which its caller controls.
+    /// A file whose name ends in `.cfg` or `.json` has AWS CloudHSM's format. A setuid or setgid program
+    /// ignores the environment, which its caller controls.
     ///
     /// # Errors
     ///
@@ -29,9 +30,10 @@ impl Config {
         Self::search(variable, &[])
     }
 
-    /// Reads the configuration of a library for which AWS CloudHSM has other files than for PKCS#11. Whoever wrote one of these
-    /// `own_files` chose it for this library, so they come before step 2 of [`Self::load`]. `$CLOUDHSM_CONFIG_FILENAME` comes right
-    /// after `$STRONGROOM_CONFIG`, and its file must exist.
+    /// Reads the configuration of a library for which AWS CloudHSM has other files than for PKCS#11. Whoever
+    /// wrote one of these `own_files` chose it for this library, so they come before step 2 of
+    /// [`Self::load`]. `$CLOUDHSM_CONFIG_FILENAME` comes right after `$STRONGROOM_CONFIG`, and its file must
+    /// exist.
     ///
     /// # Errors
     ///
@@ -63,8 +65,8 @@ impl Config {
         }
     }
 
-    /// Returns the user's own file, which [`Self::load`] reads before any other, whether it exists or not. Without a home
-    /// directory there is none.
+    /// Returns the user's own file, which [`Self::load`] reads before any other, whether it exists or not.
+    /// Without a home directory there is none.
     pub fn user_file() -> Option<PathBuf> {
         let var = |name: &str| std::env::var_os(name);
         path(&var, "STRONGROOM_CONFIG")
@@ -105,7 +107,8 @@ impl Config {
         check(path, &text)
     }
 
-    /// Reads the content of a file that needn't exist. `path` decides the format and where relative paths begin.
+    /// Reads the content of a file that needn't exist. `path` decides the format and where relative paths
+    /// begin.
     ///
     /// # Errors
     ///
@@ -168,8 +171,8 @@ fn in_user_folders(var: &impl Fn(&str) -> Option<OsString>) -> Vec<PathBuf> {
     folders.into_iter().filter_map(|(name, default)| under(name, default)).collect()
 }
 
-/// Reports whether a file doesn't exist, or is in a directory that this user can't enter. A daemon that changed its
-/// user often keeps the `HOME` of the old one.
+/// Reports whether a file doesn't exist, or is in a directory that this user can't enter. A daemon that
+/// changed its user often keeps the `HOME` of the old one.
 fn is_absence(path: &Path, error: &io::Error) -> bool {
     match error.kind() {
         io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => true,
@@ -178,8 +181,8 @@ fn is_absence(path: &Path, error: &io::Error) -> bool {
     }
 }
 
-/// Reports whether the process runs a setuid or setgid program. Such a program must ignore the environment, which its
-/// caller controls.
+/// Reports whether the process runs a setuid or setgid program. Such a program must ignore the environment,
+/// which its caller controls.
 pub fn is_privileged() -> bool {
     use rustix::process::{getegid, geteuid, getgid, getuid};
     getuid() != geteuid() || getgid() != getegid()

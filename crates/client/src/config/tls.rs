@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use strongroom_tls::{ClientTls, Pair, TlsError, certificates};
 
-/// The certificates for connections over TCP. The client reads the files together with the configuration, since the
-/// process may lose access to them later.
+/// The certificates for connections over TCP. The client reads the files together with the configuration,
+/// since the process may lose access to them later.
 #[derive(Clone)]
 pub struct Tls {
     files: TlsFiles,
@@ -16,7 +16,8 @@ pub struct Tls {
 /// The files with the certificates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsFiles {
-    /// The certificate of the customer's CA, which signed the cluster's certificate. The file may have several.
+    /// The certificate of the customer's CA, which signed the cluster's certificate. The file may have
+    /// several.
     pub ca: PathBuf,
     /// The client's own certificate and its private key, for nodes that ask for a certificate.
     pub own: Option<(PathBuf, PathBuf)>,

@@ -14,7 +14,8 @@ use crate::resend::SendError;
 pub(crate) const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Conn {
-    /// Introduces the client on a new connection. `limit` is the longest time for which the node may leave a message unread.
+    /// Introduces the client on a new connection. `limit` is the longest time for which the node may leave a
+    /// message unread.
     ///
     /// # Errors
     ///
@@ -77,7 +78,8 @@ pub(crate) fn at_once(limit: Option<Duration>) -> Duration {
     limit.map_or(HELLO_TIMEOUT, |limit| limit.min(HELLO_TIMEOUT))
 }
 
-/// Explains a closed connection. A node that rejects a client closes it before or after reading the [`Hello`].
+/// Explains a closed connection. A node that rejects a client closes it before or after reading the
+/// [`Hello`].
 fn closed_at_once(error: io::Error) -> io::Error {
     if is_closed(&error) { rejection() } else { error }
 }

@@ -1,7 +1,7 @@
 //! A crypto user who stays logged in: the client of the libraries for OpenSSL and Java, and of the AWS APIs.
 //!
-//! The PKCS#11 module doesn't use it, because there the application owns the login and the module must not keep
-//! the PIN.
+//! The PKCS#11 module doesn't use it, because there the application owns the login and the module must not
+//! keep the PIN.
 
 mod calls;
 mod login_gate;
@@ -20,8 +20,8 @@ use crate::{Call, Client, SendOptions};
 
 /// A [`Client`] that keeps a password, and logs in again whenever its login has ended.
 ///
-/// It never repeats a password that the cluster has refused: a few wrong passwords lock the user, for all other
-/// applications too. Any number of threads may use it.
+/// It never repeats a password that the cluster has refused: a few wrong passwords lock the user, for all
+/// other applications too. Any number of threads may use it.
 pub struct CryptoUser {
     client: Client,
     options: UserOptions,
@@ -80,8 +80,8 @@ impl CryptoUser {
         Self { client, options, credentials: Mutex::new(credentials), gate, logins, handles }
     }
 
-    /// Creates the user for a forked child, which calls this. It waits for no lock, since the thread that holds one
-    /// doesn't exist in the child. That is also why the caller passes the credentials again.
+    /// Creates the user for a forked child, which calls this. It waits for no lock, since the thread that
+    /// holds one doesn't exist in the child. That is also why the caller passes the credentials again.
     pub fn fork_child(&self, credentials: Login) -> Self {
         Self {
             logins: self.logins.load(Ordering::Acquire).into(),
@@ -99,7 +99,8 @@ impl CryptoUser {
     ///
     /// # Errors
     ///
-    /// [`CallError::Login`], with `CKR_USER_ALREADY_LOGGED_IN` if there is a login; [`CallError::ClusterReplaced`].
+    /// [`CallError::Login`], with `CKR_USER_ALREADY_LOGGED_IN` if there is a login;
+    /// [`CallError::ClusterReplaced`].
     pub fn log_in(&self, login: Login) -> Result<(), CallError> {
         let mut credentials = self.credentials();
         self.check_cluster()?;
@@ -126,7 +127,8 @@ impl CryptoUser {
     ///
     /// # Errors
     ///
-    /// [`CallError::Login`] if there are no usable credentials; [`CallError::Request`] for a fault plan's error.
+    /// [`CallError::Login`] if there are no usable credentials; [`CallError::Request`] for a fault plan's
+    /// error.
     pub fn log_out(&self) -> Result<(), CallError> {
         let mut credentials = self.credentials();
         self.usable(&credentials)?;
@@ -153,8 +155,8 @@ impl CryptoUser {
         Ok(())
     }
 
-    /// Checks that the cluster is still that of [`UserOptions::cluster_serial`]. The response also ends a login
-    /// that the cluster no longer accepts.
+    /// Checks that the cluster is still that of [`UserOptions::cluster_serial`]. The response also ends a
+    /// login that the cluster no longer accepts.
     ///
     /// # Errors
     ///
@@ -165,9 +167,9 @@ impl CryptoUser {
         if cluster.serial == *serial { Ok(()) } else { Err(CallError::ClusterReplaced) }
     }
 
-    /// Runs `work` with a login. If the login ends meanwhile, the node answers as it would answer a stranger, or
-    /// the handles of `work` are from another cluster. So this logs in again and repeats even work that succeeded,
-    /// unless that could leave a second key.
+    /// Runs `work` with a login. If the login ends meanwhile, the node answers as it would answer a stranger,
+    /// or the handles of `work` are from another cluster. So this logs in again and repeats even work that
+    /// succeeded, unless that could leave a second key.
     fn with_login<T>(&self, work: impl Fn(&Attempt<'_>) -> Result<T, CallError>) -> Result<T, CallError> {
         let begin = || {
             self.require_login().map(|login| Attempt {

@@ -1,5 +1,5 @@
-//! Sends a request on one connection: adds the login if the connection needs it, and reads what the answer says about
-//! login, cluster and node.
+//! Sends a request on one connection: adds the login if the connection needs it, and reads what the answer
+//! says about login, cluster and node.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -63,7 +63,8 @@ impl Client {
                 self.note_readiness(reply.readiness, node_pool);
             }
             if detached && matches!(request, Request::Announce(_) | Request::Record(_)) {
-                // The application's next request sends the ticket again, and gets the answer that it would get without an observer.
+                // The application's next request sends the ticket again, and gets the answer that it would
+                // get without an observer.
                 conn.attached_login = UNKNOWN;
             } else if detached {
                 conn.attached_login = NOBODY;
@@ -111,8 +112,8 @@ impl Client {
         );
     }
 
-    /// Checks the answers to the batch. Requests that the node rejected, or carried out without the login, are sent again by
-    /// themselves. Reports whether the node no longer accepts the login.
+    /// Checks the answers to the batch. Requests that the node rejected, or carried out without the login,
+    /// are sent again by themselves. Reports whether the node no longer accepts the login.
     fn check_batch(
         &self,
         batch: &mut Batch<'_>,
@@ -131,8 +132,8 @@ impl Client {
         detached
     }
 
-    /// Records the revision of the cluster's state. It seldom changes, and a write would take the cache line from all
-    /// other cores.
+    /// Records the revision of the cluster's state. It seldom changes, and a write would take the cache line
+    /// from all other cores.
     fn note_revision(&self, revision: u64) {
         let revision = revision.saturating_add(self.earlier.load(Ordering::Relaxed));
         if revision > self.revision.load(Ordering::Relaxed) {
@@ -152,8 +153,8 @@ impl Client {
         }
     }
 
-    /// Asks the node for the members of the cluster, since they have changed. Reports whether the connection is still
-    /// usable.
+    /// Asks the node for the members of the cluster, since they have changed. Reports whether the connection
+    /// is still usable.
     fn refresh(&self, conn: &mut Conn, epoch: u64, in_flight: &InFlight<'_>) -> bool {
         // One thread asks.
         let before = self.epoch.fetch_max(epoch, Ordering::AcqRel);

@@ -47,8 +47,8 @@ impl Client {
     ) -> Result<Option<Reply>, SendError> {
         let mut found_closed = false;
         while let Some(conn) = node_pool.take() {
-            // With shared memory it takes a moment to notice that a node has stopped. Wait for that once, not for
-            // each connection.
+            // With shared memory it takes a moment to notice that a node has stopped. Wait for that once, not
+            // for each connection.
             if found_closed && conn.is_closed() {
                 continue;
             }

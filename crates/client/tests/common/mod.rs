@@ -244,8 +244,8 @@ impl Shared {
     }
 }
 
-/// Answers as a correct node does, without storing anything: `Login` gives the ticket `<instance>`, `Renew` the ticket
-/// `renewed`; everything else succeeds.
+/// Answers as a correct node does, without storing anything: `Login` gives the ticket `<instance>`, `Renew`
+/// the ticket `renewed`; everything else succeeds.
 pub fn obedient(seen: &Seen) -> Act {
     Act::Respond(Ok(match &seen.envelope.request {
         Request::Login(_) => Response::Ticket(ticket("first", 3600)),
@@ -326,7 +326,8 @@ pub fn client(paths: &[&Path]) -> Client {
     Client::new(config(paths))
 }
 
-/// How long calls may take that must not wait for a node. A [`patient_client`] that waits takes six times as long.
+/// How long calls may take that must not wait for a node. A [`patient_client`] that waits takes six times as
+/// long.
 pub const AT_ONCE: Duration = Duration::from_secs(10);
 /// How long a test waits for a condition.
 pub const TIMEOUT: Duration = Duration::from_secs(5);

@@ -36,7 +36,8 @@ pub(super) enum CredentialSource {
     Usual(UsualSources),
 }
 
-/// The environment, a file with the token of a web identity, and profiles with credentials or a program that prints them.
+/// The environment, a file with the token of a web identity, and profiles with credentials or a program that
+/// prints them.
 pub(super) struct UsualSources {
     context: Context,
     /// Temporary credentials, until shortly before they expire.

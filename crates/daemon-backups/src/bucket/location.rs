@@ -8,7 +8,8 @@ use ureq::http::uri::InvalidUri;
 #[derive(Debug)]
 pub(super) struct Location {
     pub(super) scheme: &'static str,
-    /// The host, with the port unless it's the scheme's default. The HTTP client sends it so, and the signature covers it.
+    /// The host, with the port unless it's the scheme's default. The HTTP client sends it so, and the
+    /// signature covers it.
     pub(super) host: String,
     /// Ends with a slash.
     path: String,
@@ -61,8 +62,8 @@ impl Location {
         Ok(Self { scheme, host: format!("{bucket}.{host}"), path: format!("{path}/") })
     }
 
-    /// Returns the percent-encoded path of an object. It has no dot segments (RFC 3986 section 5.2.4), since a proxy may remove
-    /// them, which would break the signature.
+    /// Returns the percent-encoded path of an object. It has no dot segments (RFC 3986 section 5.2.4), since
+    /// a proxy may remove them, which would break the signature.
     pub(super) fn path_of(&self, key: &str) -> String {
         let encoded: Vec<String> = key.split('/').map(percent_encoded).collect();
         let mut segments = Vec::new();

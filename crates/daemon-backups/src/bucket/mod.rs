@@ -32,7 +32,8 @@ const SIGNED_FOR: Duration = Duration::from_secs(300);
 const MAX_TROUBLE: u64 = 64 * 1024;
 /// How much of a service's code or message is shown, in characters.
 const MAX_SHOWN: usize = 300;
-/// How many versions of an image are removed at once. It has more than one if the daemon was killed just after an upload.
+/// How many versions of an image are removed at once. It has more than one if the daemon was killed just
+/// after an upload.
 const MAX_VERSIONS: usize = 100;
 /// Longest prefix: S3's keys have 1,024 bytes at most, and ours end in a backup's name.
 const MAX_PREFIX: usize = 900;
@@ -41,8 +42,8 @@ const MAX_PREFIX: usize = 900;
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BucketConfig {
-    /// The service: `https://s3.eu-central-1.amazonaws.com`. Over plain `http://` who listens sees no more than the bucket's
-    /// readers do: images are encrypted and authenticated.
+    /// The service: `https://s3.eu-central-1.amazonaws.com`. Over plain `http://` who listens sees no more
+    /// than the bucket's readers do: images are encrypted and authenticated.
     pub endpoint: String,
     /// The bucket's name. It must be there.
     pub name: String,
@@ -101,11 +102,13 @@ impl Bucket {
 
     pub(super) fn put(&self, id: &str, image: &[u8]) -> Result<(), BucketError> {
         let key = self.key(id);
-        // A bucket with Object Lock refuses an upload without a checksum (Amazon S3 API, "PutObject"). All services know this one.
+        // A bucket with Object Lock refuses an upload without a checksum (Amazon S3 API, "PutObject"). All
+        // services know this one.
         let checksum = Base64::encode_string(&digest(Hash::Md5, &[image]));
         let url = self.url("PUT", &key, &[], &[("content-md5", &checksum)])?;
         let request = self.agent.put(url.as_str()).header("content-md5", &checksum);
-        // Without this, a service that refuses the upload at once breaks the connection, and its reason is lost.
+        // Without this, a service that refuses the upload at once breaks the connection, and its reason is
+        // lost.
         let sent = request.header("expect", "100-continue").send(image);
         self.answered("take", &key, sent, StatusCode::is_success).map(drop)
     }
@@ -119,9 +122,10 @@ impl Bucket {
         body.map_err(|error| self.trouble("give", &key, error.into()))
     }
 
-    /// Removes an image that may be there. In a versioned bucket it removes all versions, since a deletion without a version only
-    /// hides them (Amazon S3 User Guide, "Working with delete markers":
-    /// <https://docs.aws.amazon.com/AmazonS3/latest/userguide/DeleteMarker.html>). It logs if the bucket keeps one.
+    /// Removes an image that may be there. In a versioned bucket it removes all versions, since a deletion
+    /// without a version only hides them (Amazon S3 User Guide, "Working with delete markers":
+    /// <https://docs.aws.amazon.com/AmazonS3/latest/userguide/DeleteMarker.html>). It logs if the bucket
+    /// keeps one.
     pub(crate) fn remove(&self, id: &str) -> Result<(), BucketError> {
         let key = self.key(id);
         for removed in 0..MAX_VERSIONS {

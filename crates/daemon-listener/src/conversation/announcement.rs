@@ -19,7 +19,8 @@ use crate::faults::interceptor::Announced;
 use crate::faults::plan::RunningPlan;
 use crate::statistics::work_of;
 
-/// The longest label in a recording, in bytes. A longer one is left out, since a plan with a part of it would meet no call.
+/// The longest label in a recording, in bytes. A longer one is left out, since a plan with a part of it would
+/// meet no call.
 const MAX_LABEL: usize = 1024;
 /// The most characters of a plan's source in a recording.
 const MAX_SOURCE: usize = 4096;
@@ -119,7 +120,8 @@ impl Conversation<'_> {
         }
     }
 
-    /// Does what a plan has decided about a call. Returns the line of the fault that has happened, and how the call goes on.
+    /// Does what a plan has decided about a call. Returns the line of the fault that has happened, and how
+    /// the call goes on.
     fn carry_out(
         &self,
         connection: &Connection,

@@ -101,8 +101,9 @@ impl Conversation<'_> {
         }
     }
 
-    /// Answers a request that only observes the application ([`is_observers`](crate::listener::faults::interceptor::is_observers)), without the node's
-    /// faults. Returns false if the client gave up while a fault plan delayed the call.
+    /// Answers a request that only observes the application
+    /// ([`is_observers`](crate::listener::faults::interceptor::is_observers)), without the node's faults.
+    /// Returns false if the client gave up while a fault plan delayed the call.
     pub(super) fn answer_observer(
         &mut self,
         connection: &mut Connection,
@@ -140,7 +141,8 @@ impl Conversation<'_> {
         Some(self.reply(Err(Error::new(code, "the token was removed from its slot (fault plan)"))))
     }
 
-    /// Waits until the HSM has done its earlier work, if its capacity is limited. Returns an answer if too much waits.
+    /// Waits until the HSM has done its earlier work, if its capacity is limited. Returns an answer if too
+    /// much waits.
     fn wait_for_hsm(&self, connection: &Connection, request: &mut Numbered<Envelope>) -> Option<Reply> {
         let capacity = (*self.interceptor.cluster.capacity.read())?;
         let request = &mut request.message.request;

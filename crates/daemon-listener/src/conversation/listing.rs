@@ -1,4 +1,5 @@
-//! Adds calls to the cluster's timeline: all of them while the daemon measures, and otherwise those that fail.
+//! Adds calls to the cluster's timeline: all of them while the daemon measures, and otherwise those that
+//! fail.
 
 use std::time::{Duration, Instant};
 
@@ -87,7 +88,8 @@ impl Conversation<'_> {
             Readiness::Busy => {}
             _ => {
                 self.interceptor.cluster.note_served(self.instance, self.node.id());
-                // The module reports the function that needed the key, with the code that the application gets.
+                // The module reports the function that needed the key, with the code that the application
+                // gets.
                 let code = ReturnCode::OBJECT_HANDLE_INVALID;
                 let is_missing =
                     asked.is_lookup && reply.result.as_ref().is_err_and(|error| error.code == code);
@@ -168,7 +170,8 @@ impl Conversation<'_> {
         }
     }
 
-    /// Adds the key's label and the error to a call. Its operator also learns why a handle is invalid, which clients mustn't.
+    /// Adds the key's label and the error to a call. Its operator also learns why a handle is invalid, which
+    /// clients mustn't.
     fn explained(&self, connection: &Connection, mut call: Call, error: Option<&Error>) -> Call {
         let object = call.handle.and_then(|handle| connection.named_object(handle));
         call.key = call.key.or_else(|| object.as_ref().map(|object| short(&object.label(LABEL_BYTES))));

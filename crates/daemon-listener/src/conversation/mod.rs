@@ -88,7 +88,8 @@ pub(crate) fn converse(
     if guard.is_closed() || matches!(outcome, Err(Ended::Broken)) {
         conversation.note_lost();
     }
-    // The client's session objects last as long as its connection, which it may still keep open after a timeout.
+    // The client's session objects last as long as its connection, which it may still keep open after a
+    // timeout.
     channel.wait_for_close(|| guard.is_closed());
     outcome
 }
@@ -118,7 +119,8 @@ struct Conversation<'a> {
 }
 
 impl Conversation<'_> {
-    /// Reads the client's first message and registers it with the node. Returns `None` if the client sends nothing.
+    /// Reads the client's first message and registers it with the node. Returns `None` if the client sends
+    /// nothing.
     fn connect(&mut self, memory_pool: &SharedMemoryPool) -> Result<Option<Connection>, Ended> {
         self.reader.expect_message(HELLO_TIMEOUT);
         let Some(body) = self.frames.next(&mut self.reader, MAX_HELLO)? else { return Ok(None) };
@@ -223,7 +225,8 @@ impl Conversation<'_> {
         Ok(Some(request))
     }
 
-    /// Lets the node carry out a request, and adds its reply to the unsent ones. Returns what to count, if anything.
+    /// Lets the node carry out a request, and adds its reply to the unsent ones. Returns what to count, if
+    /// anything.
     fn answer(
         &mut self,
         connection: &mut Connection,
@@ -231,8 +234,8 @@ impl Conversation<'_> {
         asked: Option<Asked>,
     ) -> Result<Option<Done>, Ended> {
         let Numbered { number, message: envelope } = request;
-        // A panic must end only this client's connection, together with what the request left unfinished. After a panic during
-        // a commit, the cluster accepts no more changes until the daemon is restarted.
+        // A panic must end only this client's connection, together with what the request left unfinished.
+        // After a panic during a commit, the cluster accepts no more changes until the daemon is restarted.
         let Ok(reply) = catch_unwind(AssertUnwindSafe(|| connection.handle(envelope))) else {
             self.flush()?;
             return Err(Ended::Panicked);
@@ -317,7 +320,8 @@ fn too_long(reply: &Reply) -> Reply {
     Reply { result: Err(Error::new(ReturnCode::DEVICE_MEMORY, message)), ..*reply }
 }
 
-/// Returns the reply of a node that is too busy to carry out a request. CloudHSM reports this by the response code 187.
+/// Returns the reply of a node that is too busy to carry out a request. CloudHSM reports this by the response
+/// code 187.
 fn busy(node: &Node) -> Reply {
     let message = format!(
         "node {} has too much to do and couldn't queue the request (response code: 187)",

@@ -14,7 +14,8 @@ pub const MAX_DELAY_MS: u32 = 60_000;
 /// How often a thread that a fault delays checks whether its connection was closed.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A node's faults. They end when the daemon stops. They have their own cache lines, because every request reads them.
+/// A node's faults. They end when the daemon stops. They have their own cache lines, because every request
+/// reads them.
 #[derive(Debug, Default)]
 #[repr(align(128))]
 pub struct Faults {
@@ -35,7 +36,8 @@ pub struct InjectedFaults {
     pub throttle_percent: u8,
     /// Whether the node never answers.
     pub hangs: bool,
-    /// Whether something else must look at each request ([`crate::listener::faults::interceptor`]). That's no fault.
+    /// Whether something else must look at each request ([`crate::listener::faults::interceptor`]). That's no
+    /// fault.
     pub is_watched: bool,
 }
 

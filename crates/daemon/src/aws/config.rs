@@ -37,7 +37,8 @@ pub(crate) struct XksProxy {
     host: String,
     /// The address at which it listens, such as `127.0.0.1:8443`.
     address: SocketAddr,
-    /// The certificates of the authorities that can certify it, in PEM. By default, those that the system trusts.
+    /// The certificates of the authorities that can certify it, in PEM. By default, those that the system
+    /// trusts.
     ca_file: Option<PathBuf>,
     /// The time limit for each call.
     #[serde(default = "xks_timeout")]

@@ -35,8 +35,8 @@ use crate::manager::ClusterManager;
 /// How long the daemon's end waits for a node that is being made or removed.
 const GRACE: Duration = Duration::from_secs(10);
 
-/// The AWS APIs of a daemon. CloudHSM's clusters and backups are kept up to date even if the configuration doesn't
-/// enable the APIs.
+/// The AWS APIs of a daemon. CloudHSM's clusters and backups are kept up to date even if the configuration
+/// doesn't enable the APIs.
 pub(crate) struct Aws {
     services: Vec<Arc<dyn HostedService>>,
     /// The threads that follow other machines.
@@ -46,12 +46,13 @@ pub(crate) struct Aws {
     workers: Option<Receiver<()>>,
 }
 
-/// The clock of KMS and Private CA. Fault plans move it with that of the HSMs, so that tests needn't wait for deletions, rotations and
-/// the end of certificates.
+/// The clock of KMS and Private CA. Fault plans move it with that of the HSMs, so that tests needn't wait for
+/// deletions, rotations and the end of certificates.
 struct MovedClock(Arc<ClusterManager>);
 
 impl Aws {
-    /// Opens the APIs' records if they exist or the APIs are configured, and starts the server if it's configured.
+    /// Opens the APIs' records if they exist or the APIs are configured, and starts the server if it's
+    /// configured.
     pub(crate) fn start(manager: &Arc<ClusterManager>, config: Option<AwsConfig>) -> Result<Self, AwsError> {
         let mut aws = Self { services: Vec::new(), followers: Vec::new(), server: None, workers: None };
         let (home, is_shared) = (manager.home(), manager.stores().is_some());

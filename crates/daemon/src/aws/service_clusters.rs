@@ -61,7 +61,8 @@ impl ServiceCluster {
         LazyHsm::new(connect, user_epoch(manager, self.name, self.user()))
     }
 
-    /// Returns how to reach the cluster. Creates it with this password, and a node on this machine, if they don't exist.
+    /// Returns how to reach the cluster. Creates it with this password, and a node on this machine, if they
+    /// don't exist.
     fn open(self, manager: &ClusterManager, password: &Blob) -> Result<ClusterConfig, ReachError> {
         if manager.served(self.name).is_none() {
             let wanted = CreateCluster {
@@ -111,7 +112,8 @@ pub(crate) fn user_epoch(
     move || manager.served(&cluster)?.cluster().user_epoch(Role::CryptoUser, &user)
 }
 
-/// Returns how to reach the nodes of a cluster: by sockets those on this machine, and by TLS others, which `anchor` certifies.
+/// Returns how to reach the nodes of a cluster: by sockets those on this machine, and by TLS others, which
+/// `anchor` certifies.
 pub(crate) fn client_config(
     manager: &ClusterManager,
     name: &str,

@@ -29,8 +29,8 @@ pub struct Network {
     pub enabled: bool,
     /// Addresses of this machine for nodes. If this is empty, each node gets its own in `127.0.0.0/8`.
     pub addresses: Vec<Ipv4Addr>,
-    /// The port; 0 selects a free one, which the node keeps. If there are fewer addresses than nodes, the next ports are used
-    /// too.
+    /// The port; 0 selects a free one, which the node keeps. If there are fewer addresses than nodes, the
+    /// next ports are used too.
     pub port: u16,
     /// Whether clients can use TLS 1.2.
     pub tls12: bool,
@@ -128,7 +128,8 @@ impl Addresses {
         self.given.lock().get(cluster)?.get(&node.0).copied()
     }
 
-    /// Gives a node the requested address, or any. A node that has an address keeps it, unless another is requested.
+    /// Gives a node the requested address, or any. A node that has an address keeps it, unless another is
+    /// requested.
     pub(crate) fn allot(
         &self,
         cluster: &str,
@@ -148,8 +149,8 @@ impl Addresses {
         Ok(address)
     }
 
-    /// Returns an address for a further node of a cluster, without giving it out. `promised` are the addresses that this
-    /// returned for nodes that are still to be made.
+    /// Returns an address for a further node of a cluster, without giving it out. `promised` are the
+    /// addresses that this returned for nodes that are still to be made.
     pub(crate) fn find(
         &self,
         cluster: &str,
@@ -213,8 +214,8 @@ impl Addresses {
         free_port(address).map_err(|error| AddressError::NotFree { address, error })
     }
 
-    /// Chooses an address in the loopback network of the cluster's other nodes, or in a random one. Random networks keep the
-    /// daemons of a machine apart.
+    /// Chooses an address in the loopback network of the cluster's other nodes, or in a random one. Random
+    /// networks keep the daemons of a machine apart.
     fn on_loopback(&self, given: &Given, cluster: &str) -> Result<SocketAddrV4, AddressError> {
         let own =
             given.get(cluster).and_then(|nodes| nodes.values().next()).map(|address| address.ip().octets());

@@ -8,8 +8,8 @@ use strongroom_daemon_control::BackupReason;
 use super::{ClusterService, REMOVAL_GRACE, Running, ServiceError};
 
 impl ClusterService {
-    /// Stops accepting calls, waits for those that were accepted, calls `last`, and removes the nodes with their addresses. If
-    /// `last` fails, the cluster serves as before.
+    /// Stops accepting calls, waits for those that were accepted, calls `last`, and removes the nodes with
+    /// their addresses. If `last` fails, the cluster serves as before.
     pub(crate) fn end<E: From<ServiceError>>(&self, last: impl FnOnce() -> Result<(), E>) -> Result<(), E> {
         self.end_within(REMOVAL_GRACE, last)
     }

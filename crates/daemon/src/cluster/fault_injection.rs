@@ -103,7 +103,8 @@ impl ClusterService {
         }
     }
 
-    /// Stops a node that can't listen. Otherwise the cluster would count it as running and never start it again.
+    /// Stops a node that can't listen. Otherwise the cluster would count it as running and never start it
+    /// again.
     pub(super) fn give_up(&self, id: NodeId) {
         if let Err(problem) = self.cluster.stop_node(id) {
             tracing::error!("{} can't listen and can't be stopped: {problem}", self.name_of(id));

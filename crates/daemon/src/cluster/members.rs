@@ -38,8 +38,8 @@ impl ClusterService {
         Ok(())
     }
 
-    /// Adds a node and starts listening on it. It gets a TCP address if one is requested or the other nodes have one. With
-    /// `backups`, makes a backup first.
+    /// Adds a node and starts listening on it. It gets a TCP address if one is requested or the other nodes
+    /// have one. With `backups`, makes a backup first.
     pub(crate) fn add_node(
         &self,
         address: Option<Ipv4Addr>,
@@ -78,8 +78,8 @@ impl ClusterService {
         Ok(id)
     }
 
-    /// Removes a node after it has finished the calls that it has. Its session objects are lost. With `backups`, makes a backup
-    /// first.
+    /// Removes a node after it has finished the calls that it has. Its session objects are lost. With
+    /// `backups`, makes a backup first.
     pub(crate) fn remove_node(&self, id: NodeId, backups: Option<&Backups>) -> Result<(), ServiceError> {
         let _turn = self.change_lock()?;
         let is_elsewhere = self.cluster.other_nodes().iter().any(|other| other.node == id);

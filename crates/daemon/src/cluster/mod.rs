@@ -49,10 +49,11 @@ pub(crate) struct ClusterService {
     node_entries: Mutex<BTreeMap<NodeId, NodeEntry>>,
     /// What the timeline knows of the nodes. Taken before `node_entries`.
     conditions: Mutex<BTreeMap<NodeId, Condition>>,
-    /// Held while a fault is injected, so that nobody notes the change without its cause. Taken before `conditions`.
+    /// Held while a fault is injected, so that nobody notes the change without its cause. Taken before
+    /// `conditions`.
     injecting: Mutex<()>,
-    /// Held while nodes are added or removed, or a backup is made. That can take half a minute, and reading the status doesn't
-    /// wait for it. Taken before `node_entries`.
+    /// Held while nodes are added or removed, or a backup is made. That can take half a minute, and reading
+    /// the status doesn't wait for it. Taken before `node_entries`.
     change_lock: Mutex<ChangeLock>,
 }
 
@@ -98,7 +99,8 @@ impl ClusterService {
         let nodes = cluster.nodes();
         let (home, common, logs) = (home.clone(), Arc::clone(common), Arc::clone(logs));
         let (addresses, cluster) = (Arc::clone(addresses), Arc::new(cluster));
-        // All audit logs start before any node serves, because an action on one node is logged by the others too.
+        // All audit logs start before any node serves, because an action on one node is logged by the others
+        // too.
         nodes.iter().try_for_each(|node| logs.attach(cluster.name(), node, is_restored))?;
         let tls_policy = tls_policy::of(&cluster, addresses.network().tls12);
         let interceptor = Arc::new(ClusterInterceptor::new(cluster.name()));
@@ -279,7 +281,8 @@ impl ClusterService {
         self.watch_requests_of(&interceptor);
         node.set_limited(self.capacity().is_some());
         let mut listener = Listener::start(self.cluster.name(), &node, &path, &interceptor, &self.common)?;
-        // Another program may have taken the port while the daemon was down. The node's socket and the other nodes still work.
+        // Another program may have taken the port while the daemon was down. The node's socket and the other
+        // nodes still work.
         if let Some(address) = self.address(id)
             && let Err(error) = listener.start_tls(address, &self.tls_policy)
         {

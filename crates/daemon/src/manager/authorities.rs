@@ -1,5 +1,5 @@
-//! The certificate authorities in the home directory: two roots for the emulated hardware, and one that acts as the customer's.
-//! Each is created when it's first needed.
+//! The certificate authorities in the home directory: two roots for the emulated hardware, and one that acts
+//! as the customer's. Each is created when it's first needed.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -12,8 +12,8 @@ use strongroom_crypto::seal::SealingKey;
 use strongroom_daemon_home::{Home, HomeError, check_private, files};
 use strongroom_node::Clock;
 
-/// The authorities. Their certificates are files for users to install. Their keys are beside them, encrypted under the root
-/// key.
+/// The authorities. Their certificates are files for users to install. Their keys are beside them, encrypted
+/// under the root key.
 pub(crate) struct Authorities {
     home: Home,
     loaded: Mutex<LoadedAuthorities>,

@@ -57,8 +57,8 @@ impl ClusterManager {
         Ok(ControlResponse::Backup(info?))
     }
 
-    /// Makes the backups that are due, moves images to the bucket if one is configured, and deletes expired backups. Tries
-    /// again after a minute if something fails.
+    /// Makes the backups that are due, moves images to the bucket if one is configured, and deletes expired
+    /// backups. Tries again after a minute if something fails.
     pub fn keep_backups(&self) {
         // Backups need the keys, too. Commands that need the files report the error.
         let _ = self.follow_key_files(false);

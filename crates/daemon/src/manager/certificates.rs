@@ -6,8 +6,8 @@ use super::{ClusterManager, ManagerError};
 use crate::manager::expiry::{Expiry, ServiceCertificates};
 
 impl ClusterManager {
-    /// Returns a cluster's certificates. Until the customer initializes it, these include the roots of the hardware's
-    /// certificates.
+    /// Returns a cluster's certificates. Until the customer initializes it, these include the roots of the
+    /// hardware's certificates.
     ///
     /// # Errors
     ///
@@ -23,7 +23,8 @@ impl ClusterManager {
         })
     }
 
-    /// Installs the certificate that the customer signed for a cluster. Returns the cluster's certificates after that.
+    /// Installs the certificate that the customer signed for a cluster. Returns the cluster's certificates
+    /// after that.
     ///
     /// # Errors
     ///

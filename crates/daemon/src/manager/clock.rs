@@ -1,4 +1,5 @@
-//! The clock of the HSMs. A fault plan can move it; the daemon's own clock, which also expires backups, stays right.
+//! The clock of the HSMs. A fault plan can move it; the daemon's own clock, which also expires backups, stays
+//! right.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 

@@ -1,4 +1,5 @@
-//! Deleting a cluster's files. If a crash interrupts this, the next start finishes it before it opens any cluster.
+//! Deleting a cluster's files. If a crash interrupts this, the next start finishes it before it opens any
+//! cluster.
 
 use std::fs::{
     File, {self},
@@ -31,8 +32,8 @@ pub(super) fn remove(home: &Home, name: &str) -> io::Result<()> {
     unmark(home, name)
 }
 
-/// Deletes what is left of a removed cluster, before another with this name is created. Otherwise its mark would make the next
-/// start delete the new cluster.
+/// Deletes what is left of a removed cluster, before another with this name is created. Otherwise its mark
+/// would make the next start delete the new cluster.
 pub(super) fn make_way(home: &Home, name: &str) -> io::Result<()> {
     if mark_of(home, name).try_exists()? { remove(home, name) } else { Ok(()) }
 }

@@ -36,7 +36,8 @@ pub(crate) struct ServiceCertificates {
     xks_proxy: OnceLock<Option<Expiry>>,
 }
 
-/// Returns the ends of a cluster's certificate, of the authority that has signed it, and of the trust anchors for its clients.
+/// Returns the ends of a cluster's certificate, of the authority that has signed it, and of the trust anchors
+/// for its clients.
 pub(crate) fn of_cluster(cluster: &Cluster) -> Vec<Expiry> {
     let certificates = cluster.certificates().unwrap_or_default();
     let own = [
@@ -54,7 +55,8 @@ pub(crate) fn of_cluster(cluster: &Cluster) -> Vec<Expiry> {
 }
 
 impl Expiry {
-    /// Reads the first end of the chain in a file. Call it when the service reads the file: a later file isn't the one in use.
+    /// Reads the first end of the chain in a file. Call it when the service reads the file: a later file
+    /// isn't the one in use.
     pub(crate) fn of_file(kind: CertificateKind, file: &Path) -> Option<Self> {
         let end = strongroom_tls::certificates(file).ok()?.iter().filter_map(|der| end_of(der)).min()?;
         Some(Self { kind, id: String::new(), end })

@@ -112,7 +112,8 @@ impl ClusterManager {
         Ok(self.cluster_of(cluster)?.plan_status())
     }
 
-    /// Removes a cluster's fault plan, and ends everything that it causes. Calls are numbered from 1 again, also if there was no plan.
+    /// Removes a cluster's fault plan, and ends everything that it causes. Calls are numbered from 1 again,
+    /// also if there was no plan.
     ///
     /// # Errors
     ///
@@ -147,7 +148,8 @@ impl ClusterManager {
         Ok(service.status())
     }
 
-    /// Makes the nodes look at each request if something needs that, and tells modules whether to announce calls.
+    /// Makes the nodes look at each request if something needs that, and tells modules whether to announce
+    /// calls.
     pub(crate) fn watch_requests(&self) {
         let services = self.services();
         let has_plan = services.iter().any(|service| service.interceptor().plan.read().is_some());
@@ -202,7 +204,8 @@ impl ClusterManager {
     }
 }
 
-/// Injects a fault into nodes. Returns the first error after it has tried all, so that a removed node doesn't keep others stopped.
+/// Injects a fault into nodes. Returns the first error after it has tried all, so that a removed node doesn't
+/// keep others stopped.
 fn inject(service: &ClusterService, nodes: &Nodes, fault: Fault, cause: &str) -> Result<(), ServiceError> {
     let nodes = match nodes {
         Nodes::All => service.node_ids(),

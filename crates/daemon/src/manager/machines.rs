@@ -104,8 +104,8 @@ pub(super) fn open_shared(
     Ok(Opened::Cluster(Box::new(cluster)))
 }
 
-/// Decides for each cluster that is in both places where it belongs, because a move was interrupted. Returns the names of the
-/// clusters that are only in etcd.
+/// Decides for each cluster that is in both places where it belongs, because a move was interrupted. Returns
+/// the names of the clusters that are only in etcd.
 pub(super) fn finish_moves(
     home: &Home,
     stores: &SharedStores,
@@ -170,7 +170,8 @@ impl ClusterManager {
     ///
     /// # Errors
     ///
-    /// [`ManagerError`] if etcd can't be used, or the home directory uses another one. Then nothing has changed.
+    /// [`ManagerError`] if etcd can't be used, or the home directory uses another one. Then nothing has
+    /// changed.
     pub fn use_etcd(&self, settings: &StoreSettings) -> Result<(), ManagerError> {
         let mut stores = self.stores.write();
         if stores.as_ref().is_some_and(|stores| stores.settings() == settings) {
@@ -211,7 +212,8 @@ impl ClusterManager {
         Ok(self.need_stores()?.invite()?)
     }
 
-    /// Moves a cluster to etcd, or back into the home directory, while its nodes answer. Returns its new status.
+    /// Moves a cluster to etcd, or back into the home directory, while its nodes answer. Returns its new
+    /// status.
     ///
     /// # Errors
     ///
@@ -276,7 +278,8 @@ impl ClusterManager {
         Ok(())
     }
 
-    /// Does what the work of other machines requires here. To be called every second, and more often after this has returned true.
+    /// Does what the work of other machines requires here. To be called every second, and more often after
+    /// this has returned true.
     pub(crate) fn follow_machines(&self, followed: &mut Followed) -> bool {
         let Some(stores) = self.stores() else { return false };
         let mut is_copied = false;

@@ -34,7 +34,8 @@ impl ClusterManager {
         self.addresses.find(cluster, requested, promised)
     }
 
-    /// Creates a cluster with one node as CloudHSM does: without users, and with a key for the customer to certify.
+    /// Creates a cluster with one node as CloudHSM does: without users, and with a key for the customer to
+    /// certify.
     pub(crate) fn create_managed(
         &self,
         name: &str,
@@ -128,7 +129,8 @@ impl ClusterManager {
         Ok(())
     }
 
-    /// Removes a cluster that was created and can't be served. The caller gets an error and discards the generated passwords.
+    /// Removes a cluster that was created and can't be served. The caller gets an error and discards the
+    /// generated passwords.
     pub(super) fn unmake(&self, name: &str, last_node: u16, had_logs: bool) {
         (0..=last_node).for_each(|node| self.free_address(name, NodeId(node)));
         self.logs.forget(name, !had_logs);

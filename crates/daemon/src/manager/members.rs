@@ -38,12 +38,13 @@ impl ClusterManager {
         self.addresses.of(cluster, node)
     }
 
-    /// Gives a node a TCP address, also before the node or its cluster exists. A node that has an address keeps it, unless
-    /// another is requested.
+    /// Gives a node a TCP address, also before the node or its cluster exists. A node that has an address
+    /// keeps it, unless another is requested.
     ///
     /// # Errors
     ///
-    /// [`ManagerError`] if another node has the address, or it isn't free on this machine. Then nothing has changed.
+    /// [`ManagerError`] if another node has the address, or it isn't free on this machine. Then nothing has
+    /// changed.
     pub fn reserve_address(
         &self,
         cluster: &str,
@@ -74,7 +75,8 @@ impl ClusterManager {
         self.addresses.free(cluster, node);
     }
 
-    /// Removes a node from a cluster after a backup and after the node's calls have ended. Returns the cluster's new status.
+    /// Removes a node from a cluster after a backup and after the node's calls have ended. Returns the
+    /// cluster's new status.
     ///
     /// # Errors
     ///

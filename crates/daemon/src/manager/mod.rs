@@ -87,13 +87,14 @@ impl ClusterManager {
     ///
     /// # Errors
     ///
-    /// See [`StartError`]. A damaged cluster isn't one: the others are served, and [`Status::unserved`] has it.
+    /// See [`StartError`]. A damaged cluster isn't one: the others are served, and [`Status::unserved`] has
+    /// it.
     pub fn start(home: &Home) -> Result<Self, StartError> {
         Self::start_with(home, BackupPolicy::default(), Network::default(), HashCost::Secure)
     }
 
-    /// Starts as [`ClusterManager::start`] does, with a policy for [`ClusterManager::keep_backups`], a configuration of the nodes'
-    /// TCP addresses, and the cost of the password hashes of all clusters.
+    /// Starts as [`ClusterManager::start`] does, with a policy for [`ClusterManager::keep_backups`], a
+    /// configuration of the nodes' TCP addresses, and the cost of the password hashes of all clusters.
     ///
     /// # Errors
     ///
@@ -110,7 +111,8 @@ impl ClusterManager {
         let root = &keys.root;
         let backups = Arc::new(Backups::open(home, &keys, policy)?);
         ending::finish(home)?;
-        // As late as possible, since an older version can't read the home directory any more. Each cluster notes its start.
+        // As late as possible, since an older version can't read the home directory any more. Each cluster
+        // notes its start.
         home.raise_format()?;
         leave(home, root)?;
         let (disk_space, hsm_clock) = (Arc::default(), Arc::default());
@@ -263,7 +265,8 @@ impl ClusterManager {
         let cluster = make(store?).map_err(|error| match error {
             ClusterError::Exists => ManagerError::Exists,
             error => {
-                // The error may have come after the cluster was written. In etcd, another machine may have written it.
+                // The error may have come after the cluster was written. In etcd, another machine may have
+                // written it.
                 if !was_there && stores.is_none() {
                     self.unmake(name, last_node, had_logs);
                 }

@@ -1,4 +1,5 @@
-//! Opening the clusters in the home directory at the daemon's start. One that is damaged doesn't keep the others from being served.
+//! Opening the clusters in the home directory at the daemon's start. One that is damaged doesn't keep the
+//! others from being served.
 
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
@@ -142,7 +143,8 @@ pub(super) fn unserved(name: String, error: OpenError, backups: &Backups) -> Uns
     unserved
 }
 
-/// Returns a cluster's directory as the beginning of a message, unless the error names one of the cluster's files.
+/// Returns a cluster's directory as the beginning of a message, unless the error names one of the cluster's
+/// files.
 fn place(path: &Path, error: &ClusterError) -> String {
     match error {
         // The commit marker is beside the directory, so this compares bytes and not components.

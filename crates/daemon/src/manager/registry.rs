@@ -1,5 +1,5 @@
-//! The clusters that the daemon serves, by name. Creating or removing one takes seconds. Meanwhile its name is reserved, and
-//! only callers that need this cluster wait.
+//! The clusters that the daemon serves, by name. Creating or removing one takes seconds. Meanwhile its name
+//! is reserved, and only callers that need this cluster wait.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,7 +32,8 @@ enum Entry {
     Removing,
 }
 
-/// The name of a cluster that is being created. Dropping it frees the name, or returns it to the cluster that had it.
+/// The name of a cluster that is being created. Dropping it frees the name, or returns it to the cluster that
+/// had it.
 pub(super) struct NameReservation<'a> {
     clusters: &'a Registry,
     name: &'a str,
@@ -88,7 +89,8 @@ impl Registry {
         self.wait_for(name).find(name)
     }
 
-    /// Returns a cluster as [`Self::find`] does, or an error that says why it can't be served, or lists the clusters.
+    /// Returns a cluster as [`Self::find`] does, or an error that says why it can't be served, or lists the
+    /// clusters.
     pub(super) fn get(&self, name: &str) -> Result<Arc<ClusterService>, ManagerError> {
         let list = self.wait_for(name);
         match list.entries.get(name) {
@@ -135,7 +137,8 @@ impl Registry {
         NameReservation { clusters: self, name, unserved }
     }
 
-    /// Takes a cluster off the list, and calls `clear` to delete its files. Its name stays reserved until then.
+    /// Takes a cluster off the list, and calls `clear` to delete its files. Its name stays reserved until
+    /// then.
     pub(super) fn clear_away<T>(&self, name: &str, clear: impl FnOnce() -> T) -> T {
         // Closing its store takes time, so it's done without the lock.
         let ended = self.list.lock().entries.insert(name.to_owned(), Entry::Removing);
@@ -205,7 +208,8 @@ impl<'a> NameReservation<'a> {
         self.unserved = None;
     }
 
-    /// Puts the cluster on the list. If the daemon has stopped meanwhile, the cluster is dropped, which stops its nodes.
+    /// Puts the cluster on the list. If the daemon has stopped meanwhile, the cluster is dropped, which stops
+    /// its nodes.
     pub(super) fn fill(self, service: ClusterService) {
         let mut list = self.clusters.list.lock();
         if !list.is_closed {

@@ -1,4 +1,5 @@
-//! Restoring a backup, also in the place of a cluster that is damaged or has no objects. Its files are moved away, never deleted.
+//! Restoring a backup, also in the place of a cluster that is damaged or has no objects. Its files are moved
+//! away, never deleted.
 
 use std::fs::{
     DirBuilder, {self},
@@ -41,7 +42,8 @@ pub enum RestoreError {
     Machines(#[from] MachinesError),
 }
 
-/// Files that were moved out of the way. Their folder has the layout of a home directory, with the root keys that they need.
+/// Files that were moved out of the way. Their folder has the layout of a home directory, with the root keys
+/// that they need.
 pub(super) struct SetAside {
     home: Home,
     folder: Home,
@@ -120,8 +122,9 @@ impl SetAside {
 }
 
 impl ClusterManager {
-    /// Creates a cluster from a backup, and serves it. `keys` are the root keys of the home directory where the backup was made, if
-    /// it's another one. With `replace`, the cluster may take the place of one without objects.
+    /// Creates a cluster from a backup, and serves it. `keys` are the root keys of the home directory where
+    /// the backup was made, if it's another one. With `replace`, the cluster may take the place of one
+    /// without objects.
     pub(super) fn restore(
         &self,
         source: &BackupSource,
@@ -176,8 +179,8 @@ impl ClusterManager {
         }
     }
 
-    /// Reserves the name of a cluster. If `replace` is set, ends the one that has it, unless it has objects. Returns whether there are
-    /// files of a former cluster.
+    /// Reserves the name of a cluster. If `replace` is set, ends the one that has it, unless it has objects.
+    /// Returns whether there are files of a former cluster.
     fn make_room<'a>(
         &'a self,
         name: &'a str,
@@ -231,8 +234,8 @@ impl ClusterManager {
         }
     }
 
-    /// Returns whether nothing of value needs the root keys of this home directory, apart from the files of a former cluster with
-    /// this name, which were moved away with copies of the keys.
+    /// Returns whether nothing of value needs the root keys of this home directory, apart from the files of a
+    /// former cluster with this name, which were moved away with copies of the keys.
     pub(super) fn needs_no_keys(&self, former: &str) -> bool {
         !self.clusters.has_other(former)
             && !self.is_shared_or_aws()
@@ -244,7 +247,8 @@ impl ClusterManager {
         self.stores().is_some() || self.home.has_aws_records()
     }
 
-    /// Replaces the root keys of a home directory that needs none. What was made under the former ones is moved away with them.
+    /// Replaces the root keys of a home directory that needs none. What was made under the former ones is
+    /// moved away with them.
     pub(super) fn adopt(&self, keys: &Arc<RootKeys>, files: &mut SetAside) -> io::Result<()> {
         // The logs of a former cluster may be in the folder already.
         let logs = fs::read_dir(self.home.audit()).into_iter().flatten().flatten().map(|log| log.path());

@@ -1,4 +1,5 @@
-//! The files of the root keys while the daemon runs. Somebody who restores a backup may copy other keys over them.
+//! The files of the root keys while the daemon runs. Somebody who restores a backup may copy other keys over
+//! them.
 
 use std::io;
 use std::path::PathBuf;
@@ -23,9 +24,11 @@ pub(super) struct KeyFiles {
 impl ClusterManager {
     /// Looks whether somebody has replaced the files of the root keys since the daemon read them.
     ///
-    /// - If a cluster works, it needs the daemon's keys, so the daemon puts them back. The copied keys are returned, for reading backups.
+    /// - If a cluster works, it needs the daemon's keys, so the daemon puts them back. The copied keys are
+    ///   returned, for reading backups.
     /// - If nothing needs keys, the daemon uses the new ones from now on.
-    /// - If there are only clusters that can't be served, the new keys may be the right ones: the next start uses them.
+    /// - If there are only clusters that can't be served, the new keys may be the right ones: the next start
+    ///   uses them.
     ///
     /// Unless `at_once` is set, it waits for the next call before it changes anything.
     pub(super) fn follow_key_files(&self, at_once: bool) -> Result<Option<Arc<RootKeys>>, ManagerError> {

@@ -31,8 +31,8 @@ impl ClusterManager {
         self.allows_plans.store(allowed, Ordering::Relaxed);
     }
 
-    /// Returns calls of PKCS#11 functions from a number on, or from the next call. Calls are recorded as long as this is called every few
-    /// seconds.
+    /// Returns calls of PKCS#11 functions from a number on, or from the next call. Calls are recorded as long
+    /// as this is called every few seconds.
     ///
     /// # Errors
     ///
@@ -135,7 +135,8 @@ impl ClusterManager {
         self.keys().root.derive("kms")
     }
 
-    /// Returns the password of Private CA in its cluster. It's the same on all machines, and after a restore of that cluster.
+    /// Returns the password of Private CA in its cluster. It's the same on all machines, and after a restore
+    /// of that cluster.
     pub(crate) fn private_ca_password(&self) -> Blob {
         Blob::from(hex(&self.keys().root.derive("private-ca").to_bytes()[..16]).into_bytes())
     }

@@ -1,4 +1,5 @@
-//! Describes the keys and the users of a cluster for the console. They come from the committed state, so no node has to run.
+//! Describes the keys and the users of a cluster for the console. They come from the committed state, so no
+//! node has to run.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -82,7 +82,8 @@ pub(crate) struct Monitors {
 struct RunningConsole {
     server: Console,
     token: String,
-    /// Whether it only runs because it ran before the daemon's restart. Then a command may still choose its address.
+    /// Whether it only runs because it ran before the daemon's restart. Then a command may still choose its
+    /// address.
     is_resumed: bool,
 }
 
@@ -142,7 +143,8 @@ impl Monitors {
         })
     }
 
-    /// Starts the console where it ran before the daemon's restart, if it did. The daemon also works without it.
+    /// Starts the console where it ran before the daemon's restart, if it did. The daemon also works without
+    /// it.
     pub(crate) fn resume_console(&self) {
         let manager = &self.manager;
         let path = manager.home().console();
@@ -190,7 +192,8 @@ impl RunningConsole {
         Ok(Self { server, token, is_resumed })
     }
 
-    /// Saves the address and the token. On a full disk the console is needed most, so it also runs without that.
+    /// Saves the address and the token. On a full disk the console is needed most, so it also runs without
+    /// that.
     fn save(&self, manager: &ClusterManager) {
         let (path, token) = (manager.home().console(), self.token.clone());
         let content =
@@ -204,7 +207,8 @@ impl RunningConsole {
     }
 }
 
-/// Marks what has happened without a request: to the clock, to nodes and to commits. The daemon calls this each second.
+/// Marks what has happened without a request: to the clock, to nodes and to commits. The daemon calls this
+/// each second.
 pub(crate) fn keep_timelines(manager: &ClusterManager) {
     let jump = manager.common().clock.follow();
     for service in manager.services() {

@@ -1,4 +1,5 @@
-//! The functions that Java calls (Java Native Interface Specification: <https://docs.oracle.com/en/java/javase/21/docs/specs/jni/>).
+//! The functions that Java calls (Java Native Interface Specification:
+//! <https://docs.oracle.com/en/java/javase/21/docs/specs/jni/>).
 
 use std::ffi::c_void;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -9,7 +10,8 @@ use strongroom_model::{Blob, Error, ReturnCode};
 use crate::message::Writer;
 use crate::{commands, connections};
 
-/// `Native.call`: answers the message in the first `len` bytes of an array. Returns null if Java must throw a pending exception.
+/// `Native.call`: answers the message in the first `len` bytes of an array. Returns null if Java must throw a
+/// pending exception.
 ///
 /// # Safety
 ///

@@ -15,7 +15,8 @@ use crate::libcrypto::{Library, Opaque, bytes, functions};
 /// The first byte of an uncompressed point.
 const UNCOMPRESSED: u8 = 4;
 
-/// Signs a digest. It gets the digest, its length, two precomputed numbers and the key, and returns an `ECDSA_SIG` or null.
+/// Signs a digest. It gets the digest, its length, two precomputed numbers and the key, and returns an
+/// `ECDSA_SIG` or null.
 type Sign = unsafe extern "C" fn(*const u8, c_int, Opaque, Opaque, Opaque) -> Opaque;
 /// Agrees on a secret. It gets the places for the secret and its length, the other side's point, and the key.
 type Agree = unsafe extern "C" fn(*mut *mut u8, *mut usize, Opaque, Opaque) -> c_int;
@@ -106,7 +107,8 @@ unsafe fn public_key_info(key: Opaque) -> Result<Vec<u8>> {
     let f = &engine().ec.functions;
     let incomplete =
         || Reason::Unsupported.because("the reference PEM lacks a named prime curve or its public key");
-    // SAFETY: the caller promises a key. Its parts aren't null where they are used, and the functions for objects accept null.
+    // SAFETY: the caller promises a key. Its parts aren't null where they are used, and the functions for
+    // objects accept null.
     unsafe {
         let (group, point) = ((f.EC_KEY_get0_group)(key), (f.EC_KEY_get0_public_key)(key));
         if group.is_null() || point.is_null() {
@@ -119,8 +121,8 @@ unsafe fn public_key_info(key: Opaque) -> Result<Vec<u8>> {
     }
 }
 
-/// Encodes a point that OpenSSL has read from a file, so that its Z is 1. `EC_POINT_point2oct` would invert Z for each signature, which takes
-/// a fifth of its time.
+/// Encodes a point that OpenSSL has read from a file, so that its Z is 1. `EC_POINT_point2oct` would invert Z
+/// for each signature, which takes a fifth of its time.
 ///
 /// # Safety
 ///

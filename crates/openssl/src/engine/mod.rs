@@ -1,7 +1,8 @@
 //! The engine `cloudhsm`.
 //!
-//! It has methods for RSA and EC keys. OpenSSL gives a key its method when it creates the key, so the default engine gets all keys of a
-//! program. The methods send the operations of a reference PEM to the cluster, and pass software keys on to OpenSSL's own methods.
+//! It has methods for RSA and EC keys. OpenSSL gives a key its method when it creates the key, so the default
+//! engine gets all keys of a program. The methods send the operations of a reference PEM to the cluster, and
+//! pass software keys on to OpenSSL's own methods.
 
 mod ec;
 mod rsa;
@@ -65,7 +66,8 @@ fn check_version(version: c_ulong) -> c_ulong {
     if version >= INTERFACE_VERSION { INTERFACE_VERSION } else { 0 }
 }
 
-/// Fills OpenSSL's structure for the engine. `host` is a `dynamic_fns`, which begins with the address of a variable of OpenSSL.
+/// Fills OpenSSL's structure for the engine. `host` is a `dynamic_fns`, which begins with the address of a
+/// variable of OpenSSL.
 unsafe fn bind(structure: Opaque, _id: *const c_char, host: &*const c_void) -> c_int {
     let bound = Library::containing(*host).and_then(Engine::of).and_then(|engine| {
         hsm::load(Interface::Engine);
@@ -116,8 +118,9 @@ impl Engine {
 
 /// Logs in, so that a server with wrong settings doesn't start.
 ///
-/// Some programs go on after this has failed, and others never make the engine their default. OpenSSL would then sign with the filler of an
-/// EC key file. So the methods also become the defaults of keys without an engine.
+/// Some programs go on after this has failed, and others never make the engine their default. OpenSSL would
+/// then sign with the filler of an EC key file. So the methods also become the defaults of keys without an
+/// engine.
 fn init(_structure: Opaque) -> c_int {
     let engine = engine();
     let status = engine.errors.status(hsm::log_in);

@@ -14,7 +14,8 @@ use crate::hsm::{self, Reference};
 use crate::libcrypto::padding::{self, unsupported};
 use crate::libcrypto::{Library, Opaque, bytes, functions, put};
 
-/// A private operation. It gets the input's length, the input, the output, the key and the padding, and returns the output's length or -1.
+/// A private operation. It gets the input's length, the input, the output, the key and the padding, and
+/// returns the output's length or -1.
 type Private = unsafe extern "C" fn(c_int, *const u8, *mut u8, Opaque, c_int) -> c_int;
 
 entry_points! {

@@ -87,7 +87,8 @@ impl Reference {
     }
 }
 
-/// Describes the file as `openssl pkey -text_pub` shows it. OpenSSL doesn't tell an engine or a provider the file's name.
+/// Describes the file as `openssl pkey -text_pub` shows it. OpenSSL doesn't tell an engine or a provider the
+/// file's name.
 impl fmt::Display for Reference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "handle {}", self.handle)?;

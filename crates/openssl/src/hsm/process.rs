@@ -1,7 +1,7 @@
 //! The crypto user of one process.
 //!
-//! A forked child creates a state of its own at its first call, from the parent's. It never waits for a lock of the parent's state. If a
-//! lock was taken during the fork, the child logs in and finds its keys again.
+//! A forked child creates a state of its own at its first call, from the parent's. It never waits for a lock
+//! of the parent's state. If a lock was taken during the fork, the child logs in and finds its keys again.
 
 use std::sync::atomic::{AtomicPtr, AtomicU32, AtomicU64, Ordering};
 
@@ -74,7 +74,8 @@ impl Process {
         }
     }
 
-    /// Explains why a login failed. It names no user: a password with a colon and without a name would look like one.
+    /// Explains why a login failed. It names no user: a password with a colon and without a name would look
+    /// like one.
     fn login_error(&self, error: &strongroom_model::Error) -> Error {
         let advice = match error.code {
             ReturnCode::PIN_INCORRECT | ReturnCode::PIN_LEN_RANGE => {

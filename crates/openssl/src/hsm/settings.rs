@@ -33,7 +33,8 @@ pub(super) struct Pin {
 
 static INTERFACE: OnceLock<Interface> = OnceLock::new();
 
-/// Reads the settings, and keeps quiet about those that are missing. A system's `openssl.cnf` may load the library into every program.
+/// Reads the settings, and keeps quiet about those that are missing. A system's `openssl.cnf` may load the
+/// library into every program.
 pub(crate) fn load(interface: Interface) {
     INTERFACE.get_or_init(|| {
         process_log::set_up();

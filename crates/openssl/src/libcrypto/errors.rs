@@ -62,7 +62,8 @@ pub(crate) struct Errors {
 }
 
 impl Errors {
-    /// Returns the queue of a copy of OpenSSL. It registers this library once, since OpenSSL has few numbers for libraries.
+    /// Returns the queue of a copy of OpenSSL. It registers this library once, since OpenSSL has few numbers
+    /// for libraries.
     pub(crate) fn of(library: Library) -> Result<&'static Self> {
         static KNOWN: Mutex<Vec<&Errors>> = Mutex::new(Vec::new());
         let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
@@ -104,7 +105,8 @@ impl Errors {
         Ok(Self { library, queue, raise, number, _texts: texts })
     }
 
-    /// Runs the body of a function that OpenSSL calls. Reports a failure or a panic, and returns `failed` for it.
+    /// Runs the body of a function that OpenSSL calls. Reports a failure or a panic, and returns `failed` for
+    /// it.
     pub(crate) fn guard<T>(&self, failed: T, body: impl FnOnce() -> Result<T>) -> T {
         let bug = |_| Err(Error::of_panic());
         catch_unwind(AssertUnwindSafe(body)).unwrap_or_else(bug).unwrap_or_else(|error| {
@@ -118,7 +120,8 @@ impl Errors {
         self.guard(0, || body().map(|()| 1))
     }
 
-    /// Removes the errors that `body` leaves in the queue. A server would take them for the reason of a later failure.
+    /// Removes the errors that `body` leaves in the queue. A server would take them for the reason of a later
+    /// failure.
     pub(crate) fn quietly<T>(&self, body: impl FnOnce() -> T) -> T {
         // SAFETY: the function takes no arguments, so it has no preconditions.
         unsafe { (self.queue.ERR_set_mark)() };

@@ -1,7 +1,7 @@
 //! Calls the OpenSSL that has loaded this library.
 //!
-//! The library doesn't link OpenSSL. It looks up each function in the program's copy. So one file works with all versions, also if the
-//! program has loaded OpenSSL with `RTLD_LOCAL` or under another name.
+//! The library doesn't link OpenSSL. It looks up each function in the program's copy. So one file works with
+//! all versions, also if the program has loaded OpenSSL with `RTLD_LOCAL` or under another name.
 
 mod errors;
 mod numbers;

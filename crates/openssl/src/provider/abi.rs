@@ -1,4 +1,5 @@
-//! The structures that OpenSSL and a provider exchange (`openssl/core.h`; the manual page `provider-base(7)`).
+//! The structures that OpenSSL and a provider exchange (`openssl/core.h`; the manual page
+//! `provider-base(7)`).
 
 use std::ffi::{CStr, c_char, c_int, c_uint, c_void};
 use std::marker::PhantomData;
@@ -105,11 +106,12 @@ impl<'a> Param<'a> {
         if self.name.is_null() { c"" } else { unsafe { CStr::from_ptr(self.name) } }
     }
 
-    /// Returns the bytes of the value, as OpenSSL reads them. Those of a number are in the machine's order, and a
-    /// text ends before its first zero.
+    /// Returns the bytes of the value, as OpenSSL reads them. Those of a number are in the machine's order,
+    /// and a text ends before its first zero.
     pub(super) fn value(&self) -> &[u8] {
         let is = |kinds: [Kind; 2]| kinds.iter().any(|kind| *kind as c_uint == self.kind);
-        // SAFETY: a parameter has the length of its value. With these two types, its data is the value's address.
+        // SAFETY: a parameter has the length of its value. With these two types, its data is the value's
+        // address.
         let value = unsafe {
             let is_pointer = is([Kind::TextPointer, Kind::BytesPointer]) && !self.data.is_null();
             bytes(
@@ -122,7 +124,8 @@ impl<'a> Param<'a> {
     }
 }
 
-/// A list of parameters, or null. Only OpenSSL creates values of this type, as arguments and results of functions.
+/// A list of parameters, or null. Only OpenSSL creates values of this type, as arguments and results of
+/// functions.
 #[repr(transparent)]
 #[derive(Clone, Copy)]
 pub(crate) struct Params<'a>(*mut Param<'a>);

@@ -1,11 +1,12 @@
 //! The algorithms that the provider offers.
 //!
-//! OpenSSL uses the first key management that it has registered for a name, and tries the last decoder first. The order in `openssl.cnf`
-//! would decide both. If this provider came first, it would get the program's software keys, and OpenSSL's decoder would take the filler
-//! for a key. So the provider makes OpenSSL register the others before it answers.
+//! OpenSSL uses the first key management that it has registered for a name, and tries the last decoder first.
+//! The order in `openssl.cnf` would decide both. If this provider came first, it would get the program's
+//! software keys, and OpenSSL's decoder would take the filler for a key. So the provider makes OpenSSL
+//! register the others before it answers.
 //!
-//! For the same reason its operations have names of their own, and no algorithm has the property `provider=cloudhsm`, which a program could
-//! prefer.
+//! For the same reason its operations have names of their own, and no algorithm has the property
+//! `provider=cloudhsm`, which a program could prefer.
 
 use std::cell::Cell;
 use std::ffi::{CStr, c_int};
@@ -59,8 +60,9 @@ impl Catalog {
                 in_software(provider).filter(has_decoder).flat_map(decoders).collect()
             }),
             SIGNATURE | CIPHER => {
-                // An operation makes OpenSSL cache this provider's key management. A fetch without a provider takes the first entry of the
-                // cache, so another one must be there before. OpenSSL asks for the operation again whenever it has emptied the cache.
+                // An operation makes OpenSSL cache this provider's key management. A fetch without a provider
+                // takes the first entry of the cache, so another one must be there before. OpenSSL asks for
+                // the operation again whenever it has emptied the cache.
                 in_software(provider).for_each(|algorithm| provider.cache_key_management(name(algorithm)));
                 Some(if operation == SIGNATURE { SIGNATURES } else { CIPHERS })
             }
@@ -69,7 +71,8 @@ impl Catalog {
     }
 }
 
-/// Fills a list. `collect` fetches algorithms, so OpenSSL registers those of the other providers, and asks this one again meanwhile.
+/// Fills a list. `collect` fetches algorithms, so OpenSSL registers those of the other providers, and asks
+/// this one again meanwhile.
 fn after_others(
     list: &OnceLock<Vec<Implementation>>,
     collect: impl FnOnce() -> Vec<Implementation>,
@@ -92,8 +95,8 @@ fn in_software(provider: &'static Provider) -> impl Iterator<Item = Algorithm> {
     Algorithm::ALL.into_iter().filter(|algorithm| provider.gettable_key_params(name(*algorithm)).is_some())
 }
 
-/// Returns the decoders of an algorithm. They have the properties of the default provider's decoders. Otherwise a query could prefer those,
-/// and OpenSSL would sign with the filler.
+/// Returns the decoders of an algorithm. They have the properties of the default provider's decoders.
+/// Otherwise a query could prefer those, and OpenSSL would sign with the filler.
 fn decoders(algorithm: Algorithm) -> impl Iterator<Item = Implementation> {
     let structures = [
         c"provider=default,fips=yes,input=der,structure=PrivateKeyInfo",

@@ -92,8 +92,8 @@ fn plaintext(operation: &Operation, ciphertext: &[u8]) -> Result<Blob> {
     }
 }
 
-/// Returns the secret in a decrypted block, or `random` if its padding or its version is wrong. The time doesn't depend on that, so a
-/// client learns nothing about the plaintext (RFC 5246, section 7.4.7.1).
+/// Returns the secret in a decrypted block, or `random` if its padding or its version is wrong. The time
+/// doesn't depend on that, so a client learns nothing about the plaintext (RFC 5246, section 7.4.7.1).
 fn premaster_secret(block: &[u8], versions: &[u16], mut random: Blob) -> Blob {
     let Some(end) = block.len().checked_sub(SECRET_LEN + 1).filter(|end| *end >= MIN_PADDING) else {
         return random;

@@ -38,7 +38,8 @@ pub(super) fn functions(algorithm: Algorithm) -> &'static [Dispatch] {
     ])
 }
 
-/// Passes the key of a reference PEM to `callback`. For any other file it returns 1, and OpenSSL asks the next decoder.
+/// Passes the key of a reference PEM to `callback`. For any other file it returns 1, and OpenSSL asks the
+/// next decoder.
 unsafe fn decode<const ALGORITHM: usize>(
     provider: &'static Provider,
     input: Opaque,

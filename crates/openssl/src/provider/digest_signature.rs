@@ -13,7 +13,8 @@ use super::software::{Digest, Purpose};
 use crate::error::{Reason, Result};
 use crate::libcrypto::{bytes, padding};
 
-/// The lengths of a salt that depend on the key or the hash (`RSA_PSS_SALTLEN_*`). The other negative ones mean the longest salt.
+/// The lengths of a salt that depend on the key or the hash (`RSA_PSS_SALTLEN_*`). The other negative ones
+/// mean the longest salt.
 const SALT_AS_DIGEST: c_int = -1;
 const SALT_AT_MOST_DIGEST: c_int = -4;
 

@@ -85,8 +85,9 @@ fn validate(key: &Key, selection: c_int, _thoroughness: c_int) -> c_int {
     (has(Some(key), selection) == 1 && (selection & PRIVATE_KEY == 0 || key.is_in_cluster())).into()
 }
 
-/// Compares keys. Servers compare key and certificate when they start, and name the file if that fails. So this also checks that the cluster
-/// has the private key. The decoder can't do that: after its failure, OpenSSL would load the filler as a software key.
+/// Compares keys. Servers compare key and certificate when they start, and name the file if that fails. So
+/// this also checks that the cluster has the private key. The decoder can't do that: after its failure,
+/// OpenSSL would load the filler as a software key.
 fn matches(one: &Key, other: &Key, selection: c_int) -> c_int {
     let only_parameters = selection & (PRIVATE_KEY | PUBLIC_KEY) == 0;
     let are_equal = one

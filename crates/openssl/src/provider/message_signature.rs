@@ -37,8 +37,8 @@ pub(super) struct MessageOptions {
 }
 
 impl MessageOptions {
-    /// Notes a parameter of any operation. Refuses one that a node would ignore, so that the signature would be another than the program
-    /// wants.
+    /// Notes a parameter of any operation. Refuses one that a node would ignore, so that the signature would
+    /// be another than the program wants.
     pub(super) fn note(&mut self, param: &Param<'_>) -> Result<()> {
         let value = param.value();
         let is_on = value.iter().any(|byte| *byte != 0);

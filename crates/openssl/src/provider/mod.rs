@@ -1,8 +1,9 @@
 //! The provider `cloudhsm`.
 //!
-//! Its decoders take the key files that have filler, and load them as keys of its key management. Such a key is a public key of OpenSSL with
-//! a [`Reference`](crate::hsm::Reference). Operations leave parameters, digests, verification and encryption to OpenSSL (`software.rs`).
-//! They send only the private part to the cluster.
+//! Its decoders take the key files that have filler, and load them as keys of its key management. Such a key
+//! is a public key of OpenSSL with a [`Reference`](crate::hsm::Reference). Operations leave parameters,
+//! digests, verification and encryption to OpenSSL (`software.rs`). They send only the private part to the
+//! cluster.
 
 mod abi;
 mod catalog;
@@ -39,7 +40,8 @@ const VERSION: &CStr = match CStr::from_bytes_with_nul(concat!(env!("CARGO_PKG_V
 type GetContext = unsafe extern "C" fn(Opaque) -> Opaque;
 type Read = unsafe extern "C" fn(Opaque, *mut u8, usize, *mut usize) -> c_int;
 
-/// The provider in one library context. OpenSSL frees it after all its keys and operations, so they borrow it as `'static`.
+/// The provider in one library context. OpenSSL frees it after all its keys and operations, so they borrow it
+/// as `'static`.
 pub(crate) struct Provider {
     /// The program's `OSSL_LIB_CTX`.
     context: Opaque,

@@ -26,7 +26,8 @@ pub(crate) struct Operation {
 }
 
 impl Operation {
-    /// Begins the operation, with its former key if `key` is `None`. `prepare` runs before the parameters are set.
+    /// Begins the operation, with its former key if `key` is `None`. `prepare` runs before the parameters are
+    /// set.
     pub(super) fn begin(
         &mut self,
         key: Option<&Key>,

@@ -1,5 +1,5 @@
-//! Tests of grants. The expected results are those of AWS's documents: the API reference, and "Grants in AWS KMS" in the developer
-//! guide (<https://docs.aws.amazon.com/kms/latest/developerguide/grants.html>).
+//! Tests of grants. The expected results are those of AWS's documents: the API reference, and "Grants in AWS
+//! KMS" in the developer guide (<https://docs.aws.amazon.com/kms/latest/developerguide/grants.html>).
 
 mod calls;
 mod permissions;
@@ -14,7 +14,8 @@ use crate::records::{Grant, KeyPlace};
 use crate::specs::{KeySpec, KeyUsage};
 use crate::testing::{OTHER, OWNER, core};
 
-/// Returns a caller from a text such as `111111111111 user/ann`. Without a name, it has all rights of its account.
+/// Returns a caller from a text such as `111111111111 user/ann`. Without a name, it has all rights of its
+/// account.
 fn caller(text: &str) -> Caller {
     let (account, name) = text.split_once(' ').unwrap_or((text, ""));
     let mut caller = Caller::new(account.parse().unwrap(), "us-east-1".parse().unwrap(), "request");

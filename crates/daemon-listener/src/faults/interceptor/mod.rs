@@ -1,4 +1,5 @@
-//! What happens to the requests of a node besides being carried out: faults, a fault plan, the capacity of an HSM, statistics.
+//! What happens to the requests of a node besides being carried out: faults, a fault plan, the capacity of an
+//! HSM, statistics.
 //!
 //! [`Faults::now`] tells in one load whether there is anything of that but statistics.
 
@@ -56,7 +57,8 @@ pub struct ClusterInterceptor {
     /// What the plan has decided about calls whose clients haven't asked for the rest yet, by their numbers.
     waiting: Mutex<HashMap<(InstanceId, u64), Outcome>>,
     next_waiting: AtomicU64,
-    /// The lines of the rates that have refused the present calls of sessions. Their clients announce these calls again.
+    /// The lines of the rates that have refused the present calls of sessions. Their clients announce these
+    /// calls again.
     throttled: Mutex<HashMap<(InstanceId, u64), usize>>,
 }
 
@@ -71,8 +73,9 @@ pub(crate) struct Announced {
     pub(crate) line: Option<usize>,
 }
 
-/// Reports whether a request isn't the application's, but announces or reports one of its calls, or asks what AWS CloudHSM would answer.
-/// Such requests meet no faults and aren't counted, so that applications and figures are the same with and without an observer.
+/// Reports whether a request isn't the application's, but announces or reports one of its calls, or asks what
+/// AWS CloudHSM would answer. Such requests meet no faults and aren't counted, so that applications and
+/// figures are the same with and without an observer.
 pub(crate) fn is_observers(envelope: &Envelope) -> bool {
     matches!(envelope.request, Request::Announce(_) | Request::Record(_))
         || envelope.extras.as_ref().is_some_and(|extras| extras.is_rehearsal)
@@ -104,7 +107,8 @@ impl ClusterInterceptor {
             || self.is_removed.load(Ordering::Relaxed)
     }
 
-    /// Notes what the plan has for the next request of a session, in place of what it had for an earlier call without a request.
+    /// Notes what the plan has for the next request of a session, in place of what it had for an earlier call
+    /// without a request.
     pub(crate) fn announce(&self, session: (InstanceId, u64), call: Announced) {
         let mut announced = self.announced.lock();
         if call != Announced::default() && announced.len() < MAX_ANNOUNCED {

@@ -113,7 +113,8 @@ impl SoftwareKey {
         }
     }
 
-    /// Returns the `SubjectPublicKeyInfo` as nodes have it: with the name of a curve, and an uncompressed point.
+    /// Returns the `SubjectPublicKeyInfo` as nodes have it: with the name of a curve, and an uncompressed
+    /// point.
     pub(crate) fn into_public_key_info(self) -> Result<Vec<u8>> {
         let evp = &self.provider.evp;
         // SAFETY: the names are C strings, and the buffer has the length that OpenSSL has asked for.

@@ -81,7 +81,8 @@ functions! {
 }
 
 impl Provider {
-    /// Returns the parameters that keys of an algorithm have in another provider, or `None` if none has the algorithm.
+    /// Returns the parameters that keys of an algorithm have in another provider, or `None` if none has the
+    /// algorithm.
     pub(super) fn gettable_key_params(&self, algorithm: &CStr) -> Option<*const Param<'static>> {
         // SAFETY: it's a key management. The list is a constant of its provider.
         self.with_key_management(algorithm, OTHER_PROVIDERS, |found| unsafe {

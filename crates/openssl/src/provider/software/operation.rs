@@ -1,4 +1,5 @@
-//! An operation of another provider with a public key. For a private operation it only checks and keeps the parameters.
+//! An operation of another provider with a public key. For a private operation it only checks and keeps the
+//! parameters.
 
 use std::ffi::{CStr, CString, c_int};
 use std::ptr;
@@ -28,7 +29,8 @@ pub(crate) enum Purpose {
 pub(crate) struct SoftwareOperation {
     provider: &'static Provider,
     context: Opaque,
-    /// The owner of the context, if the operation takes a whole message. OpenSSL 3.0 has no other interface for these.
+    /// The owner of the context, if the operation takes a whole message. OpenSSL 3.0 has no other interface
+    /// for these.
     owner: Option<Digest>,
 }
 

@@ -1,8 +1,8 @@
 //! Makes, stores and deletes the backups of a home directory's clusters.
 //!
-//! The images are in `backups/` in the home directory, or in a bucket ([`images`]). The home directory also
-//! has the properties of each backup ([`Catalogue`]). Several machines share a list in etcd
-//! ([`shared_list`]). [`strongroom_cluster::Backup`] reads and writes the images.
+//! The images are in `backups/` in the home directory, or in a bucket (`images`). The home directory also
+//! has the properties of each backup (`Catalogue`). Several machines share a list in etcd
+//! (`shared_list`). [`strongroom_cluster::Backup`] reads and writes the images.
 
 #![forbid(unsafe_code)]
 

@@ -41,7 +41,7 @@ impl Home {
     ///
     /// # Errors
     ///
-    /// As [`Self::check_format`].
+    /// [`HomeError::LaterFormat`]; [`HomeError::DamagedSettings`] if the file is damaged; [`HomeError::Io`].
     pub fn raise_format(&self) -> Result<(), HomeError> {
         if self.format()? == HOME {
             return Ok(());

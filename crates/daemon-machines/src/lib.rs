@@ -1,7 +1,7 @@
 //! Clusters that several machines serve. Their stores are in etcd.
 //!
 //! All machines have the same root keys, so each of them can read all clusters and backups. A new machine
-//! gets them with an invitation ([`invitation`]).
+//! gets them with an invitation (`invitation`).
 
 #![forbid(unsafe_code)]
 

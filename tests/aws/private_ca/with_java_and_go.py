@@ -21,9 +21,7 @@ class Verifiers(Case):
         # Debian's package with OCSP is a folder of sources, not a module.
         env = {"GO111MODULE": "off", "GOPATH": "/usr/share/gocode", "GOCACHE": str(Path(sys.prefix).parent / "go")}
         program = self.service.file()
-        self.service.run(
-            "go", "build", "-o", program, HERE / "revocation.go", env=self.service.plain | env, limit=240
-        )
+        self.service.run("go", "build", "-o", program, HERE / "revocation.go", env=self.service.plain | env, limit=240)
         return [program]
 
     def test_they_accept_a_chain_until_one_of_its_certificates_is_revoked(self):

@@ -36,7 +36,7 @@ pub struct InjectedFaults {
     pub throttle_percent: u8,
     /// Whether the node never answers.
     pub hangs: bool,
-    /// Whether something else must look at each request ([`crate::listener::faults::interceptor`]). That's no
+    /// Whether something else must look at each request (`interceptor`). That's no
     /// fault.
     pub is_watched: bool,
 }

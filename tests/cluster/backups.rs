@@ -7,8 +7,10 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use serde_json::Value;
-use strongroom_testkit::{Background, Cluster, run, run_any, strongroom, wait_until};
+use strongroom_testkit::{Background, Cluster, run, strongroom, wait_until};
 use strongroom_tests::pkcs11_tool::{pkcs11_tool, pkcs11_tool_as_nobody};
+
+use crate::output::{data, error_message};
 
 const PIN: &str = "needleworker:needles-secret";
 const LABEL: &str = "needle-label";
@@ -17,21 +19,6 @@ const VALUE: [u8; 32] = *b"\x8e\x01needle-value-that-is-a-key\xf3\x9a\x07\x5c";
 
 fn cluster() -> Cluster {
     Cluster::builder().nodes(1).crypto_user("needleworker", "needles-secret").start()
-}
-
-/// What a command prints when it succeeds.
-#[track_caller]
-fn data(command: &mut Command) -> Value {
-    let mut printed: Value = serde_json::from_str(&run(command).stdout()).expect("JSON");
-    assert_eq!(printed["error_code"], 0, "{printed}");
-    printed["data"].take()
-}
-
-/// The sentence of a command that fails.
-#[track_caller]
-fn refusal(command: &mut Command) -> String {
-    let printed: Value = serde_json::from_str(&run_any(command).expect_failure().stdout()).expect("JSON");
-    printed["data"].as_str().expect("a sentence").to_owned()
 }
 
 fn import(cluster: &Cluster, label: &str) {
@@ -168,7 +155,7 @@ fn modified_or_foreign_backup_is_refused() {
         |cluster: &Cluster| cluster.strongroom(&["backup", "restore", "--name", "clone", "--file", &file]);
     let restore = |image: &[u8]| {
         fs::write(&file, image).unwrap();
-        refusal(&mut restore_by(&cluster))
+        error_message(&mut restore_by(&cluster))
     };
     for at in (0..image.len()).step_by(image.len() / 12) {
         let mut touched = image.clone();
@@ -180,9 +167,9 @@ fn modified_or_foreign_backup_is_refused() {
     }
     let other = Cluster::builder().nodes(1).start();
     fs::write(&file, &image).unwrap();
-    let why = refusal(&mut restore_by(&other));
+    let why = error_message(&mut restore_by(&other));
     assert!(why.contains("--keys FOLDER"), "{why}");
-    let why = refusal(&mut cluster.strongroom(&["backup", "verify", "--file", "nothing-is-here"]));
+    let why = error_message(&mut cluster.strongroom(&["backup", "verify", "--file", "nothing-is-here"]));
     assert!(why.contains("can't be read"), "{why}");
     for cluster in [&cluster, &other] {
         let names: Vec<_> = fs::read_dir(cluster.home().join("clusters"))
@@ -194,11 +181,11 @@ fn modified_or_foreign_backup_is_refused() {
     }
     // What can't be told to the end isn't begun.
     fs::write(&file, &image).unwrap();
-    let why = refusal(restore_by(&cluster).env("STRONGROOM_MODULE", "nothing-is-here"));
+    let why = error_message(restore_by(&cluster).env("STRONGROOM_MODULE", "nothing-is-here"));
     assert!(why.contains("STRONGROOM_MODULE"), "{why}");
     // Twice the same name isn't made either.
     data(&mut restore_by(&cluster));
-    let why = refusal(&mut restore_by(&cluster));
+    let why = error_message(&mut restore_by(&cluster));
     assert!(why.contains("there is a cluster clone already") && why.contains("--replace"), "{why}");
 }
 
@@ -271,12 +258,12 @@ fn a_lost_cluster_comes_back_whatever_was_done_before() {
         match start {
             Start::KeysExposed => {
                 fs::set_permissions(path.join("root.key"), fs::Permissions::from_mode(0o644)).unwrap();
-                let why = refusal(&mut home.command(&words));
+                let why = error_message(&mut home.command(&words));
                 let cure = why.split('`').nth(1).unwrap_or_else(|| panic!("no command: {why}"));
                 run(Command::new("sh").args(["-c", cure]));
             }
             Start::EmptyCluster | Start::EmptyClusterAndKeysCopied => {
-                let why = refusal(&mut home.command(&words));
+                let why = error_message(&mut home.command(&words));
                 assert!(why.contains("add --replace"), "{why}");
                 words.push("--replace");
             }
@@ -284,7 +271,7 @@ fn a_lost_cluster_comes_back_whatever_was_done_before() {
                 let label =
                     ["key", "generate-symmetric", "aes", "--label", "own", "--key-length-bytes", "32"];
                 data(&mut home.command(&label));
-                let why = refusal(home.command(&words).arg("--replace"));
+                let why = error_message(home.command(&words).arg("--replace"));
                 assert!(why.contains("has objects"), "{why}");
                 words[5] = "second";
             }

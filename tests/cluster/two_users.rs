@@ -5,29 +5,15 @@ use std::process::Command;
 use cryptoki_sys::*;
 use serde_json::Value;
 use strongroom_model::ReturnCode;
-use strongroom_testkit::{Cluster, run, run_any};
+use strongroom_testkit::Cluster;
 use strongroom_tests::alone;
 use strongroom_tests::raw::{Mechanism, Raw, Template};
 use strongroom_tests::workbench::Workbench;
 
+use crate::output::{data, error_message};
+
 fn two() -> Cluster {
     Cluster::builder().crypto_user("alice", "alices-secret").crypto_user("bob", "bobs-secret").start()
-}
-
-/// What a command prints when it succeeds.
-#[track_caller]
-fn data(command: &mut Command) -> Value {
-    let mut printed: Value = serde_json::from_str(&run(command).stdout()).expect("JSON");
-    assert_eq!(printed["error_code"], 0, "{printed}");
-    printed["data"].take()
-}
-
-/// The sentence of a command that fails.
-#[track_caller]
-fn refusal(command: &mut Command) -> String {
-    let printed: Value = serde_json::from_str(&run_any(command).expect_failure().stdout()).expect("JSON");
-    assert_eq!(printed["error_code"], 1, "{printed}");
-    printed["data"].as_str().expect("a sentence").to_string()
 }
 
 /// `strongroom WORDS` for a crypto user.
@@ -161,7 +147,7 @@ fn the_command_lists_and_deletes_keys_that_an_application_made() {
     }
     assert_eq!((&attributes["key-length-bytes"], &attributes["sensitive"]), (&32.into(), &true.into()));
 
-    let refused = refusal(&mut as_user(&cluster, bob_pin, "key delete --filter attr.label=blue"));
+    let refused = error_message(&mut as_user(&cluster, bob_pin, "key delete --filter attr.label=blue"));
     assert!(refused.contains("no key matches"), "{refused}");
     data(&mut as_user(&cluster, alice_pin, "key delete --filter attr.label=blue"));
     assert_eq!(labels(&alice), ["web", "web"]);
@@ -187,10 +173,10 @@ fn applications_see_user_changes() {
     // And the other way round: what an application changes, the command asks for.
     second.tool("--change-pin --new-pin carol:third-secret");
     assert_eq!(keys(&cluster, "carol:third-secret", ""), ["hers", "hers"]);
-    let refused = refusal(&mut as_user(&cluster, "carol:second-secret", "key list"));
+    let refused = error_message(&mut as_user(&cluster, "carol:second-secret", "key list"));
     assert!(refused.contains("CKR_PIN_INCORRECT"), "{refused}");
 
-    let refused = refusal(&mut officer(&format!("user delete {carol}")));
+    let refused = error_message(&mut officer(&format!("user delete {carol}")));
     assert!(refused.contains("carol owns keys"), "{refused}");
     let third = Workbench::with_pin(&cluster, "carol:third-secret");
     third.tool("--delete-object --type privkey --id 01");

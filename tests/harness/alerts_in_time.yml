@@ -1,5 +1,5 @@
 # Cases for `promtool test rules`, with the unchanged times of the rules. alerts.rs runs them.
-rule_files: [../../../packaging/monitoring/alerts.yml]
+rule_files: [../../packaging/monitoring/alerts.yml]
 tests:
   - name: a job without a target raises an alert
     promql_expr_test:

@@ -24,7 +24,8 @@ impl System {
         let system = Self::empty();
         system.unpack(&target().join("debian.tar"), system.0.path());
         fs::copy(package, system.0.path().join("tmp").join(name(package))).expect("a copy of the package");
-        for script in fs::read_dir(folder()).expect("the scripts").flatten() {
+        let files = fs::read_dir(folder()).expect("the scripts").flatten();
+        for script in files.filter(|file| file.path().extension().is_some_and(|end| end == "sh")) {
             fs::copy(script.path(), system.0.path().join("tmp").join(script.file_name())).expect("a script");
         }
         system

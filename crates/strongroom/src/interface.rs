@@ -30,8 +30,15 @@ const CONFIGURATION: [(&str, &str); 11] = [
 ];
 
 /// Crates that read environment variables.
-const READERS: [&str; 5] =
-    ["crates/client", "crates/daemon", "crates/strongroom", "crates/testkit", "pkcs11-shim"];
+const READERS: [&str; 7] = [
+    "crates/client",
+    "crates/daemon",
+    "crates/daemon-backups",
+    "crates/daemon-home",
+    "crates/strongroom",
+    "crates/testkit",
+    "pkcs11-shim",
+];
 
 /// How the names of environment variables begin.
 const VARIABLES: [&str; 5] = ["AWS_", "CLOUDHSM_", "DESTINATION_", "STRONGROOM_", "XDG_"];

@@ -63,7 +63,7 @@ fn every_transcript_is_played() {
     let files = fs::read_dir(script::folder()).expect("the folder of transcripts");
     let mut names: Vec<String> = files
         .map(|file| file.expect("a file").file_name().into_string().expect("a name"))
-        .map(|name| name.trim_end_matches(".txt").to_string())
+        .filter_map(|name| name.strip_suffix(".txt").map(str::to_owned))
         .collect();
     names.sort();
     let mut played = NAMES.to_vec();

@@ -51,9 +51,12 @@ fn table_of_commands_is_current() {
 fn subcommands(command: &Command) -> String {
     let visible =
         command.get_subcommands().filter(|inner| !inner.is_hide_set() && inner.get_name() != "help");
-    let entry = |inner: &Command| match subcommands(inner).as_str() {
-        "" => format!("`{}`", inner.get_name()),
-        nested => format!("`{}` ({nested})", inner.get_name()),
+    let entry = |inner: &Command| {
+        let names = inner.get_name_and_visible_aliases().join("` or `");
+        match subcommands(inner).as_str() {
+            "" => format!("`{names}`"),
+            nested => format!("`{names}` ({nested})"),
+        }
     };
     visible.map(entry).collect::<Vec<_>>().join(", ")
 }

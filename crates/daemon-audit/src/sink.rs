@@ -1,11 +1,7 @@
 //! Writes a stream.
 
-use std::fs::{
-    File, OpenOptions, {self},
-};
-use std::io::{
-    Write, {self},
-};
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Write};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -19,9 +15,7 @@ use strongroom_model::{Error, Result, ReturnCode};
 use strongroom_node::audit::{AuditSink, Event, log_damaged};
 
 use super::chain::{ChainKey, Hash, Head, START, hash, hex};
-use super::files::{
-    HEAD, {self},
-};
+use super::files::{self, HEAD};
 use super::line::{Description, RecordPosition};
 use super::settler::Settler;
 use super::verify::{Anchor, Checker};

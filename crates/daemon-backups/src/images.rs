@@ -4,20 +4,14 @@
 //! a service that doesn't answer; it leaves the folder when the bucket has it. Other machines can have
 //! further images.
 
-use std::fs::{
-    File, {self},
-};
-use std::io::{
-    Read, {self},
-};
+use std::fs::{self, File};
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use rustix::fs::statvfs;
 use strongroom_cluster::MAX_IMAGE;
-use strongroom_daemon_home::files::{
-    FileError, {self},
-};
+use strongroom_daemon_home::files::{self, FileError};
 
 use super::BackupError;
 use super::bucket::Bucket;

@@ -1,9 +1,7 @@
 //! A connection to a client over a socket, over TLS, or through shared memory.
 
 use std::cell::{OnceCell, RefCell};
-use std::io::{
-    Write, {self},
-};
+use std::io::{self, Write};
 use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};

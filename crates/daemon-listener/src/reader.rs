@@ -1,8 +1,6 @@
 //! Reads a client's messages. A client may wait between messages, but not within one.
 
-use std::io::{
-    Read, {self},
-};
+use std::io::{self, Read};
 use std::time::{Duration, Instant};
 
 use crate::busy_wait::{InFlight, Waiter};

@@ -1,8 +1,6 @@
 //! Creates shared memory for messages, and offers it to clients.
 
-use std::io::{
-    Read, {self},
-};
+use std::io::{self, Read};
 use std::ops::{Deref, DerefMut};
 use std::os::fd::AsFd;
 use std::sync::Arc;

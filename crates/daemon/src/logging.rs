@@ -1,9 +1,7 @@
 //! Sets up logging.
 
 use std::fs::{File, OpenOptions};
-use std::io::{
-    Write, {self},
-};
+use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

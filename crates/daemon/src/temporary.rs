@@ -1,8 +1,6 @@
 //! A daemon that lives as long as the process that started it, for `strongroom run`.
 
-use std::io::{
-    BufRead, {self},
-};
+use std::io::{self, BufRead};
 use std::os::fd::OwnedFd;
 use std::sync::mpsc::Sender;
 

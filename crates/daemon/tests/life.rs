@@ -2,9 +2,7 @@
 
 mod common;
 
-use std::fs::{
-    File, {self},
-};
+use std::fs::{self, File};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::os::unix::fs::{PermissionsExt, symlink};
 

@@ -1,9 +1,7 @@
 //! `secrets.json`: the passwords of users that `up` created. Only the owner of the home directory can read it.
 
 use std::collections::BTreeMap;
-use std::fs::{
-    File, {self},
-};
+use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 

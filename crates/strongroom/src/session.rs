@@ -21,9 +21,7 @@ use self::selector::{find, load, pick};
 use crate::args::{Access, ClusterSelector, ReplicationClusters};
 use crate::daemon;
 use crate::error::{CliError, ErrorCode};
-use crate::password::{
-    blob, {self},
-};
+use crate::password::{self, blob};
 use crate::secrets::Secrets;
 
 /// The number of the only PKCS#11 session of this process.

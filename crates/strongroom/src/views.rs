@@ -215,8 +215,7 @@ fn key_view(
 
 /// Returns true if a node lacks the key or can't be reached.
 fn lacks(error: &Error) -> bool {
-    is_unreachable(error)
-        || matches!(error.code, ReturnCode::OBJECT_HANDLE_INVALID | ReturnCode::KEY_HANDLE_INVALID)
+    is_unreachable(error) || error.is_missing_object()
 }
 
 #[cfg(test)]

@@ -3,9 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use strongroom_aws::https::{
-    CaFileError, {self},
-};
+use strongroom_aws::https::{self, CaFileError};
 use ureq::Agent;
 
 /// How long connecting may take.

@@ -178,8 +178,7 @@ impl Conversation<'_> {
         let Some(error) = error else { return call };
         call.result = error.code;
         call.message = Some(short(&error.message)).filter(|message| !message.is_empty());
-        let is_invalid =
-            matches!(error.code, ReturnCode::KEY_HANDLE_INVALID | ReturnCode::OBJECT_HANDLE_INVALID);
+        let is_invalid = error.is_missing_object();
         let Some(handle) = call.handle.filter(|_| is_invalid && call.fault.is_none()) else { return call };
         match (object, self.interceptor.cluster.destroyed(handle)) {
             (Some(object), _) if connection.sees(&object) => {}

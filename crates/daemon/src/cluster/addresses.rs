@@ -1,9 +1,7 @@
 //! The TCP addresses of nodes. A node keeps its address across restarts.
 
 use std::collections::BTreeMap;
-use std::io::{
-    ErrorKind, {self},
-};
+use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, SocketAddrV4, TcpListener};
 use std::path::PathBuf;
 use std::sync::OnceLock;

@@ -1,9 +1,7 @@
 //! Deleting a cluster's files. If a crash interrupts this, the next start finishes it before it opens any
 //! cluster.
 
-use std::fs::{
-    File, {self},
-};
+use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 

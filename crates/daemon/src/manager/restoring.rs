@@ -1,12 +1,8 @@
 //! Restoring a backup, also in the place of a cluster that is damaged or has no objects. Its files are moved
 //! away, never deleted.
 
-use std::fs::{
-    DirBuilder, {self},
-};
-use std::io::{
-    ErrorKind, {self},
-};
+use std::fs::{self, DirBuilder};
+use std::io::{self, ErrorKind};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -11,9 +11,7 @@ use strongroom_node::{Node, Occupancy};
 
 use crate::cluster::{ClusterService, Condition};
 use crate::manager::ClusterManager;
-use crate::manager::expiry::{
-    CertificateKind, Expiry, {self},
-};
+use crate::manager::expiry::{self, CertificateKind, Expiry};
 
 /// Returns the present figures.
 pub(super) fn of(manager: &ClusterManager, services: &[Arc<dyn HostedService>]) -> Figures {

@@ -11,9 +11,7 @@ use strongroom_node::state::Replica;
 
 use crate::cluster::{ClusterService, Condition};
 use crate::manager::ClusterManager;
-use crate::manager::expiry::{
-    Expiry, {self},
-};
+use crate::manager::expiry::{self, Expiry};
 
 /// The codes by which a cluster fails. With other codes it refuses an application's mistake.
 const OF_CLUSTER: [ReturnCode; 7] = [

@@ -2,9 +2,7 @@
 
 #![allow(dead_code, reason = "not every test uses all of it")]
 
-use std::io::{
-    Write, {self},
-};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;

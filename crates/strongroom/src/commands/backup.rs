@@ -2,12 +2,8 @@
 
 mod text;
 
-use std::fs::{
-    File, {self},
-};
-use std::io::{
-    ErrorKind, Seek, {self},
-};
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Seek};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
@@ -22,9 +18,7 @@ use strongroom_explore::report::count;
 use self::text::{content, deleted, table};
 use super::{node, up};
 use crate::args::{BackupCommand, BackupImage};
-use crate::daemon::{
-    refused, {self},
-};
+use crate::daemon::{self, refused};
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, say};
 use crate::{client_config, files, module_path, secrets};

@@ -6,9 +6,7 @@ use serde_json::{Value, json};
 use strongroom_daemon_control::{ControlError, ControlRequest, MonitorStatus, call};
 use strongroom_daemon_home::Home;
 
-use crate::args::{
-    METRICS_ADDRESS, {self},
-};
+use crate::args::{self, METRICS_ADDRESS};
 use crate::daemon::refused;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, say};

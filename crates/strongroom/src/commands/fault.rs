@@ -1,8 +1,6 @@
 //! `strongroom fault ...`.
 
-use std::io::{
-    Read, {self},
-};
+use std::io::{self, Read};
 use std::path::Path;
 
 use serde_json::json;

@@ -11,9 +11,7 @@ use strongroom_model::{is_managed_cluster, is_service_cluster};
 
 use super::{node, status, up};
 use crate::args::{HomeOption, Join, MoveStore, StoreCommand};
-use crate::daemon::{
-    refused, {self},
-};
+use crate::daemon::{self, refused};
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, say};
 use crate::{client_config, module_path, secrets};

@@ -7,9 +7,7 @@ use strongroom_daemon_home::Home;
 use strongroom_model::NodeId;
 
 use crate::args::{ClusterArgs, HomeOption, NodeArgs, NodeCommand};
-use crate::daemon::{
-    refused, {self},
-};
+use crate::daemon::{self, refused};
 use crate::error::{CliError, ErrorCode};
 use crate::output::Column::{Extra, Label, Prose, Whole};
 use crate::output::{Output, Row, Text, say};

@@ -1,9 +1,7 @@
 //! `strongroom serve`.
 
 use std::env;
-use std::io::{
-    Write, {self},
-};
+use std::io::{self, Write};
 
 use strongroom_daemon::{AwsError, ServeError, ServeOptions, StartError};
 

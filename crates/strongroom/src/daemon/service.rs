@@ -1,12 +1,8 @@
 //! The packages' service of systemd. It runs the daemon of the packaged home directory, so that upgrades and removals find it.
 
 use std::ffi::OsString;
-use std::fs::{
-    OpenOptions, {self},
-};
-use std::io::{
-    Write, {self},
-};
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::process::{Command, Stdio};

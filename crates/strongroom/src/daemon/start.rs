@@ -1,9 +1,7 @@
 //! Starts the daemon: as the packages' service, or as a child of this process.
 
 use std::fs::{File, OpenOptions};
-use std::io::{
-    Read, Seek, SeekFrom, Write, {self},
-};
+use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::net::SocketAddr;
 use std::os::unix::fs::OpenOptionsExt;
 use std::process::{Child, Command, Stdio};

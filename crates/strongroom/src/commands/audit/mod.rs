@@ -5,9 +5,7 @@ mod show;
 mod verify;
 
 use std::fs;
-use std::io::{
-    Write, {self},
-};
+use std::io::{self, Write};
 use std::path::Path;
 
 use serde_json::json;

@@ -1,8 +1,6 @@
 //! `strongroom audit show`.
 
-use std::io::{
-    Write, {self},
-};
+use std::io::{self, Write};
 use std::thread;
 use std::time::Duration;
 
@@ -14,9 +12,7 @@ use super::{LogLocation, form};
 use crate::args::AuditFormat;
 use crate::error::{CliError, ErrorCode};
 use crate::output::Column::{Extra, Label, Whole};
-use crate::output::{
-    Output, Row, Text, {self},
-};
+use crate::output::{self, Output, Row, Text};
 
 /// The time between two searches for new records.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);

@@ -4,12 +4,8 @@
 //! number.
 
 use std::env;
-use std::fs::{
-    File, {self},
-};
-use std::io::{
-    ErrorKind, {self},
-};
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use strongroom_daemon_control::FaultPlanCommand;

@@ -5,9 +5,7 @@ use std::path::PathBuf;
 
 use strongroom_daemon_control::Status;
 
-use super::job::{
-    Job, {self},
-};
+use super::job::{self, Job};
 use super::stop::Stop;
 use super::supervisor::Request;
 use super::{Context, baselines, file_failure, tree, workdir};

@@ -1,9 +1,7 @@
 //! One run: a copy of the cluster and of the working directory, the plan, the command, the check, and the second run.
 
 use std::ffi::OsString;
-use std::fs::{
-    File, Permissions, {self},
-};
+use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -16,16 +14,12 @@ use strongroom_explore::{
 };
 use strongroom_model::ObjectClass;
 
-use super::job::{
-    Job, {self},
-};
+use super::job::{self, Job};
 use super::supervisor::Request;
 use super::template::Template;
 use super::{Context, file_failure, own_clusters, tree};
 use crate::commands::{fault, up};
-use crate::daemon::{
-    refused, {self},
-};
+use crate::daemon::{self, refused};
 use crate::error::{CliError, ErrorCode};
 use crate::secrets::Secrets;
 

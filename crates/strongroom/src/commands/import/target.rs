@@ -10,9 +10,7 @@ use strongroom_model::{
 };
 use strongroom_wire::{Extras, Request};
 
-use super::objects::{
-    Imported, {self},
-};
+use super::objects::{self, Imported};
 use super::source::Source;
 use crate::commands::up::request_cluster;
 use crate::error::{CliError, ErrorCode};

@@ -5,9 +5,7 @@ pub(super) mod plans;
 mod summary;
 
 use std::fs::File;
-use std::io::{
-    BufRead, BufReader, Write, {self},
-};
+use std::io::{self, BufRead, BufReader, Write};
 use std::path::Path;
 use std::thread;
 use std::time::Duration;

@@ -1,9 +1,7 @@
 //! `strongroom trace plans`: the plans that `explore` would try, for the test kits.
 
 use std::fs::File;
-use std::io::{
-    Read, {self},
-};
+use std::io::{self, Read};
 use std::path::Path;
 use std::thread;
 

@@ -21,20 +21,12 @@ use strongroom_model::{CloudHsmOptions, Profile, UserName};
 
 use super::explore::own_clusters;
 use super::fault::FaultPlanFile;
-use crate::args::{
-    CryptoUser, NewCluster, {self},
-};
-use crate::daemon::{
-    Service, StartOptions, refused, {self},
-};
+use crate::args::{self, CryptoUser, NewCluster};
+use crate::daemon::{self, Service, StartOptions, refused};
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer};
-use crate::password::{
-    blob, {self},
-};
-use crate::secrets::{
-    ClusterSecrets, Secrets, UserSecret, {self},
-};
+use crate::password::{self, blob};
+use crate::secrets::{self, ClusterSecrets, Secrets, UserSecret};
 use crate::{client_config, module_path};
 
 const DEFAULT_NODES: u16 = 2;

@@ -6,12 +6,8 @@
 mod children;
 mod program;
 
-use std::fs::{
-    File, Permissions, {self},
-};
-use std::io::{
-    BufRead, Write, {self},
-};
+use std::fs::{self, File, Permissions};
+use std::io::{self, BufRead, Write};
 use std::net::SocketAddr;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
@@ -26,9 +22,7 @@ use signal_hook::iterator::Signals;
 use strongroom_daemon_home::Home;
 
 use super::tree;
-use crate::daemon::{
-    StartOptions, {self},
-};
+use crate::daemon::{self, StartOptions};
 use crate::error::{CliError, ErrorCode};
 pub(super) use program::{MAX_WRITTEN, Program};
 

@@ -4,15 +4,14 @@ use std::fs;
 use std::net::{SocketAddr, TcpListener};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
 use s3s::auth::SimpleAuth;
 use s3s::service::S3ServiceBuilder;
-use serde_json::Value;
-use strongroom_testkit::{Cluster, free_port, run, run_any, wait_until};
+use strongroom_testkit::{Cluster, free_port, run_any, wait_until};
+use strongroom_tests::output::data;
 use tokio::runtime::Runtime;
 
 const KEY: &str = "a-key-of-the-bucket";
@@ -73,13 +72,6 @@ fn configure(cluster: &mut Cluster, address: SocketAddr, secret: &str) {
     fs::write(&file, text).unwrap();
     fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).unwrap();
     cluster.restart();
-}
-
-#[track_caller]
-fn data(command: &mut Command) -> Value {
-    let mut printed: Value = serde_json::from_str(&run(command).stdout()).expect("JSON");
-    assert_eq!(printed["error_code"], 0, "{printed}");
-    printed["data"].take()
 }
 
 fn back_up(cluster: &Cluster) -> String {

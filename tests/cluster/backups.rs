@@ -8,9 +8,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 use strongroom_testkit::{Background, Cluster, run, strongroom, wait_until};
+use strongroom_tests::output::{data, error_message};
 use strongroom_tests::pkcs11_tool::{pkcs11_tool, pkcs11_tool_as_nobody};
-
-use crate::output::{data, error_message};
 
 const PIN: &str = "needleworker:needles-secret";
 const LABEL: &str = "needle-label";

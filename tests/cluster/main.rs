@@ -10,7 +10,6 @@ mod durability;
 mod failover;
 mod hostile;
 mod key_rules;
-mod output;
 mod permissions;
 mod quorum_rules;
 mod restart;

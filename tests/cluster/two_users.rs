@@ -7,10 +7,9 @@ use serde_json::Value;
 use strongroom_model::ReturnCode;
 use strongroom_testkit::Cluster;
 use strongroom_tests::alone;
+use strongroom_tests::output::{data, error_message};
 use strongroom_tests::raw::{Mechanism, Raw, Template};
 use strongroom_tests::workbench::Workbench;
-
-use crate::output::{data, error_message};
 
 fn two() -> Cluster {
     Cluster::builder().crypto_user("alice", "alices-secret").crypto_user("bob", "bobs-secret").start()

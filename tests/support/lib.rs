@@ -16,6 +16,7 @@ pub mod level;
 pub mod machines;
 pub mod nginx;
 pub mod openssl;
+pub mod output;
 pub mod pages;
 pub mod pkcs11_tool;
 pub mod process;

@@ -2,14 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::sources::{assert_none, crates_in, read, root, sources, words};
+use strongroom_tests::pages::page;
+
+use crate::sources::{assert_none, crates_in, root, sources, words};
 
 /// The parts that each part depends on.
 type Dependencies = BTreeMap<String, BTreeSet<String>>;
 
 #[test]
 fn dependencies_point_downward() {
-    let violations = violations(&read("docs/ARCHITECTURE.md"), &dependencies());
+    let violations = violations(&page("docs/ARCHITECTURE.md"), &dependencies());
     assert_none(
         &violations,
         "move the code to a lower layer, or change the diagram in docs/ARCHITECTURE.md:",
@@ -18,7 +20,7 @@ fn dependencies_point_downward() {
 
 #[test]
 fn upward_sideways_and_unlisted_dependencies_are_found() {
-    let page = read("docs/ARCHITECTURE.md");
+    let page = page("docs/ARCHITECTURE.md");
     for (part, other) in [
         ("daemon-home", "daemon-control"),
         ("daemon/cluster", "daemon/manager"),

@@ -1,9 +1,11 @@
 //! Reads the files of the workspace.
 
 use std::collections::BTreeSet;
+use std::env;
 use std::path::PathBuf;
 use std::process::Command;
-use std::{env, fs};
+
+use strongroom_tests::pages::page;
 
 /// Ends of the names of files that are read as text.
 const SOURCES: [&str; 13] =
@@ -38,7 +40,7 @@ pub(crate) fn sources() -> Vec<Source> {
     let sources: Vec<Source> = tracked()
         .into_iter()
         .filter(|path| SOURCES.iter().any(|end| path.ends_with(end)))
-        .map(|path| Source { text: read(&path), path })
+        .map(|path| Source { text: page(&path), path })
         .collect();
     assert!(sources.len() > 50, "only {} files were found, so this would show nothing", sources.len());
     sources
@@ -50,7 +52,7 @@ pub(crate) fn assert_none(offences: &[String], rule: &str) {
 
 /// Returns the names of the crates in a table of a manifest.
 pub(crate) fn crates_in(manifest: &str, table: &str) -> BTreeSet<String> {
-    let text = read(manifest);
+    let text = page(manifest);
     let (_, rest) = text.split_once(&format!("\n[{table}]\n")).expect("a table of dependencies");
     rest.lines()
         .take_while(|line| !line.starts_with('['))
@@ -62,9 +64,4 @@ pub(crate) fn crates_in(manifest: &str, table: &str) -> BTreeSet<String> {
 
 pub(crate) fn words(line: &str) -> impl DoubleEndedIterator<Item = &str> {
     line.split(|letter: char| !letter.is_alphanumeric() && letter != '_')
-}
-
-/// Returns the text of a file, by its path from the root.
-pub(crate) fn read(path: &str) -> String {
-    fs::read_to_string(root().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
 }

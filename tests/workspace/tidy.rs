@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use crate::sources::{assert_none, crates_in, read, root, sources, tracked, words};
+use strongroom_tests::pages::page;
+
+use crate::sources::{assert_none, crates_in, root, sources, tracked, words};
 
 /// The most lines of a file. Files aim for 300.
 const MAX_LINES: usize = 800;
@@ -72,7 +74,7 @@ fn crates_without_unsafe_code_say_so() {
         .filter(|path| path.ends_with("/src/lib.rs") || path.ends_with("/src/main.rs"))
         .filter(|path| !with.iter().any(|name| path.starts_with(name)))
         .filter(|path| {
-            let text = read(path);
+            let text = page(path);
             !text.contains("#![forbid(unsafe_code)]")
         })
         .collect();
@@ -108,7 +110,7 @@ fn only_the_testkit_has_examples_in_its_documentation() {
 
 #[test]
 fn every_dependency_has_a_reason() {
-    let reasons = read("docs/dependencies.md");
+    let reasons = page("docs/dependencies.md");
     let missing: Vec<String> = crates_in("Cargo.toml", "workspace.dependencies")
         .into_iter()
         .filter(|name| !name.starts_with("strongroom-"))
@@ -119,7 +121,7 @@ fn every_dependency_has_a_reason() {
 
 #[test]
 fn every_return_code_is_explained() {
-    let explained = read("docs/errors.md");
+    let explained = page("docs/errors.md");
     let product = |path: &str| {
         path.ends_with(".rs") && (path.starts_with("crates/") || path.starts_with("pkcs11-shim/"))
     };
@@ -174,7 +176,7 @@ fn each_attack_has_a_test() {
         .flat_map(|text| text.trim_end().lines().rev().take_while(|line| line.trim().starts_with("///")))
         .flat_map(words)
         .collect();
-    let page = read("docs/attacks.md");
+    let page = page("docs/attacks.md");
     let rows: Vec<&str> = page.lines().filter(|line| line.starts_with("| A")).collect();
     assert!(rows.len() > 40, "only {} attacks were found, so this would show nothing", rows.len());
     let untested: Vec<String> = rows

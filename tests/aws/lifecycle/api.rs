@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use strongroom_testkit::{Cluster, free_port, run, wait_until};
+use strongroom_tests::output::data;
 
 const ME: &str = "111111111111";
 pub(crate) const HERE: &str = "us-east-1";
@@ -142,14 +143,6 @@ pub(crate) fn as_user(daemon: &Cluster, id: &str, who: &str, words: &[&str]) -> 
     let role = if who.starts_with("admin:") { "admin" } else { "crypto-user" };
     command.args(["--cluster", id]).env("STRONGROOM_PIN", who).env("STRONGROOM_ROLE", role);
     command
-}
-
-/// What a command prints when it succeeds.
-#[track_caller]
-pub(crate) fn data(command: &mut Command) -> Value {
-    let mut printed: Value = serde_json::from_str(&run(command).stdout()).expect("JSON");
-    assert_eq!(printed["error_code"], 0, "{printed}");
-    printed["data"].take()
 }
 
 /// An `ACTIVE` cluster with two HSMs, ann and ben in it; its id and its HSMs' ids and addresses.

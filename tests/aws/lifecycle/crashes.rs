@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use strongroom_testkit::{Cluster, wait_until};
+use strongroom_tests::output::data;
 
 use crate::lifecycle::api::*;
 

@@ -6,6 +6,7 @@ mod crashes;
 mod refusals;
 
 use serde_json::{Value, json};
+use strongroom_tests::output::data;
 
 use api::*;
 

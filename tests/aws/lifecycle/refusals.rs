@@ -7,6 +7,7 @@ use std::process::Command;
 
 use serde_json::json;
 use strongroom_testkit::{run, wait_until};
+use strongroom_tests::output::data;
 
 use crate::lifecycle::api::*;
 

@@ -14,7 +14,8 @@ fn vectors<const WORDS: usize, const BYTES: usize>(text: &str) -> Vec<([&str; WO
     let read = |line| {
         let fields: Vec<&str> = str::split(line, ' ').collect();
         let (words, bytes) = fields.split_at(WORDS);
-        let bytes: Vec<_> = bytes.iter().map(|field| unhex(field.trim_start_matches('-'))).collect();
+        let bytes: Vec<_> =
+            bytes.iter().map(|field| if *field == "-" { Vec::new() } else { unhex(field) }).collect();
         (words.try_into().expect("words"), bytes.try_into().expect("fields"))
     };
     lines.map(read).collect()

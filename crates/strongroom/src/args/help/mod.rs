@@ -249,7 +249,13 @@ mod tests {
 
     #[test]
     fn help_matches_snapshots() {
-        for path in ["strongroom", "strongroom node", "strongroom fault", "strongroom fault node"] {
+        for path in [
+            "strongroom",
+            "strongroom node",
+            "strongroom fault",
+            "strongroom fault node",
+            "strongroom fault node cut",
+        ] {
             let words = path.split(' ').chain(["--help"]);
             let help = with_helps(args::command()).try_get_matches_from(words).unwrap_err();
             insta::assert_snapshot!(path.replace(' ', "_"), help);

@@ -20,6 +20,8 @@ pub const CLOUDHSM_ENGINE_FILE: &str = "/opt/cloudhsm/etc/cloudhsm-dyn.cfg";
 pub const CLOUDHSM_PROVIDER_FILE: &str = "/opt/cloudhsm/etc/cloudhsm-openssl-provider.cfg";
 /// The configuration file of AWS CloudHSM's JCE provider.
 pub const CLOUDHSM_JCE_FILE: &str = "/opt/cloudhsm/etc/cloudhsm-jce.cfg";
+/// The command that changes such a file, unless the user runs it under the name of a tool of AWS.
+pub(super) const CONFIGURE: &str = "strongroom configure";
 /// The certificates that come with AWS CloudHSM's client. Its tools write these paths even if the files don't
 /// exist.
 const BUNDLED: [&str; 2] = ["/opt/cloudhsm/etc/ssl-client.crt", "/opt/cloudhsm/etc/client.crt"];
@@ -76,45 +78,39 @@ const fn enabled() -> bool {
     true
 }
 
-/// Reads the file's text. Relative paths begin at `folder`.
-pub(super) fn parse(text: &str, folder: Option<&Path>) -> Result<Config, String> {
-    let file: File = serde_json::from_str(text).map_err(|error| {
-        format!("{error}; `strongroom configure --config FILE.cfg -a ADDRESS` writes such a file")
-    })?;
+/// Reads the file's text. Relative paths begin at `folder`. Errors advise to run `tool`.
+pub(super) fn parse(text: &str, folder: Option<&Path>, tool: &str) -> Result<Config, String> {
+    let file: File = serde_json::from_str(text)
+        .map_err(|error| format!("{error}; `{tool} --config FILE.cfg -a ADDRESS` writes such a file"))?;
     if file.clusters.is_empty() {
-        return Err("\"clusters\" is empty; `strongroom configure` adds one".to_owned());
+        return Err(format!("\"clusters\" is empty; `{tool}` adds one"));
     }
     let mut clusters: Vec<ClusterConfig> = Vec::new();
     for (at, Entry { cluster }) in file.clusters.into_iter().enumerate() {
         let name = cluster.cluster_id.clone().unwrap_or_else(|| format!("cloudhsm-{}", at + 1));
         if clusters.iter().any(|other| other.name == name) {
-            return Err(format!(
-                "\"clusters\" has {name:?} twice; remove one with `strongroom configure remove-cluster`"
-            ));
+            return Err(format!("\"clusters\" has {name:?} twice; remove one with `{tool} remove-cluster`"));
         }
         let checked =
-            cluster.check(&name, folder).map_err(|problem| format!("cluster {name:?}: {problem}"))?;
+            cluster.check(&name, folder, tool).map_err(|problem| format!("cluster {name:?}: {problem}"))?;
         clusters.push(checked);
     }
     Ok(Config { clusters, logging: file.logging })
 }
 
 impl Cluster {
-    fn check(self, name: &str, folder: Option<&Path>) -> Result<ClusterConfig, String> {
+    fn check(self, name: &str, folder: Option<&Path>, tool: &str) -> Result<ClusterConfig, String> {
         let enabled = self.servers.into_iter().filter(|server| server.enable);
         let nodes: Vec<Endpoint> =
             enabled.map(|server| Endpoint::Tcp { host: server.hostname, port: server.port }).collect();
         if nodes.is_empty() {
-            return Err(
-                "\"servers\" has none that is enabled; `strongroom configure -a ADDRESS` adds one".to_owned()
-            );
+            return Err(format!("\"servers\" has none that is enabled; `{tool} -a ADDRESS` adds one"));
         }
         let Some(ca) = self.hsm_ca_file else {
-            return Err(
+            return Err(format!(
                 "\"hsm_ca_file\" is missing: set it to the certificate of the CA that signed the cluster's, with \
-                        `strongroom configure --hsm-ca-cert FILE`"
-                    .to_owned(),
-            );
+                        `{tool} --hsm-ca-cert FILE`"
+            ));
         };
         let ca = resolve(folder, &ca).map_err(|problem| format!("\"hsm_ca_file\": {problem}"))?;
         // AWS CloudHSM has two layers of TLS, Strongroom one. The certificate for the inner layer identifies
@@ -132,7 +128,9 @@ impl Cluster {
             None => None,
         };
         let tls = Tls::load(TlsFiles { ca, own, tls12: false }).map_err(|error| {
-            format!("{error}; `strongroom configure --hsm-ca-cert FILE`, --server-client-cert-file and -key-file set others")
+            format!(
+                "{error}; `{tool} --hsm-ca-cert FILE`, --server-client-cert-file and -key-file set others"
+            )
         })?;
         let availability = match self.options.disable_key_availability_check {
             true => Availability::OneNode,
@@ -186,7 +184,7 @@ mod tests {
             r#"{"clusters":[{"cluster":{"servers":[{"hostname":"h"}],"hsm_ca_file":"/none.crt"}}]}"#,
             r#"{"clusters":[{"cluster":{"servers":[{"hostname":"h","port":70000}]}}]}"#,
         ];
-        let errors = files.map(|text| format!("{text}\n=> {}\n", parse(text, None).unwrap_err()));
+        let errors = files.map(|text| format!("{text}\n=> {}\n", parse(text, None, CONFIGURE).unwrap_err()));
         insta::assert_snapshot!("errors", errors.join("\n"));
     }
 }

@@ -94,7 +94,7 @@ impl Config {
     }
 
     fn from_cloudhsm_file(path: &Path) -> Result<Self, ConfigError> {
-        Self::read(path, Self::check_cloudhsm)
+        Self::read(path, |path, text| Self::check_cloudhsm(path, text, cloudhsm::CONFIGURE))
     }
 
     fn read(path: &Path, check: fn(&Path, &str) -> Result<Self, ConfigError>) -> Result<Self, ConfigError> {
@@ -115,7 +115,7 @@ impl Config {
     /// [`ConfigError::Invalid`].
     pub fn check(path: &Path, text: &str) -> Result<Self, ConfigError> {
         match path.extension().and_then(|extension| extension.to_str()) {
-            Some("cfg" | "json") => Self::check_cloudhsm(path, text),
+            Some("cfg" | "json") => Self::check_cloudhsm(path, text, cloudhsm::CONFIGURE),
             _ => parse_at(path, text, client_toml::parse),
         }
     }
@@ -124,9 +124,9 @@ impl Config {
     ///
     /// # Errors
     ///
-    /// [`ConfigError::Invalid`].
-    pub fn check_cloudhsm(path: &Path, text: &str) -> Result<Self, ConfigError> {
-        parse_at(path, text, cloudhsm::parse)
+    /// [`ConfigError::Invalid`], which advises to correct the file with the command `tool`.
+    pub fn check_cloudhsm(path: &Path, text: &str, tool: &str) -> Result<Self, ConfigError> {
+        parse_at(path, text, |text, folder| cloudhsm::parse(text, folder, tool))
     }
 
     /// Reads the text of a `client.toml`.
@@ -143,7 +143,7 @@ impl Config {
 fn parse_at(
     path: &Path,
     text: &str,
-    parse: fn(&str, Option<&Path>) -> Result<Config, String>,
+    parse: impl FnOnce(&str, Option<&Path>) -> Result<Config, String>,
 ) -> Result<Config, ConfigError> {
     let folder = std::path::absolute(path).ok().and_then(|path| path.parent().map(Path::to_owned));
     parse(text, folder.as_deref())

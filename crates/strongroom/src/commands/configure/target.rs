@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use strongroom_client::Config;
+use strongroom_client::{Config, ConfigError};
 
 use super::{Document, Tool, absolute};
 use crate::error::{CliError, ErrorCode};
@@ -76,18 +76,17 @@ impl Target {
         // The last cluster can be removed.
         let config = match document.is_empty() || self.missing(document).is_some() {
             true => Config { clusters: Vec::new(), logging: None },
-            false => self.check(&text).map_err(|why| unchanged(ErrorCode::Config, &why))?,
+            false => self.check(&text).map_err(|error| unchanged(ErrorCode::Config, &error.to_string()))?,
         };
         files::replace(path, MODE, text.as_bytes())?;
         Ok(config)
     }
 
-    fn check(&self, text: &str) -> Result<Config, String> {
+    fn check(&self, text: &str) -> Result<Config, ConfigError> {
         match self.tool {
             // `strongroom configure` would change another file.
-            Some(tool) => Config::check_cloudhsm(&self.path, text)
-                .map_err(|error| error.to_string().replace("strongroom configure", tool.name)),
-            None => Config::check(&self.path, text).map_err(|error| error.to_string()),
+            Some(tool) => Config::check_cloudhsm(&self.path, text, tool.name),
+            None => Config::check(&self.path, text),
         }
     }
 }

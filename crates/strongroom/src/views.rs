@@ -25,13 +25,13 @@ pub(crate) type Views<T> = BTreeMap<NodeId, Option<T>>;
 pub(crate) fn ask_all<T>(
     session: &Session,
     request: &Request,
-    read: impl Fn(Response) -> Option<T>,
+    read: impl Fn(Response) -> Result<T, UnexpectedResponse>,
 ) -> Result<Views<T>, CliError> {
     let (mut views, mut unreachable) = (Views::new(), None);
     let nodes = session.nodes()?;
     for (node, answer) in nodes.iter().zip(session.ask_each(&nodes, request)) {
         let view = match answer {
-            Ok(response) => Some(read(response).ok_or(UnexpectedResponse)?),
+            Ok(response) => Some(read(response)?),
             Err(error) if is_unreachable(&error) => {
                 unreachable = Some(error);
                 None
@@ -204,10 +204,10 @@ fn key_view(
     attributes: Result<Response, Error>,
 ) -> Result<Option<KeyView>, CliError> {
     match (ownership, attributes) {
-        (Ok(Response::Ownership(ownership)), Ok(Response::Answers(attributes))) => {
-            Ok(Some(KeyView { ownership, attributes }))
-        }
-        (Ok(_), Ok(_)) => Err(UnexpectedResponse.into()),
+        (Ok(ownership), Ok(attributes)) => Ok(Some(KeyView {
+            ownership: ownership.into_ownership()?,
+            attributes: attributes.into_attributes()?,
+        })),
         (Err(error), _) | (_, Err(error)) if lacks(&error) => Ok(None),
         (Err(error), _) | (_, Err(error)) => Err(error.into()),
     }

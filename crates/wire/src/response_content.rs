@@ -2,9 +2,12 @@
 
 use std::fmt;
 
-use strongroom_model::{Blob, Error, ObjectInfo, ReturnCode};
+use strongroom_model::{Blob, Error, MtlsEnforcement, ObjectInfo, ReturnCode};
 
-use crate::{AttributeResult, ClusterInfo, Found, MechanismEntry, Response, Ticket, TrustAnchorInfo};
+use crate::{
+    AttributeResult, ClusterInfo, Found, MechanismEntry, Ownership, QuorumSettings, QuorumTokenInfo,
+    Response, Ticket, TrustAnchorInfo, UserInfo,
+};
 
 /// A node's response doesn't match the request. The node may have another version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,4 +67,14 @@ accessors! {
     into_mechanisms -> Vec<MechanismEntry>: Self::Mechanisms(mechanisms) => mechanisms;
     /// Returns trust anchors for the certificates of clients.
     into_trust_anchors -> Vec<TrustAnchorInfo>: Self::TrustAnchors(anchors) => anchors;
+    /// Returns whether the cluster requires client certificates.
+    into_mtls_enforcement -> MtlsEnforcement: Self::MtlsEnforcement(level) => level;
+    /// Returns the users of the cluster.
+    into_users -> Vec<UserInfo>: Self::Users(users) => users;
+    /// Returns the owner of a key, and the users it's shared with.
+    into_ownership -> Ownership: Self::Ownership(ownership) => ownership;
+    /// Returns the quorum tokens that the node knows.
+    into_quorum_tokens -> Vec<QuorumTokenInfo>: Self::QuorumTokens(tokens) => tokens;
+    /// Returns the quorum settings of the cluster.
+    into_quorum_settings -> QuorumSettings: Self::QuorumSettings(settings) => settings;
 }

@@ -38,10 +38,7 @@ fn activate(
 
 fn hsm_info(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, CliError> {
     let session = sessions.anonymous(selector)?;
-    let answers = views::ask_all(&session, &Request::Info, |response| match response {
-        Response::Cluster(info) => Some(info),
-        _ => None,
-    })?;
+    let answers = views::ask_all(&session, &Request::Info, Response::into_cluster)?;
     let hsms: Vec<Value> =
         answers.iter().filter_map(|(node, info)| Some(described(*node, info.as_ref()?))).collect();
     let row = |hsm: &Value| {

@@ -7,7 +7,7 @@ use strongroom_model::{
     Algorithm, AttributeType, Blob, Error, Handle, Hash, KeyType, MECHANISMS, Mechanism, MechanismType,
     ObjectClass, ObjectInfo, Params, ReturnCode, Role, limits,
 };
-use strongroom_wire::{Extras, Operation, Request, Response, UnexpectedResponse};
+use strongroom_wire::{Extras, Operation, Request};
 
 use super::key::find_one;
 use crate::args::{
@@ -167,11 +167,11 @@ fn verified(
         for signature in numbers.into_iter().chain([signature]) {
             let request = Request::Verify { operation: operation.clone(), digested, signature };
             match session.try_call_about(key, &request) {
-                Ok(Response::Done) => {
+                Ok(response) => {
+                    response.into_done()?;
                     let text = say(format!("The signature is valid for the key {}.", key.reference()));
                     return Ok(text.with(json!({"message": "Signature verified successfully"})));
                 }
-                Ok(_) => return Err(UnexpectedResponse.into()),
                 Err(Error {
                     code: ReturnCode::SIGNATURE_INVALID | ReturnCode::SIGNATURE_LEN_RANGE, ..
                 }) => {}

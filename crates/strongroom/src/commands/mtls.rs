@@ -46,12 +46,8 @@ pub(crate) fn run(sessions: &SessionManager, command: &MtlsCommand) -> Result<Ou
         }
         MtlsCommand::GetEnforcement { access } => {
             let session = sessions.login(access, Role::Admin)?;
-            match session.call(&Request::MtlsEnforcement)? {
-                Response::MtlsEnforcement(level) => {
-                    Ok(enforced(level).with(json!({"mtls-enforcement-level": level.to_string()})))
-                }
-                _ => Err(UnexpectedResponse.into()),
-            }
+            let level = session.call(&Request::MtlsEnforcement)?.into_mtls_enforcement()?;
+            Ok(enforced(level).with(json!({"mtls-enforcement-level": level.to_string()})))
         }
     }
 }
@@ -112,10 +108,7 @@ fn officer(
 
 /// Returns the trust anchors by reference, each with true if every node has it.
 fn seen(session: &Session) -> Result<BTreeMap<u32, (TrustAnchorInfo, bool)>, CliError> {
-    let answers = views::ask_all(session, &Request::TrustAnchors, |response| match response {
-        Response::TrustAnchors(anchors) => Some(anchors),
-        _ => None,
-    })?;
+    let answers = views::ask_all(session, &Request::TrustAnchors, Response::into_trust_anchors)?;
     let mut all = BTreeMap::new();
     for anchor in answers.values().flatten().flatten() {
         let everywhere = answers.values().all(|view| view.as_ref().is_some_and(|view| view.contains(anchor)));

@@ -127,10 +127,7 @@ fn ask_for_token(
 
 fn list(sessions: &SessionManager, access: &Access) -> Result<Output, CliError> {
     let session = sessions.login(access, Role::Admin)?;
-    let answers = views::ask_all(&session, &Request::ListQuorumTokens, |response| match response {
-        Response::QuorumTokens(tokens) => Some(tokens),
-        _ => None,
-    })?;
+    let answers = views::ask_all(&session, &Request::ListQuorumTokens, Response::into_quorum_tokens)?;
     let tokens = merged(&answers);
     let row = |(token, coverage): &(QuorumTokenInfo, &str)| {
         let approvals = format!("{} of {}", token.approvals, token.required);
@@ -184,10 +181,7 @@ fn described(token: &QuorumTokenInfo, coverage: &str) -> Value {
 /// Returns the settings of all nodes that answer.
 fn settings(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Vec<QuorumSettings>, CliError> {
     let session = sessions.anonymous(selector)?;
-    let answers = views::ask_all(&session, &Request::QuorumSettings, |response| match response {
-        Response::QuorumSettings(settings) => Some(settings),
-        _ => None,
-    })?;
+    let answers = views::ask_all(&session, &Request::QuorumSettings, Response::into_quorum_settings)?;
     let settings: Vec<QuorumSettings> = answers.into_values().flatten().collect();
     if settings.is_empty() {
         return Err(session.unreachable());

@@ -20,10 +20,7 @@ pub(crate) fn challenges(
     user: &UserName,
 ) -> Result<Vec<Blob>, CliError> {
     let request = Request::Challenge { kind, role, user: user.clone() };
-    let drawn = views::ask_all(session, &request, |response| match response {
-        Response::Bytes(challenge) => Some(challenge),
-        _ => None,
-    })?;
+    let drawn = views::ask_all(session, &request, Response::into_bytes)?;
     let challenges: Vec<Blob> = drawn.into_values().flatten().collect();
     if challenges.is_empty() {
         return Err(session.unreachable());

@@ -10,7 +10,7 @@ use strongroom_client::Config;
 use strongroom_daemon_control::{BackupCommand, BackupInfo, ControlRequest, ObjectSummary, call};
 use strongroom_model::{Handle, Role};
 use strongroom_text::visible;
-use strongroom_wire::{Request, Response};
+use strongroom_wire::Request;
 
 use super::Word;
 use crate::args::ClusterSelector;
@@ -94,7 +94,7 @@ fn users(selector: &ClusterSelector, role: Option<Role>) -> Option<Vec<Word>> {
     let session = SessionManager::of_one_command().anonymous(selector).ok()?;
     // This fails at once if no node runs. A request would wait for one.
     session.nodes().ok()?;
-    let Response::Users(users) = session.call(&Request::ListUsers).ok()? else { return None };
+    let users = session.call(&Request::ListUsers).ok()?.into_users().ok()?;
     let users =
         users.iter().filter(|user| user.role != Role::Appliance && role.is_none_or(|role| user.role == role));
     Some(users.map(|user| Word::new(user.name.to_string(), Some(user.role))).collect())

@@ -8,7 +8,7 @@ use crate::args::{self, ClusterSelector, Command, Form, FormOptions};
 
 #[derive(Debug, Parser)]
 #[command(name = "strongroom>", no_binary_name = true, disable_version_flag = true, after_help = HELP)]
-struct Typed {
+struct CommandLine {
     #[command(flatten)]
     _form: FormOptions,
     #[command(subcommand)]
@@ -34,7 +34,7 @@ impl Grammar {
         let home =
             selector.home.home.clone().map(|home| &*Box::leak(home.into_os_string().into_boxed_os_str()));
         let cluster = selector.cluster.clone().map(|cluster| &*Box::leak(cluster.into_boxed_str()));
-        let unbuilt = at(Typed::command(), home, cluster);
+        let unbuilt = at(CommandLine::command(), home, cluster);
         let mut tree = unbuilt.clone();
         tree.build();
         Self { tree, unbuilt, selector: selector.clone() }

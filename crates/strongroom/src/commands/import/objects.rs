@@ -8,7 +8,7 @@ use strongroom_model::{
     AttributeType as A, Attributes, Handle, KeyType, ObjectClass, ReturnCode, Value, limits,
 };
 use strongroom_softhsm::Object;
-use strongroom_wire::{AttributeResult, Request, Response, UnexpectedResponse};
+use strongroom_wire::{AttributeResult, Request};
 
 use crate::attributes::{class_name, hex};
 use crate::error::CliError;
@@ -121,8 +121,7 @@ fn create(session: &Session, attributes: &Attributes) -> Result<Handle, SkipReas
         return Err(SkipReason::Refused(message));
     }
     match session.try_call(&Request::Create { template }) {
-        Ok(Response::Object(info)) => Ok(info.handle),
-        Ok(_) => Err(SkipReason::Failed(UnexpectedResponse.into())),
+        Ok(response) => Ok(response.into_object().map_err(|error| SkipReason::Failed(error.into()))?.handle),
         Err(error) if FAILURES.contains(&error.code) => Err(SkipReason::Failed(error.into())),
         Err(error) => Err(SkipReason::Refused(CliError::from(error).to_string())),
     }

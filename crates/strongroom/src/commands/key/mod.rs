@@ -12,7 +12,7 @@ mod wrap;
 
 use serde_json::json;
 use strongroom_model::{Handle, ObjectInfo, Role, limits};
-use strongroom_wire::{Extras, Request, Response, UnexpectedResponse};
+use strongroom_wire::{Extras, Request, Response};
 
 use crate::args::{KeyCommand, OneKey, ReplicationClusters, Share};
 use crate::attributes::Filter;
@@ -127,11 +127,9 @@ fn delete(sessions: &SessionManager, OneKey { access, filter }: &OneKey) -> Resu
     let filter = Filter::parse(filter)?;
     let session = sessions.login(access, Role::CryptoUser)?;
     let key = find_one(&session, &filter, "so none was deleted")?;
-    match session.call_about(key.handle, &Request::Destroy { handle: key.handle })? {
-        Response::Done => Ok(say(format!("Deleted the key {}.", key.handle.reference()))
-            .with(json!({"message": "Key deleted successfully"}))),
-        _ => Err(UnexpectedResponse.into()),
-    }
+    session.call_about(key.handle, &Request::Destroy { handle: key.handle })?.into_done()?;
+    Ok(say(format!("Deleted the key {}.", key.handle.reference()))
+        .with(json!({"message": "Key deleted successfully"})))
 }
 
 fn share(sessions: &SessionManager, arguments: &Share, shared: bool) -> Result<Output, CliError> {
@@ -148,15 +146,11 @@ fn share(sessions: &SessionManager, arguments: &Share, shared: bool) -> Result<O
     let consequence = if shared { "so none was shared" } else { "so none was unshared" };
     let handle = find_one(&session, &filter, consequence)?.handle;
     let request = Request::Share { handle, user: username.clone(), shared };
-    match session.call_with(Some(handle), &Extras { approvals, ..Extras::default() }, &request)? {
-        Response::Done => {
-            let message = if shared { "Key shared successfully" } else { "Key unshared successfully" };
-            let state = if shared { "now" } else { "no longer" };
-            let text = say(format!("The key {} is {state} shared with {username}.", handle.reference()));
-            Ok(text.with(json!({"message": message})))
-        }
-        _ => Err(UnexpectedResponse.into()),
-    }
+    session.call_with(Some(handle), &Extras { approvals, ..Extras::default() }, &request)?.into_done()?;
+    let message = if shared { "Key shared successfully" } else { "Key unshared successfully" };
+    let state = if shared { "now" } else { "no longer" };
+    let text = say(format!("The key {} is {state} shared with {username}.", handle.reference()));
+    Ok(text.with(json!({"message": message})))
 }
 
 fn replicate(

@@ -118,7 +118,7 @@ fn set_password(
 
 fn list(sessions: &SessionManager, access: &Access) -> Result<Output, CliError> {
     let session = sessions.anonymous(&access.selector)?;
-    let users = views::users(&views::ask_all(&session, &Request::ListUsers, users_in)?);
+    let users = views::users(&views::ask_all(&session, &Request::ListUsers, Response::into_users)?);
     let columns =
         [Label("username"), Whole("role"), Whole("locked"), Extra("mfa"), Extra("quorum"), Whole("coverage")];
     Ok(Text::new()
@@ -171,15 +171,8 @@ fn is_registered(session: &Session, user: &User) -> Result<bool, CliError> {
 
 /// Returns what a node knows about the user.
 fn known(session: &Session, user: &User) -> Result<Option<UserInfo>, CliError> {
-    let users = users_in(session.call(&Request::ListUsers)?).unwrap_or_default();
+    let users = session.call(&Request::ListUsers)?.into_users()?;
     Ok(users.into_iter().find(|known| (known.role, &known.name) == (user.role, &user.username)))
-}
-
-fn users_in(response: Response) -> Option<Vec<UserInfo>> {
-    match response {
-        Response::Users(users) => Some(users),
-        _ => None,
-    }
 }
 
 fn new_password(arguments: &UserWithPassword) -> Result<Zeroizing<String>, CliError> {

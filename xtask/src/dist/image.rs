@@ -189,8 +189,8 @@ mod tests {
 
     #[test]
     fn image_indexes_list_each_architecture() {
-        let folder =
-            create_folder(std::env::temp_dir().join(format!("xtask-image-{}", std::process::id()))).unwrap();
+        let temporary = tempfile::tempdir().unwrap();
+        let folder = temporary.path();
         let images = ["amd64", "arm64"].map(|architecture| {
             let layers = [1, 2].map(|number| folder.join(format!("{architecture}-{number}.tar")));
             for layer in &layers {
@@ -198,7 +198,7 @@ mod tests {
             }
             (architecture, layers)
         });
-        Layout(folder.clone()).fill("strongroom:1", &images).unwrap();
+        Layout(folder.to_owned()).fill("strongroom:1", &images).unwrap();
         let read =
             |name: &str| -> Value { serde_json::from_slice(&fs::read(folder.join(name)).unwrap()).unwrap() };
         let index = read(&path(&read("index.json")["manifests"][0]));
@@ -212,6 +212,5 @@ mod tests {
         }
         assert_eq!(for_docker[0]["RepoTags"], json!(["strongroom:1-amd64", "strongroom:1"]));
         assert_eq!(for_docker[1]["RepoTags"], json!(["strongroom:1-arm64"]));
-        fs::remove_dir_all(&folder).unwrap();
     }
 }

@@ -193,8 +193,8 @@ mod tests {
 
     #[test]
     fn a_run_for_one_processor_keeps_the_packages_of_the_other() {
-        let parent =
-            create_folder(std::env::temp_dir().join(format!("xtask-dist-{}", std::process::id()))).unwrap();
+        let temporary = tempfile::tempdir().unwrap();
+        let parent = temporary.path();
         let [x86, arm] = Processor::ALL;
         let package = "strongroom-1.0.0-1.aarch64.rpm";
         let clear_for = |processors: &[Processor]| {
@@ -204,7 +204,6 @@ mod tests {
             (folder.exists(), moved.is_some_and(|place| place.join(package).exists()))
         };
         let outcomes = [clear_for(&[x86]), clear_for(&[arm]), clear_for(&[x86, arm])];
-        fs::remove_dir_all(&parent).unwrap();
         assert_eq!(outcomes, [(false, true), (false, false), (false, false)]);
     }
 }

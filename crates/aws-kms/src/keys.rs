@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_aws::Exception;
+use strongroom_aws::{DAY, Exception};
 
 use crate::access::Found;
 use crate::call::ApiCall;
@@ -21,7 +21,6 @@ use crate::{Kms, errors};
 const MAX_KEYS: usize = 100_000;
 /// The usual time before a deletion, in days.
 const DELETION_DAYS: u32 = 30;
-const DAY: i64 = 24 * 3600;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]

@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_aws::{Exception, Timestamp};
+use strongroom_aws::{DAY, Exception, Timestamp};
 
 use crate::access::{Facts, Found};
 use crate::call::ApiCall;
@@ -19,7 +19,6 @@ use crate::{Kms, errors};
 const ROTATION_DAYS: u32 = 365;
 /// The greatest number of a key's rotations on demand.
 const MAX_ON_DEMAND: u32 = 25;
-const DAY: i64 = 24 * 3600;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]

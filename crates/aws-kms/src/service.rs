@@ -6,8 +6,9 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use strongroom_aws::{
-    Api, Caller, Exception, HostedService, Operation, Protocol, Service, Worker, operations,
+    Api, Caller, Exception, HostedService, Operation, Protocol, Service, ServiceTrouble, Worker, operations,
 };
+use strongroom_model::KMS_CLUSTER;
 use strongroom_store::{RecordsError, Store};
 
 use crate::call::ApiCall;
@@ -159,6 +160,10 @@ impl HostedService for Kms {
     fn work(&self) -> Result<Duration, Exception> {
         self.do_due_work().inspect_err(|_| *self.next_check.lock() = NextCheck::default())?;
         Ok(POLL_INTERVAL)
+    }
+
+    fn troubles(&self) -> Vec<ServiceTrouble> {
+        Vec::from_iter(self.worker.trouble(KMS_CLUSTER, "KMS can't do its background work"))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use strongroom_aws::{Exception, Timestamp};
+use strongroom_aws::{DAY, Exception, Timestamp};
 use strongroom_store::Revision;
 
 use crate::Kms;
@@ -14,7 +14,6 @@ use crate::state::Entry;
 
 /// How often the worker looks for something to do.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(2);
-const DAY: i64 = 24 * 3600;
 
 /// When there can be something to do again. Until then, nobody needs to look through 100,000 keys.
 #[derive(Default)]

@@ -1,13 +1,12 @@
 //! `Validity` and `ValidityNotBefore`: the first and the last second of a certificate.
 
 use serde::Deserialize;
-use strongroom_aws::choices;
+use strongroom_aws::{DAY, choices};
 use strongroom_model::DateTime;
 
 use crate::asn1::date;
 use crate::{Order, PkiError, Result};
 
-const DAY: i64 = 86_400;
 /// The last second of the year 9999.
 const LAST: i64 = 253_402_300_799;
 /// How long before its issue a certificate is valid by default, for clocks that are late.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_aws::{Exception, request_id};
+use strongroom_aws::{DAY, Exception, request_id};
 use strongroom_aws_pki::{AuthorityType, Configuration};
 
 use crate::access::{ApiCall, OnlyArn};
@@ -16,7 +16,7 @@ use crate::state::{Entry, State};
 use crate::status::{Rule, Status};
 use crate::tags::{Tag, add_tags};
 use crate::view::AuthorityView;
-use crate::{DAY, PrivateCa, errors};
+use crate::{PrivateCa, errors};
 
 /// The greatest number of an account's authorities in a region. Deleted ones count while they can be
 /// restored.

@@ -46,9 +46,6 @@ pub use keys::CA_USER;
 pub use revocation::RevocationUrl;
 pub use service::{API, OPERATIONS};
 
-/// The seconds of a day.
-const DAY: i64 = 24 * 3600;
-
 /// The configuration of Private CA.
 #[derive(Clone, Debug, Default)]
 pub struct PrivateCaConfig {

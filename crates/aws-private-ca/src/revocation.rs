@@ -4,9 +4,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use strongroom_aws::{Exception, choices, uuid};
+use strongroom_aws::{DAY, Exception, choices, uuid};
 
-use crate::{DAY, errors};
+use crate::errors;
 
 /// The number of certificates that name one partition of a CRL.
 const PARTITION: usize = 100_000;

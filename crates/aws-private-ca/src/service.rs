@@ -7,9 +7,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use strongroom_aws::{
-    Access, Api, Caller, Exception, HostedService, Operation, Protocol, Service, Worker, operations,
+    Access, Api, Caller, Exception, HostedService, Operation, Protocol, Service, ServiceTrouble, Worker,
+    operations,
 };
 use strongroom_http::HttpResponse;
+use strongroom_model::CA_CLUSTER;
 use strongroom_store::{RecordsError, Store};
 
 use crate::access::ApiCall;
@@ -103,6 +105,10 @@ impl HostedService for PrivateCa {
 
     fn work(&self) -> Result<Duration, Exception> {
         Ok(if self.remove_next()? { Duration::ZERO } else { POLL_INTERVAL })
+    }
+
+    fn troubles(&self) -> Vec<ServiceTrouble> {
+        Vec::from_iter(self.worker.trouble(CA_CLUSTER, "Private CA can't do its background work"))
     }
 
     /// Returns those of the authorities that are neither disabled nor deleted.

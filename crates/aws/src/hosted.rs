@@ -5,10 +5,7 @@ use std::time::Duration;
 
 use strongroom_store::{RecordsError, Store};
 
-use crate::{Exception, Service, Worker};
-
-/// The pause after a round of background work that failed.
-const RETRY_DELAY: Duration = Duration::from_secs(2);
+use crate::{Exception, Service, ServiceTrouble, Worker};
 
 /// All that the daemon knows of a service. [`Service`] has its calls; this adds its records, its background
 /// work, and what can be wrong with it.
@@ -25,6 +22,9 @@ pub trait HostedService: Service {
     /// Does the background work that is due. Returns how long to pause, unless the worker is woken.
     fn work(&self) -> Result<Duration, Exception>;
 
+    /// Returns what is wrong with the service now, for `strongroom status` and the console.
+    fn troubles(&self) -> Vec<ServiceTrouble>;
+
     /// Returns the certificates that the service's clients rely on: the ARN of each, and its last valid
     /// second.
     fn certificate_expiries(&self) -> Vec<(String, i64)> {
@@ -34,9 +34,8 @@ pub trait HostedService: Service {
     /// Does the background work until the worker is stopped.
     fn run(&self) {
         self.worker().run(|| {
-            self.work().unwrap_or_else(|error| {
+            self.work().inspect_err(|error| {
                 tracing::error!("the background work of {} failed, and is retried: {error}", self.api().name);
-                RETRY_DELAY
             })
         });
     }

@@ -58,5 +58,5 @@ pub use server::{ApiServer, Limits, MAX_BODY, StartError};
 pub use service::{Api, Operation, Service};
 pub use shape::{MAX_FILTER_VALUES, MAX_FILTERS, Member, Shape, optional, required};
 pub use text::{MAX_TEXT, Text};
-pub use timestamp::{Timestamp, wire};
-pub use worker::Worker;
+pub use timestamp::{DAY, Timestamp, wire};
+pub use worker::{ServiceTrouble, Worker};

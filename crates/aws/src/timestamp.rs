@@ -3,7 +3,10 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
-use strongroom_model::DateTime;
+use strongroom_model::{DateTime, SECONDS_PER_DAY};
+
+/// The seconds of a day, for [`Timestamp::plus_seconds`].
+pub const DAY: i64 = SECONDS_PER_DAY.cast_signed();
 
 /// A point in time, in milliseconds since 1970. Stored records contain this number; the API uses seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]

@@ -1,8 +1,13 @@
 //! The background work of a service, such as deleting keys when their time has come.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
+
+use crate::Exception;
+
+/// The pause after a round that failed.
+const RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// Wakes and stops the thread that does a service's background work.
 #[derive(Debug, Default)]
@@ -15,18 +20,48 @@ pub struct Worker {
 struct State {
     is_woken: bool,
     is_stopped: bool,
+    /// The error of the last round, and the time since which all rounds have failed.
+    failure: Option<(Exception, Instant)>,
+}
+
+/// Something that a service fails to do, and retries.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ServiceTrouble {
+    /// The name of the cluster under which it's shown.
+    pub cluster: String,
+    /// What fails, as a short sentence without a period.
+    pub text: String,
+    /// The latest error.
+    pub cause: String,
+    /// The time of the first failure, if it's known.
+    pub since: Option<Instant>,
 }
 
 impl Worker {
     /// Calls `round` again and again until [`Self::stop`]. It returns how long to pause before the next
-    /// round.
-    pub fn run(&self, mut round: impl FnMut() -> Duration) {
+    /// round. A round that fails is retried after two seconds.
+    pub fn run(&self, mut round: impl FnMut() -> Result<Duration, Exception>) {
         while !self.is_stopped() {
-            let pause = round();
+            let result = round();
             let mut state = self.state.lock();
+            let since = state.failure.take().map_or_else(Instant::now, |(_, since)| since);
+            let pause = result.unwrap_or_else(|error| {
+                state.failure = Some((error, since));
+                RETRY_DELAY
+            });
             self.changed.wait_while_for(&mut state, |state| !state.is_woken && !state.is_stopped, pause);
             state.is_woken = false;
         }
+    }
+
+    /// Returns a trouble with this cluster and text if the last round failed.
+    pub fn trouble(&self, cluster: &str, text: &str) -> Option<ServiceTrouble> {
+        self.state.lock().failure.as_ref().map(|(error, since)| ServiceTrouble {
+            cluster: cluster.to_owned(),
+            text: text.to_owned(),
+            cause: error.to_string(),
+            since: Some(*since),
+        })
     }
 
     /// Ends the pause. If a round is running, the next follows it at once.
@@ -49,8 +84,6 @@ impl Worker {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Instant;
-
     use super::*;
 
     #[test]
@@ -64,8 +97,27 @@ mod tests {
             } else {
                 worker.stop()
             }
-            pause
+            Ok(pause)
         });
         assert!(rounds == 2 && began.elapsed() < pause);
+    }
+
+    #[test]
+    fn trouble_has_first_time_and_latest_error_until_a_round_succeeds() {
+        let worker = Worker::default();
+        let mut troubles = Vec::new();
+        worker.run(|| {
+            troubles.push(worker.trouble("cluster", "text"));
+            worker.wake();
+            if troubles.len() < 3 {
+                return Err(Exception::new(500, "InternalFailure", format!("round {}", troubles.len())));
+            }
+            worker.stop();
+            Ok(Duration::ZERO)
+        });
+        let [None, Some(first), Some(second)] = &troubles[..] else { panic!("{troubles:?}") };
+        assert!(first.cause.contains("round 1") && second.cause.contains("round 2"), "{troubles:?}");
+        assert_eq!(first.since, second.since);
+        assert_eq!(worker.trouble("cluster", "text"), None);
     }
 }

@@ -9,7 +9,7 @@ use strongroom_daemon_control::{
 };
 
 use crate::manager::ClusterManager;
-use crate::monitoring::{Monitors, troubles};
+use crate::monitoring::Monitors;
 
 /// Carries out the requests of the control socket.
 pub(crate) struct RequestHandler {
@@ -68,7 +68,7 @@ impl Handler for RequestHandler {
                 Ok(ControlResponse::Monitor(self.monitors.start(console, metrics)?))
             }
             ControlRequest::StopConsole => Ok(ControlResponse::Monitor(self.monitors.stop_console()?)),
-            ControlRequest::Troubles => Ok(ControlResponse::Troubles(troubles(&self.manager))),
+            ControlRequest::Troubles => Ok(ControlResponse::Troubles(self.monitors.troubles())),
             ControlRequest::FastPasswordHashes => {
                 Ok(ControlResponse::FastPasswordHashes(self.manager.has_fast_password_hashes()))
             }

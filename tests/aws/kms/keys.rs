@@ -48,6 +48,12 @@ fn time_passes() {
     play(&service, "time_passes.py", &[]);
 }
 
+#[test]
+fn status_shows_failing_rotation_until_it_succeeds() {
+    let service = Service::configured_with("fault_plans = true\n", "");
+    eprintln!("{}", play(&service, "troubles.py", &[]).stdout());
+}
+
 /// Keys and ciphertexts outlive a crash, and a move to another machine.
 #[test]
 fn a_home_moves() {

@@ -2,7 +2,7 @@
 
 from datetime import UTC, datetime, timedelta
 
-from common import REVOCATION, Authority, Case, main, root, wait_until
+from common import BIN, CLUSTER, REVOCATION, Authority, Case, main, root, wait_until
 from plain_http import GOOD, REVOKED, UNAUTHORIZED, ask, crl, fetch, numbers, serials, status
 
 
@@ -88,6 +88,19 @@ class TimePasses(Case):
             wait_until(lambda left=objects: self.service.objects() == left, lambda: "the key is still in the cluster")
         restored.set_status("ACTIVE")
         restored.issue().certificate.verify_directly_issued_by(restored.certificate)
+
+    def test_status_shows_failing_deletion_until_it_succeeds(self):
+        def shown():
+            return self.service.run(BIN / "strongroom", "status", "--human", "--home", self.service.home).said
+
+        trouble = "Private CA can't do its background work"
+        Authority(self.pca).call("delete_certificate_authority", PermanentDeletionTimeInDays=7)
+        TimePasses.ahead += timedelta(days=8)
+        plan = f'[[fault]]\nfull = "disk"\n[[fault]]\nclock = "+{self.ahead // timedelta(minutes=1)}m"\n'
+        self.service.strongroom("fault", "load", self.service.file(plan), "--cluster", CLUSTER)
+        wait_until(lambda: trouble in shown(), shown)
+        self.skip(days=1)
+        wait_until(lambda: trouble not in shown(), shown)
 
 
 if __name__ == "__main__":

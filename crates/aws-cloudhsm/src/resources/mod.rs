@@ -33,7 +33,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use strongroom_aws::{Caller, Exception, HostedService, Worker};
+use strongroom_aws::{Caller, Exception, HostedService, ServiceTrouble, Worker};
 use strongroom_store::{Records, RecordsError, Store};
 
 use crate::errors;
@@ -194,6 +194,24 @@ impl HostedService for ResourceManager {
     fn work(&self) -> Result<Duration, Exception> {
         self.reconcile();
         Ok(POLL_INTERVAL)
+    }
+
+    /// Returns the HSMs whose nodes can't be created or removed.
+    fn troubles(&self) -> Vec<ServiceTrouble> {
+        let resources = self.records.read();
+        let hsms = resources
+            .clusters
+            .values()
+            .flat_map(|cluster| cluster.hsms.iter().map(move |hsm| (cluster, hsm)));
+        hsms.filter_map(|(cluster, hsm)| {
+            hsm.message.clone().map(|cause| ServiceTrouble {
+                cluster: cluster.id.to_string(),
+                text: format!("The HSM {} is stuck", hsm.id),
+                cause,
+                since: None,
+            })
+        })
+        .collect()
     }
 }
 

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use strongroom_aws::DAY;
 use strongroom_model::BackupInfo;
 
 use super::ResourceManager;
@@ -14,7 +15,6 @@ use crate::shapes::{BackupState, ClusterState, HsmState, Timestamp};
 
 /// The interval at which expired backups are looked for, in seconds.
 const SWEEP_EVERY: i64 = 60;
-const DAY: i64 = 24 * 3600;
 /// How long a machine may copy a backup for a new cluster, in seconds.
 const SEEDING: i64 = 3600;
 /// How long a deleted cluster is listed at least, in seconds.

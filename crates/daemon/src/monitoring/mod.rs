@@ -15,14 +15,12 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use strongroom_aws::HostedService;
 use strongroom_crypto::random;
+use strongroom_daemon_control::{ClusterTroubles, MonitorStatus, RequestError};
+use strongroom_daemon_home::files;
 use strongroom_model::hex;
 use strongroom_monitor::{Console, Mark, MarkKind, Metrics, Moment};
 
 use self::source::ManagerSource;
-pub(crate) use self::troubles::troubles;
-use strongroom_daemon_control::{MonitorStatus, RequestError};
-use strongroom_daemon_home::files;
-
 use crate::manager::ClusterManager;
 
 /// The port of the metrics.
@@ -102,6 +100,11 @@ impl Monitors {
             console: Mutex::default(),
             metrics: Mutex::default(),
         }
+    }
+
+    /// Returns what is wrong with each cluster, also while no console runs.
+    pub(crate) fn troubles(&self) -> Vec<ClusterTroubles> {
+        troubles::troubles(&self.manager, &self.source.services())
     }
 
     /// Starts what isn't running yet, and returns the addresses of both.

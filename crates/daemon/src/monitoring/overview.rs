@@ -7,11 +7,10 @@ use strongroom_monitor::{Moment, Totals};
 use crate::cluster::ClusterService;
 use crate::manager::ClusterManager;
 
-pub(super) fn of(manager: &ClusterManager) -> Value {
+pub(super) fn of(manager: &ClusterManager, troubles: &[ClusterTroubles]) -> Value {
     let (common, now) = (manager.common(), Moment::now());
     let epoch = common.clock.epoch();
-    let clusters: Vec<_> =
-        super::troubles(manager).iter().map(|troubles| cluster(manager, troubles, now)).collect();
+    let clusters: Vec<_> = troubles.iter().map(|troubles| cluster(manager, troubles, now)).collect();
     json!({
         "now": epoch.time(now),
         "started": epoch.time(Moment::default()),

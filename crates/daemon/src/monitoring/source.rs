@@ -9,6 +9,7 @@ use strongroom_daemon_listener::CONSOLE_PLAN;
 use strongroom_model::NodeId;
 use strongroom_monitor::{Action, Figures, Moment, Part, Source, SourceError, short};
 
+use super::troubles::troubles;
 use super::{figures, inventory, overview};
 use crate::cluster::ClusterService;
 use crate::manager::fault_plans::PlanError;
@@ -25,6 +26,11 @@ impl ManagerSource {
         Self { manager: Arc::downgrade(manager), services: services.iter().map(Arc::downgrade).collect() }
     }
 
+    /// Returns the AWS services that still run.
+    pub(super) fn services(&self) -> Vec<Arc<dyn HostedService>> {
+        self.services.iter().filter_map(Weak::upgrade).collect()
+    }
+
     fn manager(&self) -> Result<Arc<ClusterManager>, SourceError> {
         self.manager.upgrade().ok_or_else(|| SourceError::Failed("the daemon is stopping".to_owned()))
     }
@@ -32,7 +38,8 @@ impl ManagerSource {
 
 impl Source for ManagerSource {
     fn overview(&self) -> Result<Value, SourceError> {
-        Ok(overview::of(&*self.manager()?))
+        let manager = self.manager()?;
+        Ok(overview::of(&manager, &troubles(&manager, &self.services())))
     }
 
     fn part(&self, cluster: &str, part: &Part) -> Result<Value, SourceError> {
@@ -81,8 +88,7 @@ impl Source for ManagerSource {
     }
 
     fn figures(&self) -> Figures {
-        let services: Vec<_> = self.services.iter().filter_map(Weak::upgrade).collect();
-        self.manager.upgrade().map(|manager| figures::of(&manager, &services)).unwrap_or_default()
+        self.manager.upgrade().map(|manager| figures::of(&manager, &self.services())).unwrap_or_default()
     }
 }
 

@@ -1,8 +1,10 @@
 //! Decides what is wrong with a cluster, for the console and for `strongroom status`.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
+use strongroom_aws::{HostedService, ServiceTrouble};
 use strongroom_daemon_control::{About, ClusterTroubles, NodeState, Severity, Trouble};
 use strongroom_faults::Event;
 use strongroom_model::{NodeId, ReturnCode, SECONDS_PER_DAY};
@@ -31,10 +33,11 @@ const MAX_OF_KIND: usize = 5;
 const WARNING_DAYS: u64 = 30;
 
 /// Returns the troubles of each cluster. The worst come first, among clusters too.
-pub(crate) fn troubles(manager: &ClusterManager) -> Vec<ClusterTroubles> {
+pub(super) fn troubles(manager: &ClusterManager, apis: &[Arc<dyn HostedService>]) -> Vec<ClusterTroubles> {
+    let of_apis: Vec<_> = apis.iter().flat_map(|api| api.troubles()).collect();
     let served = manager.services().into_iter().map(|service| ClusterTroubles {
         name: service.cluster().name().to_owned(),
-        troubles: troubles_of(manager, &service),
+        troubles: troubles_of(manager, &service, &of_apis),
     });
     let unserved = manager.unserved().into_iter().map(|cluster| {
         let text = "The daemon can't serve the cluster".to_owned();
@@ -49,7 +52,11 @@ pub(crate) fn troubles(manager: &ClusterManager) -> Vec<ClusterTroubles> {
     all
 }
 
-fn troubles_of(manager: &ClusterManager, service: &ClusterService) -> Vec<Trouble> {
+fn troubles_of(
+    manager: &ClusterManager,
+    service: &ClusterService,
+    of_apis: &[ServiceTrouble],
+) -> Vec<Trouble> {
     let (now, epoch) = (Moment::now(), manager.common().clock.epoch());
     let since = |trouble: Trouble, moment: Option<Moment>| Trouble {
         since_ms: moment.map(|moment| epoch.time(moment) as u64),
@@ -91,6 +98,11 @@ fn troubles_of(manager: &ClusterManager, service: &ClusterService) -> Vec<Troubl
     if let Some((moment, problem)) = manager.backup_problem() {
         let trouble = Trouble::new(Severity::Warning, "Backups fail".to_owned(), About::Cluster);
         troubles.push(since(Trouble { cause: Some(problem), ..trouble }, Some(moment)));
+    }
+    for of_api in of_apis.iter().filter(|trouble| trouble.cluster == service.cluster().name()) {
+        let trouble = Trouble::new(Severity::Warning, of_api.text.clone(), About::Cluster);
+        let cause = Some(of_api.cause.clone());
+        troubles.push(since(Trouble { cause, ..trouble }, of_api.since.map(Moment::of)));
     }
     if let Some(plan) = plan.filter(|plan| !plan.judge.plan().faults.is_empty()) {
         let trouble = Trouble::new(Severity::Warning, "A fault plan is loaded".to_owned(), About::Plan);

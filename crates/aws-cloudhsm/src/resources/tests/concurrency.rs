@@ -1,5 +1,7 @@
 //! Tests of calls that come while a node is made or removed, and of work that fails.
 
+use strongroom_aws::HostedService;
+
 use super::*;
 
 #[test]
@@ -88,6 +90,12 @@ fn failed_hsm_change_reports_reason_and_is_retried() {
     world.plane.set_failing(true);
     let never_made = world.add_hsm(&ann(), &id).unwrap().hsm_id;
     fails(&hsms()[1], HsmState::CreateInProgress);
+    let [trouble] = &world.manager.troubles()[..] else { panic!("one trouble") };
+    assert_eq!(trouble.cluster, id.as_str());
+    assert!(
+        trouble.text.contains(never_made.as_str()) && trouble.cause.contains("out of order"),
+        "{trouble:?}"
+    );
     world.drop_hsm(&ann(), &id, &never_made).unwrap();
     assert_eq!(hsms(), std::slice::from_ref(&first));
 
@@ -101,4 +109,5 @@ fn failed_hsm_change_reports_reason_and_is_retried() {
     world.clock.pass(1);
     let [left] = &hsms()[..] else { panic!("one HSM") };
     assert_eq!((&left.hsm_id, left.state, &left.state_message), (&second.hsm_id, HsmState::Active, &None));
+    assert_eq!(world.manager.troubles(), []);
 }

@@ -112,7 +112,7 @@ fn images_move_to_the_bucket_and_are_read_from_there() {
 }
 
 #[test]
-fn a_bucket_that_does_not_answer_costs_no_backup() {
+fn unreachable_bucket_loses_no_backup() {
     let mut cluster = Cluster::builder().nodes(1).start();
     let port = free_port();
     let folder = cluster.folder().join("service");

@@ -31,7 +31,7 @@ STRONGROOM_ROLE=crypto-user STRONGROOM_PIN=$PIN strongroom key list > keys
 "#;
 
 #[test]
-fn from_nothing_to_a_signature_by_the_page_as_it_stands() {
+fn manual_steps_create_a_cluster_that_signs() {
     // The page has the API at its usual port, and nodes at theirs.
     alone_with_own_network(|| {
         let steps = blocks(&page("docs/aws-api.md"), "## Step by step", "sh");

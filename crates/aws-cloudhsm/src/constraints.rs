@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn patterns_are_of_the_whole_text() {
+    fn patterns_are_anchored() {
         assert_eq!(CLUSTER_ID.violation("cluster-abcdefg2345"), None);
         assert!(strongroom_model::is_managed_cluster("cluster-abcdefg2345"));
         for bad in [

@@ -99,7 +99,7 @@ mod tests {
     use crate::records::Import;
 
     #[test]
-    fn the_first_end_of_any_used_key_material_counts() {
+    fn valid_to_is_earliest_expiry_of_used_material() {
         let at = |seconds| Timestamp::from_millis(0).plus_seconds(seconds);
         let material = |is_used: bool, is_there, end: Option<i64>| Material {
             id: String::new(),

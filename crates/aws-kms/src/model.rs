@@ -378,7 +378,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn patterns_are_of_the_whole_text() {
+    fn patterns_are_anchored() {
         assert!(POLICY.violation("{\"a\":\n\t\"é\"}").is_none() && POLICY.violation("\u{100}").is_some());
         assert!(
             XKS_PATH.violation("/a/kms/xks/v1").is_none() && XKS_PATH.violation("/kms/xks/v1x").is_some()

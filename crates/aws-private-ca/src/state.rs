@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn records_are_read_and_written_as_they_always_were() {
+    fn record_format_is_stable() {
         let final_one = AUTHORITY.replace(r#"{"restorable_until":3}"#, r#""final""#);
         for stored in [
             write("aID", AUTHORITY),

@@ -66,7 +66,7 @@ mod tests {
 
     /// The example in AWS's documentation of signatures.
     #[test]
-    fn published_example() {
+    fn signature_matches_published_example() {
         let headers = [
             ("content-type", "application/x-www-form-urlencoded; charset=utf-8"),
             ("host", "iam.amazonaws.com"),
@@ -84,7 +84,7 @@ mod tests {
 
     /// Presigned by botocore 1.43.11.
     #[test]
-    fn as_boto3_signs_urls() {
+    fn presigned_url_matches_boto3() {
         let text = "Action=GetCallerIdentity&Version=2011-06-15&X-Amz-Algorithm=AWS4-HMAC-SHA256\
                     &X-Amz-Credential=AKIDEXAMPLE%2F20261122%2Feu-west-1%2Fsts%2Faws4_request&X-Amz-Date=20261122T034059Z\
                     &X-Amz-Expires=60&X-Amz-SignedHeaders=host%3Bx-k8s-aws-id&X-Amz-Security-Token=TOKEN%2F%2B%3D\
@@ -106,7 +106,7 @@ mod tests {
 
     /// Signed by botocore 1.43.11.
     #[test]
-    fn as_boto3_signs() {
+    fn signature_matches_boto3() {
         let json = [
             ("content-type", "application/x-amz-json-1.1"),
             ("host", "127.0.0.1:5556"),

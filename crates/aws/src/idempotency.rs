@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_are_kept_for_some_minutes_and_some_number() {
+    fn cached_responses_are_limited_by_age_and_count() {
         let mut kept = Kept::default();
         let (start, first) = (Instant::now(), Slot::default());
         assert!(kept.place(&attempt(0, 0, false), &first, start).is_none());

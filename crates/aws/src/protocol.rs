@@ -273,7 +273,7 @@ mod tests {
     const INPUT: &[Member] = &[optional("B", Shape::Bytes(1, 9)), optional("T", Shape::Choice(&["YQ=="]))];
 
     #[test]
-    fn only_bytes_are_bytes_and_only_where_the_model_has_them() {
+    fn byte_strings_are_accepted_only_for_blob_members() {
         let cases: [(Protocol, &[u8], bool); 6] = [
             (Protocol::Cbor, b"\xa1\x61B\x41a", true),
             (Protocol::Cbor, b"\xa1\x61T\x41a", false),

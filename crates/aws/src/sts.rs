@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn roles_are_in_a_session() {
+    fn role_has_assumed_role_arn() {
         let mut caller = Caller::new("111122223333".parse().unwrap(), "us-gov-west-1".parse().unwrap(), "");
         assert_eq!(session_arn(&caller), "arn:aws-us-gov:iam::111122223333:root");
         let mut of = |identity: &str| {

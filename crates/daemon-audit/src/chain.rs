@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_head_survives_and_has_one_length() {
+    fn head_round_trips_with_fixed_length() {
         let key = ChainKey::of(&SealingKey::generate());
         let head = |sequence| Head { hsm: "0123456789abcdef-0".to_owned(), sequence, hash: hash(b"x") };
         let line = key.seal_head(&head(Some(0)));
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn digits_are_read_back() {
+    fn hash_round_trips_through_hex() {
         let bytes = hash(b"digits");
         assert_eq!(unhex(&hex(&bytes)), Some(bytes));
         assert_eq!(unhex(&hex(&bytes).to_uppercase()), None);
@@ -196,7 +196,7 @@ mod tests {
     );
 
     #[test]
-    fn lines_are_written_as_they_always_were() {
+    fn line_format_is_stable() {
         let key = ChainKey::of(&SealingKey::from_bytes(Blob::from(ROOT)).unwrap());
         let app = (Role::CryptoUser, "app".parse::<UserName>().unwrap());
         let login = Event {

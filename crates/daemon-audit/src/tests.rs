@@ -197,7 +197,7 @@ fn lines_that_are_removed_swapped_repeated_or_inserted_are_found() {
 }
 
 #[test]
-fn problems_say_which_record_it_is() {
+fn verification_errors_name_the_record() {
     let bench = Bench::new();
     bench.five();
     let mut changed = lines(&bench.log());
@@ -211,7 +211,7 @@ fn problems_say_which_record_it_is() {
 }
 
 #[test]
-fn another_stream_is_no_substitute() {
+fn substituted_stream_fails_verification() {
     let bench = Bench::new();
     bench.five();
     let other = Bench { key: bench.key.clone(), ..Bench::new() };
@@ -266,7 +266,7 @@ fn a_killed_daemon_leaves_a_clean_stream() {
 }
 
 #[test]
-fn an_old_head_is_found() {
+fn outdated_head_fails_verification() {
     let bench = Bench::new();
     let (sink, _) = bench.open(0);
     sink.write(&[event(0)]).unwrap();
@@ -351,7 +351,7 @@ fn damage_found_at_startup_is_recorded_permanently() {
 }
 
 #[test]
-fn a_stream_goes_on_over_files() {
+fn stream_continues_across_files() {
     let bench = Bench::new();
     let (sink, _) = bench.open(0);
     let group: Vec<_> = (0..16).map(event).collect();

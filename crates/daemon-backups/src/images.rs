@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_image_does_not_take_the_last_of_the_disk() {
+    fn image_leaves_reserved_disk_space() {
         let folder = tempfile::tempdir().unwrap();
         check_space(folder.path(), 1).unwrap();
         let disk = statvfs(folder.path()).unwrap();

@@ -72,7 +72,7 @@ fn retention_keeps_last_backup_pinned_backups_and_copies() {
 /// Or else a cluster would come back as it was earlier, and nothing would be backed up until the clock is
 /// there again.
 #[test]
-fn a_clock_that_was_set_back_makes_no_old_backup_the_newest() {
+fn backup_order_survives_clock_rollback() {
     let policy = BackupPolicy::default();
     let early = BackupInfo { number: 1, ..backup("mine", 900 * DAY) };
     let late = BackupInfo { number: 2, ..backup("mine", 50 * DAY) };

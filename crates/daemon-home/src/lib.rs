@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_of_others_is_no_home_and_stays_as_it_is() {
+    fn foreign_directory_is_refused_and_unchanged() {
         let dir = tempfile::tempdir().unwrap();
         fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o1777)).unwrap();
         let file = dir.path().join("file");

@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_home_has_one_holder() {
+    fn home_lock_is_exclusive() {
         let dir = tempfile::tempdir().unwrap();
         let home = Home::new(dir.path());
         assert_eq!(home.holder(), None);
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_home_at_the_same_path_is_another() {
+    fn lock_detects_recreated_home() {
         let dir = tempfile::tempdir().unwrap();
         let home = Home::new(dir.path().join("home"));
         home.prepare().unwrap();

@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn the_keys_are_made_once_and_only_ours() {
+    fn root_keys_are_created_once_and_private() {
         let (_dir, home) = home();
         let first = RootKeys::load_or_make(&home).unwrap();
         assert!(RootKeys::load_or_make(&home).unwrap().is_same(&first));

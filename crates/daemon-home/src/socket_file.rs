@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_its_own_file_is_removed() {
+    fn replaced_socket_file_is_not_removed() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("node.sock");
         let (_listener, first) = SocketFile::bind(&path, 0o600).unwrap();

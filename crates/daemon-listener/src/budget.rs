@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn unauthenticated_clients_leave_half_of_it_to_users() {
+    fn unauthenticated_clients_get_half_of_the_budget() {
         let budget = Budget::of(16 * MIB);
         let (mut unauthenticated, mut other, mut user) = (budget.join(), budget.join(), budget.join());
         unauthenticated.ask(8 * MIB, false, || false).unwrap();

@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn a_panic_costs_one_connection() {
+    fn panic_closes_only_its_connection() {
         let store = Arc::new(Buggy::default());
         let options = CreateOptions {
             name: "default".to_owned(),

@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_flood_leaves_a_few_lines_and_a_count() {
+    fn excess_log_lines_are_suppressed_and_counted() {
         let (throttle, start) = (LogLimiter::default(), Instant::now());
         let passed = (0..1000).filter(|_| throttle.pass_at(start).is_some()).count();
         assert_eq!(passed, LINES as usize);

@@ -99,7 +99,7 @@ mod tests {
     use crate::busy_wait::Activity;
 
     #[test]
-    fn a_message_that_is_expected_must_come() {
+    fn incomplete_message_times_out() {
         let (mut near, far) = UnixStream::pair().unwrap();
         let (activity, far) = (Activity::default(), Stream::new(far));
         let channel = Channel::plain(&far);

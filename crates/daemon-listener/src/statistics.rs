@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn each_kind_of_work_has_its_place() {
+    fn requests_are_counted_by_operation() {
         for (at, (work, name)) in OPERATIONS.iter().enumerate() {
             assert_eq!(*work as usize, at, "{name}");
         }

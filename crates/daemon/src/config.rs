@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn the_message_names_what_to_correct() {
+    fn config_error_names_the_mistake() {
         for (text, words) in [
             (&b"log = \"\xe4\""[..], "save it as UTF-8"),
             (b"[backups]\nretention_days = 6\n", "7 to 379"),
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_with_a_secret_must_be_the_daemons_alone() {
+    fn config_with_secret_must_be_private() {
         let bucket = "[backups.bucket]\nendpoint = \"http://localhost:9\"\nname = \"b\"\nregion = \"r\"\naccess_key_id = \"a\"\n\
                       secret_access_key = \"very secret\"\n";
         let caller = "[aws]\n[[aws.credentials]]\naccess_key = \"a\"\nsecret_key = \"very secret\"\n";

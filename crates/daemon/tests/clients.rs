@@ -28,7 +28,7 @@ fn key_created_on_one_node_is_found_on_another() {
 }
 
 #[test]
-fn a_client_that_is_turned_away_is_told_why() {
+fn rejected_client_gets_the_reason() {
     let home = TestHome::new();
     let _daemon = home.start();
     let instance = strongroom_wire::InstanceId([9; 16]);
@@ -50,7 +50,7 @@ fn a_client_that_is_turned_away_is_told_why() {
 }
 
 #[test]
-fn many_clients_at_once() {
+fn concurrent_clients_are_served() {
     const CLIENTS: usize = 300;
     let home = TestHome::new();
     let daemon = home.start();

@@ -86,7 +86,7 @@ fn sigterm_lets_calls_in_flight_end() {
 }
 
 #[test]
-fn a_log_that_was_moved_away_is_begun_anew() {
+fn log_is_reopened_after_rotation() {
     let home = TestHome::new();
     let mut daemon = home.spawn();
     let (log, moved) = (home.home.log(), home.path().join("daemon.log.1"));
@@ -103,7 +103,7 @@ fn a_log_that_was_moved_away_is_begun_anew() {
 }
 
 #[test]
-fn a_daemon_whose_log_cannot_be_written_serves_on() {
+fn daemon_serves_with_unwritable_log() {
     let home = TestHome::new();
     home.home.prepare().unwrap();
     // Every write fails, as on a full disk. After `strongroom up`, standard error goes to the same file.
@@ -135,7 +135,7 @@ fn a_path_that_no_socket_can_have_is_refused() {
 
 /// The caller discards the generated passwords, so the cluster must not exist after the next start.
 #[test]
-fn a_cluster_that_cannot_be_served_is_not_there() {
+fn failed_create_cluster_leaves_nothing() {
     let home = TestHome::new();
     // No machine has this address (RFC 5737).
     let addresses = vec![Ipv4Addr::new(192, 0, 2, 1)];
@@ -150,7 +150,7 @@ fn a_cluster_that_cannot_be_served_is_not_there() {
 
 /// A cluster that is restored can have its old name.
 #[test]
-fn a_cluster_is_not_taken_for_an_earlier_one_of_its_name_that_ended() {
+fn recreated_cluster_survives_stale_removal_marker() {
     let home = TestHome::new();
     let daemon = ClusterManager::start(&home.home).unwrap();
     // This is the state after an interrupted removal of the earlier cluster.
@@ -188,7 +188,7 @@ fn a_node_that_was_added_and_cannot_listen_leaves_no_log_open() {
 }
 
 #[test]
-fn a_port_that_somebody_took_costs_one_node_its_tcp_address_alone() {
+fn port_in_use_disables_only_tcp_of_its_node() {
     let home = TestHome::new();
     let start = || {
         let network = Network { enabled: true, port: 0, ..Network::default() };

@@ -138,7 +138,7 @@ fn client_without_shared_memory_uses_socket() {
 }
 
 #[test]
-fn garbage_in_memory_costs_only_its_sender_the_connection() {
+fn garbage_in_shared_memory_closes_only_its_connection() {
     let home = TestHome::new();
     let daemon = home.start();
     let mut good = Sharing::connect(&home, 1);

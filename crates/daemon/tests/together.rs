@@ -49,7 +49,7 @@ fn has_answer(client: &Client) -> bool {
 }
 
 #[test]
-fn requests_that_came_in_one_piece_are_answered_in_one_and_in_order() {
+fn batched_requests_get_batched_replies_in_order() {
     let home = TestHome::new();
     let _daemon = home.start();
     let mut client = Client::connect(&home.socket(0), 1);

@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_template_is_read_only_if_it_is_whole() {
+    fn truncated_template_is_refused() {
         let written = Writer(Blob::new()).number(2u64);
         let written =
             written.number(AttributeType::LABEL.0).bytes(b"a").number(AttributeType::TOKEN.0).number(true);

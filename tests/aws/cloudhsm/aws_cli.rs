@@ -27,7 +27,7 @@ fn cluster(service: &Service, name: &str) -> Value {
 
 /// The vendor's guide, by its own commands.
 #[test]
-fn from_nothing_to_a_backup() {
+fn aws_cli_creates_cluster_and_backup() {
     let service = Service::start();
     let made = aws(
         &service,

@@ -36,7 +36,7 @@ fn boto3_retries_across_daemon_crash() {
 }
 
 #[test]
-fn signed_calls() {
+fn signed_calls_are_verified() {
     let service = Service::configured(
         "[[aws.credentials]]\naccess_key = \"AKIDEXAMPLE\"\nsecret_key = \"wJalrXUtnFEMI/K7MDENG+bPxRfi\"\n\
          account = \"111122223333\"\nidentity = \"role/app\"\n",
@@ -63,7 +63,7 @@ fn signed_calls() {
 /// A script in the style of the one in the vendor's blog: it pages through a cluster's backups, the oldest first, and deletes
 /// those older than a date. Nothing in it knows of Strongroom.
 #[test]
-fn a_script_that_deletes_old_backups() {
+fn boto3_deletes_old_backups() {
     let service = Service::start();
     let cluster = service.play("active_cluster", "json").stdout().trim().to_owned();
     let backup = || service.strongroom(&["backup", "create", "--cluster", &cluster]);

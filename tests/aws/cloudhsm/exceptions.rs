@@ -48,7 +48,7 @@ fn server() -> (ApiServer, String) {
 }
 
 #[test]
-fn in_boto3() {
+fn boto3_raises_modeled_exceptions() {
     let (_server, endpoint) = server();
     for protocol in ["json", "smithy-rpc-v2-cbor"] {
         let mut program = client_at(&endpoint, python());
@@ -58,7 +58,7 @@ fn in_boto3() {
 }
 
 #[test]
-fn in_the_aws_cli() {
+fn aws_cli_prints_modeled_exceptions() {
     let (_server, endpoint) = server();
     // Its model of 2022 lacks one; it says the name anyway.
     for name in names() {
@@ -74,7 +74,7 @@ fn in_the_aws_cli() {
 }
 
 #[test]
-fn in_the_rust_sdk() {
+fn rust_sdk_returns_modeled_exceptions() {
     let (_server, endpoint) = server();
     block_on(async {
         let client = client(&endpoint);

@@ -10,7 +10,7 @@ use crate::cloudhsm::echo::Echo;
 use crate::service::{Service, client_at, python_program};
 
 #[test]
-fn in_boto3() {
+fn boto3_gets_modeled_members() {
     let config = ApiConfig { listen: SocketAddr::from(([127, 0, 0, 1], 0)), ..ApiConfig::default() };
     let server = ApiServer::start(config, vec![Arc::new(Echo::default())]).expect("a server");
     for protocol in ["json", "smithy-rpc-v2-cbor"] {

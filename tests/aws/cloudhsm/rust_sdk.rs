@@ -50,7 +50,7 @@ pub(crate) async fn wait_for_cluster(
 }
 
 #[test]
-fn lifecycle() {
+fn rust_sdk_completes_cluster_lifecycle() {
     let service = Service::start();
     block_on(live(&service));
 }

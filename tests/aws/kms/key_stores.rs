@@ -20,7 +20,7 @@ fn changed_password_does_not_lock_kmsuser() {
 
 /// KMS uses the keys of a cluster through the daemon's own proxy, and finds each fault of another one.
 #[test]
-fn external_key_stores() {
+fn external_key_stores_use_their_proxies() {
     with_proxies("external_key_stores.py");
 }
 

@@ -9,12 +9,12 @@ fn other_software_agrees_with_each_kind_of_key() {
 }
 
 #[test]
-fn keys_live_as_aws_says() {
+fn key_lifecycle_matches_aws() {
     play(&Service::start(), "life_of_keys.py", &[]);
 }
 
 #[test]
-fn calls_at_the_same_moment_agree() {
+fn concurrent_calls_are_consistent() {
     play(&Service::start(), "at_once.py", &[]);
 }
 
@@ -43,7 +43,7 @@ fn policies_decide_as_aws_documents() {
 }
 
 #[test]
-fn time_passes() {
+fn clock_fault_deletes_rotates_and_expires_keys() {
     let service = Service::configured_with("fault_plans = true\n", "");
     play(&service, "time_passes.py", &[]);
 }
@@ -56,7 +56,7 @@ fn status_shows_failing_rotation_until_it_succeeds() {
 
 /// Keys and ciphertexts outlive a crash, and a move to another machine.
 #[test]
-fn a_home_moves() {
+fn keys_survive_crash_and_copy_of_home() {
     let mut service = Service::start();
     play(&service, "before_a_move.py", &[]);
     service.crash();

@@ -9,7 +9,7 @@ use crate::kms::play;
 use crate::service::Service;
 
 #[test]
-fn the_encryption_sdk_and_the_client_for_dynamodb() {
+fn encryption_sdk_and_dynamodb_client_use_kms_keys() {
     play(&Service::start(), "software.py", &[]);
 }
 

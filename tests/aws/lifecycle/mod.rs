@@ -11,7 +11,7 @@ use strongroom_tests::output::data;
 use api::*;
 
 #[test]
-fn from_nothing_to_a_signature_and_back_from_no_hsms() {
+fn cluster_signs_again_after_deleting_all_hsms() {
     let mut daemon = daemon();
     let (id, hsms) = active(&daemon);
     make_key(&daemon, &id, "letters");

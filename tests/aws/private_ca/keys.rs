@@ -20,7 +20,7 @@ use crate::service::Service;
 const CLUSTER: &str = "aws-private-ca";
 
 #[test]
-fn even_its_crypto_user_cant_export_a_key() {
+fn ca_key_is_not_exportable() {
     let service = Service::start();
     for (algorithm, signing, secret) in [
         ("RSA_2048", "SHA256WITHRSA", A::PRIVATE_EXPONENT),

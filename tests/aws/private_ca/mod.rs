@@ -31,7 +31,7 @@ fn each_operation_follows_the_state_of_its_authority() {
 }
 
 #[test]
-fn time_passes() {
+fn clock_fault_expires_certificates_crls_and_cas() {
     pass("time_passes.py");
 }
 
@@ -71,6 +71,6 @@ fn lists_have_pages_and_limits() {
 }
 
 #[test]
-fn cbor_gives_what_json_gives() {
+fn cbor_and_json_responses_match() {
     pass("in_cbor.py");
 }

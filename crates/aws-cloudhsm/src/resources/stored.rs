@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn records_are_read_and_written_as_they_always_were() {
+    fn record_format_is_stable() {
         let cluster: ClusterRecord = decode(&value(1, CLUSTER)).unwrap();
         let written = encode(&cluster);
         assert_eq!(String::from_utf8(written).unwrap(), format!("\u{1}{CLUSTER}"));

@@ -123,7 +123,7 @@ impl Signed {
 }
 
 #[test]
-fn signed_calls() {
+fn signed_calls_are_verified() {
     let server = verifying();
     assert_eq!(Signed::default().send(&server).status, 200);
     let (caller, _) = server.echo.last();
@@ -145,7 +145,7 @@ fn signed_calls() {
 }
 
 #[test]
-fn wrongly_signed_calls() {
+fn invalid_signatures_are_refused() {
     let server = verifying();
     let flipped = |mut header: String| {
         let last = header.pop().unwrap();
@@ -255,7 +255,7 @@ fn wrongly_signed_calls() {
 
 /// Without configured credentials, the header only selects the account and the region.
 #[test]
-fn unverified_calls() {
+fn unverified_calls_get_account_and_region() {
     let server = Server::start();
     let place = |server: &Server| {
         let (caller, _) = server.echo.last();
@@ -280,7 +280,7 @@ fn unverified_calls() {
 
 /// A web page could call under its own host name, if its owner lets that resolve to 127.0.0.1.
 #[test]
-fn host_names() {
+fn unknown_host_header_is_refused() {
     let known = ApiConfig { host_names: vec!["strongroom.test".to_owned()], ..config() };
     let server = Server::with(known, Limits::default());
     for (host, admitted) in [
@@ -327,7 +327,7 @@ fn invalid_configuration_is_refused() {
 }
 
 #[test]
-fn configuration_files() {
+fn api_config_is_parsed_and_validated() {
     let read = |text: &str| serde_json::from_str::<ApiConfig>(text).map_err(|error| error.to_string());
     let whole = read(
         r#"{"listen": "127.0.0.1:0", "region": "eu-west-1", "account": "111122223333", "host_names": [],

@@ -9,7 +9,7 @@ use crate::json::expected;
 use crate::samples::samples;
 
 #[test]
-fn every_operation_with_every_member() {
+fn all_members_of_all_operations_round_trip() {
     let server = Server::start();
     for sample in samples() {
         let reply = server.cbor(sample.operation, &as_cbor(&sample.input));
@@ -22,7 +22,7 @@ fn every_operation_with_every_member() {
 
 /// Both protocols pass the same input to the operations.
 #[test]
-fn inputs_are_those_of_json() {
+fn cbor_and_json_inputs_match() {
     let server = Server::start();
     for sample in samples() {
         server.json(sample.operation, &sample.input);
@@ -33,7 +33,7 @@ fn inputs_are_those_of_json() {
 }
 
 #[test]
-fn instants_have_tag_1() {
+fn timestamps_have_tag_1() {
     let server = Server::start();
     let reply = server.cbor("DescribeClusters", &as_cbor(&json!({"MaxResults": 1}))).cbor();
     let member = |map: &Cbor, name: &str| {
@@ -50,7 +50,7 @@ fn instants_have_tag_1() {
 
 /// The Java client sends maps, lists and texts without their lengths.
 #[test]
-fn indefinite_lengths() {
+fn indefinite_lengths_are_accepted() {
     let server = Server::start();
     let mut body = vec![0xbf, 0x67];
     body.extend(b"Filters");
@@ -75,7 +75,7 @@ fn indefinite_lengths() {
 }
 
 #[test]
-fn each_exception() {
+fn all_exceptions_are_serialized() {
     let server = Server::start();
     for (exception, name, status) in exceptions("What is wrong.") {
         *server.echo.refuse.lock().unwrap() = Some(exception);

@@ -73,7 +73,7 @@ fn the_largest_body_is_read() {
 }
 
 #[test]
-fn heads_have_a_limit() {
+fn oversized_headers_are_refused() {
     let server = Server::start();
     let long = format!("X-Long: {}\r\n", "a".repeat(64 * 1024));
     assert_eq!(server.send(&json_request("DescribeClusters", b"{}", &long)).status, 431);
@@ -84,7 +84,7 @@ fn heads_have_a_limit() {
 
 /// Each byte comes before a timeout between two bytes could end.
 #[test]
-fn slow_heads_and_bodies_end() {
+fn slow_headers_and_bodies_time_out() {
     let server = impatient(Duration::from_millis(500));
     let request = json_request("DescribeClusters", b"{}                    ", "");
     let body_begins = request.len() - 22;
@@ -107,7 +107,7 @@ fn slow_heads_and_bodies_end() {
 /// When idle connections use up the limit, further clients get the status 503, until the idle ones are
 /// closed.
 #[test]
-fn too_many_connections() {
+fn excess_connection_gets_503() {
     // The idle connections must outlast a stall of a busy machine.
     let server = impatient(Duration::from_secs(4));
     let idle: Vec<_> = (0..8).map(|_| server.connect()).collect();
@@ -121,7 +121,7 @@ fn too_many_connections() {
 }
 
 #[test]
-fn requests_in_pieces_and_in_rows() {
+fn fragmented_and_pipelined_requests_are_served() {
     let server = Server::start();
     let request = json_request("DescribeClusters", b"{\"MaxResults\": 1}", "");
     let mut stream = server.connect();
@@ -151,7 +151,7 @@ fn requests_in_pieces_and_in_rows() {
 
 /// Requests with two lengths, or with a length and chunks, are used to smuggle requests past a proxy.
 #[test]
-fn ambiguous_lengths() {
+fn ambiguous_content_length_is_refused() {
     let server = Server::start();
     let mut stream = server.connect();
     let two = "POST / HTTP/1.1\r\nHost: localhost\r\nX-Amz-Target: BaldrApiService.DescribeClusters\r\n\
@@ -173,7 +173,7 @@ fn ambiguous_lengths() {
 
 /// A call continues after its client has closed the connection.
 #[test]
-fn a_client_that_leaves() {
+fn server_survives_disconnect_during_call() {
     let server = Server::start();
     *server.echo.slow.lock().unwrap() = Duration::from_millis(200);
     let mut stream = server.connect();

@@ -19,7 +19,7 @@ fn attempt(server: &Server, number: u32, operation: &str, input: &Value, id: &st
 }
 
 #[test]
-fn a_change_is_made_once() {
+fn retried_change_is_applied_once() {
     let server = Server::start();
     let first = attempt(&server, 1, "CreateCluster", &input(), "one");
     for number in 2..4 {
@@ -44,7 +44,7 @@ fn a_change_is_made_once() {
 
 /// Tests replace the function that makes the ids, so all calls have one.
 #[test]
-fn first_attempts_are_made_whatever_their_id() {
+fn first_attempt_is_never_deduplicated() {
     let server = Server::start();
     for count in 1..4 {
         attempt(&server, 1, "CreateCluster", &input(), "one");
@@ -63,7 +63,7 @@ fn first_attempts_are_made_whatever_their_id() {
 }
 
 #[test]
-fn a_failure_is_tried_again() {
+fn failed_call_is_executed_on_retry() {
     let server = Server::start();
     *server.echo.refuse.lock().unwrap() = Some(errors::internal("The disk is full."));
     assert_eq!(attempt(&server, 1, "CreateCluster", &input(), "one").status, 500);

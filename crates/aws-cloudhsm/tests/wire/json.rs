@@ -58,7 +58,7 @@ pub(crate) fn expected(operation: &str) -> Value {
 }
 
 #[test]
-fn every_operation_with_every_member() {
+fn all_members_of_all_operations_round_trip() {
     let server = Server::start();
     assert_eq!(samples().len(), 18);
     for sample in samples() {
@@ -102,7 +102,7 @@ fn absent_and_unknown_members_are_tolerated() {
 }
 
 #[test]
-fn each_exception() {
+fn all_exceptions_are_serialized() {
     let server = Server::start();
     for (exception, name, status) in exceptions("What is wrong: \"ü\".") {
         *server.echo.refuse.lock().unwrap() = Some(exception);

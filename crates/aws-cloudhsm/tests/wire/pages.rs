@@ -42,7 +42,7 @@ fn lists_end_without_a_token() {
 
 /// A token is valid only for its list, and only without any change.
 #[test]
-fn tokens_of_another_list() {
+fn next_token_of_another_list_is_refused() {
     let server = Server::start();
     let request = json!({"MaxResults": 2, "SortAscending": true});
     let token = server.json("DescribeBackups", &request).json()["NextToken"].as_str().unwrap().to_owned();

@@ -25,7 +25,7 @@ fn damage(body: &mut Vec<u8>, random: &mut StdRng) {
 }
 
 #[test]
-fn damaged_bodies() {
+fn server_survives_mutated_bodies() {
     let seed: u64 = std::env::var("SEED").map_or(1, |seed| seed.parse().expect("SEED is a number"));
     let mut random = StdRng::seed_from_u64(seed);
     let server = Server::start();

@@ -23,7 +23,7 @@ fn element(reply: &Reply, name: &str) -> String {
 }
 
 #[test]
-fn callers_learn_who_they_are() {
+fn get_caller_identity_returns_the_caller() {
     let server = Server::start();
     let call = "Action=GetCallerIdentity&Version=2011-06-15";
     let signed = "Authorization: AWS4-HMAC-SHA256 Credential=111122223333/20261222/eu-west-1/sts/aws4_request, \

@@ -243,7 +243,7 @@ fn a_policy_has_at_most_32_kilobytes() {
 }
 
 #[test]
-fn the_policy_of_ram_is_not_the_keys() {
+fn put_key_policy_refuses_aws_ram() {
     let kms = empty_kms();
     let key = key(&kms, &[]);
     let request = |name: &str| json!({"KeyId": key, "PolicyName": name, "Policy": policy(&[statement("Allow", OWNER, "*", json!({}))])});
@@ -280,7 +280,7 @@ fn a_key_in_the_wrong_state_is_named() {
 }
 
 #[test]
-fn an_alias_is_what_the_request_calls_the_key() {
+fn alias_is_parsed_from_key_id() {
     for (name, alias) in [
         ("alias/a", Some("alias/a")),
         ("alias/my-alias/a", Some("alias/my-alias/a")),

@@ -186,7 +186,7 @@ fn a_change_in_another_region_has_a_record_there() {
 }
 
 #[test]
-fn records_of_what_kms_does_by_itself() {
+fn service_events_are_recorded() {
     let place = KeyPlace::new(&"111122223333".parse().unwrap(), &"us-west-2".parse().unwrap(), KEY);
     let rotation = of_kms(&place, "RotateKey", Timestamp::from_millis(0));
     let synchronization = of_kms(&place, "SynchronizeMultiRegionKey", Timestamp::from_millis(0));

@@ -344,7 +344,7 @@ fn without_credentials_the_access_key_is_the_account() {
 }
 
 #[test]
-fn instants() {
+fn x_amz_date_is_parsed_strictly() {
     for (text, right) in [
         ("19700101T000000Z", Some(0)),
         ("20000229T120000Z", Some(951_825_600)),

@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn patterns() {
+    fn wildcards_match_whole_text() {
         for (pattern, text, fits) in [
             ("abc", "abc", true),
             ("abc", "abcd", false),
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn variables() {
+    fn policy_variables_are_substituted_literally() {
         let value_of = |name: &str| (name == "aws:username").then(|| "a*n".to_owned());
         let read = |text| Pattern::with_variables(text, value_of);
         for (pattern, text, fits) in [

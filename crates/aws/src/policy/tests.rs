@@ -83,7 +83,7 @@ fn denials_win_and_lists_can_be_negated() {
 }
 
 #[test]
-fn conditions() {
+fn condition_operators_are_evaluated() {
     let ann = caller("111111111111", Some("user/ann"));
     for (condition, holds) in [
         (r#"{"StringEquals":{"kms:EncryptionContext:Shop":"north"}}"#, true),
@@ -371,7 +371,7 @@ fn principals_are_accounts_users_and_roles() {
 /// AWS IAM User Guide, "Amazon Resource Names (ARNs)": a partition is a group of regions, and an account is
 /// in one of them.
 #[test]
-fn nobody_calls_from_another_partition() {
+fn principal_of_another_partition_never_matches() {
     for (partition, region, is_own) in [
         ("aws", "us-east-1", true),
         ("aws", "cn-north-1", false),

@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn authorities_are_read_as_editors_save_them() {
+    fn ca_file_accepts_bom_and_crlf() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("ca.pem");
         let pem = to_pem(PemKind::Certificate, &[0x30, 0]);

@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_is_asked_again_before_its_credentials_expire() {
+    fn credential_process_runs_again_before_expiry() {
         let dir = tempfile::tempdir().unwrap();
         let answer = dir.path().join("the answer");
         let config = format!("[default]\ncredential_process = cat \"{}\"\n", answer.display());
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn a_web_identity_lends_credentials_until_they_expire() {
+    fn web_identity_credentials_are_cached_until_expiry() {
         let dir = tempfile::tempdir().unwrap();
         let token = dir.path().join("token");
         fs::write(&token, "the-token\n").unwrap();

@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_that_cannot_be_noted_is_not_given_out() {
+    fn address_is_not_assigned_if_saving_fails() {
         let (_dir, home) = home();
         let network = Network { port: 0, ..Network::default() };
         let addresses = open(&home, network.clone());

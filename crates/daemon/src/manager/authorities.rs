@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn an_authority_that_is_exposed_damaged_or_anothers_is_refused() {
+    fn exposed_damaged_or_foreign_ca_is_refused() {
         let (_dir, home) = home();
         let root = SealingKey::generate();
         Authorities::new(&home, &root).customer().unwrap();

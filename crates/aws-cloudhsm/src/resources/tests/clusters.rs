@@ -287,7 +287,7 @@ fn each_subnet_has_a_zone_of_its_own_and_keeps_it() {
 }
 
 #[test]
-fn pages_of_clusters_are_whole_though_clusters_come_and_go() {
+fn describe_clusters_pages_survive_concurrent_changes() {
     let world = World::with(ResourceConfig { clusters_per_account: 100, ..ResourceConfig::default() });
     let ids: Vec<_> = (0..7)
         .map(|_| {

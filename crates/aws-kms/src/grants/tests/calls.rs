@@ -123,7 +123,7 @@ fn a_dry_run_changes_nothing() {
 }
 
 #[test]
-fn lists_have_what_their_filters_say() {
+fn list_grants_applies_filters() {
     let (kms, key) = kms();
     let mine = create(&kms, &key, json!({"GranteePrincipal": OWNER, "Name": "mine"}));
     let theirs: BTreeSet<_> = (0..5).map(|_| create(&kms, &key, json!({}))).collect();

@@ -1,5 +1,5 @@
-//! Reads what clients of the AWS APIs may send, as the daemon does before it calls an operation. `tests/workspace/fuzz.rs` runs this
-//! without a fuzzer.
+//! Reads what clients of the AWS APIs may send, as the daemon does before it calls an operation.
+//! `tests/workspace/fuzz.rs` runs this without a fuzzer.
 
 use strongroom_aws::{Exception, Protocol};
 

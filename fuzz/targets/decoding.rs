@@ -1,5 +1,5 @@
-//! Decodes what a client or node may send: frames, messages and attributes. `tests/workspace/fuzz.rs` runs this without a
-//! fuzzer.
+//! Decodes what a client or node may send: frames, messages and attributes. `tests/workspace/fuzz.rs` runs
+//! this without a fuzzer.
 
 #![allow(dead_code, reason = "each target uses a part")]
 

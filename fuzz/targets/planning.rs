@@ -1,4 +1,5 @@
-//! Reads any bytes as a fault plan, and applies it to calls. `tests/workspace/fuzz.rs` runs this without a fuzzer.
+//! Reads any bytes as a fault plan, and applies it to calls. `tests/workspace/fuzz.rs` runs this without a
+//! fuzzer.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Reads files and texts that users give: key policies, PEM files, and tokens of SoftHSM. `tests/workspace/fuzz.rs` runs this without a
-//! fuzzer.
+//! Reads files and texts that users give: key policies, PEM files, and tokens of SoftHSM.
+//! `tests/workspace/fuzz.rs` runs this without a fuzzer.
 
 use std::fs;
 

@@ -122,8 +122,8 @@ impl Session {
         self.read_write
     }
 
-    /// Sends a request of this session to a node. The slot's cache learns the objects in the answer. `long_data` and
-    /// `destination` are as in [`SendOptions`].
+    /// Sends a request of this session to a node. The slot's cache learns the objects in the answer.
+    /// `long_data` and `destination` are as in [`SendOptions`].
     ///
     /// # Errors
     ///

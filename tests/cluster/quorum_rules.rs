@@ -1,5 +1,6 @@
 //! Every rule for quorums (docs/attacks.md A31), by the command line, with keys and
-//! signatures by OpenSSL. `tests/command/transcripts` has the plain cases: `quorum`, `approvals` and `key_quorum`.
+//! signatures by OpenSSL. `tests/command/transcripts` has the plain cases: `quorum`, `approvals` and
+//! `key_quorum`.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

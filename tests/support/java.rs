@@ -1,4 +1,5 @@
-//! Java 17's SunPKCS11 with keys in a cluster: `keytool`, `jarsigner` and the programs in `tests/clients/java`.
+//! Java 17's SunPKCS11 with keys in a cluster: `keytool`, `jarsigner` and the programs in
+//! `tests/clients/java`.
 
 use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -45,7 +46,8 @@ impl<'a> Java<'a> {
         Self { cluster, configuration }
     }
 
-    /// One of the programs in `tests/clients/java`, with the provider's configuration and the PIN as first arguments.
+    /// One of the programs in `tests/clients/java`, with the provider's configuration and the PIN as first
+    /// arguments.
     ///
     /// # Panics
     ///

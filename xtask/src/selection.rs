@@ -122,7 +122,8 @@ pub(crate) fn covers(path: &str, file: &str) -> bool {
     path.strip_prefix('*').map_or_else(|| file.starts_with(path), |end| file.ends_with(end))
 }
 
-/// Returns the pattern for the tests that a file in `tests/` belongs to: those of its module, or else those of its program.
+/// Returns the pattern for the tests that a file in `tests/` belongs to: those of its module, or else those
+/// of its program.
 fn end_to_end_tests_of(file: &str) -> Option<String> {
     let (program, rest) = file.strip_prefix("tests/")?.split_once('/')?;
     let folder = root().join("tests").join(program);

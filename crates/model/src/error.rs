@@ -173,7 +173,8 @@ impl Error {
         Self { is_verbatim: true, ..Self::new(code, message) }
     }
 
-    /// Returns whether the error means that the cluster doesn't have an object, or that the user can't see it.
+    /// Returns whether the error means that the cluster doesn't have an object, or that the user can't see
+    /// it.
     pub fn is_missing_object(&self) -> bool {
         matches!(self.code, ReturnCode::KEY_HANDLE_INVALID | ReturnCode::OBJECT_HANDLE_INVALID)
     }

@@ -148,6 +148,7 @@ pub enum CallVerdict {
     Begins,
     /// The function returns this error.
     Fails(Error),
-    /// A fault takes time, or may stop the node. So the module gets the facts first, and then asks for the [`CallQuery::Rest`].
+    /// A fault takes time, or may stop the node. So the module gets the facts first, and then asks for the
+    /// [`CallQuery::Rest`].
     Waits(u64),
 }

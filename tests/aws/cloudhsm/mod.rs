@@ -1,7 +1,7 @@
 //! The AWS API by real clients: boto3, Debian's `awscli` and the crate `aws-sdk-cloudhsmv2`.
 //!
-//! What each wire protocol does with every single member is in `crates/aws-cloudhsm/tests`, where the operations in memory
-//! are from, too.
+//! What each wire protocol does with every single member is in `crates/aws-cloudhsm/tests`, where the
+//! operations in memory are from, too.
 
 mod aws_cli;
 mod boto3;

@@ -1,4 +1,5 @@
-//! Node with keys in a cluster: `graphene-pk11`, as npm has it. The program is `tests/clients/graphene/with_graphene.js`.
+//! Node with keys in a cluster: `graphene-pk11`, as npm has it. The program is
+//! `tests/clients/graphene/with_graphene.js`.
 
 use std::path::Path;
 use std::process::Command;

@@ -1,5 +1,5 @@
-//! Cases as `tests/pkcs11/profiles` has them: a call a line, its arguments, `=>`, the return value without `CKR_`, and what
-//! comes out. `$Name` stands for a value that an earlier line gave, or that this line gives.
+//! Cases as `tests/pkcs11/profiles` has them: a call a line, its arguments, `=>`, the return value without
+//! `CKR_`, and what comes out. `$Name` stands for a value that an earlier line gave, or that this line gives.
 
 use std::fs;
 use std::path::Path;

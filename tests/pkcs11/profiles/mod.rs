@@ -1,5 +1,5 @@
-//! The conformance cases of PKCS #11 Profiles 3.2: what `tests/pkcs11/profiles` has of them, played through the 3.2 interface
-//! of the module. Their section 5.1 says which values may differ.
+//! The conformance cases of PKCS #11 Profiles 3.2: what `tests/pkcs11/profiles` has of them, played through
+//! the 3.2 interface of the module. Their section 5.1 says which values may differ.
 
 mod case;
 mod names;

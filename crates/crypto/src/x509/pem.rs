@@ -60,7 +60,8 @@ pub fn from_pem(kind: PemKind, text: &str) -> Result<Vec<u8>> {
     Err(refused(why))
 }
 
-/// Returns whether a character may stand around a PEM block. Files that are joined can each have a byte order mark.
+/// Returns whether a character may stand around a PEM block. Files that are joined can each have a byte order
+/// mark.
 pub fn is_blank(character: char) -> bool {
     character.is_whitespace() || character == '\u{feff}'
 }

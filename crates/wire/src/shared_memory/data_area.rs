@@ -108,12 +108,14 @@ impl SharedMemoryChannel {
         len <= most
     }
 
-    /// Returns how much of the data area can be in use. The node touches no more, since that would take memory.
+    /// Returns how much of the data area can be in use. The node touches no more, since that would take
+    /// memory.
     pub(super) fn max_data(&self) -> usize {
         if self.inbox == REQUESTS { self.data_area.allowed } else { DATA_CAPACITY }
     }
 
-    /// Returns how much of the data area the node may wipe. After its answer, the data there is the client's to read.
+    /// Returns how much of the data area the node may wipe. After its answer, the data there is the client's
+    /// to read.
     pub(super) fn unanswered_data(&self) -> usize {
         let is_unanswered = self.has_message() || self.data_area.unread > 0 || self.data_area.to_answer > 0;
         if is_unanswered { self.max_data() } else { 0 }

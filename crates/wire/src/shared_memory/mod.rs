@@ -266,7 +266,8 @@ impl SharedMemoryChannel {
         }
     }
 
-    /// Stops reading for good, after a timeout. An unread message is wiped, and the other end wipes later ones.
+    /// Stops reading for good, after a timeout. An unread message is wiped, and the other end wipes later
+    /// ones.
     pub fn abandon(&self) {
         self.memory.word(self.inbox, Word::Abandoned).store(1, Ordering::SeqCst);
         if self.has_message() || !self.unread.is_empty() {
@@ -287,8 +288,8 @@ impl SharedMemoryChannel {
 }
 
 impl Drop for SharedMemoryChannel {
-    /// The node's end wipes a request that it hasn't answered, because the client may keep the memory. The client's
-    /// end wipes nothing: in a forked child, the messages are the parent's.
+    /// The node's end wipes a request that it hasn't answered, because the client may keep the memory. The
+    /// client's end wipes nothing: in a forked child, the messages are the parent's.
     fn drop(&mut self) {
         if self.inbox == REQUESTS {
             self.memory.wipe_message(REQUESTS, self.unanswered_data());

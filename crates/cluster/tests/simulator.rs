@@ -87,6 +87,15 @@ fn no_seed_breaks_an_invariant() {
     }
 }
 
+/// The client sends a password that is wrong by the node's state, but that another machine has just set.
+#[test]
+fn login_accepts_new_password_after_node_catches_up() {
+    let mut occurred = false;
+    let settings = Settings { trace: true, ..Settings::default() };
+    run(52_347, &settings, &mut |line| occurred |= line.contains("by the wrong password: ok")).unwrap();
+    assert!(occurred, "the steps of this seed have changed: find another with such a login");
+}
+
 #[test]
 fn planted_faults_are_found() {
     for planted in Planted::ALL {

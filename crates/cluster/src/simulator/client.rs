@@ -52,7 +52,7 @@ pub(super) struct Client {
 pub(super) struct Conn {
     pub(super) connection: Connection,
     /// The login that the node last accepted.
-    pub(super) speaks_for: Option<Login>,
+    pub(super) attached_login: Option<Login>,
 }
 
 /// An answer, with the state that determines whether it's correct.
@@ -142,21 +142,21 @@ impl World {
             None => {
                 let connection =
                     node.connect(&client.hello).map_err(|error| format!("no connection: {error}"))?.0;
-                Conn { connection, speaks_for: None }
+                Conn { connection, attached_login: None }
             }
         };
         let conn = client.connections.entry(node.id()).or_insert(conn);
         let number = |login: &Option<Login>| login.as_ref().map(|login| login.number);
         // Without an attached login, the connection's last login applies.
         let attach = match &client.login {
-            _ if number(&client.login) == number(&conn.speaks_for) || !attaches => None,
+            _ if number(&client.login) == number(&conn.attached_login) || !attaches => None,
             Some(login) => Some(Attach::Ticket(login.ticket.clone())),
             None => Some(Attach::Nobody),
         };
         if attach.is_some() {
-            conn.speaks_for = client.login.clone().filter(|login| login.ticket.expires > now);
+            conn.attached_login = client.login.clone().filter(|login| login.ticket.expires > now);
         }
-        let claimed = conn.speaks_for.is_some() || matches!(attach, Some(Attach::Ticket(_)));
+        let claimed = conn.attached_login.is_some() || matches!(attach, Some(Attach::Ticket(_)));
         // A node that has missed changes can't know whether a login has ended.
         let missed = |login: &Login| {
             let key = RecordKey::User(login.role, login.user.clone());
@@ -165,7 +165,7 @@ impl World {
                 || coordinator
                     .is_some_and(|coordinator| coordinator.first_stale_record(node.id(), &[key]).is_some())
         };
-        let in_doubt = conn.speaks_for.as_ref().is_some_and(missed);
+        let in_doubt = conn.attached_login.as_ref().is_some_and(missed);
         let only_reads = request.is_idempotent();
         let envelope = Envelope { attach, session, extras: extras.map(Box::new), request };
         let reply = conn.connection.handle(envelope);
@@ -174,10 +174,10 @@ impl World {
             view = View::late(&*self.library.content(&state)?, node);
         }
         let holds_in =
-            |view: &View| conn.speaks_for.as_ref().is_some_and(|login| login.holds(instance, view));
+            |view: &View| conn.attached_login.as_ref().is_some_and(|login| login.holds(instance, view));
         let holds = holds_in(&view);
         let holds_later = late.as_ref().filter(|_| is_unsure && !only_reads).map_or(holds, holds_in);
-        let is_right = if is_unsure && conn.speaks_for.is_some() {
+        let is_right = if is_unsure && conn.attached_login.is_some() {
             !reply.detached || connected && !(holds && holds_later)
         } else {
             reply.detached == (claimed && !holds && !in_doubt)
@@ -186,9 +186,9 @@ impl World {
             return Err(format!("the node says detached: {}, which is wrong", reply.detached));
         }
         if reply.detached {
-            (client.login, conn.speaks_for) = (None, None);
+            (client.login, conn.attached_login) = (None, None);
         }
-        let who = conn.speaks_for.clone().filter(|_| holds || holds_later);
+        let who = conn.attached_login.clone().filter(|_| holds || holds_later);
         let healthy = healthy && self.is_healthy(node.id());
         if healthy && reply.readiness != Readiness::Ready {
             return Err(format!("a node that has everything calls itself {:?}", reply.readiness));

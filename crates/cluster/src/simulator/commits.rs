@@ -100,8 +100,12 @@ impl World {
         let password = Blob::from(PASSWORDS[at].0.as_bytes());
         let answer =
             self.ask(client, node, None, Request::InitToken { password, label: "again".to_owned() })?;
-        let expected_operation =
-            ExpectedOperation::LogIn { node: node.id(), role: Role::Admin, user: &officer, right };
+        let expected_operation = ExpectedOperation::LogIn {
+            node: node.id(),
+            role: Role::Admin,
+            user: &officer,
+            hashes: self.hashes_of(at),
+        };
         self.judge(&answer, &expected_operation, false)?;
         let action = Action::new("init token", format!("{}, {right}", self.doing));
         let action = action.ended(answer.word(), self.outcome(answer.is_ok()));

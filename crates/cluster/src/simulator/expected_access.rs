@@ -16,8 +16,9 @@ const LOCKED_CLOUDHSM: u32 = 6;
 /// An operation that needs permission. The numbers count approvals.
 #[derive(Clone, Debug)]
 pub(super) enum ExpectedOperation<'a> {
-    /// Logging in with a right or a wrong password.
-    LogIn { node: NodeId, role: Role, user: &'a UserName, right: bool },
+    /// Logging in with the password that has these hashes. Whether it's right depends on the view: a node
+    /// can catch up with a change of the password during the request.
+    LogIn { node: NodeId, role: Role, user: &'a UserName, hashes: BTreeSet<String> },
     /// An operation that needs any login.
     AnyLogin,
     /// Creating a key.
@@ -39,9 +40,10 @@ impl View {
     pub(super) fn allows(&self, who: Option<&Login>, expected_operation: &ExpectedOperation<'_>) -> bool {
         let crypto_user = who.filter(|login| login.role == Role::CryptoUser).map(|login| &login.user);
         match expected_operation {
-            ExpectedOperation::LogIn { node, role, user, right } => {
+            ExpectedOperation::LogIn { node, role, user, hashes } => {
                 let limit = if self.profile() == Profile::CloudHsm { LOCKED_CLOUDHSM } else { LOCKED };
-                *right && self.user(*role, user).is_some() && self.count(*node, *role, user) < limit
+                self.user(*role, user).is_some_and(|user| hashes.contains(&user.password))
+                    && self.count(*node, *role, user) < limit
             }
             ExpectedOperation::AnyLogin => who.is_some(),
             ExpectedOperation::Make => crypto_user.is_some(),

@@ -3,6 +3,7 @@
 //! Most users are created and changed by committing what a node would commit, which needs no officer's login. All hashes have
 //! the lowest cost, since others take too long for thousands of steps.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use strongroom_model::{Blob, Profile, ReturnCode, Role, Service, UserName};
@@ -71,7 +72,8 @@ impl World {
             earlier_login => earlier_login,
         };
         let answer = self.ask(client, node, Some(Extras { earlier_login, ..Extras::default() }), request)?;
-        let expected_operation = ExpectedOperation::LogIn { node: node.id(), role, user: &user, right };
+        let expected_operation =
+            ExpectedOperation::LogIn { node: node.id(), role, user: &user, hashes: self.hashes_of(at) };
         let counts = answer.view.count(node.id(), role, &user) > 0;
         self.judge(
             &answer,
@@ -118,7 +120,7 @@ impl World {
         };
         let speaker = &mut self.clients[client];
         if let Some(conn) = speaker.connections.get_mut(&node.id()) {
-            conn.speaks_for = Some(login.clone());
+            conn.attached_login = Some(login.clone());
         }
         (speaker.login, speaker.earlier_login) = (Some(login), EarlierLogin::MayHold);
         let reset = Effect::Reset(place, role, user);
@@ -137,7 +139,7 @@ impl World {
             (speaker.login, speaker.earlier_login) = (None, EarlierLogin::Ended);
             speaker.logged_out = self.disk.state().0;
             if let Some(conn) = speaker.connections.get_mut(&node.id()) {
-                conn.speaks_for = None;
+                conn.attached_login = None;
             }
             answer.who.iter().try_for_each(|login| self.show_ended_ticket(client, login))?;
         }
@@ -287,6 +289,11 @@ impl World {
         let hash = PASSWORDS[password].1.to_owned();
         self.hashes.insert(hash.clone(), password);
         hash
+    }
+
+    /// Returns the known hashes of one of [`PASSWORDS`].
+    pub(super) fn hashes_of(&self, password: usize) -> BTreeSet<String> {
+        self.hashes.iter().filter(|(_, at)| **at == password).map(|(hash, _)| hash.clone()).collect()
     }
 
     pub(super) fn some_name(&mut self, role: Role) -> UserName {

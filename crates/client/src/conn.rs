@@ -233,7 +233,7 @@ impl std::fmt::Debug for Conn {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self { node, attached_login, broken, .. } = self;
         let mut shown = f.debug_struct("Conn");
-        shown.field("node", node).field("speaks_for", attached_login).field("broken", broken);
+        shown.field("node", node).field("attached_login", attached_login).field("broken", broken);
         shown.finish_non_exhaustive()
     }
 }

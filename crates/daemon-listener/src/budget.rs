@@ -58,21 +58,21 @@ impl Share<'_> {
     pub(crate) fn ask(
         &mut self,
         size: usize,
-        speaks_for_user: bool,
+        is_authenticated: bool,
         is_closed: impl Fn() -> bool,
     ) -> io::Result<()> {
-        self.ask_within(PATIENCE, size, speaks_for_user, is_closed)
+        self.ask_within(PATIENCE, size, is_authenticated, is_closed)
     }
 
     fn ask_within(
         &mut self,
         patience: Duration,
         size: usize,
-        speaks_for_user: bool,
+        is_authenticated: bool,
         is_closed: impl Fn() -> bool,
     ) -> io::Result<()> {
         let Some(more) = counted(size).checked_sub(self.held).filter(|more| *more > 0) else { return Ok(()) };
-        let max = if speaks_for_user { self.budget.max } else { self.budget.max / UNAUTHENTICATED };
+        let max = if is_authenticated { self.budget.max } else { self.budget.max / UNAUTHENTICATED };
         let deadline = Instant::now() + patience;
         let mut used = self.budget.used.lock();
         while *used + more > max {

@@ -149,13 +149,13 @@ impl<'a> Channel<'a> {
 
     /// Puts the data from the data area into the request that came with it. Gives a user who sends long data
     /// room there.
-    pub(crate) fn add_data(&self, request: &mut Request, speaks_for_user: bool) -> io::Result<()> {
+    pub(crate) fn add_data(&self, request: &mut Request, is_authenticated: bool) -> io::Result<()> {
         let Some(memory_channel) = self.memory_channel.get() else { return Ok(()) };
         let mut memory_channel = memory_channel.borrow_mut();
         if let Some(data) = memory_channel.take_data(None)? {
             fill_last_data(request.last_data(), data)?;
         }
-        if let Some(data) = request.last_data().filter(|data| speaks_for_user && data.len() >= LONG) {
+        if let Some(data) = request.last_data().filter(|data| is_authenticated && data.len() >= LONG) {
             memory_channel.make_data_room(data.len());
         }
         Ok(())

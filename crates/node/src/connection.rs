@@ -48,7 +48,7 @@ impl Connection {
     }
 
     /// Returns whether a user was logged in at the last request.
-    pub fn speaks_for_user(&self) -> bool {
+    pub fn is_authenticated(&self) -> bool {
         self.principal.is_some()
     }
 

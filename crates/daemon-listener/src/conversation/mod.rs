@@ -169,7 +169,7 @@ impl Conversation<'_> {
                     return Ok(());
                 }
             }
-            let Some(request) = self.next_request(connection.speaks_for_user())? else { return Ok(()) };
+            let Some(request) = self.next_request(connection.is_authenticated())? else { return Ok(()) };
             let is_observers = is_observers(&request.message);
             let is_full = self.out.len() > MAX_DUE || self.long_data.is_some();
             if is_full || is_observers || !request.message.request.may_be_batched() {
@@ -197,7 +197,7 @@ impl Conversation<'_> {
     }
 
     /// Waits for a request. Returns `None` if the client has closed the connection.
-    fn next_request(&mut self, speaks_for_user: bool) -> Result<Option<Numbered<Envelope>>, Ended> {
+    fn next_request(&mut self, is_authenticated: bool) -> Result<Option<Numbered<Envelope>>, Ended> {
         // When memory for messages is short, large buffers are freed, except those with unsent replies.
         if self.share.note(self.frames.size() + self.out.capacity()) && self.out.is_empty() {
             self.frames.shrink();
@@ -206,7 +206,7 @@ impl Conversation<'_> {
         }
         self.reader.await_message();
         let kept = self.out.capacity();
-        let ask = |size| self.share.ask(size + kept, speaks_for_user, || self.guard.is_closed());
+        let ask = |size| self.share.ask(size + kept, is_authenticated, || self.guard.is_closed());
         let Some(body) = self.frames.next_asking(&mut self.reader, limits::MAX_FRAME, ask)? else {
             return Ok(None);
         };
@@ -221,7 +221,7 @@ impl Conversation<'_> {
             return Err(Ended::Broken);
         }
         let mut request = request?;
-        self.channel.add_data(&mut request.message.request, speaks_for_user)?;
+        self.channel.add_data(&mut request.message.request, is_authenticated)?;
         Ok(Some(request))
     }
 

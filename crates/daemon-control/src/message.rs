@@ -15,7 +15,7 @@ use super::trouble::ClusterTroubles;
 pub use strongroom_cluster::Certificates as ClusterCertificates;
 
 /// The version of these messages. A command and a daemon with different versions return an error.
-pub(crate) const VERSION: u16 = 10;
+pub(crate) const VERSION: u16 = 11;
 /// The greatest length of a request, in bytes. Responses can have the length of a frame, because they list
 /// thousands of backups.
 pub(crate) const MAX_REQUEST: usize = 1024 * 1024;

@@ -82,7 +82,8 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     }
     let aws = Aws::start(&manager, aws)?;
     let xks = config.xks.map(|xks| xks.start(&manager)).transpose()?;
-    let monitors = Arc::new(Monitors::new(&manager, aws.services()));
+    manager.host(aws.services());
+    let monitors = Arc::new(Monitors::new(&manager));
     monitors.resume_console();
     let metrics = config.metrics.map(|metrics| metrics.listen);
     monitors.start(None, metrics).map_err(|error| ServeError::Config {

@@ -16,12 +16,13 @@ use crate::manager::ClusterManager;
 /// The clusters of a daemon, and the records of the customers' clusters.
 pub(crate) struct KmsClusters {
     manager: Arc<ClusterManager>,
-    resources: Arc<ResourceManager>,
+    /// `None` while the CloudHSM API isn't served.
+    resources: Option<Arc<ResourceManager>>,
 }
 
 impl KmsClusters {
-    pub(crate) fn new(manager: &Arc<ClusterManager>, resources: &Arc<ResourceManager>) -> Self {
-        Self { manager: Arc::clone(manager), resources: Arc::clone(resources) }
+    pub(crate) fn new(manager: &Arc<ClusterManager>, resources: Option<&Arc<ResourceManager>>) -> Self {
+        Self { manager: Arc::clone(manager), resources: resources.cloned() }
     }
 }
 
@@ -33,7 +34,7 @@ impl Clusters for KmsClusters {
     fn find(&self, account: &AccountId, region: &Region, id: &str) -> Option<CustomerCluster> {
         let caller = Caller::new(account.clone(), region.clone(), "");
         let input = DescribeClustersInput::one(id.parse().ok()?);
-        let clusters = self.resources.describe_clusters(&caller, input).ok()?.items;
+        let clusters = self.resources.as_ref()?.describe_clusters(&caller, input).ok()?.items;
         let cluster = clusters.into_iter().find(|cluster| cluster.state != ClusterState::Deleted)?;
         let active = cluster.hsms.iter().filter(|hsm| hsm.state == HsmState::Active);
         let zones =

@@ -4,6 +4,7 @@ mod config;
 mod data_plane;
 mod error;
 mod kms;
+mod opening;
 mod records;
 mod service_clusters;
 mod xks;
@@ -15,8 +16,6 @@ use std::time::Duration;
 
 use strongroom_aws::{ApiServer, Clock, HostedService, Service, SystemClock, Timestamp};
 use strongroom_aws_cloudhsm::resources::ResourceManager;
-use strongroom_aws_kms::{Kms, KmsConfig};
-use strongroom_aws_private_ca::{PrivateCa, PrivateCaConfig};
 use strongroom_daemon_home::AwsApi;
 use strongroom_store::{Store, StoreFollower};
 
@@ -24,12 +23,10 @@ pub(crate) use self::config::AwsConfig;
 pub use self::error::AwsError;
 pub(crate) use self::xks::{XksConfig, XksError};
 
-use self::config::XksProxy;
 use self::data_plane::RealPlane;
 use self::error::ApiError;
-use self::kms::KmsClusters;
+use self::opening::{open_kms, open_private_ca};
 use self::records::open_records;
-use self::service_clusters::ServiceCluster;
 use crate::manager::ClusterManager;
 
 /// How long the daemon's end waits for a node that is being made or removed.
@@ -75,9 +72,12 @@ impl Aws {
             Ok(ResourceManager::open(store, Arc::new(RealPlane::new(manager)), Arc::new(SystemClock), rules)?)
         })?;
         if let Some(config) = config {
-            aws.add(manager, AwsApi::Kms, |store| open_kms(store, manager, &resources, &config))?;
-            let private_ca =
-                aws.add(manager, AwsApi::PrivateCa, |store| open_private_ca(store, manager, &config))?;
+            aws.add(manager, AwsApi::Kms, |store| {
+                open_kms(store, manager, Some(&resources), &config, Arc::new(MovedClock(Arc::clone(manager))))
+            })?;
+            let private_ca = aws.add(manager, AwsApi::PrivateCa, |store| {
+                open_private_ca(store, manager, &config, Arc::new(MovedClock(Arc::clone(manager))))
+            })?;
             let services =
                 aws.services.iter().map(|service| Arc::clone(service) as Arc<dyn Service>).collect();
             let server =
@@ -156,34 +156,4 @@ fn start_worker(service: &Arc<dyn HostedService>, running: Sender<()>) -> std::i
         service.run();
     };
     std::thread::Builder::new().name(name.to_owned()).spawn(run).map(drop)
-}
-
-fn open_kms(
-    store: Arc<dyn Store>,
-    manager: &Arc<ClusterManager>,
-    resources: &Arc<ResourceManager>,
-    config: &AwsConfig,
-) -> Result<Kms, ApiError> {
-    let config = KmsConfig {
-        regions: config.resources.regions.clone(),
-        transition_delay_seconds: config.resources.transition_delay_seconds,
-        proxies: config.xks_proxies.iter().map(XksProxy::read).collect::<Result<_, _>>()?,
-        trail: manager.home().trail(),
-    };
-    let clusters = Arc::new(KmsClusters::new(manager, resources));
-    Ok(Kms::open(store, clusters, Arc::new(MovedClock(Arc::clone(manager))), manager.kms_key(), config)?)
-}
-
-fn open_private_ca(
-    store: Arc<dyn Store>,
-    manager: &Arc<ClusterManager>,
-    config: &AwsConfig,
-) -> Result<PrivateCa, ApiError> {
-    let config = PrivateCaConfig {
-        regions: config.resources.regions.clone(),
-        transition_delay_seconds: config.resources.transition_delay_seconds,
-        revocation_url: config.revocation_url.clone(),
-    };
-    let hsm = ServiceCluster::PRIVATE_CA.lazy_hsm(manager, manager.private_ca_password());
-    Ok(PrivateCa::open(store, hsm, Arc::new(MovedClock(Arc::clone(manager))), config)?)
 }

@@ -4,10 +4,10 @@ use std::fs;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use strongroom_cluster::{CreateOptions, Issue, RestoreOptions};
+use strongroom_cluster::RestoreOptions;
 use strongroom_daemon_backups::Backups;
 use strongroom_daemon_control::{BackupInfo, BackupReason, BackupSource, ClusterStatus};
-use strongroom_model::{CloudHsmOptions, NodeId, Profile};
+use strongroom_model::{CloudHsmOptions, NodeId};
 
 use super::{ClusterManager, ManagerError, ending};
 use crate::cluster::ClusterService;
@@ -32,31 +32,6 @@ impl ClusterManager {
         promised: &[Ipv4Addr],
     ) -> Result<Ipv4Addr, AddressError> {
         self.addresses.find(cluster, requested, promised)
-    }
-
-    /// Creates a cluster with one node as CloudHSM does: without users, and with a key for the customer to
-    /// certify.
-    pub(crate) fn create_managed(
-        &self,
-        name: &str,
-        cloudhsm_options: CloudHsmOptions,
-        address: Option<Ipv4Addr>,
-    ) -> Result<NodeId, ManagerError> {
-        self.follow_key_files(true)?;
-        let hardware = self.authorities.hardware()?;
-        let first_node = self.fresh_number(name);
-        let options = CreateOptions {
-            name: name.to_owned(),
-            nodes: 1,
-            first_node,
-            profile: Profile::CloudHsm,
-            cloudhsm_options,
-            officer_password: None,
-            crypto_users: Vec::new(),
-            uninitialized: true,
-            certificates: Issue::Awaiting(hardware),
-        };
-        self.at_address(name, first_node, address, || self.create(options))
     }
 
     /// Creates a cluster with one node from a backup.
@@ -178,7 +153,7 @@ impl ClusterManager {
     }
 
     /// Reserves an address for a node, makes it, and frees the address if that fails.
-    fn at_address(
+    pub(super) fn at_address(
         &self,
         cluster: &str,
         node: u16,
@@ -191,7 +166,7 @@ impl ClusterManager {
     }
 
     /// Returns a number that no node of a cluster with this name has had. Each node has left an audit log.
-    fn fresh_number(&self, cluster: &str) -> u16 {
+    pub(super) fn fresh_number(&self, cluster: &str) -> u16 {
         let Ok(entries) = fs::read_dir(self.home.audit_of(cluster)) else { return 0 };
         let numbers = entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse::<u16>().ok());
         numbers.max().map_or(0, |last| last.saturating_add(1))

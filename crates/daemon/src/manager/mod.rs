@@ -4,6 +4,7 @@ pub(crate) mod authorities;
 mod backup_schedule;
 mod certificates;
 pub(crate) mod clock;
+mod creating;
 mod damaged_in_etcd;
 pub(crate) mod disk_space;
 mod ending;
@@ -18,6 +19,7 @@ mod registry;
 mod restoring;
 mod root_keys;
 mod testing;
+mod troubles;
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -26,11 +28,11 @@ use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
-use strongroom_cluster::{Cluster, ClusterError, CreateOptions, Issue};
+use strongroom_cluster::{Cluster, ClusterError, CreateOptions};
 use strongroom_crypto::password::HashCost;
 use strongroom_daemon_audit::Logs;
 use strongroom_daemon_backups::{BackupPolicy, Backups};
-use strongroom_daemon_control::{AuditHead, ClusterStatus, CreateCluster, Fault, Status};
+use strongroom_daemon_control::{AuditHead, ClusterStatus, Fault, Status};
 use strongroom_daemon_home::{Home, RootKeys, check_socket_path};
 use strongroom_daemon_listener::SharedState;
 use strongroom_daemon_machines::{SharedStores, leave, own_address};
@@ -78,6 +80,7 @@ pub struct ClusterManager {
     allows_plans: AtomicBool,
     /// Why scheduled backups fail, if they do.
     backup_problem: Mutex<Option<ScheduleError>>,
+    hosted: RwLock<Vec<std::sync::Weak<dyn strongroom_aws::HostedService>>>,
     // Fields are dropped in order, so the lock is released last.
     lock: File,
 }
@@ -183,47 +186,9 @@ impl ClusterManager {
             stores: RwLock::new(stores),
             allows_plans: AtomicBool::new(true),
             backup_problem: Mutex::default(),
+            hosted: RwLock::default(),
             lock,
         })
-    }
-
-    /// Creates a cluster and serves it.
-    ///
-    /// # Errors
-    ///
-    /// [`ManagerError`]. Then there is no new cluster.
-    pub fn create_cluster(&self, wanted: CreateCluster) -> Result<ClusterStatus, ManagerError> {
-        let CreateCluster {
-            name,
-            nodes,
-            profile,
-            cloudhsm_options,
-            officer_password,
-            crypto_users,
-            uninitialized,
-            own_ca,
-        } = wanted;
-        if own_ca && !uninitialized {
-            return Err(ManagerError::UsersBeforeCertificate);
-        }
-        self.follow_key_files(true)?;
-        let certificates = if own_ca {
-            Issue::Awaiting(self.authorities.hardware()?)
-        } else {
-            Issue::SelfIssued(self.authorities.customer()?)
-        };
-        let options = CreateOptions {
-            name,
-            nodes,
-            first_node: 0,
-            profile,
-            cloudhsm_options,
-            officer_password,
-            crypto_users,
-            uninitialized,
-            certificates,
-        };
-        self.create(options)
     }
 
     /// Creates a new cluster and serves it.

@@ -13,7 +13,6 @@ use std::{fs, io};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use strongroom_aws::HostedService;
 use strongroom_crypto::random;
 use strongroom_daemon_control::{ClusterTroubles, MonitorStatus, RequestError};
 use strongroom_daemon_home::files;
@@ -93,9 +92,9 @@ struct SavedConsole {
 }
 
 impl Monitors {
-    pub(crate) fn new(manager: &Arc<ClusterManager>, services: &[Arc<dyn HostedService>]) -> Self {
+    pub(crate) fn new(manager: &Arc<ClusterManager>) -> Self {
         Self {
-            source: Arc::new(ManagerSource::new(manager, services)),
+            source: Arc::new(ManagerSource::new(manager)),
             manager: Arc::clone(manager),
             console: Mutex::default(),
             metrics: Mutex::default(),

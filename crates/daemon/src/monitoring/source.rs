@@ -18,17 +18,16 @@ use crate::manager::{ClusterManager, ManagerError};
 /// Looks into a daemon, as long as it runs.
 pub(super) struct ManagerSource {
     manager: Weak<ClusterManager>,
-    services: Vec<Weak<dyn HostedService>>,
 }
 
 impl ManagerSource {
-    pub(super) fn new(manager: &Arc<ClusterManager>, services: &[Arc<dyn HostedService>]) -> Self {
-        Self { manager: Arc::downgrade(manager), services: services.iter().map(Arc::downgrade).collect() }
+    pub(super) fn new(manager: &Arc<ClusterManager>) -> Self {
+        Self { manager: Arc::downgrade(manager) }
     }
 
     /// Returns the AWS services that still run.
     pub(super) fn services(&self) -> Vec<Arc<dyn HostedService>> {
-        self.services.iter().filter_map(Weak::upgrade).collect()
+        self.manager.upgrade().map(|manager| manager.hosted_services()).unwrap_or_default()
     }
 
     fn manager(&self) -> Result<Arc<ClusterManager>, SourceError> {

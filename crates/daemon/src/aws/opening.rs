@@ -1,0 +1,47 @@
+//! Opens KMS and Private CA with their configuration.
+
+use std::sync::Arc;
+
+use strongroom_aws::Clock;
+use strongroom_aws_cloudhsm::resources::ResourceManager;
+use strongroom_aws_kms::{Kms, KmsConfig};
+use strongroom_aws_private_ca::{PrivateCa, PrivateCaConfig};
+use strongroom_store::Store;
+
+use super::config::{AwsConfig, XksProxy};
+use super::error::ApiError;
+use super::kms::KmsClusters;
+use super::service_clusters::ServiceCluster;
+use crate::manager::ClusterManager;
+
+pub(super) fn open_kms(
+    store: Arc<dyn Store>,
+    manager: &Arc<ClusterManager>,
+    resources: Option<&Arc<ResourceManager>>,
+    config: &AwsConfig,
+    clock: Arc<dyn Clock>,
+) -> Result<Kms, ApiError> {
+    let config = KmsConfig {
+        regions: config.resources.regions.clone(),
+        transition_delay_seconds: config.resources.transition_delay_seconds,
+        proxies: config.xks_proxies.iter().map(XksProxy::read).collect::<Result<_, _>>()?,
+        trail: manager.home().trail(),
+    };
+    let clusters = Arc::new(KmsClusters::new(manager, resources));
+    Ok(Kms::open(store, clusters, clock, manager.kms_key(), config)?)
+}
+
+pub(super) fn open_private_ca(
+    store: Arc<dyn Store>,
+    manager: &Arc<ClusterManager>,
+    config: &AwsConfig,
+    clock: Arc<dyn Clock>,
+) -> Result<PrivateCa, ApiError> {
+    let config = PrivateCaConfig {
+        regions: config.resources.regions.clone(),
+        transition_delay_seconds: config.resources.transition_delay_seconds,
+        revocation_url: config.revocation_url.clone(),
+    };
+    let hsm = ServiceCluster::PRIVATE_CA.lazy_hsm(manager, manager.private_ca_password());
+    Ok(PrivateCa::open(store, hsm, clock, config)?)
+}

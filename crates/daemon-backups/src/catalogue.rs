@@ -197,7 +197,7 @@ fn commit(list: &mut Attempt<'_, SharedList>, change: Change) -> Result<(), Back
 
 fn check_ready(info: BackupInfo) -> Result<BackupInfo, BackupError> {
     match info.state {
-        BackupState::Ready => Ok(info),
+        BackupState::Ready | BackupState::Damaged => Ok(info),
         BackupState::PendingDeletion => Err(BackupError::BeingDeleted { id: info.id }),
     }
 }

@@ -5,7 +5,7 @@ use std::io;
 use serde::{Deserialize, Serialize};
 use strongroom_daemon_control::{BackupInfo, BackupOrigin, BackupReason, BackupState};
 use strongroom_formats::HOME;
-use strongroom_model::CloudHsmOptions;
+use strongroom_model::{BackupParts, CloudHsmOptions};
 
 /// The file's content.
 #[derive(Serialize, Deserialize)]
@@ -41,6 +41,8 @@ struct Stored {
     #[serde(default, rename = "variant", with = "variant")]
     cloudhsm_options: Option<CloudHsmOptions>,
     origin: Option<BackupOrigin>,
+    #[serde(default, skip_serializing_if = "BackupParts::is_empty")]
+    parts: BackupParts,
 }
 
 /// Why the properties of a backup can't be read.

@@ -138,6 +138,7 @@ impl Backups {
             cloudhsm_options: (cluster.info().profile == Profile::CloudHsm)
                 .then(|| cluster.info().cloudhsm_options),
             origin: None,
+            parts: Default::default(),
         };
         self.catalogue.add(&info, &image)?;
         tracing::info!(

@@ -73,7 +73,7 @@ impl BackupPolicy {
             |info: &BackupInfo| last.get(info.serial.as_str()).is_some_and(|(.., id)| *id == info.id);
         let gone = |info: &&BackupInfo| match info.state {
             BackupState::PendingDeletion => info.delete_at.is_some_and(|at| now >= at),
-            BackupState::Ready => {
+            BackupState::Ready | BackupState::Damaged => {
                 let age = now.saturating_sub(info.created);
                 age >= u64::from(self.retention_days) * SECONDS_PER_DAY
                     && !info.never_expires

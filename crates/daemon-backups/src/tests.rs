@@ -33,6 +33,7 @@ fn backup(serial: &str, created: u64) -> BackupInfo {
         number: 0,
         cloudhsm_options: None,
         origin: None,
+        parts: Default::default(),
     }
 }
 

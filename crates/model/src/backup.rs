@@ -13,7 +13,8 @@ pub struct BackupInfo {
     pub id: String,
     /// Its state.
     pub state: BackupState,
-    /// The name of its cluster at that time.
+    /// The name of its cluster at that time. In a backup of an installation, this is the cluster that commands
+    /// used by default, and empty if there was none. `serial`, `users` and `objects` describe that cluster.
     pub cluster: String,
     /// The cluster's serial number, 16 hex digits.
     pub serial: String,
@@ -41,6 +42,39 @@ pub struct BackupInfo {
     pub cloudhsm_options: Option<CloudHsmOptions>,
     /// Its origin, if the AWS API copied it.
     pub origin: Option<BackupOrigin>,
+    /// What it contains besides that cluster.
+    pub parts: BackupParts,
+}
+
+/// The parts of an installation that a backup contains besides [`BackupInfo::cluster`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct BackupParts {
+    /// Whether it's a backup of the whole installation.
+    pub is_installation: bool,
+    /// The names of the other clusters.
+    pub clusters: Vec<String>,
+    /// The AWS APIs whose records it contains.
+    pub apis: Vec<String>,
+    /// The parts that it lacks because the daemon couldn't read them, as phrases such as "cluster hsm".
+    pub missing: Vec<String>,
+    /// Whether the other clusters or the records have keys, or anything else that users have created.
+    pub has_data: bool,
+}
+
+impl BackupInfo {
+    /// Returns the names of all clusters in the backup.
+    pub fn clusters(&self) -> impl Iterator<Item = &str> {
+        let all = std::iter::once(&self.cluster).chain(&self.parts.clusters);
+        all.map(String::as_str).filter(|name| !name.is_empty())
+    }
+}
+
+impl BackupParts {
+    /// Returns whether the backup contains only its cluster.
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// The origin and the owner of a copy that the AWS API made.
@@ -68,6 +102,8 @@ pub enum BackupState {
     Ready,
     /// It will be deleted within seven days.
     PendingDeletion,
+    /// Its image is missing or was changed. This state isn't stored, because the image can come back.
+    Damaged,
 }
 
 /// Why a backup was made.

@@ -23,7 +23,7 @@ mod user;
 
 pub use self::time::{DateTime, SECONDS_PER_DAY};
 pub use attribute::{AttributeType, Attributes, Shape, Value};
-pub use backup::{BackupInfo, BackupOrigin, BackupReason, BackupState};
+pub use backup::{BackupInfo, BackupOrigin, BackupParts, BackupReason, BackupState};
 pub use blob::{Blob, wipe};
 pub use bounded::at_most;
 pub use cluster_names::{CA_CLUSTER, KMS_CLUSTER, is_managed_cluster, is_service_cluster};

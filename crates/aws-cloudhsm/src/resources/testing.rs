@@ -341,6 +341,7 @@ impl DataPlane for MemoryPlane {
             number: 0,
             cloudhsm_options: Some(options),
             origin: None,
+            parts: Default::default(),
         };
         Ok(world.add_image(image, content))
     }

@@ -66,6 +66,22 @@ pub(crate) struct Sealed {
     pub(crate) replicated: Vec<RecordKey>,
 }
 
+impl Sealed {
+    /// Returns a batch without writes.
+    pub(crate) fn empty(base: Revision, to: Revision, fingerprint: Fingerprint) -> Self {
+        Self {
+            base,
+            to,
+            changes: Vec::new(),
+            writes: Vec::new(),
+            fingerprint,
+            notes: Vec::new(),
+            stale_changes: Vec::new(),
+            replicated: Vec::new(),
+        }
+    }
+}
+
 impl<'a> Batch<'a> {
     pub(crate) fn new(batch_base: BatchBase<'a>, fingerprint: Fingerprint) -> Self {
         Self {

@@ -79,7 +79,21 @@ impl Cluster {
         clock: Arc<dyn Clock>,
         hash_cost: HashCost,
     ) -> Result<Self, ClusterError> {
-        let cluster = Self::open_over(Arc::new(Direct), store, root, clock, hash_cost)?;
+        Self::open_with(store, &[root], clock, hash_cost)
+    }
+
+    /// Opens a cluster that is sealed under any of these root keys.
+    ///
+    /// # Errors
+    ///
+    /// As [`Cluster::open`].
+    pub fn open_with(
+        store: Arc<dyn Store>,
+        roots: &[&SealingKey],
+        clock: Arc<dyn Clock>,
+        hash_cost: HashCost,
+    ) -> Result<Self, ClusterError> {
+        let cluster = Self::open_over(Arc::new(Direct), store, roots, clock, hash_cost)?;
         *cluster.follower.lock() = Follower::start(&cluster.coordinator)?;
         Ok(cluster)
     }
@@ -88,13 +102,14 @@ impl Cluster {
     pub(crate) fn open_over(
         transport: Arc<dyn Transport>,
         store: Arc<dyn Store>,
-        root: &SealingKey,
+        roots: &[&SealingKey],
         clock: Arc<dyn Clock>,
         hash_cost: HashCost,
     ) -> Result<Self, ClusterError> {
-        let Loaded { meta, masking, sealer, content } = load(&store.load()?, root)?;
+        let Loaded { open_meta, masking, sealer, content } = load(&store.load()?, roots)?;
+        let serial = open_meta.meta.serial.clone();
         let coordinator = Arc::new(CommitCoordinator::new(CoordinatorParts {
-            cluster: meta.name,
+            open_meta,
             store: Arc::clone(&store),
             sealer,
             clock: Arc::clone(&clock),
@@ -103,7 +118,7 @@ impl Cluster {
         }));
         let daemon = store.shared().map(|shared| shared.daemon());
         let boot = coordinator.start()?;
-        let nodes = Nodes::new(meta.serial, clock, hash_cost, masking);
+        let nodes = Nodes::new(serial, clock, hash_cost, masking);
         for id in coordinator.registers.read().clone().nodes_of(daemon) {
             nodes.run(&coordinator, id, boot);
         }

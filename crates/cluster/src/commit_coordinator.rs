@@ -19,6 +19,7 @@ use crate::draft::Draft;
 use crate::handle_allocator::HandleAllocator;
 use crate::history::History;
 use crate::load::Content;
+use crate::meta::OpenMeta;
 use crate::other_machines::OtherMachines;
 use crate::queue::{CommitResult, Queue};
 use crate::record_sealer::{Fingerprint, RecordSealer};
@@ -34,7 +35,7 @@ const SWEEP_MOST: usize = 1000;
 /// The shortest interval between log messages about a failing store.
 const COMPLAIN_EVERY: Duration = Duration::from_secs(10);
 /// How often changes are checked and committed again, because other daemons commit theirs.
-const ATTEMPTS: usize = 200;
+pub(crate) const ATTEMPTS: usize = 200;
 
 /// Commits the changes of one cluster. Nodes use it through their
 /// [`NodeClusterHandle`](crate::cluster_handle::NodeClusterHandle).
@@ -78,7 +79,7 @@ type Addresses = dyn Fn(NodeId) -> Member + Send + Sync;
 
 /// The initial values of a [`CommitCoordinator`].
 pub(crate) struct CoordinatorParts {
-    pub(crate) cluster: String,
+    pub(crate) open_meta: OpenMeta,
     pub(crate) store: Arc<dyn Store>,
     pub(crate) sealer: RecordSealer,
     pub(crate) clock: Arc<dyn Clock>,
@@ -90,6 +91,7 @@ pub(crate) struct CoordinatorParts {
 pub(crate) struct LeaderState {
     pub(crate) history: History,
     pub(crate) fingerprint: Fingerprint,
+    pub(crate) open_meta: OpenMeta,
     next_sweep: u64,
     complained: Option<Instant>,
 }
@@ -107,7 +109,7 @@ impl CommitCoordinator {
     pub(crate) fn new(parts: CoordinatorParts) -> Self {
         let Content { revision, records, fingerprint, registers, stale_records } = parts.content;
         Self {
-            cluster: parts.cluster,
+            cluster: parts.open_meta.meta.name.clone(),
             is_shared: AtomicBool::new(parts.store.shared().is_some()),
             store: RwLock::new(parts.store),
             store_number: AtomicU64::new(1),
@@ -117,6 +119,7 @@ impl CommitCoordinator {
             leader_state: Mutex::new(LeaderState {
                 history: History::new(revision),
                 fingerprint,
+                open_meta: parts.open_meta,
                 next_sweep: 0,
                 complained: None,
             }),
@@ -367,7 +370,7 @@ impl CommitCoordinator {
     }
 }
 
-fn busy() -> Error {
+pub(crate) fn busy() -> Error {
     Error::new(
         ReturnCode::FUNCTION_FAILED,
         "other machines keep changing the cluster, and nothing was changed: try again later",

@@ -16,9 +16,9 @@ use crate::ClusterError;
 use crate::batch::{Note, Sealed};
 use crate::commit_coordinator::{CommitCoordinator, LeaderState};
 use crate::history::History;
-use crate::keys::{self, STATE};
+use crate::keys::{self, META, STATE};
 use crate::load::{Content, Reader};
-use crate::record_sealer::Fingerprint;
+use crate::record_sealer::{Fingerprint, split};
 use crate::stale_records::StaleRecords;
 
 /// How long a thread waits for news before it looks at its own nodes.
@@ -145,6 +145,10 @@ impl CommitCoordinator {
             if commit.revision <= master.revision() {
                 return true;
             }
+            let meta = commit.writes.iter().find(|write| write.key == META);
+            if let Some(value) = meta.and_then(|write| write.value.as_ref()) {
+                leader_state.open_meta.follow(value);
+            }
             let sealed = self.read_commit(&leader_state.fingerprint, &master, &registers.versions, commit);
             sealed.map(|mut sealed| {
                 // For the other daemon, nodes were disconnected that are connected here. They keep their stale records.
@@ -185,16 +189,7 @@ impl CommitCoordinator {
         commit: Commit,
     ) -> Result<Sealed, ClusterError> {
         let reader = Reader { name: self.cluster(), sealer: &self.sealer };
-        let mut sealed = Sealed {
-            base: master.revision(),
-            to: commit.revision,
-            changes: Vec::new(),
-            writes: Vec::new(),
-            fingerprint: fingerprint.clone(),
-            notes: Vec::new(),
-            stale_changes: Vec::new(),
-            replicated: Vec::new(),
-        };
+        let mut sealed = Sealed::empty(master.revision(), commit.revision, fingerprint.clone());
         let mut state = None;
         for write in commit.writes {
             let (key, value) = (write.key, write.value);
@@ -228,6 +223,10 @@ impl CommitCoordinator {
                 // Each node gets its own version.
                 sealed.replicated.push(stale);
                 sealed.notes.push(Note { key: key.clone(), version, content: None });
+            } else if key == META {
+                // This daemon may lack the root key. The fingerprint vouches for the version.
+                version = value.and_then(|value| Some(split(&value).ok()?.1));
+                sealed.notes.push(Note { key: key.clone(), version, content: None });
             } else {
                 let opened = value.map(|value| reader.unseal(&key, &value)).transpose()?;
                 version = opened.as_ref().map(|opened| opened.version);
@@ -250,6 +249,11 @@ impl CommitCoordinator {
         let snapshot = store.load()?;
         if snapshot.records.is_empty() {
             return Err(Error::new(ReturnCode::DEVICE_ERROR, "another machine has removed the cluster"));
+        }
+        if let Some((_, value)) = snapshot.records.iter().find(|(key, _)| key == META)
+            && snapshot.revision > self.read(Replica::revision)
+        {
+            leader_state.open_meta.follow(value);
         }
         let members = self.registers.read().members.clone();
         let content = Content::read(&snapshot, self.cluster(), &self.sealer, members)

@@ -33,6 +33,7 @@ mod record_sealer;
 mod registers;
 mod replication;
 mod replication_link;
+mod resealing;
 mod sealed_store;
 #[cfg(any(test, feature = "simulator"))]
 pub mod simulator;

@@ -10,7 +10,7 @@ use strongroom_store::Snapshot;
 use crate::ClusterError;
 use crate::keys::{self, BACKUP, BOOTS, HANDLES, MEMBERS, META, RESTORING, STATE};
 use crate::members::Members;
-use crate::meta::Meta;
+use crate::meta::OpenMeta;
 use crate::record_sealer::{Fingerprint, Opened, RecordSealer, split};
 use crate::registers::Registers;
 use crate::stale_records::{StaleRecord, StaleRecords};
@@ -18,7 +18,7 @@ use crate::stored::Persistent;
 
 /// A cluster's state, and the other values that it starts with.
 pub(crate) struct Loaded {
-    pub(crate) meta: Meta,
+    pub(crate) open_meta: OpenMeta,
     pub(crate) masking: SealingKey,
     pub(crate) sealer: RecordSealer,
     pub(crate) content: Content,
@@ -35,7 +35,7 @@ pub(crate) struct Content {
 }
 
 /// Decrypts all records, and checks that they are those of the last commit.
-pub(crate) fn load(snapshot: &Snapshot, root: &SealingKey) -> Result<Loaded, ClusterError> {
+pub(crate) fn load(snapshot: &Snapshot, roots: &[&SealingKey]) -> Result<Loaded, ClusterError> {
     if snapshot.records.is_empty() && snapshot.revision == 0 {
         return Err(ClusterError::Empty);
     }
@@ -47,12 +47,13 @@ pub(crate) fn load(snapshot: &Snapshot, root: &SealingKey) -> Result<Loaded, Clu
         return Err(ClusterError::Empty);
     }
     let Some(meta) = value(META) else { return Err(damaged("?", "its own record is missing")) };
-    let (_, meta) = Meta::open(root, meta)?;
+    let open_meta = OpenMeta::open(roots, meta)?;
+    let meta = &open_meta.meta;
     let masking = SealingKey::from_bytes(meta.masking.clone())?;
     let sealer = RecordSealer::new(&meta.serial, &masking);
     // Clusters of the first version have no list of nodes before the first change.
-    let content = Content::read(snapshot, &meta.name, &sealer, Members::as_made(&meta))?;
-    Ok(Loaded { meta, masking, sealer, content })
+    let content = Content::read(snapshot, &meta.name, &sealer, Members::as_made(meta))?;
+    Ok(Loaded { open_meta, masking, sealer, content })
 }
 
 impl Content {

@@ -14,7 +14,7 @@ use crate::stored::Persistent;
 const ROOT_ID: usize = 16;
 
 /// The properties that a cluster was created with.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Meta {
     pub(crate) name: String,
     /// 16 hexadecimal digits.
@@ -27,6 +27,47 @@ pub(crate) struct Meta {
     pub(crate) epoch: u64,
     /// The masking key.
     pub(crate) masking: Blob,
+}
+
+/// What an open cluster knows of the record.
+pub(crate) struct OpenMeta {
+    pub(crate) meta: Meta,
+    /// The record as it is in the store.
+    pub(crate) stored: Vec<u8>,
+    /// The last root key that has sealed it, of those that this daemon has given the cluster.
+    pub(crate) root: SealingKey,
+}
+
+impl OpenMeta {
+    /// Decrypts the record with the root key that has sealed it.
+    pub(crate) fn open(roots: &[&SealingKey], value: &[u8]) -> Result<Self, ClusterError> {
+        for root in roots {
+            match Meta::open(root, value) {
+                Ok((_, meta)) => return Ok(Self { meta, stored: value.to_owned(), root: copy(root) }),
+                Err(ClusterError::OtherRoot) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Err(ClusterError::OtherRoot)
+    }
+
+    /// Encrypts a new version of the record.
+    pub(crate) fn seal(meta: Meta, root: &SealingKey, version: Revision) -> Self {
+        Self { stored: meta.seal(root, version), meta, root: copy(root) }
+    }
+
+    /// Returns whether a root key has sealed the stored record, and keeps the key if so.
+    pub(crate) fn recognize(&mut self, root: &SealingKey) -> bool {
+        Self::open(&[root], &self.stored).map(|opened| *self = opened).is_ok()
+    }
+
+    /// Notes the record that another daemon has written, possibly under a root key that this one lacks.
+    pub(crate) fn follow(&mut self, value: &[u8]) {
+        self.stored = value.to_owned();
+        if let Ok((_, meta)) = Meta::open(&self.root, value) {
+            self.meta = meta;
+        }
+    }
 }
 
 impl Meta {
@@ -52,6 +93,10 @@ impl Meta {
         let plain = key(root).open(&place(format, version), sealed).map_err(|_| damaged())?;
         Ok((version, Self::decode(format, &plain).map_err(unreadable)?))
     }
+}
+
+fn copy(key: &SealingKey) -> SealingKey {
+    SealingKey::from_bytes(key.to_bytes()).expect("these are the bytes of a key")
 }
 
 fn key(root: &SealingKey) -> SealingKey {

@@ -110,7 +110,7 @@ impl World {
         let store = Arc::clone(&disk).open().map_err(|error| error.to_string())?;
         crate::create::create(&*store, &options, &root, clock.now(), HashCost::Fast)
             .map_err(|error| error.to_string())?;
-        let sealer = load(&store.load().map_err(|error| error.to_string())?, &root)
+        let sealer = load(&store.load().map_err(|error| error.to_string())?, &[&root])
             .map_err(|error| error.to_string())?
             .sealer;
         drop(store);
@@ -162,7 +162,7 @@ impl World {
     pub(super) fn open(&mut self) -> Result<(), String> {
         let (net, clock) = (Arc::clone(&self.net), Arc::clone(&self.clock));
         let (net, store): (Arc<dyn Transport>, _) = (net, self.store()?);
-        let cluster = Cluster::open_over(net, store, &self.root, clock, HashCost::Fast)
+        let cluster = Cluster::open_over(net, store, &[&self.root], clock, HashCost::Fast)
             .map_err(|error| error.to_string())?;
         Arc::clone(&self.disk).follow(&cluster.coordinator);
         let most = self.rng.weighted(&[(1, 0), (1, 4), (1, 65_536)]);

@@ -8,6 +8,7 @@ mod nodes;
 mod opening;
 mod refusals;
 mod replication;
+mod resealing;
 mod several_machines;
 
 use std::sync::Arc;

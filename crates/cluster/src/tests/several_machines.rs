@@ -276,3 +276,16 @@ fn a_cluster_moves_to_etcd_and_back_while_its_nodes_answer() {
     let again = Cluster::open(back, &Machines::root(), Arc::<HandClock>::default(), HashCost::Fast).unwrap();
     assert_eq!((content(&again), again.own_nodes()), (expected, vec![ZERO, ONE]));
 }
+
+#[test]
+fn machine_without_the_new_root_key_goes_on_serving() {
+    let (machines, new) = (Machines::default(), SealingKey::generate());
+    let one = machines.create(&empty());
+    let two = machines.open(2);
+    one.reseal(&new).unwrap();
+    write(&two, "a", 1);
+    assert_eq!(epoch(&one, ZERO, "a"), Some(1));
+    let revision = two.info().revision;
+    two.reseal(&new).unwrap();
+    assert_eq!(two.info().revision, revision);
+}

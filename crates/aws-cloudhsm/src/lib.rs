@@ -15,4 +15,5 @@ pub mod shapes;
 mod tokens;
 
 pub use answer::{Output, answer};
-pub use service::{API, OPERATIONS};
+pub use resources::inventory;
+pub use service::{API, OPERATIONS, unserved};

@@ -1,8 +1,10 @@
 //! The API as a service of the server: its names, and the table of operations.
 
+use std::sync::Arc;
+
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use strongroom_aws::{Api, Caller, Exception, Operation, Protocol, Service, operations};
+use strongroom_aws::{Api, Caller, Exception, Operation, Protocol, Service, Unserved, operations};
 
 use crate::resources::ResourceManager;
 use crate::{Output, answer, model};
@@ -39,6 +41,11 @@ operations! {
     RestoreBackup restore_backup ONE_BACKUP true,
     TagResource tag_resource TAG_RESOURCE true,
     UntagResource untag_resource UNTAG_RESOURCE true,
+}
+
+/// Returns a stand-in for the API, which fails every call with this cause.
+pub fn unserved(cause: String) -> Arc<dyn Service> {
+    Arc::new(Unserved::new(&API, OPERATIONS, cause))
 }
 
 impl Service for ResourceManager {

@@ -64,7 +64,8 @@ use worker::NextCheck;
 
 pub use clusters::{Clusters, CustomerCluster, KMS_USER};
 pub use proxy::ProxyAddress;
-pub use service::{API, OPERATIONS};
+pub use service::{API, OPERATIONS, unserved};
+pub use state::inventory;
 pub use xks::XksServer;
 
 /// The configuration of KMS.

@@ -6,7 +6,8 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use strongroom_aws::{
-    Api, Caller, Exception, HostedService, Operation, Protocol, Service, ServiceTrouble, Worker, operations,
+    Api, Caller, Exception, HostedService, Operation, Protocol, Service, ServiceTrouble, Unserved, Worker,
+    operations,
 };
 use strongroom_model::KMS_CLUSTER;
 use strongroom_store::{RecordsError, Store};
@@ -87,6 +88,11 @@ operations! {
     UpdatePrimaryRegion update_primary_region UPDATE_PRIMARY_REGION true,
     Verify verify VERIFY false,
     VerifyMac verify_mac VERIFY_MAC false,
+}
+
+/// Returns a stand-in for the API, which fails every call with this cause.
+pub fn unserved(cause: String) -> Arc<dyn Service> {
+    Arc::new(Unserved::new(&API, OPERATIONS, cause))
 }
 
 impl Service for Kms {

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use strongroom_aws::Exception;
 use strongroom_aws::policy::Policy;
-use strongroom_aws::stored::{decode, encode};
+use strongroom_aws::stored::{count, decode, encode};
 use strongroom_store::{RecordSet, RecordsError, Write};
 
 use crate::records::{Alias, AliasPlace, Core, Grant, KeyPlace, KeyRecord, KeyStore, WrappingKey};
@@ -61,6 +61,12 @@ impl Kms {
     ) -> Result<T, Exception> {
         self.records.change_once(plan).map_err(unwritten)?
     }
+}
+
+/// Counts the things of value among the records of a store.
+pub fn inventory(records: &[(Vec<u8>, Vec<u8>)]) -> Vec<(&'static str, u64)> {
+    let kinds = [("keys", b'k'), ("aliases", b'a'), ("grants", b'g'), ("key stores", b's')];
+    kinds.map(|(name, kind)| (name, count(records, kind))).into()
 }
 
 fn unwritten(error: RecordsError) -> Exception {

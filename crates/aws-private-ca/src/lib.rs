@@ -44,7 +44,8 @@ use state::State;
 
 pub use keys::CA_USER;
 pub use revocation::RevocationUrl;
-pub use service::{API, OPERATIONS};
+pub use service::{API, OPERATIONS, unserved};
+pub use state::inventory;
 
 /// The configuration of Private CA.
 #[derive(Clone, Debug, Default)]

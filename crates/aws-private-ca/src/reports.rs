@@ -22,7 +22,7 @@ use crate::{PrivateCa, errors};
 /// How many of an authority's reports stay.
 const MAX_REPORTS: usize = 100;
 /// How the keys of reports in a bucket begin.
-const FOLDER: &str = "audit-report/";
+pub(crate) const FOLDER: &str = "audit-report/";
 
 /// The id and the content of the report that was read last. Clients read a long report in many parts.
 #[derive(Default)]

@@ -7,8 +7,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use strongroom_aws::{
-    Access, Api, Caller, Exception, HostedService, Operation, Protocol, Service, ServiceTrouble, Worker,
-    operations,
+    Access, Api, Caller, Exception, HostedService, Operation, Protocol, Service, ServiceTrouble, Unserved,
+    Worker, operations,
 };
 use strongroom_http::HttpResponse;
 use strongroom_model::CA_CLUSTER;
@@ -61,6 +61,11 @@ operations! {
     TagCertificateAuthority tag_authority TAGGING true,
     UntagCertificateAuthority untag_authority TAGGING true,
     UpdateCertificateAuthority update_authority UPDATE_AUTHORITY true,
+}
+
+/// Returns a stand-in for the API, which fails every call with this cause.
+pub fn unserved(cause: String) -> Arc<dyn Service> {
+    Arc::new(Unserved::new(&API, OPERATIONS, cause).with_files(crate::publishing::is_for_file))
 }
 
 impl Service for PrivateCa {

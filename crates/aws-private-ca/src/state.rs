@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use strongroom_aws::policy::Policy;
-use strongroom_aws::stored::{decode, encode};
+use strongroom_aws::stored::{count, decode, encode};
 use strongroom_aws::{AccountId, Exception};
 use strongroom_aws_pki::{Chain, Serial, key_hashes};
 use strongroom_store::{RecordSet, RecordsError, StoreError, Write};
@@ -102,6 +102,11 @@ impl State {
             self.key_hashes.remove(&hash);
         }
     }
+}
+
+/// Counts the things of value among the records of a store.
+pub fn inventory(records: &[(Vec<u8>, Vec<u8>)]) -> Vec<(&'static str, u64)> {
+    vec![("authorities", count(records, b'a')), ("certificates", count(records, b'c'))]
 }
 
 fn hashes(record: &AuthorityRecord) -> Vec<Vec<u8>> {
@@ -228,6 +233,12 @@ mod tests {
 
     fn write(key: &str, json: &str) -> Write {
         Write { key: key.into(), value: Some([b"\x01", json.as_bytes()].concat()) }
+    }
+
+    #[test]
+    fn inventory_counts_authorities_and_certificates() {
+        let records = ["aID", "iID/0", "cID/01", "cID/02"].map(|key| (key.into(), Vec::new()));
+        assert_eq!(inventory(&records), [("authorities", 1), ("certificates", 2)]);
     }
 
     #[test]

@@ -41,6 +41,7 @@ mod sts;
 pub mod tags;
 mod text;
 mod timestamp;
+mod unserved;
 mod worker;
 mod xml;
 
@@ -59,4 +60,5 @@ pub use service::{Api, Operation, Service};
 pub use shape::{MAX_FILTER_VALUES, MAX_FILTERS, Member, Shape, optional, required};
 pub use text::{MAX_TEXT, Text};
 pub use timestamp::{DAY, Timestamp, wire};
+pub use unserved::Unserved;
 pub use worker::{ServiceTrouble, Worker};

@@ -17,3 +17,8 @@ pub fn decode<T: DeserializeOwned>(value: &[u8]) -> Option<T> {
     let (&FORMAT, json) = value.split_first()? else { return None };
     serde_json::from_slice(json).ok()
 }
+
+/// Counts the records of a kind, which is the first byte of their keys.
+pub fn count(records: &[(Vec<u8>, Vec<u8>)], kind: u8) -> u64 {
+    records.iter().filter(|(key, _)| key.first() == Some(&kind)).count() as u64
+}

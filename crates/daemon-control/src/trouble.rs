@@ -56,6 +56,8 @@ pub enum About {
     },
     /// The fault plan.
     Plan,
+    /// The daemon or its installation, and no single cluster.
+    Daemon,
 }
 
 impl ClusterTroubles {

@@ -21,6 +21,12 @@ pub trait DataPlane: Send + Sync {
     /// has no HSM. It takes a second until a machine knows of a cluster that another has created.
     fn nodes(&self, cluster: &str) -> Option<Vec<PlacedNode>>;
 
+    /// Returns whether a cluster exists and can't be served, for example because its store is damaged.
+    /// [`Self::nodes`] then returns `None`, but no backup may take the cluster's place.
+    fn is_unserved(&self, _cluster: &str) -> bool {
+        false
+    }
+
     /// Returns an address for a new node of a cluster: the requested one, or any that is free. `promised` are
     /// the addresses of other nodes that are still to be made.
     ///

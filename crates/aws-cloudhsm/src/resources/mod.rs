@@ -43,6 +43,7 @@ use work::{Retries, Work};
 
 pub use config::{LimitError, ResourceConfig};
 pub use data_plane::{DataPlane, DataPlaneError, PlacedNode};
+pub use stored::inventory;
 pub use strongroom_aws::{Clock, SystemClock};
 
 /// How often [`HostedService::run`] looks for changes in the clusters, such as an activation.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use strongroom_aws::Exception;
-use strongroom_aws::stored::{decode, encode};
+use strongroom_aws::stored::{count, decode, encode};
 use strongroom_store::{RecordSet, RecordsError, Write};
 
 use super::DataPlane;
@@ -77,6 +77,12 @@ impl RecordSet for Resources {
     fn caught_up(&self) {
         self.plane.govern(&self.clusters.keys().cloned().collect::<Vec<_>>());
     }
+}
+
+/// Counts the things of value among the records of a store. A deleted cluster counts while it has a record,
+/// because that says who owns its backups.
+pub fn inventory(records: &[(Vec<u8>, Vec<u8>)]) -> Vec<(&'static str, u64)> {
+    vec![("clusters", count(records, CLUSTER_KEY))]
 }
 
 /// Makes changes by one commit, and logs a failure.

@@ -10,5 +10,6 @@ mod idempotency;
 mod json;
 mod pages;
 mod random;
+mod restarts;
 mod samples;
 mod sts;

@@ -15,6 +15,7 @@ use strongroom_http::{HttpRequest, HttpResponse};
 
 use crate::PrivateCa;
 use crate::access::Found;
+use crate::reports::FOLDER;
 use cache::Cache;
 
 /// The CRLs and OCSP answers that are signed already.
@@ -64,4 +65,11 @@ impl PrivateCa {
             Unanswered::Unavailable
         })
     }
+}
+
+/// Returns whether a request is for a CRL or an audit report, or one of OCSP.
+pub(crate) fn is_for_file(request: &HttpRequest<'_>) -> bool {
+    let path = percent_decoded(request.path.as_bytes());
+    let is_named = || path.ends_with(".crl") || path.contains(FOLDER) || ocsp::in_path(&path).is_some();
+    ocsp::is_meant(request, &path) || (matches!(request.method, "GET" | "HEAD") && is_named())
 }

@@ -20,9 +20,7 @@ const MAX_STARTS: usize = 4;
 impl PrivateCa {
     /// Returns `None` if the request isn't one of OCSP.
     pub(super) fn answer_ocsp(&self, request: &HttpRequest<'_>, path: &str) -> Option<HttpResponse> {
-        let kind = request.headers.get("content-type").map(|kind| kind.as_bytes().to_ascii_lowercase());
-        let is_meant = path.starts_with("/ocsp/")
-            || kind.is_some_and(|kind| kind.starts_with(b"application/ocsp-request"));
+        let is_meant = is_meant(request, path);
         let access_request = match request.method {
             "POST" if is_meant => OcspRequest::read(request.body),
             "GET" | "HEAD" => in_path(path),
@@ -74,9 +72,15 @@ impl PrivateCa {
     }
 }
 
+/// Returns whether the path or the media type of a request is that of OCSP.
+pub(super) fn is_meant(request: &HttpRequest<'_>, path: &str) -> bool {
+    let kind = request.headers.get("content-type").map(|kind| kind.as_bytes().to_ascii_lowercase());
+    path.starts_with("/ocsp/") || kind.is_some_and(|kind| kind.starts_with(b"application/ocsp-request"))
+}
+
 /// Returns the request at the end of a path, in Base64 (RFC 6960 appendix A.1). Some clients don't escape its
 /// slashes, so it can begin after any slash. DER's first byte makes it begin with `M`.
-fn in_path(path: &str) -> Option<OcspRequest> {
+pub(super) fn in_path(path: &str) -> Option<OcspRequest> {
     let mut starts = path.match_indices("/M").take(MAX_STARTS);
     starts.find_map(|(at, _)| OcspRequest::read(&Base64::decode_vec(&path[at + 1..]).ok()?))
 }

@@ -82,7 +82,7 @@ fn with_rates(mut described: Value, totals: Option<&Totals>, seconds: u64) -> Va
 
 fn trouble(Trouble { severity, text, cause, since_ms, about }: &Trouble) -> Value {
     let about = match about {
-        About::Cluster => json!({}),
+        About::Cluster | About::Daemon => json!({}),
         About::Node(node) => json!({ "node": node.0 }),
         About::Result(code) => json!({ "result": code.to_string() }),
         About::User { name, role } => json!({ "user": name, "role": role }),

@@ -94,32 +94,24 @@ impl CommitMarker {
         self.newest.revision
     }
 
-    /// Returns whether the store has no commits yet.
-    pub(crate) fn is_fresh(&self) -> bool {
-        self.newest.generation == 0
-    }
-
-    /// Checks that the state in `dir` is the acknowledged one, and records it.
+    /// Checks that the state in `dir` is the acknowledged one.
     ///
     /// The data can be one commit ahead, if the process died before it wrote the marker. That commit is complete, and
     /// must be based on the marker's state.
-    pub(crate) fn accept(&mut self, state: &State, dir: &Path) -> Result<(), StoreError> {
+    pub(crate) fn check(&self, state: &State, dir: &Path) -> Result<(), StoreError> {
         let acknowledged = &self.newest;
         if state.generation < acknowledged.generation {
             return Err(StoreError::behind(dir, state.revision, acknowledged.revision));
         }
         match state.generation - acknowledged.generation {
             0 if state.digest() == acknowledged.digest => Ok(()),
-            1 if state.previous == acknowledged.digest => {
-                tracing::info!(revision = state.revision, "the last commit before the crash is whole; kept");
-                self.record(state)
-            }
+            1 if state.previous == acknowledged.digest => Ok(()),
             0 | 1 => Err(StoreError::damaged(
-                dir,
+                &self.path,
                 format!(
-                    "revision {} isn't the one that its commit marker {} acknowledged",
+                    "revision {} in {} isn't the one that it acknowledged",
                     state.revision,
-                    self.path.display()
+                    dir.display()
                 ),
             )),
             _ => Err(StoreError::damaged(
@@ -130,6 +122,16 @@ impl CommitMarker {
                 ),
             )),
         }
+    }
+
+    /// Checks a state as [`Self::check`] does, and records it if it's one commit ahead.
+    pub(crate) fn accept(&mut self, state: &State, dir: &Path) -> Result<(), StoreError> {
+        self.check(state, dir)?;
+        if state.generation == self.newest.generation {
+            return Ok(());
+        }
+        tracing::info!(revision = state.revision, "the last commit before the crash is whole; kept");
+        self.record(state)
     }
 
     /// Records a state as acknowledged, and flushes it.

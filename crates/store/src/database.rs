@@ -1,6 +1,7 @@
 //! Calls sled. Turns its panics into errors, and verifies everything that it returns.
 
 use std::any::Any;
+use std::fs::{File, TryLockError};
 use std::io::{self, ErrorKind};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
@@ -45,6 +46,32 @@ impl Database {
                 opened => return opened.map(|db| Self { db: Some(db), dir: dir.to_owned() }),
             }
         }
+    }
+
+    /// Waits until no thread of a closed database can write to its file any more.
+    pub(crate) fn wait_until_closed(dir: &Path) -> Result<(), StoreError> {
+        // Whoever reads the file next reports why it can't be opened.
+        let Ok(data) = File::open(dir.join("db")) else { return Ok(()) };
+        let deadline = Instant::now() + CLOSING;
+        while matches!(data.try_lock(), Err(TryLockError::WouldBlock)) {
+            if Instant::now() >= deadline {
+                return Err(StoreError::Locked { dir: dir.to_owned() });
+            }
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        Ok(())
+    }
+
+    /// Opens a copy of the database in `dir`, without the cleaner. Errors name the original.
+    pub(crate) fn open_copy(copy: &Path, dir: &Path) -> Result<Self, StoreError> {
+        let db = guarded(dir, "open", || configuration(copy).flush_every_ms(None).open())?;
+        Ok(Self { db: Some(db), dir: dir.to_owned() })
+    }
+
+    /// Returns the state without comparing it with the records; `None` if it's invalid.
+    pub(crate) fn state(&self) -> Result<Option<State>, StoreError> {
+        let bytes = guarded(&self.dir, "read", || self.db()?.get(STATE_KEY))?;
+        Ok(bytes.map_or_else(|| Some(State::default()), |bytes| State::decode(&bytes)))
     }
 
     /// Calls `visit` with every record. Returns the state that the records were compared with.
@@ -173,7 +200,9 @@ fn from_sled(error: sled::Error, operation: &'static str, dir: &Path) -> StoreEr
             StoreError::damaged(&data, format!("sled can't read all of it ({error})"))
         }
         sled::Error::Io(error) => StoreError::io(operation, &data, error),
-        sled::Error::Unsupported(why) => StoreError::damaged(&dir.join("conf"), why),
+        sled::Error::Corruption { .. } => {
+            StoreError::damaged(&data, "a part of it fails its integrity check")
+        }
         error => StoreError::damaged(&data, error.to_string()),
     }
 }

@@ -68,15 +68,28 @@ pub(crate) fn remove_all_snapshots(dir: &Path) -> Result<(), StoreError> {
 }
 
 fn remove_snapshots(dir: &Path, chosen: impl Fn(&str) -> bool) -> Result<(), StoreError> {
-    let entries = std::fs::read_dir(dir).map_err(|error| StoreError::io("list", dir, error))?;
-    for entry in entries {
-        let path = entry.map_err(|error| StoreError::io("list", dir, error))?.path();
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
-        if name.starts_with("snap.") && chosen(&name) {
-            std::fs::remove_file(&path).map_err(|error| StoreError::io("remove", &path, error))?;
-        }
+    let names = names(dir)?;
+    let mut snapshots = names.iter().filter(|name| name.starts_with("snap.") && chosen(name));
+    snapshots.try_for_each(|name| remove(&dir.join(name)))
+}
+
+/// Returns the names in a directory; none if it doesn't exist.
+pub(crate) fn names(dir: &Path) -> Result<Vec<String>, StoreError> {
+    let names = std::fs::read_dir(dir).and_then(|entries| {
+        entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
+    });
+    match names {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        names => names.map_err(|error| StoreError::io("list", dir, error)),
     }
-    Ok(())
+}
+
+/// Removes a file, if it exists.
+pub(crate) fn remove(path: &Path) -> Result<(), StoreError> {
+    match std::fs::remove_file(path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(StoreError::io("remove", path, error)),
+        _ => Ok(()),
+    }
 }
 
 /// Returns the length of a file; 0 if it doesn't exist.
@@ -115,7 +128,7 @@ pub(crate) fn full(dir: &Path) -> StoreError {
 }
 
 /// Returns the free space for this user, in bytes; 0 if no file can be created.
-fn free_space(dir: &Path) -> Result<u64, StoreError> {
+pub(crate) fn free_space(dir: &Path) -> Result<u64, StoreError> {
     let stat =
         statvfs(dir).map_err(|error| StoreError::io("ask for the free space of", dir, error.into()))?;
     // File systems without a fixed number of files say 0 of 0.

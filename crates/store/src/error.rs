@@ -29,7 +29,7 @@ pub enum StoreError {
         free: u64,
     },
     /// The operating system can't read, write or flush a file.
-    #[error("cannot {operation} {}: {error}; look at the disk, then start again", file.display())]
+    #[error("cannot {operation} {}: {error}; {}, then start again", file.display(), io_remedy(error))]
     Io {
         /// The failed operation, as a verb.
         operation: &'static str,
@@ -107,7 +107,43 @@ pub enum StoreError {
     Poisoned,
 }
 
+/// What an error means for the data, and so which advice is right.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StoreErrorKind {
+    /// No data is known to be lost. The store opens when the cause is gone, such as a full disk, a lock or a
+    /// missing permission.
+    Temporary,
+    /// Only the commit marker is wrong. [`SledStore::accept`](crate::SledStore::accept) writes a new one.
+    Marker,
+    /// Acknowledged data is damaged or missing.
+    DataLost,
+    /// A call was refused, or the message has its own advice.
+    Other,
+}
+
 impl StoreError {
+    /// Returns what the error means for the data.
+    pub fn kind(&self) -> StoreErrorKind {
+        match self {
+            Self::Full { .. }
+            | Self::Io { .. }
+            | Self::Locked { .. }
+            | Self::Etcd(_)
+            | Self::EtcdFull
+            | Self::Poisoned => StoreErrorKind::Temporary,
+            Self::Damaged { file, .. } if is_marker(file) => StoreErrorKind::Marker,
+            Self::Damaged { .. } | Self::Behind { .. } => StoreErrorKind::DataLost,
+            Self::Conflict { .. } | Self::TooLarge { .. } | Self::Stopped(_) => StoreErrorKind::Other,
+        }
+    }
+
+    /// Returns the message without the advice about damage, for callers that know the exact command.
+    pub fn cause(&self) -> String {
+        let message = self.to_string();
+        let (Self::Damaged { remedy, .. } | Self::Behind { remedy, .. }) = self else { return message };
+        message.trim_end_matches(&format!("; {remedy}")).to_owned()
+    }
+
     pub(crate) fn io(operation: &'static str, file: &Path, error: io::Error) -> Self {
         if disk::is_full(&error) {
             return disk::full(file);
@@ -116,7 +152,8 @@ impl StoreError {
     }
 
     pub(crate) fn damaged(file: &Path, what: impl Into<String>) -> Self {
-        Self::Damaged { file: file.to_owned(), what: what.into(), remedy: REMEDY.to_owned() }
+        let remedy = if is_marker(file) { MARKER_REMEDY } else { REMEDY };
+        Self::Damaged { file: file.to_owned(), what: what.into(), remedy: remedy.to_owned() }
     }
 
     pub(crate) fn behind(dir: &Path, have: Revision, acknowledged: Revision) -> Self {
@@ -125,6 +162,19 @@ impl StoreError {
 }
 
 const REMEDY: &str = "restore the newest backup (docs/backups.md)";
+const MARKER_REMEDY: &str = "this file holds no data, and `strongroom store accept` writes a new one";
+
+/// Returns whether a file is a commit marker. Those of records in etcd have an extension of their own.
+fn is_marker(file: &Path) -> bool {
+    file.extension().is_some_and(|extension| extension == "witness" || extension == "records")
+}
+
+fn io_remedy(error: &io::Error) -> &'static str {
+    match error.kind() {
+        io::ErrorKind::PermissionDenied => "let the daemon's user read and write it",
+        _ => "look at the disk",
+    }
+}
 
 /// Chooses the return code for PKCS#11 callers.
 impl From<StoreError> for Error {

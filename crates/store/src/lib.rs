@@ -18,13 +18,14 @@ mod memory;
 mod plan;
 mod records;
 mod sled_store;
+mod trial;
 
-pub use error::StoreError;
+pub use error::{StoreError, StoreErrorKind};
 pub use etcd::{Commit, News, SharedStore};
 pub use follower::StoreFollower;
 pub use memory::{Fault, MemoryStore};
 pub use records::{Attempt, RecordSet, Records, RecordsError};
-pub use sled_store::SledStore;
+pub use sled_store::{Accepted, SledStore};
 
 /// The number of changes that a store has accepted.
 pub type Revision = u64;

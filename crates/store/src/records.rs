@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use parking_lot::{MappedRwLockReadGuard, RwLock, RwLockReadGuard, RwLockUpgradableReadGuard};
 
-use crate::{Commit, News, Revision, SharedStore, Store, StoreError, Write};
+use crate::{Commit, News, Revision, SharedStore, Snapshot, Store, StoreError, Write};
 
 /// How often a change is decided if other daemons are faster.
 const ATTEMPTS: usize = 100;
@@ -150,6 +150,26 @@ impl<S: RecordSet> Records<S> {
     /// Those of [`Store::load`] and [`RecordSet::receive`].
     pub fn catch_up(&self) -> Result<bool, S::Error> {
         self.begin().catch_up()
+    }
+
+    /// Returns the records as they are stored, for a backup. Changes wait meanwhile, but readers don't.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::catch_up`].
+    pub fn snapshot(&self) -> Result<Snapshot, S::Error> {
+        let mut attempt = self.begin();
+        attempt.catch_up()?;
+        let snapshot = self.store.load().map_err(RecordsError::Store)?;
+        // A shared store doesn't report commits as news once it has loaded them.
+        if snapshot.revision != attempt.memory.revision {
+            let replaced = attempt.replace(snapshot.clone());
+            attempt.memory.with_upgraded(|memory| memory.must_load = replaced.is_err());
+            replaced?;
+            attempt.memory.set.caught_up();
+            attempt.note_applied();
+        }
+        Ok(snapshot)
     }
 
     /// Calls `plan` with the newest records, and returns its result when all daemons have what it has committed.
@@ -296,7 +316,10 @@ impl<S: RecordSet> Attempt<'_, S> {
     }
 
     fn load(&mut self) -> Result<(), S::Error> {
-        let snapshot = self.store.load().map_err(RecordsError::Store)?;
+        self.replace(self.store.load().map_err(RecordsError::Store)?)
+    }
+
+    fn replace(&mut self, snapshot: Snapshot) -> Result<(), S::Error> {
         let mut set = self.memory.set.emptied();
         for (key, value) in snapshot.records {
             set.receive(Write { key, value: Some(value) })?;

@@ -18,10 +18,14 @@ use crate::disk;
 use crate::fingerprint::{Hash, State, hash_record};
 use crate::layout::{STATE_KEY, entry_key, part_count, parts};
 use crate::plan::{Plan, plan};
+use crate::trial::Trial;
 use crate::{Revision, Snapshot, Store, StoreError, Write};
 
+mod opening;
 #[cfg(test)]
 mod tests;
+
+pub use opening::Accepted;
 
 /// A store on sled, in a directory of its own.
 ///
@@ -62,79 +66,12 @@ impl Entry {
     }
 }
 
-impl SledStore {
-    /// Opens the store in `dir`, and verifies all of it. Creates the store if there is none.
-    ///
-    /// A new directory has mode 0700. While the store is open, no other process can open it.
-    ///
-    /// # Errors
-    ///
-    /// [`StoreError::Locked`] if another process has opened it. [`StoreError::Behind`] and [`StoreError::Damaged`] if
-    /// the content isn't the last acknowledged state. sled may then have removed what it took for the unfinished end of
-    /// its log, so a second attempt finds no more than the first.
-    pub fn open(dir: &Path) -> Result<Self, StoreError> {
-        disk::create_dir(dir)?;
-        let dir = dir.canonicalize().map_err(|error| StoreError::io("open", dir, error))?;
-        let lock = disk::lock(&dir)?;
-        let data = dir.join("db");
-        let marker_path = CommitMarker::path_for(&dir);
-        let marker = CommitMarker::open(&marker_path)?;
-        // Otherwise sled would make an empty database.
-        if let Some(marker) = marker.as_ref().filter(|marker| !marker.is_fresh())
-            && disk::len(&data)? == 0
-        {
-            return Err(StoreError::behind(&dir, 0, marker.revision()));
-        }
-        disk::remove_unfinished_snapshots(&dir)?;
-        disk::settle(&data)?;
-
-        let (database, state, index) = read(&dir).or_else(|error| match error {
-            // The commit marker also checks what is read without sled's snapshot.
-            StoreError::Damaged { .. } => {
-                tracing::warn!(%error, "trying again without sled's snapshot");
-                disk::remove_all_snapshots(&dir)?;
-                read(&dir)
-            }
-            error => Err(error),
-        })?;
-        let data = open_durable(&data)?;
-        disk::sync_dir(&dir)?;
-        if let Some(parent) = dir.parent() {
-            disk::sync_dir(parent)?;
-        }
-        let marker = match marker {
-            Some(mut marker) => marker.accept(&state, &dir).map(|()| marker)?,
-            None if state == State::default() => CommitMarker::create(&marker_path, &state)?,
-            None => {
-                let what = format!("it's missing, but the store holds revision {}", state.revision);
-                return Err(StoreError::damaged(&marker_path, what));
-            }
-        };
-        let inner = Inner {
-            database: Some(database),
-            poisoned: false,
-            data,
-            marker,
-            state,
-            index,
-            #[cfg(test)]
-            hooks: tests::Hooks::default(),
-        };
-        Ok(Self { dir, inner: Mutex::new(inner), _lock: lock })
-    }
-
-    fn lock(&self) -> Result<MutexGuard<'_, Inner>, StoreError> {
-        self.inner.lock().map_err(|_| StoreError::Poisoned)
-    }
-}
-
 impl Store for SledStore {
     fn load(&self) -> Result<Snapshot, StoreError> {
         let mut inner = self.lock()?;
         let mut records = Vec::with_capacity(inner.index.len());
         match inner.ready(&self.dir) {
-            // Without space sled can still read.
-            Err(StoreError::Full { .. }) if inner.database.is_some() => {}
+            Err(full @ StoreError::Full { .. }) => return inner.load_copy(&self.dir).ok_or(full),
             ready => ready?,
         }
         let found = inner.database()?.scan(|key, value| records.push((key.to_owned(), value.to_owned())));
@@ -144,7 +81,7 @@ impl Store for SledStore {
                 Ok(Snapshot { revision: state.revision, records })
             }
             Ok(_) => Err(inner.poison(not_ours(&self.dir))),
-            Err(error @ StoreError::Full { .. }) => Err(error),
+            Err(full @ StoreError::Full { .. }) => inner.load_copy(&self.dir).ok_or(full),
             Err(error) => Err(inner.poison(error)),
         }
     }
@@ -159,6 +96,10 @@ impl Store for SledStore {
 }
 
 impl SledStore {
+    fn lock(&self) -> Result<MutexGuard<'_, Inner>, StoreError> {
+        self.inner.lock().map_err(|_| StoreError::Poisoned)
+    }
+
     /// Makes changes durable. Returns the revision that the store then has.
     fn write(
         &self,
@@ -220,17 +161,27 @@ impl Inner {
         disk::check_space(dir, 0)?;
         tracing::warn!(dir = %dir.display(), "sled's cleaner ran out of space; opening the store again");
         self.database = None;
-        disk::remove_unfinished_snapshots(dir)?;
-        match read(dir) {
-            Ok((database, state, _)) if state == self.state => {
+        Database::wait_until_closed(dir)?;
+        let reopened = Trial::run(dir, |(), _, _| ()).and_then(|trial| {
+            if trial.state == self.state { opening::open_tried(dir, &trial) } else { Err(not_ours(dir)) }
+        });
+        match reopened {
+            Ok(database) => {
                 self.flush_data().map_err(|error| self.poison(StoreError::io("flush", dir, error)))?;
                 self.database = Some(database);
                 Ok(())
             }
-            Ok(_) => Err(self.poison(not_ours(dir))),
             Err(error @ StoreError::Full { .. }) => Err(error),
             Err(error) => Err(self.poison(error)),
         }
+    }
+
+    /// Reads the records after the database has stopped for lack of space, so that a backup is still possible.
+    fn load_copy(&self, dir: &Path) -> Option<Snapshot> {
+        let trial = Trial::<Vec<_>>::run(dir, |all, key, value| all.push((key.to_owned(), value.to_owned())));
+        let mut records = trial.ok().filter(|trial| trial.state == self.state)?.records;
+        records.sort_unstable();
+        Some(Snapshot { revision: self.state.revision, records })
     }
 
     fn database(&self) -> Result<&Database, StoreError> {
@@ -308,24 +259,4 @@ impl fmt::Debug for Inner {
 
 fn not_ours(dir: &Path) -> StoreError {
     StoreError::damaged(dir, "what is read isn't what this process wrote")
-}
-
-fn read(dir: &Path) -> Result<(Database, State, Index), StoreError> {
-    let database = Database::open(dir)?;
-    let mut index = Index::new();
-    let state = database.scan(|key, value| {
-        index.insert(key.into(), Entry::new(key, value));
-    })?;
-    Ok((database, state, index))
-}
-
-/// Opens sled's data file a second time, and flushes it: an earlier process may have been killed before it did.
-fn open_durable(path: &Path) -> Result<File, StoreError> {
-    let file = File::options()
-        .read(true)
-        .write(true)
-        .open(path)
-        .map_err(|error| StoreError::io("open", path, error))?;
-    file.sync_all().map_err(|error| StoreError::io("flush", path, error))?;
-    Ok(file)
 }

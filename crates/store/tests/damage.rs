@@ -13,7 +13,7 @@ use std::time::Duration;
 use common::{Model, acknowledged, be_writer, changes, commit_marker, copy_dir, copy_store, spawn_writer};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
-use strongroom_store::{Revision, SledStore, Store, StoreError};
+use strongroom_store::{Revision, SledStore, Store, StoreError, StoreErrorKind};
 
 const IMAGES: u64 = 3;
 const TRIALS: u64 = 6;
@@ -125,14 +125,69 @@ fn damage_is_refused_or_without_effect() {
         ("snapshot: cut", &["complete"]),
         ("snapshot: gone", &["complete"]),
         ("snapshot: unfinished", &["complete"]),
+        ("conf: flip a bit", &["complete"]),
+        ("conf: gone", &["complete"]),
         ("commit marker: flip a bit", &["complete"]),
-        ("commit marker: zeroed", &["damaged"]),
-        ("commit marker: gone", &["damaged"]),
-        ("commit marker: an old copy", &["damaged"]),
+        ("commit marker: zeroed", &["marker"]),
+        ("commit marker: gone", &["marker"]),
+        ("commit marker: an old copy", &["marker"]),
     ] {
         let verdicts = &tally[name];
         assert!(verdicts.keys().all(|verdict| expected.contains(verdict)), "{name}: {verdicts:?}");
     }
+}
+
+/// Creates a store of 20 commits, and returns its data file.
+fn small_store(dir: &Path) -> Vec<u8> {
+    let store = SledStore::open(dir).unwrap();
+    for at in 0..20 {
+        let write = strongroom_store::Write { key: vec![at], value: Some(vec![100 + at; 500]) };
+        store.commit(at.into(), &[vec![write]]).unwrap();
+    }
+    assert_eq!(SledStore::accept(dir).unwrap_err().kind(), StoreErrorKind::Temporary);
+    drop(store);
+    fs::read(dir.join("db")).unwrap()
+}
+
+#[test]
+fn accepting_an_older_state_keeps_the_bytes_of_later_commits() {
+    let home = tempfile::tempdir().unwrap();
+    let dir = home.path().join("store");
+    let mut data = small_store(&dir);
+    assert_eq!(SledStore::accept(&dir).unwrap().copy, None);
+    let sixth = data.windows(500).position(|bytes| bytes == [105; 500]).unwrap();
+    data[sixth] ^= 1;
+    fs::write(dir.join("db"), &data).unwrap();
+    assert_eq!(SledStore::open(&dir).unwrap_err().kind(), StoreErrorKind::DataLost);
+    let accepted = SledStore::accept(&dir).unwrap();
+    assert_eq!((accepted.revision, accepted.acknowledged), (5, Some(20)));
+    assert_eq!(SledStore::open(&dir).unwrap().load().unwrap().records.len(), 5);
+    assert!(fs::read(accepted.copy.unwrap()).unwrap() == data);
+}
+
+#[test]
+fn unreadable_store_without_marker_is_not_taken_for_a_new_one() {
+    let home = tempfile::tempdir().unwrap();
+    let dir = home.path().join("store");
+    let data = small_store(&dir);
+    overwrite(&dir.join("db"), 0, &[0; 64]);
+    fs::remove_file(commit_marker(&dir)).unwrap();
+    assert_eq!(SledStore::open(&dir).unwrap_err().kind(), StoreErrorKind::DataLost);
+    assert_eq!(SledStore::accept(&dir).unwrap_err().kind(), StoreErrorKind::DataLost);
+
+    overwrite(&dir.join("db"), 0, &data[..64]);
+    // A process that is killed while it opens the store leaves this.
+    fs::create_dir(dir.join("trial")).unwrap();
+    fs::write(dir.join("trial/db"), "half a copy").unwrap();
+    assert_eq!(SledStore::accept(&dir).unwrap().revision, 20);
+    assert!(!dir.join("trial").exists());
+}
+
+/// Returns the files of a store with its commit marker, except the empty lock.
+fn contents(dir: &Path) -> BTreeMap<PathBuf, Option<Vec<u8>>> {
+    let files = fs::read_dir(dir).into_iter().flatten().map(|entry| entry.unwrap().path());
+    let files = files.chain([commit_marker(dir)]).filter(|path| !path.ends_with("lock"));
+    files.map(|path| (path.clone(), fs::read(path).ok())).collect()
 }
 
 /// What comes of one fault in a copy of an image.
@@ -152,6 +207,7 @@ fn try_fault(fault: Fault, image: &Image, seed: u64, home: &Path) -> &'static st
 }
 
 fn open(dir: &Path, image: &Image) -> &'static str {
+    let found = contents(dir);
     let error = match SledStore::open(dir) {
         Ok(store) => {
             let snapshot = store.load().unwrap();
@@ -166,7 +222,15 @@ fn open(dir: &Path, image: &Image) -> &'static str {
         Err(error) => error,
     };
     let message = error.to_string();
-    assert!(message.contains("store") && message.contains("backup"), "{message}");
+    assert!(contents(dir) == found, "the refused store has changed: {message}");
+    assert!(message.contains("store") && !error.cause().contains("backup"), "{message}");
+    assert_eq!(message.contains("backup"), error.kind() == StoreErrorKind::DataLost, "{message}");
+    if error.kind() == StoreErrorKind::Marker {
+        assert_eq!(SledStore::accept(dir).unwrap().revision, image.model.revision);
+        assert_eq!(open(dir, image), "complete");
+        return "marker";
+    }
+    assert_eq!(error.kind(), StoreErrorKind::DataLost, "{message}");
     match error {
         StoreError::Behind { have, acknowledged, .. } => {
             assert_eq!(acknowledged, image.model.revision);

@@ -73,10 +73,7 @@ fn fill_and_free(mount: &Path) {
         }
         // sled's cleaner comes by in the background, and must not need what isn't there.
         std::thread::sleep(Duration::from_millis(600));
-        match store.load() {
-            Ok(snapshot) => assert!(model.is(&snapshot), "round {round}"),
-            Err(error) => assert!(matches!(error, StoreError::Full { .. }), "round {round}: {error}"),
-        }
+        assert!(model.is(&store.load().unwrap()), "round {round}");
         if round == 3 {
             // What a start finds that comes too late: the space is free again.
             drop(store);

@@ -110,3 +110,14 @@ fn a_write_that_could_not_be_applied_is_read_again() {
     assert!(!two.read().fails_once.load(Ordering::Relaxed));
     assert_eq!(two.read().values[&1], 7);
 }
+
+#[test]
+fn snapshot_has_the_commits_of_other_daemons() {
+    let [(one, _one), (two, _two)] = machines();
+    for _ in 0..5 {
+        let count = one.change(count_up).flatten().unwrap();
+        let snapshot = two.snapshot().unwrap();
+        assert_eq!(snapshot.records, [(vec![0], vec![count])]);
+        assert_eq!(snapshot.revision, two.revision());
+    }
+}

@@ -100,7 +100,9 @@ pub fn clusters(home: &Home) -> Result<Vec<String>, HomeError> {
 /// [`HomeError::Io`] if they can't be read or don't exist.
 pub fn streams(home: &Home, cluster: &str, node: Option<NodeId>) -> Result<Vec<Stream>, HomeError> {
     let nodes = nodes(home, cluster, node)?;
-    nodes.into_iter().map(|node| read(&home.audit_of_node(cluster, node), node)).collect()
+    let read = |node| read(&home.audit_of_node(cluster, node), node);
+    // A file can expire between the listing and its turn.
+    nodes.into_iter().map(|node| read(node).or_else(|_| read(node))).collect()
 }
 
 /// Returns the nodes that have streams, in ascending order, or only `node`.
@@ -184,7 +186,11 @@ impl Tail {
                 return Ok(Vec::new());
             };
             let path = path(&self.dir, number);
-            let content = contents(&path).map_err(|error| HomeError::io("read", &path, error))?;
+            let content = match contents(&path) {
+                // It has expired or was removed, and the stream continues in a later file.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+                content => content.map_err(|error| HomeError::io("read", &path, error))?,
+            };
             let new = content.get(usize::try_from(offset).unwrap_or(usize::MAX)..).unwrap_or_default();
             let whole = new.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
             self.at = Some((number, offset + whole as u64));

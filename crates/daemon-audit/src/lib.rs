@@ -12,6 +12,7 @@ mod files;
 mod line;
 mod logs;
 mod record;
+mod retention;
 mod settler;
 mod sink;
 mod verify;
@@ -24,8 +25,9 @@ use strongroom_model::{Blob, limits};
 
 pub use chain::ChainKey;
 pub use files::{LogFile, Stream, Tail, clusters, nodes, size, streams};
-pub use logs::Logs;
+pub use logs::{LogProblem, Logs};
 pub use record::{Record, stored};
+pub use strongroom_node::audit::OwnerAction;
 pub use verify::{Anchor, Finding, Report, verify, verify_export};
 
 use strongroom_daemon_home::{Home, HomeError, KeyFileError};

@@ -1,6 +1,8 @@
 //! The streams that the daemon writes.
 
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
@@ -12,7 +14,7 @@ use strongroom_daemon_control::AuditHead;
 use strongroom_daemon_home::{Home, HomeError, make_directory};
 use strongroom_model::NodeId;
 use strongroom_node::Node;
-use strongroom_node::audit::{AuditSink, Beginning, log_damaged};
+use strongroom_node::audit::{AuditSink, Beginning, OwnerAction};
 
 use super::chain::ChainKey;
 use super::settler::Settler;
@@ -25,6 +27,7 @@ const MAX_YOUNG: u64 = 3;
 /// The streams of all nodes. A stopped node's stream stays open until the node starts again.
 pub struct Logs {
     home: Home,
+    opened_home: Arc<(PathBuf, File)>,
     key: Mutex<ChainKey>,
     open: Arc<Open>,
     settler: Arc<Settler>,
@@ -33,11 +36,28 @@ pub struct Logs {
     thread: Option<JoinHandle<()>>,
 }
 
+/// An audit log that is damaged or can't be written.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LogProblem {
+    /// The cluster's name.
+    pub cluster: String,
+    /// The node.
+    pub node: NodeId,
+    /// True if the node refuses operations that need a record. Otherwise only earlier records are affected.
+    pub is_unwritable: bool,
+    /// What is wrong, with the path.
+    pub what: String,
+    /// What to do.
+    pub advice: String,
+}
+
 type Open = Mutex<BTreeMap<(String, NodeId), Arc<FileSink>>>;
 
 impl Logs {
     /// Starts the thread that writes the streams' heads.
     pub fn new(home: &Home, root: &SealingKey) -> Result<Self, HomeError> {
+        let opened = File::open(home.path()).map_err(|error| HomeError::io("open", home.path(), error))?;
+        let opened_home = Arc::new((home.path().to_owned(), opened));
         let (open, settler): (Arc<Open>, Arc<Settler>) = Default::default();
         let run = {
             let (open, settler) = (Arc::clone(&open), Arc::clone(&settler));
@@ -46,7 +66,7 @@ impl Logs {
         let thread = std::thread::Builder::new().name("audit".to_owned()).spawn(run);
         let thread = thread.map_err(|error| HomeError::io("start a thread for", &home.audit(), error))?;
         let (home, key, is_disk_full) = (home.clone(), Mutex::new(ChainKey::of(root)), Arc::default());
-        Ok(Self { home, key, open, settler, is_disk_full, thread: Some(thread) })
+        Ok(Self { home, opened_home, key, open, settler, is_disk_full, thread: Some(thread) })
     }
 
     /// Makes all writes fail as on a full disk, or ends that.
@@ -82,7 +102,9 @@ impl Logs {
         make_directory(&self.home.audit_of(cluster), 0o700)?;
         let hsm = format!("{}-{}", node.serial(), node.id().0);
         let (sink, found) = FileSink::open(&dir, &hsm, &self.key.lock(), node.boot(), now)?;
-        let sink = Arc::new(sink.settled_by(&self.settler).with_disk_flag(&self.is_disk_full));
+        let sink = Arc::new(
+            sink.in_home(&self.opened_home).settled_by(&self.settler).with_disk_flag(&self.is_disk_full),
+        );
         let is_young = node.revision() <= MAX_YOUNG;
         let begin = match found {
             Found::Records => None,
@@ -91,7 +113,7 @@ impl Logs {
         };
         if found == Found::Nothing && !is_young && !is_added {
             let note = "there was no log when the node started";
-            sink.write(&[log_damaged(note.to_owned())]).map_err(failed)?;
+            sink.write(&[sink.report_damage(note.to_owned())]).map_err(failed)?;
         }
         node.record_to(Arc::<FileSink>::clone(&sink), begin).map_err(failed)?;
         open.insert(place, sink);
@@ -121,6 +143,65 @@ impl Logs {
         {
             tracing::warn!("{} can't be removed: {error}", dir.display());
         }
+    }
+
+    /// Checks that the logs of a cluster can take a record, before an action that must not go unrecorded.
+    pub fn reserve(&self, cluster: &str) -> strongroom_model::Result<()> {
+        self.sinks_of(cluster).try_for_each(|sink| sink.reserve())
+    }
+
+    /// Records an action of the daemon's owner on the cluster's nodes here, and in the daemon's log. After
+    /// an error, the record is written as soon as that is possible.
+    pub fn record_owner(&self, cluster: &str, action: &OwnerAction) -> strongroom_model::Result<()> {
+        match action {
+            OwnerAction::ResetPassword { .. } => tracing::warn!("cluster {cluster}: {action}"),
+            _ => tracing::info!("cluster {cluster}: {action}"),
+        }
+        let events = [action.event()];
+        // One node's failure must not keep the record from the others.
+        let results: Vec<_> = self.sinks_of(cluster).map(|sink| sink.write(&events)).collect();
+        results.into_iter().collect()
+    }
+
+    /// Deletes the files whose records are all older than the retention; 0 days keeps them forever. `now`
+    /// is in seconds since 1970, and must not follow a jump of the clock.
+    pub fn expire(&self, retention_days: u32, now: u64) {
+        for ((cluster, node), sink) in self.sinks() {
+            if let Err(error) = sink.expire(retention_days, now) {
+                let dir = self.home.audit_of_node(&cluster, node);
+                tracing::warn!("expired records in {} can't be deleted: {error}", dir.display());
+            }
+        }
+    }
+
+    /// Returns the logs that are damaged or can't be written. Reads no records.
+    pub fn problems(&self) -> Vec<LogProblem> {
+        let problems = self.sinks().into_iter().filter_map(|((cluster, node), sink)| {
+            let damage = sink.damage();
+            let dir = self.home.audit_of_node(&cluster, node);
+            if let Some(error) = sink.failure() {
+                let what = format!("{} can't be written: {error}", dir.display());
+                let advice = "Free some space, or let the daemon's user write there. The node then continues.";
+                return Some(LogProblem { cluster, node, is_unwritable: true, what, advice: advice.to_owned() });
+            }
+            let what = damage?;
+            let advice = format!(
+                "Keys and new records aren't affected. `strongroom audit verify --cluster {cluster}` lists the \
+                 damage. When you know its cause, delete {} to end this warning.",
+                sink.notice().display()
+            );
+            Some(LogProblem { cluster, node, is_unwritable: false, what, advice })
+        });
+        problems.collect()
+    }
+
+    /// Returns the open streams, so that nobody waits for the list while the caller uses the disk.
+    fn sinks(&self) -> BTreeMap<(String, NodeId), Arc<FileSink>> {
+        self.open.lock().clone()
+    }
+
+    fn sinks_of(&self, cluster: &str) -> impl Iterator<Item = Arc<FileSink>> {
+        self.sinks().into_iter().filter(move |((of, _), _)| of == cluster).map(|(_, sink)| sink)
     }
 
     /// Writes all heads, and returns the end of each stream.

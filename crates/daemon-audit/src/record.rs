@@ -49,7 +49,7 @@ pub struct Record {
     /// The public key that the event is about; 0 for none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub public_key_handle: Option<u64>,
-    /// Information about the log itself.
+    /// What the other members have no place for, such as the address of a failed login.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
     /// The hexadecimal hash of the previous record.
@@ -57,6 +57,11 @@ pub struct Record {
 }
 
 impl Record {
+    /// Returns whether the daemon's owner has reset a password, which readers must not overlook.
+    pub fn is_password_reset(&self) -> bool {
+        self.opcode_name() == strongroom_node::audit::opcode::RESET_PASSWORD.name
+    }
+
     /// Returns the name of the opcode, without its number.
     pub fn opcode_name(&self) -> &str {
         self.opcode.split(' ').next().unwrap_or_default()

@@ -1,8 +1,12 @@
 //! Writes a stream.
 
+mod damage;
+mod end;
+mod expiry;
+
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -12,13 +16,15 @@ use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
 use strongroom_daemon_home::{HomeError, make_directory};
 use strongroom_model::{Error, Result, ReturnCode};
-use strongroom_node::audit::{AuditSink, Event, log_damaged};
+use strongroom_node::audit::{AuditSink, Event};
 
-use super::chain::{ChainKey, Hash, Head, START, hash, hex};
+use self::damage::set_aside;
+use self::end::End;
+use super::chain::{ChainKey, Hash, Head, hash, hex};
 use super::files::{self, HEAD};
 use super::line::{Description, RecordPosition};
 use super::settler::Settler;
-use super::verify::{Anchor, Checker};
+use super::verify::Anchor;
 use super::{MAX_FILE, MAX_FILES, MAX_GROUP, MAX_PENDING};
 
 /// The space that is reserved in the file for the records of requests that have begun, in bytes.
@@ -41,11 +47,18 @@ pub(crate) struct FileSink {
     /// True if all events are written and the file has reserved space, so that a request needn't lock the
     /// state to check.
     is_ready: AtomicBool,
+    /// The home directory, by its path and as it was opened.
+    home: Option<Arc<(PathBuf, File)>>,
     state: Mutex<State>,
 }
 
 struct State {
     file: File,
+    /// The path and the inode of `file`, to notice that somebody has removed or replaced it.
+    path: PathBuf,
+    inode: u64,
+    /// Why the last attempt to write or to reserve space failed, if it did.
+    failure: Option<String>,
     number: u32,
     /// The end of the last complete record in the file.
     len: u64,
@@ -87,15 +100,19 @@ impl FileSink {
         reboot_counter: u64,
         clock: fn() -> u64,
     ) -> std::result::Result<(Self, Found), HomeError> {
+        if dir.is_file() {
+            set_aside(dir).map_err(|error| HomeError::io("rename", dir, error))?;
+        }
         make_directory(dir, 0o700)?;
         let numbers = files::numbers(dir)?;
-        let head_line = files::read_head(dir)?;
+        // A head that can't be read counts as a damaged one.
+        let head_line = files::read_head(dir).unwrap_or(Some(Vec::new()));
         let io = |action, path: &Path, error: io::Error| HomeError::io(action, path, error);
         let head_path = dir.join(HEAD);
         let open_head = || open(&head_path, false).map_err(|error| io("open", &head_path, error));
 
-        let end = End::find(dir, hsm, key, &numbers, head_line.as_deref())?;
-        let is_new = head_line.is_none() && !end.has_records && numbers.len() <= 1;
+        let end = End::find(dir, hsm, key, &numbers, head_line.as_deref());
+        let is_new = head_line.is_none() && !end.has_content && numbers.len() <= 1;
         let found = match (is_new, end.next) {
             (true, _) => Found::Nothing,
             (false, 0) => Found::Empty,
@@ -113,7 +130,13 @@ impl FileSink {
         let len = if damage.is_some() || last.is_none() { 0 } else { end.len };
         // What a killed daemon hadn't finished was never acknowledged.
         file.set_len(len).map_err(|error| io("shorten", &path, error))?;
+        if damage.is_some() && head_line.is_some() {
+            set_aside(&head_path).map_err(|error| io("rename", &head_path, error))?;
+        }
         let state = State {
+            inode: file.metadata().map_err(|error| io("look at", &path, error))?.ino(),
+            path: path.clone(),
+            failure: None,
             file,
             number,
             len,
@@ -133,6 +156,7 @@ impl FileSink {
             reboot_counter: AtomicU64::new(reboot_counter),
             clock,
             settler: None,
+            home: None,
             is_disk_full: Arc::default(),
             is_ready: AtomicBool::new(false),
             state: Mutex::new(state),
@@ -141,11 +165,7 @@ impl FileSink {
             sink.write_head(&mut sink.state.lock()).map_err(|error| io("write", &head_path, error))?;
         }
         if let Some(what) = damage {
-            tracing::error!(
-                "the audit log {} isn't as it was written: {what}; see  strongroom audit verify",
-                dir.display()
-            );
-            let told = sink.write(&[log_damaged(what)]);
+            let told = sink.write(&[sink.report_damage(what)]);
             told.map_err(|error| io("write", &path, io::Error::other(error.message)))?;
         }
         Ok((sink, found))
@@ -179,6 +199,7 @@ impl FileSink {
     /// Writes the pending events, in groups.
     fn flush(&self, state: &mut State) -> io::Result<()> {
         while !state.pending.is_empty() {
+            self.leave_damaged_file(state)?;
             if state.len >= MAX_FILE {
                 self.turn(state)?;
             }
@@ -226,6 +247,11 @@ impl FileSink {
         Self { is_disk_full: Arc::clone(is_disk_full), ..self }
     }
 
+    /// Names the home directory. Once it's moved or deleted, its path may belong to another daemon.
+    pub(crate) fn in_home(self, home: &Arc<(PathBuf, File)>) -> Self {
+        Self { home: Some(Arc::clone(home)), ..self }
+    }
+
     /// Lets a settler write the head.
     pub(crate) fn settled_by(self, settler: &Arc<Settler>) -> Self {
         Self { settler: Some(Arc::clone(settler)), ..self }
@@ -234,9 +260,13 @@ impl FileSink {
     /// Writes the pending events, and the head if it's behind.
     pub(crate) fn settle(&self) {
         let mut state = self.state.lock();
-        let settled = self
-            .flush(&mut state)
-            .and_then(|()| if state.behind > 0 { self.write_head(&mut state) } else { Ok(()) });
+        let settled = self.flush(&mut state).and_then(|()| {
+            if self.reopen_head(&mut state) || state.behind > 0 {
+                self.write_head(&mut state)
+            } else {
+                Ok(())
+            }
+        });
         if let Err(error) = settled {
             tracing::error!("the audit log {} can't be written: {error}", self.dir.display());
         }
@@ -251,15 +281,22 @@ impl FileSink {
 
     /// Continues in the next file.
     fn turn(&self, state: &mut State) -> io::Result<()> {
-        let number = state.number + 1;
+        let mut number = state.number + 1;
+        // Somebody may have put a file there.
+        while fs::metadata(files::path(&self.dir, number)).is_ok_and(|found| found.len() > 0) {
+            number += 1;
+        }
         if number >= MAX_FILES {
             let what = format!("it has {MAX_FILES} files, which is the most: move the cluster to a new home");
             return Err(io::Error::new(io::ErrorKind::StorageFull, what));
         }
-        let file = open(&files::path(&self.dir, number), true)?;
-        // The old one gives back what it was promised and didn't need.
-        state.file.set_len(state.len)?;
-        state.file = file;
+        let path = files::path(&self.dir, number);
+        let file = open(&path, true)?;
+        // The old one gives back what it was promised and didn't need. One that was changed is evidence.
+        if state.torn || state.file.metadata()?.len() == state.len {
+            state.file.set_len(state.len)?;
+        }
+        (state.inode, state.file, state.path, state.torn) = (file.metadata()?.ino(), file, path, false);
         (state.number, state.len, state.reserved) = (number, 0, 0);
         Ok(())
     }
@@ -290,13 +327,16 @@ impl AuditSink for FileSink {
         }
         let mut state = self.state.lock();
         let mut make_ready = || {
+            self.leave_damaged_file(&mut state)?;
             self.flush(&mut state)?;
             if state.len >= MAX_FILE {
                 self.turn(&mut state)?;
             }
             state.reserve()
         };
-        make_ready().map_err(|error| self.refusal(&error))?;
+        let ready = make_ready();
+        state.failure = ready.as_ref().err().map(io::Error::to_string);
+        ready.map_err(|error| self.refusal(&error))?;
         self.is_ready.store(true, Ordering::Relaxed);
         Ok(())
     }
@@ -313,10 +353,13 @@ impl AuditSink for FileSink {
             if lost > 0 {
                 let note =
                     format!("{lost} events weren't kept, since the log couldn't be written for too long");
-                state.pending.push((now, Description::of(&log_damaged(note))));
+                state.pending.push((now, Description::of(&self.report_damage(note))));
             }
             self.flush(&mut state)
         });
+        if let Err(error) = &written {
+            state.failure = Some(error.to_string());
+        }
         if written.is_err() || state.len >= MAX_FILE || !state.has_margin() {
             self.is_ready.store(false, Ordering::Relaxed);
         }
@@ -359,59 +402,6 @@ impl State {
             Err(error) => return Err(error.into()),
         }
         Ok(())
-    }
-}
-
-/// The end of an existing stream, and its damage.
-struct End {
-    next: u64,
-    previous: Hash,
-    /// The end of the last complete record in the last file.
-    len: u64,
-    has_records: bool,
-    damage: Option<String>,
-}
-
-impl End {
-    fn find(
-        dir: &Path,
-        hsm: &str,
-        key: &ChainKey,
-        numbers: &[u32],
-        head_line: Option<&[u8]>,
-    ) -> std::result::Result<Self, HomeError> {
-        let head = head_line.map(|line| key.open_head(line));
-        let mut checker = Checker::of_end(key, hsm, head.clone());
-        // The last file has no record if the daemon was killed after it had begun it. Otherwise the files
-        // before it needn't be read: problems in them have been reported.
-        let mut end = Vec::new();
-        for number in numbers.iter().rev().take(2) {
-            let path = files::path(dir, *number);
-            let content = files::contents(&path).map_err(|error| HomeError::io("read", &path, error))?;
-            let whole = content.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
-            end.push((path, content, whole));
-            if whole > 0 {
-                break;
-            }
-        }
-        for (at, (path, content, _)) in end.iter().enumerate().rev() {
-            checker.file(&path.to_string_lossy(), content, at == 0);
-        }
-        let len = end.first().map_or(0, |(.., whole)| *whole as u64);
-        let has_records = end.iter().any(|(.., whole)| *whole > 0);
-        let last = checker.last();
-        let report = checker.finish();
-        let damage = report.problems.first().map(|problem| format!("{}: {}", problem.file, problem.what));
-        let of_head = head.flatten().and_then(|head| head.sequence.map(|sequence| (sequence, head.hash)));
-        // No number comes twice, whichever of the two is right.
-        let end = last.max(of_head);
-        Ok(Self {
-            next: end.map_or(0, |(sequence, _)| sequence + 1),
-            previous: end.map_or(START, |(_, hash)| hash),
-            len,
-            has_records,
-            damage,
-        })
     }
 }
 

@@ -1,5 +1,7 @@
 //! Streams that are written, killed, damaged and checked.
 
+mod recovery;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -6,6 +6,7 @@ use super::MAX_GROUP;
 use super::chain::{ChainKey, Hash, Head, START, hash, hex, unhex};
 use super::files::Stream;
 use super::record::Record;
+use super::retention::{declared, first_required};
 use super::verify_error::VerifyError;
 
 /// The greatest number of problems in a report. Further ones are only counted.
@@ -56,9 +57,11 @@ pub struct Anchor {
     pub hash: String,
 }
 
-/// Checks a stream from the record `from` on; earlier ones can be missing. The records must have the name
-/// `hsm`, if given, and include those in `anchors`.
+/// Checks a stream from the record `from` on; earlier and expired ones can be missing. The records must have
+/// the name `hsm`, if given, and include those in `anchors`.
 pub fn verify(key: &ChainKey, stream: &Stream, hsm: Option<&str>, from: u64, anchors: &[Anchor]) -> Report {
+    let name = hsm.map(str::to_owned).or_else(|| stream.hsm(key)).unwrap_or_default();
+    let from = first_required(&declared(key, stream.lines().map(|(.., line)| line)), &name, from);
     let hsm = hsm.map_or_else(|| stream.end_of_name(), str::to_owned);
     let head = stream.head.as_ref().map(|line| key.open_head(line));
     let later = stream.later_head.as_ref().and_then(|line| key.open_head(line));
@@ -82,6 +85,7 @@ pub fn verify_export(
     let heads = lines().filter_map(|(_, line)| key.open_head(line)).map(|head| (head.hsm.clone(), head));
     let heads: BTreeMap<String, Head> = heads.collect();
     let mut checkers: BTreeMap<String, Checker<'_>> = BTreeMap::new();
+    let expired = declared(key, content.split(|byte| *byte == b'\n'));
     let mut strays = Report::default();
     for (at, line) in lines() {
         let Some(line) = line.strip_suffix(b"\n") else {
@@ -100,7 +104,14 @@ pub fn verify_export(
         let new = || {
             let of_stream = anchors.get(&hsm).map(Vec::as_slice).unwrap_or_default();
             let head = heads.get(&hsm).cloned();
-            Checker::new(key, &hsm, from, of_stream, head.clone().map(Some), head)
+            Checker::new(
+                key,
+                &hsm,
+                first_required(&expired, &hsm, from),
+                of_stream,
+                head.clone().map(Some),
+                head,
+            )
         };
         checkers.entry(hsm.clone()).or_insert_with(new).line(FILE, at + 1, line);
     }

@@ -5,10 +5,12 @@
 mod budget;
 mod busy_wait;
 mod channel;
+mod clients;
 mod connections;
 mod conversation;
 mod faults;
 mod log_limiter;
+mod peer;
 mod reader;
 mod recorder;
 mod shared_memory;
@@ -29,7 +31,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use rustix::net::Shutdown;
 use strongroom_daemon_home::{HomeError, SocketFile};
-use strongroom_model::{Error, ReturnCode, limits};
+use strongroom_model::{Error, ReturnCode, is_service_cluster, limits};
 use strongroom_monitor::{Clock, Moment};
 use strongroom_node::Node;
 use strongroom_wire::Stream;
@@ -40,10 +42,12 @@ use crate::channel::Channel;
 use crate::connections::ConnectionGuard;
 use crate::conversation::{Ended, converse, reject};
 use crate::log_limiter::LogLimiter;
+use crate::peer::Peer;
 use crate::recorder::Recorder;
 use crate::shared_memory::SharedMemoryPool;
 use crate::tls::{Handshakes, TlsListener};
 
+pub use clients::{Clients, Incident};
 pub use connections::Connections;
 pub use faults::interceptor::{ClusterInterceptor, Interceptor};
 pub use faults::node::{InjectedFaults, MAX_DELAY_MS};
@@ -120,7 +124,9 @@ impl Listener {
         interceptor: &Arc<Interceptor>,
         common: &Arc<SharedState>,
     ) -> Result<Self, HomeError> {
-        let (socket, file) = SocketFile::bind(path, 0o666)?;
+        // Only the daemon itself is a client of its services' clusters.
+        let mode = if is_service_cluster(cluster) { 0o600 } else { 0o666 };
+        let (socket, file) = SocketFile::bind(path, mode)?;
         let socket = Arc::new(socket);
         let context = Arc::new(ListenerContext {
             name: format!("{cluster}-{}", node.id().0),
@@ -214,6 +220,7 @@ fn accept(socket: &UnixListener, context: &Arc<ListenerContext>) {
 impl ListenerContext {
     fn take_in(self: &Arc<Self>, client: UnixStream) {
         let stream = Stream::new(client);
+        let peer = Arc::new(Peer::of_unix(&stream));
         let guard = match self.connections.admit(stream, limits::MAX_CONNECTIONS) {
             Ok(guard) => guard,
             Err(stream) => {
@@ -223,33 +230,33 @@ impl ListenerContext {
                     limits::MAX_CONNECTIONS
                 );
                 reject(&Channel::plain(&stream), &Error::new(ReturnCode::DEVICE_MEMORY, message));
-                self.refuse(&format!(
-                    "the node already has {} connections, the maximum",
-                    limits::MAX_CONNECTIONS
-                ));
-                return;
+                return self.refuse_surplus(&peer);
             }
         };
         let context = Arc::clone(self);
         let thread = Builder::new().name(self.name.clone()).stack_size(STACK);
-        if let Err(error) = thread.spawn(move || context.serve(&guard, &Channel::plain(guard.stream()))) {
+        if let Err(error) =
+            thread.spawn(move || context.serve(&guard, &Channel::plain(guard.stream()), &peer))
+        {
             self.refuse(&format!("the system can't start a thread: {error}"));
             sleep(RECOVER);
         }
     }
 
     /// Serves a client until its connection ends.
-    pub(crate) fn serve(&self, guard: &ConnectionGuard, channel: &Channel<'_>) {
-        match converse(guard, channel, &self.node, &self.interceptor, &self.common) {
+    pub(crate) fn serve(&self, guard: &ConnectionGuard, channel: &Channel<'_>, peer: &Arc<Peer>) {
+        match converse(guard, channel, peer, &self.node, &self.interceptor, &self.common) {
             Ok(()) => channel.finish(),
             Err(Ended::Broken) => tracing::debug!("node {}: an injected fault broke a connection", self.name),
             Err(Ended::Gone(error)) => {
                 tracing::debug!("node {}: a client's connection broke: {error}", self.name)
             }
-            Err(Ended::Full(error)) => self.refuse(&error.to_string()),
-            Err(Ended::Slow) => self.refuse("it was too slow"),
-            Err(Ended::Garbage(error)) => self.refuse(&format!("it sent an invalid message: {error}")),
-            Err(Ended::Refused(error)) => self.refuse(&error.message),
+            Err(Ended::Full(error)) => self.log_disconnect(peer, &error.to_string()),
+            Err(Ended::Slow) => self.log_disconnect(peer, "it was too slow"),
+            Err(Ended::Garbage(error)) => {
+                self.log_disconnect(peer, &format!("it sent an invalid message: {error}"))
+            }
+            Err(Ended::Refused(error)) => self.log_disconnect(peer, &error.message),
             Err(Ended::Panicked) => {
                 tracing::error!(
                     "node {}: a request caused a panic, and its connection was closed",
@@ -261,19 +268,29 @@ impl ListenerContext {
 
     /// Logs why a client was rejected or disconnected, at a limited rate.
     pub(crate) fn refuse(&self, why: &str) {
-        if let Some(held_back) = self.refusals.pass() {
-            let more = if held_back > 0 {
-                format!(" ({held_back} more since the last message)")
-            } else {
-                String::new()
-            };
-            tracing::warn!("node {}: a client was disconnected: {why}{more}", self.name);
+        self.refusals.warn(format_args!("node {}: a client was disconnected: {why}", self.name));
+    }
+
+    /// Logs as [`Self::refuse`] does, with the client's address.
+    pub(crate) fn log_disconnect(&self, peer: &Peer, why: &str) {
+        self.refusals.warn(format_args!("node {}: a client was disconnected: {why}; from {peer}", self.name));
+    }
+
+    /// Reports a client for which the node has no connection left.
+    pub(crate) fn refuse_surplus(&self, peer: &Peer) {
+        // A node that is stopping admits nobody, either.
+        if self.connections.is_closed() {
+            return;
         }
+        let why = format!("the node already has {} connections, the maximum", limits::MAX_CONNECTIONS);
+        self.interceptor.cluster.clients.note_refusal(peer, &why);
+        self.log_disconnect(peer, &why);
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::MetadataExt;
     use std::time::Instant;
 
     use strongroom_cluster::{Cluster, CreateOptions, SystemClock};
@@ -317,9 +334,7 @@ mod tests {
         }
     }
 
-    #[test]
-    fn panic_closes_only_its_connection() {
-        let store = Arc::new(Buggy::default());
+    fn cluster(store: &Arc<Buggy>) -> Cluster {
         let options = CreateOptions {
             name: "default".to_owned(),
             nodes: 1,
@@ -332,14 +347,26 @@ mod tests {
             certificates: Default::default(),
         };
         let root = SealingKey::generate();
-        let cluster = Cluster::create(
-            Arc::<Buggy>::clone(&store),
-            &options,
-            &root,
-            Arc::new(SystemClock),
-            HashCost::Fast,
-        )
-        .unwrap();
+        Cluster::create(Arc::<Buggy>::clone(store), &options, &root, Arc::new(SystemClock), HashCost::Fast)
+            .unwrap()
+    }
+
+    #[test]
+    fn only_the_socket_of_a_service_cluster_is_private() {
+        let (cluster, dir) = (cluster(&Arc::default()), tempfile::tempdir().unwrap());
+        let interceptor = Arc::new(Interceptor::new(&Arc::default()));
+        for (name, mode) in [("default", 0o666), ("aws-kms", 0o600), ("aws-private-ca", 0o600)] {
+            let path = dir.path().join(name);
+            let _listener =
+                Listener::start(name, &cluster.nodes()[0], &path, &interceptor, &Arc::default()).unwrap();
+            assert_eq!(path.metadata().unwrap().mode() & 0o777, mode, "{name}");
+        }
+    }
+
+    #[test]
+    fn panic_closes_only_its_connection() {
+        let store = Arc::new(Buggy::default());
+        let cluster = cluster(&store);
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("node.sock");
         let interceptor = Arc::new(Interceptor::new(&Arc::default()));

@@ -20,12 +20,17 @@ struct State {
 }
 
 impl LogLimiter {
-    /// Returns `None` if a line must not be logged now, or else how many lines were suppressed since the last
-    /// one.
-    pub(crate) fn pass(&self) -> Option<u64> {
-        self.pass_at(Instant::now())
+    /// Logs a warning, unless there were too many.
+    pub(crate) fn warn(&self, line: std::fmt::Arguments<'_>) {
+        match self.pass_at(Instant::now()) {
+            Some(0) => tracing::warn!("{line}"),
+            Some(held_back) => tracing::warn!("{line} ({held_back} more since the last message)"),
+            None => {}
+        }
     }
 
+    /// Returns `None` if a line must not be logged now, or else how many lines were suppressed since the last
+    /// one.
     fn pass_at(&self, now: Instant) -> Option<u64> {
         let mut state = self.0.lock();
         if state.since.is_none_or(|since| now.saturating_duration_since(since) >= PERIOD) {

@@ -16,6 +16,7 @@ use strongroom_wire::Stream;
 use crate::channel::Channel;
 use crate::connections::ConnectionGuard;
 use crate::conversation::WRITE_TIMEOUT;
+use crate::peer::Peer;
 use crate::{ListenerContext, RECOVER, STACK};
 
 /// How long a client may take for its handshake.
@@ -106,7 +107,7 @@ impl Drop for TlsListener {
 fn accept(socket: &TcpListener, context: &Arc<ListenerContext>, tls_policy: &Arc<TlsPolicy>) {
     loop {
         match socket.accept() {
-            Ok((client, _)) => take_in(client, context, tls_policy),
+            Ok((client, address)) => take_in(client, Peer::Tcp(address), context, tls_policy),
             // The listener was shut down.
             Err(error) if error.kind() == io::ErrorKind::InvalidInput => return,
             Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
@@ -118,43 +119,49 @@ fn accept(socket: &TcpListener, context: &Arc<ListenerContext>, tls_policy: &Arc
     }
 }
 
-fn take_in(client: TcpStream, context: &Arc<ListenerContext>, tls_policy: &Arc<TlsPolicy>) {
+fn take_in(client: TcpStream, peer: Peer, context: &Arc<ListenerContext>, tls_policy: &Arc<TlsPolicy>) {
     let Ok(stream) = Stream::of_tcp(client) else { return };
     let Ok(guard) = context.connections.admit(stream, limits::MAX_CONNECTIONS) else {
-        return context
-            .refuse(&format!("the node already has {} connections, the maximum", limits::MAX_CONNECTIONS));
+        return context.refuse_surplus(&peer);
     };
     let (with, tls_policy) = (Arc::clone(context), Arc::clone(tls_policy));
     let thread = Builder::new().name(context.name.clone()).stack_size(STACK);
-    if let Err(error) = thread.spawn(move || serve(&with, Arc::new(guard), tls_policy)) {
+    if let Err(error) = thread.spawn(move || serve(&with, Arc::new(guard), peer, tls_policy)) {
         context.refuse(&format!("the system can't start a thread: {error}"));
         sleep(RECOVER);
     }
 }
 
-fn serve(context: &ListenerContext, guard: Arc<ConnectionGuard>, tls_policy: Arc<TlsPolicy>) {
-    let shaken = shake_hands(context, &guard, &*tls_policy);
+fn serve(context: &ListenerContext, guard: Arc<ConnectionGuard>, peer: Peer, tls_policy: Arc<TlsPolicy>) {
+    let shaken = shake_hands(context, &guard, &peer, &*tls_policy);
     // The policy holds the cluster, which a long connection must not keep open.
     drop(tls_policy);
     match shaken {
         Ok(session) => {
             let channel = Channel::secured(guard.stream(), session);
-            context.serve(&guard, &channel);
+            context.serve(&guard, &channel, &Arc::new(peer));
         }
-        Err(error) => context.refuse(&error.to_string()),
+        Err(error) => context.log_disconnect(&peer, &error.to_string()),
     }
 }
 
 fn shake_hands(
     context: &ListenerContext,
     guard: &Arc<ConnectionGuard>,
+    peer: &Peer,
     tls_policy: &TlsPolicy,
 ) -> Result<Session, AcceptError> {
     let stream = guard.stream();
     let under_way = context.handshakes.begin(guard);
     stream.set_write_timeout(Some(WRITE_TIMEOUT))?;
-    let mut session = tls_policy()?.session()?;
+    let clients = &context.interceptor.cluster.clients;
+    let mut session =
+        tls_policy().inspect_err(|error| clients.note_refusal(peer, &error.to_string()))?.session()?;
     let done = session.handshake(stream, HANDSHAKE_TIMEOUT);
+    // A health check that only connects ends with an error of the socket, and is no refused client.
+    if let Err(HandshakeError::Refused(why) | HandshakeError::RefusedByPeer(why)) = &done {
+        clients.note_refusal(peer, &format!("the client {why}"));
+    }
     if done.is_err() {
         linger(stream);
     }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use strongroom_model::{AttributeType as A, Attributes, ObjectClass, limits};
 use strongroom_testkit::wait_until;
-use strongroom_wire::{PROTOCOL, Rejection, Request, Welcome, encode};
+use strongroom_wire::{Rejection, Request, Welcome, encode};
 
 use common::{Client, LONG, TestHome, create};
 
@@ -32,14 +32,14 @@ fn rejected_client_gets_the_reason() {
     let home = TestHome::new();
     let _daemon = home.start();
     let instance = strongroom_wire::InstanceId([9; 16]);
-    let hello = strongroom_wire::Hello { protocol: PROTOCOL + 1, ..strongroom_wire::Hello::new(instance) };
+    let hello = strongroom_wire::Hello { protocol: 11, ..strongroom_wire::Hello::new(instance) };
     let mut frame = Vec::new();
     encode(&hello, &mut frame).unwrap();
     let mut stranger = Client::dial(&home.socket(0));
     stranger.stream.write_all(&frame).unwrap();
     let why = stranger.receive::<Handshake>().unwrap().expect("an answer").unwrap_err();
-    assert!(why.message.contains(&format!("the client speaks protocol {}", PROTOCOL + 1)), "{why:?}");
-    assert!(why.message.contains("the daemon is too old"), "{why:?}");
+    assert!(why.message.contains("speaks protocol 11, but this node serves protocol 12"), "{why:?}");
+    assert!(why.message.contains("replace the client's library"), "{why:?}");
     assert!(stranger.is_dropped());
 
     let _crowd: Vec<_> = (0..limits::MAX_CONNECTIONS).map(|_| Client::dial(&home.socket(1))).collect();

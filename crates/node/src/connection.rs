@@ -1,12 +1,13 @@
 //! A client's connection: authenticates the client, and dispatches its requests.
 
+use std::fmt::Display;
 use std::sync::Arc;
 
 use strongroom_model::{Error, MechanismType, ProfileSettings, Quirk, Result, ReturnCode};
 use strongroom_wire::{Attach, Envelope, Extras, Hello, MechanismEntry, Readiness, Reply, Request, Response};
 
 use crate::access::Caller;
-use crate::audit::Requested;
+use crate::audit::{Requested, is_failed_login, opcode};
 use crate::node::Node;
 use crate::process_group::{ProcessGroup, SessionId};
 use crate::quorum::VerifiedApprovals;
@@ -22,6 +23,8 @@ pub struct Connection {
     node: Arc<Node>,
     process_group: Arc<ProcessGroup>,
     hello: Hello,
+    /// Describes where the client is.
+    peer: Option<Arc<dyn Display + Send + Sync>>,
     principal: Option<Principal>,
     /// Of the principal's ticket.
     admission: Admission,
@@ -39,12 +42,18 @@ impl Connection {
             node,
             process_group,
             hello,
+            peer: None,
             principal: None,
             admission: Admission::default(),
             connection_id,
             staleness: RequestStaleness::default(),
             approvals: VerifiedApprovals::default(),
         }
+    }
+
+    /// Names the client's address or process, for the audit records of its failed logins.
+    pub fn set_peer(&mut self, peer: Arc<dyn Display + Send + Sync>) {
+        self.peer = Some(peer);
     }
 
     /// Returns whether a user was logged in at the last request.
@@ -190,7 +199,12 @@ impl Connection {
         }
         let copies = self.node.cluster_handle.connected_count() > 1;
         let is_unauthenticated = before.is_none() && after.is_none();
-        let events = requested.events(&result, after.or(before), copies);
+        let mut events = requested.events(&result, after.or(before), copies);
+        if let (Err(error), Some(peer), Some(event)) = (&result, &self.peer, events.last_mut())
+            && (event.opcode == opcode::LOGIN || is_failed_login(error.code))
+        {
+            event.note = Some(format!("from {peer}"));
+        }
         let written = if is_unauthenticated && result.is_err() {
             self.node.journal.write_failure(self.node.clock.now(), &events)
         } else {

@@ -8,7 +8,7 @@ use parking_lot::{Mutex, RwLock};
 use strongroom_crypto::password::HashCost;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{Error, Handle, Limits, NodeId, Profile, Result, ReturnCode, Role, limits};
-use strongroom_wire::{ClusterInfo, Hello, InstanceId, PREVIOUS_PROTOCOL, PROTOCOL, Welcome};
+use strongroom_wire::{ClusterInfo, Hello, InstanceId, Welcome, common_protocol};
 
 use crate::audit::{self, AuditSink, Beginning, Journal};
 use crate::connection::Connection;
@@ -127,20 +127,10 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// `CKR_DEVICE_ERROR` if the client has another version of the protocol, `CKR_DEVICE_MEMORY` if the profile allows no more
+    /// `CKR_DEVICE_ERROR` if the client's protocol is too old, `CKR_DEVICE_MEMORY` if the profile allows no more
     /// clients at the same time.
     pub fn connect(self: &Arc<Self>, hello: &Hello) -> Result<(Connection, Welcome)> {
-        if hello.protocol != PROTOCOL && hello.protocol != PREVIOUS_PROTOCOL {
-            let older = if hello.protocol < PROTOCOL { "module or command" } else { "daemon" };
-            return Err(Error::new(
-                ReturnCode::DEVICE_ERROR,
-                format!(
-                    "the client speaks protocol {}, but this node speaks {PROTOCOL}, so the {older} is too old: install one version \
-                     of both, and restart the daemon",
-                    hello.protocol
-                ),
-            ));
-        }
+        common_protocol(hello.protocol)?;
         let limit = Limits::of(self.profile()).clients;
         let process_group = {
             let mut process_groups = self.process_groups.lock();

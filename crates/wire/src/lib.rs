@@ -18,6 +18,7 @@ mod handles;
 mod long;
 mod message;
 mod previous;
+mod protocol;
 mod quorum;
 mod reply;
 mod request;
@@ -36,10 +37,13 @@ pub use calls::{
 pub use frame::{Frames, append, decode, encode, encode_before_data, encode_secret, renumber};
 pub use long::{LONG, fill_last_data};
 pub use message::{
-    Attach, Availability, ClusterInfo, Envelope, Hello, InstanceId, Member, Numbered, PROTOCOL, Rejection,
-    Ticket, Welcome,
+    Attach, Availability, ClusterInfo, Envelope, Hello, InstanceId, Member, Numbered, Rejection, Ticket,
+    Welcome,
 };
 pub use previous::{PREVIOUS_PROTOCOL, decode_request};
+pub use protocol::{
+    BASE_PROTOCOL, PROTOCOL, common_protocol, decode_welcome, encode_welcome, offered_protocol,
+};
 pub use quorum::{
     Approval, ChallengeKind, EarlierLogin, Extras, OwnKey, Ownership, QuorumSettings, QuorumTokenInfo,
     Signature, SignedChallenge,

@@ -7,13 +7,9 @@ use strongroom_model::{
     Blob, CloudHsmOptions, Error, NodeId, Profile, ProfileSettings, ReturnCode, UserName,
 };
 
+use crate::protocol::PROTOCOL;
 use crate::quorum::Extras;
 use crate::request::Request;
-
-/// The version of the protocol. A node rejects a [`Hello`] with another version, except the previous one (`previous.rs`).
-///
-/// Raise it with each change to a message: encoded messages have no names or numbers of their fields.
-pub const PROTOCOL: u16 = 13;
 
 /// The random identifier of a client instance: a process that loaded the module, or a forked child of it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -41,10 +37,10 @@ impl fmt::Debug for Ticket {
     }
 }
 
-/// The first message on a connection.
+/// The first message on a connection. It never changes, so that all versions can read it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Hello {
-    /// [`PROTOCOL`].
+    /// The highest protocol that the client speaks.
     pub protocol: u16,
     /// The client.
     pub instance: InstanceId,

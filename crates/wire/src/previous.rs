@@ -1,4 +1,4 @@
-//! Reads the requests of clients with the previous protocol, so that running applications outlast an upgrade of the daemon.
+//! Reads the requests of clients with protocol 12, so that running applications outlast an upgrade of the daemon.
 //!
 //! Their [`Extras`] lack the last member, and they never use the data area. All other messages are the same.
 
@@ -9,7 +9,7 @@ use strongroom_model::{KeyTerms, Library, at_most, limits};
 
 use crate::{Approval, Attach, EarlierLogin, Envelope, Extras, Numbered, Request, decode};
 
-/// The version before [`PROTOCOL`](crate::PROTOCOL), which nodes accept, too.
+/// The version before [`BASE_PROTOCOL`](crate::BASE_PROTOCOL), which nodes accept, too.
 pub const PREVIOUS_PROTOCOL: u16 = 12;
 
 #[derive(Deserialize)]

@@ -3,6 +3,7 @@
 
 mod failing;
 mod kill;
+mod origins;
 mod patterns;
 mod stream;
 mod tampering;

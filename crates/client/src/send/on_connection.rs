@@ -28,6 +28,10 @@ impl Client {
         batch: &mut Batch<'_>,
     ) -> Result<Reply, SendError> {
         let PendingRequest { session, extras, request, long_data, destination, ref in_flight, .. } = *pending;
+        if let Err(error) = conn.check_protocol(request) {
+            node_pool.give(conn);
+            return Err(SendError::Fatal(error));
+        }
         let mut logged_in_again = false;
         let reply = loop {
             let (generation, attach) = self.attach(&conn);

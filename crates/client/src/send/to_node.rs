@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use strongroom_model::limits;
-use strongroom_wire::{Hello, PROTOCOL, Reply};
+use strongroom_wire::{BASE_PROTOCOL, Hello, PROTOCOL, Reply};
 
 use super::PendingRequest;
 use crate::batching::Batch;
@@ -32,7 +32,8 @@ impl Client {
             pending.long_data.len() >= BULK && matches!(node_pool.address.endpoint(), Endpoint::Unix(_));
         let _bulk_request = is_bulk.then(|| self.bulk_requests.begin(self.wait.cores()));
         let send = |batch: &mut Batch<'_>| self.send_with_batch(node_pool, pending, batch);
-        if may_batch {
+        // The leader of a batch doesn't check whether its node knows the other requests.
+        if may_batch && pending.request.protocol() == BASE_PROTOCOL {
             node_pool.batcher.send(pending.only, || frame(pending.session, pending.request), send)
         } else {
             send(&mut Batch::empty())
@@ -131,8 +132,7 @@ impl Client {
             memory_channel: self.config.shared_memory,
         };
         let limit = self.config.call_timeout();
-        let channel = self.dial(node_pool, at_once(limit)).map_err(SendError::NotSent)?;
-        let (conn, welcome) = Conn::open(channel, &hello, limit)?;
+        let (conn, welcome) = Conn::open(|| self.dial(node_pool, at_once(limit)), &hello, limit)?;
         if let Some(id) = self.config.cluster_id.as_ref().filter(|id| **id != welcome.cluster.name) {
             let message = format!(
                 "the node belongs to cluster {:?}, but cluster_id in the configuration is {id:?}",

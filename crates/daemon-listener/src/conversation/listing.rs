@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use strongroom_model::{Error, Handle, Library, MechanismType, NodeId, ReturnCode, Role, UserName};
 use strongroom_monitor::{Call, Moment, short};
 use strongroom_node::Connection;
+use strongroom_node::audit::is_failed_login;
 use strongroom_wire::{CallRecord, Envelope, Readiness, Reply, Request, Response, Work};
 
 use super::Conversation;
@@ -100,7 +101,13 @@ impl Conversation<'_> {
         }
         let created = reply.result.as_ref().ok().and_then(|response| Response::objects(response).last());
         asked.handle = asked.handle.or(created.map(|object| object.handle));
-        Some(self.ended(connection, asked, reply.result.as_ref().err()))
+        let done = self.ended(connection, asked, reply.result.as_ref().err());
+        if done.work == Work::Password && is_failed_login(done.code) {
+            let user = done.call.as_ref().and_then(|call| call.user.as_deref()).unwrap_or("an unnamed user");
+            let cluster = &self.interceptor.cluster;
+            cluster.clients.note_failed_login(&cluster.name, self.peer, user);
+        }
+        Some(done)
     }
 
     /// Describes a request that has ended.

@@ -14,7 +14,7 @@ use strongroom_model::{Error, ReturnCode, limits, wipe};
 use strongroom_node::{Connection, Node};
 use strongroom_wire::{
     ClusterInfo, Envelope, Frames, Hello, InstanceId, Numbered, PROTOCOL, Readiness, Rejection, Reply,
-    Response, Welcome, decode, decode_request, encode,
+    Response, Welcome, common_protocol, decode, decode_request, encode, encode_welcome, offered_protocol,
 };
 
 use self::listing::{Asked, Done};
@@ -25,6 +25,7 @@ use crate::busy_wait::InFlight;
 use crate::channel::Channel;
 use crate::connections::ConnectionGuard;
 use crate::faults::interceptor::{Interceptor, is_observers};
+use crate::peer::Peer;
 use crate::reader::Reader;
 use crate::shared_memory::SharedMemoryPool;
 
@@ -60,6 +61,7 @@ pub(crate) enum Ended {
 pub(crate) fn converse(
     guard: &ConnectionGuard,
     channel: &Channel<'_>,
+    peer: &Arc<Peer>,
     node: &Arc<Node>,
     interceptor: &Interceptor,
     common: &SharedState,
@@ -69,6 +71,7 @@ pub(crate) fn converse(
     let mut conversation = Conversation {
         guard,
         channel,
+        peer,
         node,
         interceptor,
         common,
@@ -83,6 +86,8 @@ pub(crate) fn converse(
         share: budget.join(),
     };
     let Some(mut connection) = conversation.connect(memory_pool)? else { return Ok(()) };
+    connection.set_peer(Arc::<Peer>::clone(peer));
+    let _counted = interceptor.cluster.clients.count(conversation.instance, conversation.protocol);
     let outcome = conversation.serve(&mut connection);
     conversation.in_flight = None;
     if guard.is_closed() || matches!(outcome, Err(Ended::Broken)) {
@@ -97,12 +102,13 @@ pub(crate) fn converse(
 struct Conversation<'a> {
     guard: &'a ConnectionGuard,
     channel: &'a Channel<'a>,
+    peer: &'a Peer,
     node: &'a Arc<Node>,
     interceptor: &'a Interceptor,
     common: &'a SharedState,
     /// The client.
     instance: InstanceId,
-    /// The version that the client speaks.
+    /// The highest protocol that both ends speak.
     protocol: u16,
     reader: Reader<'a>,
     /// Exists while the node carries out requests.
@@ -124,23 +130,21 @@ impl Conversation<'_> {
     fn connect(&mut self, memory_pool: &SharedMemoryPool) -> Result<Option<Connection>, Ended> {
         self.reader.expect_message(HELLO_TIMEOUT);
         let Some(body) = self.frames.next(&mut self.reader, MAX_HELLO)? else { return Ok(None) };
-        let hello: Hello = decode(body)?;
-        (self.instance, self.protocol) = (hello.instance, hello.protocol);
+        let (offered, hello) = (offered_protocol(body), decode::<Hello>(body));
         self.frames.wipe();
-        let (connection, mut welcome) = match self.node.connect(&hello) {
-            Ok(connected) => connected,
-            Err(error) => {
-                reject(self.channel, &error);
-                return Err(Ended::Refused(error));
-            }
-        };
+        if let Some(offered) = offered {
+            self.protocol = common_protocol(offered).map_err(|error| self.refuse(error))?;
+        }
+        let hello = Hello { protocol: self.protocol, ..hello? };
+        self.instance = hello.instance;
+        let (connection, mut welcome) = self.node.connect(&hello).map_err(|error| self.refuse(error))?;
         if self.channel.is_remote() {
             hide_sockets(&mut welcome.cluster);
         }
         let memory_channel =
             if hello.memory_channel && !self.channel.is_remote() { memory_pool.make() } else { None };
         welcome.memory_channel = memory_channel.is_some();
-        encode(&Ok::<_, Error>(welcome), &mut self.out)?;
+        encode_welcome(&welcome, self.protocol, &mut self.out)?;
         if self.interceptor.faults.now().is_some() {
             self.interceptor.faults.hang(|| self.guard.is_closed());
         }
@@ -156,6 +160,13 @@ impl Conversation<'_> {
             None => self.flush()?,
         }
         Ok(Some(connection))
+    }
+
+    /// Tells the client why it's refused. Notes that first, while its process still exists.
+    fn refuse(&self, error: Error) -> Ended {
+        self.interceptor.cluster.clients.note_refusal(self.peer, &error.message);
+        reject(self.channel, &error);
+        Ended::Refused(error)
     }
 
     /// Answers requests. The replies to requests that came together are sent together.

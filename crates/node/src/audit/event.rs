@@ -25,7 +25,7 @@ pub struct Event {
     pub keys: Option<(u64, u64)>,
     /// The user that it concerns. The name is missing if the request had none and the role has no default user.
     pub user: Option<(Role, Option<UserName>)>,
-    /// A text, for events about the log itself.
+    /// What the other fields have no place for.
     pub note: Option<String>,
 }
 
@@ -107,9 +107,14 @@ pub fn end() -> Event {
     Event::by_node(opcode::END_MARKER_OPCODE)
 }
 
-/// Returns the event for a log that somebody changed while the node was stopped.
+/// Returns the event for a log that somebody has changed.
 pub fn log_damaged(note: String) -> Event {
     Event { note: Some(note), ..Event::by_node(opcode::LOG_DAMAGED) }
+}
+
+/// Returns the event for records that are deleted at the end of their retention.
+pub fn log_expired(note: String) -> Event {
+    Event { note: Some(note), ..Event::by_node(opcode::LOG_EXPIRED) }
 }
 
 /// Returns AWS CloudHSM's name and number of a role.

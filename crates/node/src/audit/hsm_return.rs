@@ -58,6 +58,11 @@ impl HsmReturn {
     }
 }
 
+/// Returns whether a code means that a user's name or password was refused.
+pub fn is_failed_login(code: ReturnCode) -> bool {
+    matches!(code, ReturnCode::PIN_INCORRECT | ReturnCode::PIN_LOCKED | ReturnCode::USER_PIN_NOT_INITIALIZED)
+}
+
 const UNKNOWN_USER: (u32, &str) = (0x9d, "user isn't initialized or user with this name doesn't exist");
 
 #[cfg(test)]

@@ -11,12 +11,16 @@ mod event;
 mod hsm_return;
 mod journal;
 pub mod opcode;
+mod owner;
 mod replicated;
 mod table;
 
-pub use event::{AuditSink, Beginning, Event, NODE_SESSION, beginning, end, log_damaged, user_type};
-pub use hsm_return::HsmReturn;
+pub use event::{
+    AuditSink, Beginning, Event, NODE_SESSION, beginning, end, log_damaged, log_expired, user_type,
+};
+pub use hsm_return::{HsmReturn, is_failed_login};
 pub use opcode::{CommandType, LogType, Opcode};
+pub use owner::OwnerAction;
 
 pub(crate) use journal::Journal;
 pub(crate) use table::{Entry, Requested, Target};

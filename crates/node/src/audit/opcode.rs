@@ -48,7 +48,7 @@ pub enum LogType {
     Keys,
     /// A user's name and type.
     User,
-    /// A text; used for events about the log itself.
+    /// A text; used for events about the log itself and the daemon's owner.
     Generic,
     /// A shared key: its handle, and the user's name and type. AWS CloudHSM logs this command without a type.
     Unknown,
@@ -169,9 +169,27 @@ opcodes! {
     SET_MTLS_ENFORCEMENT = SR_SET_MTLS_ENFORCEMENT 0x5107 Minimal;
     /// A masked user leaves for a clone of the cluster.
     EXTRACT_MASKED_USER = SR_EXTRACT_MASKED_USER 0x5108 User;
+    /// The daemon's owner sets a user's password without a login.
+    RESET_PASSWORD = SR_RESET_PASSWORD 0x5110 User;
+    /// The daemon's owner creates a backup.
+    CREATE_BACKUP = SR_CREATE_BACKUP 0x5111 Generic;
+    /// The daemon's owner copies a backup out of the home directory.
+    EXPORT_BACKUP = SR_EXPORT_BACKUP 0x5112 Generic;
+    /// The daemon's owner restores the cluster from a backup.
+    RESTORE_BACKUP = SR_RESTORE_BACKUP 0x5113 Generic;
+    /// The daemon's owner renews the cluster's certificate.
+    RENEW_CERTIFICATE = SR_RENEW_CERTIFICATE 0x5114 Generic;
+    /// The daemon's owner rotates the root keys.
+    ROTATE_ROOT_KEYS = SR_ROTATE_ROOT_KEYS 0x5115 Generic;
+    /// The daemon's owner replaces the cluster's masking key.
+    REPLACE_MASKING_KEY = SR_REPLACE_MASKING_KEY 0x5116 Generic;
+    /// The daemon's owner deletes the cluster.
+    DELETE_CLUSTER = SR_DELETE_CLUSTER 0x5117 Generic;
+    /// Records are deleted at the end of their retention.
+    LOG_EXPIRED = SR_LOG_EXPIRED 0x51fd Generic;
     /// Unauthenticated clients caused too many failures to log each one.
     FAILURES_OMITTED = SR_FAILURES_OMITTED 0x51fe Generic;
-    /// The node found at its start that somebody had changed its log.
+    /// The node found that somebody had changed its log.
     LOG_DAMAGED = SR_LOG_DAMAGED 0x51ff Generic;
 }
 

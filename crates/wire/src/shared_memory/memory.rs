@@ -189,3 +189,16 @@ pub(super) fn sleep_on(word: &AtomicU32, expected: u32, limit: Duration) {
 pub(super) fn wake(word: &AtomicU32) {
     let _ = futex::wake(word, futex::Flags::empty(), 1);
 }
+
+#[cfg(test)]
+mod tests {
+    use super::Word::*;
+    use super::*;
+
+    #[test]
+    fn layout_is_that_of_released_libraries() {
+        assert_eq!((ANSWERS.0, MESSAGE, DATA, SIZE), (0x1_0000, 0x100, 0x2_0000, 0x43_0000));
+        let words = [Posted, Len, WantsRoom, WakePolicy, DataLen, DataRoom, Reader, Taken, Freed];
+        assert_eq!(words.map(|word| word as usize), [0, 4, 8, 12, 16, 20, 128, 132, 136]);
+    }
+}

@@ -16,6 +16,7 @@ use strongroom_monitor::Timeline;
 use strongroom_wire::{Envelope, InstanceId, Request};
 
 use self::causes::Causes;
+use crate::clients::Clients;
 use crate::faults::node::Faults;
 use crate::faults::plan::RunningPlan;
 use crate::statistics::Statistics;
@@ -43,6 +44,8 @@ pub struct ClusterInterceptor {
     pub(crate) name: String,
     /// The calls and events that the console shows.
     pub timeline: Timeline,
+    /// Failed logins, refused clients, and the protocols of the others.
+    pub clients: Clients,
     causes: Causes,
     /// The fault plan, if one is loaded.
     pub plan: RwLock<Option<Arc<RunningPlan>>>,

@@ -63,7 +63,7 @@ pub(super) fn lines(
 pub(super) fn table(location: &LogLocation, from: u64) -> Result<Output, CliError> {
     let text = Text::new();
     let is_brief = text.width().is_some_and(|width| width < WIDE);
-    let (mut rows, mut damaged) = (Vec::new(), 0);
+    let (mut rows, mut damaged, mut last_reset) = (Vec::new(), 0, None);
     for (node, mut tail) in tails(location)? {
         // The records of a node keep their order, even if the clock was set back.
         let mut latest = 0;
@@ -76,6 +76,9 @@ pub(super) fn table(location: &LogLocation, from: u64) -> Result<Output, CliErro
                 damaged += usize::from(record.is_none());
                 let Some(record) = record.filter(|record| record.sequence >= from) else { continue };
                 latest = record.time_usecs.max(latest);
+                if record.is_password_reset() {
+                    last_reset = last_reset.max(Some((record.time_usecs, about(&record).join(" "))));
+                }
                 rows.push((latest, if is_brief { brief_row(node, &record) } else { row(node, &record) }));
             }
         }
@@ -102,6 +105,10 @@ pub(super) fn table(location: &LogLocation, from: u64) -> Result<Output, CliErro
         ],
     };
     let mut text = text.list(&columns, rows.into_iter().map(|(_, row)| row), "There are no such records.");
+    if let Some((time, user)) = last_reset {
+        let (time, user) = (output::time(time / 1_000_000), output::visible(&user));
+        text = text.warn(format!("The last password reset by the daemon's owner was for {user}, at {time}."));
+    }
     if damaged > 0 {
         text = text.warn(format!(
             "Left out {} without a record: run `strongroom audit verify`.",
@@ -157,7 +164,7 @@ fn row(node: NodeId, record: &Record) -> Row {
     let by = record.session_user.as_deref().unwrap_or_default();
     let about = [about(record), Vec::from_iter(record.note.clone())].concat().join(" ");
     Row::new(&[&time, &node.0, &sequence, &record.opcode_name(), &by, &about, &response(record)])
-        .in_trouble(has_failed(record))
+        .in_trouble(has_failed(record) || record.is_password_reset())
 }
 
 /// Returns a row for 80 cells. The response of a failure and the note are below it.
@@ -179,7 +186,7 @@ fn brief_row(node: NodeId, record: &Record) -> Row {
         &node.0,
         &format!("{:#x}", record.sequence),
     ])
-    .in_trouble(has_failed)
+    .in_trouble(has_failed || record.is_password_reset())
     .noted((!notes.is_empty()).then(|| notes.join("; ")))
 }
 

@@ -1,0 +1,79 @@
+//! The other end of a connection, so that an operator can find a client.
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::OnceLock;
+use std::{fmt, fs};
+
+use nix::sys::socket::{getsockopt, sockopt};
+use strongroom_wire::Stream;
+
+/// A client, as the kernel knows it.
+#[derive(Debug)]
+pub(crate) enum Peer {
+    Tcp(SocketAddr),
+    /// `pid` is 0 for a process outside the daemon's PID namespace. `program` is read when it's needed.
+    Unix {
+        pid: i32,
+        uid: u32,
+        program: OnceLock<String>,
+    },
+    Unknown,
+}
+
+/// The part of a peer that stays the same when an application connects or starts again.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Source {
+    Host(IpAddr),
+    Program(u32, String),
+    Unknown,
+}
+
+impl Peer {
+    pub(crate) fn of_unix(stream: &Stream) -> Self {
+        getsockopt(stream, sockopt::PeerCredentials).map_or(Self::Unknown, |credentials| Self::Unix {
+            pid: credentials.pid(),
+            uid: credentials.uid(),
+            program: OnceLock::new(),
+        })
+    }
+
+    pub(crate) fn source(&self) -> Source {
+        match self {
+            Self::Tcp(address) => Source::Host(address.ip()),
+            Self::Unix { uid, .. } => Source::Program(*uid, self.program().to_owned()),
+            Self::Unknown => Source::Unknown,
+        }
+    }
+
+    /// Returns the name of the process; an empty one if it's unknown.
+    fn program(&self) -> &str {
+        let Self::Unix { pid, program, .. } = self else { return "" };
+        program.get_or_init(|| plain(&fs::read(format!("/proc/{pid}/comm")).unwrap_or_default()))
+    }
+}
+
+impl fmt::Display for Peer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (self, self.program()) {
+            (Self::Tcp(address), _) => address.fmt(f),
+            (Self::Unix { pid: 0, uid, .. }, _) => write!(f, "uid {uid} in another PID namespace"),
+            (Self::Unix { pid, uid, .. }, "") => write!(f, "pid {pid}, uid {uid}"),
+            (Self::Unix { pid, uid, .. }, program) => write!(f, "pid {pid} ({program}), uid {uid}"),
+            (Self::Unknown, _) => f.write_str("an unknown process"),
+        }
+    }
+}
+
+/// Replaces all bytes that could mean something in a log or a terminal: a process chooses its own name.
+fn plain(name: &[u8]) -> String {
+    let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"._-+:".contains(byte);
+    name.trim_ascii_end().iter().map(|byte| if is_plain(byte) { char::from(*byte) } else { '?' }).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn program_name_loses_its_special_characters() {
+        assert_eq!(super::plain(b"a-1\n\x1b`), \xff\n"), "a-1???????");
+    }
+}

@@ -10,7 +10,7 @@ use strongroom_aws::{
     operations,
 };
 use strongroom_model::KMS_CLUSTER;
-use strongroom_store::{RecordsError, Store};
+use strongroom_store::{RecordsError, Snapshot, Store};
 
 use crate::call::ApiCall;
 use crate::trail::{Finished, parameters};
@@ -149,6 +149,10 @@ impl Service for Kms {
 impl HostedService for Kms {
     fn store(&self) -> &Arc<dyn Store> {
         self.records.store()
+    }
+
+    fn snapshot(&self) -> Result<Snapshot, RecordsError> {
+        self.records.snapshot()
     }
 
     fn catch_up(&self) -> Result<(), RecordsError> {

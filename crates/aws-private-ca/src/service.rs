@@ -12,7 +12,7 @@ use strongroom_aws::{
 };
 use strongroom_http::HttpResponse;
 use strongroom_model::CA_CLUSTER;
-use strongroom_store::{RecordsError, Store};
+use strongroom_store::{RecordsError, Snapshot, Store};
 
 use crate::access::ApiCall;
 use crate::worker::POLL_INTERVAL;
@@ -98,6 +98,10 @@ impl Service for PrivateCa {
 impl HostedService for PrivateCa {
     fn store(&self) -> &Arc<dyn Store> {
         self.records.store()
+    }
+
+    fn snapshot(&self) -> Result<Snapshot, RecordsError> {
+        self.records.snapshot()
     }
 
     fn catch_up(&self) -> Result<(), RecordsError> {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use strongroom_store::{RecordsError, Store};
+use strongroom_store::{RecordsError, Snapshot, Store};
 
 use crate::{Exception, Service, ServiceTrouble, Worker};
 
@@ -12,6 +12,9 @@ use crate::{Exception, Service, ServiceTrouble, Worker};
 pub trait HostedService: Service {
     /// Returns the store with the service's records.
     fn store(&self) -> &Arc<dyn Store>;
+
+    /// Returns all records as of one revision, for a backup.
+    fn snapshot(&self) -> Result<Snapshot, RecordsError>;
 
     /// Applies what other machines have changed in the store, if it's in etcd.
     fn catch_up(&self) -> Result<(), RecordsError>;

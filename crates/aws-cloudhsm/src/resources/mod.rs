@@ -34,7 +34,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use strongroom_aws::{Caller, Exception, HostedService, ServiceTrouble, Worker};
-use strongroom_store::{Records, RecordsError, Store};
+use strongroom_store::{Records, RecordsError, Snapshot, Store};
 
 use crate::errors;
 use crate::shapes::Timestamp;
@@ -179,6 +179,10 @@ impl ResourceManager {
 impl HostedService for ResourceManager {
     fn store(&self) -> &Arc<dyn Store> {
         self.records.store()
+    }
+
+    fn snapshot(&self) -> Result<Snapshot, RecordsError> {
+        self.records.snapshot()
     }
 
     fn catch_up(&self) -> Result<(), RecordsError> {

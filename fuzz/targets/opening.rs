@@ -58,6 +58,7 @@ impl Clusters for OwnCluster {
             officer_password: Some(password.clone()),
             crypto_users: vec![(user.clone(), password.clone())],
             uninitialized: false,
+            password_reset: None,
             own_ca: false,
         };
         self.0.create_cluster(wanted).expect("one cluster");

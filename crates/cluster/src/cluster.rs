@@ -95,6 +95,7 @@ impl Cluster {
     ) -> Result<Self, ClusterError> {
         let cluster = Self::open_over(Arc::new(Direct), store, roots, clock, hash_cost)?;
         *cluster.follower.lock() = Follower::start(&cluster.coordinator)?;
+        cluster.resume_masking_replacement();
         Ok(cluster)
     }
 
@@ -112,6 +113,7 @@ impl Cluster {
             open_meta,
             store: Arc::clone(&store),
             sealer,
+            masking: Arc::clone(&masking),
             clock: Arc::clone(&clock),
             transport,
             content,

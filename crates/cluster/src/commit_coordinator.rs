@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, RwLock};
 use strongroom_model::{Error, NodeId, Profile, ReturnCode};
 use strongroom_node::Clock;
-use strongroom_node::state::{Change, CommitError, RecordKey, Replica, Revision, Update};
+use strongroom_node::state::{Change, CommitError, MaskingKeys, RecordKey, Replica, Revision, Update};
 use strongroom_store::{Store, StoreError};
 use strongroom_wire::Member;
 
@@ -19,7 +19,7 @@ use crate::draft::Draft;
 use crate::handle_allocator::HandleAllocator;
 use crate::history::History;
 use crate::load::Content;
-use crate::meta::OpenMeta;
+use crate::meta::{Meta, OpenMeta};
 use crate::other_machines::OtherMachines;
 use crate::queue::{CommitResult, Queue};
 use crate::record_sealer::{Fingerprint, RecordSealer};
@@ -46,7 +46,9 @@ pub(crate) struct CommitCoordinator {
     pub(crate) store_number: AtomicU64,
     /// Whether other daemons use the store, too.
     pub(crate) is_shared: AtomicBool,
-    pub(crate) sealer: RecordSealer,
+    /// Only the holder of `leader_state` replaces it, and the masking keys.
+    sealer: RwLock<Arc<RecordSealer>>,
+    pub(crate) masking: Arc<MaskingKeys>,
     clock: Arc<dyn Clock>,
     pub(crate) transport: Arc<dyn Transport>,
     /// The committed state. Only the holder of `leader_state` writes it, and never while the store is busy.
@@ -82,6 +84,7 @@ pub(crate) struct CoordinatorParts {
     pub(crate) open_meta: OpenMeta,
     pub(crate) store: Arc<dyn Store>,
     pub(crate) sealer: RecordSealer,
+    pub(crate) masking: Arc<MaskingKeys>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) content: Content,
@@ -113,7 +116,8 @@ impl CommitCoordinator {
             is_shared: AtomicBool::new(parts.store.shared().is_some()),
             store: RwLock::new(parts.store),
             store_number: AtomicU64::new(1),
-            sealer: parts.sealer,
+            sealer: RwLock::new(Arc::new(parts.sealer)),
+            masking: parts.masking,
             clock: parts.clock,
             transport: parts.transport,
             leader_state: Mutex::new(LeaderState {
@@ -147,6 +151,19 @@ impl CommitCoordinator {
     /// Returns the store.
     pub(crate) fn store(&self) -> Arc<dyn Store> {
         Arc::clone(&self.store.read())
+    }
+
+    /// Returns the sealer of records.
+    pub(crate) fn sealer(&self) -> Arc<RecordSealer> {
+        Arc::clone(&self.sealer.read())
+    }
+
+    /// Uses the masking keys of a first record from now on. The caller holds `leader_state`.
+    pub(crate) fn adopt(&self, meta: &Meta) -> Result<(), Error> {
+        self.masking.adopt(&meta.masking, &meta.former)?;
+        *self.sealer.write() = Arc::new(meta.sealer()?);
+        self.other_machines.exchange_again();
+        Ok(())
     }
 
     /// Replaces the store by a copy of it. The caller holds `leader_state`.
@@ -183,6 +200,21 @@ impl CommitCoordinator {
             let (draft, result) = decide(&registers)?;
             match self.submit(draft.given(&registers.versions)) {
                 Ok(_) => return Ok(result),
+                Err(CommitError::Failed(error)) => return Err(error.into()),
+                Err(CommitError::Conflict) => {}
+            }
+        }
+        Err(busy().into())
+    }
+
+    /// Commits the change that `decide` returns. It's called again if another change comes between.
+    pub(crate) fn change<E: From<Error>>(
+        &self,
+        mut decide: impl FnMut() -> Result<Change, E>,
+    ) -> Result<(), E> {
+        for _ in 0..ATTEMPTS {
+            match self.commit(decide()?) {
+                Ok(_) => return Ok(()),
                 Err(CommitError::Failed(error)) => return Err(error.into()),
                 Err(CommitError::Conflict) => {}
             }
@@ -278,12 +310,14 @@ impl CommitCoordinator {
     }
 
     /// Commits changes, and returns a result for each.
-    pub(crate) fn carry_out(&self, drafts: Vec<Draft>) -> Vec<CommitResult> {
+    pub(crate) fn carry_out(&self, mut drafts: Vec<Draft>) -> Vec<CommitResult> {
         let mut leader_state = self.leader_state.lock();
         let leader_state = &mut *leader_state;
         let store = self.store();
         let mut attempts = 0;
         loop {
+            let ring = self.masking.ring();
+            drafts.iter_mut().for_each(|draft| draft.remask(&ring));
             let (mut outcomes, sealed) = self.seal(leader_state, &drafts);
             let Some(sealed) = sealed else { return outcomes };
             let error = match (store.commit(sealed.base, &sealed.changes), store.shared()) {
@@ -316,7 +350,7 @@ impl CommitCoordinator {
         let disconnected =
             if master.profile() == Profile::CloudHsm { self.disconnected_nodes() } else { Vec::new() };
         let batch_base = BatchBase {
-            sealer: &self.sealer,
+            sealer: &self.sealer(),
             master: &master,
             notes: &registers.versions,
             stale_records: &stale_records,

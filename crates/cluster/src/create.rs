@@ -48,6 +48,8 @@ pub struct CreateOptions {
     pub crypto_users: Vec<(UserName, Blob)>,
     /// Creates no users. The first officer comes with `C_InitToken` or the activation.
     pub uninitialized: bool,
+    /// Whether the daemon's owner may reset passwords; `None` for the profile's default.
+    pub password_reset: Option<bool>,
     /// The issuer of the cluster's certificate.
     pub certificates: Issue,
 }
@@ -105,6 +107,7 @@ impl CreateOptions {
             cloudhsm_options: self.cloudhsm_options,
             default_user: self.crypto_users.first().map(|(name, _)| name.clone()),
             quorum: Default::default(),
+            password_reset: self.password_reset,
         };
         let mut change =
             Change::of(RecordKey::Policy, Expect::Absent, Some(Record::Policy(Arc::new(policy))));
@@ -191,6 +194,7 @@ pub(crate) fn create(
         nodes: (0..options.nodes).map(|number| NodeId(options.first_node + number)).collect(),
         epoch: 1,
         masking: masking.to_bytes(),
+        former: Default::default(),
     };
     let sealer = RecordSealer::new(&meta.serial, &masking);
 

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use strongroom_model::{Blob, Error, NodeId, ReturnCode};
-use strongroom_node::state::{Change, CommitConstraint, Expect, Record, RecordKey, Revision, Write};
+use strongroom_node::state::{Change, CommitConstraint, Expect, KeyRing, Record, RecordKey, Revision, Write};
 use strongroom_store::{MAX_COMMIT, MAX_VALUE, StoreError};
 
 use crate::keys;
@@ -91,6 +91,17 @@ impl Draft {
     pub(crate) fn and_end(mut self, stale_records: impl IntoIterator<Item = (NodeId, RecordKey)>) -> Self {
         self.ended.extend(stale_records);
         self
+    }
+
+    /// Seals key material under the current masking key, where a node has used a former one.
+    pub(crate) fn remask(&mut self, ring: &KeyRing) {
+        for write in &mut self.writes {
+            if let Some(Write { record: Some(record), .. }) = &mut write.node
+                && ring.remask(record)
+            {
+                write.plain = Some(Record::encode(record));
+            }
+        }
     }
 
     /// Returns the size of the change in the store, in bytes.

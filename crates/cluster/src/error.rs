@@ -62,6 +62,17 @@ pub enum ClusterError {
         /// The number of starts.
         starts: u64,
     },
+    /// The cluster works with a new masking key, but still needs the former one.
+    #[error(
+        "the former masking key of cluster {cluster} still seals some records: {error}. Nothing is lost: run \
+         `strongroom cluster rotate-masking-key --cluster {cluster}` again"
+    )]
+    MaskingIncomplete {
+        /// The cluster's name.
+        cluster: String,
+        /// The cause.
+        error: Box<Self>,
+    },
     /// Another operation failed.
     #[error(transparent)]
     Other(#[from] Error),

@@ -148,6 +148,9 @@ impl CommitCoordinator {
             let meta = commit.writes.iter().find(|write| write.key == META);
             if let Some(value) = meta.and_then(|write| write.value.as_ref()) {
                 leader_state.open_meta.follow(value);
+                if self.adopt(&leader_state.open_meta.meta).is_err() {
+                    return false;
+                }
             }
             let sealed = self.read_commit(&leader_state.fingerprint, &master, &registers.versions, commit);
             sealed.map(|mut sealed| {
@@ -188,7 +191,7 @@ impl CommitCoordinator {
         versions: &std::collections::HashMap<Vec<u8>, Revision>,
         commit: Commit,
     ) -> Result<Sealed, ClusterError> {
-        let reader = Reader { name: self.cluster(), sealer: &self.sealer };
+        let reader = Reader { name: self.cluster(), sealer: &self.sealer() };
         let mut sealed = Sealed::empty(master.revision(), commit.revision, fingerprint.clone());
         let mut state = None;
         for write in commit.writes {
@@ -203,7 +206,7 @@ impl CommitCoordinator {
                 None => versions.get(&key).copied(),
             };
             if let Some(old) = old {
-                sealed.fingerprint.remove(self.sealer.mark(&key, old));
+                sealed.fingerprint.remove(reader.sealer.mark(&key, old));
             }
             let version;
             if let Some(node_key) = node_key {
@@ -234,7 +237,7 @@ impl CommitCoordinator {
                 sealed.notes.push(Note { key: key.clone(), version, content });
             }
             if let Some(version) = version {
-                sealed.fingerprint.add(self.sealer.mark(&key, version));
+                sealed.fingerprint.add(reader.sealer.mark(&key, version));
             }
         }
         match state {
@@ -254,9 +257,10 @@ impl CommitCoordinator {
             && snapshot.revision > self.read(Replica::revision)
         {
             leader_state.open_meta.follow(value);
+            self.adopt(&leader_state.open_meta.meta)?;
         }
         let members = self.registers.read().members.clone();
-        let content = Content::read(&snapshot, self.cluster(), &self.sealer, members)
+        let content = Content::read(&snapshot, self.cluster(), &self.sealer(), members)
             .map_err(|error| Error::new(ReturnCode::DEVICE_ERROR, error.to_string()))?;
         if content.revision > self.read(Replica::revision) {
             let Content { revision, records, fingerprint, registers, stale_records } = content;

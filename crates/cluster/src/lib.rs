@@ -23,11 +23,13 @@ mod key_cipher;
 mod keys;
 mod load;
 mod logouts;
+mod masking;
 mod members;
 mod meta;
 mod moving;
 mod nodes;
 mod other_machines;
+mod passwords;
 mod queue;
 mod record_sealer;
 mod registers;
@@ -49,7 +51,8 @@ pub use backup::{
     Backup, BackupRoots, Header as BackupHeader, MAX_IMAGE, RestoreOptions, Summary as BackupSummary,
 };
 pub use certificates::{
-    Authority, AuthorityKind, Certificates, HardwareRoots, Issue, TlsIdentity, TrustedClients,
+    Authority, AuthorityKind, Certificates, HardwareRoots, Issue, RENEWAL_PERIOD, Renewal, TlsIdentity,
+    TrustedClients,
 };
 pub use cluster::{Cluster, Info};
 pub use create::{CreateOptions, MAX_NAME};

@@ -1,10 +1,11 @@
 //! Reads and verifies a cluster's state in the store.
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 
 use strongroom_crypto::seal::SealingKey;
 use strongroom_formats::{NEWEST, Unreadable};
-use strongroom_node::state::{Record, RecordKey, Revision};
+use strongroom_node::state::{MaskingKeys, Record, RecordKey, Revision};
 use strongroom_store::Snapshot;
 
 use crate::ClusterError;
@@ -19,7 +20,7 @@ use crate::stored::Persistent;
 /// A cluster's state, and the other values that it starts with.
 pub(crate) struct Loaded {
     pub(crate) open_meta: OpenMeta,
-    pub(crate) masking: SealingKey,
+    pub(crate) masking: Arc<MaskingKeys>,
     pub(crate) sealer: RecordSealer,
     pub(crate) content: Content,
 }
@@ -49,8 +50,9 @@ pub(crate) fn load(snapshot: &Snapshot, roots: &[&SealingKey]) -> Result<Loaded,
     let Some(meta) = value(META) else { return Err(damaged("?", "its own record is missing")) };
     let open_meta = OpenMeta::open(roots, meta)?;
     let meta = &open_meta.meta;
-    let masking = SealingKey::from_bytes(meta.masking.clone())?;
-    let sealer = RecordSealer::new(&meta.serial, &masking);
+    let masking = Arc::new(MaskingKeys::new(SealingKey::from_bytes(meta.masking.clone())?));
+    masking.adopt(&meta.masking, &meta.former)?;
+    let sealer = meta.sealer()?;
     // Clusters of the first version have no list of nodes before the first change.
     let content = Content::read(snapshot, &meta.name, &sealer, Members::as_made(meta))?;
     Ok(Loaded { open_meta, masking, sealer, content })

@@ -2,13 +2,14 @@
 //! records.
 
 use strongroom_crypto::seal::SealingKey;
+use strongroom_formats::v2::FormerKeys;
 use strongroom_formats::{NEWEST, Unreadable};
-use strongroom_model::{Blob, NodeId, Profile};
+use strongroom_model::{Blob, Error, NodeId, Profile};
 use strongroom_node::state::Revision;
 
 use crate::ClusterError;
 use crate::keys::META;
-use crate::record_sealer::{bound, header, split};
+use crate::record_sealer::{RecordSealer, bound, header, split};
 use crate::stored::Persistent;
 
 const ROOT_ID: usize = 16;
@@ -27,11 +28,14 @@ pub(crate) struct Meta {
     pub(crate) epoch: u64,
     /// The masking key.
     pub(crate) masking: Blob,
+    pub(crate) former: FormerKeys,
 }
 
 /// What an open cluster knows of the record.
 pub(crate) struct OpenMeta {
     pub(crate) meta: Meta,
+    /// The version of `meta`. The store has a later one if this daemon lacks its root key.
+    version: Revision,
     /// The record as it is in the store.
     pub(crate) stored: Vec<u8>,
     /// The last root key that has sealed it, of those that this daemon has given the cluster.
@@ -43,7 +47,9 @@ impl OpenMeta {
     pub(crate) fn open(roots: &[&SealingKey], value: &[u8]) -> Result<Self, ClusterError> {
         for root in roots {
             match Meta::open(root, value) {
-                Ok((_, meta)) => return Ok(Self { meta, stored: value.to_owned(), root: copy(root) }),
+                Ok((version, meta)) => {
+                    return Ok(Self { meta, version, stored: value.to_owned(), root: copy(root) });
+                }
                 Err(ClusterError::OtherRoot) => {}
                 Err(error) => return Err(error),
             }
@@ -53,24 +59,38 @@ impl OpenMeta {
 
     /// Encrypts a new version of the record.
     pub(crate) fn seal(meta: Meta, root: &SealingKey, version: Revision) -> Self {
-        Self { stored: meta.seal(root, version), meta, root: copy(root) }
+        Self { stored: meta.seal(root, version), meta, version, root: copy(root) }
     }
 
     /// Returns whether a root key has sealed the stored record, and keeps the key if so.
     pub(crate) fn recognize(&mut self, root: &SealingKey) -> bool {
-        Self::open(&[root], &self.stored).map(|opened| *self = opened).is_ok()
+        // Somebody who can write to etcd may have put an earlier record there, or another cluster's.
+        let is_successor = |new: &Self| new.meta.serial == self.meta.serial && new.version >= self.version;
+        Self::open(&[root], &self.stored).ok().filter(is_successor).map(|new| *self = new).is_some()
+    }
+
+    /// Returns whether `root` has sealed the stored record.
+    pub(crate) fn is_current(&self) -> bool {
+        Meta::open(&self.root, &self.stored).is_ok_and(|(version, _)| version == self.version)
     }
 
     /// Notes the record that another daemon has written, possibly under a root key that this one lacks.
     pub(crate) fn follow(&mut self, value: &[u8]) {
         self.stored = value.to_owned();
-        if let Ok((_, meta)) = Meta::open(&self.root, value) {
-            self.meta = meta;
-        }
+        self.recognize(&copy(&self.root));
     }
 }
 
 impl Meta {
+    /// Returns the sealer of all other records.
+    pub(crate) fn sealer(&self) -> Result<RecordSealer, Error> {
+        let mut sealer = RecordSealer::new(&self.serial, &SealingKey::from_bytes(self.masking.clone())?);
+        for former in &self.former.masking {
+            sealer.accept(&SealingKey::from_bytes(former.key.clone())?);
+        }
+        Ok(sealer)
+    }
+
     /// Encrypts the record: `format | version | id of the root key | sealed`.
     pub(crate) fn seal(&self, root: &SealingKey, version: Revision) -> Vec<u8> {
         let mut value = header(version);
@@ -130,6 +150,7 @@ mod tests {
             nodes: vec![NodeId(0), NodeId(1)],
             epoch: 1,
             masking: Blob::from([9; 32]),
+            former: FormerKeys::default(),
         }
     }
 

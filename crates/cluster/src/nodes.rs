@@ -5,9 +5,8 @@ use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use strongroom_crypto::password::HashCost;
-use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{Handle, NodeId};
-use strongroom_node::state::{Change, Expect, RecordKey, Replica, Revision};
+use strongroom_node::state::{Change, Expect, MaskingKeys, RecordKey, Replica, Revision};
 use strongroom_node::{Clock, Node, NodeParts};
 use strongroom_wire::Member;
 
@@ -51,8 +50,8 @@ pub struct OtherNode {
 pub(crate) struct Nodes {
     pub(crate) serial: String,
     pub(crate) clock: Arc<dyn Clock>,
-    hash_cost: HashCost,
-    pub(crate) masking: Arc<SealingKey>,
+    pub(crate) hash_cost: HashCost,
+    pub(crate) masking: Arc<MaskingKeys>,
     /// The nodes of this daemon, running or not.
     node_entries: RwLock<BTreeMap<NodeId, NodeEntry>>,
     /// Locked while a node is added, removed, started, stopped, disconnected or reconnected.
@@ -71,10 +70,10 @@ impl Nodes {
         serial: String,
         clock: Arc<dyn Clock>,
         hash_cost: HashCost,
-        masking: SealingKey,
+        masking: Arc<MaskingKeys>,
     ) -> Self {
         let (node_entries, control) = (RwLock::default(), Mutex::default());
-        Self { serial, clock, hash_cost, masking: Arc::new(masking), node_entries, control }
+        Self { serial, clock, hash_cost, masking, node_entries, control }
     }
 
     /// Waits until no other thread changes the nodes, and prevents that until the result is dropped.

@@ -36,6 +36,12 @@ struct State {
 }
 
 impl OtherMachines {
+    /// Makes the next exchange seal and open the states again, because the masking key may be another.
+    pub(crate) fn exchange_again(&self) {
+        let mut state = self.state.write();
+        (state.told, state.source) = (None, None);
+    }
+
     /// Forgets everything, because the cluster has another store.
     pub(crate) fn forget(&self) {
         self.known.store(0, Ordering::Release);
@@ -72,7 +78,7 @@ impl CommitCoordinator {
     pub(crate) fn exchange_states(&self, shared: &dyn SharedStore) {
         let own = self.own_states();
         if self.other_machines.state.read().told.as_ref() != Some(&own) {
-            shared.set_nodes(self.sealer.seal(PLACE, 0, &write(&own)));
+            shared.set_nodes(self.sealer().seal(PLACE, 0, &write(&own)));
             self.other_machines.state.write().told = Some(own);
         }
         let source = (shared.others(), self.registers.read().machines.clone());
@@ -86,7 +92,7 @@ impl CommitCoordinator {
             known += usize::from(!machine.nodes.is_empty());
             let other = others.iter().find(|other| other.id == *id && other.is_reachable);
             let states = other.and_then(|other| {
-                let opened = self.sealer.open(PLACE, &other.nodes).ok()?;
+                let opened = self.sealer().open(PLACE, &other.nodes).ok()?;
                 read::<v2::NodeStates>(opened.format, &opened.plain).ok()
             });
             let Some(states) = states else {

@@ -13,6 +13,7 @@ use strongroom_formats::{NEWEST, Unreadable};
 use strongroom_model::{Blob, Hash};
 use strongroom_node::state::Revision;
 
+const RECORDS: &str = "cluster records";
 const HEADER: usize = 1 + 8;
 /// The number of bytes that encryption adds to a record.
 pub(crate) const OVERHEAD: usize = HEADER + SealingKey::OVERHEAD;
@@ -30,6 +31,8 @@ pub(crate) struct Opened {
 pub(crate) struct RecordSealer {
     serial: String,
     seals: SealingKey,
+    /// The keys of records that haven't been sealed again since the masking key was replaced.
+    former: Vec<SealingKey>,
     marks: Blob,
 }
 
@@ -37,9 +40,15 @@ impl RecordSealer {
     pub(crate) fn new(serial: &str, masking: &SealingKey) -> Self {
         Self {
             serial: serial.to_owned(),
-            seals: masking.derive("cluster records"),
+            seals: masking.derive(RECORDS),
+            former: Vec::new(),
             marks: masking.derive("cluster fingerprint").to_bytes(),
         }
+    }
+
+    /// Also opens the records of a former masking key.
+    pub(crate) fn accept(&mut self, masking: &SealingKey) {
+        self.former.push(masking.derive(RECORDS));
     }
 
     /// Encrypts a record for the store.
@@ -52,8 +61,10 @@ impl RecordSealer {
     /// Decrypts a record from the store.
     pub(crate) fn open(&self, key: &[u8], value: &[u8]) -> Result<Opened, Unreadable> {
         let (format, version, sealed) = split(value)?;
-        let plain = self.seals.open(&self.place(format, key, version), sealed);
-        Ok(Opened { version, format, plain: plain.map_err(|_| Unreadable::Damaged)? })
+        let place = self.place(format, key, version);
+        let plain =
+            std::iter::once(&self.seals).chain(&self.former).find_map(|key| key.open(&place, sealed).ok());
+        Ok(Opened { version, format, plain: plain.ok_or(Unreadable::Damaged)? })
     }
 
     /// Returns a record's part of the fingerprint. Computing it needs the cluster's key.

@@ -87,6 +87,17 @@ impl Registers {
         debug_assert!(set.is_ok(), "it was read before");
     }
 
+    /// Encodes the value of a record; `None` if it isn't one of these.
+    pub(crate) fn encode(&self, key: &[u8]) -> Option<Blob> {
+        Some(match key {
+            BOOTS => self.boots.encode(),
+            HANDLES => self.handles.encode(),
+            BACKUP => self.backup.encode(),
+            MEMBERS => self.members.encode(),
+            _ => self.machines.get(&keys::decode_machine(key)?)?.encode(),
+        })
+    }
+
     /// Returns the nodes of a daemon; all nodes for a store of one daemon.
     pub(crate) fn nodes_of(&self, daemon: Option<DaemonId>) -> Vec<NodeId> {
         let own = daemon.and_then(|daemon| self.machines.get(&daemon));

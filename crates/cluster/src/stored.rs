@@ -46,7 +46,7 @@ impl Persistent for u64 {
 
 impl Persistent for Meta {
     fn encode(&self) -> Blob {
-        let Self { name, serial, profile, nodes, epoch, masking } = self;
+        let Self { name, serial, profile, nodes, epoch, masking, former } = self;
         write(&v2::Cluster {
             name: name.clone(),
             serial: serial.clone(),
@@ -54,12 +54,21 @@ impl Persistent for Meta {
             nodes: numbers(nodes),
             epoch: *epoch,
             masking: masking.clone(),
+            former: (*former != v2::FormerKeys::default()).then(|| former.clone()),
         })
     }
 
     fn decode(format: u8, bytes: &[u8]) -> Result<Self, Unreadable> {
-        let v2::Cluster { name, serial, profile, nodes, epoch, masking } = read(format, bytes)?;
-        Ok(Self { name, serial, profile: profile.into(), nodes: ids(nodes), epoch, masking })
+        let v2::Cluster { name, serial, profile, nodes, epoch, masking, former } = read(format, bytes)?;
+        Ok(Self {
+            name,
+            serial,
+            profile: profile.into(),
+            nodes: ids(nodes),
+            epoch,
+            masking,
+            former: former.unwrap_or_default(),
+        })
     }
 }
 

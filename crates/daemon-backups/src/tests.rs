@@ -107,6 +107,7 @@ fn a_copy_is_no_newer_than_its_source() {
         officer_password: Some(Blob::from(*b"officer-password")),
         crypto_users: vec![("app".parse().unwrap(), Blob::from(*b"app-password"))],
         uninitialized: false,
+        password_reset: None,
         certificates: Default::default(),
     };
     let store = Arc::new(MemoryStore::default());

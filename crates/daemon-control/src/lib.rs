@@ -24,7 +24,7 @@ pub use fault_plan::{
 pub use machines::{Invited, StoreSettings};
 pub use message::{
     AuditHead, ClusterCertificates, ClusterStatus, ControlRequest, ControlResponse, CreateCluster, Fault,
-    NodeState, NodeStatus, RequestError, Status,
+    NodeState, NodeStatus, RENEWAL_PERIOD, Renewal, RequestError, ResetPassword, Status,
 };
 pub use response::FromResponse;
 pub use server::{ControlServer, Handler};

@@ -5,14 +5,14 @@ use std::net::{SocketAddr, SocketAddrV4};
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
-use strongroom_model::{Blob, CloudHsmOptions, HsmType, NodeId, Profile, UserName};
+use strongroom_model::{Blob, CloudHsmOptions, HsmType, NodeId, Profile, Role, UserName};
 
 use super::backup::{BackupCommand, BackupInfo, Restored, UnservedCluster, VerifiedBackup};
 use super::fault_plan::{FaultPlanCommand, FaultPlanStatus, MonitorStatus, ObjectSummary, RecordedCalls};
 use super::machines::{Invited, StoreSettings};
 use super::trouble::ClusterTroubles;
 
-pub use strongroom_cluster::Certificates as ClusterCertificates;
+pub use strongroom_cluster::{Certificates as ClusterCertificates, RENEWAL_PERIOD, Renewal};
 
 /// The version of these messages. A command and a daemon with different versions return an error.
 pub(crate) const VERSION: u16 = 11;
@@ -65,6 +65,31 @@ pub enum ControlRequest {
         signed_cert: String,
         /// The customer's own certificate, which signed it, as PEM.
         trust_anchor: String,
+    },
+    /// Renews a cluster's certificate: [`ControlResponse::Certificates`]. With a customer's authority, it
+    /// only prepares the request.
+    RenewCertificate {
+        /// The cluster's name.
+        cluster: String,
+        /// What else changes.
+        renewal: Renewal,
+    },
+    /// Sets a user's password, and unlocks the user: [`ControlResponse::Cluster`].
+    ResetPassword(ResetPassword),
+    /// Returns whether a cluster was created to allow that: [`ControlResponse::HasPasswordReset`].
+    HasPasswordReset {
+        /// The cluster's name.
+        cluster: String,
+    },
+    /// Replaces a cluster's masking key: [`ControlResponse::Cluster`].
+    RotateMaskingKey {
+        /// The cluster's name.
+        cluster: String,
+    },
+    /// Deletes a cluster after a last backup: [`ControlResponse::Backup`].
+    DeleteCluster {
+        /// The cluster's name.
+        cluster: String,
     },
     /// Starts listening for TLS on a cluster's nodes: [`ControlResponse::Cluster`].
     Listen {
@@ -191,6 +216,8 @@ pub struct CreateCluster {
     pub crypto_users: Vec<(UserName, Blob)>,
     /// Whether to create no users, so that `C_InitToken` creates the officer.
     pub uninitialized: bool,
+    /// Whether the daemon's owner may reset passwords; `None` for the profile's default.
+    pub password_reset: Option<bool>,
     /// Whether the customer's authority signs the cluster's certificate. Otherwise the authority in the home
     /// directory does.
     pub own_ca: bool,
@@ -205,6 +232,21 @@ impl fmt::Debug for CreateCluster {
             .field("uninitialized", &self.uninitialized)
             .finish_non_exhaustive()
     }
+}
+
+/// A password that the daemon's owner sets.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ResetPassword {
+    /// The cluster's name.
+    pub cluster: String,
+    /// The user's role.
+    pub role: Role,
+    /// The user's name.
+    pub user: UserName,
+    /// The new password.
+    pub password: Blob,
+    /// Whether to remove the user's second factor.
+    pub deregister_mfa: bool,
 }
 
 /// The response of the daemon.
@@ -235,6 +277,8 @@ pub enum ControlResponse {
     Verified(VerifiedBackup),
     /// A cluster's certificates.
     Certificates(ClusterCertificates),
+    /// Whether a cluster was created to allow resets of passwords.
+    HasPasswordReset(bool),
     /// The state of the fault plan after the change.
     FaultPlan(FaultPlanStatus),
     /// Recorded calls.

@@ -41,7 +41,7 @@ from_response! {
     u32: Ending { pid } => pid,
     Vec<ObjectSummary>: Objects(objects) => objects,
     Vec<ClusterTroubles>: Troubles(troubles) => troubles,
-    bool: FastPasswordHashes(is_fast) => is_fast,
+    bool: FastPasswordHashes(answer) | HasPasswordReset(answer) => answer,
 }
 
 impl FromResponse for () {

@@ -344,6 +344,7 @@ mod tests {
             officer_password: None,
             crypto_users: Vec::new(),
             uninitialized: true,
+            password_reset: None,
             certificates: Default::default(),
         };
         let root = SealingKey::generate();

@@ -46,8 +46,23 @@ impl Handler for RequestHandler {
             }
             ControlRequest::Initialize { cluster, signed_cert, trust_anchor } => self
                 .manager
-                .initialize_cluster(&cluster, &signed_cert, &trust_anchor)
+                .install_certificate(&cluster, &signed_cert, &trust_anchor)
                 .map(ControlResponse::Certificates),
+            ControlRequest::RenewCertificate { cluster, renewal } => {
+                self.manager.renew_certificate(&cluster, renewal).map(ControlResponse::Certificates)
+            }
+            ControlRequest::ResetPassword(reset) => {
+                self.manager.reset_password(&reset).map(ControlResponse::Cluster)
+            }
+            ControlRequest::HasPasswordReset { cluster } => {
+                self.manager.has_password_reset(&cluster).map(ControlResponse::HasPasswordReset)
+            }
+            ControlRequest::RotateMaskingKey { cluster } => {
+                self.manager.rotate_masking_key(&cluster).map(ControlResponse::Cluster)
+            }
+            ControlRequest::DeleteCluster { cluster } => {
+                self.manager.delete_cluster(&cluster).map(ControlResponse::Backup)
+            }
             ControlRequest::Listen { cluster } => self.manager.listen(&cluster).map(ControlResponse::Cluster),
             ControlRequest::FaultPlan { cluster, command } => match command {
                 FaultPlanCommand::Load { source, text } => self.manager.load_plan(&cluster, source, &text),

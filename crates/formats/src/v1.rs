@@ -218,6 +218,7 @@ impl From<Policy> for v2::Policy {
             quirks: policy.quirks.into(),
             default_user: policy.default_user,
             quorum: v2::QuorumSettings { user, quorum, cluster, generated, approved },
+            password_reset: None,
         }
     }
 }
@@ -245,7 +246,7 @@ impl From<Role> for v2::Role {
 
 impl From<User> for v2::User {
     fn from(User { password, epoch, failures, public_key, mfa }: User) -> Self {
-        Self { password, epoch, failures, public_key, mfa }
+        Self { password, epoch, failures, public_key, mfa, never_locks: None }
     }
 }
 
@@ -305,6 +306,7 @@ impl From<Identity> for v2::Identity {
             manufacturer_hardware: identity.manufacturer_hardware,
             cluster: identity.cluster,
             trust_anchor: identity.trust_anchor,
+            next: None,
         }
     }
 }

@@ -12,7 +12,7 @@ use minicbor::{Decode, Encode};
 use strongroom_model::Attributes;
 
 pub use backup::{Backup, BackupHeader, BackupRecord, CountedFailures, Each};
-pub use cluster::{Cluster, Count, Members, Missed, State, Version};
+pub use cluster::{Cluster, Count, FormerKey, FormerKeys, Members, Missed, State, Version};
 pub use policy::{HsmType, Mode, Policy, Profile, Quirks, QuorumSettings};
 pub use shared::{
     Acceptance, Fence, Head, ImagePart, ImageRequest, Invitation, JoiningFile, JoiningFiles, LargeCommit,
@@ -87,6 +87,9 @@ pub struct User {
     /// Whether that key is a second factor.
     #[n(4)]
     pub mfa: bool,
+    /// Whether wrong passwords don't count; `None` for no.
+    #[n(5)]
+    pub never_locks: Option<bool>,
 }
 
 impl std::fmt::Debug for User {
@@ -205,6 +208,9 @@ pub struct Identity {
     /// The customer's certificate.
     #[cbor(n(7), with = "minicbor::bytes")]
     pub trust_anchor: Option<Vec<u8>>,
+    /// The key that replaces this one when the customer has certified it.
+    #[n(8)]
+    pub next: Option<Box<Self>>,
 }
 
 /// The clients that are accepted by their certificates.

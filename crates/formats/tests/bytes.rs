@@ -69,6 +69,7 @@ fn policies() {
         quirks: quirks(|number| number % 3 == 0),
         default_user: Some("app".to_owned()),
         quorum: QuorumSettings { user: 2, quorum: 3, cluster: 4, generated: 900, approved: 300 },
+        password_reset: None,
     };
     check("policy", &Record::Policy(policy));
     for (name, profile) in [("standard", Profile::Standard), ("strict", Profile::Strict)] {
@@ -81,6 +82,7 @@ fn policies() {
             quirks: quirks(|number| !matches!(number, 8 | 10)),
             default_user: None,
             quorum: QuorumSettings { user: 1, quorum: 1, cluster: 1, generated: 600, approved: 600 },
+            password_reset: None,
         };
         check(&format!("policy-{name}"), &Record::Policy(policy));
     }
@@ -94,6 +96,7 @@ fn users() {
         failures: 300,
         public_key: Some(vec![0x30, 0x82, 1]),
         mfa: true,
+        never_locks: None,
     };
     check("user", &Record::User(user));
     check("logout", &Record::Logout(Logout { expires: 1_800_000_000 }));
@@ -161,6 +164,7 @@ fn certificates() {
         manufacturer_hardware: Some(vec![7]),
         cluster: None,
         trust_anchor: None,
+        next: None,
     };
     check("identity", &Record::Identity(identity.clone()));
     let initialized =
@@ -179,6 +183,7 @@ fn records_of_the_cluster() {
         nodes: vec![0, 300],
         epoch: 5,
         masking: Blob::from([9; 32]),
+        former: None,
     };
     check("cluster", &cluster);
     check("members", &Members { nodes: vec![0, 300], next: 301, epoch: 5 });
@@ -218,4 +223,11 @@ fn backups() {
         roots: [3; 16],
     };
     check("backup-header", &header);
+}
+
+#[test]
+fn former_keys_keep_their_bytes() {
+    let key = |byte| vec![FormerKey { key: Blob::from([byte]), replaced: 5 }];
+    let former = FormerKeys { masking: key(1), tickets: key(2), logins: vec![3] };
+    assert_eq!(hex(&write(&former)), "83818241010581824102054103");
 }

@@ -74,7 +74,7 @@ impl Connection {
             }
             Some(Attach::Ticket(ticket)) => {
                 let now = self.node.clock.now();
-                self.set_principal(Principal::of(&ticket, &self.node.tickets, &self.hello, now).ok());
+                self.set_principal(Principal::of(&ticket, &self.node.masking, &self.hello, now).ok());
                 self.principal.is_none()
             }
         };
@@ -162,7 +162,7 @@ impl Connection {
 
     /// Answers a login with a ticket.
     fn issue(&mut self, principal: Principal) -> Result<Response> {
-        let ticket = principal.ticket(&self.node.tickets)?;
+        let ticket = principal.ticket(&self.node.masking)?;
         self.set_principal(Some(principal));
         Ok(Response::Ticket(ticket))
     }

@@ -18,7 +18,7 @@ use strongroom_model::{
 use strongroom_wire::{Response, encode_secret};
 
 use crate::access::{Caller, Located};
-use crate::state::{CommitConstraint, Expect, Record, RecordKey, Replica, User};
+use crate::state::{CommitConstraint, Expect, KeyRing, Record, RecordKey, Replica, User};
 use crate::users::permissions::Permission;
 
 /// The encrypted content.
@@ -54,7 +54,9 @@ impl Caller<'_> {
             ));
         }
         self.check_transfer(object.owner.as_ref())?;
-        Ok(Response::Bytes(self.mask(OBJECT, to, Record::Object(object).encode())?))
+        let (ring, mut record) = (self.node.masking.ring(), Record::Object(object));
+        ring.remask(&mut record);
+        Ok(Response::Bytes(self.mask(&ring, OBJECT, to, record.encode())?))
     }
 
     /// Stores a masked key with all its attributes, under a new handle.
@@ -98,7 +100,7 @@ impl Caller<'_> {
             let record = Record::User(Arc::clone(&user.value)).encode();
             MaskedUser { role, name: name.clone(), user: record, failures }
         };
-        Ok(Response::Bytes(self.mask(USER, to, content)?))
+        Ok(Response::Bytes(self.mask(&self.node.masking.ring(), USER, to, content)?))
     }
 
     /// Creates a masked user with its password, key, second factor and failed logins.
@@ -143,7 +145,7 @@ impl Caller<'_> {
         }
     }
 
-    fn mask(&self, kind: &[u8], to: String, content: impl Serialize) -> Result<Blob> {
+    fn mask(&self, ring: &KeyRing, kind: &[u8], to: String, content: impl Serialize) -> Result<Blob> {
         if to.len() > limits::MAX_SERIAL {
             return Err(Error::new(
                 ReturnCode::ARGUMENTS_BAD,
@@ -152,12 +154,12 @@ impl Caller<'_> {
         }
         let masked = Masked { to, made: self.node.clock.now(), content };
         let plain = encode_secret(&masked).map_err(|_| ReturnCode::HOST_MEMORY)?;
-        Ok(Blob::from(self.node.masking.derive("masked objects").seal(kind, &plain)))
+        Ok(Blob::from(ring.current().derive("masked objects").seal(kind, &plain)))
     }
 
     fn unmask<T: DeserializeOwned>(&self, kind: &[u8], sealed: &[u8]) -> Result<T> {
-        let plain =
-            self.node.masking.derive("masked objects").open(kind, sealed).map_err(|_| not_from_a_clone())?;
+        let key = self.node.masking.ring().current().derive("masked objects");
+        let plain = key.open(kind, sealed).map_err(|_| not_from_a_clone())?;
         let Ok((Masked { to, made, content }, [])) = postcard::take_from_bytes::<Masked<T>>(&plain) else {
             return Err(not_from_a_clone());
         };

@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::{Mutex, RwLock};
 use strongroom_crypto::password::HashCost;
-use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{Error, Handle, Limits, NodeId, Profile, Result, ReturnCode, Role, limits};
 use strongroom_wire::{ClusterInfo, Hello, InstanceId, Welcome, common_protocol};
 
@@ -14,7 +13,7 @@ use crate::audit::{self, AuditSink, Beginning, Journal};
 use crate::connection::Connection;
 use crate::count::{Memory, SessionKeys};
 use crate::process_group::ProcessGroup;
-use crate::state::{ClusterHandle, Committed, RecordKey, Replica, Revision, Update};
+use crate::state::{ClusterHandle, Committed, MaskingKeys, RecordKey, Replica, Revision, Update};
 use crate::users::NodeAuthState;
 
 /// A source of the time.
@@ -41,7 +40,7 @@ pub struct NodeParts {
     /// The cost of password hashes.
     pub hash_cost: HashCost,
     /// The cluster's masking key.
-    pub masking: Arc<SealingKey>,
+    pub masking: Arc<MaskingKeys>,
     /// The cluster's state at the start.
     pub replica: Replica,
 }
@@ -55,8 +54,7 @@ pub struct Node {
     pub(crate) cluster_handle: Arc<dyn ClusterHandle>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) hash_cost: HashCost,
-    pub(crate) masking: Arc<SealingKey>,
-    pub(crate) tickets: SealingKey,
+    pub(crate) masking: Arc<MaskingKeys>,
     pub(crate) replica: RwLock<Replica>,
     pub(crate) journal: Journal,
     /// State of users that isn't replicated.
@@ -82,7 +80,6 @@ impl Node {
     pub fn new(parts: NodeParts) -> Arc<Self> {
         let NodeParts { id, boot, cluster, serial, cluster_handle, clock, hash_cost, masking, replica } =
             parts;
-        let tickets = masking.derive("tickets");
         Arc::new(Self {
             id,
             boot,
@@ -92,7 +89,6 @@ impl Node {
             clock,
             hash_cost,
             masking,
-            tickets,
             replica: RwLock::new(replica),
             journal: Journal::default(),
             auth: NodeAuthState::default(),

@@ -13,6 +13,7 @@ use strongroom_wire::AttributeResult;
 
 use crate::key_material::KeyMaterial;
 use crate::rules::{self, Strength};
+use crate::state::MaskingKeys;
 
 /// An object, on the token or in a session. It never changes: a change makes another.
 #[derive(Debug)]
@@ -36,7 +37,7 @@ impl StoredObject {
     ///
     /// `CKR_ATTRIBUTE_VALUE_INVALID` when it's larger than [`limits::MAX_OBJECT`].
     pub(crate) fn new(
-        masking: &SealingKey,
+        masking: &MaskingKeys,
         owner: Option<UserName>,
         mut attributes: Attributes,
         key: Option<Key>,
@@ -45,7 +46,7 @@ impl StoredObject {
         let id = hex(&random::bytes::<16>());
         attributes.set(A::UNIQUE_ID, id.as_bytes());
         let secrets = attributes.extract(|attribute| rules::is_secret(attribute, class));
-        let key_material = KeyMaterial::seal(masking, id.as_bytes(), secrets);
+        let key_material = KeyMaterial::seal(masking.ring().current(), id.as_bytes(), secrets);
         let ready = OnceLock::new();
         if let Some(key) = key {
             let _ = ready.set(Arc::new(key));
@@ -116,6 +117,14 @@ impl StoredObject {
         if size > limits::MAX_OBJECT && size > self.size() { Err(too_large()) } else { Ok(changed) }
     }
 
+    /// Returns the same object with its key material sealed under `to`; `None` unless `from` seals any.
+    pub(crate) fn remasked(&self, from: &SealingKey, to: &SealingKey) -> Option<Self> {
+        let secrets =
+            self.key_material.open(from, self.unique_id()).ok().filter(|found| !found.is_empty())?;
+        let key_material = KeyMaterial::seal(to, self.unique_id(), secrets);
+        Some(Self { key_material, ..self.with_attributes(self.attributes.clone()) })
+    }
+
     /// The same object under other terms. Names are kept in order.
     pub(crate) fn with_terms(self, mut terms: KeyTerms) -> Self {
         terms.share_with.sort_unstable();
@@ -128,7 +137,7 @@ impl StoredObject {
     }
 
     /// All attributes, key material included.
-    pub(crate) fn unseal(&self, masking: &SealingKey) -> Result<Attributes> {
+    pub(crate) fn unseal(&self, masking: &MaskingKeys) -> Result<Attributes> {
         let mut all = self.attributes.clone();
         for (attribute, value) in self.secrets(masking)? {
             all.set(attribute, value);
@@ -137,7 +146,7 @@ impl StoredObject {
     }
 
     /// The key, ready for use.
-    pub(crate) fn key(&self, masking: &SealingKey) -> Result<Arc<Key>> {
+    pub(crate) fn key(&self, masking: &MaskingKeys) -> Result<Arc<Key>> {
         if let Some(key) = self.ready.get() {
             return Ok(Arc::clone(key));
         }
@@ -149,7 +158,7 @@ impl StoredObject {
     /// One attribute as a caller may see it; `reveals` is whether key material may be seen if the object itself allows it.
     pub(crate) fn answer(
         &self,
-        masking: &SealingKey,
+        masking: &MaskingKeys,
         profile_settings: ProfileSettings,
         attribute: A,
         reveals: bool,
@@ -261,8 +270,12 @@ impl StoredObject {
         of(&self.attributes) + self.key_material.len() + names
     }
 
-    fn secrets(&self, masking: &SealingKey) -> Result<Attributes> {
-        self.key_material.open(masking, self.attributes.bytes(A::UNIQUE_ID).unwrap_or_default())
+    fn secrets(&self, masking: &MaskingKeys) -> Result<Attributes> {
+        masking.ring().open(|key| self.key_material.open(key, self.unique_id()))
+    }
+
+    fn unique_id(&self) -> &[u8] {
+        self.attributes.bytes(A::UNIQUE_ID).unwrap_or_default()
     }
 
     /// As [`ObjectInfo::size`], from the attributes alone: the key needn't be parsed for it.

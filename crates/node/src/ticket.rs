@@ -1,11 +1,11 @@
 //! Tickets: proofs of a login that all nodes of the cluster accept, also after a restart.
 
 use serde::{Deserialize, Serialize};
-use strongroom_crypto::seal::SealingKey;
-use strongroom_model::{Blob, Error, Result, ReturnCode, Role, UserName, limits};
+use strongroom_crypto::digest::digest;
+use strongroom_model::{Blob, Error, Hash, Result, ReturnCode, Role, UserName, limits};
 use strongroom_wire::{Hello, InstanceId, Ticket};
 
-use crate::state::{Replica, Revision, TicketOrigin};
+use crate::state::{LoginId, MaskingKeys, Replica, Revision, TicketOrigin};
 
 /// The user of a connection, as the ticket states it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -97,11 +97,18 @@ impl Principal {
         self.epoch
     }
 
+    /// Returns the id of the login, which forked processes share.
+    pub(crate) fn id(&self) -> LoginId {
+        let user = format!("{} {}", self.role, self.user);
+        let hash = digest(Hash::Sha256, &[&self.process_group.0, &self.epoch.to_le_bytes(), user.as_bytes()]);
+        *hash.first_chunk().expect("SHA-256 is longer")
+    }
+
     /// Creates a ticket for the login.
-    pub(crate) fn ticket(&self, tickets: &SealingKey) -> Result<Ticket> {
+    pub(crate) fn ticket(&self, masking: &MaskingKeys) -> Result<Ticket> {
         let mut body = postcard::to_allocvec(self).map_err(|_| ReturnCode::HOST_MEMORY)?;
         body.extend(self.machine.iter().flatten());
-        Ok(Ticket { expires: self.expires, sealed: Blob::from(tickets.seal(CONTEXT, &body)) })
+        Ok(Ticket { expires: self.expires, sealed: Blob::from(masking.ring().tickets.seal(CONTEXT, &body)) })
     }
 
     /// Reads a ticket.
@@ -109,14 +116,19 @@ impl Principal {
     /// # Errors
     ///
     /// `CKR_USER_NOT_LOGGED_IN` if it's another cluster's or another client's, or has expired.
-    pub(crate) fn of(ticket: &Ticket, tickets: &SealingKey, hello: &Hello, now: u64) -> Result<Self> {
+    pub(crate) fn of(ticket: &Ticket, masking: &MaskingKeys, hello: &Hello, now: u64) -> Result<Self> {
         let refused =
             |why| Error::new(ReturnCode::USER_NOT_LOGGED_IN, format!("the ticket {why}: log in again"));
-        let body = tickets.open(CONTEXT, &ticket.sealed).map_err(|_| refused("is another cluster's"))?;
+        let ring = masking.ring();
+        let (body, is_former) =
+            ring.open_ticket(CONTEXT, &ticket.sealed).ok_or_else(|| refused("is another cluster's"))?;
         let (principal, rest) = postcard::take_from_bytes(&body).map_err(|_| refused("can't be read"))?;
         let principal = Self { machine: rest.first_chunk().copied(), ..principal };
         if principal.process_group != hello.process_group {
             return Err(refused("was issued to another client"));
+        }
+        if is_former && !ring.kept_logins.contains(&principal.id()) {
+            return Err(refused("is from before the masking key was replaced"));
         }
         if principal.has_expired(now) {
             return Err(refused("has expired"));
@@ -129,21 +141,23 @@ const CONTEXT: &[u8] = b"strongroom ticket";
 
 #[cfg(test)]
 mod tests {
+    use strongroom_crypto::seal::SealingKey;
+
     use super::*;
 
     #[test]
     fn tickets_are_compatible_with_earlier_daemons() {
         type Earlier = (Role, UserName, u64, InstanceId, InstanceId, Revision, u64);
-        let (key, id) = (SealingKey::generate(), InstanceId([1; 16]));
+        let (key, id) = (MaskingKeys::new(SealingKey::generate()), InstanceId([1; 16]));
         let read = |ticket: &Ticket| Principal::of(ticket, &key, &Hello::new(id), 0).unwrap();
         let earlier: Earlier = (Role::CryptoUser, "app".parse().unwrap(), 2, id, id, 3, 4);
-        let sealed = Blob::from(key.seal(CONTEXT, &postcard::to_allocvec(&earlier).unwrap()));
+        let sealed = Blob::from(key.ring().tickets.seal(CONTEXT, &postcard::to_allocvec(&earlier).unwrap()));
         let principal = read(&Ticket { expires: 4, sealed });
         assert_eq!((principal.revision, principal.machine), (3, None));
 
         let ticket = Principal { machine: Some([5; 16]), ..principal }.ticket(&key).unwrap();
         assert_eq!(read(&ticket).machine, Some([5; 16]));
-        let body = key.open(CONTEXT, &ticket.sealed).unwrap();
+        let body = key.ring().tickets.open(CONTEXT, &ticket.sealed).unwrap();
         assert_eq!(postcard::from_bytes::<Earlier>(&body).unwrap(), earlier);
     }
 }

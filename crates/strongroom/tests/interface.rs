@@ -14,7 +14,7 @@ use serde_json::Value;
 use strongroom_testkit::{Cluster, run, run_with};
 
 /// Commands whose output doesn't depend on one another's, in an order that works.
-const SESSION: [&str; 41] = [
+const SESSION: [&str; 44] = [
     "status",
     "node list",
     "node add",
@@ -23,11 +23,14 @@ const SESSION: [&str; 41] = [
     "node remove 2",
     "cluster hsm-info",
     "cluster certificates",
+    "cluster renew-certificate",
+    "cluster rotate-masking-key",
     "cluster mtls get-enforcement",
     "cluster mtls list-trust-anchors",
     "user create --username bob --role crypto-user --password bobs-secret",
     "user list",
     "user change-password --username bob --role crypto-user --password bobs-other-secret",
+    "user reset-password --username bob --role crypto-user --password bobs-third-secret",
     "user replicate --username bob --role crypto-user",
     "key generate-symmetric aes --label kek --key-length-bytes 32 --attributes wrap=true unwrap=true",
     "key generate-symmetric aes --label data --key-length-bytes 32 --share-crypto-users bob",
@@ -82,6 +85,7 @@ fn the_members_of_the_output_are_as_released() {
         let (command, options) = rest.split_once(' ').unwrap_or((rest, ""));
         play(&cluster, format!("backup {command} --id {backup} {options}").trim_end(), &mut found);
     }
+    play(&cluster, "cluster delete --cluster restored --yes", &mut found);
 
     let mut interactive = cluster.strongroom(&["interactive"]);
     let input = INTERACTIVE.join("\n");

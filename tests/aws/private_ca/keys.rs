@@ -11,7 +11,7 @@ use strongroom_daemon_home::Home;
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, Mechanism, MechanismType, NodeId, ObjectClass, ReturnCode, hex,
 };
-use strongroom_testkit::{run, strongroom};
+use strongroom_testkit::{run, run_any, strongroom};
 use strongroom_tests::program;
 use strongroom_wire::{AttributeResult, Request, Response};
 
@@ -77,7 +77,7 @@ fn after_a_restore_no_other_key_signs_for_a_lost_one() {
 }
 
 #[test]
-fn service_recovers_when_its_password_is_set_again() {
+fn service_sets_its_password_again_and_is_never_locked() {
     let service = Service::start();
     let home = Home::new(service.home());
     create(&service, "EC_prime256v1", "SHA256WITHECDSA");
@@ -105,8 +105,11 @@ fn service_recovers_when_its_password_is_set_again() {
     fs::write(service.folder().join("client.toml"), config).unwrap();
 
     set_password("another password");
-    for _ in 0..20 {
-        let refused = try_create(&service, "EC_prime256v1", "SHA256WITHECDSA").to_string();
+    create(&service, "EC_prime256v1", "SHA256WITHECDSA");
+    for [role, user] in [["admin", "admin"], ["crypto-user", "causer"]].repeat(11) {
+        let mut login = Command::new(strongroom());
+        login.args(["login", "--role", role, "--username", user, "--password", "another password"]);
+        let refused = run_any(login.env("STRONGROOM_CONFIG", service.folder().join("client.toml"))).stdout();
         assert!(refused.contains("CKR_PIN_INCORRECT"), "{refused}");
     }
     set_password(&password(&home));

@@ -5,3 +5,4 @@ mod disk;
 mod homes;
 mod kill;
 mod ledger;
+mod masking_key;

@@ -6,6 +6,7 @@ mod configure;
 mod hostile;
 mod mutual;
 mod refusals;
+mod renewal;
 mod scan;
 mod service;
 

@@ -42,12 +42,15 @@ transcripts! {
     cluster
     configure
     coverage
+    deletion
     files
     key_quorum
     keys
     login
+    masking_key
     mtls
     nodes
+    password_reset
     permissions
     quorum
     second_factor

@@ -67,7 +67,7 @@ impl Content {
         Ok(Self {
             serial: nodes.serial.clone(),
             profile,
-            masking: nodes.masking.to_bytes(),
+            masking: nodes.masking.export(records.iter_mut().map(|(_, record)| record)),
             next_handle,
             records,
             failures,
@@ -178,6 +178,7 @@ pub(super) fn restore(
         nodes: (0..options.nodes).map(|number| NodeId(options.first_node + number)).collect(),
         epoch: 1,
         masking: content.masking.clone(),
+        former: Default::default(),
     };
     let sealer = RecordSealer::new(&meta.serial, &SealingKey::from_bytes(content.masking.clone())?);
     let mut writer =

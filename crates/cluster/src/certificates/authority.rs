@@ -105,8 +105,7 @@ impl Authority {
         let (len, rest) = bytes.split_first_chunk::<4>().ok_or_else(bad)?;
         let (der, pkcs8) = rest.split_at_checked(u32::from_le_bytes(*len) as usize).ok_or_else(bad)?;
         let certificate = Certificate::from_der(der)?;
-        let (key_type, attributes) = from_pkcs8(pkcs8)?;
-        let key = Key::from_attributes(ObjectClass::PrivateKey, key_type, &attributes)?;
+        let key = read_key(pkcs8)?;
         if key.public_key_info()? != certificate.public_key_info()? {
             return Err(bad());
         }
@@ -156,6 +155,11 @@ pub(super) fn certify(
         not_before: now.saturating_sub(EARLIER),
         not_after: now + DAYS * DAY,
     })
+}
+
+pub(super) fn read_key(pkcs8: &[u8]) -> Result<Key> {
+    let (key_type, attributes) = from_pkcs8(pkcs8)?;
+    Key::from_attributes(ObjectClass::PrivateKey, key_type, &attributes)
 }
 
 pub(super) fn new_rsa_key() -> Result<Key> {

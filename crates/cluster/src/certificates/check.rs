@@ -13,10 +13,10 @@ const MAX_TEXT: usize = 20_000;
 /// The sizes of a customer's RSA key, in bits.
 const ANCHOR_BITS: [u32; 2] = [2048, 4096];
 
-/// Reads both certificates, and checks that the anchor signed the other and that this has the cluster's key. Returns errors as
-/// messages for users.
+/// Reads both certificates, and checks that the anchor signed the other and that this has one of the
+/// cluster's keys. Returns errors as messages for users.
 pub(super) fn check(
-    public_key_info: &[u8],
+    public_keys: &[&[u8]],
     signed: &str,
     trust_anchor: &str,
     now: u64,
@@ -39,7 +39,7 @@ pub(super) fn check(
             error.message
         ),
     })?;
-    if signed.public_key_info().map_err(|error| error.message)? != public_key_info {
+    if !public_keys.contains(&signed.public_key_info().map_err(|error| error.message)?.as_slice()) {
         return Err(
             "the signed certificate has another key than the cluster: sign the request that the cluster shows now"
                 .to_owned(),

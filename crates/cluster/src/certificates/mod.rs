@@ -9,6 +9,7 @@
 mod authority;
 mod check;
 mod hardware;
+mod renewal;
 
 use std::sync::Arc;
 
@@ -21,6 +22,7 @@ use strongroom_node::state::{Change, CommitError, Expect, Identity, Record, Reco
 
 pub use authority::{Authority, AuthorityKind};
 pub use hardware::HardwareRoots;
+pub use renewal::{RENEWAL_PERIOD, Renewal};
 
 use crate::{Cluster, ClusterError};
 
@@ -39,7 +41,8 @@ pub enum Issue {
 /// A cluster's certificates, each as PEM. Those that don't exist now are `None`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Certificates {
-    /// The request for the cluster's certificate, until the cluster is initialized.
+    /// The request for the cluster's certificate, until the cluster is initialized. After that the daemon
+    /// adds one for the renewal, except in the AWS API.
     pub csr: Option<String>,
     /// The certificate of the cluster's key by the first HSM's hardware.
     pub hsm: Option<String>,
@@ -145,7 +148,7 @@ impl Cluster {
             ));
         }
         let (signed, anchor) =
-            check::check(&identity.public_key_info, signed, trust_anchor, self.nodes.clock.now())
+            check::check(&[&identity.public_key_info], signed, trust_anchor, self.nodes.clock.now())
                 .map_err(ClusterError::Refused)?;
         let mut initialized = (*identity).clone();
         initialized.request = None;
@@ -166,7 +169,7 @@ impl Cluster {
     pub fn tls_identity(&self) -> Option<TlsIdentity> {
         let identity = self.identity()?;
         let (cluster, trust_anchor) = (identity.cluster.as_ref()?, identity.trust_anchor.as_ref()?);
-        let key = identity.private_key(&self.nodes.masking);
+        let key = self.nodes.masking.ring().open(|masking| identity.private_key(masking));
         // The record is authentic, so this fails only if it was written under another masking key.
         let key = key
             .inspect_err(|error| {

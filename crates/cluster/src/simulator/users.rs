@@ -282,7 +282,14 @@ impl World {
     pub(super) fn user(&mut self, role: Role, name: &UserName, password: usize) -> Record {
         let (password, epoch) = (self.hash(password), self.rng.next());
         let public_key = Some(public_key(role, name));
-        Record::User(Arc::new(User { password, epoch, failures: 0, public_key, mfa: false }))
+        Record::User(Arc::new(User {
+            password,
+            epoch,
+            failures: 0,
+            public_key,
+            mfa: false,
+            never_locks: false,
+        }))
     }
 
     fn hash(&mut self, password: usize) -> String {

@@ -105,6 +105,7 @@ impl World {
             officer_password: None,
             crypto_users: Vec::new(),
             uninitialized: true,
+            password_reset: None,
             certificates: Issue::Nothing,
         };
         let store = Arc::clone(&disk).open().map_err(|error| error.to_string())?;

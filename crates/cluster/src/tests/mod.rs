@@ -3,9 +3,12 @@
 mod backup;
 mod certificates;
 mod changes;
+mod client;
 mod formats;
+mod masking;
 mod nodes;
 mod opening;
+mod passwords;
 mod refusals;
 mod replication;
 mod resealing;
@@ -131,6 +134,7 @@ fn options() -> CreateOptions {
         officer_password: Some(Blob::from(*b"officer-password")),
         crypto_users: vec![("app".parse().unwrap(), Blob::from(*b"app-password"))],
         uninitialized: false,
+        password_reset: None,
         certificates: Issue::Nothing,
     }
 }
@@ -151,6 +155,7 @@ fn user(epoch: u64) -> Option<Record> {
         failures: 0,
         public_key: None,
         mfa: false,
+        never_locks: false,
     })))
 }
 

@@ -146,6 +146,7 @@ fn a_cluster_without_a_list_of_nodes_has_those_it_was_made_with() {
         nodes: vec![ZERO, ONE],
         epoch: 1,
         masking: Default::default(),
+        former: Default::default(),
     });
     assert_eq!((unlisted.nodes.clone(), unlisted.epoch), (cluster.members(), 1));
     assert_eq!(unlisted.with_another("c").unwrap().1, NodeId(2));

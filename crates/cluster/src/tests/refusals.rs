@@ -55,7 +55,14 @@ fn a_failed_flush_leaves_no_trace_and_nothing_more_is_taken() {
 fn a_record_that_is_too_large_fails_alone() {
     let fixture = Fixture::new();
     let cluster = fixture.create(&empty()).unwrap();
-    let huge = User { password: "x".repeat(600 * 1024), epoch: 0, failures: 0, public_key: None, mfa: false };
+    let huge = User {
+        password: "x".repeat(600 * 1024),
+        epoch: 0,
+        failures: 0,
+        public_key: None,
+        mfa: false,
+        never_locks: false,
+    };
     let change = Change::of(user_key("huge"), Expect::Absent, Some(Record::User(Arc::new(huge))));
     assert_eq!(code(cluster.coordinator.commit(change).unwrap_err()), ReturnCode::DATA_LEN_RANGE);
     cluster.coordinator.commit(set_user("small", Expect::Absent)).unwrap();
@@ -72,6 +79,7 @@ fn the_largest_object_there_may_be_fits() {
         failures: 0,
         public_key: None,
         mfa: false,
+        never_locks: false,
     };
     let change = Change::of(user_key("large"), Expect::Absent, Some(Record::User(Arc::new(large))));
     cluster.coordinator.commit(change).unwrap();

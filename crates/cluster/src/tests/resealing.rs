@@ -1,4 +1,4 @@
-//! New root keys and masking keys.
+//! New root keys.
 
 use strongroom_store::Fault;
 

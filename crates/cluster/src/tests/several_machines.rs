@@ -14,6 +14,7 @@ use strongroom_testkit::wait_until;
 use strongroom_wire::Member;
 
 use super::{HandClock, ONE, ZERO, cluster_handle, content, empty, epoch, set_user, user, user_key, write};
+use crate::transport::Direct;
 use crate::{Cluster, ClusterError, CreateOptions, RecordKeyCipher};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -288,4 +289,35 @@ fn machine_without_the_new_root_key_goes_on_serving() {
     let revision = two.info().revision;
     two.reseal(&new).unwrap();
     assert_eq!(two.info().revision, revision);
+}
+
+#[test]
+fn masking_key_is_replaced_only_without_other_machines() {
+    let machines = Machines::default();
+    let one = machines.create(&empty());
+    (0..200).for_each(|number| write(&one, &format!("u{number}"), 1));
+    let two = machines.open(2);
+    wait_until("the first machine knows the second", TIMEOUT, || one.has_other_machines());
+    let error = one.replace_masking_key(&Machines::root(), || ()).unwrap_err().to_string();
+    assert!(error.contains("strongroom down"), "{error}");
+    drop(two);
+    wait_until("the second machine has left", TIMEOUT, || !one.has_other_machines());
+    one.replace_masking_key(&Machines::root(), || ()).unwrap();
+    assert_eq!(content(&machines.open(2)), content(&one));
+}
+
+#[test]
+fn silent_machine_catches_up_with_a_new_masking_key() {
+    let (machines, root) = (Machines::default(), Machines::root());
+    let one = machines.create(&empty());
+    // Without a follower it never answers, so the next commit gives it up.
+    let clock = Arc::clone(&machines.clock);
+    let two =
+        Cluster::open_over(Arc::new(Direct), machines.store(2), &[&root], clock, HashCost::Fast).unwrap();
+    write(&one, "a", 1);
+    wait_until("the second machine is given up", TIMEOUT, || !one.has_other_machines());
+    one.replace_masking_key(&root, || ()).unwrap();
+    two.coordinator.follow(true);
+    write(&two, "b", 2);
+    assert_eq!((epoch(&one, ZERO, "b"), content(&one)), (Some(2), content(&two)));
 }

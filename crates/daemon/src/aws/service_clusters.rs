@@ -12,6 +12,8 @@ use strongroom_daemon_control::{ClusterStatus, CreateCluster, NodeStatus};
 use strongroom_daemon_home::files;
 use strongroom_daemon_home::files::FileError;
 use strongroom_model::{Blob, CA_CLUSTER, CloudHsmOptions, KMS_CLUSTER, Profile, Role, UserName};
+use strongroom_node::UserOverview;
+use strongroom_node::state::Replica;
 use strongroom_tls::TlsError;
 
 use crate::manager::{ClusterManager, ManagerError};
@@ -53,6 +55,11 @@ impl ServiceCluster {
 
     /// Returns the service's connection to the cluster. Its first use creates the cluster with this password.
     pub(crate) fn lazy_hsm(self, manager: &Arc<ClusterManager>, password: Blob) -> LazyHsm {
+        // An earlier version may have locked a user, which would be a trouble until the first use.
+        let users = manager.served(self.name).map(|service| service.cluster().read(Replica::user_overview));
+        if users.iter().flatten().any(UserOverview::is_locked) {
+            self.set_passwords(manager, &password);
+        }
         let opener = Arc::clone(manager);
         let connect = move || {
             let config = self.open(&opener, &password).map_err(|error| error.to_string())?;
@@ -73,6 +80,7 @@ impl ServiceCluster {
                 officer_password: Some(password.clone()),
                 crypto_users: vec![(self.user(), password.clone())],
                 uninitialized: false,
+                password_reset: None,
                 own_ca: false,
             };
             match manager.create_cluster(wanted) {
@@ -86,7 +94,18 @@ impl ServiceCluster {
             manager.add_managed(self.name, None)?;
             status = self.wait(manager)?;
         }
+        self.set_passwords(manager, password);
         Ok(client_config(manager, self.name, &status.nodes, None))
+    }
+
+    /// Gives the cluster's users this password, and exempts them from locks. A failure is only logged,
+    /// because the login can work nevertheless, for example on a full disk.
+    fn set_passwords(self, manager: &ClusterManager, password: &Blob) {
+        if let Some(service) = manager.served(self.name)
+            && let Err(error) = service.set_service_passwords(self.user(), password)
+        {
+            tracing::warn!("the passwords of cluster {} can't be set: {error}", self.name);
+        }
     }
 
     /// Waits until the cluster is served here, which another machine has just created.

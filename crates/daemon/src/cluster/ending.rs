@@ -1,7 +1,10 @@
 //! Stopping a cluster that is being removed.
 
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use strongroom_daemon_audit::OwnerAction;
 use strongroom_daemon_backups::Backups;
 use strongroom_daemon_control::BackupReason;
 
@@ -12,6 +15,19 @@ impl ClusterService {
     /// their addresses. If `last` fails, the cluster serves as before.
     pub(crate) fn end<E: From<ServiceError>>(&self, last: impl FnOnce() -> Result<(), E>) -> Result<(), E> {
         self.end_within(REMOVAL_GRACE, last)
+    }
+
+    /// Calls `end`. If that ends the cluster, the audit logs say that the daemon's owner has deleted it.
+    pub(crate) fn deleting<T>(self: Arc<Self>, end: impl FnOnce() -> T) -> T {
+        self.is_being_deleted.store(true, Ordering::Release);
+        // The store must be closed when `end` deletes its files.
+        let service = Arc::downgrade(&self);
+        drop(self);
+        let outcome = end();
+        if let Some(service) = service.upgrade() {
+            service.is_being_deleted.store(false, Ordering::Release);
+        }
+        outcome
     }
 
     /// Ends the cluster here, because another machine has removed it.
@@ -41,6 +57,9 @@ impl ClusterService {
             return Err(error);
         }
         change_lock.has_ended = true;
+        if self.is_being_deleted.load(Ordering::Acquire) {
+            self.record(&OwnerAction::DeleteCluster);
+        }
         let node_entries = std::mem::take(&mut *self.node_entries.lock());
         for (id, node_entry) in node_entries {
             if let Some(Running { node, .. }) = node_entry.running {
@@ -76,7 +95,6 @@ impl ClusterService {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
     use std::thread;
 
     use parking_lot::Mutex;
@@ -139,6 +157,7 @@ mod tests {
             officer_password: None,
             crypto_users: Vec::new(),
             uninitialized: true,
+            password_reset: None,
             certificates: Default::default(),
         };
         let cluster = Cluster::create(

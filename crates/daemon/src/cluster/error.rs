@@ -46,6 +46,12 @@ pub enum ServiceError {
         error: Box<ClusterError>,
         listening: Option<Box<HomeError>>,
     },
+    #[error("the daemon sets the passwords of cluster {cluster} itself, and its users are never locked")]
+    ServiceUsers { cluster: String },
+    #[error("cluster {cluster} belongs to an AWS API, so it wasn't deleted: {remedy}")]
+    OwnedByApi { cluster: String, remedy: &'static str },
+    #[error("your own CA certifies cluster {cluster}: name a new one with `strongroom cluster initialize`")]
+    CustomerCa { cluster: String },
     #[error("answers can be delayed by at most {MAX_DELAY_MS} ms, not {ms}")]
     DelayTooLong { ms: u32 },
     #[error("{percent} % is more than all calls: give 0 to 100")]

@@ -6,6 +6,7 @@ mod ending;
 mod error;
 mod fault_injection;
 mod members;
+mod owner;
 #[cfg(test)]
 #[path = "../../../daemon-listener/src/test_client.rs"]
 mod test_client;
@@ -15,6 +16,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddrV4;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
@@ -55,6 +57,8 @@ pub(crate) struct ClusterService {
     /// Held while nodes are added or removed, or a backup is made. That can take half a minute, and reading
     /// the status doesn't wait for it. Taken before `node_entries`.
     change_lock: Mutex<ChangeLock>,
+    /// True during `strongroom cluster delete`.
+    is_being_deleted: AtomicBool,
 }
 
 /// The state that a change checks first.
@@ -116,6 +120,7 @@ impl ClusterService {
             conditions: Mutex::default(),
             injecting: Mutex::default(),
             change_lock: Mutex::default(),
+            is_being_deleted: AtomicBool::default(),
         };
         service.publish();
         for node in nodes {

@@ -5,21 +5,23 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use strongroom_cluster::{Cluster, TrustedClients};
 use strongroom_daemon_listener::{AcceptError, TlsPolicy};
+use strongroom_node::state::{RecordKey, Revision};
 use strongroom_tls::{ClientTrust, Pair, ServerTls};
 
-/// Returns the policy of a cluster. Each handshake calls it, because the trusted certificates can change.
+/// Returns the policy of a cluster. Each handshake calls it, because its certificate and the trusted ones can
+/// change, also on another machine.
 pub(crate) fn of(cluster: &Arc<Cluster>, tls12: bool) -> Arc<TlsPolicy> {
     let cluster = Arc::clone(cluster);
-    let last: Mutex<Option<(TrustedClients, ServerTls)>> = Mutex::default();
+    let last: Mutex<Option<(Option<Revision>, TrustedClients, ServerTls)>> = Mutex::default();
     Arc::new(move || {
         let trust = cluster.client_trust();
+        let version = cluster.read(|state| state.version(&RecordKey::Identity));
         let mut last = last.lock();
-        // The cluster's certificate never changes after it's installed.
-        if let Some((_, tls)) = last.as_ref().filter(|(known, _)| *known == trust) {
+        if let Some((.., tls)) = last.as_ref().filter(|(of, known, _)| *of == version && *known == trust) {
             return Ok(tls.clone());
         }
         let tls = make(&cluster, &trust, tls12)?;
-        *last = Some((trust, tls.clone()));
+        *last = Some((version, trust, tls.clone()));
         Ok(tls)
     })
 }

@@ -1,12 +1,13 @@
-//! Turns requests for new clusters into their options.
+//! Creates and deletes clusters, and replaces their secrets.
 
 use std::net::Ipv4Addr;
 
 use strongroom_cluster::{CreateOptions, Issue};
-use strongroom_daemon_control::{ClusterStatus, CreateCluster};
+use strongroom_daemon_control::{BackupInfo, ClusterStatus, CreateCluster, ResetPassword};
 use strongroom_model::{CloudHsmOptions, NodeId, Profile};
 
 use super::{ClusterManager, ManagerError};
+use crate::cluster::ServiceError;
 
 impl ClusterManager {
     /// Creates a cluster and serves it.
@@ -23,6 +24,7 @@ impl ClusterManager {
             officer_password,
             crypto_users,
             uninitialized,
+            password_reset,
             own_ca,
         } = wanted;
         if own_ca && !uninitialized {
@@ -43,6 +45,7 @@ impl ClusterManager {
             officer_password,
             crypto_users,
             uninitialized,
+            password_reset,
             certificates,
         };
         self.create(options)
@@ -68,8 +71,39 @@ impl ClusterManager {
             officer_password: None,
             crypto_users: Vec::new(),
             uninitialized: true,
+            password_reset: None,
             certificates: Issue::Awaiting(hardware),
         };
         self.at_address(name, first_node, address, || self.create(options))
+    }
+
+    /// Deletes a cluster, and returns its last backup.
+    pub(crate) fn delete_cluster(&self, name: &str) -> Result<BackupInfo, ManagerError> {
+        let service = self.clusters.get(name)?;
+        service.check_deletable()?;
+        let before = self.backups.list(Some(name));
+        service.deleting(|| self.end_cluster(name, true))?;
+        let is_new = |backup: &BackupInfo| before.iter().all(|earlier| earlier.id != backup.id);
+        let last = self.backups.list(Some(name)).into_iter().rfind(is_new);
+        Ok(last.ok_or_else(|| ServiceError::Removed { cluster: name.to_owned() })?)
+    }
+
+    /// Replaces a cluster's masking key.
+    pub(crate) fn rotate_masking_key(&self, cluster: &str) -> Result<ClusterStatus, ManagerError> {
+        self.with(cluster, |service| {
+            service.replace_masking_key(&self.keys().root)?;
+            Ok(service.status())
+        })
+    }
+
+    /// Sets a user's password for the daemon's owner.
+    pub(crate) fn reset_password(&self, reset: &ResetPassword) -> Result<ClusterStatus, ManagerError> {
+        self.with(&reset.cluster, |service| service.reset_password(reset).map(|()| service.status()))
+    }
+
+    /// Returns whether a cluster was created to allow that.
+    pub(crate) fn has_password_reset(&self, cluster: &str) -> Result<bool, ManagerError> {
+        let policy = self.clusters.get(cluster)?.cluster().read(|state| state.policy().cloned());
+        Ok(policy.is_some_and(|policy| policy.has_password_reset()))
     }
 }

@@ -116,6 +116,7 @@ pub(crate) fn cluster(name: &str) -> CreateCluster {
         officer_password: Some(Blob::from(*b"officer-password")),
         crypto_users: vec![("app".parse().unwrap(), Blob::from(PASSWORD))],
         uninitialized: false,
+        password_reset: None,
         own_ca: false,
     }
 }

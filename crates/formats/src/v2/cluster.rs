@@ -27,6 +27,34 @@ pub struct Cluster {
     /// The masking key.
     #[cbor(n(5), with = "blob")]
     pub masking: Blob,
+    /// What is left of earlier masking keys; `None` if there were none.
+    #[n(6)]
+    pub former: Option<FormerKeys>,
+}
+
+/// What is left of a cluster's earlier masking keys.
+#[derive(Clone, Debug, Default, PartialEq, Encode, Decode)]
+pub struct FormerKeys {
+    /// The masking keys that still seal some records, until their replacement is complete.
+    #[n(0)]
+    pub masking: Vec<FormerKey>,
+    /// The keys of earlier tickets. They don't reveal their masking keys.
+    #[n(1)]
+    pub tickets: Vec<FormerKey>,
+    /// The ids of the logins whose earlier tickets stay valid, 16 bytes each.
+    #[cbor(n(2), with = "minicbor::bytes")]
+    pub logins: Vec<u8>,
+}
+
+/// A key that was replaced.
+#[derive(Clone, Debug, PartialEq, Encode, Decode)]
+pub struct FormerKey {
+    /// The key.
+    #[cbor(n(0), with = "blob")]
+    pub key: Blob,
+    /// When it was replaced, in seconds since 1970.
+    #[n(1)]
+    pub replaced: u64,
 }
 
 /// The nodes of a cluster.

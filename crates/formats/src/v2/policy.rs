@@ -27,6 +27,9 @@ pub struct Policy {
     /// The numbers of approvals.
     #[n(6)]
     pub quorum: QuorumSettings,
+    /// Whether the daemon's owner may reset passwords; `None` for the profile's default.
+    #[n(7)]
+    pub password_reset: Option<bool>,
 }
 
 /// Profiles.

@@ -5,6 +5,8 @@ use std::fmt;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{Blob, Result};
 
+use super::KeyRing;
+
 /// A cluster's key and the certificates of it, in DER. There is a request while it waits for its customer's certificate.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Identity {
@@ -24,6 +26,8 @@ pub struct Identity {
     pub cluster: Option<Vec<u8>>,
     /// The customer's certificate.
     pub trust_anchor: Option<Vec<u8>>,
+    /// The key that replaces this one when the customer has certified it.
+    pub next: Option<Box<Self>>,
 }
 
 impl Identity {
@@ -39,6 +43,7 @@ impl Identity {
             manufacturer_hardware: None,
             cluster: None,
             trust_anchor: None,
+            next: None,
         }
     }
 
@@ -49,6 +54,13 @@ impl Identity {
     /// `CKR_DEVICE_ERROR` if it was changed, or the masking key is another cluster's.
     pub fn private_key(&self, masking: &SealingKey) -> Result<Blob> {
         sealing(masking).open(&self.public_key_info, &self.sealed)
+    }
+
+    /// Returns the same with its private keys sealed under the current masking key.
+    pub(super) fn remasked(&self, ring: &KeyRing) -> Result<Self> {
+        let pkcs8 = ring.open(|masking| self.private_key(masking))?;
+        let next = self.next.as_ref().map(|next| next.remasked(ring).map(Box::new)).transpose()?;
+        Ok(Self { sealed: sealing(ring.current()).seal(&self.public_key_info, &pkcs8), next, ..self.clone() })
     }
 
     /// Whether it waits for the customer's certificate.

@@ -82,6 +82,8 @@ pub struct Policy {
     pub default_user: Option<UserName>,
     /// How many approvals are needed.
     pub quorum: QuorumSettings,
+    /// Whether the daemon's owner may reset passwords; `None` for the profile's default.
+    pub password_reset: Option<bool>,
 }
 
 /// A user. Only what's needed to check a password is kept of it.
@@ -98,6 +100,9 @@ pub struct User {
     pub public_key: Option<Blob>,
     /// Whether a login takes a signature by that key too.
     pub mfa: bool,
+    /// Whether wrong passwords don't count, because the daemon has set one that nobody can guess. Any other
+    /// password ends this.
+    pub never_locks: bool,
 }
 
 /// A quorum token: the wish of one user, in one program, to have one thing done that others must approve.
@@ -141,6 +146,7 @@ impl User {
             failures: 0,
             public_key: None,
             mfa: false,
+            never_locks: false,
         })
     }
 }

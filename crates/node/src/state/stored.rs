@@ -59,7 +59,7 @@ impl TryFrom<v2::Record> for Record {
 
 impl From<&Policy> for v2::Policy {
     fn from(policy: &Policy) -> Self {
-        let Policy { label, profile, cloudhsm_options, default_user, quorum } = policy;
+        let Policy { label, profile, cloudhsm_options, default_user, quorum, password_reset } = policy;
         let CloudHsmOptions { hsm, mode, quirks } = *cloudhsm_options;
         let QuorumSettings { user, quorum, cluster, generated, approved } = *quorum;
         Self {
@@ -70,6 +70,7 @@ impl From<&Policy> for v2::Policy {
             quirks: quirks.into(),
             default_user: default_user.as_ref().map(UserName::to_string),
             quorum: v2::QuorumSettings { user, quorum, cluster, generated, approved },
+            password_reset: *password_reset,
         }
     }
 }
@@ -78,7 +79,7 @@ impl TryFrom<v2::Policy> for Policy {
     type Error = Unreadable;
 
     fn try_from(stored: v2::Policy) -> Result<Self, Unreadable> {
-        let v2::Policy { label, profile, hsm, mode, quirks, default_user, quorum } = stored;
+        let v2::Policy { label, profile, hsm, mode, quirks, default_user, quorum, password_reset } = stored;
         let v2::QuorumSettings { user, quorum, cluster, generated, approved } = quorum;
         Ok(Self {
             label,
@@ -90,25 +91,34 @@ impl TryFrom<v2::Policy> for Policy {
             },
             default_user: default_user.map(name).transpose()?,
             quorum: QuorumSettings { user, quorum, cluster, generated, approved },
+            password_reset,
         })
     }
 }
 
 impl From<&User> for v2::User {
-    fn from(User { password, epoch, failures, public_key, mfa }: &User) -> Self {
+    fn from(User { password, epoch, failures, public_key, mfa, never_locks }: &User) -> Self {
         Self {
             password: password.clone(),
             epoch: *epoch,
             failures: *failures,
             public_key: public_key.as_ref().map(|key| key.to_vec()),
             mfa: *mfa,
+            never_locks: never_locks.then_some(true),
         }
     }
 }
 
 impl From<v2::User> for User {
-    fn from(v2::User { password, epoch, failures, public_key, mfa }: v2::User) -> Self {
-        Self { password, epoch, failures, public_key: public_key.map(Blob::from), mfa }
+    fn from(v2::User { password, epoch, failures, public_key, mfa, never_locks }: v2::User) -> Self {
+        Self {
+            password,
+            epoch,
+            failures,
+            public_key: public_key.map(Blob::from),
+            mfa,
+            never_locks: never_locks == Some(true),
+        }
     }
 }
 
@@ -155,6 +165,7 @@ impl From<&Identity> for v2::Identity {
             manufacturer_hardware,
             cluster,
             trust_anchor,
+            next,
         } = identity.clone();
         Self {
             public_key_info,
@@ -165,6 +176,7 @@ impl From<&Identity> for v2::Identity {
             manufacturer_hardware,
             cluster,
             trust_anchor,
+            next: next.map(|next| Box::new((&*next).into())),
         }
     }
 }
@@ -180,6 +192,7 @@ impl From<v2::Identity> for Identity {
             manufacturer_hardware,
             cluster,
             trust_anchor,
+            next,
         } = stored;
         Self {
             public_key_info,
@@ -190,6 +203,7 @@ impl From<v2::Identity> for Identity {
             manufacturer_hardware,
             cluster,
             trust_anchor,
+            next: next.map(|next| Box::new((*next).into())),
         }
     }
 }

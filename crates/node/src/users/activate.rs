@@ -56,6 +56,7 @@ impl Caller<'_> {
             cloudhsm_options: Default::default(),
             default_user: None,
             quorum: Default::default(),
+            password_reset: None,
         }
     }
 }

@@ -131,15 +131,20 @@ impl Caller<'_> {
                 ),
             ));
         }
+        let is_right = || {
+            let right_password = password::verify(given, &user.password, self.node.hash_cost);
+            right_password & (!user.mfa || self.answers(role, name, &user, signed.unwrap_or_default()))
+        };
+        if user.never_locks {
+            return if is_right() { Ok(user.epoch) } else { Err(incorrect(role, name)) };
+        }
         let recorded = || self.node.recorded_failures(&self.node.replica.read(), role, name);
         let attempt = self.node.auth.login_throttle.begin(role, name, user.epoch, limit, recorded);
         let Some(attempt) = attempt else {
             self.commit_count(role, name, user.epoch);
-            return Err(locked(role, name));
+            return Err(locked(&self.node.replica.read(), role, name));
         };
-        let right_password = password::verify(given, &user.password, self.node.hash_cost);
-        let right_answer = !user.mfa || self.answers(role, name, &user, signed.unwrap_or_default());
-        if right_password & right_answer {
+        if is_right() {
             self.record_success(&attempt, role, name, limit)?;
             // The next login tries again.
             if let Err(error) = self.rehash(role, name, &user, given) {
@@ -191,7 +196,7 @@ impl Caller<'_> {
     ) -> Result<()> {
         let recorded = self.node.recorded_failures(&self.node.replica.read(), role, name);
         if recorded >= limit {
-            return Err(locked(role, name));
+            return Err(locked(&self.node.replica.read(), role, name));
         }
         if recorded == 0 && attempt.uncommitted() == 0 {
             return Ok(());
@@ -200,7 +205,7 @@ impl Caller<'_> {
         let reset = self.commit_if_possible(|replica| {
             let count = self.node.recorded_failures(replica, role, name);
             if count >= limit {
-                return Err(locked(role, name));
+                return Err(locked(replica, role, name));
             }
             let change = if count == 0 {
                 Some(Change::default())
@@ -235,7 +240,7 @@ impl Caller<'_> {
         let counted = self.commit_if_possible(|replica| {
             let count = self.node.recorded_failures(replica, role, name);
             if count >= limit {
-                return Err(locked(role, name));
+                return Err(locked(replica, role, name));
             }
             let count = count.saturating_add(uncommitted);
             let change = self.counted(replica, attempt, role, name, count);
@@ -327,11 +332,10 @@ fn incorrect(role: Role, name: &UserName) -> Error {
     Error::new(ReturnCode::PIN_INCORRECT, format!("wrong user or password for {role} {name}"))
 }
 
-fn locked(role: Role, name: &UserName) -> Error {
+fn locked(replica: &Replica, role: Role, name: &UserName) -> Error {
+    let advice = replica.unlock_commands(role, "");
     Error::new(
         ReturnCode::PIN_LOCKED,
-        format!(
-            "{role} {name} is locked after too many wrong passwords: an officer can unlock it with `strongroom user change-password`"
-        ),
+        format!("{role} {name} is locked after too many wrong passwords: {advice}"),
     )
 }

@@ -9,6 +9,7 @@ mod mfa;
 pub(crate) mod permissions;
 mod pins;
 mod present;
+mod reset;
 
 use std::sync::Arc;
 
@@ -52,15 +53,7 @@ impl Caller<'_> {
     }
 
     fn check_new_password(&self, password: &[u8]) -> Result<()> {
-        let limits = PasswordLimits::of(self.node.profile());
-        if (limits.min as usize..=limits.max as usize).contains(&typed(password).len()) {
-            Ok(())
-        } else {
-            Err(Error::new(
-                ReturnCode::PIN_LEN_RANGE,
-                format!("the password must have {} to {} bytes", limits.min, limits.max),
-            ))
-        }
+        check_password(self.node.profile(), password)
     }
 
     /// Checks that a new user can have a name. Two users never have the same name, even with different roles.
@@ -115,6 +108,18 @@ pub fn check_name(profile: Profile, name: &UserName) -> Result<()> {
         return Err(Error::new(ReturnCode::ARGUMENTS_BAD, why));
     }
     Ok(())
+}
+
+fn check_password(profile: Profile, password: &[u8]) -> Result<()> {
+    let limits = PasswordLimits::of(profile);
+    if (limits.min as usize..=limits.max as usize).contains(&typed(password).len()) {
+        Ok(())
+    } else {
+        Err(Error::new(
+            ReturnCode::PIN_LEN_RANGE,
+            format!("the password must have {} to {} bytes", limits.min, limits.max),
+        ))
+    }
 }
 
 fn taken(name: &UserName) -> Error {

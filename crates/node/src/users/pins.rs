@@ -45,6 +45,7 @@ impl Caller<'_> {
                 cloudhsm_options: Default::default(),
                 default_user: None,
                 quorum: Default::default(),
+                password_reset: replica.policy().and_then(|policy| policy.password_reset),
             };
             let kept = RecordKey::User(Role::Admin, officer.clone());
             let deleted = replica.keys().filter(|key| {

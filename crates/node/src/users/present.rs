@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 use strongroom_model::{Role, UserName};
 
 use crate::node::Node;
+use crate::state::LoginId;
 use crate::ticket::Principal;
 
 /// The users of this node's connections.
@@ -55,6 +56,11 @@ impl Node {
         let valid =
             principals.iter().filter(|principal| principal.is_valid(&replica) && !principal.has_expired(now));
         valid.map(Principal::instance).collect::<HashSet<_>>().len()
+    }
+
+    /// Returns the ids of the logins on connections to this node.
+    pub fn login_ids(&self) -> Vec<LoginId> {
+        self.auth.present.principals.lock().values().map(Principal::id).collect()
     }
 
     /// Returns the users with a valid login on a connection to this node.

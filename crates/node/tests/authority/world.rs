@@ -156,6 +156,7 @@ pub(crate) fn cluster_with_costs(profile: Profile, nodes: usize, stored: HashCos
         cloudhsm_options: Default::default(),
         default_user: Some(name("app")),
         quorum: Default::default(),
+        password_reset: None,
     };
     let officers = OFFICERS.map(|officer| (RecordKey::User(Role::Admin, name(officer)), 1, user(OFFICER)));
     let mut records = vec![
@@ -175,6 +176,7 @@ pub(crate) fn fresh_cluster(profile: Profile) -> Cluster {
         cloudhsm_options: Default::default(),
         default_user: None,
         quorum: Default::default(),
+        password_reset: None,
     };
     start(vec![(RecordKey::Policy, 1, Record::Policy(Arc::new(policy)))], 1, HashCost::Fast)
 }
@@ -192,7 +194,7 @@ fn start(records: Vec<(RecordKey, Revision, Record)>, nodes: usize, hash_cost: H
         meanwhile: Mutex::default(),
     });
     let time = Arc::new(Time(AtomicU64::new(1_700_000_000)));
-    let masking = Arc::new(SealingKey::generate());
+    let masking = Arc::new(MaskingKeys::new(SealingKey::generate()));
     let nodes: Vec<Arc<Node>> = (0..nodes)
         .map(|number| {
             Node::new(NodeParts {

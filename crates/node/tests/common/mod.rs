@@ -84,7 +84,7 @@ pub(crate) struct World {
     pub(crate) node: Arc<Node>,
     pub(crate) fake_cluster: Arc<FakeCluster>,
     pub(crate) time: Arc<Time>,
-    masking: Arc<SealingKey>,
+    masking: Arc<MaskingKeys>,
 }
 
 pub(crate) const OFFICER: &str = "officer-password";
@@ -134,6 +134,7 @@ fn made(profile_settings: ProfileSettings, more: Vec<(RecordKey, Revision, Recor
         cloudhsm_options: profile_settings.cloudhsm_options,
         default_user: Some("app".parse().unwrap()),
         quorum: Default::default(),
+        password_reset: None,
     };
     let mut records = vec![
         (RecordKey::Policy, 1, Record::Policy(Arc::new(policy))),
@@ -151,13 +152,17 @@ pub(crate) fn empty_world() -> World {
 }
 
 fn start(records: Vec<(RecordKey, Revision, Record)>) -> World {
-    start_under(Arc::new(SealingKey::generate()), SERIAL, records)
+    start_under(Arc::new(MaskingKeys::new(SealingKey::generate())), SERIAL, records)
 }
 
 /// The serial number of clusters that aren't clones.
 pub(crate) const SERIAL: &str = "0123456789abcdef";
 
-fn start_under(masking: Arc<SealingKey>, serial: &str, records: Vec<(RecordKey, Revision, Record)>) -> World {
+fn start_under(
+    masking: Arc<MaskingKeys>,
+    serial: &str,
+    records: Vec<(RecordKey, Revision, Record)>,
+) -> World {
     let fake_cluster = Arc::new(FakeCluster {
         state: Mutex::new(Replica::load(1, records.clone())),
         node: OnceLock::new(),

@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use strongroom_model::{Error, MtlsEnforcement, ReturnCode};
 
 use super::access::login_help;
-use super::{Access, ApprovalOption, ClusterSelector, parse};
+use super::{Access, ApprovalOption, ClusterSelector, HomeOption, parse};
 use crate::password::PasswordArg;
 
 pub(super) const HELP: &str = concat!(
@@ -46,8 +46,39 @@ pub(crate) enum ClusterCommand {
         #[arg(long, value_name = "DIR")]
         save: Option<PathBuf>,
     },
-    /// Install the cluster certificate that your CA has signed
+    /// Install the cluster certificate that your CA has signed, or a later one
     Initialize(Initialize),
+    /// Renew the cluster's certificate while applications go on
+    ///
+    /// If your own CA certifies the cluster, this prints the request to sign for `cluster initialize`.
+    RenewCertificate {
+        #[command(flatten)]
+        selector: ClusterSelector,
+        /// Also replace the cluster's key for TLS
+        #[arg(long)]
+        new_key: bool,
+        /// Use this home directory's CA, although clients trust another
+        #[arg(long)]
+        new_ca: bool,
+    },
+    /// Seal all keys and records under a new masking key while applications go on
+    ///
+    /// Earlier backups can still be restored. Clones of the cluster stop being clones.
+    RotateMaskingKey {
+        #[command(flatten)]
+        selector: ClusterSelector,
+    },
+    /// Delete a cluster with its users and keys, after a last backup
+    Delete {
+        #[command(flatten)]
+        home: HomeOption,
+        /// Name of the cluster
+        #[arg(long, visible_alias = "cluster-id", value_name = "NAME")]
+        cluster: String,
+        /// Don't ask for a confirmation
+        #[arg(long)]
+        yes: bool,
+    },
     /// Manage which client certificates the cluster accepts
     #[command(subcommand, after_help = HELP)]
     Mtls(MtlsCommand),

@@ -58,6 +58,9 @@ const EXAMPLES: &[(&str, &str)] = &[
     ),
     ("configure remove-cluster", "strongroom configure remove-cluster --cluster-id cluster-7xanmpleid2"),
     ("cluster activate", "strongroom cluster activate"),
+    ("cluster renew-certificate", "strongroom cluster renew-certificate --new-key"),
+    ("cluster rotate-masking-key", "strongroom cluster rotate-masking-key"),
+    ("cluster delete", "strongroom cluster delete --cluster staging"),
     ("cluster hsm-info", "strongroom cluster hsm-info"),
     ("cluster certificates", "strongroom cluster certificates --save pems"),
     (
@@ -98,6 +101,7 @@ const EXAMPLES: &[(&str, &str)] = &[
         "user change-quorum token-sign register",
         "user change-quorum token-sign register --public-key mine.pem --signed-token register.json",
     ),
+    ("user reset-password", "strongroom user reset-password --username admin --role admin"),
     ("user replicate", "strongroom user replicate --username bob --role crypto-user"),
     (
         "user replicate",

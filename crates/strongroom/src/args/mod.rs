@@ -64,7 +64,8 @@ pub(crate) use run::Run;
 pub(crate) use trace::{Console, TraceCommand};
 pub(crate) use up::{METRICS_ADDRESS, Up};
 pub(crate) use user::{
-    ChangeMfa, ChangeQuorum, ChangeQuorumTokenSign, ReplicationClusters, User, UserCommand, UserWithPassword,
+    ChangeMfa, ChangeQuorum, ChangeQuorumTokenSign, ReplicationClusters, ResetPassword, User, UserCommand,
+    UserWithPassword,
 };
 
 const EXAMPLES: &str = "\

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::error::{ContextKind, ContextValue};
 use strongroom_model::{CloudHsmOptions, Error, HsmType, Mode, Profile, Quirk, ReturnCode, UserName};
 
@@ -36,6 +37,10 @@ pub(crate) struct NewCluster {
     /// Crypto user to create; - reads the password from standard input
     #[arg(long = "crypto-user", value_name = "NAME:PASSWORD", value_parser = parse::<CryptoUser>, conflicts_with_all = ["uninitialized", "own_ca"])]
     pub(crate) crypto_users: Vec<CryptoUser>,
+    /// If `user reset-password` works [default: only under standard]
+    #[arg(long, value_name = "allow|forbid", hide_possible_values = true)]
+    #[arg(value_parser = PossibleValuesParser::new(["allow", "forbid"]).map(|word| word == "allow"))]
+    pub(crate) password_reset: Option<bool>,
     /// Fault plan to load: which PKCS#11 calls fail, and how
     #[arg(long, value_name = "FILE")]
     pub(crate) faults: Option<PathBuf>,

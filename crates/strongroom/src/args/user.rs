@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use strongroom_model::{Role, UserName};
 
 use super::access::login_help;
-use super::{Access, ApprovalOption, parse};
+use super::{Access, ApprovalOption, ClusterSelector, parse};
 use crate::password::PasswordArg;
 
 pub(super) const HELP: &str = concat!(
@@ -51,6 +51,11 @@ pub(crate) enum UserCommand {
         #[arg(long)]
         deregister_quorum: bool,
     },
+    /// Set a password and unlock the user as the daemon's owner; needs no login
+    ///
+    /// The audit log records it. A cluster refuses it while it has a quorum, or if it was created with
+    /// --password-reset forbid, which is the default under the profiles cloudhsm and strict.
+    ResetPassword(ResetPassword),
     /// Set up or remove a second factor
     #[command(subcommand)]
     ChangeMfa(ChangeMfa),
@@ -95,6 +100,24 @@ pub(crate) struct UserWithPassword {
     pub(crate) password: Option<PasswordArg>,
     #[command(flatten)]
     pub(crate) approval: ApprovalOption,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ResetPassword {
+    #[command(flatten)]
+    pub(crate) selector: ClusterSelector,
+    /// Name of the user
+    #[arg(long, value_name = "NAME", value_parser = parse::<UserName>)]
+    pub(crate) username: UserName,
+    /// Role of the user: admin or crypto-user
+    #[arg(long, value_name = "ROLE", value_parser = parse::<Role>)]
+    pub(crate) role: Role,
+    /// New password; - reads it from standard input [default: ask for it]
+    #[arg(long, value_name = "P")]
+    pub(crate) password: Option<PasswordArg>,
+    /// Also remove the second factor of the user
+    #[arg(long)]
+    pub(crate) deregister_mfa: bool,
 }
 
 /// The options that select two clusters.

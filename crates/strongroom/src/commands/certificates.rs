@@ -1,10 +1,16 @@
-//! `strongroom cluster certificates` and `strongroom cluster initialize`: certification of a cluster without the AWS API.
+//! `strongroom cluster certificates`, `initialize` and `renew-certificate`: certification of a cluster
+//! without the AWS API.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use serde_json::{Map, Value, json};
-use strongroom_daemon_control::{ClusterCertificates, ControlRequest, call};
+use strongroom_crypto::x509::Certificate;
+use strongroom_daemon_control::{
+    ClusterCertificates, ControlError, ControlRequest, RENEWAL_PERIOD, Renewal, call,
+};
+use strongroom_daemon_home::Home;
 
 use super::node::select;
 use crate::args::{ClusterSelector, Initialize};
@@ -12,12 +18,12 @@ use crate::daemon::refused;
 use crate::error::{CliError, ErrorCode};
 use crate::files;
 use crate::key_file::KeyFile;
-use crate::output::{Output, Text, say};
+use crate::output::{Output, Text, say, time};
 
 /// Returns the certificates of a cluster, and writes them into a directory if one is given.
 pub(crate) fn show(selector: &ClusterSelector, save: Option<&Path>) -> Result<Output, CliError> {
     let (home, cluster) = select(&selector.home, selector.cluster.as_deref())?;
-    let found = call(&home, ControlRequest::Certificates { cluster }).map_err(refused(ErrorCode::Cluster))?;
+    let found = of(&home, &cluster)?;
     let parts = parts(&found);
     let mut text = Text::new();
     if let Some(folder) = save {
@@ -54,14 +60,79 @@ pub(crate) fn show(selector: &ClusterSelector, save: Option<&Path>) -> Result<Ou
 /// Installs the certificate that the customer's CA has signed.
 pub(crate) fn initialize(arguments: &Initialize) -> Result<Output, CliError> {
     let (home, cluster) = select(&arguments.selector.home, arguments.selector.cluster.as_deref())?;
-    let text = say(format!("Initialized cluster {cluster}. Next, run `strongroom cluster activate`."));
+    let signed = KeyFile::read(&arguments.signed_cert)?.certificate()?;
+    let anchor = KeyFile::read(&arguments.trust_anchor)?.certificate()?;
+    let former_anchor = of(&home, &cluster)?.trust_anchor;
     let request = ControlRequest::Initialize {
-        cluster,
-        signed_cert: KeyFile::read(&arguments.signed_cert)?.certificate()?.to_pem(),
-        trust_anchor: KeyFile::read(&arguments.trust_anchor)?.certificate()?.to_pem(),
+        cluster: cluster.clone(),
+        signed_cert: signed.to_pem(),
+        trust_anchor: anchor.to_pem(),
     };
     call::<()>(&home, request).map_err(refused(ErrorCode::Cluster))?;
-    Ok(text.with(json!({"message": "Cluster initialization successful"})))
+    let text = say(match former_anchor {
+        None => format!("Initialized cluster {cluster}. Next, run `strongroom cluster activate`."),
+        Some(_) => format!("Replaced the certificate of cluster {cluster}."),
+    });
+    let mut warnings = Vec::new();
+    let end = signed.not_after().min(anchor.not_after());
+    if end < SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() + RENEWAL_PERIOD {
+        let which = if end < signed.not_after() { "trust anchor" } else { "certificate" };
+        warnings.push(format!(
+            "The {which} ends within a year, at {}. Before that, install a new one with \
+             `strongroom cluster initialize`.",
+            time(end)
+        ));
+    }
+    if former_anchor.is_some_and(|former| former != anchor.to_pem()) {
+        warnings.push("Clients need the new trust anchor for their next connections over TLS.".to_owned());
+        anchor_file(&home, &cluster).map_err(|error| error.after("the certificate was replaced"))?;
+    }
+    let mut data = json!({"message": "Cluster initialization successful"});
+    if !warnings.is_empty() {
+        data["warnings"] = json!(warnings);
+    }
+    Ok(warnings.iter().fold(text, Text::warn).with(data))
+}
+
+/// Renews a certificate of the home directory's CA, or prints the request for the customer's.
+pub(crate) fn renew(selector: &ClusterSelector, renewal: Renewal) -> Result<Output, CliError> {
+    let (home, cluster) = select(&selector.home, selector.cluster.as_deref())?;
+    let request = ControlRequest::RenewCertificate { cluster: cluster.clone(), renewal };
+    let found: ClusterCertificates = call(&home, request).map_err(refused(ErrorCode::Cluster))?;
+    if let Some(csr) = found.csr {
+        let text = say(format!(
+            "Your own CA certifies cluster {cluster}. Sign this request, and install the certificate with \
+             `strongroom cluster initialize`."
+        ));
+        return Ok(text
+            .copyable(&csr)
+            .with(json!({"cluster": cluster, "renewed": false, "cluster_csr": csr})));
+    }
+    let end = Certificate::from_pem(&found.cluster.ok_or(ControlError::UnexpectedResponse)?)?.not_after();
+    let anchor = anchor_file(&home, &cluster).map_err(|error| error.after("the certificate was renewed"))?;
+    Ok(say(format!("Renewed the certificate of cluster {cluster} until {}.", time(end)))
+        .fields(anchor.iter().map(|path| ("clients trust", path.to_string_lossy())))
+        .with(json!({"cluster": cluster, "renewed": true, "expires": end, "hsm_ca_cert": anchor})))
+}
+
+/// Returns a file with a cluster's trust anchor, or `None` until it has one. Writes the file if the anchor
+/// isn't the home directory's CA, as for a customer's CA or a backup from elsewhere.
+pub(super) fn anchor_file(home: &Home, cluster: &str) -> Result<Option<PathBuf>, CliError> {
+    let Some(anchor) = of(home, cluster)?.trust_anchor else { return Ok(None) };
+    let has_anchor = |path: &Path| fs::read(path).is_ok_and(|content| content == anchor.as_bytes());
+    if has_anchor(&home.customer_ca()) {
+        return Ok(Some(home.customer_ca()));
+    }
+    let path = home.authorities().join(format!("cluster-{cluster}.crt"));
+    if !has_anchor(&path) {
+        files::replace(&path, 0o644, anchor.as_bytes())?;
+    }
+    Ok(Some(path))
+}
+
+fn of(home: &Home, cluster: &str) -> Result<ClusterCertificates, CliError> {
+    call(home, ControlRequest::Certificates { cluster: cluster.to_owned() })
+        .map_err(refused(ErrorCode::Cluster))
 }
 
 /// Returns the member name, file name and text of each certificate that exists.

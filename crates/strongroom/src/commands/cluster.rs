@@ -1,24 +1,34 @@
 //! `strongroom cluster ...`.
 
 use serde_json::{Value, json};
+use strongroom_daemon_control::{BackupInfo, ClusterStatus, ControlRequest, Renewal, Status, call};
+use strongroom_daemon_home::Home;
+use strongroom_explore::report::count;
 use strongroom_model::NodeId;
 use strongroom_wire::{ClusterInfo, Extras, Request, Response};
 
 use super::{certificates, mtls};
 use crate::args::{ClusterCommand, ClusterSelector};
-use crate::error::CliError;
+use crate::daemon::{check_served, refused};
+use crate::error::{CliError, ErrorCode};
+use crate::files::quoted;
 use crate::output::Column::{Extra, Whole};
 use crate::output::{Output, Row, Text, plain, say};
 use crate::password::{self, PasswordArg, blob};
 use crate::session::SessionManager;
-use crate::views;
+use crate::{prompt, views};
 
-/// Activates and initializes a cluster and shows its nodes. The output is that of cloudhsm-cli.
+/// Manages a cluster as a whole. Commands that cloudhsm-cli has, too, have its output.
 pub(crate) fn run(sessions: &SessionManager, command: &ClusterCommand) -> Result<Output, CliError> {
     match command {
         ClusterCommand::Activate { selector, password } => activate(sessions, selector, password.as_ref()),
         ClusterCommand::Certificates { selector, save } => certificates::show(selector, save.as_deref()),
         ClusterCommand::Initialize(arguments) => certificates::initialize(arguments),
+        ClusterCommand::RenewCertificate { selector, new_key, new_ca } => {
+            certificates::renew(selector, Renewal { new_key: *new_key, new_ca: *new_ca })
+        }
+        ClusterCommand::RotateMaskingKey { selector } => rotate_masking_key(selector),
+        ClusterCommand::Delete { home, cluster, yes } => delete(&super::home(home), cluster, *yes),
         ClusterCommand::Mtls(command) => mtls::run(sessions, command),
         ClusterCommand::HsmInfo { selector } => hsm_info(sessions, selector),
     }
@@ -34,6 +44,44 @@ fn activate(
     session.done(&Extras::default(), &Request::Activate { password: blob(&password) })?;
     let text = say(format!("Activated cluster {}. The officer admin can log in now.", session.cluster()));
     Ok(text.with("Cluster activation successful".into()))
+}
+
+fn rotate_masking_key(selector: &ClusterSelector) -> Result<Output, CliError> {
+    let (home, cluster) = super::node::select(&selector.home, selector.cluster.as_deref())?;
+    let ClusterStatus { name, objects, .. } =
+        call(&home, ControlRequest::RotateMaskingKey { cluster }).map_err(refused(ErrorCode::Cluster))?;
+    let sealed = count(objects as usize, "token object");
+    Ok(say(format!("Cluster {name} has a new masking key, which seals its {sealed}."))
+        .say("Earlier backups keep the former key. Run `strongroom backup create` for a new one.")
+        .with(json!({"cluster": name, "objects": objects})))
+}
+
+/// Deletes a cluster. Its table stays in `client.toml`, because the tables' positions are the slots, and its
+/// saved passwords stay for a restore.
+fn delete(home: &Home, name: &str, is_confirmed: bool) -> Result<Output, CliError> {
+    let status: Status = call(home, ControlRequest::Status)?;
+    check_served(&status, name)?;
+    let cluster = status.clusters.iter().find(|cluster| cluster.name == name).ok_or_else(|| {
+        CliError::new(
+            ErrorCode::Cluster,
+            format!("there is no cluster {name}: `strongroom status` lists them"),
+        )
+    })?;
+    let objects = count(cluster.objects as usize, "token object");
+    let place = if cluster.is_shared { " on all machines" } else { "" };
+    let question = format!("To delete cluster {name} with {objects}{place}, type its name");
+    if !is_confirmed && !prompt::ask(&question).is_ok_and(|answer| answer == name) {
+        let message = format!("cluster {name} wasn't deleted: confirm by typing its name, or add --yes");
+        return Err(CliError::new(ErrorCode::Input, message));
+    }
+    let request = ControlRequest::DeleteCluster { cluster: name.to_owned() };
+    let BackupInfo { id, .. } = call(home, request).map_err(refused(ErrorCode::Cluster))?;
+    let (nodes, home) = (cluster.nodes.len(), quoted(&status.home));
+    let restore = format!("strongroom backup restore --id {id} --name {name} --nodes {nodes} --home {home}");
+    Ok(say(format!("Deleted cluster {name}. This brings it back:"))
+        .copyable(format!("  {restore}"))
+        .say(format!("The backup expires as others do, unless you run `strongroom backup keep --id {id}`."))
+        .with(json!({"cluster": name, "backup": id, "restore": restore})))
 }
 
 fn hsm_info(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, CliError> {

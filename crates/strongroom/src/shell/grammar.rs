@@ -68,7 +68,9 @@ fn at(
     let command = command.mut_args(|arg| match (arg.get_id().as_str(), home, cluster) {
         ("home", Some(home), _) => arg.env(Resettable::Reset).default_value_os(home).hide_default_value(true),
         ("home", None, _) => arg.env(Resettable::Reset),
-        ("cluster", _, Some(cluster)) => arg.default_value(cluster).hide_default_value(true),
+        ("cluster", _, Some(cluster)) if !arg.is_required_set() => {
+            arg.default_value(cluster).hide_default_value(true)
+        }
         _ => arg,
     });
     command.mut_subcommands(|inner| at(inner, home, cluster))

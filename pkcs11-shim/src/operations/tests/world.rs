@@ -50,6 +50,7 @@ fn cluster() -> &'static Cluster {
             officer_password: Some(Blob::from(*b"officer")),
             crypto_users: vec![("app".parse().unwrap(), Blob::from(*b"password"))],
             uninitialized: false,
+            password_reset: None,
             certificates: Default::default(),
         };
         let store = Arc::new(MemoryStore::new());

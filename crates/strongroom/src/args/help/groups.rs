@@ -25,7 +25,7 @@ const LAST: [Group; 2] = [("Login", "login-username login-role"), (COMMON, "clus
 
 const NEW_CLUSTER: &[Group] = &[
     ("Cluster", "cluster nodes profile"),
-    ("Users", "crypto-user officer-password uninitialized own-ca"),
+    ("Users", "crypto-user officer-password password-reset uninitialized own-ca"),
     ("With --profile cloudhsm", "hsm-type mode quirk"),
     ("Access for applications", "listen aws openssl jce client"),
     ("Tests and observation", "faults capacity console metrics"),

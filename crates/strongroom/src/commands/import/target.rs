@@ -85,6 +85,7 @@ pub(super) fn create(home: &Home, source: &Source, nodes: u16) -> Result<Target,
             officer_password: None,
             crypto_users: Vec::new(),
             uninitialized: true,
+            password_reset: None,
             own_ca: false,
         };
         request_cluster(home, &mut secrets, request)?;

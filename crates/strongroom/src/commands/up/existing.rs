@@ -1,6 +1,6 @@
 //! `up` for a cluster that exists. It changes nothing, and fails if an option asks for something else.
 
-use strongroom_daemon_control::ClusterStatus;
+use strongroom_daemon_control::{ClusterStatus, ControlRequest, call};
 use strongroom_daemon_home::Home;
 use strongroom_model::{Role, UserName};
 use zeroize::Zeroizing;
@@ -24,6 +24,7 @@ fn refuse<T>(cluster: &str, what: &str) -> Result<T, CliError> {
 /// Fails if the cluster differs from what the options ask for.
 pub(super) fn check_same(
     new: &NewCluster,
+    home: &Home,
     cluster: &ClusterStatus,
     known: Option<&ClusterSecrets>,
 ) -> Result<(), CliError> {
@@ -36,6 +37,11 @@ pub(super) fn check_same(
     }
     if new.cloudhsm_options(cluster.cloudhsm_options) != cluster.cloudhsm_options {
         return refuse("its HSM type, mode or quirks differ");
+    }
+    if let Some(wanted) = new.password_reset
+        && wanted != call::<bool>(home, ControlRequest::HasPasswordReset { cluster: cluster.name.clone() })?
+    {
+        return refuse(if wanted { "it forbids password resets" } else { "it allows password resets" });
     }
     let has_users = known.is_some_and(|known| *known != ClusterSecrets::default());
     if has_users && (new.uninitialized || new.own_ca) {

@@ -138,7 +138,7 @@ pub(super) fn bring_up(
     let plan = new.faults.as_deref().map(FaultPlanFile::read).transpose()?;
     let mut secrets = Secrets::load(home)?;
     if let Some(cluster) = find(&status, &new.cluster) {
-        existing::check_same(new, cluster, secrets.of(&new.cluster))?;
+        existing::check_same(new, home, cluster, secrets.of(&new.cluster))?;
         client_config::update(home, &status.clusters, &new.cluster)?;
         existing::check_passwords(new, home, &mut secrets)?;
     } else {
@@ -176,6 +176,9 @@ pub(super) fn activate(
     let cluster = find(&status, &new.cluster).ok_or(ControlError::UnexpectedResponse)?;
     let secrets = secrets.of(&cluster.name);
     let mut described = describe(home, module, slot, cluster, secrets, status.pid);
+    if cluster.nodes.iter().any(|node| node.address.is_some()) {
+        described["hsm_ca_cert"] = json!(super::certificates::anchor_file(home, &cluster.name)?);
+    }
     described["aws_endpoint"] = super::status::aws_endpoint(&status);
     Ok(described)
 }
@@ -228,6 +231,7 @@ fn create(new: &NewCluster, home: &Home, secrets: &mut Secrets) -> Result<(), Cl
             .map(|user| (user.username.clone(), blob(&user.password)))
             .collect(),
         uninitialized: new.uninitialized || new.own_ca,
+        password_reset: new.password_reset,
         own_ca: new.own_ca,
     };
     request_cluster(home, secrets, request)
@@ -313,7 +317,7 @@ fn describe(
             "socket": node.socket,
             "address": node.address.map(|address| address.to_string()),
         })).collect::<Vec<_>>(),
-        "hsm_ca_cert": cluster.nodes.iter().any(|node| node.address.is_some()).then(|| home.customer_ca()),
+        "hsm_ca_cert": null,
         "pid": pid,
     })
 }

@@ -19,6 +19,7 @@ pub(crate) fn describe(cluster: &Value) -> Text {
     fields.extend(pins.iter().map(|pin| ("PIN", *pin)));
     fields.extend([
         ("officer", officer.as_deref().unwrap_or_default()),
+        ("CA for TLS", member("hsm_ca_cert")),
         ("AWS API", member("aws_endpoint")),
         ("console", member("console")),
         ("metrics", member("metrics")),

@@ -2,8 +2,10 @@
 
 mod mfa;
 mod register;
+mod reset;
 
 use serde_json::{Value, json};
+use strongroom_daemon_home::Home;
 use strongroom_model::{Role, UserName};
 use strongroom_wire::{Extras, Login, Request, Response, UserInfo};
 use zeroize::Zeroizing;
@@ -30,6 +32,7 @@ pub(crate) fn run(sessions: &SessionManager, command: &UserCommand) -> Result<Ou
         UserCommand::ChangePassword { user, deregister_mfa, deregister_quorum } => {
             change_password(sessions, user, *deregister_mfa, *deregister_quorum)
         }
+        UserCommand::ResetPassword(arguments) => reset::run(arguments),
         UserCommand::ChangeMfa(ChangeMfa::TokenSign {
             user,
             token,
@@ -100,20 +103,29 @@ fn set_password(
 ) -> Result<(), CliError> {
     let logged_in = session.logged_in_user();
     session.done(extras, &request(new_login(user, password)))?;
-    // `up` prints the passwords of users that it created, so they must be current.
-    let noted = Secrets::update(session.home(), |secrets| {
-        let known = secrets.user_mut(session.cluster(), user.role, &user.username);
-        known.is_some_and(|known| {
-            known.password = password.to_string();
-            true
-        })
-    });
-    noted.map_err(|error| error.after("the password was changed"))?;
+    save_password(session.home(), session.cluster(), user.role, &user.username, password)?;
     if logged_in.is_some_and(|logged_in| (logged_in.role, &logged_in.user) == (user.role, &user.username)) {
         // A user with a second factor can't log in this way. The next command then asks for a login.
         let _ = session.log_in(user.role, user.username.clone(), password, None);
     }
     Ok(())
+}
+
+/// Replaces a saved password. `up` prints those of users that it created, so they must be current.
+fn save_password(
+    home: &Home,
+    cluster: &str,
+    role: Role,
+    name: &UserName,
+    password: &str,
+) -> Result<(), CliError> {
+    let noted = Secrets::update(home, |secrets| {
+        secrets.user_mut(cluster, role, name).is_some_and(|known| {
+            known.password = password.to_string();
+            true
+        })
+    });
+    noted.map_err(|error| error.after("the password was changed"))
 }
 
 fn list(sessions: &SessionManager, access: &Access) -> Result<Output, CliError> {

@@ -1,0 +1,30 @@
+//! `strongroom user reset-password`.
+
+use strongroom_daemon_control::{ControlRequest, ResetPassword, call};
+
+use super::{name_and_role, named, save_password};
+use crate::args;
+use crate::commands::node::select;
+use crate::daemon::refused;
+use crate::error::{CliError, ErrorCode};
+use crate::output::{Output, say};
+use crate::password::{self, blob};
+
+/// Sets a password over the control socket, which only the daemon's owner can use.
+pub(super) fn run(arguments: &args::ResetPassword) -> Result<Output, CliError> {
+    let args::ResetPassword { selector, username, role, password, deregister_mfa } = arguments;
+    let (home, cluster) = select(&selector.home, selector.cluster.as_deref())?;
+    let password = password::new(&format!("the new password of {username}"), password.as_ref())?;
+    let reset = ResetPassword {
+        cluster: cluster.clone(),
+        role: *role,
+        user: username.clone(),
+        password: blob(&password),
+        deregister_mfa: *deregister_mfa,
+    };
+    call::<()>(&home, ControlRequest::ResetPassword(reset)).map_err(refused(ErrorCode::Cluster))?;
+    save_password(&home, &cluster, *role, username, &password)?;
+    let text =
+        say(format!("Reset the password of {}. The audit log has recorded it.", named(*role, username)));
+    Ok(text.with(name_and_role(username, *role)))
+}

@@ -4,3 +4,4 @@ mod contents;
 mod home;
 mod interrupted;
 mod newer;
+mod protocol;

@@ -17,6 +17,7 @@ use strongroom_node::Node;
 use strongroom_node::audit::{AuditSink, Beginning, OwnerAction};
 
 use super::chain::ChainKey;
+use super::files;
 use super::settler::Settler;
 use super::sink::{FileSink, Found};
 
@@ -100,12 +101,15 @@ impl Logs {
         }
         make_directory(&self.home.audit(), 0o700)?;
         make_directory(&self.home.audit_of(cluster), 0o700)?;
+        let is_young = node.revision() <= MAX_YOUNG;
+        if is_young || is_added {
+            files::retire_ended(&self.home, cluster, node.id(), &self.key.lock())?;
+        }
         let hsm = format!("{}-{}", node.serial(), node.id().0);
         let (sink, found) = FileSink::open(&dir, &hsm, &self.key.lock(), node.boot(), now)?;
         let sink = Arc::new(
             sink.in_home(&self.opened_home).settled_by(&self.settler).with_disk_flag(&self.is_disk_full),
         );
-        let is_young = node.revision() <= MAX_YOUNG;
         let begin = match found {
             Found::Records => None,
             _ if is_young && !is_added && node.id() == NodeId(0) => Some(Beginning::First),

@@ -140,3 +140,19 @@ fn password_reset_is_recorded_with_its_user() {
     assert!(record.is_password_reset());
     assert_eq!((record.user_name.as_deref(), record.session_user), (Some("eva"), None));
 }
+
+#[test]
+fn only_an_ended_stream_makes_way_for_a_new_node() {
+    let mut bench = Bench::new();
+    let (home, node) = (Home::new(bench.dir.clone()), NodeId(0));
+    bench.dir = home.audit_of_node("shop", node);
+    fs::create_dir_all(&bench.dir).unwrap();
+    for retired in ["shop.deleted-1", "shop.deleted-2"] {
+        bench.five();
+        files::retire_ended(&home, "shop", node, &bench.key).unwrap();
+        bench.open(0).0.write(&[strongroom_node::audit::end()]).unwrap();
+        files::retire_ended(&home, "shop", node, &bench.key).unwrap();
+        let report = verify(&bench.key, &streams(&home, retired, None).unwrap()[0], None, 0, &[]);
+        assert_eq!((report.records, report.problems), (6, Vec::new()));
+    }
+}

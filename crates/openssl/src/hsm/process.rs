@@ -82,7 +82,8 @@ impl Process {
                 "set it to user:password of a crypto user without a second factor, and restart the program"
             }
             ReturnCode::PIN_LOCKED => {
-                "the user is locked, and an officer can unlock it with `strongroom user change-password`"
+                "the user is locked, and an officer can unlock it with `strongroom user change-password`, \
+                 or the daemon's owner with `strongroom user reset-password`"
             }
             _ => return Error::of_request("log in", error),
         };

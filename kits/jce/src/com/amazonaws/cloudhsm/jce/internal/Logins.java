@@ -56,7 +56,8 @@ public final class Logins {
         }
         if (refusal.hasReturnCode("CKR_PIN_LOCKED")) {
             throw new AccountLockedException(
-                    "the user is locked: an officer can unlock it with `strongroom user change-password`");
+                    "the user is locked: an officer can unlock it with `strongroom user change-password`, "
+                            + "or the daemon's owner with `strongroom user reset-password`");
         }
         if (refusal.hasReturnCode("CKR_USER_ALREADY_LOGGED_IN")) {
             throw new AccountAlreadyLoggedInException("the provider is already logged in: call logout first");

@@ -11,7 +11,9 @@ fn failed_login_is_logged_with_its_process_or_address() {
         [(Cluster::builder(), local.as_str()), (Cluster::builder().by_tls(), "from 127.")]
     {
         let cluster = builder.start();
-        let mut command = cluster.strongroom(&["key", "list"]);
+        // With `--home`, the command would always use the sockets.
+        let mut command = cluster.command(cluster.strongroom(&[]).get_program());
+        command.args(["key", "list"]);
         run_any(command.env("CLOUDHSM_ROLE", "crypto-user").env("CLOUDHSM_PIN", "app:not-the-password"))
             .expect_failure();
         let audit = String::from_utf8(bytes(&cluster)).expect("text");

@@ -62,15 +62,16 @@ fn a_damaged_store_is_refused_by_name_and_with_a_remedy() {
     (0..4).for_each(|number| generate_key_pair(&cluster, "EC:prime256v1", &format!("key{number}"), "01"));
     cluster.stop();
     let store = cluster.home().join("clusters/default");
-    for file in files(&store) {
-        let whole = fs::read(&file).expect("a file of the store");
+    let read = |file: PathBuf| (file.clone(), fs::read(file).expect("a file of the store"));
+    let found: Vec<_> = files(&store).into_iter().map(read).collect();
+    for (file, whole) in &found {
         if whole.is_empty() {
             continue;
         }
         // The middle of what is written, and the end of it.
         let written = whole.iter().rposition(|byte| *byte != 0).map_or(whole.len(), |last| last + 1);
         let outcomes = [written / 2, written - 1].map(|at| {
-            overwrite(&file, at as u64, whole[at] ^ 0x55);
+            overwrite(file, at as u64, whole[at] ^ 0x55);
             let ended = run_any(&mut cluster.strongroom(&["up"]));
             let said = ended.output();
             // If it didn't matter, all is there. Else the daemon serves the other clusters.
@@ -79,7 +80,10 @@ fn a_damaged_store_is_refused_by_name_and_with_a_remedy() {
                 assert!(said.contains(&store.display().to_string()), "{}: {said}", file.display());
                 assert!(said.contains("backup") || said.contains("copy"), "no remedy: {said}");
             }
-            fs::write(&file, &whole).expect("the file as it was");
+            // A start that succeeds commits, so all files must go back together.
+            fs::remove_dir_all(&store).expect("the store gone");
+            fs::create_dir(&store).expect("a folder");
+            found.iter().for_each(|(file, whole)| fs::write(file, whole).expect("the file as it was"));
             ended.success()
         });
         eprintln!("{}: served with a wrong byte in the middle, at the end: {outcomes:?}", file.display());

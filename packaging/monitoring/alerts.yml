@@ -15,6 +15,20 @@ groups:
             Run `strongroom status`. If the daemon has ended, read its log and start it. If it runs, compare `[metrics]` in its
             configuration with the job's target.
 
+      - alert: StrongroomDaemonTrouble
+        # One alert for each daemon, with the severity of its worst trouble. A failed call is a trouble for five minutes.
+        expr: >-
+          strongroom_troubles{cluster="", severity="bad"} > 0
+          or ignoring (severity) strongroom_troubles{cluster="", severity="warning"} > 0
+        for: 10m
+        labels:
+          severity: '{{ if eq $labels.severity "bad" }}critical{{ else }}warning{{ end }}'
+        annotations:
+          summary: The daemon at {{ $labels.instance }} is in trouble
+          description: >-
+            Run `strongroom status`. It names the trouble, such as little disk space, an AWS API that isn't served or whose calls
+            fail, or a damaged backup or audit log.
+
       - alert: StrongroomClusterDown
         expr: strongroom_cluster_served == 0 or max without (node) (strongroom_node_up) == 0
         for: 1m
@@ -111,8 +125,8 @@ groups:
         annotations:
           summary: The audit logs of cluster {{ $labels.cluster }} have {{ $value | humanize1024 }}B
           description: >-
-            The daemon deletes no record, and refuses logins and changes if the disk is full. Run
-            `strongroom audit verify --cluster {{ $labels.cluster }}`, and move older files away as docs/audit-log.md describes.
+            The daemon refuses logins and changes if the disk is full. Run
+            `strongroom audit verify --cluster {{ $labels.cluster }}`, and set a retention as docs/audit-log.md describes.
 
       - alert: StrongroomFaultsActive
         expr: strongroom_active_faults > 0

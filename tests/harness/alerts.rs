@@ -21,7 +21,9 @@ use super::prometheus::{PATIENCE, Prometheus, RANGE, RULES, program};
 const DASHBOARD: &str = "packaging/monitoring/dashboard.json";
 
 /// The alerts that the troubles cause, each with a part of its summary.
-const TROUBLES: [(&str, &str); 13] = [
+const TROUBLES: [(&str, &str); 15] = [
+    ("StrongroomDaemonTrouble", "is in trouble"),
+    ("StrongroomDaemonTrouble", "is in trouble"),
     ("StrongroomClusterDown", "No node of cluster stopped is up"),
     ("StrongroomClusterDown", "No node of cluster lost is up"),
     ("StrongroomNodeDown", "Node 1 of cluster default is stopped"),
@@ -54,7 +56,10 @@ fn alerts_fire_only_in_their_trouble() {
     alone(|| {
         let addresses = [(); 2].map(|()| format!("127.0.0.1:{}", free_port()));
         let serving = |at: usize| {
-            Cluster::builder().daemon_config(&format!("[metrics]\nlisten = {:?}\n", addresses[at]))
+            Cluster::builder().daemon_config(&format!(
+                "[metrics]\nlisten = {:?}\n[aws]\nlisten = \"127.0.0.1:0\"\n",
+                addresses[at]
+            ))
         };
         let cluster =
             serving(0).crypto_user("app", "app-password").crypto_user("other", "other-password").start();
@@ -103,6 +108,8 @@ fn alerts_fire_only_in_their_trouble() {
 
         cause_troubles(&cluster);
         lose_a_cluster_and_create_one_ten_years_ago(&mut second);
+        fail_aws_calls(&cluster);
+        fail_aws_calls(&second);
         wait_for_alerts(&TROUBLES);
         wait_for("the tiles show the troubles", &|| {
             TILES.iter().all(|(title, _, least)| tile(title) >= Some(*least))
@@ -113,7 +120,7 @@ fn alerts_fire_only_in_their_trouble() {
         check_names_and_format(&addresses[0]);
 
         run(&mut second.strongroom(&["down"]));
-        let mut left = TROUBLES.to_vec();
+        let mut left = TROUBLES[1..].to_vec();
         left.retain(|(_, summary)| !summary.contains("cluster old") && !summary.contains("cluster lost"));
         left.push(DAEMON_DOWN);
         wait_for_alerts(&left);
@@ -170,6 +177,15 @@ fn lose_a_cluster_and_create_one_ten_years_ago(second: &mut Cluster) {
     let mut register = second.strongroom(&["cluster", "mtls", "register-trust-anchor"]);
     register.args(["--path", "clients.crt", "--cluster", "old"]);
     then(register.env("STRONGROOM_PIN", "admin:officers-secret").env("STRONGROOM_ROLE", "admin"));
+}
+
+/// Makes so many wrong calls of KMS that they are a trouble.
+fn fail_aws_calls(cluster: &Cluster) {
+    let status = data(cluster, &["status"]);
+    for _ in 0..50 {
+        let call = ureq::post(status["aws_endpoint"].as_str().expect("an address"));
+        call.header("x-amz-target", "TrentService.Encrypt").send("{}").expect_err("no key");
+    }
 }
 
 /// Returns the expected alerts that don't fire, and others that do.

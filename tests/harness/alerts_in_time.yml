@@ -31,3 +31,19 @@ tests:
       - expr: count by (alertname, code) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="StrongroomRequestsFail", code="CKR_DATA_INVALID"}', value: 1 }]
+
+  - name: a daemon's own troubles raise one, with the severity of the worst
+    interval: 1m
+    input_series:
+      - { series: 'up{job="strongroom"}', values: 1x20 }
+      - { series: 'strongroom_troubles{instance="a", severity="bad"}', values: 1x20 }
+      - { series: 'strongroom_troubles{instance="a", severity="warning"}', values: 1x20 }
+      - { series: 'strongroom_troubles{instance="b", severity="bad"}', values: 0x20 }
+      - { series: 'strongroom_troubles{instance="b", severity="warning"}', values: 2x20 }
+      - { series: 'strongroom_troubles{instance="c", severity="bad", cluster="default"}', values: 1x20 }
+    promql_expr_test:
+      - expr: count by (instance, severity) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{instance="a", severity="critical"}', value: 1 }
+          - { labels: '{instance="b", severity="warning"}', value: 1 }

@@ -5,6 +5,7 @@ mod alerts;
 mod calls;
 mod console;
 mod events;
+mod health;
 mod metrics;
 mod numbers;
 mod operations;

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use strongroom_aws::{Api, Caller, Exception, Operation, Protocol, Service, Unserved, operations};
+use strongroom_aws::{
+    Api, CallCounts, Caller, Exception, Operation, Protocol, Service, Unserved, operations,
+};
 
 use crate::resources::ResourceManager;
 use crate::{Output, answer, model};
@@ -55,6 +57,10 @@ impl Service for ResourceManager {
 
     fn operations(&self) -> &'static [Operation] {
         OPERATIONS
+    }
+
+    fn calls(&self) -> Option<&CallCounts> {
+        Some(&self.calls)
     }
 
     fn perform(

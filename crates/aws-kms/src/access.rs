@@ -168,7 +168,8 @@ impl Kms {
     /// Returns the state of a key.
     pub(crate) fn key_state(&self, state: &State, found: &Found, now: Timestamp) -> KeyState {
         let store = found.core.store.as_ref().and_then(|id| state.stores.get(id));
-        KeyState::of(&found.key.record, &found.core, store.map(|store| store.state), now)
+        let delay = self.config.transition_delay_seconds.into();
+        KeyState::of(&found.key.record, &found.core, store.map(|store| store.state), delay, now)
     }
 }
 

@@ -3,6 +3,7 @@
 use strongroom_aws::hsm::LazyHsm;
 use strongroom_aws::{AccountId, Region};
 use strongroom_client::ClusterConfig;
+use strongroom_crypto::x509::Certificate;
 use strongroom_model::Blob;
 
 /// The crypto user of KMS, in its own cluster and in those of custom key stores.
@@ -27,7 +28,7 @@ pub struct CustomerCluster {
     pub zones: Vec<String>,
     /// The customer's certificate, as PEM.
     pub anchor: Option<String>,
-    /// The cluster's certificate, as PEM. Clusters from backups of one cluster share it.
+    /// The cluster's certificate, as PEM.
     pub certificate: Option<String>,
     /// How to reach its nodes.
     pub config: ClusterConfig,
@@ -35,4 +36,11 @@ pub struct CustomerCluster {
     pub has_user: bool,
     /// Whether somebody is logged in as that user.
     pub is_user_logged_in: bool,
+}
+
+impl CustomerCluster {
+    /// Returns the key in its certificate. Clusters from backups of one cluster share it, also after a renewal.
+    pub(crate) fn public_key(&self) -> Option<Vec<u8>> {
+        Certificate::from_pem(self.certificate.as_ref()?).ok()?.public_key_info().ok()
+    }
 }

@@ -1,7 +1,7 @@
 //! The states of keys, and what each state allows (AWS KMS Developer Guide, "Key states of AWS KMS keys":
 //! <https://docs.aws.amazon.com/kms/latest/developerguide/key-state.html>).
 
-use strongroom_aws::{Exception, Timestamp, choices};
+use strongroom_aws::{Exception, Timestamp, choices, lasts};
 
 use crate::errors;
 use crate::records::{ConnectionState, Core, KeyRecord, PassingState};
@@ -64,8 +64,15 @@ impl StateRule {
 }
 
 impl KeyState {
-    /// Returns the state of a key. `store` is the state of its custom key store.
-    pub(crate) fn of(key: &KeyRecord, core: &Core, store: Option<ConnectionState>, now: Timestamp) -> Self {
+    /// Returns the state of a key. `store` is the state of its custom key store, and `delay` the seconds that
+    /// passing states last.
+    pub(crate) fn of(
+        key: &KeyRecord,
+        core: &Core,
+        store: Option<ConnectionState>,
+        delay: i64,
+        now: Timestamp,
+    ) -> Self {
         if let Some(deletion) = &key.deletion {
             return if deletion.date.is_some() {
                 Self::PendingDeletion
@@ -74,8 +81,8 @@ impl KeyState {
             };
         }
         match key.passing {
-            Some((PassingState::Creating, end)) if now < end => return Self::Creating,
-            Some((PassingState::Updating, end)) if now < end => return Self::Updating,
+            Some((PassingState::Creating, end)) if lasts(delay, end, now) => return Self::Creating,
+            Some((PassingState::Updating, end)) if lasts(delay, end, now) => return Self::Updating,
             _ => {}
         }
         if !core.is_complete(now) {

@@ -20,6 +20,7 @@ mod encryption;
 mod errors;
 mod external;
 mod grants;
+mod health;
 mod identifiers;
 mod import;
 mod key_state;
@@ -51,7 +52,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use strongroom_aws::hsm::LazyHsm;
-use strongroom_aws::{Clock, Exception, Region, Timestamp, Worker};
+use strongroom_aws::trail::Trail;
+use strongroom_aws::{CallCounts, Clock, Exception, Region, Timestamp, Worker};
 use strongroom_crypto::seal::SealingKey;
 use strongroom_store::{Records, RecordsError, Store};
 
@@ -59,7 +61,6 @@ use connections::{Connection, own_password};
 use proxy::Proxies;
 use records::KeyPlace;
 use state::State;
-use trail::Trail;
 use worker::NextCheck;
 
 pub use clusters::{Clusters, CustomerCluster, KMS_USER};
@@ -94,13 +95,14 @@ pub struct Kms {
     /// The connections to the clusters of key stores, by the stores' ids.
     connections: Mutex<HashMap<String, Connection>>,
     proxies: Proxies,
-    trail: Trail,
+    trail: Arc<Trail>,
     last_uses: Mutex<HashMap<KeyPlace, LastUse>>,
     /// Held while imported key material is stored or deleted, so that its record and its cluster agree.
     imports: Mutex<()>,
     started: Timestamp,
     next_check: Mutex<NextCheck>,
     worker: Worker,
+    calls: CallCounts,
 }
 
 /// The latest use of a key. It's in memory only, and AWS's is hours old, too.
@@ -131,12 +133,13 @@ impl Kms {
             sealer,
             connections: Mutex::default(),
             proxies: Proxies::new(&config.proxies),
-            trail: Trail::new(config.trail.clone()),
+            trail: Trail::at(&config.trail),
             last_uses: Mutex::default(),
             imports: Mutex::default(),
             started: clock.now(),
             next_check: Mutex::default(),
             worker: Worker::default(),
+            calls: CallCounts::default(),
             clock,
             config,
         })

@@ -5,15 +5,16 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use strongroom_aws::trail::parameters;
 use strongroom_aws::{
-    Api, Caller, Exception, HostedService, Operation, Protocol, Service, ServiceTrouble, Unserved, Worker,
-    operations,
+    Api, CallCounts, Caller, Exception, HostedService, KeyMaterial, Operation, Protocol, Service,
+    ServiceTrouble, Unserved, Worker, operations,
 };
 use strongroom_model::KMS_CLUSTER;
 use strongroom_store::{RecordsError, Snapshot, Store};
 
 use crate::call::ApiCall;
-use crate::trail::{Finished, parameters};
+use crate::trail::Finished;
 use crate::values::wipe;
 use crate::worker::{NextCheck, POLL_INTERVAL};
 use crate::{Kms, LastUse, errors, model};
@@ -104,6 +105,10 @@ impl Service for Kms {
         OPERATIONS
     }
 
+    fn calls(&self) -> Option<&CallCounts> {
+        Some(&self.calls)
+    }
+
     fn perform(
         &self,
         caller: &Caller,
@@ -142,7 +147,7 @@ impl Service for Kms {
 
     fn refused(&self, caller: &Caller, operation: Operation, exception: &Exception) {
         let (now, request, notes) = (self.clock.now(), Value::Null, crate::call::Notes::default());
-        self.trail.record(Finished { caller, operation, now, request, notes, outcome: Err(exception) });
+        self.record(Finished { caller, operation, now, request, notes, outcome: Err(exception) });
     }
 }
 
@@ -168,12 +173,23 @@ impl HostedService for Kms {
     }
 
     fn work(&self) -> Result<Duration, Exception> {
+        self.trail.expire(&*self.clock);
         self.do_due_work().inspect_err(|_| *self.next_check.lock() = NextCheck::default())?;
         Ok(POLL_INTERVAL)
     }
 
     fn troubles(&self) -> Vec<ServiceTrouble> {
-        Vec::from_iter(self.worker.trouble(KMS_CLUSTER, "KMS can't do its background work"))
+        let of_worker = self.worker.trouble(KMS_CLUSTER, "KMS can't do its background work");
+        of_worker.into_iter().chain(self.records.read().failed_stores()).collect()
+    }
+
+    fn key_material(&self) -> Vec<KeyMaterial> {
+        self.records.read().key_material()
+    }
+
+    fn unused_cluster(&self) -> Option<&'static str> {
+        let state = self.records.read();
+        (state.cores.is_empty() && state.wrapping_keys.is_empty()).then_some(KMS_CLUSTER)
     }
 }
 

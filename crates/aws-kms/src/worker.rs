@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use strongroom_aws::{DAY, Exception, Timestamp};
+use strongroom_aws::{DAY, Exception, Timestamp, lasts};
 use strongroom_store::Revision;
 
 use crate::Kms;
 use crate::access::{Found, lookup};
 use crate::key_state::KeyState;
-use crate::keys::{is_primary, replicas};
-use crate::records::{Deletion, KeyPlace, RotationType};
+use crate::keys::{core_of, is_primary, replicas};
+use crate::records::{Deletion, KeyPlace, Rotation, RotationType};
 use crate::state::Entry;
 
 /// How often the worker looks for something to do.
@@ -22,6 +22,8 @@ pub(crate) struct NextCheck {
     revision: Option<Revision>,
     /// The earliest date in the records that was in the future then.
     date: Option<Timestamp>,
+    /// The unconfirmed time of the last look, to notice that the clock is set back.
+    looked: Option<Timestamp>,
 }
 
 impl NextCheck {
@@ -43,6 +45,8 @@ enum Due {
     /// The waiting period of a primary key begins, because its last replica is gone.
     WaitingPeriod(KeyPlace),
     Rotation(Found),
+    /// The rotation of the key with this id was scheduled while the clock was ahead.
+    Rescheduling(String),
     /// Imported key material expires.
     Expiry(Found, String),
 }
@@ -61,11 +65,16 @@ impl Kms {
         if !self.records.leads() {
             return Ok(());
         }
-        let now = self.clock.now();
+        // None of these steps can be undone.
+        let now = self.clock.confirmed();
         self.end_wrapping_keys(now)?;
         for due in self.due(now) {
             match due {
                 Due::Deletion(place) => self.delete(&place, now)?,
+                Due::WaitingPeriod(_) if self.clock.is_in_doubt() => {
+                    *self.next_check.lock() = NextCheck::default()
+                }
+                Due::Rescheduling(id) => self.reschedule_rotation(&id)?,
                 Due::WaitingPeriod(place) => self.edit(&place, |record| {
                     // Somebody may have cancelled the deletion since.
                     if let Some(Deletion { days, date: date @ None }) = &mut record.deletion {
@@ -74,13 +83,13 @@ impl Kms {
                 })?,
                 Due::Rotation(found) => {
                     if self.rotate(&found, RotationType::Automatic, now)? {
-                        self.trail.event(&found, "RotateKey", now);
+                        self.record_event(&found, "RotateKey", now);
                         self.record_synchronization(found.place(), now);
                     }
                 }
                 Due::Expiry(found, material) => {
                     if self.forget_import(&found.core, &material, Some(now))? {
-                        self.trail.event(&found, "DeleteExpiredKeyMaterial", now);
+                        self.record_event(&found, "DeleteExpiredKeyMaterial", now);
                     }
                 }
             }
@@ -91,10 +100,11 @@ impl Kms {
     fn due(&self, now: Timestamp) -> Vec<Due> {
         let revision = self.records.revision();
         let mut next_check = self.next_check.lock();
-        if !next_check.is_needed(revision, now) {
+        let present = self.clock.now();
+        if !next_check.is_needed(revision, now) && next_check.looked <= Some(present) {
             return Vec::new();
         }
-        *next_check = NextCheck { revision: Some(revision), date: None };
+        *next_check = NextCheck { revision: Some(revision), date: None, looked: Some(present) };
         let state = self.records.read();
         let mut due = Vec::new();
         for (place, key) in &state.keys {
@@ -112,6 +122,12 @@ impl Kms {
                 next_check.note(end, now);
             }
             let Some(core) = state.cores.get(&place.id) else { continue };
+            // Before the key's creation, it's the present time that is wrong.
+            if key.record.created <= present
+                && core.rotation.as_ref().is_some_and(|rotation| is_too_late(rotation, present))
+            {
+                due.push(Due::Rescheduling(core.id.clone()));
+            }
             let mut has_passed = |end: &Timestamp| {
                 next_check.note(*end, now);
                 *end <= now
@@ -136,6 +152,18 @@ impl Kms {
             }
         }
         due
+    }
+
+    fn reschedule_rotation(&self, id: &str) -> Result<(), Exception> {
+        let now = self.clock.now();
+        self.change(|state| {
+            let mut core = core_of(state, id)?;
+            let Some(rotation) = core.rotation.as_mut().filter(|rotation| is_too_late(rotation, now)) else {
+                return Ok((Vec::new(), ()));
+            };
+            rotation.next = now.plus_seconds(i64::from(rotation.days) * DAY);
+            Ok((vec![Entry::Core(core)], ()))
+        })
     }
 
     /// Deletes a key with its aliases and grants, and its material if no other region has the key. Does
@@ -165,7 +193,7 @@ impl Kms {
         if is_last {
             self.forget_material(place, &found.core);
         }
-        self.trail.event(&found, "DeleteKey", now);
+        self.record_event(&found, "DeleteKey", now);
         Ok(())
     }
 
@@ -181,4 +209,9 @@ impl Kms {
         self.delete_wrapping(&ended);
         Ok(())
     }
+}
+
+/// Returns whether the next rotation is more than its period away.
+fn is_too_late(rotation: &Rotation, now: Timestamp) -> bool {
+    now < rotation.next && !lasts(i64::from(rotation.days) * DAY, rotation.next, now)
 }

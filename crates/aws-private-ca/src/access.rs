@@ -115,7 +115,10 @@ impl PrivateCa {
 
     /// Returns the authority with an id, for anybody.
     pub(crate) fn lookup(&self, state: &State, id: &str, now: Timestamp) -> Option<Found> {
-        let authority = state.authorities.get(id).filter(|authority| !authority.record.is_gone(now))?;
+        let authority = state
+            .authorities
+            .get(id)
+            .filter(|authority| !authority.record.is_gone(self.clock.confirmed()))?;
         let record = &authority.record;
         let chain = state.chain(id, record.import);
         let status = match &chain {

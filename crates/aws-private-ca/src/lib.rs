@@ -34,7 +34,8 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
 use strongroom_aws::hsm::LazyHsm;
-use strongroom_aws::{Clock, Region, Timestamp, Worker};
+use strongroom_aws::trail::Trail;
+use strongroom_aws::{CallCounts, Clock, Region, Timestamp, Worker};
 use strongroom_store::{Records, RecordsError, Store};
 
 use keys::Keys;
@@ -68,7 +69,9 @@ pub struct PrivateCa {
     revocation_url: OnceLock<RevocationUrl>,
     published: Published,
     last_report: LastReport,
+    trail: Arc<Trail>,
     worker: Worker,
+    calls: CallCounts,
 }
 
 impl PrivateCa {
@@ -81,17 +84,20 @@ impl PrivateCa {
         store: Arc<dyn Store>,
         hsm: LazyHsm,
         clock: Arc<dyn Clock>,
+        trail: Arc<Trail>,
         config: PrivateCaConfig,
     ) -> Result<Self, RecordsError> {
         Ok(Self {
             records: Records::open(store, State::default())?,
             keys: Keys::new(hsm),
             clock,
+            trail,
             config,
             revocation_url: OnceLock::new(),
             published: Published::default(),
             last_report: LastReport::default(),
             worker: Worker::default(),
+            calls: CallCounts::default(),
         })
     }
 

@@ -1,14 +1,16 @@
-//! The API as a service of the server: the table of operations.
+//! The API as a service of the server: the table of operations, and the record of each call.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use strongroom_aws::trail::{Call, parameters};
 use strongroom_aws::{
-    Access, Api, Caller, Exception, HostedService, Operation, Protocol, Service, ServiceTrouble, Unserved,
-    Worker, operations,
+    Access, Api, CallCounts, Caller, Exception, HostedService, KeyMaterial, Operation, Protocol, Service,
+    ServiceTrouble, Unserved, Worker, operations, request_id,
 };
 use strongroom_http::HttpResponse;
 use strongroom_model::CA_CLUSTER;
@@ -29,8 +31,14 @@ pub static API: Api = Api {
     internal: "InternalFailure",
 };
 
+/// The encoded response to a call, and the same for the trail if the operation changes something.
+struct Answer {
+    body: Vec<u8>,
+    recorded: Value,
+}
+
 operations! {
-    fn dispatch(&PrivateCa, (&ApiCall<'_>, Protocol)) -> Vec<u8> = invoke;
+    fn dispatch(&PrivateCa, (&ApiCall<'_>, Operation, Protocol)) -> Answer = invoke;
 
     BatchCreateCertificateAuthorityReplica create_replica CREATE_REPLICAS true,
     CreateCertificateAuthority create_authority CREATE_AUTHORITY true,
@@ -77,6 +85,10 @@ impl Service for PrivateCa {
         OPERATIONS
     }
 
+    fn calls(&self) -> Option<&CallCounts> {
+        Some(&self.calls)
+    }
+
     fn perform(
         &self,
         caller: &Caller,
@@ -84,10 +96,17 @@ impl Service for PrivateCa {
         input: Value,
         protocol: Protocol,
     ) -> Result<Vec<u8>, Exception> {
-        self.check_current()?;
-        caller.region.check_among(&self.config.regions).map_err(errors::validation)?;
         let call = ApiCall { caller, operation: operation.name, input: &input, now: self.clock.now() };
-        dispatch(self, operation.name, (&call, protocol))
+        let outcome = self
+            .check_current()
+            .and_then(|()| caller.region.check_among(&self.config.regions).map_err(errors::validation))
+            .and_then(|()| dispatch(self, operation.name, (&call, operation, protocol)));
+        self.record(caller, operation, &input, outcome.as_ref().map(|answer| &answer.recorded));
+        outcome.map(|answer| answer.body)
+    }
+
+    fn refused(&self, caller: &Caller, operation: Operation, exception: &Exception) {
+        self.record(caller, operation, &Value::Null, Err(exception));
     }
 
     fn fetch(&self, request: &strongroom_http::HttpRequest<'_>, access: &Access) -> Option<HttpResponse> {
@@ -113,6 +132,7 @@ impl HostedService for PrivateCa {
     }
 
     fn work(&self) -> Result<Duration, Exception> {
+        self.trail.expire(&*self.clock);
         Ok(if self.remove_next()? { Duration::ZERO } else { POLL_INTERVAL })
     }
 
@@ -121,21 +141,56 @@ impl HostedService for PrivateCa {
     }
 
     /// Returns those of the authorities that are neither disabled nor deleted.
-    fn certificate_expiries(&self) -> Vec<(String, i64)> {
+    fn certificate_validities(&self) -> Vec<(String, RangeInclusive<i64>)> {
         let state = self.records.read();
         let records = state.authorities.values().map(|authority| &authority.record);
         let in_use = records.filter(|record| !record.is_disabled && record.deletion.is_none());
         let ends = in_use.filter_map(|record| {
-            Some((record.arn().to_string(), state.chain(&record.id, record.import)?.not_after()))
+            let chain = state.chain(&record.id, record.import)?;
+            Some((record.arn().to_string(), chain.not_before()..=chain.not_after()))
         });
         ends.collect()
+    }
+
+    fn key_material(&self) -> Vec<KeyMaterial> {
+        let state = self.records.read();
+        let records = state.authorities.values().map(|authority| &authority.record);
+        let in_use = records.filter(|record| record.key.is_some() && record.deletion.is_none());
+        let of = |arn: String| KeyMaterial {
+            label: arn.clone(),
+            arn,
+            cluster: CA_CLUSTER.to_owned(),
+            id: String::new(),
+        };
+        in_use.map(|record| of(record.arn().to_string())).collect()
+    }
+
+    fn unused_cluster(&self) -> Option<&'static str> {
+        self.records.read().authorities.is_empty().then_some(CA_CLUSTER)
+    }
+}
+
+impl PrivateCa {
+    /// Writes the record of a call to the trail.
+    fn record(
+        &self,
+        caller: &Caller,
+        operation: Operation,
+        input: &Value,
+        outcome: Result<&Value, &Exception>,
+    ) {
+        let (now, request) = (self.clock.now(), parameters(operation.input, input));
+        self.trail.write(&Call { api: &API, caller, operation, now, request, outcome }.record(&request_id()));
     }
 }
 
 fn invoke<I: DeserializeOwned, O: Serialize>(
     service: &PrivateCa,
-    (call, protocol): (&ApiCall<'_>, Protocol),
+    (call, operation, protocol): (&ApiCall<'_>, Operation, Protocol),
     method: fn(&PrivateCa, &ApiCall<'_>, I) -> Result<O, Exception>,
-) -> Result<Vec<u8>, Exception> {
-    protocol.write(&method(service, call, API.read(call.input)?)?).map_err(errors::internal)
+) -> Result<Answer, Exception> {
+    let output = method(service, call, API.read(call.input)?)?;
+    let recorded =
+        operation.changes.then(|| serde_json::to_value(&output).ok()).flatten().unwrap_or_default();
+    Ok(Answer { body: protocol.write(&output).map_err(errors::internal)?, recorded })
 }

@@ -23,7 +23,7 @@ impl PrivateCa {
         if self.check_current().is_err() || !self.records.leads() {
             return Ok(false);
         }
-        let now = self.clock.now();
+        let now = self.clock.confirmed();
         let due = |state: &State| {
             state
                 .authorities

@@ -2,6 +2,7 @@
 //! sockets.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use rand::RngExt;
 use serde_json::Value;
@@ -50,7 +51,14 @@ impl Front {
     pub(crate) fn handle(&self, request: &HttpRequest<'_>, request_id: &str) -> ApiResponse {
         let protocol = Protocol::of(request.path, request.query, request.headers);
         let service = self.service(protocol, request.path, request.headers);
-        self.attempt(service, request, protocol, request_id).unwrap_or_else(|exception| {
+        let outcome = self.attempt(service, request, protocol, request_id);
+        if let Some(calls) = service.calls() {
+            let known =
+                protocol.operation(request, service.api()).ok().and_then(|name| service.operation(&name));
+            let operation = known.map_or("unknown", |operation| operation.name);
+            calls.add(operation, outcome.as_ref().err(), request.peer, Instant::now());
+        }
+        outcome.unwrap_or_else(|exception| {
             tracing::info!(request_id, error = exception.name, message = exception.message, "call refused");
             refused(protocol, service.api(), &exception, request_id)
         })

@@ -1,5 +1,6 @@
 //! The interface between the daemon and a service that keeps records.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,10 +29,20 @@ pub trait HostedService: Service {
     /// Returns what is wrong with the service now, for `strongroom status` and the console.
     fn troubles(&self) -> Vec<ServiceTrouble>;
 
-    /// Returns the certificates that the service's clients rely on: the ARN of each, and its last valid
-    /// second.
-    fn certificate_expiries(&self) -> Vec<(String, i64)> {
+    /// Returns the certificates that the service's clients rely on: the ARN of each, and the seconds in which
+    /// it's valid.
+    fn certificate_validities(&self) -> Vec<(String, RangeInclusive<i64>)> {
         Vec::new()
+    }
+
+    /// Returns the key material that the records rely on. After a restore, a cluster can lack some.
+    fn key_material(&self) -> Vec<KeyMaterial> {
+        Vec::new()
+    }
+
+    /// Returns the name of the service's own cluster if no record names anything in it.
+    fn unused_cluster(&self) -> Option<&'static str> {
+        None
     }
 
     /// Does the background work until the worker is stopped.
@@ -42,4 +53,17 @@ pub trait HostedService: Service {
             })
         });
     }
+}
+
+/// A secret or private key that a service expects in a cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct KeyMaterial {
+    /// The ARN of the KMS key or the authority that needs it.
+    pub arn: String,
+    /// The name of the cluster.
+    pub cluster: String,
+    /// `CKA_LABEL`.
+    pub label: String,
+    /// `CKA_ID`. If it's empty, the label identifies the key.
+    pub id: String,
 }

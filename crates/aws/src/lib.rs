@@ -11,6 +11,7 @@
 
 mod access;
 mod caller;
+mod calls;
 mod check;
 mod choices;
 mod clock;
@@ -41,17 +42,19 @@ mod sts;
 pub mod tags;
 mod text;
 mod timestamp;
+pub mod trail;
 mod unserved;
 mod worker;
 mod xml;
 
 pub use access::Access;
 pub use caller::{AccountId, Caller, Identity, Origin};
-pub use clock::{Clock, SystemClock};
+pub use calls::{CallCount, CallCounts, FailingCalls};
+pub use clock::{Clock, SystemClock, lasts};
 pub use config::{ApiConfig, Credential, DEFAULT_PORT, Secret};
 pub use exception::Exception;
 pub use front::{request_id, uuid};
-pub use hosted::HostedService;
+pub use hosted::{HostedService, KeyMaterial};
 pub use parameters::{percent_decoded, percent_encoded};
 pub use protocol::{Protocol, shown};
 pub use region::Region;

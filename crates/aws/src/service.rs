@@ -4,7 +4,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use strongroom_http::{HttpRequest, HttpResponse};
 
-use crate::{Access, Caller, Exception, Member, Protocol, check, shown};
+use crate::{Access, CallCounts, Caller, Exception, Member, Protocol, check, shown};
 
 /// The names of an API.
 #[derive(Debug)]
@@ -107,6 +107,11 @@ pub trait Service: Send + Sync {
         input: Value,
         protocol: Protocol,
     ) -> Result<Vec<u8>, Exception>;
+
+    /// Returns where the server counts the service's calls, if anybody reads that.
+    fn calls(&self) -> Option<&CallCounts> {
+        None
+    }
 
     /// Reports a call that failed before [`Self::perform`].
     fn refused(&self, _caller: &Caller, _operation: Operation, _exception: &Exception) {}

@@ -1,12 +1,12 @@
-//! The messages about what is wrong with clusters.
+//! The messages about what is wrong with the daemon and its clusters.
 
 use serde::{Deserialize, Serialize};
 use strongroom_model::{NodeId, ReturnCode};
 
-/// What is wrong with a cluster.
+/// What is wrong with a cluster, or with the daemon itself.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ClusterTroubles {
-    /// Its name.
+    /// The cluster's name, or [`Self::DAEMON`].
     pub name: String,
     /// Its troubles, the worst first.
     pub troubles: Vec<Trouble>,
@@ -32,9 +32,9 @@ pub struct Trouble {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
-    /// The cluster works, but somebody should look at it.
+    /// Everything works, but somebody should look at it.
     Warning,
-    /// A part of the cluster doesn't work.
+    /// Something doesn't work.
     Bad,
 }
 
@@ -58,9 +58,21 @@ pub enum About {
     Plan,
     /// The daemon or its installation, and no single cluster.
     Daemon,
+    /// All nodes of the cluster.
+    Nodes,
+    /// Calls of an AWS API that failed.
+    AwsCalls,
 }
 
 impl ClusterTroubles {
+    /// The name under which the daemon's own troubles are listed. No cluster can have it.
+    pub const DAEMON: &str = "(daemon)";
+
+    /// Returns whether these are the daemon's own troubles.
+    pub fn is_of_daemon(&self) -> bool {
+        self.name == Self::DAEMON
+    }
+
     /// Returns the severity of the worst trouble; `None` if there is none.
     pub fn severity(&self) -> Option<Severity> {
         self.troubles.iter().map(|trouble| trouble.severity).max()
@@ -71,5 +83,17 @@ impl Trouble {
     /// Creates a trouble without a cause and a time.
     pub const fn new(severity: Severity, text: String, about: About) -> Self {
         Self { severity, text, cause: None, since_ms: None, about }
+    }
+
+    /// Returns the trouble with a cause.
+    #[must_use]
+    pub fn because(self, cause: impl Into<String>) -> Self {
+        Self { cause: Some(cause.into()), ..self }
+    }
+
+    /// Returns whether `status --check` fails for it. Containers use that as their health check, so it ignores
+    /// what tests inject and what any client can cause.
+    pub fn fails_check(&self) -> bool {
+        self.severity == Severity::Bad && matches!(self.about, About::Daemon | About::Cluster)
     }
 }

@@ -14,6 +14,36 @@ pub struct Figures {
     pub unserved: Vec<String>,
     /// The certificates that belong to no cluster.
     pub certificates: Vec<CertificateFigures>,
+    /// The troubles of each cluster by its name, and those of the daemon itself.
+    pub troubles: BTreeMap<Option<String>, TroubleFigures>,
+    /// The free space on the disk of the home directory.
+    pub free_bytes: Option<u64>,
+    /// The calls of the AWS APIs.
+    pub aws_calls: Vec<AwsCallFigures>,
+    /// The number of records that the trail of those calls has lost.
+    pub lost_trail_records: u64,
+}
+
+/// The numbers of troubles, by severity.
+#[derive(Clone, Copy, Debug)]
+pub struct TroubleFigures {
+    /// The bad ones.
+    pub bad: u64,
+    /// The warnings.
+    pub warnings: u64,
+}
+
+/// The calls of an AWS operation that had one outcome.
+#[derive(Clone, Copy, Debug)]
+pub struct AwsCallFigures {
+    /// The name of the API.
+    pub service: &'static str,
+    /// The name of the operation.
+    pub operation: &'static str,
+    /// The name of the exception, if they failed.
+    pub error: Option<&'static str>,
+    /// Their number.
+    pub count: u64,
 }
 
 /// The figures of a cluster.
@@ -27,6 +57,12 @@ pub struct ClusterFigures {
     pub objects: u64,
     /// The number of locked users.
     pub locked_users: u64,
+    /// The number of failed logins on this machine.
+    pub failed_logins: u64,
+    /// The number of connections that the nodes on this machine have refused.
+    pub refused_clients: u64,
+    /// The numbers of connected processes, by their protocols.
+    pub protocols: BTreeMap<u16, u64>,
     /// The number of backups.
     pub backups: u64,
     /// When the newest backup was made, in seconds since 1970.

@@ -37,6 +37,7 @@ pub(crate) const FILES: &[(&str, &str, &str)] = &[
     ("/screen.js", SCRIPT, include_str!("page/screen.js")),
     ("/status.js", SCRIPT, include_str!("page/status.js")),
     ("/timeline.js", SCRIPT, include_str!("page/timeline.js")),
+    ("/troubles.js", SCRIPT, include_str!("page/troubles.js")),
     ("/users.js", SCRIPT, include_str!("page/users.js")),
     ("/bad.svg", PICTURE, include_str!("page/bad.svg")),
     ("/good.svg", PICTURE, include_str!("page/good.svg")),

@@ -74,3 +74,8 @@ fn lists_have_pages_and_limits() {
 fn cbor_and_json_responses_match() {
     pass("in_cbor.py");
 }
+
+#[test]
+fn status_metrics_and_trail_know_the_troubles_of_the_apis() {
+    pass("health.py");
+}

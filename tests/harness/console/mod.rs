@@ -62,6 +62,7 @@ fn an_operator_finds_and_causes_troubles_in_the_console() {
         handling::the_address_keeps_the_view(&console);
         handling::a_phone_needs_no_scrolling_to_the_side(&console);
         editor::the_daemon_accepts_each_example(&console);
+        troubles::daemon_trouble_is_above_the_clusters(&console);
         handling::old_figures_look_old_until_the_daemon_is_back(&mut console);
         console.browser.assert_no_errors();
     });

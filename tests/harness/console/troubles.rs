@@ -69,6 +69,15 @@ pub(super) fn each_cause_is_three_clicks_away_at_most(console: &Console) {
     });
 }
 
+pub(super) fn daemon_trouble_is_above_the_clusters(console: &Console) {
+    let Console { browser, cluster, .. } = console;
+    fs::remove_dir_all(cluster.home().join("audit/archive/0")).expect("the log's folder");
+    console.open("?cluster=default");
+    browser.wait_to_see("#daemon code", "strongroom audit verify --cluster archive");
+    browser.wait_to_see(".summary", "The daemon and 2 clusters are in trouble");
+    browser.wait_for("!document.body.innerText.includes('`')");
+}
+
 /// Opens the page at the other cluster, which is the longest way. Then it clicks the cluster and its trouble, and does the `rest`.
 #[track_caller]
 fn follow(console: &Console, cluster: &str, trouble: Option<&str>, rest: impl FnOnce()) {

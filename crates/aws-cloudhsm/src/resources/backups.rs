@@ -147,7 +147,7 @@ impl ResourceManager {
 
     /// Deletes an image at once. If that fails, a later sweep deletes it.
     pub(super) fn drop_image(&self, id: &str, now: Timestamp) {
-        if let Err(error) = self.plane.delete_image(id, seconds(now)) {
+        if let Err(error) = self.plane.delete_image(id, seconds(now.min(self.clock.confirmed()))) {
             tracing::warn!("the unneeded image {id} can't be deleted, retrying: {error}");
         }
     }

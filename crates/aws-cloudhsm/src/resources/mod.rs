@@ -33,11 +33,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use strongroom_aws::{Caller, Exception, HostedService, ServiceTrouble, Worker};
+use strongroom_aws::{CallCounts, Caller, Exception, HostedService, ServiceTrouble, Worker, lasts};
 use strongroom_store::{Records, RecordsError, Snapshot, Store};
 
 use crate::errors;
-use crate::shapes::Timestamp;
+use crate::shapes::{HsmState, Timestamp};
 use stored::{Attempt, Resources};
 use work::{Retries, Work};
 
@@ -63,6 +63,7 @@ pub struct ResourceManager {
     /// Held while work is carried out, so that two threads don't make the same node. Taken before `records`.
     reconciling: Mutex<()>,
     worker: Worker,
+    pub(crate) calls: CallCounts,
 }
 
 /// What this machine is doing and has done, which isn't stored.
@@ -95,8 +96,8 @@ impl ResourceManager {
         let records = Records::open(store, Resources::new(&plane))?;
         let known_images = plane.images().into_iter().map(|image| image.id).collect();
         let progress = Mutex::new(Progress { known_images, ..Progress::default() });
-        let (reconciling, worker) = Default::default();
-        let manager = Self { config, plane, clock, records, progress, reconciling, worker };
+        let (reconciling, worker, calls) = Default::default();
+        let manager = Self { config, plane, clock, records, progress, reconciling, worker, calls };
         manager.adopt_hsms()?;
         Ok(manager)
     }
@@ -170,6 +171,11 @@ impl ResourceManager {
         changed.map_err(|error| errors::internal(error.to_string()))?
     }
 
+    /// Returns whether a state with this end is over.
+    fn is_over(&self, end: Timestamp, now: Timestamp) -> bool {
+        !lasts(self.config.transition_delay_seconds.into(), end, now)
+    }
+
     /// Returns the end of a state that begins at `begin`.
     fn end_of(&self, begin: Timestamp) -> Timestamp {
         begin.plus_seconds(i64::from(self.config.transition_delay_seconds))
@@ -201,13 +207,25 @@ impl HostedService for ResourceManager {
         Ok(POLL_INTERVAL)
     }
 
-    /// Returns the HSMs whose nodes can't be created or removed.
+    /// Returns the HSMs whose nodes can't be created or removed, and the clusters that only the records have.
     fn troubles(&self) -> Vec<ServiceTrouble> {
         let resources = self.records.read();
         let hsms = resources
             .clusters
             .values()
             .flat_map(|cluster| cluster.hsms.iter().map(move |hsm| (cluster, hsm)));
+        let missing = resources.clusters.values().filter(|cluster| {
+            let id = cluster.id.as_str();
+            let has_hsms = cluster.hsms.iter().any(|hsm| hsm.state == HsmState::Active);
+            has_hsms && self.plane.nodes(id).is_none() && !self.plane.is_unserved(id)
+        });
+        let missing = missing.map(|cluster| ServiceTrouble {
+            cluster: cluster.id.to_string(),
+            text: format!("The cluster {} of the CloudHSM API is missing", cluster.id),
+            cause: "Its record has HSMs. Restore it from a backup that `strongroom backup list` shows"
+                .to_owned(),
+            since: None,
+        });
         hsms.filter_map(|(cluster, hsm)| {
             hsm.message.clone().map(|cause| ServiceTrouble {
                 cluster: cluster.id.to_string(),
@@ -216,6 +234,7 @@ impl HostedService for ResourceManager {
                 since: None,
             })
         })
+        .chain(missing)
         .collect()
     }
 }

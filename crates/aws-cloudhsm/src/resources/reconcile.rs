@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use strongroom_aws::DAY;
+use strongroom_aws::{DAY, lasts};
 use strongroom_model::BackupInfo;
 
 use super::ResourceManager;
@@ -39,7 +39,7 @@ impl ResourceManager {
             }
         }
         let swept = self.progress.lock().swept;
-        if swept.is_none_or(|swept| now >= swept.plus_seconds(SWEEP_EVERY)) {
+        if swept.is_none_or(|swept| !lasts(SWEEP_EVERY, swept.plus_seconds(SWEEP_EVERY), now)) {
             self.progress.lock().swept = Some(now);
             self.sweep(resources, now);
         }
@@ -48,7 +48,7 @@ impl ResourceManager {
     /// Returns a cluster after its next change, if one is due.
     fn step(&self, record: &ClusterRecord, now: Timestamp) -> Option<ClusterRecord> {
         let mut next = record.clone();
-        let has_ended = |hsm: &HsmRecord| hsm.until.is_none_or(|until| now >= until);
+        let has_ended = |hsm: &HsmRecord| hsm.until.is_none_or(|until| self.is_over(until, now));
         let is_gone = |hsm: &HsmRecord| hsm.state == HsmState::DeleteInProgress && hsm.node.is_none();
         next.hsms.retain(|hsm| !(is_gone(hsm) && has_ended(hsm)));
         for hsm in &mut next.hsms {
@@ -56,12 +56,12 @@ impl ResourceManager {
                 (hsm.state, hsm.until) = (HsmState::Active, None);
             }
         }
-        next.rollback = next.rollback.filter(|(_, expires)| now < *expires);
+        next.rollback = next.rollback.filter(|(_, expires)| self.clock.confirmed() < *expires);
         if next != *record {
             return Some(next);
         }
 
-        let over = record.until.filter(|until| now >= *until);
+        let over = record.until.filter(|until| self.is_over(*until, now)).map(|until| until.min(now));
         match (record.state, over) {
             (ClusterState::CreateInProgress, Some(end)) if record.source_backup.is_some() => {
                 next.state = ClusterState::InitializeInProgress;
@@ -96,6 +96,7 @@ impl ResourceManager {
 
     /// Gives a cluster its new HSM type.
     fn modified(&self, mut next: ClusterRecord, end: Timestamp) -> Option<ClusterRecord> {
+        self.check_not_unserved(&next).ok()?;
         let target = next.target.take()?;
         let kind = Kind { hsm: target, ..next.kind };
         if self.plane.nodes(next.id.as_str()).is_some()
@@ -114,7 +115,8 @@ impl ResourceManager {
 
     /// Deletes expired backups, and forgets deleted clusters and backups that nothing needs any more.
     fn sweep(&self, resources: &mut Attempt<'_>, now: Timestamp) {
-        if !self.records.leads() {
+        // None of this can be undone, so it waits until the time is confirmed.
+        if !self.records.leads() || self.clock.is_in_doubt() {
             return;
         }
         let images = self.plane.images();
@@ -122,7 +124,7 @@ impl ResourceManager {
         for record in resources.clusters.values() {
             let is_deleted = record.state == ClusterState::Deleted;
             let is_needed = images.iter().any(|image| image.cluster == record.id.as_str());
-            if is_deleted && !is_needed && record.until.is_none_or(|until| now >= until) {
+            if is_deleted && !is_needed && record.until.is_none_or(|until| !lasts(MEMORY, until, now)) {
                 forgotten.push(Entry::NoCluster(record.id.as_str().to_owned()));
             }
         }
@@ -151,7 +153,7 @@ impl ResourceManager {
         now: Timestamp,
     ) -> Vec<(&'a BackupInfo, u64)> {
         // The data plane lists the oldest first.
-        let good = images.iter().filter(|image| image.origin.is_none() && image.delete_at.is_none());
+        let good = images.iter().filter(|image| image.origin.is_none() && is_good(image));
         let last: BTreeMap<&str, &str> =
             good.map(|image| (image.cluster.as_str(), image.id.as_str())).collect();
         let mut expired = Vec::new();
@@ -163,8 +165,11 @@ impl ResourceManager {
                     && now
                         < instant(image.origin.as_ref().map_or(0, |origin| origin.copied))
                             .plus_seconds(SEEDING);
+                // A restore can have dropped the record, so only a copy whose source stays is expendable.
+                let is_source = |other: &BackupInfo| Some(&other.id) == image.source.as_ref();
+                let is_only_copy = !images.iter().any(|other| is_source(other) && is_good(other));
                 let is_needed = self.progress.lock().seeding.contains(cluster)
-                    || record.map_or(is_new, |record| record.state != ClusterState::Deleted);
+                    || record.map_or(is_new || is_only_copy, |record| record.state != ClusterState::Deleted);
                 if !is_needed {
                     expired.push((image, seconds(now)));
                 }
@@ -186,10 +191,15 @@ impl ResourceManager {
         // A copy has its source's creation time.
         let appeared = image.origin.as_ref().map_or(created(image), |origin| instant(origin.copied));
         match image.delete_at {
-            Some(at) if now >= instant(at) => BackupState::Deleted,
+            Some(at) if self.clock.confirmed() >= instant(at) => BackupState::Deleted,
             Some(_) => BackupState::PendingDeletion,
-            None if now < self.end_of(appeared) => BackupState::CreateInProgress,
+            None if !self.is_over(self.end_of(appeared), now) => BackupState::CreateInProgress,
             None => BackupState::Ready,
         }
     }
+}
+
+/// Returns whether a backup can be restored, and stays.
+fn is_good(image: &BackupInfo) -> bool {
+    image.delete_at.is_none() && image.state != strongroom_model::BackupState::Damaged
 }

@@ -15,23 +15,35 @@ use crate::shapes::{Certificates, Timestamp};
 
 /// A clock that stands still until a test moves it.
 #[derive(Debug)]
-pub(super) struct HandClock(AtomicI64);
+pub(super) struct HandClock {
+    millis: AtomicI64,
+    jump: AtomicI64,
+}
 
 impl HandClock {
     /// Creates a clock that shows a time, in seconds since 1970.
     pub(super) fn at(seconds: i64) -> Self {
-        Self(AtomicI64::new(seconds * 1000))
+        Self { millis: AtomicI64::new(seconds * 1000), jump: AtomicI64::new(0) }
+    }
+
+    /// Sets by how many seconds the clock is ahead of its confirmed time.
+    pub(super) fn jump(&self, seconds: i64) {
+        self.jump.store(seconds, Ordering::Relaxed);
     }
 
     /// Moves the clock forward.
     pub(super) fn pass(&self, seconds: i64) {
-        self.0.fetch_add(seconds * 1000, Ordering::Relaxed);
+        self.millis.fetch_add(seconds * 1000, Ordering::Relaxed);
     }
 }
 
 impl Clock for HandClock {
     fn now(&self) -> Timestamp {
-        Timestamp::from_millis(self.0.load(Ordering::Relaxed))
+        self.confirmed().plus_seconds(self.jump.load(Ordering::Relaxed))
+    }
+
+    fn confirmed(&self) -> Timestamp {
+        Timestamp::from_millis(self.millis.load(Ordering::Relaxed))
     }
 }
 
@@ -54,6 +66,7 @@ struct World {
     images: Vec<(BackupInfo, Content)>,
     made: u64,
     failing: bool,
+    unserved: bool,
     degraded: BTreeSet<(String, NodeId)>,
 }
 
@@ -121,6 +134,11 @@ impl MemoryPlane {
     /// Returns the kind of a cluster that has nodes.
     pub(super) fn kind(&self, cluster: &str) -> Option<Kind> {
         self.world.lock().clusters.get(cluster).map(|cluster| Kind::of(cluster.options))
+    }
+
+    /// Stops serving all clusters, or serves them again.
+    pub(super) fn set_unserved(&self, unserved: bool) {
+        self.world.lock().unserved = unserved;
     }
 
     /// Makes all changes fail from now on, or succeed again.
@@ -207,9 +225,13 @@ impl World {
 impl DataPlane for MemoryPlane {
     fn nodes(&self, cluster: &str) -> Option<Vec<PlacedNode>> {
         let world = self.world.lock();
-        let nodes = &world.clusters.get(cluster)?.nodes;
+        let nodes = &world.clusters.get(cluster).filter(|_| !world.unserved)?.nodes;
         let is_well = |node: &PlacedNode| !world.degraded.contains(&(cluster.to_owned(), node.node));
         Some(nodes.iter().map(|node| PlacedNode { is_well: is_well(node), ..*node }).collect())
+    }
+
+    fn is_unserved(&self, _cluster: &str) -> bool {
+        self.world.lock().unserved
     }
 
     fn find_address(

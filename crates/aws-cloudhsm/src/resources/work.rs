@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 
+use strongroom_aws::lasts;
 use strongroom_model::{BackupInfo, BackupReason};
 
 use super::data_plane::{DataPlaneError, PlacedNode};
@@ -27,7 +28,7 @@ pub(super) struct Retries(BTreeMap<String, Timestamp>);
 
 impl Retries {
     fn may_try(&self, id: &str, now: Timestamp) -> bool {
-        self.0.get(id).is_none_or(|next| now >= *next)
+        self.0.get(id).is_none_or(|next| !lasts(RETRY, *next, now))
     }
 
     pub(super) fn put_off(&mut self, id: &str, now: Timestamp) {
@@ -107,6 +108,7 @@ impl ResourceManager {
     /// Carries out a piece of work; returns the node that was made, if any.
     pub(super) fn carry_out(&self, work: &Work) -> Result<Option<PlacedNode>, DataPlaneError> {
         let Work { cluster, task } = work;
+        self.check_not_unserved(cluster)?;
         match task {
             Task::MakeNode(hsm) => self.make_node(cluster, hsm).map(Some),
             Task::RemoveNode(hsm) => self.remove_node(cluster, hsm).map(|()| None),
@@ -118,6 +120,16 @@ impl ResourceManager {
                 Ok(None)
             }
         }
+    }
+
+    /// Refuses work on a cluster that exists but isn't served. It would pass for one without nodes.
+    pub(super) fn check_not_unserved(&self, cluster: &ClusterRecord) -> Result<(), DataPlaneError> {
+        let id = cluster.id.as_str();
+        if self.plane.is_unserved(id) {
+            let message = format!("the daemon can't serve cluster {id}: `strongroom status` says why");
+            return Err(DataPlaneError::Failed(message));
+        }
+        Ok(())
     }
 
     /// Records the result of a piece of work.
@@ -198,7 +210,8 @@ impl ResourceManager {
         if !nodes.iter().any(|other| other.node == node) {
             return Ok(());
         }
-        let is_active = cluster.state == ClusterState::Active;
+        // After a restore, the record can be older than the cluster.
+        let is_active = cluster.state == ClusterState::Active || self.plane.is_activated(id);
         if nodes.len() == 1 {
             // An initialized cluster has a certificate from the customer, which would be lost with its key.
             return self.plane.close(id, is_active || cluster.state == ClusterState::Initialized);

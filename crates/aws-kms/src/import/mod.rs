@@ -144,7 +144,7 @@ impl Kms {
             Ok((vec![Entry::Core(core)], ()))
         });
         if let Err(error) = result {
-            let is_kept = |core: &Arc<Core>| has_material(core, &id, call.now);
+            let is_kept = |core: &Arc<Core>| has_material(core, &id, self.clock.confirmed());
             if !self.records.read().cores.get(&found.core.id).is_some_and(is_kept) {
                 let _ = hsm.delete(&KeyName { class: ObjectClass::SecretKey, label, id });
             }

@@ -105,18 +105,16 @@ impl Kms {
                 "Another custom key store uses the cluster: each needs its own.",
             ));
         }
-        // Clusters with the same backup history have the same certificate.
-        let certificate = |store: &KeyStore| {
-            self.clusters.find(&store.account, &store.region, store.cluster()?)?.certificate
+        // Clusters with the same backup history have the same key.
+        let public_key = |store: &KeyStore| {
+            self.clusters.find(&store.account, &store.region, store.cluster()?)?.public_key()
         };
-        let own = certificate(store);
+        let own = public_key(store);
         for other in others(state, store) {
             if let (Some(one), Some(other)) = (store.proxy(), other.proxy()) {
                 check_proxies(one, other)?;
             }
-            if let (Some(one), Some(other)) = (&own, certificate(other))
-                && same_certificate(one, &other)
-            {
+            if own.is_some() && own == public_key(other) {
                 return Err(errors::cluster_in_use(
                     "The cluster shares a backup history with that of another custom key store: each needs a cluster of its own.",
                 ));

@@ -215,7 +215,7 @@ impl Kms {
                 if let Some(new) = input.cloud_hsm_cluster_id {
                     let old = self.clusters.find(&store.account, &store.region, id);
                     let cluster = self.check_cluster(call, &new, Some(anchor))?;
-                    if old.is_some_and(|old| old.certificate != cluster.certificate) {
+                    if old.is_some_and(|old| old.public_key() != cluster.public_key()) {
                         return Err(errors::cluster_not_related(
                             "The new cluster must come from a backup of the present one, or both from the same backup.",
                         ));

@@ -2,46 +2,28 @@
 //! (<https://docs.aws.amazon.com/kms/latest/developerguide/understanding-kms-entries.html>).
 
 use serde_json::{Map, Value, json};
+use strongroom_aws::trail::Call;
 use strongroom_aws::{Caller, Timestamp, request_id};
 
-use super::members::{recorded, with_defaults};
+use super::defaults::with_defaults;
 use super::{Finished, SYNCHRONIZATION};
+use crate::API;
 use crate::records::{AliasPlace, KeyPlace};
 
 /// Returns the record of a call.
 pub(super) fn of_call(finished: Finished<'_>, id: &str) -> Value {
     let Finished { caller, operation, now, request, notes, outcome } = finished;
     let request = with_defaults(operation.name, request);
-    let response = outcome.ok().filter(|_| operation.changes).map_or(Value::Null, recorded);
     // A replica that a call also changes is in the record of the other region.
     let keys = notes.keys.iter().filter(|place| place.region == caller.region);
     let alias = request["aliasName"].as_str().map(|name| alias(caller, name));
-    let mut record = json!({
-        "eventVersion": "1.08",
-        "userIdentity": identity(caller),
-        "eventTime": now.to_text(),
-        "eventSource": "kms.amazonaws.com",
-        "eventName": operation.name,
-        "awsRegion": caller.region,
-        "sourceIPAddress": caller.origin.address,
-        "userAgent": caller.origin.agent,
-        "requestParameters": filled(request),
-        "responseElements": filled(response),
-        "requestID": caller.request_id,
-        "eventID": id,
-        "readOnly": !operation.changes,
-        "resources": keys.map(key).chain(alias).collect::<Vec<_>>(),
-        "eventType": "AwsApiCall",
-        "managementEvent": true,
-        "recipientAccountId": notes.keys.first().map_or(&caller.account, |place| &place.account),
-        "eventCategory": "Management",
-    });
+    let mut record = Call { api: &API, caller, operation, now, request, outcome }.record(id);
+    record["resources"] = keys.map(key).chain(alias).collect();
+    if let Some(place) = notes.keys.first() {
+        record["recipientAccountId"] = json!(place.account);
+    }
     if !notes.additional.is_empty() {
         record["additionalEventData"] = Value::Object(notes.additional);
-    }
-    if let Err(exception) = outcome {
-        record["errorCode"] = exception.name.into();
-        record["errorMessage"] = exception.message.as_str().into();
     }
     record
 }
@@ -116,22 +98,6 @@ pub(super) fn of_kms(place: &KeyPlace, name: &str, now: Timestamp) -> Value {
     record
 }
 
-fn identity(caller: &Caller) -> Value {
-    let arn = caller.arn();
-    let (kind, name) = caller.identity.as_ref().map_or(("root", "root"), |identity| identity.parts());
-    let mut identity = json!({
-        "type": match kind { "user" => "IAMUser", "role" => "AssumedRole", _ => "Root" },
-        "principalId": caller.unique_id(),
-        "arn": arn,
-        "accountId": caller.account,
-        "accessKeyId": caller.origin.access_key,
-    });
-    if kind == "user" {
-        identity["userName"] = name.into();
-    }
-    identity
-}
-
 fn key(place: &KeyPlace) -> Value {
     json!({"accountId": place.account, "type": "AWS::KMS::Key", "ARN": place.arn()})
 }
@@ -140,9 +106,4 @@ fn alias(caller: &Caller, name: &str) -> Value {
     let (account, region) = (caller.account.clone(), caller.region.clone());
     let place = AliasPlace { account, region, name: name.to_owned() };
     json!({"accountId": place.account, "type": "AWS::KMS::Alias", "ARN": place.arn()})
-}
-
-/// Records have `null` for a structure without members.
-fn filled(value: Value) -> Value {
-    if value == json!({}) { Value::Null } else { value }
 }

@@ -2,10 +2,11 @@
 //! (<https://docs.aws.amazon.com/kms/latest/developerguide/understanding-kms-entries.html>).
 
 use serde_json::{Value, json};
+use strongroom_aws::trail::parameters;
 use strongroom_aws::{Caller, Exception, Member, Operation, Timestamp};
 
+use super::Finished;
 use super::form::{in_other_region, of_call, of_kms};
-use super::{Finished, parameters};
 use crate::call::Notes;
 use crate::model;
 use crate::records::KeyPlace;

@@ -59,16 +59,18 @@ impl PrivateCa {
             return Ok(crl);
         }
         let (issued, partition, seconds) = (state.issued(&key.0), &key.1, now.whole_seconds());
+        // Clients ignore CRLs with lower numbers than they have seen, so a wrong clock must not raise it.
+        let certain = if self.clock.is_in_doubt() { self.clock.confirmed() } else { now };
         let revoked: Vec<_> = (issued.revoked.iter())
             .filter_map(|serial| issued.certificates.get(serial))
             .filter(|certificate| partition.is_none() || certificate.partition == *partition)
             // An expired certificate is in one more CRL (RFC 5280 section 3.3).
-            .filter(|certificate| seconds <= certificate.not_after + basis.life)
-            .filter_map(|certificate| certificate.revoked())
+            .filter(|certificate| certain.whole_seconds() <= certificate.not_after + basis.life)
+            .filter_map(|certificate| certificate.revoked(now))
             .collect();
         drop(state);
         let crl = Crl {
-            number: now.millis().unsigned_abs(),
+            number: certain.millis().unsigned_abs(),
             this_update: seconds - BACKDATED,
             next_update: seconds + basis.life,
             partition_url: partition.as_deref(),

@@ -58,7 +58,7 @@ impl PrivateCa {
             ))
         };
         let (found, certificate, chain) = named().ok_or(Unanswered::Unknown)?;
-        let revoked = certificate.revoked();
+        let revoked = certificate.revoked(now);
         let basis =
             Basis { import: certificate.import, revocations: usize::from(revoked.is_some()), life: LIFE };
         if let Some(signed) = self.published.ocsp.get(&access_request, basis, now) {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use serde::de::{Deserializer, Error as _};
+use strongroom_aws::trail::Retention;
 use strongroom_aws::{ApiConfig, https};
 use strongroom_aws_cloudhsm::resources::ResourceConfig;
 use strongroom_aws_kms::ProxyAddress;
@@ -16,6 +17,8 @@ use toml::{Table, Value};
 const OF_KMS: &str = "xks_proxies";
 /// The member of `[aws]` that configures Private CA.
 const OF_PRIVATE_CA: &str = "revocation_url";
+/// The members of `[aws]` that configure the trail.
+const OF_TRAIL: [&str; 2] = ["trail_retention_days", "trail_max_mib"];
 /// The members of `[aws]` that configure [`ResourceConfig`]. The others configure [`ApiConfig`].
 const OF_RESOURCES: [&str; 5] =
     ["transition_delay_seconds", "hsms_per_account", "clusters_per_account", "limit_error", "regions"];
@@ -27,6 +30,7 @@ pub(crate) struct AwsConfig {
     pub(crate) resources: ResourceConfig,
     pub(crate) xks_proxies: Vec<XksProxy>,
     pub(crate) revocation_url: Option<RevocationUrl>,
+    pub(crate) trail: Retention,
 }
 
 /// A proxy of external key stores that KMS may call.
@@ -63,11 +67,14 @@ impl<'de> Deserialize<'de> for AwsConfig {
         let mut all = Table::deserialize(from)?;
         let xks_proxies = all.remove(OF_KMS).unwrap_or_else(|| Value::Array(Vec::new()));
         let revocation_url = all.remove(OF_PRIVATE_CA).map(Value::try_into);
+        let (trail, all): (Table, Table) =
+            all.into_iter().partition(|(name, _)| OF_TRAIL.contains(&name.as_str()));
         let (resources, api): (Table, Table) =
             all.into_iter().partition(|(name, _)| OF_RESOURCES.contains(&name.as_str()));
         Ok(Self {
             api: Value::Table(api).try_into().map_err(D::Error::custom)?,
             resources: Value::Table(resources).try_into().map_err(D::Error::custom)?,
+            trail: Value::Table(trail).try_into().map_err(D::Error::custom)?,
             xks_proxies: xks_proxies.try_into().map_err(D::Error::custom)?,
             revocation_url: revocation_url.transpose().map_err(D::Error::custom)?,
         })
@@ -95,6 +102,11 @@ mod tests {
         assert!(read("regions = [\"mars\"]").unwrap_err().contains("region"));
         assert!(read("revocation_url = \"http://ca\"").unwrap().revocation_url.is_some());
         assert!(read("revocation_url = \"ca\"").unwrap_err().contains("revocation_url"));
+        assert_eq!(
+            read("trail_retention_days = 7").unwrap().trail,
+            Retention { days: 7, ..Retention::default() }
+        );
+        assert!(read("trail_max_mib = 0").unwrap_err().contains("trail_max_mib"));
         assert!(read("listne = \"127.0.0.1:0\"").unwrap_err().contains("listne"));
     }
 }

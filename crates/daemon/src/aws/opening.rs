@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use strongroom_aws::Clock;
+use strongroom_aws::trail::Trail;
 use strongroom_aws_cloudhsm::resources::ResourceManager;
 use strongroom_aws_kms::{Kms, KmsConfig};
 use strongroom_aws_private_ca::{PrivateCa, PrivateCaConfig};
@@ -21,6 +22,8 @@ pub(super) fn open_kms(
     config: &AwsConfig,
     clock: Arc<dyn Clock>,
 ) -> Result<Kms, ApiError> {
+    // KMS finds it by its path.
+    let _trail = open_trail(manager, config);
     let config = KmsConfig {
         regions: config.resources.regions.clone(),
         transition_delay_seconds: config.resources.transition_delay_seconds,
@@ -37,11 +40,18 @@ pub(super) fn open_private_ca(
     config: &AwsConfig,
     clock: Arc<dyn Clock>,
 ) -> Result<PrivateCa, ApiError> {
+    let trail = open_trail(manager, config);
     let config = PrivateCaConfig {
         regions: config.resources.regions.clone(),
         transition_delay_seconds: config.resources.transition_delay_seconds,
         revocation_url: config.revocation_url.clone(),
     };
     let hsm = ServiceCluster::PRIVATE_CA.lazy_hsm(manager, manager.private_ca_password());
-    Ok(PrivateCa::open(store, hsm, clock, config)?)
+    Ok(PrivateCa::open(store, hsm, clock, trail, config)?)
+}
+
+fn open_trail(manager: &ClusterManager, config: &AwsConfig) -> Arc<Trail> {
+    let trail = Trail::at(&manager.home().trail());
+    trail.set_retention(config.trail);
+    trail
 }

@@ -14,6 +14,8 @@ pub(crate) struct Expiry {
     pub(crate) kind: CertificateKind,
     /// Tells certificates of one kind apart. Empty if there is only one.
     pub(crate) id: String,
+    /// The first second in which it's valid, since 1970.
+    pub(crate) start: u64,
     /// The last second in which it's valid, since 1970.
     pub(crate) end: u64,
 }
@@ -44,12 +46,12 @@ pub(crate) fn of_cluster(cluster: &Cluster) -> Vec<Expiry> {
         (CertificateKind::Cluster, certificates.cluster),
         (CertificateKind::CustomerAuthority, certificates.trust_anchor),
     ];
-    let own = own.into_iter().filter_map(|(kind, pem)| {
-        Some(Expiry { kind, id: String::new(), end: Certificate::from_pem(&pem?).ok()?.not_after() })
-    });
+    let own = own
+        .into_iter()
+        .filter_map(|(kind, pem)| Some(Expiry::of(kind, String::new(), &Certificate::from_pem(&pem?).ok()?)));
     let anchors = cluster.trust_anchors().into_iter().filter_map(|anchor| {
         let id = format!("{:#04x}", anchor.reference);
-        Some(Expiry { kind: CertificateKind::TrustAnchor, id, end: end_of(&anchor.certificate)? })
+        Some(Expiry::of(CertificateKind::TrustAnchor, id, &Certificate::from_der(&anchor.certificate).ok()?))
     });
     own.chain(anchors).collect()
 }
@@ -58,8 +60,16 @@ impl Expiry {
     /// Reads the first end of the chain in a file. Call it when the service reads the file: a later file
     /// isn't the one in use.
     pub(crate) fn of_file(kind: CertificateKind, file: &Path) -> Option<Self> {
-        let end = strongroom_tls::certificates(file).ok()?.iter().filter_map(|der| end_of(der)).min()?;
-        Some(Self { kind, id: String::new(), end })
+        let chain = strongroom_tls::certificates(file).ok()?;
+        let first = chain
+            .iter()
+            .filter_map(|der| Certificate::from_der(der).ok())
+            .min_by_key(Certificate::not_after)?;
+        Some(Self::of(kind, String::new(), &first))
+    }
+
+    fn of(kind: CertificateKind, id: String, certificate: &Certificate) -> Self {
+        Self { kind, id, start: certificate.not_before(), end: certificate.not_after() }
     }
 }
 
@@ -105,8 +115,4 @@ impl ServiceCertificates {
     pub(crate) fn ends(&self) -> Vec<Expiry> {
         [&self.etcd, &self.xks_proxy].into_iter().filter_map(|end| end.get()?.clone()).collect()
     }
-}
-
-fn end_of(der: &[u8]) -> Option<u64> {
-    Some(Certificate::from_der(der).ok()?.not_after())
 }

@@ -94,10 +94,14 @@ pub(super) fn users(cluster: &Cluster) -> Json {
     let users = users.iter().map(|user| {
         // An officer may have the name of a crypto user.
         let [owned, shared] = if user.role == Role::CryptoUser { counts[&user.name] } else { [0; 2] };
+        let advice = user
+            .is_locked()
+            .then(|| cluster.read(|state| state.unlock_advice(cluster.name(), user.role, &user.name)));
         json!({
             "name": user.name.as_str(),
             "role": user.role.name(),
             "is_locked": user.is_locked(),
+            "unlock_advice": advice,
             "failed_logins": user.failed_logins,
             "login_limit": user.login_limit,
             "has_second_factor": user.has_second_factor,

@@ -1,7 +1,12 @@
 //! Starts and stops the console and the server for metrics.
 
+mod certificates;
+mod clients;
+mod daemon_troubles;
+mod disk;
 mod figures;
 mod inventory;
+mod key_material;
 mod overview;
 mod source;
 mod troubles;
@@ -101,9 +106,9 @@ impl Monitors {
         }
     }
 
-    /// Returns what is wrong with each cluster, also while no console runs.
+    /// Returns what is wrong with the daemon and each cluster, also while no console runs.
     pub(crate) fn troubles(&self) -> Vec<ClusterTroubles> {
-        troubles::troubles(&self.manager, &self.source.services())
+        troubles::troubles(&self.manager, &self.source.comparison)
     }
 
     /// Starts what isn't running yet, and returns the addresses of both.

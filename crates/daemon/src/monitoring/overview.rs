@@ -4,13 +4,15 @@ use serde_json::{Value, json};
 use strongroom_daemon_control::{About, ClusterTroubles, NodeState, Trouble};
 use strongroom_monitor::{Moment, Totals};
 
+use super::figures::last_backup;
 use crate::cluster::ClusterService;
 use crate::manager::ClusterManager;
 
 pub(super) fn of(manager: &ClusterManager, troubles: &[ClusterTroubles]) -> Value {
     let (common, now) = (manager.common(), Moment::now());
     let epoch = common.clock.epoch();
-    let clusters: Vec<_> = troubles.iter().map(|troubles| cluster(manager, troubles, now)).collect();
+    let (own, of_clusters): (Vec<_>, Vec<_>) = troubles.iter().partition(|troubles| troubles.is_of_daemon());
+    let clusters: Vec<_> = of_clusters.iter().map(|troubles| cluster(manager, troubles, now)).collect();
     json!({
         "now": epoch.time(now),
         "started": epoch.time(Moment::default()),
@@ -19,6 +21,7 @@ pub(super) fn of(manager: &ClusterManager, troubles: &[ClusterTroubles]) -> Valu
         "home": manager.home().path().to_string_lossy(),
         "allows_plans": manager.check_allows_plans().is_ok(),
         "insecure_fast_password_hashes": manager.has_fast_password_hashes(),
+        "troubles": own.iter().flat_map(|own| &own.troubles).map(trouble).collect::<Vec<_>>(),
         "clusters": clusters,
     })
 }
@@ -32,6 +35,8 @@ fn cluster(manager: &ClusterManager, troubles: &ClusterTroubles, now: Moment) ->
             with_rates(unserved, None, 1)
         }
     };
+    described["last_backup"] =
+        last_backup(&manager.backups_of(&troubles.name)).map(|time| time.saturating_mul(1000)).into();
     described["name"] = troubles.name.as_str().into();
     described["health"] = troubles.severity().map_or("good".into(), |severity| json!(severity));
     described["troubles"] = troubles.troubles.iter().map(trouble).collect();
@@ -66,7 +71,6 @@ fn served(manager: &ClusterManager, service: &ClusterService, now: Moment) -> Va
         "objects": status.objects,
         "revision": status.revision,
         "faults": service.active_faults(),
-        "last_backup": manager.backups_of(&status.name).last().map(|backup| backup.created.saturating_mul(1000)),
         "nodes": nodes.collect::<Vec<_>>(),
     });
     with_rates(described, Some(&recent.all), recent.seconds)
@@ -82,7 +86,7 @@ fn with_rates(mut described: Value, totals: Option<&Totals>, seconds: u64) -> Va
 
 fn trouble(Trouble { severity, text, cause, since_ms, about }: &Trouble) -> Value {
     let about = match about {
-        About::Cluster | About::Daemon => json!({}),
+        About::Cluster | About::Daemon | About::Nodes | About::AwsCalls => json!({}),
         About::Node(node) => json!({ "node": node.0 }),
         About::Result(code) => json!({ "result": code.to_string() }),
         About::User { name, role } => json!({ "user": name, "role": role }),

@@ -3,12 +3,12 @@
 use std::sync::{Arc, Weak};
 
 use serde_json::{Value, json};
-use strongroom_aws::HostedService;
 use strongroom_daemon_control::Fault;
 use strongroom_daemon_listener::CONSOLE_PLAN;
 use strongroom_model::NodeId;
 use strongroom_monitor::{Action, Figures, Moment, Part, Source, SourceError, short};
 
+use super::key_material::Comparison;
 use super::troubles::troubles;
 use super::{figures, inventory, overview};
 use crate::cluster::ClusterService;
@@ -18,16 +18,12 @@ use crate::manager::{ClusterManager, ManagerError};
 /// Looks into a daemon, as long as it runs.
 pub(super) struct ManagerSource {
     manager: Weak<ClusterManager>,
+    pub(super) comparison: Comparison,
 }
 
 impl ManagerSource {
     pub(super) fn new(manager: &Arc<ClusterManager>) -> Self {
-        Self { manager: Arc::downgrade(manager) }
-    }
-
-    /// Returns the AWS services that still run.
-    pub(super) fn services(&self) -> Vec<Arc<dyn HostedService>> {
-        self.manager.upgrade().map(|manager| manager.hosted_services()).unwrap_or_default()
+        Self { manager: Arc::downgrade(manager), comparison: Comparison::default() }
     }
 
     fn manager(&self) -> Result<Arc<ClusterManager>, SourceError> {
@@ -38,7 +34,7 @@ impl ManagerSource {
 impl Source for ManagerSource {
     fn overview(&self) -> Result<Value, SourceError> {
         let manager = self.manager()?;
-        Ok(overview::of(&manager, &troubles(&manager, &self.services())))
+        Ok(overview::of(&manager, &troubles(&manager, &self.comparison)))
     }
 
     fn part(&self, cluster: &str, part: &Part) -> Result<Value, SourceError> {
@@ -87,7 +83,10 @@ impl Source for ManagerSource {
     }
 
     fn figures(&self) -> Figures {
-        self.manager.upgrade().map(|manager| figures::of(&manager, &self.services())).unwrap_or_default()
+        self.manager
+            .upgrade()
+            .map(|manager| figures::of(&manager, &troubles(&manager, &self.comparison)))
+            .unwrap_or_default()
     }
 }
 

@@ -1,19 +1,21 @@
-//! Decides what is wrong with a cluster, for the console and for `strongroom status`.
+//! Decides what is wrong with each cluster, for the console, the metrics and `strongroom status`.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
-use strongroom_aws::{HostedService, ServiceTrouble};
+use strongroom_aws::ServiceTrouble;
 use strongroom_daemon_control::{About, ClusterTroubles, NodeState, Severity, Trouble};
 use strongroom_faults::Event;
-use strongroom_model::{NodeId, ReturnCode, SECONDS_PER_DAY};
+use strongroom_model::{NodeId, ReturnCode};
 use strongroom_monitor::{Errors, Moment, short};
 use strongroom_node::state::Replica;
 
+use super::clients::{refusals, with_failed_logins};
+use super::key_material::Comparison;
+use super::{certificates, daemon_troubles};
 use crate::cluster::{ClusterService, Condition};
 use crate::manager::ClusterManager;
-use crate::manager::expiry::{self, Expiry};
+use crate::manager::expiry;
 
 /// The codes by which a cluster fails. With other codes it refuses an application's mistake.
 const OF_CLUSTER: [ReturnCode; 7] = [
@@ -26,15 +28,14 @@ const OF_CLUSTER: [ReturnCode; 7] = [
     ReturnCode::HOST_MEMORY,
 ];
 /// Such errors are only a warning if the last one is older than this.
-const STILL_FAILS: Duration = Duration::from_secs(60);
-/// The most troubles about codes, and about users.
-const MAX_OF_KIND: usize = 5;
-/// A certificate is a trouble for so many days before its end.
-const WARNING_DAYS: u64 = 30;
+pub(super) const STILL_FAILS: Duration = Duration::from_secs(60);
+/// The most troubles of one kind, such as those about codes or users.
+pub(super) const MAX_OF_KIND: usize = 5;
 
-/// Returns the troubles of each cluster. The worst come first, among clusters too.
-pub(super) fn troubles(manager: &ClusterManager, apis: &[Arc<dyn HostedService>]) -> Vec<ClusterTroubles> {
-    let of_apis: Vec<_> = apis.iter().flat_map(|api| api.troubles()).collect();
+/// Returns the troubles of the daemon, and then those of each cluster. The worst come first, among clusters
+/// too.
+pub(super) fn troubles(manager: &ClusterManager, comparison: &Comparison) -> Vec<ClusterTroubles> {
+    let of_apis: Vec<_> = manager.hosted_services().iter().flat_map(|api| api.troubles()).collect();
     let served = manager.services().into_iter().map(|service| ClusterTroubles {
         name: service.cluster().name().to_owned(),
         troubles: troubles_of(manager, &service, &of_apis),
@@ -49,7 +50,29 @@ pub(super) fn troubles(manager: &ClusterManager, apis: &[Arc<dyn HostedService>]
     });
     let mut all: Vec<_> = served.chain(unserved).collect();
     all.sort_by_cached_key(|cluster| (std::cmp::Reverse(cluster.severity()), cluster.name.clone()));
+
+    let mut troubles = daemon_troubles::of(manager);
+    troubles.extend(comparison.troubles(manager));
+    let without_cluster = of_apis.iter().filter(|trouble| manager.served(&trouble.cluster).is_none());
+    troubles.extend(without_cluster.take(MAX_OF_KIND).map(|trouble| of_api(manager, trouble, About::Daemon)));
+    troubles.sort_by_key(|trouble| std::cmp::Reverse(trouble.severity));
+    all.insert(0, ClusterTroubles { name: ClusterTroubles::DAEMON.to_owned(), troubles });
     all
+}
+
+/// Returns a trouble with the time at which it began.
+pub(super) fn begun(manager: &ClusterManager, trouble: Trouble, moment: Option<Moment>) -> Trouble {
+    Trouble { since_ms: moment.map(|moment| manager.common().clock.epoch().time(moment) as u64), ..trouble }
+}
+
+/// Returns a number with its noun.
+pub(super) fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+/// Returns a text that a client may have chosen, so that no part of it poses as a command to run.
+pub(super) fn plain(text: &str) -> String {
+    text.replace('`', "\"")
 }
 
 fn troubles_of(
@@ -58,10 +81,8 @@ fn troubles_of(
     of_apis: &[ServiceTrouble],
 ) -> Vec<Trouble> {
     let (now, epoch) = (Moment::now(), manager.common().clock.epoch());
-    let since = |trouble: Trouble, moment: Option<Moment>| Trouble {
-        since_ms: moment.map(|moment| epoch.time(moment) as u64),
-        ..trouble
-    };
+    let since = |trouble, moment| begun(manager, trouble, moment);
+    let cluster = service.cluster().name();
     let mut troubles: Vec<_> =
         of_nodes(service.conditions()).into_iter().map(|(trouble, moment)| since(trouble, moment)).collect();
 
@@ -80,30 +101,35 @@ fn troubles_of(
     }
 
     let errors = service.interceptor().timeline.errors(now);
+    let clients = &service.interceptor().clients;
     let users = service.cluster().read(Replica::user_overview);
     for user in users.iter().filter(|user| user.is_locked()).take(MAX_OF_KIND) {
         let (name, role) = (user.name.as_str().to_owned(), user.role.to_string());
         let text = format!("The user {name} is locked");
-        let cause = format!("{} logins failed. An officer must set a new password", user.failed_logins);
+        let advice = service.cluster().read(|state| state.unlock_advice(cluster, user.role, &user.name));
+        let cause = format!("{} logins failed; {advice}", user.failed_logins);
         let trouble = Trouble::new(Severity::Bad, text, About::User { name, role });
         let moment = service.interceptor().timeline.last_wrong_password(user.name.as_str(), now);
-        troubles.push(since(Trouble { cause: Some(cause), ..trouble }, moment));
+        troubles.push(since(
+            with_failed_logins(trouble.because(cause), clients, Some(user.name.as_str())),
+            moment,
+        ));
     }
-    troubles.extend(
-        errors.iter().take(MAX_OF_KIND).map(|errors| since(of_errors(errors, now), Some(errors.since))),
-    );
+    for errors in errors.iter().take(MAX_OF_KIND) {
+        let trouble = since(of_errors(errors, now), Some(errors.since));
+        let is_login = matches!(errors.latest.result, ReturnCode::PIN_INCORRECT | ReturnCode::PIN_LOCKED);
+        troubles.push(if is_login { with_failed_logins(trouble, clients, None) } else { trouble });
+    }
+    troubles.extend(refusals(clients));
 
     let today = epoch.time(now) as u64 / 1000;
-    troubles.extend(expiry::of_cluster(service.cluster()).iter().filter_map(|end| of_expiry(end, today)));
-    if let Some((moment, problem)) = manager.backup_problem() {
-        let trouble = Trouble::new(Severity::Warning, "Backups fail".to_owned(), About::Cluster);
-        troubles.push(since(Trouble { cause: Some(problem), ..trouble }, Some(moment)));
-    }
-    for of_api in of_apis.iter().filter(|trouble| trouble.cluster == service.cluster().name()) {
-        let trouble = Trouble::new(Severity::Warning, of_api.text.clone(), About::Cluster);
-        let cause = Some(of_api.cause.clone());
-        troubles.push(since(Trouble { cause, ..trouble }, of_api.since.map(Moment::of)));
-    }
+    troubles.extend(
+        expiry::of_cluster(service.cluster())
+            .iter()
+            .filter_map(|end| certificates::trouble(end, Some(service.cluster()), today)),
+    );
+    let own = of_apis.iter().filter(|trouble| trouble.cluster == cluster);
+    troubles.extend(own.map(|trouble| of_api(manager, trouble, About::Cluster)));
     if let Some(plan) = plan.filter(|plan| !plan.judge.plan().faults.is_empty()) {
         let trouble = Trouble::new(Severity::Warning, "A fault plan is loaded".to_owned(), About::Plan);
         let cause = Some(format!("It comes from {}", plan.origin()));
@@ -128,34 +154,25 @@ fn of_nodes(conditions: BTreeMap<NodeId, Condition>) -> Vec<(Trouble, Option<Mom
         conditions.len() > 1 && conditions.values().all(|node| node.state != NodeState::Running);
     let last = conditions.values().filter_map(|node| node.since).max();
     let of_all =
-        has_none_up.then(|| (Trouble::new(Severity::Bad, "No node is up".to_owned(), About::Cluster), last));
+        has_none_up.then(|| (Trouble::new(Severity::Bad, "No node is up".to_owned(), About::Nodes), last));
     of_all.into_iter().chain(conditions.into_iter().filter_map(of)).collect()
 }
 
-/// Warns of a certificate's end. `now` is in seconds since 1970.
-fn of_expiry(expiry: &Expiry, now: u64) -> Option<Trouble> {
-    let (severity, when) = match expiry.end.checked_sub(now).map(|left| left / SECONDS_PER_DAY) {
-        None => (Severity::Bad, "has expired".to_owned()),
-        Some(0) => (Severity::Warning, "expires within a day".to_owned()),
-        Some(days @ ..WARNING_DAYS) => (Severity::Warning, format!("expires within {} days", days + 1)),
-        Some(_) => return None,
-    };
-    let mut text = format!("{expiry} {when}");
-    text[..1].make_ascii_uppercase();
-    let since_ms = (severity == Severity::Bad).then_some(expiry.end * 1000);
-    Some(Trouble { since_ms, ..Trouble::new(severity, text, About::Cluster) })
+fn of_api(manager: &ClusterManager, of_api: &ServiceTrouble, about: About) -> Trouble {
+    let trouble = Trouble::new(Severity::Warning, of_api.text.clone(), about).because(&of_api.cause);
+    begun(manager, trouble, of_api.since.map(Moment::of))
 }
 
 fn of_errors(Errors { latest, last, count, .. }: &Errors, now: Moment) -> Trouble {
     let code = latest.result;
     let is_bad = OF_CLUSTER.contains(&code) && now.since(*last) < STILL_FAILS;
-    let text = format!("{count} {} failed with {code}", if *count == 1 { "call" } else { "calls" });
+    let text = format!("{} failed with {code}", counted(*count, "call"));
     let user = latest.user.as_ref().map(|user| format!(" of {user}")).unwrap_or_default();
     let key = latest.key.as_ref().map(|key| format!(" with the key {}", short(key))).unwrap_or_default();
     let why = latest.message.as_ref().map(|message| format!(": {message}")).unwrap_or_default();
     let severity = if is_bad { Severity::Bad } else { Severity::Warning };
     Trouble {
-        cause: Some(format!("The last was {}{user}{key}{why}", latest.function)),
+        cause: Some(plain(&format!("The last was {}{user}{key}{why}", latest.function))),
         ..Trouble::new(severity, text, About::Result(code))
     }
 }

@@ -28,7 +28,9 @@ const USUAL_CODES: [&str; 10] = [
 ];
 
 /// The metrics with one value for each cluster.
-const OF_CLUSTERS: [(MetricType, &str, &str, Value<ClusterFigures>); 8] = [
+const OF_CLUSTERS: [(MetricType, &str, &str, Value<ClusterFigures>); 10] = [
+    (Counter, "failed_logins", "Logins that failed", |cluster| Some(cluster.failed_logins)),
+    (Counter, "refused_clients", "Connections that nodes refused", |cluster| Some(cluster.refused_clients)),
     (Counter, "commits", "Changes that were committed", |cluster| Some(cluster.commits)),
     (Gauge, "objects", "Token objects", |cluster| Some(cluster.objects)),
     (Gauge, "locked_users", "Users that wrong passwords have locked", |cluster| Some(cluster.locked_users)),
@@ -76,6 +78,7 @@ impl Collector for Figures {
     fn encode(&self, mut to: DescriptorEncoder<'_>) -> fmt::Result {
         let version = Labels::default().and("version", env!("CARGO_PKG_VERSION"));
         family(&mut to, Gauge, "build_info", "The version of the daemon", [(version, 1)])?;
+        self.write_daemon(&mut to)?;
         self.write_clusters(&mut to)?;
         self.write_certificates(&mut to)?;
         self.write_nodes(&mut to)?;
@@ -85,6 +88,27 @@ impl Collector for Figures {
 }
 
 impl Figures {
+    fn write_daemon(&self, to: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        let none = Labels::default;
+        let troubles = self.troubles.iter().flat_map(|(cluster, counts)| {
+            let labels = none().and("cluster", cluster.as_deref().unwrap_or_default());
+            [
+                (labels.and("severity", "bad"), counts.bad),
+                (labels.and("severity", "warning"), counts.warnings),
+            ]
+        });
+        family(to, Gauge, "troubles", "Troubles of a cluster, or of the daemon itself", troubles)?;
+        let free = self.free_bytes.map(|free| (none(), free));
+        family(to, Gauge, "disk_free_bytes", "The free space for the home directory", free)?;
+        let calls = self.aws_calls.iter().map(|calls| {
+            let labels = none().and("service", calls.service).and("operation", calls.operation);
+            (labels.and("error", calls.error.unwrap_or_default()), calls.count)
+        });
+        family(to, Counter, "aws_calls", "Calls of the AWS APIs", calls)?;
+        let lost = [(none(), self.lost_trail_records)];
+        family(to, Counter, "trail_lost_records", "Records of AWS calls that are lost", lost)
+    }
+
     fn write_clusters(&self, to: &mut DescriptorEncoder<'_>) -> fmt::Result {
         let served = self.clusters().map(|(labels, _)| (labels, 1));
         let unserved = self.unserved.iter().map(|name| (Labels::default().and("cluster", name), 0));
@@ -99,6 +123,13 @@ impl Figures {
             let series = self.clusters().filter_map(|(labels, cluster)| Some((labels, value(cluster)?)));
             family(to, kind, name, help, series)?;
         }
+        let protocols = self.clusters().flat_map(|(labels, cluster)| {
+            cluster
+                .protocols
+                .iter()
+                .map(move |(protocol, count)| (labels.and("protocol", &protocol.to_string()), *count))
+        });
+        family(to, Gauge, "clients_by_protocol", "Connected processes, by their protocol", protocols)?;
         let faults = self.clusters().flat_map(|(labels, cluster)| {
             cluster.faults_happened.iter().map(move |(kind, count)| (labels.and("kind", kind), *count))
         });
@@ -241,7 +272,8 @@ mod tests {
         let cluster = ClusterFigures { name: "test".to_owned(), commits: 7, nodes, ..Default::default() };
         let certificates = vec![CertificateFigures { kind: "xks_proxy", id: String::new(), end: 9 }];
         let unserved = vec!["a\"b\\c\nd".to_owned()];
-        let text = text(Figures { clusters: vec![cluster], unserved, certificates }).unwrap();
+        let text =
+            text(Figures { clusters: vec![cluster], unserved, certificates, ..Default::default() }).unwrap();
         for line in [
             r#"strongroom_commits_total{cluster="test"} 7"#,
             r#"strongroom_cluster_served{cluster="a\"b\\c\nd"} 0"#,

@@ -131,6 +131,6 @@ function reason({ message, fault, time }) {
   return [
     fault !== null && link(place, { class: "plan-line" }, `Fault plan, line ${fault}`), " ",
     // A message that only names the line would repeat the link.
-    message && !message.startsWith(`line ${fault} `) && h("span.cause", null, message),
+    message && !message.startsWith(`line ${fault} `) && h("span.cause", null, message.replaceAll("`", '"')),
   ];
 }

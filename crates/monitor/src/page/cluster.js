@@ -3,19 +3,16 @@
 import { link, view } from "./address.js";
 import { callsTab } from "./calls.js";
 import { h } from "./dom.js";
-import { counted, figure, sentence } from "./format.js";
-import { icon } from "./icons.js";
+import { counted, figure } from "./format.js";
 import { keysTab } from "./keys.js";
 import { nodesTab } from "./nodes.js";
 import { overview } from "./overview.js";
-import { empty, healthIcon, since, withCommands } from "./parts.js";
+import { empty } from "./parts.js";
 import { planTab } from "./plan.js";
-import { draw } from "./screen.js";
 import { timeline } from "./timeline.js";
+import { troubles } from "./troubles.js";
 import { usersTab } from "./users.js";
 
-/** Troubles after so many are folded: each of 28 nodes can have one. */
-const TROUBLES = 7;
 const TABS = {
   calls: { name: "Calls", content: callsTab },
   nodes: { name: "Nodes", content: nodesTab, count: (cluster) => cluster.nodes.length },
@@ -23,8 +20,6 @@ const TABS = {
   users: { name: "Users", content: usersTab },
   plan: { name: "Fault plan", content: planTab },
 };
-
-let isUnfolded = false;
 
 /** Describes the cluster of the address. If it's gone, no other takes its place: the next click could stop the wrong node. */
 export function chosenCluster() {
@@ -43,37 +38,6 @@ export function chosenCluster() {
     troubles(cluster),
     cluster.is_served && [timeline(cluster), details(cluster)],
   );
-}
-
-function troubles({ troubles: all }) {
-  const canFold = all.length > TROUBLES + 1;
-  const onclick = () => {
-    isUnfolded = !isUnfolded;
-    draw();
-  };
-  return all.length > 0 && h("div.card", null,
-    h("ul.troubles", { "aria-label": "Troubles" }, (canFold && !isUnfolded ? all.slice(0, TROUBLES) : all).map(trouble)),
-    canFold && h("button.more", { type: "button", "aria-expanded": isUnfolded, onclick },
-      isUnfolded ? "Show fewer troubles" : `Show ${counted(all.length - TROUBLES, "more trouble")}`),
-  );
-}
-
-function trouble({ severity, text, cause, since: time, about }) {
-  const [place, invitation] = destination(about);
-  const why = cause && (about.result ? sentence(cause) : withCommands(sentence(cause)));
-  return h("li", { key: JSON.stringify(about), class: `is-${severity}` },
-    healthIcon(severity),
-    h("p", null, h("strong", null, text), " ", since(time), " ", why && h("span.cause", null, why)),
-    place && link(place, { class: "lead" }, invitation, icon("next")),
-  );
-}
-
-/** Returns the place that says more about a trouble, and the text of the link to it. */
-function destination({ node, result, user, role, plan }) {
-  if (node !== undefined) return [{ tab: "nodes", node }, `Show node ${node}`];
-  if (result) return [{ tab: "calls", result }, "Show the calls"];
-  if (user) return [{ tab: "users", user, role }, "Show the user"];
-  return plan ? [{ tab: "plan" }, "Show the plan"] : [];
 }
 
 function details(cluster) {

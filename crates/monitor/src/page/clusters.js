@@ -51,7 +51,7 @@ function line(cluster) {
     cell("Errors/s", figure(cluster.errors), cluster.errors > 0 ? "bad" : "quiet"),
     cell("p99", duration(cluster.p99)),
     cell("Faults", figure(cluster.faults), cluster.faults > 0 ? "warning" : "quiet"),
-    cell("Backup", cluster.last_backup ? `${age(now() - cluster.last_backup)} ago` : "none", "quiet"),
+    figureCell("Backup", cluster.last_backup ? `${age(now() - cluster.last_backup)} ago` : "none", "quiet"),
   );
 }
 

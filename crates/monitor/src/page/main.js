@@ -9,10 +9,11 @@ import { login } from "./login.js";
 import { failure, overview, refresh, watch } from "./overview.js";
 import { drawWith, redraw } from "./screen.js";
 import { header, lostNotice, showStatus } from "./status.js";
+import { daemonTroubles } from "./troubles.js";
 
 function page() {
   if (document.hidden) return;
-  const content = hasToken() ? overview && [clusters(), chosenCluster()] : login();
+  const content = hasToken() ? overview && [daemonTroubles(), clusters(), chosenCluster()] : login();
   patch(document.getElementById("page"), header(), lostNotice(), h("main", { class: failure && hasToken() && "old" }, content));
 }
 

@@ -4,6 +4,7 @@ import { act } from "./daemon.js";
 import { h } from "./dom.js";
 import { counted, sentence } from "./format.js";
 import { failure, refresh } from "./overview.js";
+import { withCommands } from "./parts.js";
 import { draw } from "./screen.js";
 
 /** The longest delay that the daemon accepts, in milliseconds. */
@@ -80,7 +81,7 @@ function form(cluster, node) {
     isDelay && h("label.controls", null, "Delay in milliseconds",
       h("input", { name: "ms", type: "number", min: 0, max: MAX_DELAY, required: true, autofocus: true, value: question.ms })),
     attempt && outcome(),
-    failure && h("p.bad", null, sentence(failure.message)),
+    failure && h("p.bad", null, withCommands(sentence(failure.message))),
     h("div.controls.answers", null,
       h("button", { type: "button", autofocus: !isDelay, onclick: cancel }, "Cancel"),
       h("button.primary", { class: !isDelay && "danger", "aria-disabled": isDisabled }, `${VERBS[action]} node ${node.node}`),
@@ -107,5 +108,5 @@ function remainder(cluster, node, others) {
 
 function outcome() {
   if (!attempt.failure) return h("span.cause", { key: "waiting" }, "Waiting for the daemon…");
-  return h("span.cause.bad", { key: "failed", role: "alert" }, sentence(attempt.failure.message));
+  return h("span.cause.bad", { key: "failed", role: "alert" }, withCommands(sentence(attempt.failure.message)));
 }

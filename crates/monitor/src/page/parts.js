@@ -25,7 +25,7 @@ export function label(text) {
 
 /** Describes a text of the daemon that may quote a command. It's not for texts with labels, which could pose as advice. */
 export function withCommands(text) {
-  return text.split(/`(strongroom [^`]*)`/).map((part, at) => (at % 2 === 1 ? h("code", null, part) : part));
+  return text.split(/`([^`]*)`/).map((part, at) => (at % 2 === 1 ? h("code", null, part) : part));
 }
 
 /** Describes when something began. */

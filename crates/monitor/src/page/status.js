@@ -7,7 +7,7 @@ import { icon } from "./icons.js";
 import { failure, now, overview, silence } from "./overview.js";
 import { HEALTH } from "./parts.js";
 
-/** The health of each cluster at the last answer. */
+/** The health of the daemon and each cluster at the last answer. */
 let known = new Map();
 let wasLost = false;
 
@@ -44,7 +44,7 @@ export function lostNotice() {
 /** Brings title, icon and announcement up to date. It runs in a hidden tab, too. */
 export function showStatus() {
   const { health, text } = summary();
-  const worst = health in HEALTH && overview.clusters.find((cluster) => cluster.troubles.length > 0);
+  const worst = health in HEALTH && health !== "good" && parts().find((part) => part.health === health);
   const title = visible(`${worst ? `${HEALTH[health]}: ${worst.name}: ${worst.troubles[0].text}` : text} · Strongroom`);
   if (document.title !== title) document.title = title;
   const link = document.querySelector("link[rel=icon]");
@@ -53,13 +53,23 @@ export function showStatus() {
   if (news.length > 0) document.getElementById("announcement").textContent = visible(news.join(" "));
 }
 
+/** Returns the daemon and its clusters, each with its health and its troubles. */
+function parts() {
+  const { troubles, clusters } = overview;
+  const daemon = { name: "daemon", place: "the daemon", health: troubles[0]?.severity ?? "good", troubles };
+  return [daemon, ...clusters.map((cluster) => ({ ...cluster, place: `cluster ${cluster.name}` }))];
+}
+
 function summary() {
   if (!hasToken()) return { health: "unknown", text: "Token needed" };
   if (failure) return { health: "unknown", text: "No answer from the daemon" };
   if (!overview) return { health: "unknown", text: "Connecting" };
   const { clusters } = overview;
   const troubled = clusters.filter((cluster) => cluster.health !== "good");
-  const health = ["bad", "warning"].find((health) => troubled.some((cluster) => cluster.health === health)) ?? "good";
+  const health = ["bad", "warning"].find((health) => parts().some((part) => part.health === health)) ?? "good";
+  if (overview.troubles.length > 0) {
+    return { health, text: `The daemon ${troubled.length > 0 ? `and ${counted(troubled.length, "cluster")} are` : "is"} in trouble` };
+  }
   if (clusters.length === 0) return { health, text: "No clusters" };
   if (clusters.length === 1) return { health, text: `The cluster is ${health === "good" ? "healthy" : "in trouble"}` };
   if (health === "good") return { health, text: `All ${clusters.length} clusters are healthy` };
@@ -72,11 +82,11 @@ function changes() {
   const news = [];
   if (wasLost !== Boolean(failure)) news.push(failure ? sentence(failure.message) : "The daemon answers again.");
   wasLost = Boolean(failure);
-  for (const { name, health, troubles } of overview.clusters) {
-    if (health === (known.get(name) ?? "good")) continue;
-    if (troubles.length === 0) news.push(`Cluster ${name} is healthy again.`);
-    else news.push(`${HEALTH[health]} in cluster ${name}: ${sentence(troubles[0].text)}`);
+  for (const { place, health, troubles } of parts()) {
+    if (health === (known.get(place) ?? "good")) continue;
+    if (troubles.length === 0) news.push(sentence(`${place} is healthy again`));
+    else news.push(`${HEALTH[health]} in ${place}: ${sentence(troubles[0].text)}`);
   }
-  known = new Map(overview.clusters.map(({ name, health }) => [name, health]));
+  known = new Map(parts().map(({ place, health }) => [place, health]));
   return news;
 }

@@ -6,7 +6,7 @@ import { h } from "./dom.js";
 import { Feed } from "./feed.js";
 import { figure } from "./format.js";
 import { KeyList } from "./key-list.js";
-import { empty, facts, figureCell, pageHeading, subheading, table } from "./parts.js";
+import { empty, facts, figureCell, pageHeading, subheading, table, withCommands } from "./parts.js";
 
 const COLUMNS = [
   ["User", "name"], ["Role", "role"], ["State", "state"], ["Failed logins", "number"], ["Second factor", "number"], ["Own keys", "number"],
@@ -51,8 +51,7 @@ function userPage(cluster, users) {
     pageHeading("users", "Users", h("bdi", null, name)),
     feed.note(),
     users && !user && h("p.note.warning", null, "The cluster has no such user."),
-    user?.is_locked && h("p.note.bad", null, "Too many wrong passwords have locked this user. An officer unlocks the user with ",
-      h("code", null, `strongroom user change-password --cluster ${cluster.name} --username ${name} --role ${user.role}`)),
+    user?.is_locked && h("p.note.bad", null, withCommands(`Too many wrong passwords have locked this user; ${user.unlock_advice}.`)),
     user && facts([
       ["Role", user.role],
       ["State", state(user)],

@@ -16,7 +16,8 @@ use crate::files::quoted;
 use crate::output::{Output, Printer, Text};
 use crate::{args, daemon};
 
-/// Shows the daemon and its clusters. With `--check`, it's a failure if no daemon runs, or if a cluster can't be served.
+/// Shows the daemon and its clusters. With `--check`, it's a failure if no daemon runs, or for a
+/// trouble that [fails the check](Trouble::fails_check).
 pub(crate) fn run(arguments: &args::Status, printer: Printer) -> Result<Output, CliError> {
     let home = super::home(&arguments.home);
     let status = daemon::status(&home)?;
@@ -25,13 +26,16 @@ pub(crate) fn run(arguments: &args::Status, printer: Printer) -> Result<Output, 
     {
         return Err(CliError::new(ErrorCode::Cluster, cluster.problem.as_str()));
     }
+    let troubles = status.as_ref().map(|status| troubles(&home, status)).unwrap_or_default();
+    if arguments.check {
+        check(&troubles)?;
+    }
     Ok(match status {
         Some(mut status) if printer.is_text() => {
-            let troubles = troubles(&home, &status);
             mark_disconnected(&mut status, &troubles);
             text::describe(&status, &troubles, daemon::has_fast_password_hashes(&home)).alone()
         }
-        Some(status) => Text::new().with(json(&status, daemon::has_fast_password_hashes(&home))),
+        Some(status) => Text::new().with(json(&status, &troubles, daemon::has_fast_password_hashes(&home))),
         None if arguments.check => {
             let message = format!("no daemon runs in {}: run `strongroom up`", home.path().display());
             return Err(CliError::new(ErrorCode::NoDaemon, message));
@@ -43,13 +47,32 @@ pub(crate) fn run(arguments: &args::Status, printer: Printer) -> Result<Output, 
     })
 }
 
-/// Returns the troubles of all clusters, the worst first. An older daemon doesn't know the request, but its status tells some.
+/// Returns the first trouble that fails the check as an error.
+fn check(all: &[ClusterTroubles]) -> Result<(), CliError> {
+    let Some((of, trouble)) = each(all).find(|(_, trouble)| trouble.fails_check()) else { return Ok(()) };
+    let (code, place) = of.map_or_else(
+        || (ErrorCode::Daemon, "the daemon".to_owned()),
+        |name| (ErrorCode::Cluster, format!("cluster {name}")),
+    );
+    let cause = trouble.cause.as_deref().unwrap_or("Run `strongroom status`");
+    Err(CliError::new(code, format!("{place} is in trouble: {}. {cause}", trouble.text)))
+}
+
+/// Returns each trouble with the name of its cluster, if it has one.
+fn each(all: &[ClusterTroubles]) -> impl Iterator<Item = (Option<&str>, &Trouble)> {
+    all.iter().flat_map(|of| {
+        of.troubles.iter().map(|trouble| ((!of.is_of_daemon()).then_some(of.name.as_str()), trouble))
+    })
+}
+
+/// Returns the troubles of the daemon and all clusters. An older daemon doesn't know the request, but its
+/// status tells some.
 fn troubles(home: &Home, status: &Status) -> Vec<ClusterTroubles> {
     if let Ok(troubles) = call::<Vec<ClusterTroubles>>(home, ControlRequest::Troubles) {
         return troubles;
     }
     let trouble =
-        |severity, text, cause| Trouble { severity, text, cause, since_ms: None, about: About::Cluster };
+        |severity, text, cause| Trouble { severity, text, cause, since_ms: None, about: About::Nodes };
     let of_node = |node: &NodeStatus| {
         let severity = if node.state == NodeState::Running { Severity::Warning } else { Severity::Bad };
         let faults = Some(node::faults(node)).filter(|faults| !faults.is_empty())?;
@@ -81,7 +104,10 @@ fn mark_disconnected(status: &mut Status, troubles: &[ClusterTroubles]) {
     }
 }
 
-fn json(status: &Status, has_fast_hashes: bool) -> Value {
+fn json(status: &Status, troubles: &[ClusterTroubles], has_fast_hashes: bool) -> Value {
+    let troubles = each(troubles).map(|(cluster, Trouble { severity, text, cause, .. })| {
+        json!({ "cluster": cluster, "severity": severity, "text": text, "cause": cause })
+    });
     let mut described = json!({
         "running": true,
         "home": status.home,
@@ -90,6 +116,7 @@ fn json(status: &Status, has_fast_hashes: bool) -> Value {
         "aws_endpoint": aws_endpoint(status),
         "insecure_fast_password_hashes": has_fast_hashes,
         "clusters": status.clusters.iter().map(cluster).collect::<Vec<_>>(),
+        "troubles": troubles.collect::<Vec<_>>(),
         "unserved": status.unserved.iter().map(unserved).collect::<Vec<_>>(),
     });
     if let Some(etcd) = &status.etcd {

@@ -4,6 +4,7 @@ mod backups;
 mod clusters;
 mod concurrency;
 mod machines;
+mod recovery;
 mod restarts;
 mod service;
 mod sharing;

@@ -19,7 +19,7 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 /// Describes the daemon and its clusters.
 pub(super) fn describe(status: &Status, troubles: &[ClusterTroubles], has_fast_hashes: bool) -> Text {
     let troubled: Vec<_> = troubles.iter().filter(|cluster| !cluster.troubles.is_empty()).collect();
-    let mut text = verdict(status, troubled.len());
+    let mut text = verdict(status, &troubled);
     if !troubled.is_empty() {
         let rows = troubled
             .iter()
@@ -55,14 +55,18 @@ pub(super) fn describe(status: &Status, troubles: &[ClusterTroubles], has_fast_h
 }
 
 /// Returns the first line.
-fn verdict(status: &Status, troubled: usize) -> Text {
+fn verdict(status: &Status, troubled: &[&ClusterTroubles]) -> Text {
     let (text, all) = (Text::new(), status.clusters.len() + status.unserved.len());
     let nodes = status.clusters.iter().map(|cluster| cluster.nodes.len()).sum();
+    let has_own = troubled.iter().any(|troubled| troubled.is_of_daemon());
+    let (troubled, also) =
+        (troubled.len() - usize::from(has_own), if has_own { "the daemon and in " } else { "" });
     match (all, troubled) {
+        (_, 0) if has_own => text.warn("Trouble in the daemon."),
         (0, _) => text.say("The daemon runs, but it has no cluster. Create one with `strongroom up`."),
         (_, 0) => text.say(format!("No trouble: {} with {}.", count(all, "cluster"), count(nodes, "node"))),
-        (1, _) => text.warn("Trouble in the only cluster."),
-        _ => text.warn(format!("Trouble in {troubled} of {all} clusters.")),
+        (1, _) => text.warn(format!("Trouble in {also}the only cluster.")),
+        _ => text.warn(format!("Trouble in {also}{troubled} of {all} clusters.")),
     }
 }
 

@@ -1,19 +1,22 @@
 //! The members of requests and responses, as records have them.
 
+use std::time::Duration;
+
 use serde_json::{Map, Value, json};
-use strongroom_aws::{Member, Shape};
 use strongroom_model::DateTime;
 
-use crate::encryption::SYMMETRIC;
+use crate::{Member, Shape};
 
 /// What isn't in records although it's no secret.
 const LEFT_OUT: &[&str] = &["GrantToken", "GrantTokens", "TrustAnchorCertificate"];
 /// The dates in responses.
 const DATES: &[&str] = &["CreationDate", "DeletionDate", "ValidTo"];
+/// The end of the year 9999.
+const LAST_SECOND: u64 = 253_402_300_799;
 const MONTHS: &[&str] = &["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 
 /// Returns the members of a request that a record has: neither bytes nor secrets.
-pub(crate) fn parameters(members: &[Member], input: &Value) -> Value {
+pub fn parameters(members: &[Member], input: &Value) -> Value {
     let mut parameters = Map::new();
     for member in members.iter().filter(|member| !LEFT_OUT.contains(&member.name)) {
         if let Some(value) = input.get(member.name).and_then(|value| public(&member.shape, value)) {
@@ -35,44 +38,6 @@ fn public(shape: &Shape, value: &Value) -> Option<Value> {
     }
 }
 
-/// Adds what KMS assumes for absent members of a request, as far as AWS's records have it.
-pub(super) fn with_defaults(operation: &str, request: Value) -> Value {
-    let Value::Object(mut request) = request else { return request };
-    let defaults = match operation {
-        "CreateKey" => {
-            let spec = request.get("keySpec").or_else(|| request.get("customerMasterKeySpec"));
-            let spec = spec.cloned().unwrap_or_else(|| SYMMETRIC.into());
-            // Requests for other keys must have it.
-            let usage = (spec == SYMMETRIC).then_some("ENCRYPT_DECRYPT");
-            json!({
-                "bypassPolicyLockoutSafetyCheck": false,
-                "customerMasterKeySpec": spec,
-                "description": "",
-                "keySpec": spec,
-                "keyUsage": usage,
-                "multiRegion": false,
-                "origin": "AWS_KMS",
-                "tags": [],
-            })
-        }
-        "Decrypt" | "Encrypt" => json!({"encryptionAlgorithm": SYMMETRIC}),
-        "GetKeyPolicy" => json!({"policyName": "default"}),
-        "PutKeyPolicy" => json!({"bypassPolicyLockoutSafetyCheck": false, "policyName": "default"}),
-        "ReEncrypt" => {
-            json!({"destinationEncryptionAlgorithm": SYMMETRIC, "sourceEncryptionAlgorithm": SYMMETRIC})
-        }
-        "ReplicateKey" => json!({"bypassPolicyLockoutSafetyCheck": false, "description": ""}),
-        "Sign" | "Verify" => json!({"messageType": "RAW"}),
-        _ => json!({}),
-    };
-    if let Value::Object(defaults) = defaults {
-        for (name, value) in defaults.into_iter().filter(|(_, value)| !value.is_null()) {
-            request.entry(name).or_insert(value);
-        }
-    }
-    Value::Object(request)
-}
-
 /// Returns a response in the form of records.
 pub(super) fn recorded(response: &Value) -> Value {
     match response {
@@ -92,9 +57,9 @@ pub(super) fn recorded(response: &Value) -> Value {
 /// Returns a date in the form of records, such as `Nov 18, 2020, 1:29:18 AM`.
 fn date(seconds: &Value) -> Value {
     let Some(seconds) = seconds.as_f64() else { return seconds.clone() };
-    let millis = crate::values::read_time(seconds).millis();
-    let DateTime { year, month, day, hour, minute, second } =
-        DateTime::from_unix(u64::try_from(millis / 1000).unwrap_or_default());
+    let DateTime { year, month, day, hour, minute, second } = DateTime::from_unix(
+        Duration::try_from_secs_f64(seconds).unwrap_or_default().as_secs().min(LAST_SECOND),
+    );
     let month = MONTHS.get(usize::from(month) - 1).copied().unwrap_or_default();
     let (half, hour) = (if hour < 12 { "AM" } else { "PM" }, (hour + 11) % 12 + 1);
     format!("{month} {day}, {year}, {hour}:{minute:02}:{second:02} {half}").into()

@@ -1,0 +1,75 @@
+//! Tests of wrong clocks, and of records that don't match the clusters.
+
+use strongroom_aws::HostedService;
+use strongroom_model::BackupReason;
+
+use super::super::{DataPlane as _, inventory};
+use super::*;
+
+#[test]
+fn clock_that_is_years_ahead_leaves_nothing_behind() {
+    let world = World::slow();
+    let id = world.active(&ann());
+    for _ in 0..2 {
+        world.plane.back_up(id.as_str(), BackupReason::NodeAdded).unwrap();
+    }
+    world.wait();
+    let backup_id = world.backups(&ann())[0].backup_id.clone();
+    world.manager.delete_backup(&ann(), DeleteBackupInput { backup_id }).unwrap();
+    let before = world.backups(&ann());
+
+    world.clock.jump(1826 * DAY);
+    assert_eq!(world.backups(&ann()), before);
+    let new = world.create(&ann()).cluster_id;
+    world.clock.jump(0);
+    world.wait();
+    assert_eq!(world.backups(&ann()), before);
+    assert_eq!(world.cluster(&ann(), &new).state, ClusterState::Uninitialized);
+    world.clock.pass(400 * DAY);
+    assert_eq!(world.backups(&ann())[0].backup_state, BackupState::PendingDeletion);
+}
+
+#[test]
+fn unserved_cluster_is_neither_restored_nor_forgotten() {
+    let world = World::new();
+    let id = world.active(&ann());
+    world.plane.put(id.as_str(), "after the backup");
+    let first = world.cluster(&ann(), &id).hsms[0].hsm_id.clone();
+    world.plane.set_unserved(true);
+    world.add_hsm(&ann(), &id).unwrap();
+    world.drop_hsm(&ann(), &id, &first).unwrap();
+    world.wait();
+    let troubles = world.manager.troubles();
+    assert_eq!(troubles.iter().filter(|trouble| trouble.cause.contains("can't serve")).count(), 2);
+    world.plane.set_unserved(false);
+    world.wait();
+    assert_eq!(world.cluster(&ann(), &id).hsms.len(), 1);
+    assert_eq!(world.plane.words(id.as_str()).unwrap(), ["after the backup"]);
+}
+
+#[test]
+fn lost_records_end_no_cluster_and_delete_no_only_copy() {
+    let mut world = World::new();
+    let id = world.active(&ann());
+    let backup_id = world.backups(&ann())[0].backup_id.clone();
+    world.clone_of(&ann(), backup_id.as_str()).unwrap();
+    world.manager.delete_backup(&ann(), DeleteBackupInput { backup_id }).unwrap();
+    let images = world.plane.images();
+    let counted = |world: &World| inventory(&world.manager.snapshot().unwrap().records);
+    assert_eq!(counted(&world), [("clusters", 2)]);
+    world.store = Arc::new(MemoryStore::new());
+    world.restart();
+    world.wait();
+    assert_eq!(counted(&world), [("clusters", 0)]);
+    assert_eq!(world.plane.images(), images);
+    assert!(world.plane.nodes(id.as_str()).is_some());
+}
+
+#[test]
+fn record_without_its_cluster_is_a_trouble() {
+    let world = World::new();
+    let id = world.active(&ann());
+    assert_eq!(world.manager.troubles(), []);
+    world.plane.close(id.as_str(), false).unwrap();
+    assert!(world.manager.troubles()[0].text.ends_with("is missing"));
+}

@@ -176,7 +176,7 @@ pub(crate) enum Command {
     /// Manage quorum approvals (M of N)
     #[command(subcommand, after_help = quorum::HELP)]
     Quorum(QuorumCommand),
-    /// Initialize and activate a cluster; manage its certificates
+    /// Activate or delete a cluster; manage its certificates
     #[command(subcommand, after_help = cluster::HELP)]
     Cluster(ClusterCommand),
     /// Write the client configuration: addresses and certificates

@@ -37,7 +37,7 @@ pub(crate) struct NewCluster {
     /// Crypto user to create; - reads the password from standard input
     #[arg(long = "crypto-user", value_name = "NAME:PASSWORD", value_parser = parse::<CryptoUser>, conflicts_with_all = ["uninitialized", "own_ca"])]
     pub(crate) crypto_users: Vec<CryptoUser>,
-    /// If `user reset-password` works [default: only under standard]
+    /// Allow or forbid `user reset-password` [default: allow only under standard]
     #[arg(long, value_name = "allow|forbid", hide_possible_values = true)]
     #[arg(value_parser = PossibleValuesParser::new(["allow", "forbid"]).map(|word| word == "allow"))]
     pub(crate) password_reset: Option<bool>,

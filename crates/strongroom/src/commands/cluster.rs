@@ -1,6 +1,7 @@
 //! `strongroom cluster ...`.
 
 use serde_json::{Value, json};
+use strongroom_client::Config;
 use strongroom_daemon_control::{BackupInfo, ClusterStatus, ControlRequest, Renewal, Status, call};
 use strongroom_daemon_home::Home;
 use strongroom_explore::report::count;
@@ -76,12 +77,18 @@ fn delete(home: &Home, name: &str, is_confirmed: bool) -> Result<Output, CliErro
     }
     let request = ControlRequest::DeleteCluster { cluster: name.to_owned() };
     let BackupInfo { id, .. } = call(home, request).map_err(refused(ErrorCode::Cluster))?;
+    let config = Config::from_file(&home.client_config());
+    let is_first =
+        config.is_ok_and(|config| matches!(&config.clusters[..], [first, _, ..] if first.name == name));
     let (nodes, home) = (cluster.nodes.len(), quoted(&status.home));
     let restore = format!("strongroom backup restore --id {id} --name {name} --nodes {nodes} --home {home}");
-    Ok(say(format!("Deleted cluster {name}. This brings it back:"))
+    let mut text = say(format!("Deleted cluster {name}. This brings it back:"))
         .copyable(format!("  {restore}"))
-        .say(format!("The backup expires as others do, unless you run `strongroom backup keep --id {id}`."))
-        .with(json!({"cluster": name, "backup": id, "restore": restore})))
+        .say(format!("The backup expires as others do, unless you run `strongroom backup keep --id {id}`."));
+    if is_first {
+        text = text.warn("It keeps slot 0, so commands still need --cluster for the other clusters.");
+    }
+    Ok(text.with(json!({"cluster": name, "backup": id, "restore": restore})))
 }
 
 fn hsm_info(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, CliError> {

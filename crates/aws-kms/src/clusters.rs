@@ -39,7 +39,7 @@ pub struct CustomerCluster {
 }
 
 impl CustomerCluster {
-    /// Returns the key in its certificate. Clusters from backups of one cluster share it, also after a renewal.
+    /// Returns the key in its certificate. Clones share it, also after a renewal.
     pub(crate) fn public_key(&self) -> Option<Vec<u8>> {
         Certificate::from_pem(self.certificate.as_ref()?).ok()?.public_key_info().ok()
     }

@@ -159,8 +159,8 @@ impl AuthorityRecord {
 }
 
 impl CertificateRecord {
-    /// Returns its entry for a CRL, if it's revoked. Clients may ignore a revocation with a date in the future,
-    /// which a wrong clock leaves.
+    /// Returns its entry for a CRL, if it's revoked. Clients may ignore a revocation with a date in the
+    /// future, which a wrong clock leaves.
     pub(crate) fn revoked(&self, now: Timestamp) -> Option<Revoked> {
         let Revocation { time, reason, .. } = self.revocation?;
         Some(Revoked { serial: self.serial, time: time.min(now).whole_seconds(), reason })

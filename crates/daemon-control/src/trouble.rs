@@ -91,8 +91,8 @@ impl Trouble {
         Self { cause: Some(cause.into()), ..self }
     }
 
-    /// Returns whether `status --check` fails for it. Containers use that as their health check, so it ignores
-    /// what tests inject and what any client can cause.
+    /// Returns whether `status --check` fails for it. Containers use that as their health check, so it
+    /// ignores what tests inject and what any client can cause.
     pub fn fails_check(&self) -> bool {
         self.severity == Severity::Bad && matches!(self.about, About::Daemon | About::Cluster)
     }

@@ -41,8 +41,8 @@ impl Retention {
         MAX_FILE.min(self.size() / 8)
     }
 
-    /// Makes the file the first of the older ones, and deletes those that leave no room for a new one. A crash
-    /// leaves only a gap in the numbers.
+    /// Makes the file the first of the older ones, and deletes those that leave no room for a new one.
+    /// A crash leaves only a gap in the numbers.
     pub(super) fn rotate(self, path: &Path) -> io::Result<()> {
         for number in numbers(path)?.into_iter().rev() {
             fs::rename(numbered(path, number), numbered(path, number + 1))?;

@@ -112,6 +112,31 @@ fn images_move_to_the_bucket_and_are_read_from_there() {
 }
 
 #[test]
+fn scheduled_image_in_the_bucket_restores_the_installation() {
+    let mut cluster = Cluster::builder().nodes(1).start();
+    let service = Service::start(&cluster.folder().join("service"), 0);
+    configure(&mut cluster, service.address, SECRET);
+    data(&mut cluster.strongroom(&["up", "--cluster", "second", "--nodes", "1"]));
+    cluster.stop();
+    let (home, keys) = (cluster.home(), cluster.folder().join("lost"));
+    let config = fs::read_to_string(home.join("config.toml")).unwrap();
+    fs::write(home.join("config.toml"), config.replace("every_hours = 0", "")).unwrap();
+    fs::remove_dir_all(home.join("backups")).unwrap();
+    service.images().iter().for_each(|image| fs::remove_file(image).unwrap());
+    cluster.start_again();
+    wait_until("both scheduled images in the bucket", PATIENCE, || service.images().len() == 2);
+    let id = data(&mut cluster.strongroom(&["backup", "list"]))["backups"][0]["id"].take();
+    let image = service.images().into_iter().find(|path| path.file_stem().unwrap().to_str() == id.as_str());
+
+    cluster.stop();
+    fs::rename(&home, &keys).unwrap();
+    let mut restore = cluster.strongroom(&["backup", "restore"]);
+    let restored = data(restore.arg("--file").arg(image.unwrap()).arg("--keys").arg(keys));
+    data(&mut cluster.strongroom(&["down"]));
+    assert_eq!(restored["restored"], serde_json::json!(["cluster default", "cluster second"]));
+}
+
+#[test]
 fn unreachable_bucket_loses_no_backup() {
     let mut cluster = Cluster::builder().nodes(1).start();
     let port = free_port();

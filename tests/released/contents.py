@@ -16,7 +16,7 @@ USERS = {"default": ["app", "ann", "ben"], "strict": ["app"], "cloud": ["app"], 
 
 
 def main(home, earlier):
-    clusters = {one["name"]: one for one in run(home, "status")["clusters"]}
+    clusters = {one["name"]: one for one in run(home, "status")["clusters"] if not one["name"].startswith("aws-")}
     # First, since all that follows logs in.
     logs = {name: audit_logs(home, name, earlier.get("audit", {}).get(name, {})) for name in clusters}
     module = token_objects.Module(home)
@@ -26,6 +26,7 @@ def main(home, earlier):
         "clusters": {name: describe(home, module, status) for name, status in clusters.items()},
         "backups": backups(home),
         "aws": {region: aws_resources(home, region) for region in REGIONS},
+        "services": services(home),
     }
     json.dump(shorten(contents), sys.stdout, indent=1, sort_keys=True)
 
@@ -119,6 +120,18 @@ def aws_resources(home, region):
         "tags": {one: api.list_tags(ResourceId=one)["TagList"]
                  for one in [*(one["ClusterId"] for one in clusters), *(one["BackupId"] for one in found)]},
         "policies": {one["BackupId"]: api.get_resource_policy(ResourceArn=arn + one["BackupId"]).get("Policy") for one in found},
+    }
+    return json.loads(json.dumps(described, default=str))
+
+
+def services(home):
+    """The keys of KMS with a MAC of each, its aliases, and the authorities of Private CA."""
+    kms = aws(home, service="kms")
+    keys = [key["KeyId"] for key in kms.list_keys()["Keys"]]
+    described = {
+        "macs": {key: kms.generate_mac(KeyId=key, Message=b"letter", MacAlgorithm="HMAC_SHA_256")["Mac"].hex() for key in keys},
+        "aliases": [alias for alias in kms.list_aliases()["Aliases"] if "TargetKeyId" in alias],
+        "authorities": aws(home, service="acm-pca").list_certificate_authorities()["CertificateAuthorities"],
     }
     return json.loads(json.dumps(described, default=str))
 

@@ -142,9 +142,9 @@ def until(what, check, seconds=60):
     return found
 
 
-def aws(home, region=REGIONS[0], account="111111111111"):
+def aws(home, region=REGIONS[0], account="111111111111", service="cloudhsmv2"):
     """A client of the daemon's AWS API."""
     return boto3.client(
-        "cloudhsmv2", endpoint_url=run(home, "status")["aws_endpoint"], region_name=region,
+        service, endpoint_url=run(home, "status")["aws_endpoint"], region_name=region,
         aws_access_key_id=account, aws_secret_access_key="unused", config=Config(retries={"total_max_attempts": 1}),
     )

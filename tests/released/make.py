@@ -63,6 +63,9 @@ def make(home):
         make_by_api(home, folder)
         fill_default(home, folder)
         make_backups(home)
+        fill_services(home)
+        run(home, "cluster", "rotate-masking-key", "--cluster", "clone")
+        run(home, "root-keys", "rotate")
         waiting = Conversation(home, "default", folder)
         waiting.login("admin", "admin")
         waiting.must(f"quorum token-sign generate --service user --token {folder}/pending.json")
@@ -163,6 +166,16 @@ def make_by_api(home, folder):
     gone = hsm.create_cluster(HsmType="hsm2m.medium", Mode="FIPS", SubnetIds=SUBNETS[:1])["Cluster"]["ClusterId"]
     hsm.delete_cluster(ClusterId=gone)
     hsm.delete_backup(BackupId=ids[1])
+
+
+def fill_services(home):
+    """A key of KMS with an alias, and an authority of Private CA."""
+    kms = aws(home, service="kms")
+    key = kms.create_key(KeySpec="HMAC_256", KeyUsage="GENERATE_VERIFY_MAC")["KeyMetadata"]["KeyId"]
+    kms.create_alias(AliasName="alias/letters", TargetKeyId=key)
+    configuration = {"KeyAlgorithm": "EC_prime256v1", "SigningAlgorithm": "SHA256WITHECDSA", "Subject": {"CommonName": "Root"}}
+    aws(home, service="acm-pca").create_certificate_authority(
+        CertificateAuthorityType="ROOT", CertificateAuthorityConfiguration=configuration)
 
 
 def make_backups(home):

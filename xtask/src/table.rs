@@ -225,6 +225,21 @@ pub(crate) const TABLE: &[Group] = &[
         paths: &["crates/daemon-backups/src/", "crates/strongroom/src/commands/backup", "tests/released/"],
     },
     Group {
+        subject: "recovery", level: Level::Default,
+        tests: &["recovery"],
+        needs: &[BASICS, ETCD, Python],
+        paths: &[
+            "crates/daemon-backups/src/", "crates/strongroom/src/commands/backup",
+            "crates/strongroom/src/commands/root_keys.rs", "docs/backups.md", "docs/storage.md",
+        ],
+    },
+    Group {
+        subject: "recovery", level: Level::Larger("every kind of damage to every kind of file, and a crash at every step"),
+        tests: &["recovery::damage", "recovery::crashes"],
+        needs: &[],
+        paths: &[],
+    },
+    Group {
         subject: "failover", level: Level::Default,
         tests: &["cluster::durability", "cluster::failover", "cluster::restart"],
         needs: &[BASICS],
@@ -462,10 +477,16 @@ pub(crate) const QUIET: &[&str] = &[
 ];
 
 /// Long tests. They start first, so that no core waits for them at the end.
-pub(crate) const FIRST: &[&str] = &["jce", "explore", "packages", "strongroom-cluster simulator"];
+pub(crate) const FIRST: &[&str] =
+    &["jce", "explore", "recovery::crashes", "recovery::damage", "packages", "strongroom-cluster simulator"];
 
 /// Tests that may take an hour. Any other may take ten minutes.
-pub(crate) const VERY_LONG: &[&str] = &["explore::whole_catalog", "aws::private_ca::clients::terraform"];
+pub(crate) const VERY_LONG: &[&str] = &[
+    "explore::whole_catalog",
+    "aws::private_ca::clients::terraform",
+    "recovery::crashes",
+    "recovery::damage",
+];
 
 /// Returns whether a pattern names a test. Only one with `::` may end within a word, so that `strongroom`
 /// isn't `strongroom-node`.

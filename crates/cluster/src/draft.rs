@@ -3,7 +3,9 @@
 use std::collections::HashMap;
 
 use strongroom_model::{Blob, Error, NodeId, ReturnCode};
-use strongroom_node::state::{Change, CommitConstraint, Expect, KeyRing, Record, RecordKey, Revision, Write};
+use strongroom_node::state::{
+    Change, CommitConstraint, Expect, MaskingKeySet, Record, RecordKey, Revision, Write,
+};
 use strongroom_store::{MAX_COMMIT, MAX_VALUE, StoreError};
 
 use crate::keys;
@@ -94,7 +96,7 @@ impl Draft {
     }
 
     /// Seals key material under the current masking key, where a node has used a former one.
-    pub(crate) fn remask(&mut self, ring: &KeyRing) {
+    pub(crate) fn remask(&mut self, ring: &MaskingKeySet) {
         for write in &mut self.writes {
             if let Some(Write { record: Some(record), .. }) = &mut write.node
                 && ring.remask(record)

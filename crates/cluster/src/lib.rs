@@ -48,7 +48,8 @@ mod tests;
 mod transport;
 
 pub use backup::{
-    Backup, BackupRoots, Header as BackupHeader, MAX_IMAGE, RestoreOptions, Summary as BackupSummary,
+    Backup, BackupRoots, Header as BackupHeader, Image, MAX_IMAGE, RestoreOptions, SealedImage,
+    Summary as BackupSummary,
 };
 pub use certificates::{
     Authority, AuthorityKind, Certificates, HardwareRoots, Issue, RENEWAL_PERIOD, Renewal, TlsIdentity,

@@ -13,7 +13,7 @@ use std::mem::{replace, take};
 use strongroom_crypto::seal::SealingKey;
 use strongroom_formats::v2::FormerKey;
 use strongroom_model::limits::TICKET_SECONDS;
-use strongroom_node::state::{KeyRing, LoginId, Revision};
+use strongroom_node::state::{LoginId, MaskingKeySet, Revision};
 
 use crate::meta::{Meta, OpenMeta};
 use crate::resealing::Resealed;
@@ -76,7 +76,7 @@ impl Cluster {
                 return Err(ClusterError::Refused("another machine has replaced it meanwhile".to_owned()));
             }
             for FormerKey { key, replaced } in take(&mut meta.former.masking) {
-                let key = KeyRing::ticket_key(&SealingKey::from_bytes(key)?).to_bytes();
+                let key = MaskingKeySet::ticket_key(&SealingKey::from_bytes(key)?).to_bytes();
                 meta.former.tickets.push(FormerKey { key, replaced });
             }
             self.with_logins(meta, open_meta, version)

@@ -54,6 +54,16 @@ impl ChainKey {
         Self(root.derive("audit log").to_bytes())
     }
 
+    /// Reads the result of [`Self::into_bytes`].
+    pub const fn from_bytes(bytes: Blob) -> Self {
+        Self(bytes)
+    }
+
+    /// Returns the key, for a command of the daemon's owner.
+    pub fn into_bytes(self) -> Blob {
+        self.0
+    }
+
     /// Returns the line of a record, without its end.
     pub(super) fn seal(&self, description: &Description, position: &RecordPosition<'_>) -> Vec<u8> {
         self.close(RECORD, |line| description.write_record(position, line))

@@ -18,10 +18,7 @@ mod sink;
 mod verify;
 mod verify_error;
 
-use std::fs;
-
-use strongroom_crypto::seal::SealingKey;
-use strongroom_model::{Blob, limits};
+use strongroom_model::limits;
 
 pub use chain::ChainKey;
 pub use files::{LogFile, Stream, Tail, clusters, nodes, size, streams};
@@ -29,8 +26,6 @@ pub use logs::{LogProblem, Logs};
 pub use record::{Record, stored};
 pub use strongroom_node::audit::OwnerAction;
 pub use verify::{Anchor, Finding, Report, verify, verify_export};
-
-use strongroom_daemon_home::{Home, HomeError, KeyFileError};
 
 /// The size at which a new file begins, in bytes. The last group of records can exceed it.
 pub const MAX_FILE: u64 = 4 * 1024 * 1024;
@@ -42,19 +37,6 @@ pub const MAX_FILES: u32 = 1 << 20;
 pub const MAX_GROUP: usize = 16;
 /// The greatest number of events in memory while the log can't be written. Further ones are only counted.
 pub const MAX_PENDING: usize = limits::MAX_CONNECTIONS;
-
-/// Reads the root key, and derives the key of the audit logs. Works with and without a running daemon.
-///
-/// # Errors
-///
-/// [`HomeError::RootKey`] if the file can't be read or isn't a key.
-pub fn key(home: &Home) -> Result<ChainKey, HomeError> {
-    let path = home.root_key();
-    let problem = |problem| HomeError::RootKey { path: path.clone(), problem };
-    let bytes = fs::read(&path).map(Blob::from).map_err(|error| problem(KeyFileError::Unreadable(error)))?;
-    let root = SealingKey::from_bytes(bytes).map_err(|error| problem(KeyFileError::NoKey(error)))?;
-    Ok(ChainKey::of(&root))
-}
 
 #[cfg(test)]
 mod tests;

@@ -159,12 +159,28 @@ impl Catalogue {
         })
     }
 
-    pub(super) fn undelete(&self, id: &str) -> Result<BackupInfo, BackupError> {
+    /// Schedules the deletion of an expired backup, unless a user or another machine has just changed it.
+    pub(super) fn expire(&self, id: &str, at: u64) -> Result<BackupInfo, BackupError> {
+        self.modify(id, |info| match info.state {
+            BackupState::Ready if !info.never_expires => {
+                Ok(BackupInfo { state: BackupState::PendingDeletion, delete_at: Some(at), ..info })
+            }
+            _ => Ok(info),
+        })
+    }
+
+    /// Cancels a deletion. `must_keep` decides whether the backup stops expiring.
+    pub(super) fn undelete(
+        &self,
+        id: &str,
+        must_keep: impl Fn(&BackupInfo) -> bool,
+    ) -> Result<BackupInfo, BackupError> {
         self.modify(id, |info| {
             if info.state == BackupState::Ready {
                 return Err(BackupError::NotBeingDeleted { id: info.id });
             }
-            Ok(BackupInfo { state: BackupState::Ready, delete_at: None, ..info })
+            let never_expires = info.never_expires || must_keep(&info);
+            Ok(BackupInfo { state: BackupState::Ready, delete_at: None, never_expires, ..info })
         })
     }
 

@@ -71,6 +71,11 @@ impl Entry {
         }
         Ok(entry.info)
     }
+
+    /// Returns the entry of a backup as one line.
+    pub(super) fn encode(info: &BackupInfo) -> Vec<u8> {
+        serde_json::to_vec(&Self::from(info)).expect("the keys of all maps in it are text")
+    }
 }
 
 impl From<&BackupInfo> for Entry {
@@ -140,11 +145,16 @@ mod tests {
     /// The same in format 2.
     const SECOND: &str = r#"{"format":2,"id":"backup-2ps67vsjsyopbtfx","state":"PENDING_DELETION","cluster":"cloud","serial":"714c4dcd66f8483b","created":1797852881,"millis":878,"reason":"node-removed","never_expires":true,"delete_at":1798457687,"source":"backup-ijuqyvf4tstfhywk","bytes":2719,"users":3,"objects":2,"number":7,"variant":{"hsm":"Hsm1","mode":"NonFips","quirks":["vendor-templates","missing-functions","vendor-sizes","data-limits","oaep-same-hash","derived-is-local","certificate-storage","unique-ids","drawn-iv","one-part"]},"origin":{"account":"111111111111","region":"eu-west-1","source_region":"us-east-1","source_cluster":"cluster-nfuhuxdxnt7","copied":5,"seed_of":"cluster-aaaaaaaaaaa"}}"#;
 
+    /// The entry of a single cluster's backup has the same members in format 3.
+    fn newest(entry: &str) -> String {
+        entry.replace("\"format\":2", "\"format\":3")
+    }
+
     #[test]
     fn entries_of_both_formats_are_read_and_the_newest_is_written() {
         let first = Entry::read(FIRST.as_bytes()).unwrap();
         assert_eq!(Entry::read(SECOND.as_bytes()).unwrap(), first);
-        assert_eq!(serde_json::to_string(&Entry::from(&first)).unwrap(), SECOND);
+        assert_eq!(serde_json::to_string(&Entry::from(&first)).unwrap(), newest(SECOND));
         let later = SECOND.replace("\"format\":2", "\"format\":4000");
         assert!(matches!(Entry::read(later.as_bytes()), Err(EntryError::LaterFormat(4000))));
     }
@@ -160,7 +170,7 @@ mod tests {
         {
             let text = SECOND.replace(from, to);
             let info = Entry::read(text.as_bytes()).unwrap();
-            assert_eq!(serde_json::to_string(&Entry::from(&info)).unwrap(), text);
+            assert_eq!(serde_json::to_string(&Entry::from(&info)).unwrap(), newest(&text));
         }
     }
 

@@ -39,6 +39,20 @@ pub enum BackupError {
         /// The cause.
         error: Box<Self>,
     },
+    /// A root key of the daemon isn't the one that users have stored.
+    #[error(
+        "root.key or maker.key has changed, so your copies wouldn't open a new backup: see `strongroom status`"
+    )]
+    ChangedKeys,
+    /// The keys that a user gave don't open the image.
+    #[error(
+        "the backup is refused: {0}. With --keys FOLDER, name the keys that the home directory had when it made the \
+         backup"
+    )]
+    WrongKeys(&'static str),
+    /// The records of the AWS APIs are closed already.
+    #[error("the daemon is stopping: start it again with `strongroom up`")]
+    Stopping,
     /// The image is missing.
     #[error(
         "{} isn't there; if it was moved to a bucket, name that in [backups.bucket] of the configuration",

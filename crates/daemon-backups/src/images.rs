@@ -9,7 +9,6 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-use rustix::fs::statvfs;
 use strongroom_cluster::MAX_IMAGE;
 use strongroom_daemon_home::files::{self, FileError};
 
@@ -63,8 +62,7 @@ impl Images {
     pub(super) fn read_here(&self, id: &str) -> Option<Vec<u8>> {
         let path = self.path(id);
         // Another machine sends the id.
-        let is_name = id.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
-        if is_name && path.exists() { read_image(&path).ok() } else { None }
+        if is_id(id) && path.exists() { read_image(&path).ok() } else { None }
     }
 
     /// Uses the images of other machines from now on.
@@ -101,15 +99,29 @@ impl Images {
         Ok(true)
     }
 
-    fn path(&self, id: &str) -> PathBuf {
+    /// Creates another file with an image. A hard link needs no space, so it works on a full disk.
+    pub(super) fn export(&self, id: &str, image: &[u8], to: &Path) -> Result<(), FileError> {
+        fs::hard_link(self.path(id), to).or_else(|_| files::write_new(to, image))
+    }
+
+    /// Returns whether images can be in a bucket.
+    pub(super) const fn has_bucket(&self) -> bool {
+        self.bucket.is_some()
+    }
+
+    pub(super) fn path(&self, id: &str) -> PathBuf {
         self.folder.join(id).with_extension("image")
     }
 }
 
+/// Returns whether a text from elsewhere can name a file in the folder.
+pub(super) fn is_id(id: &str) -> bool {
+    !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+}
+
 /// Refuses a file of this size that would leave too little to others.
 fn check_space(folder: &Path, size: usize) -> io::Result<()> {
-    let disk = statvfs(folder)?;
-    let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+    let free = files::free_space(folder)?;
     if free >= LEFT.saturating_add(size as u64) { Ok(()) } else { Err(io::ErrorKind::StorageFull.into()) }
 }
 
@@ -120,7 +132,9 @@ pub(super) fn read_image(path: &Path) -> Result<Vec<u8>, FileError> {
         if !file.metadata()?.is_file() {
             return Err(io::Error::other("it isn't a file"));
         }
-        let mut image = Vec::new();
+        let len = usize::try_from(file.metadata()?.len()).ok().filter(|len| *len <= MAX_IMAGE);
+        let mut image =
+            Vec::with_capacity(len.ok_or_else(|| io::Error::other("it's larger than any backup"))?);
         file.take(MAX_IMAGE as u64 + 1).read_to_end(&mut image)?;
         Ok(image)
     };
@@ -135,8 +149,7 @@ mod tests {
     fn image_leaves_reserved_disk_space() {
         let folder = tempfile::tempdir().unwrap();
         check_space(folder.path(), 1).unwrap();
-        let disk = statvfs(folder.path()).unwrap();
-        let all = disk.f_bavail * disk.f_frsize;
+        let all = files::free_space(folder.path()).unwrap();
         let refused = check_space(folder.path(), all as usize).unwrap_err();
         assert_eq!(refused.kind(), io::ErrorKind::StorageFull);
     }

@@ -2,7 +2,7 @@
 //!
 //! The images are in `backups/` in the home directory, or in a bucket (`images`). The home directory also
 //! has the properties of each backup (`Catalogue`). Several machines share a list in etcd
-//! (`shared_list`). [`strongroom_cluster::Backup`] reads and writes the images.
+//! (`shared_list`). [`strongroom_cluster::Image`] reads and writes the images.
 
 #![forbid(unsafe_code)]
 
@@ -10,47 +10,48 @@ mod bucket;
 mod catalogue;
 mod entry;
 mod error;
+mod health;
 mod images;
 mod local_list;
+mod making;
 mod policy;
+mod reading;
 mod shared_list;
-
-/// Derives the two keys that encrypt all images.
-fn backup_roots(keys: &RootKeys) -> BackupRoots {
-    BackupRoots::new(&keys.maker.to_bytes(), &keys.root.derive("backup service root").to_bytes())
-}
 
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
-use strongroom_cluster::{Backup, BackupRoots, Cluster, ClusterError, SystemClock};
-use strongroom_daemon_control::{
-    BackupInfo, BackupOrigin, BackupReason, BackupSource, BackupState, VerifiedBackup,
-};
-use strongroom_daemon_home::{Home, RootKeys, files};
-use strongroom_model::Profile;
+use strongroom_cluster::{Cluster, SystemClock};
+use strongroom_daemon_control::{BackupInfo, BackupOrigin, BackupReason, BackupState};
+use strongroom_daemon_home::{Home, KeyRing};
 use strongroom_store::Store;
 
 use bucket::Bucket;
 use catalogue::Catalogue;
+use health::Check;
 
 pub use bucket::{BucketConfig, BucketError};
 pub use error::{BackupError, OpenError};
 pub use images::OtherImages;
+pub use making::RecordSource;
 pub use policy::{BackupPolicy, RetentionError};
+pub use reading::{OpenedImage, verify_file};
 
 /// How long an image that no other machine could send isn't requested again.
 const REQUEST_AGAIN: Duration = Duration::from_secs(60);
 
 /// The backups of a home directory.
 pub struct Backups {
-    roots: RwLock<BackupRoots>,
+    keys: RwLock<Arc<KeyRing>>,
+    records: OnceLock<Weak<dyn RecordSource>>,
+    /// The last check of each image, by the id of its backup.
+    checks: Mutex<BTreeMap<String, Check>>,
     catalogue: Catalogue,
     policy: BackupPolicy,
     /// The clusters whose backups the AWS API expires.
@@ -61,17 +62,33 @@ pub struct Backups {
 
 impl Backups {
     /// Opens the catalogue.
-    pub fn open(home: &Home, keys: &RootKeys, policy: BackupPolicy) -> Result<Self, OpenError> {
+    pub fn open(home: &Home, keys: &Arc<KeyRing>, policy: BackupPolicy) -> Result<Self, OpenError> {
         let bucket = policy.bucket.as_ref().map(Bucket::new).transpose()?;
         let catalogue = Catalogue::open(&home.backups(), bucket)?;
-        let roots = RwLock::new(backup_roots(keys));
-        Ok(Self { roots, catalogue, policy, left: Mutex::default(), next_request: Mutex::default() })
+        Ok(Self {
+            keys: RwLock::new(Arc::clone(keys)),
+            records: OnceLock::new(),
+            checks: Mutex::default(),
+            catalogue,
+            policy,
+            left: Mutex::default(),
+            next_request: Mutex::default(),
+        })
     }
 
-    /// Begins anew with other root keys, after the files were moved away.
-    pub fn switch_root_keys(&self, keys: &RootKeys) {
+    /// Uses other root keys from now on.
+    pub fn set_keys(&self, keys: &Arc<KeyRing>) {
+        *self.keys.write() = Arc::clone(keys);
+        self.checks.lock().clear();
+    }
+
+    /// Forgets all backups, after their files were moved away.
+    pub fn forget_all(&self) {
         self.catalogue.forget_all();
-        *self.roots.write() = backup_roots(keys);
+    }
+
+    fn keys(&self) -> Arc<KeyRing> {
+        Arc::clone(&self.keys.read())
     }
 
     /// Shares the backups with other machines from now on. `store` has the list.
@@ -97,7 +114,7 @@ impl Backups {
             |info: &BackupInfo| self.next_request.lock().get(&info.id).is_none_or(|next| now >= *next);
         let Some(info) = self.catalogue.without_image().into_iter().find(is_due) else { return };
         let copied = self.catalogue.image(&info.id).and_then(|image| {
-            Backup::read(&self.roots.read(), &image)?;
+            self.authenticate(&image)?;
             self.catalogue.add_copy(&info.id, &image)
         });
         match copied {
@@ -112,106 +129,25 @@ impl Backups {
         }
     }
 
-    /// Makes a backup of a cluster.
-    pub fn make(&self, cluster: &Cluster, reason: BackupReason) -> Result<BackupInfo, BackupError> {
-        let id = catalogue::new_id();
-        let now = SystemClock::since_epoch();
-        let image = cluster.back_up(&self.roots.read(), &id, now.as_secs())?;
-        // An image that can't be read again is none.
-        let made = Backup::read(&self.roots.read(), &image)?;
-        let summary = made.summary();
-        let info = BackupInfo {
-            id,
-            state: BackupState::Ready,
-            cluster: cluster.name().to_owned(),
-            serial: cluster.info().serial,
-            created: now.as_secs(),
-            millis: millis_of(now),
-            reason,
-            never_expires: false,
-            delete_at: None,
-            source: None,
-            bytes: image.len() as u64,
-            users: summary.users,
-            objects: summary.objects,
-            number: self.catalogue.next_number(),
-            cloudhsm_options: (cluster.info().profile == Profile::CloudHsm)
-                .then(|| cluster.info().cloudhsm_options),
-            origin: None,
-            parts: Default::default(),
-        };
-        self.catalogue.add(&info, &image)?;
-        tracing::info!(
-            "made {} of cluster {}: {} users, {} objects, {} bytes ({reason})",
-            info.id,
-            info.cluster,
-            info.users,
-            info.objects,
-            info.bytes
-        );
-        Ok(info)
-    }
-
     /// Returns the backups of all clusters or of one, the oldest first.
     pub fn list(&self, cluster: Option<&str>) -> Vec<BackupInfo> {
         let mut all = self.catalogue.list();
         all.retain(|info| cluster.is_none_or(|name| info.cluster == name));
-        all
-    }
-
-    /// Reads and verifies an image, with the root keys of this home directory or with others. Returns whether
-    /// it needed the others.
-    pub fn read_with(
-        &self,
-        source: &BackupSource,
-        others: Option<&RootKeys>,
-    ) -> Result<(Backup, bool), BackupError> {
-        let image = self.image(source)?;
-        let read = match (Backup::read(&self.roots.read(), &image), others) {
-            (Err(ClusterError::OtherBackupKeys), Some(others)) => {
-                Backup::read(&backup_roots(others), &image).map(|backup| (backup, true))
+        let checks = self.checks.lock();
+        for info in all.iter_mut().filter(|info| info.state == BackupState::Ready) {
+            if checks.get(&info.id).is_some_and(|check| check.damage.is_some()) {
+                info.state = BackupState::Damaged;
             }
-            (read, _) => read.map(|backup| (backup, false)),
-        };
-        Ok(read?)
-    }
-
-    fn image(&self, source: &BackupSource) -> Result<Vec<u8>, BackupError> {
-        match source {
-            BackupSource::Id(id) => self.catalogue.image(id),
-            BackupSource::File(path) => Ok(images::read_image(path)?),
         }
-    }
-
-    /// Reads and verifies an image.
-    fn read(&self, source: &BackupSource) -> Result<Backup, BackupError> {
-        self.read_with(source, None).map(|(backup, _)| backup)
-    }
-
-    /// Verifies an image, and returns its properties.
-    pub fn verify(
-        &self,
-        source: &BackupSource,
-        others: Option<&RootKeys>,
-    ) -> Result<VerifiedBackup, BackupError> {
-        let (backup, _) = self.read_with(source, others)?;
-        let (header, summary) = (backup.header(), backup.summary());
-        Ok(VerifiedBackup {
-            id: header.id.clone(),
-            serial: header.serial.clone(),
-            created: header.created,
-            users: summary.users,
-            objects: summary.objects,
-        })
+        all
     }
 
     /// Creates a copy that doesn't expire, or writes the image to a file.
     pub fn copy(&self, id: &str, to: Option<&Path>) -> Result<BackupInfo, BackupError> {
         let info = self.catalogue.ready(id)?;
-        let image = self.catalogue.image(id)?;
-        Backup::read(&self.roots.read(), &image)?;
+        let image = self.intact_image(id)?;
         if let Some(path) = to {
-            files::write_new(path, &image)?;
+            self.catalogue.images().export(id, &image, path)?;
             return Ok(info);
         }
         let now = SystemClock::since_epoch();
@@ -234,8 +170,7 @@ impl Backups {
     /// Creates a copy for an account and a region, or for a new cluster. It has the time of its source.
     pub fn copy_for(&self, id: &str, origin: BackupOrigin) -> Result<BackupInfo, BackupError> {
         let info = self.catalogue.ready(id)?;
-        let image = self.catalogue.image(id)?;
-        Backup::read(&self.roots.read(), &image)?;
+        let image = self.intact_image(id)?;
         let copy = BackupInfo {
             id: catalogue::new_id(),
             reason: BackupReason::Copied,
@@ -251,7 +186,7 @@ impl Backups {
 
     /// Returns the certificate of the cluster in a backup, as PEM.
     pub fn certificate_in(&self, id: &str) -> Result<Option<String>, BackupError> {
-        Ok(self.read(&BackupSource::Id(id.to_owned()))?.certificate())
+        Ok(self.read(id)?.clusters.first().and_then(|cluster| cluster.certificate()))
     }
 
     /// Stops expiring the backups of these clusters. Backups whose deletion is scheduled are still deleted.
@@ -271,7 +206,10 @@ impl Backups {
 
     /// Cancels the deletion of a backup.
     pub fn undelete(&self, id: &str) -> Result<BackupInfo, BackupError> {
-        self.catalogue.undelete(id)
+        let is_left = |info: &BackupInfo| self.left.lock().contains(&info.cluster);
+        let now = SystemClock::since_epoch().as_secs();
+        // An expired backup would be deleted again at once.
+        self.catalogue.undelete(id, |info| !is_left(info) && self.policy.is_past_retention(info, now))
     }
 
     /// Sets whether the retention policy ignores a backup.
@@ -287,7 +225,7 @@ impl Backups {
     /// Returns the reason for a backup of the cluster, if one is due.
     pub fn due(&self, cluster: &Cluster, now: u64) -> Option<BackupReason> {
         let info = cluster.info();
-        let all = self.catalogue.list();
+        let all = self.list(None);
         // One that somebody else looks after may have been there before, under another serial number.
         if self.left.lock().contains(&info.name) {
             let own: Vec<_> = all
@@ -298,6 +236,11 @@ impl Backups {
             return self.policy.due(&own, &info.serial, info.initialized, now);
         }
         self.policy.due(&all, &info.serial, info.initialized, now)
+    }
+
+    /// Returns whether a backup of the whole installation is due.
+    pub fn is_installation_due(&self, now: u64) -> bool {
+        self.policy.is_installation_due(&self.list(None), now)
     }
 
     /// Moves images to the bucket, the oldest first. Stops at the first error and returns it; the images that
@@ -311,13 +254,18 @@ impl Backups {
         Ok(())
     }
 
-    /// Deletes expired backups. The next call repeats failed deletions.
+    /// Schedules the deletion of expired backups, and deletes those whose time has come. The next call repeats
+    /// failed deletions. `now` must not follow jumps of the clock.
     pub fn sweep(&self, now: u64) -> Result<(), BackupError> {
-        let mut all = self.catalogue.list();
+        let mut all = self.list(None);
         let left = self.left.lock().clone();
         all.retain(|info| info.state == BackupState::PendingDeletion || !left.contains(&info.cluster));
         let expired = self.policy.expired(&all, now);
         for info in all.iter().filter(|info| expired.contains(&info.id)) {
+            if info.state != BackupState::PendingDeletion {
+                self.catalogue.expire(&info.id, now + policy::DELETION_WINDOW)?;
+                continue;
+            }
             let purged = self.catalogue.purge(info);
             if purged
                 .map_err(|error| BackupError::NotPurged { id: info.id.clone(), error: Box::new(error) })?

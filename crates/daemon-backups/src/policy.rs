@@ -57,15 +57,31 @@ impl BackupPolicy {
         if own().next().is_none() {
             return Some(BackupReason::Activated);
         }
-        // A backup from the future was made with a wrong clock, so it doesn't count as recent.
-        let is_recent = |info: &BackupInfo| now.abs_diff(info.created) < u64::from(self.every_hours) * 3600;
-        if own().any(is_recent) { None } else { Some(BackupReason::Scheduled) }
+        if own().any(|info| self.is_recent(info, now)) { None } else { Some(BackupReason::Scheduled) }
     }
 
-    /// Returns the backups that have expired. The last good one of a cluster never does.
+    pub(super) fn is_installation_due(&self, all: &[BackupInfo], now: u64) -> bool {
+        let mut whole = all.iter().filter(|info| info.parts.is_installation && info.source.is_none());
+        self.every_hours > 0 && !whole.any(|info| self.is_recent(info, now))
+    }
+
+    fn is_recent(&self, info: &BackupInfo, now: u64) -> bool {
+        // A backup from the future was made with a wrong clock, so it doesn't count as recent.
+        info.state != BackupState::Damaged && now.abs_diff(info.created) < u64::from(self.every_hours) * 3600
+    }
+
+    pub(super) fn is_past_retention(&self, info: &BackupInfo, now: u64) -> bool {
+        now.saturating_sub(info.created) >= u64::from(self.retention_days) * SECONDS_PER_DAY
+    }
+
+    /// Returns the backups that have expired. The last good one of a cluster never does, nor the last
+    /// complete one of the installation.
     pub(super) fn expired(&self, all: &[BackupInfo], now: u64) -> Vec<String> {
         let mut last: BTreeMap<&str, (u64, u64, &str)> = BTreeMap::new();
-        for info in all.iter().filter(|info| info.state == BackupState::Ready && info.source.is_none()) {
+        let good = || all.iter().filter(|info| info.state == BackupState::Ready && info.source.is_none());
+        let complete = good().filter(|info| info.parts.is_installation && info.parts.missing.is_empty());
+        let last_complete = complete.max_by_key(|info| info.number).map(|info| &info.id);
+        for info in good() {
             let newest = last.entry(&info.serial).or_default();
             *newest = (*newest).max((info.number, info.created, &info.id));
         }
@@ -74,8 +90,8 @@ impl BackupPolicy {
         let gone = |info: &&BackupInfo| match info.state {
             BackupState::PendingDeletion => info.delete_at.is_some_and(|at| now >= at),
             BackupState::Ready | BackupState::Damaged => {
-                let age = now.saturating_sub(info.created);
-                age >= u64::from(self.retention_days) * SECONDS_PER_DAY
+                self.is_past_retention(info, now)
+                    && last_complete != Some(&info.id)
                     && !info.never_expires
                     && info.source.is_none()
                     && !is_last(info)

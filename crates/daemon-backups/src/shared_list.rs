@@ -50,10 +50,7 @@ impl RecordSet for SharedList {
 
     fn encode(change: &Change) -> Write {
         let (id, value) = match change {
-            Change::Put(info) => (
-                &info.id,
-                serde_json::to_vec(&Entry::from(&**info)).expect("the keys of all maps in it are text"),
-            ),
+            Change::Put(info) => (&info.id, Entry::encode(info)),
             Change::Deleted(id) => (id, Vec::new()),
         };
         Write { key: id.as_bytes().to_vec(), value: Some(value) }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use strongroom_cluster::{Cluster, CreateOptions, SystemClock};
 use strongroom_crypto::password::HashCost;
 use strongroom_daemon_control::{BackupInfo, BackupReason, BackupState};
-use strongroom_daemon_home::{Home, RootKeys};
+use strongroom_daemon_home::{Home, KeyRing, KeySource};
 use strongroom_model::{Blob, Profile};
 use strongroom_store::MemoryStore;
 
@@ -97,7 +97,7 @@ fn a_copy_is_no_newer_than_its_source() {
     let dir = tempfile::tempdir().unwrap();
     let home = Home::new(dir.path().join("home"));
     home.prepare().unwrap();
-    let keys = RootKeys::load_or_make(&home).unwrap();
+    let keys = Arc::new(KeyRing::open(&home, &KeySource::Files).unwrap());
     let options = CreateOptions {
         name: "default".to_owned(),
         nodes: 1,
@@ -141,9 +141,9 @@ fn catalog_survives_restart() {
 
     assert!(matches!(again.delete(&first.id, 1), Err(BackupError::BeingDeleted { .. })));
     assert!(matches!(again.keep(&first.id, true), Err(BackupError::BeingDeleted { .. })));
-    assert!(matches!(again.undelete(&second.id), Err(BackupError::NotBeingDeleted { .. })));
+    assert!(matches!(again.undelete(&second.id, |_| false), Err(BackupError::NotBeingDeleted { .. })));
     assert!(matches!(again.delete("backup-none", 1), Err(BackupError::Unknown { .. })));
-    again.undelete(&first.id).unwrap();
+    again.undelete(&first.id, |_| false).unwrap();
     assert_eq!(again.ready(&first.id).unwrap(), first);
     assert!(again.purge(&first).unwrap());
     assert!(again.image(&first.id).is_err());
@@ -158,7 +158,7 @@ fn restored_backup_is_not_deleted() {
     let made = backup("mine", 1);
     catalogue.add(&made, b"image").unwrap();
     let deleted = catalogue.delete(&made.id, 2).unwrap();
-    catalogue.undelete(&made.id).unwrap();
+    catalogue.undelete(&made.id, |_| false).unwrap();
     assert!(!catalogue.purge(&deleted).unwrap());
     assert_eq!(catalogue.image(&made.id).unwrap(), b"image");
 }
@@ -170,4 +170,23 @@ fn ids_look_like_those_of_aws() {
     assert!((11..=16).contains(&letters.len()));
     assert!(letters.bytes().all(|byte| byte.is_ascii_lowercase() || (b'2'..=b'7').contains(&byte)));
     assert_ne!(new_id(), id);
+}
+
+#[test]
+fn retention_keeps_last_complete_installation_backup() {
+    let whole = |number, missing: &[&str], state| {
+        let mut info = BackupInfo { number, state, ..backup("mine", DAY) };
+        info.parts.is_installation = true;
+        info.parts.missing = missing.iter().map(ToString::to_string).collect();
+        info
+    };
+    let all = [
+        whole(1, &[], BackupState::Ready),
+        whole(2, &[], BackupState::Ready),
+        whole(3, &["the records of KMS"], BackupState::Ready),
+        whole(4, &[], BackupState::Damaged),
+    ];
+    let policy = BackupPolicy::default();
+    assert_eq!(policy.expired(&all, 900 * DAY), [all[0].id.clone(), all[3].id.clone()]);
+    assert!(!policy.is_installation_due(&all, DAY) && policy.is_installation_due(&all[3..], DAY));
 }

@@ -14,8 +14,8 @@ mod server;
 mod trouble;
 
 pub use backup::{
-    BackupCommand, BackupInfo, BackupOrigin, BackupReason, BackupSource, BackupState, KeyCopies, Restored,
-    UnservedCluster, VerifiedBackup,
+    BackupCommand, BackupInfo, BackupOrigin, BackupReason, BackupSource, BackupState, KeyCopies, Part,
+    Restored, RestoredParts, RotatedKeys, UnservedCluster, VerifiedBackup,
 };
 pub use client::{ControlError, call};
 pub use fault_plan::{

@@ -7,7 +7,10 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 use strongroom_model::{Blob, CloudHsmOptions, HsmType, NodeId, Profile, Role, UserName};
 
-use super::backup::{BackupCommand, BackupInfo, Restored, UnservedCluster, VerifiedBackup};
+use super::backup::{
+    BackupCommand, BackupInfo, KeyCopies, Part, Restored, RestoredParts, RotatedKeys, UnservedCluster,
+    VerifiedBackup,
+};
 use super::fault_plan::{FaultPlanCommand, FaultPlanStatus, MonitorStatus, ObjectSummary, RecordedCalls};
 use super::machines::{Invited, StoreSettings};
 use super::trouble::ClusterTroubles;
@@ -52,6 +55,15 @@ pub enum ControlRequest {
     AuditHeads,
     /// Manages backups: see [`BackupCommand`].
     Backup(BackupCommand),
+    /// Replaces the root keys by these, or by random ones: [`ControlResponse::RotatedKeys`].
+    RotateRootKeys(Option<KeyCopies>),
+    /// Serves a store in the home directory that doesn't match its commit marker: [`ControlResponse::Status`].
+    AcceptStore(Part),
+    /// Trusts the system's clock after a jump: [`ControlResponse::Status`].
+    ConfirmClock,
+    /// Returns the key that checks audit logs, because a command may have no access to the root keys:
+    /// [`ControlResponse::AuditKey`].
+    AuditKey,
     /// Returns a cluster's certificates: [`ControlResponse::Certificates`].
     Certificates {
         /// The cluster's name.
@@ -273,6 +285,12 @@ pub enum ControlResponse {
     Backups(Vec<BackupInfo>),
     /// The cluster that was created from a backup, and what it replaced.
     Restored(Restored),
+    /// The parts that were restored.
+    RestoredParts(RestoredParts),
+    /// The root keys were replaced.
+    RotatedKeys(RotatedKeys),
+    /// The key that checks audit logs.
+    AuditKey(Blob),
     /// The content of an image that is intact.
     Verified(VerifiedBackup),
     /// A cluster's certificates.

@@ -1,10 +1,11 @@
 //! The types that [`call`](crate::call) can return.
 
-use strongroom_model::NodeId;
+use strongroom_model::{Blob, NodeId};
 
 use super::{
     AuditHead, BackupInfo, ClusterCertificates, ClusterStatus, ClusterTroubles, ControlResponse,
-    FaultPlanStatus, Invited, MonitorStatus, ObjectSummary, RecordedCalls, Restored, Status, VerifiedBackup,
+    FaultPlanStatus, Invited, MonitorStatus, ObjectSummary, RecordedCalls, Restored, RestoredParts,
+    RotatedKeys, Status, VerifiedBackup,
 };
 
 /// The content of one kind of [`ControlResponse`].
@@ -32,6 +33,9 @@ from_response! {
     BackupInfo: Backup(backup) => backup,
     Vec<BackupInfo>: Backups(backups) => backups,
     Restored: Restored(restored) => restored,
+    RestoredParts: RestoredParts(restored) => restored,
+    RotatedKeys: RotatedKeys(rotated) => rotated,
+    Blob: AuditKey(key) => key,
     VerifiedBackup: Verified(verified) => verified,
     ClusterCertificates: Certificates(certificates) => certificates,
     FaultPlanStatus: FaultPlan(status) => status,

@@ -4,6 +4,7 @@ use std::error::Error;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use super::key_source::KeyCommandError;
 use super::root_keys::KeyFileError;
 
 /// Why a home directory, or a file or socket in it, can't be used. Each message says what failed, why, and
@@ -79,6 +80,16 @@ pub enum HomeError {
         path: PathBuf,
         /// The error, and what to do.
         problem: KeyFileError,
+    },
+    /// The command that prints the root keys has failed.
+    #[error(
+        "the command for the root keys, {program}, {problem}: check `root_keys.command` in the configuration. Nothing was changed"
+    )]
+    KeyCommand {
+        /// The program. Its arguments aren't shown, because they can be secret.
+        program: String,
+        /// The cause.
+        problem: KeyCommandError,
     },
     /// The operating system returned an error.
     #[error("cannot {action} {}: {error}{}", path.display(), remedy(error))]

@@ -84,6 +84,18 @@ pub fn remove(path: &Path) -> io::Result<()> {
     }
 }
 
+/// Renames a file or directory so that the change survives a power failure.
+pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
+    fs::rename(from, to)?;
+    sync_folder(to).and_then(|()| sync_folder(from))
+}
+
+/// Returns the bytes that are free on the file system of a path.
+pub fn free_space(path: &Path) -> io::Result<u64> {
+    let disk = rustix::fs::statvfs(path)?;
+    Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
+}
+
 fn sync_folder(path: &Path) -> io::Result<()> {
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     File::open(folder)?.sync_all()

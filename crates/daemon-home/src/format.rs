@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 use strongroom_formats::{HOME, READABLE_SINCE};
 
+use crate::key_ring_file::KeyRingFile;
 use crate::{Home, HomeError, files};
 
 /// The content of `format.json`. Later versions may add members, but keep these.
@@ -19,7 +20,9 @@ struct FormatFile {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("it doesn't say which format the home directory has ({0}): restore a copy of it")]
+#[error(
+    "it doesn't say which format the home directory has ({0}): delete the file, unless a later version of Strongroom has used the directory"
+)]
 struct DamagedFormat(serde_json::Error);
 
 impl Home {
@@ -61,8 +64,12 @@ impl Home {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(1),
             Err(error) => return Err(HomeError::io("read", &path, error)),
         };
-        let found: FormatFile =
-            serde_json::from_slice(&text).map_err(|error| HomeError::damaged(&path, DamagedFormat(error)))?;
+        let found: FormatFile = match serde_json::from_slice(&text) {
+            Ok(found) => found,
+            // The key ring names the format, too. The next start writes this file again.
+            Err(_) if KeyRingFile::read(self).is_some_and(|ring| ring.format <= HOME) => return Ok(1),
+            Err(error) => return Err(HomeError::damaged(&path, DamagedFormat(error))),
+        };
         if found.format > HOME {
             let FormatFile { format, readable_since } = found;
             return Err(HomeError::LaterFormat { home: self.path().to_owned(), format, readable_since });

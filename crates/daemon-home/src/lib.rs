@@ -5,6 +5,9 @@
 mod error;
 pub mod files;
 mod format;
+mod key_ring;
+mod key_ring_file;
+mod key_source;
 mod lock;
 mod root_keys;
 mod socket_file;
@@ -14,10 +17,13 @@ use std::io::ErrorKind;
 use std::os::unix::fs::{DirBuilderExt, FileTypeExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use strongroom_model::NodeId;
+use serde::{Deserialize, Serialize};
+use strongroom_model::{CA_CLUSTER, KMS_CLUSTER, NodeId, is_managed_cluster};
 
 pub use error::HomeError;
-pub use root_keys::{KeyFileError, OtherKeysError, RootKeys};
+pub use key_ring::KeyRing;
+pub use key_source::{KeyCommand, KeyCommandError, KeySource};
+pub use root_keys::{KeyFile, KeyFileError, OtherKeysError, RootKeys};
 pub use socket_file::SocketFile;
 
 /// The longest path of a Unix socket on Linux: `sun_path` holds 108 bytes with the zero at the end (unix(7)).
@@ -30,7 +36,7 @@ const HOME_MODE: u32 = 0o711;
 pub struct Home(PathBuf);
 
 /// An AWS API with records of its own.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AwsApi {
     /// CloudHSM's API, which manages clusters.
     CloudHsm,
@@ -50,6 +56,24 @@ impl AwsApi {
             Self::CloudHsm => "cloudhsm",
             Self::Kms => "kms",
             Self::PrivateCa => "private-ca",
+        }
+    }
+
+    /// Returns its name in a sentence.
+    pub const fn title(self) -> &'static str {
+        match self {
+            Self::CloudHsm => "the CloudHSM API",
+            Self::Kms => "KMS",
+            Self::PrivateCa => "Private CA",
+        }
+    }
+
+    /// Returns the API that has created a cluster, if any.
+    pub fn of_cluster(name: &str) -> Option<Self> {
+        match name {
+            KMS_CLUSTER => Some(Self::Kms),
+            CA_CLUSTER => Some(Self::PrivateCa),
+            _ => is_managed_cluster(name).then_some(Self::CloudHsm),
         }
     }
 }
@@ -85,6 +109,21 @@ impl Home {
     /// The key that encrypts the masking keys of all clusters.
     pub fn root_key(&self) -> PathBuf {
         self.0.join("root.key")
+    }
+
+    /// The ids of the root keys, and the former root keys. The second file is a copy of the first.
+    pub fn key_ring(&self) -> [PathBuf; 2] {
+        ["keyring.json", "keyring.copy"].map(|name| self.0.join(name))
+    }
+
+    /// The last time that the daemon has seen.
+    pub fn clock(&self) -> PathBuf {
+        self.0.join("clock.json")
+    }
+
+    /// Exists while several parts of a backup are being restored.
+    pub fn restoring(&self) -> PathBuf {
+        self.0.join("restoring.json")
     }
 
     /// The file that the daemon holds a lock on while it runs; it has the daemon's process id.

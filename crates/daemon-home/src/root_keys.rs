@@ -19,6 +19,15 @@ pub struct RootKeys {
     pub maker: SealingKey,
 }
 
+/// One of the two root keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeyFile {
+    /// `root.key`.
+    Root,
+    /// `maker.key`.
+    Maker,
+}
+
 /// Why the file of a key can't be used. The message follows the file's name.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyFileError {
@@ -52,12 +61,22 @@ pub enum KeyFileError {
     /// The file's content is no key.
     #[error("{}: restore the file from your copy", .0.message)]
     Damaged(strongroom_model::Error),
-    /// A command that checks audit logs can't read the file.
-    #[error(transparent)]
-    Unreadable(io::Error),
-    /// A command that checks audit logs finds no key in the file.
-    #[error("{}", .0.message)]
-    NoKey(strongroom_model::Error),
+    /// The key isn't the one that the key ring names.
+    #[error(
+        "it was changed or removed, or belongs to another home directory: restore the file from your newest copy"
+    )]
+    Changed,
+    /// The same for a key from this source.
+    #[error(
+        "the key from {0} isn't the one of this home directory: provide the newest keys there, and restart the daemon"
+    )]
+    ChangedIn(String),
+    /// The home directory has no key files, and nothing names another source.
+    #[error(
+        "the root keys of this home directory are kept elsewhere: start the daemon with its credentials or its \
+         `root_keys.command`, or set CREDENTIALS_DIRECTORY to a folder with both keys"
+    )]
+    Elsewhere,
 }
 
 /// Why a running daemon can't use other root keys.
@@ -71,6 +90,12 @@ pub enum OtherKeysError {
         /// Its length in bytes.
         len: usize,
     },
+    /// The keys come from a source that the daemon doesn't write to.
+    #[error(
+        "the backup needs other root keys than those from {0}, and the daemon never writes keys: provide the backup's \
+         keys there, restart the daemon, and restore again"
+    )]
+    External(String),
     /// The files can't be replaced.
     #[error("the root keys can't be replaced: {0}")]
     NotReplaced(io::Error),
@@ -89,9 +114,40 @@ pub enum OtherKeysError {
     },
 }
 
+impl KeyFile {
+    /// Returns the key's file in a home directory.
+    pub fn path(self, home: &Home) -> PathBuf {
+        match self {
+            Self::Root => home.root_key(),
+            Self::Maker => home.maker_key(),
+        }
+    }
+}
+
 impl RootKeys {
+    /// The length of [`Self::to_bytes`].
+    pub(crate) const LEN: usize = 64;
+
+    /// Generates random keys.
+    pub fn generate() -> Self {
+        Self { root: SealingKey::generate(), maker: SealingKey::generate() }
+    }
+
+    /// Reads `root.key` followed by `maker.key`.
+    pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        let (root, maker) = bytes.split_at_checked(Self::LEN / 2)?;
+        Self::from_copies(&root.into(), &maker.into()).ok()
+    }
+
+    /// Returns `root.key` followed by `maker.key`.
+    pub(crate) fn to_bytes(&self) -> Blob {
+        let mut bytes = self.root.to_bytes();
+        bytes.extend(&self.maker.to_bytes());
+        bytes
+    }
+
     /// Reads the keys of a home directory, or creates those that protect nothing yet.
-    pub fn load_or_make(home: &Home) -> Result<Self, HomeError> {
+    pub(crate) fn load_or_make(home: &Home) -> Result<Self, HomeError> {
         let root = load_or_make(home, home.root_key(), &[home.clusters(), home.backups()])?;
         let maker = load_or_make(home, home.maker_key(), &[home.backups()])?;
         Ok(Self { root, maker })
@@ -147,7 +203,7 @@ fn load_or_make(home: &Home, path: PathBuf, protected: &[PathBuf]) -> Result<Sea
 }
 
 /// Reads a key. Returns `None` if there is no file.
-fn load(home: &Home, path: &Path) -> Result<Option<SealingKey>, HomeError> {
+pub(crate) fn load(home: &Home, path: &Path) -> Result<Option<SealingKey>, HomeError> {
     let own = rustix::process::geteuid().as_raw();
     match fs::metadata(path) {
         Ok(found) if found.uid() != own => {
@@ -179,7 +235,7 @@ fn make_private(home: &Home, owner: Option<u32>) -> String {
     format!("{chown}chmod 600{files}")
 }
 
-fn problem(path: &Path, problem: KeyFileError) -> HomeError {
+pub(crate) fn problem(path: &Path, problem: KeyFileError) -> HomeError {
     HomeError::RootKey { path: path.to_owned(), problem }
 }
 

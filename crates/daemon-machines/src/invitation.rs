@@ -9,8 +9,8 @@ use std::fs;
 use base64ct::{Base64UrlUnpadded, Encoding};
 use strongroom_crypto::{mac, random, sealed_box};
 use strongroom_daemon_control::{Invited, StoreSettings};
-use strongroom_daemon_home::Home;
 use strongroom_daemon_home::files::FileError;
+use strongroom_daemon_home::{Home, KeyRing};
 use strongroom_formats::{NEWEST, Stored, read, v2, write};
 use strongroom_model::{Blob, Hash};
 use strongroom_store::etcd::{EtcdRecord, Operation, Transaction};
@@ -119,7 +119,7 @@ impl SharedStores {
     }
 
     /// Answers the message of a machine that wants to join.
-    pub fn answer(&self, home: &Home, message: &EtcdRecord) -> Result<(), MachinesError> {
+    pub fn answer(&self, home: &Home, keys: &KeyRing, message: &EtcdRecord) -> Result<(), MachinesError> {
         let id = message.key[self.key("j/", &[]).len()..].to_vec();
         let invitation_key = self.key("i/", &id);
         let then = vec![Operation::Get(invitation_key.clone())];
@@ -144,7 +144,7 @@ impl SharedStores {
         } else if self.clock() >= known.expires {
             vec![delete, mark(State::Expired)]
         } else {
-            let files = encode(&v2::JoiningFiles { files: files(home)? });
+            let files = encode(&v2::JoiningFiles { files: files(home, keys)? });
             let sealed = sealed_box::seal_for(&wish.public_key, &Blob::from(files));
             let sealed = sealed.map_err(MachinesError::Sealing)?;
             tracing::info!("a machine joins with an invitation");
@@ -174,19 +174,25 @@ impl SharedStores {
 }
 
 /// Returns the files that all machines of an installation have.
-fn files(home: &Home) -> Result<Vec<v2::JoiningFile>, FileError> {
-    let mut paths = vec![home.root_key(), home.maker_key()];
+fn files(home: &Home, keys: &KeyRing) -> Result<Vec<v2::JoiningFile>, FileError> {
+    let [key_ring, _] = home.key_ring();
+    let mut contents = vec![
+        (home.root_key(), keys.root.to_bytes()),
+        (home.maker_key(), keys.maker.to_bytes()),
+        (key_ring, keys.to_file().into()),
+    ];
     let folder = home.authorities();
     let failed = |path: &std::path::Path, error| FileError::Read { path: path.to_owned(), error };
     for entry in fs::read_dir(&folder).map_err(|error| failed(&folder, error))? {
-        paths.push(entry.map_err(|error| failed(&folder, error))?.path());
+        let path = entry.map_err(|error| failed(&folder, error))?.path();
+        let content = fs::read(&path).map_err(|error| failed(&path, error))?;
+        contents.push((path, content.into()));
     }
     let mut files = Vec::new();
-    for path in paths {
-        let content = fs::read(&path).map_err(|error| failed(&path, error))?;
+    for (path, content) in contents {
         let name = path.strip_prefix(home.path()).unwrap_or(&path).to_string_lossy().into_owned();
         let is_public = path.extension().is_some_and(|extension| extension == "crt");
-        files.push(v2::JoiningFile { path: name, content: Blob::from(content), is_public });
+        files.push(v2::JoiningFile { path: name, content, is_public });
     }
     Ok(files)
 }

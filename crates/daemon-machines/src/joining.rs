@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use strongroom_crypto::sealed_box::RecipientKey;
 use strongroom_daemon_control::StoreSettings;
 use strongroom_daemon_home::files::FileError;
-use strongroom_daemon_home::{Home, HomeError, files};
+use strongroom_daemon_home::{Home, HomeError, KeySource, files};
 use strongroom_formats::v2;
 use strongroom_store::etcd::{EtcdClient, EtcdError, EtcdRevision, Operation, Transaction, TxnResponse};
 
@@ -67,7 +67,12 @@ pub enum JoinError {
 /// # Errors
 ///
 /// [`JoinError`]. Then the home directory has no keys.
-pub fn join(home: &Home, invitation: &str, certificates: &StoreSettings) -> Result<(), JoinError> {
+pub fn join(
+    home: &Home,
+    source: &KeySource,
+    invitation: &str,
+    certificates: &StoreSettings,
+) -> Result<(), JoinError> {
     let text = InvitationText::read(invitation)?;
     home.prepare()?;
     let _lock = home.take()?;
@@ -92,6 +97,9 @@ pub fn join(home: &Home, invitation: &str, certificates: &StoreSettings) -> Resu
         }
         let mode = if file.is_public { 0o644 } else { files::PRIVATE };
         let path = home.path().join(path);
+        if source.is_external() && [home.root_key(), home.maker_key()].contains(&path) {
+            continue;
+        }
         files::replace(&path, &file.content, mode).map_err(|error| FileError::Replace { path, error })?;
     }
     settings::save(&store, home).map(drop).map_err(|error| {

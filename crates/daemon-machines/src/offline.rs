@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use strongroom_daemon_control::StoreSettings;
-use strongroom_daemon_home::{Home, HomeError, RootKeys};
+use strongroom_daemon_home::{Home, HomeError, KeyRing, KeySource};
 
 use super::records::forget_acknowledged;
 use super::{MachinesError, SetupError, SharedStores};
@@ -14,10 +14,10 @@ use super::{MachinesError, SetupError, SharedStores};
 /// # Errors
 ///
 /// [`SetupError`], if etcd can't be used. Then nothing has changed.
-pub fn use_etcd(home: &Home, settings: &StoreSettings) -> Result<(), SetupError> {
+pub fn use_etcd(home: &Home, source: &KeySource, settings: &StoreSettings) -> Result<(), SetupError> {
     let _lock = home.take()?;
-    let keys = RootKeys::load_or_make(home)?;
-    SharedStores::begin(home, &keys.root, settings).map(drop).map_err(SetupError::Etcd)
+    let keys = KeyRing::open(home, source)?;
+    SharedStores::begin(home, keys.first_root(), settings).map(drop).map_err(SetupError::Etcd)
 }
 
 /// Returns the file that exists after somebody has accepted an older state of a cluster in etcd.

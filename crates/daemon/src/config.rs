@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 use strongroom_daemon_backups::{BackupPolicy, RetentionError};
-use strongroom_daemon_home::HomeError;
+use strongroom_daemon_home::{HomeError, KeyCommand};
 use strongroom_text::NotText;
 
 use crate::ServeError;
@@ -26,6 +26,11 @@ pub(crate) struct Config {
     /// The schedule and the retention of backups.
     #[serde(default)]
     pub(crate) backups: BackupPolicy,
+    /// The command that prints the root keys.
+    pub(crate) root_keys: Option<KeyCommand>,
+    /// The retention of audit logs.
+    #[serde(default)]
+    pub(crate) audit: AuditConfig,
     /// The TCP addresses of nodes.
     #[serde(default)]
     pub(crate) network: Network,
@@ -41,6 +46,14 @@ pub(crate) struct Config {
     pub(crate) aws: Option<AwsConfig>,
     /// A proxy with which AWS KMS uses the keys of a cluster. The daemon serves it if this section exists.
     pub(crate) xks: Option<XksConfig>,
+}
+
+/// `[audit]` in the configuration.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct AuditConfig {
+    /// The days after which records are deleted. 0 keeps them forever.
+    pub(crate) retention_days: u32,
 }
 
 /// Why the configuration can't be used. The message follows the file's name.
@@ -91,6 +104,8 @@ impl Config {
         let of_bucket = self.backups.bucket.as_ref().is_some_and(|bucket| bucket.secret_access_key.is_some());
         of_bucket
             || self.xks.is_some()
+            // Whoever can change the command gets the keys.
+            || self.root_keys.is_some()
             || self.aws.as_ref().is_some_and(|aws| !aws.api.credentials.is_empty())
     }
 }

@@ -21,4 +21,4 @@ pub use aws::AwsError;
 pub use cluster::addresses::Network;
 pub use error::ServeError;
 pub use manager::{ClusterManager, ManagerError, StartError};
-pub use serve::{ServeOptions, serve};
+pub use serve::{ServeOptions, key_source, serve};

@@ -41,6 +41,18 @@ impl Handler for RequestHandler {
                 self.manager.remove_node(&cluster, node).map(ControlResponse::Cluster)
             }
             ControlRequest::Backup(command) => self.manager.backup(command),
+            ControlRequest::RotateRootKeys(keys) => {
+                self.manager.rotate_root_keys(keys.as_ref()).map(ControlResponse::RotatedKeys)
+            }
+            ControlRequest::AcceptStore(part) => {
+                self.manager.accept_store(&part)?;
+                return self.handle(ControlRequest::Status);
+            }
+            ControlRequest::ConfirmClock => {
+                self.manager.confirmed_time().confirm();
+                return self.handle(ControlRequest::Status);
+            }
+            ControlRequest::AuditKey => Ok(ControlResponse::AuditKey(self.manager.audit_key().into_bytes())),
             ControlRequest::Certificates { cluster } => {
                 self.manager.certificates(&cluster).map(ControlResponse::Certificates)
             }

@@ -11,11 +11,12 @@ use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 use strongroom_crypto::password::HashCost;
 use strongroom_daemon_control::ControlServer;
-use strongroom_daemon_home::{Home, HomeError, default_home};
+use strongroom_daemon_home::{Home, HomeError, KeySource, default_home};
 
 use crate::aws::Aws;
 use crate::config::{Config, ConfigError};
 use crate::logging::LogFile;
+use crate::manager::apis::ApiHost;
 use crate::manager::{ClusterManager, Followed};
 use crate::monitoring::{Monitors, keep_timelines};
 use crate::requests::RequestHandler;
@@ -23,6 +24,8 @@ use crate::{ServeError, logging, process, temporary};
 
 /// How often the daemon looks whether a backup is due, and whether it still has its home directory.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the daemon renews certificates and deletes old audit records.
+const UPKEEP_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// The options of `strongroom serve`.
 #[derive(Clone, Debug, Default)]
@@ -72,7 +75,16 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     } else {
         HashCost::Secure
     };
-    let manager = Arc::new(ClusterManager::start_with(&home, config.backups, config.network, hash_cost)?);
+    let (key_source, config_file) =
+        (KeySource::choose(config.root_keys), options.config.clone().unwrap_or_else(|| home.config()));
+    let manager = Arc::new(ClusterManager::start_configured(
+        &home,
+        config.backups,
+        config.network,
+        hash_cost,
+        &key_source,
+        config_file.clone(),
+    )?);
     // `strongroom up` and `run` log to a file. They are for tests, `serve` is also for keys that matter.
     manager.allow_plans(options.log_to_file || config.fault_plans);
     let mut aws = config.aws;
@@ -82,14 +94,12 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     }
     let aws = Aws::start(&manager, aws)?;
     let xks = config.xks.map(|xks| xks.start(&manager)).transpose()?;
-    manager.host(aws.services());
     let monitors = Arc::new(Monitors::new(&manager));
     monitors.resume_console();
     let metrics = config.metrics.map(|metrics| metrics.listen);
-    monitors.start(None, metrics).map_err(|error| ServeError::Config {
-        file: options.config.clone().unwrap_or_else(|| home.config()),
-        problem: ConfigError::Metrics(error),
-    })?;
+    monitors
+        .start(None, metrics)
+        .map_err(|error| ServeError::Config { file: config_file, problem: ConfigError::Metrics(error) })?;
     let handler = RequestHandler {
         manager: Arc::clone(&manager),
         aws: aws.address(),
@@ -100,9 +110,17 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     tracing::info!("serving {}", home.path().display());
     // Backups have their own thread, because a bucket's service can be slow. One that is being written when
     // the process ends is complete or doesn't exist.
-    each_second("backups", &manager, ClusterManager::keep_backups)
+    repeat("backups", POLL_INTERVAL, &manager, ClusterManager::keep_backups)
+        .and_then(|()| repeat("retry", 2 * POLL_INTERVAL, &manager, ClusterManager::retry_unserved))
+        .and_then(|()| {
+            repeat("upkeep", UPKEEP_INTERVAL, &manager, move |manager| {
+                let now = manager.confirmed_time().now();
+                manager.renew_certificates(now);
+                manager.logs().expire(config.audit.retention_days, now);
+            })
+        })
         .and_then(|()| follow_machines(&manager))
-        .and_then(|()| each_second("timelines", &manager, keep_timelines))
+        .and_then(|()| repeat("timelines", POLL_INTERVAL, &manager, keep_timelines))
         .and_then(|()| watch_home(&manager, end))
         .map_err(|error| HomeError::io("start a thread for", home.path(), error))?;
     // This fails only if the control socket has gone, which ends the daemon as well.
@@ -112,7 +130,7 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     drop(control);
     monitors.stop();
     // Calls of the API that are being answered need the clusters.
-    drop(aws);
+    aws.stop();
     drop(xks);
     manager.stop();
     tracing::info!("stopped");
@@ -121,6 +139,17 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
         let _ = fs::remove_dir_all(home.path());
     }
     Ok(())
+}
+
+/// Returns where a daemon of this home directory gets its root keys, for commands that work without one.
+///
+/// # Errors
+///
+/// [`ServeError::Config`] if `config.toml` can't be used.
+pub fn key_source(home: &Home) -> Result<KeySource, ServeError> {
+    let (_, config) =
+        configure(&ServeOptions { home: Some(home.path().to_owned()), ..ServeOptions::default() })?;
+    Ok(KeySource::choose(config.root_keys))
 }
 
 /// Returns the home directory and the configuration, which is in the given file or in the home directory.
@@ -184,13 +213,19 @@ fn follow_machines(manager: &Arc<ClusterManager>) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Does some work in a thread of its own, until the process ends.
-fn each_second(name: &str, manager: &Arc<ClusterManager>, work: fn(&ClusterManager)) -> std::io::Result<()> {
+/// Does some work in a thread of its own, first after a second and then at an interval, until the process ends.
+fn repeat(
+    name: &str,
+    interval: Duration,
+    manager: &Arc<ClusterManager>,
+    work: impl Fn(&ClusterManager) + Send + 'static,
+) -> std::io::Result<()> {
     let manager = Arc::clone(manager);
     std::thread::Builder::new().name(name.to_owned()).spawn(move || {
+        std::thread::sleep(POLL_INTERVAL);
         loop {
-            std::thread::sleep(POLL_INTERVAL);
             work(&manager);
+            std::thread::sleep(interval);
         }
     })?;
     Ok(())

@@ -5,6 +5,7 @@
 mod backup;
 mod cluster;
 mod convert;
+mod image;
 mod policy;
 mod shared;
 
@@ -13,6 +14,7 @@ use strongroom_model::Attributes;
 
 pub use backup::{Backup, BackupHeader, BackupRecord, CountedFailures, Each};
 pub use cluster::{Cluster, Count, FormerKey, FormerKeys, Members, Missed, State, Version};
+pub use image::{ApiRecords, ClusterLayout, Image, Installation, NamedBytes, NestedBackup, RawRecord};
 pub use policy::{HsmType, Mode, Policy, Profile, Quirks, QuorumSettings};
 pub use shared::{
     Acceptance, Fence, Head, ImagePart, ImageRequest, Invitation, JoiningFile, JoiningFiles, LargeCommit,

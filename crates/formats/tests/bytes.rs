@@ -221,6 +221,7 @@ fn backups() {
         created: 1_700_000_000,
         serial: "0123456789abcdef".to_owned(),
         roots: [3; 16],
+        key_ids: None,
     };
     check("backup-header", &header);
 }

@@ -18,7 +18,7 @@ use strongroom_model::{
 use strongroom_wire::{Response, encode_secret};
 
 use crate::access::{Caller, Located};
-use crate::state::{CommitConstraint, Expect, KeyRing, Record, RecordKey, Replica, User};
+use crate::state::{CommitConstraint, Expect, MaskingKeySet, Record, RecordKey, Replica, User};
 use crate::users::permissions::Permission;
 
 /// The encrypted content.
@@ -145,7 +145,7 @@ impl Caller<'_> {
         }
     }
 
-    fn mask(&self, ring: &KeyRing, kind: &[u8], to: String, content: impl Serialize) -> Result<Blob> {
+    fn mask(&self, ring: &MaskingKeySet, kind: &[u8], to: String, content: impl Serialize) -> Result<Blob> {
         if to.len() > limits::MAX_SERIAL {
             return Err(Error::new(
                 ReturnCode::ARGUMENTS_BAD,

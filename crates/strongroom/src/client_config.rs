@@ -44,6 +44,32 @@ pub(crate) fn set(home: &Home, cluster: &str, option: &str, value: impl Into<Val
     write(home, &config)
 }
 
+/// Brings back the slots and settings of a backup's file. If the present file has a cluster that wasn't restored, applications
+/// may use its slots, so the others are appended. Returns whether it has written the file.
+pub(crate) fn restore(
+    home: &Home,
+    backup: &[u8],
+    is_restored: impl Fn(&str) -> bool,
+) -> Result<bool, CliError> {
+    let parse = |text: &[u8]| strongroom_text::decode(text).ok()?.parse::<Table>().ok();
+    let tables =
+        |config: &Table| config.get("cluster").and_then(Value::as_array).cloned().unwrap_or_default();
+    let name = |table: &Value| table.get("name").and_then(Value::as_str).unwrap_or_default().to_owned();
+    let Some(saved) = parse(backup) else { return Ok(false) };
+    let mut present = files::or_set_aside(&home.client_config(), read(home))?.unwrap_or_default();
+    let mut merged = tables(&present);
+    if merged.iter().all(|table| is_restored(&name(table))) {
+        return write(home, &saved).map(|()| true);
+    }
+    let known: Vec<_> = merged.iter().map(name).collect();
+    merged.extend(tables(&saved).into_iter().filter(|table| !known.contains(&name(table))));
+    if merged.len() == known.len() {
+        return Ok(false);
+    }
+    present.insert("cluster".to_owned(), Value::Array(merged));
+    write(home, &present).map(|()| true)
+}
+
 /// Reads the configuration. Returns `None` if there is no file.
 fn read(home: &Home) -> Result<Option<Table>, CliError> {
     let Some(content) = files::read(&home.client_config())? else { return Ok(None) };
@@ -154,8 +180,8 @@ fn damaged(home: &Home, problem: &str) -> CliError {
     CliError::new(
         ErrorCode::Config,
         format!(
-            "{} can't be used: {problem}. Correct it, or move it away and run `strongroom up`, which \
-             writes a new one",
+            "{} can't be used: {problem}. Correct it, or restore it with `strongroom backup restore --id ID --only files`, \
+             or move it away and run `strongroom up`, which writes a new one",
             path.display()
         ),
     )

@@ -132,6 +132,11 @@ impl CliError {
         Self { message: text, code: Code::None }
     }
 
+    /// Returns the message without its code.
+    pub(crate) fn message(&self) -> &str {
+        &self.message
+    }
+
     /// Returns whether the failure has this code.
     pub(crate) fn is(&self, code: ErrorCode) -> bool {
         self.code == Code::Command(code)
@@ -196,6 +201,7 @@ impl From<HomeError> for CliError {
             | HomeError::NoHome { .. }
             | HomeError::NotOurs { .. }
             | HomeError::PathTooLong { .. }
+            | HomeError::KeyCommand { .. }
             | HomeError::RootKey { .. } => ErrorCode::Home,
             HomeError::LaterFormat { .. } => ErrorCode::Version,
             HomeError::Busy { .. } => ErrorCode::DaemonRuns,

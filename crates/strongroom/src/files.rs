@@ -32,6 +32,13 @@ pub(crate) fn read(path: &Path) -> Result<Option<Vec<u8>>, CliError> {
     }
 }
 
+/// Returns what was read from a file. If that failed, renames the file, so that a restored one can take its place.
+pub(crate) fn or_set_aside<T: Default>(path: &Path, read: Result<T, CliError>) -> Result<T, CliError> {
+    read.or_else(|error| {
+        fs::rename(path, path.with_extension("damaged")).map(|()| T::default()).map_err(|_| error)
+    })
+}
+
 /// Reads a file of any size that a user has named.
 pub(crate) fn read_data(path: &Path) -> Result<Blob, CliError> {
     read(path)?

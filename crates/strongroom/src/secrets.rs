@@ -88,7 +88,8 @@ impl Secrets {
             CliError::new(
                 ErrorCode::Secrets,
                 format!(
-                    "{} is damaged ({why}): move it away to continue without saved passwords",
+                    "{} is damaged ({why}): restore it with `strongroom backup restore --id ID --only files`, or \
+                     move it away to continue without saved passwords",
                     path.display()
                 ),
             )
@@ -115,6 +116,24 @@ impl Secrets {
         let _alone = lock(home)?;
         secrets = Self::load(home)?;
         if change(&mut secrets) { secrets.save(home) } else { Ok(()) }
+    }
+
+    /// Brings back a backup's passwords of the restored clusters, and of those that have none. The caller holds the lock.
+    /// Returns whether it has written the file.
+    pub(crate) fn restore(
+        home: &Home,
+        backup: &[u8],
+        is_restored: impl Fn(&str) -> bool,
+    ) -> Result<bool, CliError> {
+        let saved = strongroom_text::decode(backup).ok().and_then(|text| serde_json::from_str(&text).ok());
+        let Self(mut saved) = saved.unwrap_or_default();
+        let mut present = files::or_set_aside(&home.secrets(), Self::load(home))?;
+        saved.retain(|cluster, _| is_restored(cluster) || present.of(cluster).is_none());
+        if saved.is_empty() {
+            return Ok(false);
+        }
+        present.0.extend(saved);
+        present.save(home).map(|()| true)
     }
 
     /// Writes the secrets atomically.

@@ -86,6 +86,12 @@ fn the_members_of_the_output_are_as_released() {
         play(&cluster, format!("backup {command} --id {backup} {options}").trim_end(), &mut found);
     }
     play(&cluster, "cluster delete --cluster restored --yes", &mut found);
+    fs::remove_file(cluster.home().join("authorities/customerCA.key")).unwrap();
+    for line in
+        ["backup restore --file image", "root-keys generate --to keys", "root-keys rotate", "clock confirm"]
+    {
+        play(&cluster, line, &mut found);
+    }
 
     let mut interactive = cluster.strongroom(&["interactive"]);
     let input = INTERACTIVE.join("\n");

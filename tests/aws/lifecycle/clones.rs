@@ -80,6 +80,7 @@ fn come_back_later(daemon: &mut Cluster) {
     up.args(["up", "--nodes", "1", "--aws", "127.0.0.1:0", "--home"]).arg(daemon.home());
     up.env_remove("STRONGROOM_CONFIG");
     run(at_another_time(&mut up, LATER));
+    run(&mut daemon.strongroom(&["clock", "confirm"]));
 }
 
 /// Ends a cluster with its HSMs and its backups in a region.

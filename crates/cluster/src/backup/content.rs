@@ -1,16 +1,16 @@
 //! The content of a backup: a cluster's state at one revision. It's unencrypted only in memory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use strongroom_crypto::random;
 use strongroom_crypto::seal::SealingKey;
-use strongroom_formats::{Unreadable, read, v2, write};
-use strongroom_model::{Blob, CloudHsmOptions, NodeId, Profile, Role, UserName};
+use strongroom_formats::{Unreadable, v2};
+use strongroom_model::{Blob, CloudHsmOptions, Handle, NodeId, Profile, Role, UserName};
 use strongroom_node::state::{Identity, Policy, Record, RecordKey, Revision, User};
 use strongroom_store::{Store, Write};
 
-use super::RestoreOptions;
 use crate::create::new_serial;
 use crate::keys::{self, BOOTS, HANDLES, MEMBERS, META, RESTORING, STATE};
 use crate::members::Members;
@@ -19,6 +19,12 @@ use crate::record_sealer::{Fingerprint, OVERHEAD, RecordSealer};
 use crate::registers::Machine;
 use crate::stored::Persistent;
 use crate::{Cluster, ClusterError};
+
+/// More handles than any cluster uses. So the clock yields a handle above all earlier ones, without a record of
+/// them. It stays below 2^53, the limit of JSON's numbers, for a thousand years.
+const HANDLES_PER_MILLISECOND: u128 = 256;
+
+type KeyedRecord = (RecordKey, Record);
 
 /// A cluster's state.
 pub(super) struct Content {
@@ -74,7 +80,37 @@ impl Content {
         })
     }
 
-    pub(super) fn encode(&self) -> Blob {
+    /// Returns whether two states have the same origin: they are of one cluster, or of clones.
+    pub(super) fn is_related(&self, other: &Self) -> bool {
+        self.serial == other.serial || self.masking == other.masking
+    }
+
+    /// Adds the objects of an earlier state that were destroyed since.
+    pub(super) fn keep_objects_of(&mut self, earlier: Self) {
+        // Objects under a masking key that was replaced meanwhile couldn't be used.
+        if self.masking != earlier.masking {
+            return;
+        }
+        let handle = |key: &RecordKey| if let RecordKey::Object(handle) = key { Some(*handle) } else { None };
+        let present: HashSet<_> = self.records.iter().filter_map(|(key, _)| handle(key)).collect();
+        let is_gone = |key: &RecordKey| handle(key).is_some_and(|handle| !present.contains(&handle));
+        self.records.extend(earlier.records.into_iter().filter(|(key, _)| is_gone(key)));
+    }
+
+    /// Skips the handles that objects may have got after the backup, also in earlier restores of it.
+    pub(super) fn skip_handles(&mut self, now: Duration) {
+        let by_clock = u64::try_from(now.as_millis() * HANDLES_PER_MILLISECOND).unwrap_or(0);
+        self.next_handle = if (self.next_handle.max(1 << 40)..Handle::MAX_TOKEN / 2).contains(&by_clock) {
+            by_clock
+        } else {
+            // The clock is wrong, or was wrong at an earlier restore.
+            self.next_handle + (1 << 32) + (u64::from_le_bytes(random::bytes()) >> 20)
+        };
+    }
+
+    pub(super) fn stored(
+        &self,
+    ) -> v2::Backup<v2::Each<'_, KeyedRecord, impl Fn(&KeyedRecord) -> v2::BackupRecord + use<>>> {
         let Self { serial, profile, masking, next_handle, records, failures } = self;
         let record = |(key, record): &(RecordKey, Record)| v2::BackupRecord {
             key: keys::encode(key),
@@ -85,18 +121,18 @@ impl Content {
             user: name.to_string(),
             count: *count,
         };
-        write(&v2::Backup {
+        v2::Backup {
             serial: serial.clone(),
             profile: (*profile).into(),
             masking: masking.clone(),
             next_handle: *next_handle,
             records: v2::Each(records, record),
             failures: failures.iter().map(counted).collect(),
-        })
+        }
     }
 
-    pub(super) fn decode(format: u8, plain: &[u8]) -> Result<Self, Unreadable> {
-        let v2::Backup { serial, profile, masking, next_handle, records, failures } = read(format, plain)?;
+    pub(super) fn from_stored(stored: v2::Backup) -> Result<Self, Unreadable> {
+        let v2::Backup { serial, profile, masking, next_handle, records, failures } = stored;
         let record = |v2::BackupRecord { key, record }| {
             let (key, record) = (keys::decode(&key).ok_or(Unreadable::Damaged)?, Record::try_from(record)?);
             if record.fits(&key) { Ok((key, record)) } else { Err(Unreadable::Damaged) }
@@ -163,7 +199,9 @@ impl Content {
 pub(super) fn restore(
     store: &dyn Store,
     content: &Content,
-    options: &RestoreOptions,
+    name: &str,
+    members: &Members,
+    cloudhsm_options: Option<CloudHsmOptions>,
     root: &SealingKey,
 ) -> Result<(), ClusterError> {
     let snapshot = store.load()?;
@@ -172,10 +210,10 @@ pub(super) fn restore(
         return Err(ClusterError::Exists);
     }
     let meta = Meta {
-        name: options.name.clone(),
+        name: name.to_owned(),
         serial: new_serial(),
         profile: content.profile,
-        nodes: (0..options.nodes).map(|number| NodeId(options.first_node + number)).collect(),
+        nodes: members.nodes.clone(),
         epoch: 1,
         masking: content.masking.clone(),
         former: Default::default(),
@@ -189,12 +227,12 @@ pub(super) fn restore(
     writer.commit(leftovers.filter(|write| write.key != RESTORING).chain([marked]).collect())?;
 
     let mut portion = Portion::default();
-    for (key, record) in content.records_for(&meta.nodes, options.cloudhsm_options) {
+    for (key, record) in content.records_for(&meta.nodes, cloudhsm_options) {
         portion.add(&mut writer, &keys::encode(&key), &record.encode())?;
     }
     portion.add(&mut writer, BOOTS, &0u64.encode())?;
     portion.add(&mut writer, HANDLES, &content.next_handle.encode())?;
-    portion.add(&mut writer, MEMBERS, &Members::as_made(&meta).encode())?;
+    portion.add(&mut writer, MEMBERS, &members.encode())?;
     if let Some(shared) = store.shared() {
         let machine = Machine::with(shared, &meta.nodes);
         portion.add(&mut writer, &keys::encode_machine(shared.daemon()), &machine.encode())?;

@@ -15,12 +15,15 @@ use strongroom_crypto::{Key, SecretKey, mac, random};
 use strongroom_formats::{HOME, READABLE_SINCE, read, records_in, v2};
 use strongroom_model::{Blob, Hash, KeyType, Mechanism, MechanismType};
 
+use super::Backup;
 use super::content::Content;
 use crate::ClusterError;
 
 /// The largest image in bytes.
 pub const MAX_IMAGE: usize = 1024 * 1024 * 1024;
 const MAGIC: &[u8; 16] = b"STRONGROOM-IMAGE";
+/// The first format whose content is a [`v2::Image`].
+const WITH_INSTALLATION: u32 = 3;
 const VERSION_LEN: usize = 16;
 /// The greatest length of the header, in bytes.
 const MAX_HEADER: usize = 1024;
@@ -33,6 +36,27 @@ pub struct BackupRoots {
     /// The key that wraps the images' own keys. It's derived from both root keys.
     persistent: Key,
     id: [u8; ROOTS_ID],
+    /// The ids of the manufacturer's key and of the service's.
+    key_ids: [u32; 2],
+}
+
+/// The content of an image.
+pub struct Image {
+    /// The unencrypted part.
+    pub header: Header,
+    /// The clusters. Formats 1 and 2 have exactly one.
+    pub clusters: Vec<Backup>,
+    /// Everything else. It's empty in formats 1 and 2.
+    pub installation: v2::Installation,
+}
+
+/// An image whose header was parsed. Nothing of it is authenticated yet.
+pub struct SealedImage<'a> {
+    format: u32,
+    header: v2::BackupHeader,
+    wrapped: &'a [u8],
+    associated: &'a [u8],
+    sealed: &'a [u8],
 }
 
 /// The unencrypted part of an image. Changes to it are detected.
@@ -59,78 +83,147 @@ impl BackupRoots {
         let mut id = [0; ROOTS_ID];
         id.copy_from_slice(&derive(b"roots id")[..ROOTS_ID]);
         let persistent = SecretKey { key_type: KeyType::Aes, value: derive(b"persistent backup key") };
-        Self { persistent: Key::Secret(persistent), id }
+        let key_ids = [maker, service].map(|key| {
+            let mac = mac::hmac(Hash::Sha256, key, &[b"strongroom backup key id"]);
+            u32::from_le_bytes([mac[0], mac[1], mac[2], mac[3]])
+        });
+        Self { persistent: Key::Secret(persistent), id, key_ids }
     }
 }
 
-/// Writes an image.
-pub(super) fn write(
-    roots: &BackupRoots,
-    content: &Content,
-    id: &str,
-    created: u64,
-) -> Result<Vec<u8>, ClusterError> {
-    let header = strongroom_formats::write(&v2::BackupHeader {
-        id: id.to_owned(),
-        created,
-        serial: content.serial.clone(),
-        roots: roots.id,
-    });
-    let own = random::blob(KEY_LEN);
-    let wrapped = strongroom_crypto::wrap(&roots.persistent, &key_wrap(), &own)?;
-    let plain = content.encode();
-    if plain.len() > MAX_IMAGE - 2 * MAX_HEADER {
-        return Err(refused(format!(
-            "the cluster's state has {} bytes, and an image no more than {MAX_IMAGE}",
-            plain.len()
-        )));
+impl Image {
+    /// Reads and verifies an image.
+    ///
+    /// # Errors
+    ///
+    /// As [`SealedImage::parse`] and [`SealedImage::open`].
+    pub fn read(roots: &BackupRoots, image: &[u8]) -> Result<Self, ClusterError> {
+        SealedImage::parse(image)?.open(roots)
     }
-    let mut version = [0; VERSION_LEN];
-    version[..READABLE_SINCE.len()].copy_from_slice(READABLE_SINCE.as_bytes());
-    let (format, len) = (HOME.to_le_bytes(), (header.len() as u32).to_le_bytes());
-    let mut image = [MAGIC, &format[..2], &version, &len, &*header, &wrapped].concat();
-    let sealed = SealingKey::from_bytes(own)?.seal(&image, &plain);
-    image.extend_from_slice(&sealed);
-    Ok(image)
-}
 
-/// Reads an image: its header and its content.
-pub(super) fn open(roots: &BackupRoots, image: &[u8]) -> Result<(Header, Content), ClusterError> {
-    let short = || refused("it's cut short".to_owned());
-    if image.len() > MAX_IMAGE {
-        return Err(refused(format!("it has {} bytes, more than any backup", image.len())));
+    /// Returns the cluster that had a name.
+    pub fn cluster(&self, name: &str) -> Option<&Backup> {
+        self.clusters.iter().find(|cluster| cluster.layout.name == name)
     }
-    let (magic, rest) = image.split_first_chunk::<16>().ok_or_else(short)?;
-    if magic != MAGIC {
-        return Err(refused("it isn't a backup".to_owned()));
-    }
-    let (format, mut rest) = rest.split_first_chunk::<2>().ok_or_else(short)?;
-    let format = u32::from(u16::from_le_bytes(*format));
-    if format == 0 {
-        return Err(refused("it has format 0, which no version writes: use another copy".to_owned()));
-    }
-    if format != 1 {
-        let (version, behind) = rest.split_first_chunk::<VERSION_LEN>().ok_or_else(short)?;
-        if format > HOME {
-            return Err(refused(later(format, version)));
+
+    /// Encrypts the image.
+    ///
+    /// # Errors
+    ///
+    /// [`ClusterError::Backup`] if it's larger than [`MAX_IMAGE`].
+    pub fn seal(self, roots: &BackupRoots) -> Result<Vec<u8>, ClusterError> {
+        let Self { header: Header { id, created, serial }, clusters, installation } = self;
+        let header = v2::BackupHeader { id, created, serial, roots: roots.id, key_ids: Some(roots.key_ids) };
+        let header = strongroom_formats::write(&header);
+        let own = random::blob(KEY_LEN);
+        let wrapped = strongroom_crypto::wrap(&roots.persistent, &key_wrap(), &own)?;
+        let stored = clusters.iter().map(|cluster| (cluster.layout.clone(), cluster.content.stored()));
+        let plain = strongroom_formats::write(&v2::Image { clusters: stored.collect(), installation });
+        if plain.len() > MAX_IMAGE - 2 * MAX_HEADER {
+            return Err(refused(format!(
+                "its content has {} bytes, and an image no more than {MAX_IMAGE}",
+                plain.len()
+            )));
         }
-        rest = behind;
+        let mut version = [0; VERSION_LEN];
+        version[..READABLE_SINCE.len()].copy_from_slice(READABLE_SINCE.as_bytes());
+        let (format, len) = (HOME.to_le_bytes(), (header.len() as u32).to_le_bytes());
+        let mut image = [MAGIC, &format[..2], &version, &len, &*header, &wrapped].concat();
+        let sealed = SealingKey::from_bytes(own)?.seal(&image, &plain);
+        drop(plain);
+        image.extend_from_slice(&sealed);
+        Ok(image)
     }
-    let records = records_in(format);
-    let (len, rest) = rest.split_first_chunk::<4>().ok_or_else(short)?;
-    let len = u32::from_le_bytes(*len) as usize;
-    let (header, rest) =
-        rest.split_at_checked(len).filter(|(header, _)| header.len() <= MAX_HEADER).ok_or_else(short)?;
-    let (wrapped, sealed) = rest.split_at_checked(WRAPPED_LEN).ok_or_else(short)?;
-    let v2::BackupHeader { id, created, serial, roots: made_under } =
-        read(records, header).map_err(|_| changed())?;
-    if made_under != roots.id {
-        return Err(ClusterError::OtherBackupKeys);
+}
+
+impl<'a> SealedImage<'a> {
+    /// Parses the header of an image.
+    ///
+    /// # Errors
+    ///
+    /// [`ClusterError::Backup`] if it's no image, is cut short, or has a later format.
+    pub fn parse(image: &'a [u8]) -> Result<Self, ClusterError> {
+        let short = || refused("it's cut short: use another copy".to_owned());
+        if image.len() > MAX_IMAGE {
+            return Err(refused(format!("it has {} bytes, more than any backup", image.len())));
+        }
+        let (magic, rest) = image.split_first_chunk::<16>().ok_or_else(short)?;
+        if magic != MAGIC {
+            return Err(refused("it isn't a backup".to_owned()));
+        }
+        let (format, mut rest) = rest.split_first_chunk::<2>().ok_or_else(short)?;
+        let format = u32::from(u16::from_le_bytes(*format));
+        if format == 0 {
+            return Err(refused("it has format 0, which no version writes: use another copy".to_owned()));
+        }
+        if format != 1 {
+            let (version, behind) = rest.split_first_chunk::<VERSION_LEN>().ok_or_else(short)?;
+            if format > HOME {
+                return Err(refused(later(format, version)));
+            }
+            rest = behind;
+        }
+        let (len, rest) = rest.split_first_chunk::<4>().ok_or_else(short)?;
+        let len = u32::from_le_bytes(*len) as usize;
+        let (header, rest) =
+            rest.split_at_checked(len).filter(|(header, _)| header.len() <= MAX_HEADER).ok_or_else(short)?;
+        let (wrapped, sealed) = rest.split_at_checked(WRAPPED_LEN).ok_or_else(short)?;
+        let header = read(records_in(format), header).map_err(|_| changed())?;
+        Ok(Self { format, header, wrapped, associated: &image[..image.len() - sealed.len()], sealed })
     }
-    let own = strongroom_crypto::unwrap(&roots.persistent, &key_wrap(), wrapped).map_err(|_| changed())?;
-    let start = image.len() - sealed.len();
-    let plain = SealingKey::from_bytes(own)?.open(&image[..start], sealed).map_err(|_| changed())?;
-    Ok((Header { id, created, serial }, Content::decode(records, &plain).map_err(|_| changed())?))
+
+    /// Returns whether the header names these root keys.
+    pub fn is_under(&self, roots: &BackupRoots) -> bool {
+        self.header.roots == roots.id
+    }
+
+    /// Returns whether the manufacturer's key and the service's are those of the header. Formats 1 and 2 don't
+    /// tell.
+    pub fn matching_keys(&self, roots: &BackupRoots) -> Option<[bool; 2]> {
+        self.header.key_ids.map(|ids| [0, 1].map(|key| ids[key] == roots.key_ids[key]))
+    }
+
+    /// Checks every byte, without decoding the content.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::open`].
+    pub fn authenticate(&self, roots: &BackupRoots) -> Result<(), ClusterError> {
+        self.decrypt(roots).map(drop)
+    }
+
+    /// Decrypts and decodes the content.
+    ///
+    /// # Errors
+    ///
+    /// [`ClusterError::OtherBackupKeys`]; [`ClusterError::Backup`] if the image was changed.
+    pub fn open(self, roots: &BackupRoots) -> Result<Image, ClusterError> {
+        let (plain, records) = (self.decrypt(roots)?, records_in(self.format));
+        let stored = if self.format < WITH_INSTALLATION {
+            read(records, &plain).map(|content| v2::Image {
+                clusters: vec![(v2::ClusterLayout::default(), content)],
+                installation: v2::Installation::default(),
+            })
+        } else {
+            read(records, &plain)
+        };
+        drop(plain);
+        let v2::Image { clusters, installation }: v2::Image = stored.map_err(|_| changed())?;
+        let cluster =
+            |(layout, content)| Content::from_stored(content).map(|content| Backup { layout, content });
+        let clusters = clusters.into_iter().map(cluster).collect::<Result<_, _>>().map_err(|_| changed())?;
+        let v2::BackupHeader { id, created, serial, .. } = self.header;
+        Ok(Image { header: Header { id, created, serial }, clusters, installation })
+    }
+
+    fn decrypt(&self, roots: &BackupRoots) -> Result<Blob, ClusterError> {
+        if !self.is_under(roots) {
+            return Err(ClusterError::OtherBackupKeys);
+        }
+        let own =
+            strongroom_crypto::unwrap(&roots.persistent, &key_wrap(), self.wrapped).map_err(|_| changed())?;
+        SealingKey::from_bytes(own)?.open(self.associated, self.sealed).map_err(|_| changed())
+    }
 }
 
 /// Returns the error for an image of a later format, with the version that reads it.

@@ -8,25 +8,28 @@ mod content;
 mod image;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use strongroom_crypto::password::HashCost;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_crypto::x509::{PemKind, to_pem};
-use strongroom_model::CloudHsmOptions;
+use strongroom_formats::v2;
+use strongroom_model::{CloudHsmOptions, NodeId};
 use strongroom_node::Clock;
 use strongroom_store::Store;
 
 pub use content::Summary;
-pub use image::{BackupRoots, Header, MAX_IMAGE};
+pub use image::{BackupRoots, Header, Image, MAX_IMAGE, SealedImage};
 
 use crate::create::check_shape;
-use crate::members::check_numbers;
+use crate::members::{Members, check_numbers};
 use crate::{Cluster, ClusterError};
 use content::Content;
 
-/// An image that was read and verified completely.
+/// A cluster in an image.
 pub struct Backup {
-    header: Header,
+    /// Its name and nodes. Formats 1 and 2 have neither.
+    pub layout: v2::ClusterLayout,
     content: Content,
 }
 
@@ -43,15 +46,26 @@ pub struct RestoreOptions {
 }
 
 impl Cluster {
-    /// Returns an image of the cluster's state at one revision: users, keys, certificates and policy, with owners,
-    /// sharing, quorum values and second factors. It doesn't have logins, quorum tokens or session objects.
+    /// Returns the cluster's state at one revision: users, keys, certificates and policy, with owners, sharing,
+    /// quorum values and second factors. It doesn't have logins, quorum tokens or session objects.
     ///
     /// # Errors
     ///
-    /// [`ClusterError::Backup`] if the state is larger than [`MAX_IMAGE`].
-    pub fn back_up(&self, roots: &BackupRoots, id: &str, now: u64) -> Result<Vec<u8>, ClusterError> {
-        let content = Content::of(self)?;
-        image::write(roots, &content, id, now)
+    /// [`ClusterError`] if the state can't be read.
+    pub fn snapshot(&self) -> Result<Backup, ClusterError> {
+        let revision = self.info().revision;
+        let members = self.coordinator.registers.read().members.clone();
+        let nodes = members.nodes.iter().map(|node| (node.0, None)).collect();
+        let layout =
+            v2::ClusterLayout { name: self.name().to_owned(), nodes, next_node: members.next, revision };
+        Ok(Backup { layout, content: Content::of(self)? })
+    }
+
+    /// Returns an image with only this cluster.
+    #[cfg(test)]
+    pub(crate) fn back_up(&self, roots: &BackupRoots, id: &str, now: u64) -> Result<Vec<u8>, ClusterError> {
+        let header = Header { id: id.to_owned(), created: now, serial: self.info().serial };
+        Image { header, clusters: vec![self.snapshot()?], installation: Default::default() }.seal(roots)
     }
 
     /// Creates a cluster from a backup in an empty store, and opens it. The new cluster has another serial number, and
@@ -69,25 +83,69 @@ impl Cluster {
         hash_cost: HashCost,
     ) -> Result<Self, ClusterError> {
         options.check()?;
-        content::restore(&*store, &backup.content, options, root)?;
+        let next = options.first_node + options.nodes;
+        let members = Members { nodes: (options.first_node..next).map(NodeId).collect(), next, epoch: 1 };
+        content::restore(&*store, &backup.content, &options.name, &members, options.cloudhsm_options, root)?;
+        Self::open(store, root, clock, hash_cost)
+    }
+
+    /// Restores a cluster as [`Self::restore`] does, with the name and the nodes that it had.
+    ///
+    /// # Errors
+    ///
+    /// As [`Cluster::create`].
+    pub fn restore_layout(
+        store: Arc<dyn Store>,
+        backup: &Backup,
+        root: &SealingKey,
+        clock: Arc<dyn Clock>,
+        hash_cost: HashCost,
+    ) -> Result<Self, ClusterError> {
+        backup.check_layout()?;
+        let v2::ClusterLayout { name, nodes, next_node, .. } = &backup.layout;
+        let nodes = nodes.iter().map(|(node, _)| NodeId(*node)).collect();
+        let members = Members { nodes, next: *next_node, epoch: 1 };
+        content::restore(&*store, &backup.content, name, &members, None, root)?;
         Self::open(store, root, clock, hash_cost)
     }
 }
 
 impl Backup {
-    /// Reads and verifies an image.
+    /// Reads the first cluster of an image.
+    #[cfg(test)]
+    pub(crate) fn read(roots: &BackupRoots, image: &[u8]) -> Result<Self, ClusterError> {
+        Ok(Image::read(roots, image)?.clusters.remove(0))
+    }
+
+    /// Checks that a cluster can have this name and these nodes. The name becomes a path.
     ///
     /// # Errors
     ///
-    /// [`ClusterError::Backup`] if it was changed or cut short, has a later format, or belongs to another installation.
-    pub fn read(roots: &BackupRoots, image: &[u8]) -> Result<Self, ClusterError> {
-        let (header, content) = image::open(roots, image)?;
-        Ok(Self { header, content })
+    /// [`ClusterError::Options`].
+    pub fn check_layout(&self) -> Result<(), ClusterError> {
+        let v2::ClusterLayout { name, nodes, .. } = &self.layout;
+        check_shape(name, nodes.len().try_into().unwrap_or(u16::MAX))?;
+        nodes.iter().try_for_each(|(node, _)| check_numbers(name, *node, 1))
     }
 
-    /// Returns the unencrypted part of the image.
-    pub fn header(&self) -> &Header {
-        &self.header
+    /// Returns the serial number of the cluster that was backed up.
+    pub fn serial(&self) -> &str {
+        &self.content.serial
+    }
+
+    /// Returns whether two backups are of one cluster, or of clones.
+    pub fn is_related(&self, other: &Self) -> bool {
+        self.content.is_related(&other.content)
+    }
+
+    /// Adds the objects of an earlier snapshot that were destroyed since.
+    pub fn keep_objects_of(&mut self, earlier: Self) {
+        self.content.keep_objects_of(earlier.content);
+    }
+
+    /// Makes a restored cluster skip all handles that lost objects may have had. `now` counts from 1970.
+    pub fn skip_handles(&mut self, now: Duration) {
+        self.content.skip_handles(now);
     }
 
     /// Returns the cluster's certificate as PEM, if it had one.

@@ -1,6 +1,7 @@
 //! Backups: what comes back, and what is refused.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use strongroom_crypto::password::HashCost;
 use strongroom_model::{Blob, CloudHsmOptions, HsmType, NodeId, Role};
@@ -8,7 +9,7 @@ use strongroom_node::state::{Change, Expect, Record, RecordKey};
 use strongroom_store::Fault;
 
 use super::{Fixture, HandClock, TestStore, content, empty, options, user, user_key};
-use crate::{Backup, BackupRoots, Cluster, ClusterError, RestoreOptions};
+use crate::{Backup, BackupRoots, Cluster, ClusterError, Image, RestoreOptions};
 
 fn roots(maker: u8, service: u8) -> BackupRoots {
     BackupRoots::new(&Blob::from([maker; 32]), &Blob::from([service; 32]))
@@ -56,7 +57,7 @@ fn restored_cluster_is_complete_and_independent() {
     let image = cluster.back_up(&roots(1, 2), "backup-one", 99).unwrap();
     cluster.coordinator.commit(Change::of(user_key("late"), Expect::Absent, user(8))).unwrap();
     let backup = Backup::read(&roots(1, 2), &image).unwrap();
-    let header = backup.header();
+    let header = Image::read(&roots(1, 2), &image).unwrap().header;
     assert_eq!((header.id.as_str(), header.created), ("backup-one", 99));
     assert_eq!(header.serial, cluster.info().serial);
     assert_eq!((backup.summary().users, backup.summary().objects), (3, 0));
@@ -179,4 +180,20 @@ fn a_cluster_comes_back_as_another_hsm_with_nodes_of_new_numbers() {
     let far = RestoreOptions { first_node: 1022, ..named("clone") };
     let error = restore(&Fixture::new(), &backup, &far).err().unwrap().to_string();
     assert!(error.contains("under another name"), "{error}");
+}
+
+#[test]
+fn repeated_restores_never_share_handles() {
+    let cluster = Fixture::new().create(&empty()).unwrap();
+    let mut firsts = vec![cluster.coordinator.fresh_handle().unwrap().0];
+    // The last two have a clock that was never set.
+    for seconds in [1_800_000_000, 1_800_000_001, 5, 5] {
+        let mut backup = cluster.snapshot().unwrap();
+        backup.skip_handles(Duration::from_secs(seconds));
+        let restored = restore(&Fixture::new(), &backup, &named("default")).unwrap();
+        firsts.push(restored.coordinator.fresh_handle().unwrap().0);
+    }
+    firsts.sort_unstable();
+    assert!(firsts.windows(2).all(|pair| pair[1] - pair[0] > 100_000), "{firsts:?}");
+    assert!(firsts[4] < 1 << 53);
 }

@@ -41,6 +41,14 @@ pub enum BucketError {
     Credentials(#[from] CredentialsError),
 }
 
+impl BucketError {
+    /// Returns whether the bucket has answered that it has no such object.
+    pub(crate) fn is_not_found(&self) -> bool {
+        let Self::Request { error, .. } = self else { return false };
+        matches!(&**error, RequestError::Refused { reason, .. } if reason.contains("NoSuchKey"))
+    }
+}
+
 /// Why a request to a bucket failed.
 #[derive(Debug, thiserror::Error)]
 pub enum RequestError {

@@ -7,7 +7,7 @@ use strongroom_aws_cloudhsm::resources::{DataPlane, DataPlaneError, PlacedNode};
 use strongroom_aws_cloudhsm::shapes;
 use strongroom_daemon_backups::Backups;
 use strongroom_daemon_control::{
-    BackupInfo, BackupOrigin, BackupReason, ClusterStatus, NodeState, NodeStatus,
+    BackupInfo, BackupOrigin, BackupReason, ClusterStatus, NodeState, NodeStatus, Part,
 };
 use strongroom_model::{CloudHsmOptions, NodeId};
 
@@ -44,6 +44,10 @@ impl DataPlane for RealPlane {
             is_here: node.machine.is_none(),
         };
         Some(status.nodes.iter().map(placed).collect())
+    }
+
+    fn is_unserved(&self, cluster: &str) -> bool {
+        self.0.problem_of(&Part::Cluster(cluster.to_owned())).is_some()
     }
 
     fn find_address(

@@ -1,159 +1,168 @@
 //! The AWS APIs in the daemon: their records, their server, and the threads that work for them.
 
+mod clock;
 mod config;
 mod data_plane;
 mod error;
 mod kms;
 mod opening;
 mod records;
+mod running;
 mod service_clusters;
 mod xks;
 
+use std::error::Error;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use strongroom_aws::{ApiServer, Clock, HostedService, Service, SystemClock, Timestamp};
-use strongroom_aws_cloudhsm::resources::ResourceManager;
+use parking_lot::Mutex;
+use strongroom_aws::HostedService;
+use strongroom_daemon_backups::RecordSource;
+use strongroom_daemon_control::Part;
 use strongroom_daemon_home::AwsApi;
-use strongroom_store::{Store, StoreFollower};
+use strongroom_formats::v2::ApiRecords;
+use strongroom_store::Snapshot;
 
 pub(crate) use self::config::AwsConfig;
 pub use self::error::AwsError;
 pub(crate) use self::xks::{XksConfig, XksError};
 
-use self::data_plane::RealPlane;
-use self::error::ApiError;
-use self::opening::{open_kms, open_private_ca};
-use self::records::open_records;
+use self::records::{OpenError, for_backup, has_records, read_records};
+use self::running::{GRACE, Running};
 use crate::manager::ClusterManager;
+use crate::manager::apis::ApiHost;
+use crate::manager::unserved::{Remedy, Unserved};
 
-/// How long the daemon's end waits for a node that is being made or removed.
-const GRACE: Duration = Duration::from_secs(10);
-
-/// The AWS APIs of a daemon. CloudHSM's clusters and backups are kept up to date even if the configuration
-/// doesn't enable the APIs.
+/// The AWS APIs of a daemon. A restore stops them and starts them again.
 pub(crate) struct Aws {
-    services: Vec<Arc<dyn HostedService>>,
-    /// The threads that follow other machines.
-    followers: Vec<StoreFollower>,
-    server: Option<ApiServer>,
-    /// Disconnects when all workers have ended. It's `None` until they start.
-    workers: Option<Receiver<()>>,
+    manager: Arc<ClusterManager>,
+    /// The configuration, with the port that the first start has got.
+    config: Option<AwsConfig>,
+    /// Whether the daemon is stopping. Locked while stores are opened or closed, and before `running`.
+    has_stopped: Mutex<bool>,
+    /// Locked only briefly, so that `status` never waits.
+    running: Mutex<Running>,
 }
 
-/// The clock of KMS and Private CA. Fault plans move it with that of the HSMs, so that tests needn't wait for
-/// deletions, rotations and the end of certificates.
-struct MovedClock(Arc<ClusterManager>);
-
 impl Aws {
-    /// Opens the APIs' records if they exist or the APIs are configured, and starts the server if it's
-    /// configured.
-    pub(crate) fn start(manager: &Arc<ClusterManager>, config: Option<AwsConfig>) -> Result<Self, AwsError> {
-        let mut aws = Self { services: Vec::new(), followers: Vec::new(), server: None, workers: None };
-        let (home, is_shared) = (manager.home(), manager.stores().is_some());
-        let path = home.records_of(AwsApi::CloudHsm);
-        // On several machines, each can have HSMs that the API of another creates.
-        if config.is_none() && !path.exists() && !is_shared {
-            return Ok(aws);
+    /// Starts the APIs. One whose records can't be used fails its calls with the cause.
+    pub(crate) fn start(
+        manager: &Arc<ClusterManager>,
+        mut config: Option<AwsConfig>,
+    ) -> Result<Arc<Self>, AwsError> {
+        let running = Running::start(manager, config.as_ref())?;
+        if let Some((config, address)) = config.as_mut().zip(running.address()) {
+            config.api.listen = address;
         }
-        if is_shared {
-            // Other machines use the records and the clusters together.
-            manager.share_managed()?;
-            for api in [AwsApi::Kms, AwsApi::PrivateCa] {
-                if config.is_none() && home.records_of(api).exists() {
-                    open_records(manager, api)?;
-                }
-            }
-        }
-        let resources = aws.add(manager, AwsApi::CloudHsm, |store| {
-            let rules = config.as_ref().map(|config| config.resources.clone()).unwrap_or_default();
-            Ok(ResourceManager::open(store, Arc::new(RealPlane::new(manager)), Arc::new(SystemClock), rules)?)
-        })?;
-        if let Some(config) = config {
-            aws.add(manager, AwsApi::Kms, |store| {
-                open_kms(store, manager, Some(&resources), &config, Arc::new(MovedClock(Arc::clone(manager))))
-            })?;
-            let private_ca = aws.add(manager, AwsApi::PrivateCa, |store| {
-                open_private_ca(store, manager, &config, Arc::new(MovedClock(Arc::clone(manager))))
-            })?;
-            let services =
-                aws.services.iter().map(|service| Arc::clone(service) as Arc<dyn Service>).collect();
-            let server =
-                ApiServer::start(config.api, services).map_err(|error| AwsError::at(&path, error))?;
-            private_ca.listens_at(server.local_addr());
-            tracing::info!(
-                "serving the AWS APIs of CloudHSM, KMS and Private CA at http://{}",
-                server.local_addr()
-            );
-            aws.server = Some(server);
-        }
-        let (running, workers) = channel();
-        aws.workers = Some(workers);
-        let started = aws.services.iter().try_for_each(|service| start_worker(service, running.clone()));
-        drop(running);
-        started.map_err(|error| AwsError::at(&path, error))?;
+        let running = Mutex::new(running);
+        let aws =
+            Arc::new(Self { manager: Arc::clone(manager), config, has_stopped: Mutex::default(), running });
+        manager.host(Arc::<Self>::downgrade(&aws));
         Ok(aws)
     }
 
-    /// Opens a service on its records, and makes it follow other machines.
-    fn add<S: HostedService + 'static>(
-        &mut self,
-        manager: &ClusterManager,
-        api: AwsApi,
-        open: impl FnOnce(Arc<dyn Store>) -> Result<S, ApiError>,
-    ) -> Result<Arc<S>, AwsError> {
-        let path = manager.home().records_of(api);
-        let service =
-            Arc::new(open(open_records(manager, api)?).map_err(|error| AwsError::at(&path, error))?);
-        let followed = Arc::clone(&service);
-        let follower = StoreFollower::start(service.store(), move || followed.catch_up());
-        self.followers.extend(follower.map_err(|error| AwsError::at(&path, error))?);
-        self.services.push(service.clone());
-        Ok(service)
+    /// Stops the APIs for good.
+    pub(crate) fn stop(&self) {
+        *self.has_stopped.lock() = true;
+        drop(self.take());
     }
 
-    /// Returns the services that run.
-    pub(crate) fn services(&self) -> &[Arc<dyn HostedService>] {
-        &self.services
+    fn take(&self) -> Running {
+        std::mem::take(&mut *self.running.lock())
     }
 
-    /// Returns the address of the APIs, if they are served.
-    pub(crate) fn address(&self) -> Option<SocketAddr> {
-        self.server.as_ref().map(ApiServer::local_addr)
+    fn service(&self, api: AwsApi) -> Option<Arc<dyn HostedService>> {
+        self.running.lock().services.iter().find(|(of, _)| *of == api).map(|(_, service)| Arc::clone(service))
     }
-}
 
-impl Drop for Aws {
-    /// Stops the server, then the workers. What they can't finish in time is repeated after the next start.
-    fn drop(&mut self) {
-        drop(self.server.take());
-        self.services.iter().for_each(|service| service.worker().stop());
-        if self
-            .workers
-            .as_ref()
-            .is_some_and(|workers| workers.recv_timeout(GRACE) == Err(RecvTimeoutError::Timeout))
-        {
-            tracing::warn!("an HSM is still being created or deleted: the next start continues with it");
+    /// Reads the records of an API, whether it runs or not, and notes the problem of one that doesn't.
+    fn snapshot(&self, api: AwsApi) -> Result<Option<Snapshot>, String> {
+        let has_stopped = self.has_stopped.lock();
+        if let Some(service) = self.service(api) {
+            return service.snapshot().map(Some).map_err(|error| error.to_string());
         }
-        // Until here, other machines leave the HSMs of this one to it.
-        self.followers.clear();
+        if *has_stopped {
+            return Err("the daemon is stopping".to_owned());
+        }
+        if !has_records(&self.manager, api) {
+            return Ok(None);
+        }
+        read_records(&self.manager, api).map(Some).map_err(|error| match error {
+            OpenError::Fatal(error) => error.to_string(),
+            OpenError::Unserved(problem) => {
+                let message = problem.to_string();
+                let problems = &mut self.running.lock().problems;
+                problems.retain(|(of, _)| *of != api);
+                problems.push((api, Arc::new(problem)));
+                message
+            }
+        })
     }
 }
 
-impl Clock for MovedClock {
-    fn now(&self) -> Timestamp {
-        Timestamp::now().plus_seconds(self.0.hsm_clock().moved_by())
+impl RecordSource for Aws {
+    fn records(&self, api: AwsApi) -> Result<Option<ApiRecords>, String> {
+        Ok(self.snapshot(api)?.map(|snapshot| for_backup(api, snapshot)))
+    }
+
+    fn has_stopped(&self) -> bool {
+        *self.has_stopped.lock()
     }
 }
 
-/// Starts the thread for a service's background work. It holds `running` until it ends.
-fn start_worker(service: &Arc<dyn HostedService>, running: Sender<()>) -> std::io::Result<()> {
-    let (service, name) = (Arc::clone(service), service.api().name);
-    let run = move || {
-        let _running = running;
-        service.run();
-    };
-    std::thread::Builder::new().name(name.to_owned()).spawn(run).map(drop)
+impl ApiHost for Aws {
+    fn services(&self) -> Vec<Arc<dyn HostedService>> {
+        AwsApi::ALL.into_iter().filter_map(|api| self.service(api)).collect()
+    }
+
+    fn address(&self) -> Option<SocketAddr> {
+        self.config.as_ref().map(|config| config.api.listen)
+    }
+
+    fn problem(&self, api: AwsApi) -> Option<Arc<Unserved>> {
+        self.running.lock().problems.iter().find(|(of, _)| *of == api).map(|(_, problem)| Arc::clone(problem))
+    }
+
+    fn pause(&self) -> Result<(), Box<dyn Error + Send + Sync>> {
+        let _closing = self.has_stopped.lock();
+        let running = self.take();
+        let stores: Vec<_> =
+            running.services.iter().map(|(_, service)| Arc::clone(service.store())).collect();
+        self.running.lock().problems.clone_from(&running.problems);
+        drop(running);
+        // This thread drops the last reference, so the stores are closed when it returns.
+        let deadline = Instant::now() + GRACE;
+        while stores.iter().any(|store| Arc::strong_count(store) > 1) {
+            if Instant::now() > deadline {
+                return Err("a call is still running".into());
+            }
+            std::thread::sleep(Duration::from_millis(5));
+        }
+        Ok(())
+    }
+
+    fn resume(&self) -> Result<(), Box<dyn Error + Send + Sync>> {
+        let has_stopped = self.has_stopped.lock();
+        if *has_stopped {
+            return Ok(());
+        }
+        let started = Running::start(&self.manager, self.config.as_ref()).inspect_err(|error| {
+            let problem =
+                |api| Unserved::new(Part::Api(api), error.to_string(), Remedy::Retry, self.manager.backups());
+            self.running.lock().problems = AwsApi::ALL.map(|api| (api, Arc::new(problem(api)))).into();
+        })?;
+        *self.running.lock() = started;
+        Ok(())
+    }
+
+    fn retry(&self) {
+        let is_waiting = |api| self.problem(api).is_some_and(|problem| problem.remedy() == Remedy::Retry);
+        // A restart interrupts the other APIs, so it waits until the store opens.
+        if AwsApi::ALL.into_iter().any(|api| is_waiting(api) && self.snapshot(api).is_ok())
+            && let Err(error) = self.pause().and(self.resume())
+        {
+            tracing::warn!("the AWS APIs can't be restarted: {error}");
+        }
+    }
 }

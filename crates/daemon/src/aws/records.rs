@@ -1,42 +1,95 @@
-//! Opens the stores with the records of the AWS APIs.
+//! Opens and reads the stores with the records of the AWS APIs.
 
-use std::path::Path;
 use std::sync::Arc;
 
+use strongroom_daemon_control::Part;
 use strongroom_daemon_home::AwsApi;
 use strongroom_daemon_machines::AdoptError;
-use strongroom_store::{SledStore, Store, StoreError};
+use strongroom_formats::v2::{ApiRecords, RawRecord};
+use strongroom_store::{RecordsError, SledStore, Snapshot, Store, StoreError};
 
 use super::AwsError;
+use super::error::ApiError;
 use crate::manager::ClusterManager;
+use crate::manager::unserved::{Remedy, Unserved};
 
-/// Opens records of the API: in etcd if the clusters are there, else in the home directory.
-pub(super) fn open_records(manager: &ClusterManager, api: AwsApi) -> Result<Arc<dyn Store>, AwsError> {
-    let path = &manager.home().records_of(api);
-    match manager.stores() {
-        Some(stores) => stores.adopt_records(api).map_err(|error| match error {
-            AdoptError::Copy(error) => AwsError::at(path, error),
-            AdoptError::Setup(error) => AwsError::Start(error.into()),
-        }),
-        None => {
-            let store = SledStore::open(path);
-            let store = store.map_err(|error| AwsError::at(path, with_remedy(error, path)))?;
-            Ok(Arc::new(store))
+/// Why an API doesn't start.
+pub(super) enum OpenError {
+    /// Only this API is affected.
+    Unserved(Unserved),
+    /// The configuration or the machine is at fault, so the daemon doesn't start.
+    Fatal(AwsError),
+}
+
+impl OpenError {
+    pub(super) fn new(manager: &ClusterManager, api: AwsApi, error: impl Into<ApiError>) -> Self {
+        let (part, backups, path) = (Part::Api(api), manager.backups(), manager.home().records_of(api));
+        match error.into() {
+            ApiError::Store(error) | ApiError::Records(RecordsError::Store(error)) => {
+                Self::Unserved(match error {
+                    StoreError::Damaged { .. } if !path.exists() && manager.stores().is_some() => {
+                        Unserved::new(part, error.to_string(), Remedy::InCause, backups)
+                    }
+                    error => Unserved::store(part, &error, backups),
+                })
+            }
+            ApiError::Records(error) => Self::Unserved(Unserved::new(
+                part,
+                format!("{}: {error}", path.display()),
+                Remedy::InCause,
+                backups,
+            )),
+            error => Self::Fatal(AwsError::at(&path, error)),
         }
     }
 }
 
-/// Replaces the advice for damaged clusters by one for these records, which no backup has.
-fn with_remedy(error: StoreError, path: &Path) -> StoreError {
-    let remedy = format!(
-        "restore {0} and {0}.witness from a copy of the home directory, or move both away to begin without records",
-        path.display()
-    );
-    match error {
-        StoreError::Damaged { file, what, .. } => StoreError::Damaged { file, what, remedy },
-        StoreError::Behind { file, have, acknowledged, .. } => {
-            StoreError::Behind { file, have, acknowledged, remedy }
-        }
-        error => error,
+/// Returns whether an API has a store, or has had one.
+pub(super) fn has_records(manager: &ClusterManager, api: AwsApi) -> bool {
+    let path = manager.home().records_of(api);
+    manager.stores().is_some() || path.exists() || path.with_extension("witness").exists()
+}
+
+/// Opens the records of an API: in etcd if the clusters are there, else in the home directory.
+pub(super) fn open_records(manager: &ClusterManager, api: AwsApi) -> Result<Arc<dyn Store>, OpenError> {
+    let part = Part::Api(api);
+    if let Err(error) = manager.check_restored(Some(&part)) {
+        return Err(OpenError::Unserved(Unserved::new(
+            part,
+            error.to_string(),
+            Remedy::InCause,
+            manager.backups(),
+        )));
+    }
+    let failed = |error| OpenError::new(manager, api, error);
+    match manager.stores() {
+        Some(stores) => stores.adopt_records(api).map_err(|error| match error {
+            AdoptError::Copy(error) => failed(error),
+            AdoptError::Setup(error) => OpenError::Fatal(AwsError::Start(error.into())),
+        }),
+        None => Ok(Arc::new(SledStore::open(&manager.home().records_of(api)).map_err(failed)?)),
+    }
+}
+
+/// Reads the records of an API that doesn't run.
+pub(super) fn read_records(manager: &ClusterManager, api: AwsApi) -> Result<Snapshot, OpenError> {
+    let store = open_records(manager, api)?;
+    let snapshot = store.load();
+    store.shared().inspect(|shared| shared.leave());
+    snapshot.map_err(|error| OpenError::new(manager, api, error))
+}
+
+/// Returns the records of an API as a backup has them.
+pub(super) fn for_backup(api: AwsApi, Snapshot { revision, records }: Snapshot) -> ApiRecords {
+    let inventory = match api {
+        AwsApi::CloudHsm => strongroom_aws_cloudhsm::inventory(&records),
+        AwsApi::Kms => strongroom_aws_kms::inventory(&records),
+        AwsApi::PrivateCa => strongroom_aws_private_ca::inventory(&records),
+    };
+    ApiRecords {
+        name: api.name().to_owned(),
+        revision,
+        inventory: inventory.into_iter().map(|(kind, count)| (kind.to_owned(), count)).collect(),
+        records: records.into_iter().map(|(key, value)| RawRecord { key, value }).collect(),
     }
 }

@@ -14,6 +14,8 @@ use strongroom_model::{DEFAULT_PORT, NodeId, limits};
 
 /// The number of ports, from the configured one on, that nodes use if there are fewer addresses than nodes.
 const SHARED_PORTS: u16 = 1024;
+/// The extension of the file that stands in for a damaged list.
+const COPY: &str = "copy";
 /// The number of loopback networks to try for a cluster.
 const NETWORKS: usize = 64;
 /// The last parts of nodes' addresses in a loopback network.
@@ -103,8 +105,15 @@ impl Addresses {
     pub(crate) fn open(home: &Home, network: Network) -> Result<Self, HomeError> {
         let file = home.addresses();
         let given = match std::fs::read(&file) {
-            Ok(text) => serde_json::from_slice(&text)
-                .map_err(|error| HomeError::damaged(&file, DamagedAddresses(error)))?,
+            Ok(text) => serde_json::from_slice(&text).or_else(|error| {
+                let error = HomeError::damaged(&file, DamagedAddresses(error));
+                let copy = std::fs::read(file.with_extension(COPY)).ok();
+                let Some(given) = copy.and_then(|text| serde_json::from_slice(&text).ok()) else {
+                    return Err(error);
+                };
+                tracing::warn!("{error}. Until then the nodes keep their last addresses");
+                Ok(given)
+            })?,
             Err(error) if error.kind() == ErrorKind::NotFound => Given::new(),
             Err(error) => return Err(HomeError::io("read", &file, error)),
         };
@@ -140,6 +149,31 @@ impl Addresses {
             return Ok(has);
         }
         let address = self.choose(&given, cluster, requested)?;
+        self.give(&mut given, cluster, node, address)
+    }
+
+    /// Gives a restored node its former address, or another one if that isn't free on this machine.
+    pub(crate) fn reclaim(
+        &self,
+        cluster: &str,
+        node: NodeId,
+        former: SocketAddrV4,
+    ) -> Result<SocketAddrV4, AddressError> {
+        let mut given = self.given.lock();
+        if holder(&given, former).is_none() && free_port(former).is_ok() {
+            return self.give(&mut given, cluster, node, former);
+        }
+        drop(given);
+        self.allot(cluster, node, None)
+    }
+
+    fn give(
+        &self,
+        given: &mut Given,
+        cluster: &str,
+        node: NodeId,
+        address: SocketAddrV4,
+    ) -> Result<SocketAddrV4, AddressError> {
         let mut more = given.clone();
         more.entry(cluster.to_owned()).or_default().insert(node.0, address);
         self.store(&more)?;
@@ -201,7 +235,8 @@ impl Addresses {
     fn store(&self, given: &Given) -> Result<(), AddressError> {
         let failed = |error| AddressError::NotStored { file: self.file.clone(), error };
         let text = serde_json::to_vec_pretty(given).map_err(|error| failed(error.into()))?;
-        files::replace(&self.file, &text, files::PRIVATE).map_err(failed)
+        let paths = [&self.file.with_extension(COPY), &self.file];
+        paths.into_iter().try_for_each(|path| files::replace(path, &text, files::PRIVATE)).map_err(failed)
     }
 
     fn at(&self, given: &Given, requested: Ipv4Addr) -> Result<SocketAddrV4, AddressError> {

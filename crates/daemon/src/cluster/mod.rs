@@ -39,6 +39,9 @@ pub(crate) use error::{NotServedError, ServiceError};
 /// How long a removed node may take to finish the calls that it has.
 const REMOVAL_GRACE: Duration = Duration::from_secs(30);
 
+/// The seconds for which other machines leave a due backup to the machine that has claimed it.
+pub(crate) const BACKUP_CLAIM: u64 = 60;
+
 /// A cluster with the sockets of its nodes.
 pub(crate) struct ClusterService {
     home: Home,
@@ -192,7 +195,7 @@ impl ClusterService {
         };
         // One machine makes the backup for all.
         if let Some(reason) = backups.due(&self.cluster, now)
-            && self.cluster.claim_backup(now, backups.interval())?
+            && self.cluster.claim_backup(now, BACKUP_CLAIM)?
         {
             self.make_backup(backups, reason)?;
         }
@@ -263,9 +266,13 @@ impl ClusterService {
     }
 
     fn make_backup(&self, backups: &Backups, reason: BackupReason) -> Result<BackupInfo, ServiceError> {
-        let backup = backups.make(&self.cluster, reason)?;
+        Ok(backups.make(&self.cluster, reason).inspect(|backup| self.mark_backup(backup))?)
+    }
+
+    /// Shows a backup in the console's timeline.
+    pub(crate) fn mark_backup(&self, backup: &BackupInfo) {
         let mark = Mark::new(MarkKind::Backup, format!("The daemon made {}", backup.id));
-        let cause = match reason {
+        let cause = match backup.reason {
             BackupReason::Requested | BackupReason::Copied => "Somebody requested it",
             BackupReason::Activated => "The cluster had none",
             BackupReason::NodeAdded => "A node was about to be added",
@@ -273,7 +280,6 @@ impl ClusterService {
             BackupReason::Scheduled => "It was due",
         };
         self.interceptor.timeline.mark(mark.because(cause), Moment::now());
-        Ok(backup)
     }
 
     /// Starts listening on a node.

@@ -2,7 +2,7 @@
 //! as the customer's. Each is created when it's first needed.
 
 use std::fs;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -10,7 +10,12 @@ use parking_lot::Mutex;
 use strongroom_cluster::{Authority, AuthorityKind, HardwareRoots, SystemClock};
 use strongroom_crypto::seal::SealingKey;
 use strongroom_daemon_home::{Home, HomeError, check_private, files};
+use strongroom_formats::v2::NamedBytes;
+use strongroom_model::Blob;
 use strongroom_node::Clock;
+
+const KINDS: [AuthorityKind; 3] =
+    [AuthorityKind::Customer, AuthorityKind::AwsRoot, AuthorityKind::ManufacturerRoot];
 
 /// The authorities. Their certificates are files for users to install. Their keys are beside them, encrypted
 /// under the root key.
@@ -20,7 +25,7 @@ pub(crate) struct Authorities {
 }
 
 struct LoadedAuthorities {
-    sealing: SealingKey,
+    sealing: Vec<SealingKey>,
     customer: Option<Arc<Authority>>,
     hardware: Option<Arc<HardwareRoots>>,
 }
@@ -30,24 +35,25 @@ struct LoadedAuthorities {
 pub enum AuthorityError {
     #[error("{}: {}", path.display(), error.message)]
     NotCreated { path: PathBuf, error: strongroom_model::Error },
-    /// The file is damaged, or another root key has encrypted it.
+    /// The file is missing or damaged, or another root key has encrypted it.
     #[error(
-        "{}: {}; if you have replaced root.key, move this file away, and the same command makes a new authority",
-        path.display(), error.message
+        "{} is missing or damaged, or another root.key has sealed it: restore it from a backup, or move it and its .crt file \
+         away to get a new CA, which clients don't trust yet",
+        path.display()
     )]
-    NotOpened { path: PathBuf, error: strongroom_model::Error },
+    NotOpened { path: PathBuf },
     #[error(transparent)]
     Home(#[from] HomeError),
 }
 
 impl Authorities {
-    pub(crate) fn new(home: &Home, root: &SealingKey) -> Self {
-        Self { home: home.clone(), loaded: Mutex::new(LoadedAuthorities::new(root)) }
+    pub(crate) fn new(home: &Home, roots: &[&SealingKey]) -> Self {
+        Self { home: home.clone(), loaded: Mutex::new(LoadedAuthorities::new(roots)) }
     }
 
-    /// Begins anew under another root key, after the files were moved away.
-    pub(crate) fn switch_root_keys(&self, root: &SealingKey) {
-        *self.loaded.lock() = LoadedAuthorities::new(root);
+    /// Uses other root keys from now on. The first one seals, and each of them opens.
+    pub(crate) fn switch_root_keys(&self, roots: &[&SealingKey]) {
+        *self.loaded.lock() = LoadedAuthorities::new(roots);
     }
 
     /// Returns the authority for clusters that no customer initializes.
@@ -75,24 +81,98 @@ impl Authorities {
         Ok(hardware)
     }
 
-    /// Reads an authority, or creates it.
-    fn load(&self, kind: AuthorityKind, sealing: &SealingKey) -> Result<Authority, AuthorityError> {
-        let path = self.home.authorities().join(format!("{}.key", name(kind)));
-        let problem = |error| AuthorityError::NotCreated { path: path.clone(), error };
-        let authority = match fs::read(&path) {
-            Ok(sealed) => {
-                check_private(&path, 0o077, 0o600)?;
-                let opened = sealing.open(name(kind).as_bytes(), &sealed);
-                let opened = opened.and_then(|bytes| Authority::from_bytes(&bytes));
-                opened.map_err(|error| AuthorityError::NotOpened { path: path.clone(), error })?
+    /// Returns the name and the content of each authority that exists, for a backup.
+    pub(super) fn export(&self) -> Vec<(&'static str, Result<Blob, AuthorityError>)> {
+        let loaded = self.loaded.lock();
+        KINDS
+            .into_iter()
+            .filter_map(|kind| Some((name(kind), self.read(kind, &loaded.sealing).transpose()?)))
+            .collect()
+    }
+
+    /// Returns what is wrong with a key file.
+    pub(super) fn damage(&self) -> Option<AuthorityError> {
+        self.export().into_iter().find_map(|(_, content)| content.err())
+    }
+
+    /// Seals the keys under the present root key, and writes certificates again that were changed or removed.
+    pub(crate) fn repair(&self) {
+        let loaded = self.loaded.lock();
+        for kind in KINDS.into_iter().filter(|kind| self.key_file(*kind).exists()) {
+            if let Err(error) = self.load(kind, &loaded.sealing) {
+                tracing::warn!("{error}");
             }
-            Err(error) if error.kind() == ErrorKind::NotFound => {
+        }
+    }
+
+    /// Writes the authorities of a backup that are missing or damaged here, and with `replace` all that differ.
+    /// Returns their files.
+    pub(super) fn import(
+        &self,
+        backup: &[NamedBytes],
+        replace: bool,
+        mut move_away: impl FnMut(PathBuf) -> io::Result<()>,
+    ) -> Result<Vec<PathBuf>, AuthorityError> {
+        let (mut loaded, mut written) = (self.loaded.lock(), Vec::new());
+        (loaded.customer, loaded.hardware) = (None, None);
+        for kind in KINDS {
+            let Some(NamedBytes { content, .. }) = backup.iter().find(|ca| ca.name == name(kind)) else {
+                continue;
+            };
+            if !matches!(self.read(kind, &loaded.sealing), Ok(Some(present)) if !replace || present == *content)
+            {
+                let path = self.key_file(kind);
+                move_away(path.clone()).map_err(|error| HomeError::io("move", &path, error))?;
+                self.seal(kind, content, &loaded.sealing)?;
+                written.push(path);
+            }
+            self.load(kind, &loaded.sealing)?;
+        }
+        Ok(written)
+    }
+
+    fn key_file(&self, kind: AuthorityKind) -> PathBuf {
+        self.home.authorities().join(format!("{}.key", name(kind)))
+    }
+
+    fn seal(&self, kind: AuthorityKind, content: &[u8], sealing: &[SealingKey]) -> Result<(), HomeError> {
+        write(&self.key_file(kind), &sealing[0].seal(name(kind).as_bytes(), content), files::PRIVATE)
+    }
+
+    /// Decrypts an authority, and seals it again if a former root key has sealed it. Returns `None` if it was
+    /// never created.
+    fn read(&self, kind: AuthorityKind, sealing: &[SealingKey]) -> Result<Option<Blob>, AuthorityError> {
+        let path = self.key_file(kind);
+        let sealed = match fs::read(&path) {
+            Ok(sealed) => sealed,
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                return Err(HomeError::io("read", &path, error).into());
+            }
+            // A new authority would overwrite the certificate that clients trust.
+            Err(_) if path.with_extension("crt").exists() => return Err(AuthorityError::NotOpened { path }),
+            Err(_) => return Ok(None),
+        };
+        check_private(&path, 0o077, 0o600)?;
+        let open =
+            |(age, key): (usize, &SealingKey)| Some((age, key.open(name(kind).as_bytes(), &sealed).ok()?));
+        let (age, content) =
+            sealing.iter().enumerate().find_map(open).ok_or(AuthorityError::NotOpened { path })?;
+        if age > 0 {
+            self.seal(kind, &content, sealing)?;
+        }
+        Ok(Some(content))
+    }
+
+    /// Reads an authority, or creates it.
+    fn load(&self, kind: AuthorityKind, sealing: &[SealingKey]) -> Result<Authority, AuthorityError> {
+        let problem = |error| AuthorityError::NotCreated { path: self.key_file(kind), error };
+        let authority = match self.read(kind, sealing)? {
+            Some(content) => Authority::from_bytes(&content).map_err(problem)?,
+            None => {
                 let authority = Authority::make(kind, SystemClock.now()).map_err(problem)?;
-                let sealed = sealing.seal(name(kind).as_bytes(), &authority.to_bytes().map_err(problem)?);
-                write(&path, &sealed, 0o600)?;
+                self.seal(kind, &authority.to_bytes().map_err(problem)?, sealing)?;
                 authority
             }
-            Err(error) => return Err(HomeError::io("read", &path, error).into()),
         };
         // Users may have moved or changed the certificate's file.
         let path = self.home.authorities().join(format!("{}.crt", name(kind)));
@@ -106,8 +186,12 @@ impl Authorities {
 }
 
 impl LoadedAuthorities {
-    fn new(root: &SealingKey) -> Self {
-        Self { sealing: root.derive("authorities"), customer: None, hardware: None }
+    fn new(roots: &[&SealingKey]) -> Self {
+        Self {
+            sealing: roots.iter().map(|root| root.derive("authorities")).collect(),
+            customer: None,
+            hardware: None,
+        }
     }
 }
 
@@ -145,8 +229,8 @@ mod tests {
     fn ca_is_created_once_with_private_key_file() {
         let (_dir, home) = home();
         let root = SealingKey::generate();
-        let made = Authorities::new(&home, &root).customer().unwrap();
-        let again = Authorities::new(&home, &root);
+        let made = Authorities::new(&home, &[&root]).customer().unwrap();
+        let again = Authorities::new(&home, &[&root]);
         assert_eq!(again.customer().unwrap().certificate(), made.certificate());
         assert_eq!(fs::read_to_string(home.customer_ca()).unwrap(), made.certificate().to_pem());
         let key = home.authorities().join("customerCA.key");
@@ -161,7 +245,7 @@ mod tests {
         assert_eq!(aws, roots.aws.certificate().to_pem());
 
         fs::remove_file(home.customer_ca()).unwrap();
-        Authorities::new(&home, &root).customer().unwrap();
+        Authorities::new(&home, &[&root]).customer().unwrap();
         assert!(home.customer_ca().exists());
     }
 
@@ -169,10 +253,10 @@ mod tests {
     fn exposed_damaged_or_foreign_ca_is_refused() {
         let (_dir, home) = home();
         let root = SealingKey::generate();
-        Authorities::new(&home, &root).customer().unwrap();
+        Authorities::new(&home, &[&root]).customer().unwrap();
         let key = home.authorities().join("customerCA.key");
         fs::set_permissions(&key, fs::Permissions::from_mode(0o640)).unwrap();
-        let refusal = |root: &SealingKey| Authorities::new(&home, root).customer().unwrap_err();
+        let refusal = |root: &SealingKey| Authorities::new(&home, &[root]).customer().unwrap_err();
         let is_not_opened = |error| matches!(error, AuthorityError::NotOpened { path, .. } if path == key);
         assert!(matches!(refusal(&root), AuthorityError::Home(HomeError::Exposed { wanted: 0o600, .. })));
         fs::set_permissions(&key, fs::Permissions::from_mode(0o600)).unwrap();

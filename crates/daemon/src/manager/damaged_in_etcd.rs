@@ -7,7 +7,8 @@ use strongroom_store::etcd::EtcdRecord;
 
 use super::machines::open_shared;
 use super::opening::Opened;
-use super::restoring::{RestoreError, SetAside};
+use super::restoring::RestoreError;
+use super::set_aside::SetAside;
 use super::{ClusterManager, StartError};
 
 impl ClusterManager {
@@ -30,8 +31,7 @@ impl ClusterManager {
         let store = stores.store_of(name).map_err(MachinesError::Store)?;
         let records = store.read_abandoned().map_err(MachinesError::Store)?;
         // Another machine may have repaired it. A repair after this look makes the deletion fail.
-        let opened =
-            open_shared(&self.home, stores, name, &self.keys().root, &self.hsm_clock, self.hash_cost);
+        let opened = open_shared(&self.home, stores, name, &self.keys(), &self.clocks, self.hash_cost);
         if !matches!(opened?, Opened::Unserved(_)) {
             return Ok(());
         }

@@ -178,7 +178,10 @@ impl ClusterManager {
             }
             Event::FullDisk => self.disk_space.is_full.store(begins, Ordering::Relaxed),
             Event::FullAuditLog => self.logs.simulate_full_disk(begins),
-            Event::Clock(seconds) => self.hsm_clock().move_by(if begins { *seconds } else { 0 }),
+            Event::Clock(seconds) => {
+                let name = service.cluster().name();
+                self.clocks.move_by(name, name == self.first_cluster(), if begins { *seconds } else { 0 });
+            }
             Event::RemoveToken => {
                 service.interceptor().is_removed.store(begins, Ordering::Relaxed);
                 service.watch_requests();

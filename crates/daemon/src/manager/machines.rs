@@ -8,20 +8,19 @@ use std::{fs, io};
 
 use strongroom_cluster::{Cluster, ClusterError};
 use strongroom_crypto::password::HashCost;
-use strongroom_crypto::seal::SealingKey;
 use strongroom_daemon_backups::Backups;
 use strongroom_daemon_control::{ClusterStatus, Invited, StoreSettings};
-use strongroom_daemon_home::{Home, HomeError};
+use strongroom_daemon_home::{Home, HomeError, KeyRing};
 use strongroom_daemon_machines::{
     MachinesError, Messages, SharedStores, accepted_marker, leave_at_next_start, own_address,
 };
 use strongroom_model::{is_managed_cluster, is_service_cluster};
 use strongroom_store::{StoreError, StoreFollower};
 
-use super::opening::{OpenError, Opened, cluster_names};
+use super::opening::{OpenError, Opened, cluster_names, open_cluster};
 use super::{ClusterManager, ManagerError, StartError, ending};
 use crate::cluster::{ClusterService, ServiceError};
-use crate::manager::clock::HsmClock;
+use crate::manager::clock::HsmClocks;
 use crate::manager::disk_space::{DiskSpace, open_store};
 
 /// How long opening a cluster isn't tried again after it failed, or while another machine creates it.
@@ -64,8 +63,8 @@ pub(super) fn open_shared(
     home: &Home,
     stores: &SharedStores,
     name: &str,
-    root: &SealingKey,
-    hsm_clock: &Arc<HsmClock>,
+    keys: &KeyRing,
+    clocks: &HsmClocks,
     hash_cost: HashCost,
 ) -> Result<Opened, StartError> {
     let problem = |error| MachinesError::Cluster {
@@ -74,7 +73,7 @@ pub(super) fn open_shared(
         error: Box::new(error),
     };
     let store = stores.store(name, false).map_err(|error| problem(ClusterError::Store(error)))?;
-    let cluster = match Cluster::open(store, root, Arc::<HsmClock>::clone(hsm_clock), hash_cost) {
+    let cluster = match open_cluster(store, keys, clocks.of(name), hash_cost) {
         Err(ClusterError::Empty) => return Ok(Opened::Incomplete),
         // Other clusters there can be intact.
         Err(
@@ -177,7 +176,7 @@ impl ClusterManager {
         if stores.as_ref().is_some_and(|stores| stores.settings() == settings) {
             return Ok(());
         }
-        let begun = SharedStores::begin(&self.home, &self.keys().root, settings)?;
+        let begun = SharedStores::begin(&self.home, self.keys().first_root(), settings)?;
         if let Some(address) = own_address(settings) {
             self.addresses.set_machine(address);
         }
@@ -286,7 +285,7 @@ impl ClusterManager {
         match stores.look() {
             Ok(Messages { clusters, joining, images }) => {
                 for message in joining {
-                    if let Err(problem) = stores.answer(&self.home, &message) {
+                    if let Err(problem) = stores.answer(&self.home, &self.keys(), &message) {
                         tracing::warn!("a machine can't join: {problem}");
                     }
                 }
@@ -350,16 +349,7 @@ impl ClusterManager {
         if reservation.is_of_unserved() && self.home.cluster(name).exists() {
             return Ok(());
         }
-        let opened =
-            open_shared(&self.home, stores, name, &self.keys().root, &self.hsm_clock, self.hash_cost)?;
-        let cluster = match opened {
-            Opened::Cluster(cluster) => *cluster,
-            Opened::Incomplete => return Ok(()),
-            Opened::Unserved(problem) => return Err(problem),
-        };
-        let service =
-            ClusterService::start(&self.home, cluster, false, &self.common, &self.logs, &self.addresses)?;
-        reservation.fill(service);
-        Ok(())
+        let opened = open_shared(&self.home, stores, name, &self.keys(), &self.clocks, self.hash_cost)?;
+        self.serve(reservation, opened)
     }
 }

@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use strongroom_cluster::RestoreOptions;
 use strongroom_daemon_backups::Backups;
-use strongroom_daemon_control::{BackupInfo, BackupReason, BackupSource, ClusterStatus};
+use strongroom_daemon_control::{BackupInfo, BackupReason, ClusterStatus};
 use strongroom_model::{CloudHsmOptions, NodeId};
 
+use super::restoring::take_cluster;
 use super::{ClusterManager, ManagerError, ending};
 use crate::cluster::ClusterService;
 use crate::cluster::addresses::AddressError;
@@ -50,8 +51,13 @@ impl ClusterManager {
             cloudhsm_options: Some(cloudhsm_options),
         };
         self.at_address(name, first_node, address, || {
-            self.restore(&BackupSource::Id(image.to_owned()), &options, None, false)
-                .map(|restored| restored.cluster)
+            options.check()?;
+            self.follow_key_files(true)?;
+            let backup = take_cluster(&mut self.backups.read(image)?, None)?;
+            let (reservation, is_replaced) = self.make_room(name, false)?;
+            let aside = is_replaced.then(|| self.set_aside(name)).transpose()?;
+            self.make_restored(reservation, &backup, &options)
+                .inspect_err(|_| aside.into_iter().for_each(|files| self.put_back(name, files)))
         })
     }
 
@@ -148,7 +154,7 @@ impl ClusterManager {
     }
 
     /// Returns the backups in the home directory.
-    pub(crate) fn backups(&self) -> &Backups {
+    pub(crate) fn backups(&self) -> &Arc<Backups> {
         &self.backups
     }
 

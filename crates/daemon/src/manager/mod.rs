@@ -1,9 +1,11 @@
 //! All clusters of a home directory: opens, creates, backs up, restores and moves them.
 
+pub(crate) mod apis;
 pub(crate) mod authorities;
 mod backup_schedule;
 mod certificates;
 pub(crate) mod clock;
+mod confirmed_time;
 mod creating;
 mod damaged_in_etcd;
 pub(crate) mod disk_space;
@@ -16,15 +18,24 @@ mod managed;
 mod members;
 mod opening;
 mod registry;
+mod reopening;
+mod restore_files;
+mod restore_parts;
+mod restore_plan;
 mod restoring;
 mod root_keys;
+mod rotation;
+mod set_aside;
 mod testing;
 mod troubles;
+pub(crate) mod unserved;
+mod whole_backup;
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::sync::Arc;
+use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
@@ -33,7 +44,7 @@ use strongroom_crypto::password::HashCost;
 use strongroom_daemon_audit::Logs;
 use strongroom_daemon_backups::{BackupPolicy, Backups};
 use strongroom_daemon_control::{AuditHead, ClusterStatus, Fault, Status};
-use strongroom_daemon_home::{Home, RootKeys, check_socket_path};
+use strongroom_daemon_home::{Home, KeyRing, KeySource, check_socket_path};
 use strongroom_daemon_listener::SharedState;
 use strongroom_daemon_machines::{SharedStores, leave, own_address};
 use strongroom_model::NodeId;
@@ -42,14 +53,17 @@ use strongroom_store::{Store, StoreFollower};
 use crate::cluster::addresses::{Addresses, Network};
 use crate::cluster::{ClusterService, ServiceError};
 use crate::manager::authorities::Authorities;
-use crate::manager::clock::HsmClock;
+use crate::manager::clock::HsmClocks;
 use crate::manager::disk_space::{DiskSpace, open_store};
 use crate::manager::expiry::ServiceCertificates;
+use apis::ApiHost;
 use backup_schedule::ScheduleError;
+use confirmed_time::ConfirmedTime;
 use machines::{finish_moves, open_shared, share_backups};
-use opening::{OpenError, Opened, cluster_names, open, unserved};
+use opening::{OpenError, Opened, cluster_names, open};
 use registry::{NameReservation, Registry};
 use root_keys::KeyFiles;
+use unserved::Unserved;
 
 pub use error::{ManagerError, StartError};
 pub(crate) use machines::Followed;
@@ -60,7 +74,7 @@ const GRACE: Duration = Duration::from_secs(2);
 /// Serves the clusters of a home directory until it's stopped or dropped.
 pub struct ClusterManager {
     home: Home,
-    keys: RwLock<Arc<RootKeys>>,
+    keys: RwLock<Arc<KeyRing>>,
     key_files: Mutex<KeyFiles>,
     authorities: Authorities,
     service_certificates: ServiceCertificates,
@@ -72,7 +86,8 @@ pub struct ClusterManager {
     /// The thread that follows the list of backups of all machines.
     backup_follower: Mutex<Option<StoreFollower>>,
     disk_space: Arc<DiskSpace>,
-    hsm_clock: Arc<HsmClock>,
+    clocks: HsmClocks,
+    confirmed_time: ConfirmedTime,
     hash_cost: HashCost,
     /// The stores in etcd, if new clusters are there.
     stores: RwLock<Option<Arc<SharedStores>>>,
@@ -80,7 +95,12 @@ pub struct ClusterManager {
     allows_plans: AtomicBool,
     /// Why scheduled backups fail, if they do.
     backup_problem: Mutex<Option<ScheduleError>>,
-    hosted: RwLock<Vec<std::sync::Weak<dyn strongroom_aws::HostedService>>>,
+    apis: OnceLock<Weak<dyn ApiHost>>,
+    /// The file that the daemon reads its configuration from, if it exists.
+    config_file: PathBuf,
+    /// Held while a backup is made or restored, or the root keys change. The threads of the AWS APIs never take
+    /// it, because a restore waits for them.
+    maintenance: Mutex<()>,
     // Fields are dropped in order, so the lock is released last.
     lock: File,
 }
@@ -108,17 +128,28 @@ impl ClusterManager {
         network: Network,
         hash_cost: HashCost,
     ) -> Result<Self, StartError> {
+        Self::start_configured(home, policy, network, hash_cost, &KeySource::Files, home.config())
+    }
+
+    pub(crate) fn start_configured(
+        home: &Home,
+        policy: BackupPolicy,
+        network: Network,
+        hash_cost: HashCost,
+        key_source: &KeySource,
+        config_file: PathBuf,
+    ) -> Result<Self, StartError> {
         home.prepare()?;
         let lock = home.take()?;
-        let keys = RootKeys::load_or_make(home)?;
-        let root = &keys.root;
+        let keys = Arc::new(root_keys::open(home, key_source)?);
+        let root = keys.first_root();
         let backups = Arc::new(Backups::open(home, &keys, policy)?);
         ending::finish(home)?;
         // As late as possible, since an older version can't read the home directory any more. Each cluster
         // notes its start.
         home.raise_format()?;
         leave(home, root)?;
-        let (disk_space, hsm_clock) = (Arc::default(), Arc::default());
+        let (disk_space, clocks) = (Arc::default(), HsmClocks::default());
         let mut opened = Vec::new();
         let stores = SharedStores::open(home, root)?.map(Arc::new);
         let mut backup_follower = None;
@@ -127,19 +158,21 @@ impl ClusterManager {
             service_certificates.add_etcd(stores.settings());
             backup_follower = share_backups(&backups, stores)?;
             for name in finish_moves(home, stores, &disk_space)? {
-                let cluster = open_shared(home, stores, &name, root, &hsm_clock, hash_cost)?;
+                let cluster = open_shared(home, stores, &name, &keys, &clocks, hash_cost)?;
                 opened.push((name, cluster));
             }
         }
         let names = cluster_names(home)?;
         for name in names.present {
-            let cluster = open(home, &name, root, &disk_space, &hsm_clock, hash_cost)?;
+            let cluster = open(home, &name, &keys, &disk_space, &clocks, hash_cost)?;
             opened.push((name, cluster));
         }
         opened.extend(names.missing.into_iter().map(|name| {
             let problem = OpenError::Missing { path: home.cluster(&name), name: name.clone() };
             (name, Opened::Unserved(problem))
         }));
+        let needs_other_root = opened.iter().any(|(_, cluster)| cluster.needs_other_root());
+        root_keys::remember(home, &keys, || needs_other_root || backups.needs_other_keys());
         home.remove_sockets();
         let addresses = Arc::new(Addresses::open(home, network)?);
         if let Some(address) = stores.as_ref().and_then(|stores| own_address(stores.settings())) {
@@ -166,27 +199,32 @@ impl ClusterManager {
                 Opened::Incomplete => continue,
                 Opened::Unserved(problem) => problem,
             };
-            not_served.insert(name.clone(), unserved(name, problem, &backups));
+            not_served.insert(name.clone(), Unserved::cluster(name, &problem, &backups).logged());
         }
+        let authorities = Authorities::new(home, &keys.roots());
+        authorities.repair();
         Ok(Self {
             home: home.clone(),
-            authorities: Authorities::new(home, root),
+            authorities,
             service_certificates,
-            keys: RwLock::new(Arc::new(keys)),
+            keys: RwLock::new(keys),
             key_files: Mutex::default(),
             common,
             logs,
             addresses,
             clusters: Registry::new(served, not_served),
+            confirmed_time: ConfirmedTime::open(home, backups.list(None).last().map(|info| info.created)),
             backups,
             backup_follower: Mutex::new(backup_follower),
             disk_space,
-            hsm_clock,
+            clocks,
             hash_cost,
             stores: RwLock::new(stores),
             allows_plans: AtomicBool::new(true),
             backup_problem: Mutex::default(),
-            hosted: RwLock::default(),
+            apis: OnceLock::new(),
+            config_file,
+            maintenance: Mutex::default(),
             lock,
         })
     }
@@ -196,13 +234,7 @@ impl ClusterManager {
         options.check()?;
         let reservation = self.clusters.reserve(&options.name)?;
         self.make(reservation, options.first_node + options.nodes - 1, false, |store| {
-            Cluster::create(
-                store,
-                &options,
-                &self.keys().root,
-                Arc::<HsmClock>::clone(&self.hsm_clock),
-                self.hash_cost,
-            )
+            Cluster::create(store, &options, &self.keys().root, self.clocks.of(&options.name), self.hash_cost)
         })
     }
 
@@ -215,6 +247,9 @@ impl ClusterManager {
         make: impl FnOnce(Arc<dyn Store>) -> Result<Cluster, ClusterError>,
     ) -> Result<ClusterStatus, ManagerError> {
         let name = reservation.name();
+        self.check_root_key()?;
+        // A plan may have moved the clock of a former cluster with this name.
+        self.clocks.move_by(name, false, 0);
         let stores = self.stores();
         check_socket_path(&self.home.socket(name, NodeId(last_node)))?;
         ending::make_way(&self.home, name).map_err(|error| ManagerError::LeftOver {
@@ -283,7 +318,7 @@ impl ClusterManager {
     }
 
     /// Returns the root keys of the home directory.
-    fn keys(&self) -> Arc<RootKeys> {
+    fn keys(&self) -> Arc<KeyRing> {
         Arc::clone(&self.keys.read())
     }
 

@@ -9,16 +9,13 @@ use std::time::Instant;
 
 use strongroom_cluster::{Cluster, ClusterError};
 use strongroom_crypto::password::HashCost;
-use strongroom_crypto::seal::SealingKey;
-use strongroom_daemon_backups::Backups;
-use strongroom_daemon_control::BackupState;
-use strongroom_daemon_home::{Home, HomeError};
+use strongroom_daemon_home::{Home, HomeError, KeyRing, files};
 use strongroom_daemon_machines::MachinesError;
-use strongroom_store::StoreError;
+use strongroom_store::{Store, StoreError};
 
 use super::StartError;
 use crate::cluster::{NotServedError, ServiceError};
-use crate::manager::clock::HsmClock;
+use crate::manager::clock::{HsmClock, HsmClocks};
 use crate::manager::disk_space::{DiskSpace, open_store};
 
 /// The result of opening a cluster.
@@ -33,7 +30,7 @@ pub(super) enum Opened {
 
 /// Why a cluster can't be served, while others can.
 #[derive(Debug, thiserror::Error)]
-pub enum OpenError {
+pub(super) enum OpenError {
     #[error(
         "its name was {former} when it was created: rename {} and its .witness file back, and restart the daemon",
         path.display()
@@ -56,14 +53,10 @@ pub enum OpenError {
     Start(#[from] StartError),
 }
 
-/// A cluster that keeps its name without being served. Whoever asks for it gets this error.
-#[derive(Debug, thiserror::Error)]
-pub enum Unserved {
-    /// `backup` is the id of its newest backup.
-    #[error("cluster {name} can't be served: {error}. {}, and keeps the present files", replacement(name, backup.as_deref()))]
-    NotOpened { name: String, error: OpenError, backup: Option<String> },
-    #[error("cluster {name} was to be replaced by a backup, which failed: restart the daemon")]
-    NotReplaced { name: String },
+impl Opened {
+    pub(super) const fn needs_other_root(&self) -> bool {
+        matches!(self, Self::Unserved(OpenError::Unreadable { error: ClusterError::OtherRoot, .. }))
+    }
 }
 
 /// The names of the clusters in the home directory.
@@ -74,20 +67,29 @@ pub(super) struct Names {
     pub(super) missing: Vec<String>,
 }
 
-/// Opens a cluster. Fails if it may be intact, and can be opened later.
+/// Opens a cluster. Fails if another process has its store.
 pub(super) fn open(
     home: &Home,
     name: &str,
-    root: &SealingKey,
+    keys: &KeyRing,
     disk_space: &Arc<DiskSpace>,
-    hsm_clock: &Arc<HsmClock>,
+    clocks: &HsmClocks,
     hash_cost: HashCost,
 ) -> Result<Opened, StartError> {
     let path = home.cluster(name);
     let started = Instant::now();
     let opened = open_store(&path, disk_space)
         .map_err(ClusterError::from)
-        .and_then(|store| Cluster::open(store, root, Arc::<HsmClock>::clone(hsm_clock), hash_cost));
+        .and_then(|store| open_cluster(store, keys, clocks.of(name), hash_cost))
+        .and_then(|cluster| {
+            let accepted = accepted_marker(home, name);
+            if accepted.exists() {
+                cluster.skip_numbers()?;
+                // If the file stays, the next start only skips more numbers.
+                let _ = files::remove(&accepted);
+            }
+            Ok(cluster)
+        });
     match opened {
         Ok(cluster) if cluster.name() == name => {
             let info = cluster.info();
@@ -107,11 +109,28 @@ pub(super) fn open(
             );
             Ok(Opened::Incomplete)
         }
-        Err(error @ ClusterError::Store(StoreError::Full { .. } | StoreError::Locked { .. })) => {
+        Err(error @ ClusterError::Store(StoreError::Locked { .. })) => {
             Err(NotServedError { name: name.to_owned(), path, problem: Box::new(error.into()) }.into())
         }
         Err(error) => Ok(Opened::Unserved(OpenError::Unreadable { path, error })),
     }
+}
+
+/// Opens a cluster under any root key of the installation, and finishes a rotation that it has missed.
+pub(super) fn open_cluster(
+    store: Arc<dyn Store>,
+    keys: &KeyRing,
+    clock: Arc<HsmClock>,
+    hash_cost: HashCost,
+) -> Result<Cluster, ClusterError> {
+    let cluster = Cluster::open_with(store, &keys.roots(), clock, hash_cost)?;
+    cluster.reseal(&keys.root)?;
+    Ok(cluster)
+}
+
+/// Returns the file that exists after `store accept`, until the cluster has skipped the handles of lost objects.
+pub(super) fn accepted_marker(home: &Home, name: &str) -> PathBuf {
+    home.clusters().join(format!("{name}.accepted"))
 }
 
 /// Returns the names of all clusters in the home directory.
@@ -135,14 +154,6 @@ pub(super) fn cluster_names(home: &Home) -> Result<Names, HomeError> {
     Ok(Names { present, missing })
 }
 
-/// Describes a cluster that can't be served, and logs that.
-pub(super) fn unserved(name: String, error: OpenError, backups: &Backups) -> Unserved {
-    let newest = backups.list(Some(&name)).into_iter().rfind(|backup| backup.state == BackupState::Ready);
-    let unserved = Unserved::NotOpened { name, error, backup: newest.map(|backup| backup.id) };
-    tracing::error!("{unserved}");
-    unserved
-}
-
 /// Returns a cluster's directory as the beginning of a message, unless the error names one of the cluster's
 /// files.
 fn place(path: &Path, error: &ClusterError) -> String {
@@ -153,13 +164,4 @@ fn place(path: &Path, error: &ClusterError) -> String {
         ) if file.as_os_str().as_bytes().starts_with(path.as_os_str().as_bytes()) => String::new(),
         _ => format!("{}: ", path.display()),
     }
-}
-
-/// Returns the advice to replace a cluster by a backup.
-fn replacement(name: &str, backup: Option<&str>) -> String {
-    let (source, what) = match backup {
-        Some(id) => (format!("--id {id}"), "its newest backup"),
-        None => ("--file FILE --keys FOLDER".to_owned(), "a backup"),
-    };
-    format!("`strongroom backup restore {source} --name {name}` replaces it by {what}")
 }

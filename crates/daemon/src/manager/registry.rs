@@ -8,7 +8,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use strongroom_daemon_control::UnservedCluster;
 
 use super::ManagerError;
-use super::opening::Unserved;
+use super::unserved::Unserved;
 use crate::cluster::ClusterService;
 
 /// The clusters of a daemon.
@@ -25,7 +25,8 @@ struct List {
 }
 
 enum Entry {
-    Creating,
+    /// It has the problem of the cluster that had the name, which `status` shows until another is served.
+    Creating(Option<Arc<Unserved>>),
     Served(Arc<ClusterService>),
     /// It can't be served, for this reason. Its name stays taken.
     Unserved(Arc<Unserved>),
@@ -59,14 +60,27 @@ impl Registry {
 
     /// Returns the clusters that can't be served.
     pub(super) fn unserved(&self) -> Vec<UnservedCluster> {
+        let problems = self.problems().into_iter();
+        problems.map(|(name, problem)| UnservedCluster { name, problem: problem.to_string() }).collect()
+    }
+
+    /// Returns why clusters can't be served, by their names.
+    pub(super) fn problems(&self) -> BTreeMap<String, Arc<Unserved>> {
         let list = self.list.lock();
-        let unserved = list.entries.iter().filter_map(|(name, entry)| match entry {
-            Entry::Unserved(problem) => {
-                Some(UnservedCluster { name: name.clone(), problem: problem.to_string() })
+        let problems = list.entries.iter().filter_map(|(name, entry)| match entry {
+            Entry::Unserved(problem) | Entry::Creating(Some(problem)) => {
+                Some((name.clone(), Arc::clone(problem)))
             }
             _ => None,
         });
-        unserved.collect()
+        problems.collect()
+    }
+
+    /// Replaces the reason why a cluster can't be served.
+    pub(super) fn update_problem(&self, name: &str, problem: Unserved) {
+        if let Some(Entry::Unserved(known)) = self.list.lock().entries.get_mut(name) {
+            *known = Arc::new(problem);
+        }
     }
 
     /// Returns whether there is a cluster that works.
@@ -121,19 +135,20 @@ impl Registry {
         if let Some(Entry::Served(_)) = list.entries.get(name) {
             return Err(ManagerError::Exists);
         }
-        let unserved = match list.entries.insert(name.to_owned(), Entry::Creating) {
-            Some(Entry::Unserved(problem)) => Some(problem),
+        let unserved = match list.entries.get(name) {
+            Some(Entry::Unserved(problem)) => Some(Arc::clone(problem)),
             _ => None,
         };
+        list.entries.insert(name.to_owned(), Entry::Creating(unserved.clone()));
         Ok(NameReservation { clusters: self, name, unserved })
     }
 
     /// Takes a cluster that has ended off the list, and reserves its name for another.
-    pub(super) fn replace<'a>(&'a self, name: &'a str) -> NameReservation<'a> {
+    pub(super) fn replace<'a>(&'a self, name: &'a str, on_failure: Unserved) -> NameReservation<'a> {
         // Closing its store takes time, so it's done without the lock.
-        let ended = self.list.lock().entries.insert(name.to_owned(), Entry::Creating);
+        let ended = self.list.lock().entries.insert(name.to_owned(), Entry::Creating(None));
         drop(ended);
-        let unserved = Some(Arc::new(Unserved::NotReplaced { name: name.to_owned() }));
+        let unserved = Some(Arc::new(on_failure));
         NameReservation { clusters: self, name, unserved }
     }
 
@@ -156,7 +171,7 @@ impl Registry {
             .into_values()
             .filter_map(|entry| match entry {
                 Entry::Served(service) => Some(service),
-                Entry::Creating | Entry::Unserved(_) | Entry::Removing => None,
+                Entry::Creating(_) | Entry::Unserved(_) | Entry::Removing => None,
             })
             .collect()
     }
@@ -164,7 +179,7 @@ impl Registry {
     /// Locks the list when nobody is creating or removing this cluster.
     fn wait_for(&self, name: &str) -> MutexGuard<'_, List> {
         let mut list = self.list.lock();
-        while matches!(list.entries.get(name), Some(Entry::Creating | Entry::Removing)) {
+        while matches!(list.entries.get(name), Some(Entry::Creating(_) | Entry::Removing)) {
             self.changed.wait(&mut list);
         }
         list
@@ -187,7 +202,7 @@ impl List {
     fn service(&self) -> impl Iterator<Item = (&String, &Arc<ClusterService>)> {
         self.entries.iter().filter_map(|(name, entry)| match entry {
             Entry::Served(service) => Some((name, service)),
-            Entry::Creating | Entry::Unserved(_) | Entry::Removing => None,
+            Entry::Creating(_) | Entry::Unserved(_) | Entry::Removing => None,
         })
     }
 }
@@ -221,7 +236,7 @@ impl<'a> NameReservation<'a> {
 impl Drop for NameReservation<'_> {
     fn drop(&mut self) {
         let mut list = self.clusters.list.lock();
-        if matches!(list.entries.get(self.name), Some(Entry::Creating)) {
+        if matches!(list.entries.get(self.name), Some(Entry::Creating(_))) {
             match self.unserved.take() {
                 Some(problem) => list.entries.insert(self.name.to_owned(), Entry::Unserved(problem)),
                 None => list.entries.remove(self.name),

@@ -1,24 +1,24 @@
-//! Restoring a backup, also in the place of a cluster that is damaged or has no objects. Its files are moved
-//! away, never deleted.
+//! Restores one cluster of a backup, also in the place of a cluster that is damaged or has no objects.
 
-use std::fs::{self, DirBuilder};
-use std::io::{self, ErrorKind};
-use std::os::unix::fs::DirBuilderExt;
-use std::path::{Path, PathBuf};
+use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 
-use strongroom_cluster::{Cluster, RestoreOptions, SystemClock};
-use strongroom_daemon_control::{BackupSource, KeyCopies, Restored};
-use strongroom_daemon_home::files::FileError;
-use strongroom_daemon_home::{Home, OtherKeysError, RootKeys, files};
+use strongroom_cluster::{Backup, Cluster, Image, RestoreOptions, SystemClock};
+use strongroom_daemon_audit::OwnerAction;
+use strongroom_daemon_backups::OpenedImage;
+use strongroom_daemon_control::{BackupSource, ClusterStatus, KeyCopies, Part, Restored};
+use strongroom_daemon_home::{AwsApi, OtherKeysError};
 use strongroom_daemon_machines::MachinesError;
-use strongroom_node::Clock;
+use strongroom_model::is_service_cluster;
 
 use super::registry::NameReservation;
+use super::root_keys::given_keys;
+use super::set_aside::SetAside;
+use super::unserved::{Remedy, Unserved};
 use super::{ClusterManager, ManagerError, StartError, ending};
-use crate::manager::clock::HsmClock;
 
-/// Why a backup can't take the place of a cluster.
+/// Why a backup can't be restored.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
     #[error(
@@ -33,88 +33,40 @@ pub enum RestoreError {
     NotSetAside { name: String, error: io::Error },
     #[error("cluster {name} in etcd wasn't replaced: {error}")]
     NotDiscarded { name: String, error: Box<StartError> },
+    #[error("the backup doesn't contain {0}: `strongroom backup verify` shows what it contains")]
+    NotInImage(String),
+    #[error(
+        "this backup is from before Strongroom 0.3, and doesn't have its cluster's name: add --name NAME"
+    )]
+    NoName,
+    #[error(
+        "this home directory has {0}, which isn't from the backup, and a restore never overwrites data: restore into a \
+         new directory with --home, or restore one cluster with --name. Nothing was changed"
+    )]
+    OtherData(String),
+    #[error(
+        "there is a cluster {0} already. It has no objects, so you can add --replace to put the backup in its place"
+    )]
+    NeedsReplace(String),
+    #[error(
+        "this home directory uses etcd with other root keys than the backup: restore into a new directory with --home, \
+         then run `strongroom store move`. Nothing was changed"
+    )]
+    OtherKeysInEtcd,
+    #[error(
+        "the restore needs {} MiB in {}, and {} MiB are free: free some space, and run the command again. Nothing was \
+         changed", needed >> 20, home.display(), free >> 20
+    )]
+    NoSpace { home: PathBuf, needed: u64, free: u64 },
+    #[error(
+        "the restore of {0} was interrupted: run the same `strongroom backup restore` again, which continues it"
+    )]
+    Interrupted(String),
+    #[error("the restore has stopped halfway: {0}. Then run the same command again, which continues it")]
+    Halfway(Box<ManagerError>),
     /// The daemon can't find out whether etcd has such a cluster.
     #[error(transparent)]
     Machines(#[from] MachinesError),
-}
-
-/// Files that were moved out of the way. Their folder has the layout of a home directory, with the root keys
-/// that they need.
-pub(super) struct SetAside {
-    home: Home,
-    folder: Home,
-    moved: Vec<PathBuf>,
-    /// Whether the folder has something that can't be moved back.
-    is_kept: bool,
-}
-
-impl SetAside {
-    /// Creates the folder, in `replaced/` in the home directory.
-    pub(super) fn begin(home: &Home, keys: &RootKeys) -> io::Result<Self> {
-        let create = |path: &Path| DirBuilder::new().mode(0o700).create(path);
-        let all = home.replaced();
-        create(&all)
-            .or_else(|error| if error.kind() == ErrorKind::AlreadyExists { Ok(()) } else { Err(error) })?;
-        let mut number = SystemClock.now();
-        let folder = loop {
-            let folder = all.join(number.to_string());
-            match create(&folder) {
-                Err(error) if error.kind() == ErrorKind::AlreadyExists => number += 1,
-                created => break created.map(|()| Home::new(&folder))?,
-            }
-        };
-        keys.write(folder.path())?;
-        Ok(Self { home: home.clone(), folder, moved: Vec::new(), is_kept: false })
-    }
-
-    /// Moves a file or directory of the home directory, if it exists.
-    pub(super) fn take(&mut self, path: PathBuf) -> io::Result<()> {
-        let Ok(place) = path.strip_prefix(self.home.path()).map(Path::to_owned) else {
-            return Err(ErrorKind::InvalidInput.into());
-        };
-        let target = self.folder.path().join(&place);
-        let parent = target.parent().expect("the target is in the folder");
-        DirBuilder::new().mode(0o700).recursive(true).create(parent)?;
-        match fs::rename(&path, &target) {
-            Ok(()) => self.moved.push(place),
-            Err(error) if error.kind() == ErrorKind::NotFound => {}
-            Err(error) => return Err(error),
-        }
-        Ok(())
-    }
-
-    /// Writes a file that stays, also if the others are moved back.
-    pub(super) fn keep(&mut self, name: &str, content: &str) -> Result<(), FileError> {
-        files::write_new(&self.folder.path().join(name), content.as_bytes())?;
-        self.is_kept = true;
-        Ok(())
-    }
-
-    /// Moves the files of a cluster.
-    fn take_cluster(&mut self, name: &str) -> io::Result<()> {
-        self.take(self.home.cluster(name))?;
-        self.take(self.home.commit_marker(name))?;
-        // The nodes of the new cluster begin logs of their own.
-        self.take(self.home.audit_of(name))
-    }
-
-    /// Moves everything back.
-    pub(super) fn undo(self) {
-        for place in self.moved.iter().rev() {
-            let (from, to) = (self.folder.path().join(place), self.home.path().join(place));
-            if let Err(error) = fs::rename(&from, &to) {
-                tracing::error!("{} can't be moved back to {}: {error}", from.display(), to.display());
-                return;
-            }
-        }
-        if !self.is_kept {
-            let _ = fs::remove_dir_all(self.folder.path());
-        }
-    }
-
-    pub(super) fn path(&self) -> &Path {
-        self.folder.path()
-    }
 }
 
 impl ClusterManager {
@@ -129,55 +81,107 @@ impl ClusterManager {
         replace: bool,
     ) -> Result<Restored, ManagerError> {
         options.check()?;
-        let given =
-            keys.map(|keys| RootKeys::from_copies(&keys.root, &keys.maker)).transpose()?.map(Arc::new);
-        let copied = self.follow_key_files(true)?;
-        let keys = given.or(copied);
-        // The whole image is checked before anything is created or moved.
-        let (backup, needs_keys) = self.backups.read_with(source, keys.as_deref())?;
+        let mut opened = self.open_image(source, keys)?;
+        let (name, created) = (&options.name, opened.image.header.created);
+        if let Some(part) = self.part_of_api(&opened, name) {
+            let parts = self.restore_parts(opened, Some(&part), replace)?;
+            if parts.restored.is_empty() {
+                return Err(ManagerError::Exists);
+            }
+            let (cluster, set_aside) = (self.clusters.get(name)?.status(), parts.set_aside);
+            return Ok(Restored {
+                cluster,
+                set_aside,
+                has_other_keys: false,
+                created,
+                warnings: parts.warnings,
+            });
+        }
+        // Whoever replaces a cluster that was empty in the backup, too, wants a clone of the first one.
+        let was_empty = opened.image.cluster(name).is_some_and(|backup| backup.summary().objects == 0);
+        let is_clone = replace && was_empty && self.clusters.served(name).is_some();
+        let mut backup = take_cluster(&mut opened.image, (!is_clone).then_some(name))?;
+        backup.skip_handles(SystemClock::since_epoch());
+        let is_foreign = !self.is_own(&opened.keys);
+        let adopts = is_foreign && self.check_adoption(&opened.keys).is_ok() && self.needs_no_keys(name);
+        if !adopts {
+            self.check_root_key()?;
+        }
+        if !is_foreign && self.stores().is_none() && self.clusters.all().is_empty() {
+            self.merge_keys(&opened.keys)?;
+        }
 
-        let name = &options.name;
         let (mut reservation, is_replaced) = self.make_room(name, replace)?;
-        let mut aside = if is_replaced { Some(self.set_aside(name)?) } else { None };
-        let adopted = keys.filter(|_| needs_keys && self.needs_no_keys(name));
-        let has_other_keys = needs_keys && adopted.is_none();
-        if let Some(keys) = &adopted {
+        // A deleted cluster has left its audit logs.
+        let has_files = is_replaced || self.home.audit_of(name).exists();
+        let mut aside = has_files.then(|| self.set_aside(name)).transpose()?;
+        if adopts {
             let begun = aside.take().map_or_else(|| SetAside::begin(&self.home, &self.keys()), Ok);
             let mut files = begun.map_err(OtherKeysError::NotReplaced)?;
-            if let Err(error) = self.adopt(keys, &mut files) {
+            if let Err(error) = self.without_apis(|| self.adopt(&opened.keys, &mut files)) {
                 self.put_back(name, files);
-                return Err(OtherKeysError::NotReplaced(error).into());
+                return Err(error);
             }
             aside = Some(files);
             reservation.forget_unserved();
         }
-        let last_node = options.first_node + options.nodes - 1;
-        let made = self.make(reservation, last_node, true, |store| {
-            let keys = self.keys();
+        let set_aside = aside.as_ref().map(|files| files.path().to_owned());
+        let cluster = self.make_restored(reservation, &backup, options).inspect_err(|_| {
+            aside.filter(|_| !adopts).into_iter().for_each(|files| self.put_back(name, files));
+        })?;
+        self.audit(name, &OwnerAction::RestoreBackup { id: opened.image.header.id.clone() });
+        let mut warnings = Vec::new();
+        if opened.image.installation.is_whole && (adopts || (!is_replaced && self.clusters.all().len() == 1))
+        {
+            warnings.push(
+                "The backup has the rest of the installation, too: restore that without --name".to_owned(),
+            );
+        }
+        Ok(Restored { cluster, set_aside, has_other_keys: is_foreign && !adopts, created, warnings })
+    }
+
+    /// Reads and checks a whole image, before anything is created or moved.
+    pub(super) fn open_image(
+        &self,
+        source: &BackupSource,
+        keys: Option<&KeyCopies>,
+    ) -> Result<OpenedImage, ManagerError> {
+        let given = keys.map(given_keys).transpose()?.map(Arc::new);
+        let copied = self.follow_key_files(true)?;
+        Ok(self.backups.read_with(source, given.or(copied).as_ref())?)
+    }
+
+    /// Returns the part to restore if an AWS API relies on the cluster: KMS and Private CA need their records
+    /// with it, and the CloudHSM API knows the nodes of its damaged cluster.
+    fn part_of_api(&self, opened: &OpenedImage, name: &str) -> Option<Part> {
+        let api = opened.image.cluster(name).and(AwsApi::of_cluster(name))?;
+        if is_service_cluster(name) {
+            return Some(Part::Api(api));
+        }
+        Some(Part::Cluster(name.to_owned())).filter(|part| self.problem_of(part).is_some())
+    }
+
+    pub(super) fn make_restored(
+        &self,
+        reservation: NameReservation<'_>,
+        backup: &Backup,
+        options: &RestoreOptions,
+    ) -> Result<ClusterStatus, ManagerError> {
+        self.make(reservation, options.first_node + options.nodes - 1, true, |store| {
             Cluster::restore(
                 store,
-                &backup,
+                backup,
                 options,
-                &keys.root,
-                Arc::<HsmClock>::clone(&self.hsm_clock),
+                &self.keys().root,
+                self.clocks.of(&options.name),
                 self.hash_cost,
             )
-        });
-        let set_aside = aside.as_ref().map(|files| files.path().to_owned());
-        match made {
-            Ok(cluster) => Ok(Restored { cluster, set_aside, has_other_keys }),
-            Err(error) => {
-                if let Some(files) = aside.filter(|_| adopted.is_none()) {
-                    self.put_back(name, files);
-                }
-                Err(error)
-            }
-        }
+        })
     }
 
     /// Reserves the name of a cluster. If `replace` is set, ends the one that has it, unless it has objects.
     /// Returns whether there are files of a former cluster.
-    fn make_room<'a>(
+    pub(super) fn make_room<'a>(
         &'a self,
         name: &'a str,
         replace: bool,
@@ -198,17 +202,16 @@ impl ClusterManager {
             }
         })?;
         drop(service);
-        Ok((self.clusters.replace(name), true))
+        let cause = "it was to be replaced by a backup, which failed: restart the daemon".to_owned();
+        let on_failure = Unserved::new(Part::Cluster(name.to_owned()), cause, Remedy::InCause, &self.backups);
+        Ok((self.clusters.replace(name, on_failure), true))
     }
 
     /// Moves the files of a former cluster away, and its records in etcd.
-    fn set_aside(&self, name: &str) -> Result<SetAside, RestoreError> {
-        let unmoved = |error| RestoreError::NotSetAside { name: name.to_owned(), error };
-        // A cluster here and one in etcd can have the same name. Then the one here is meant.
-        let is_here = self.home.cluster(name).exists();
-        let mut files = SetAside::begin(&self.home, &self.keys()).map_err(unmoved)?;
-        let from_etcd = if is_here { Ok(()) } else { self.take_from_etcd(name, &mut files) };
-        match from_etcd.and_then(|()| files.take_cluster(name).map_err(unmoved)) {
+    pub(super) fn set_aside(&self, name: &str) -> Result<SetAside, RestoreError> {
+        let begun = SetAside::begin(&self.home, &self.keys());
+        let mut files = begun.map_err(|error| RestoreError::NotSetAside { name: name.to_owned(), error })?;
+        match self.move_cluster(name, &mut files) {
             Ok(()) => Ok(files),
             Err(problem) => {
                 files.undo();
@@ -217,8 +220,16 @@ impl ClusterManager {
         }
     }
 
+    pub(super) fn move_cluster(&self, name: &str, files: &mut SetAside) -> Result<(), RestoreError> {
+        // A cluster here and one in etcd can have the same name. Then the one here is meant.
+        if !self.home.cluster(name).exists() {
+            self.take_from_etcd(name, files)?;
+        }
+        files.take_cluster(name).map_err(|error| RestoreError::NotSetAside { name: name.to_owned(), error })
+    }
+
     /// Deletes what a failed restore has left, and moves the files of the former cluster back.
-    fn put_back(&self, name: &str, files: SetAside) {
+    pub(super) fn put_back(&self, name: &str, files: SetAside) {
         let is_there = self.home.cluster(name).exists();
         let marked = if is_there { ending::mark(&self.home, name) } else { Ok(()) };
         match marked.and_then(|()| ending::make_way(&self.home, name)) {
@@ -229,41 +240,16 @@ impl ClusterManager {
             ),
         }
     }
+}
 
-    /// Returns whether nothing of value needs the root keys of this home directory, apart from the files of a
-    /// former cluster with this name, which were moved away with copies of the keys.
-    pub(super) fn needs_no_keys(&self, former: &str) -> bool {
-        !self.clusters.has_other(former)
-            && !self.is_shared_or_aws()
-            && self.backups.list(None).iter().all(|backup| backup.objects == 0)
-    }
-
-    /// Returns whether etcd or the AWS APIs need the root keys.
-    pub(super) fn is_shared_or_aws(&self) -> bool {
-        self.stores().is_some() || self.home.has_aws_records()
-    }
-
-    /// Replaces the root keys of a home directory that needs none. What was made under the former ones is
-    /// moved away with them.
-    pub(super) fn adopt(&self, keys: &Arc<RootKeys>, files: &mut SetAside) -> io::Result<()> {
-        // The logs of a former cluster may be in the folder already.
-        let logs = fs::read_dir(self.home.audit()).into_iter().flatten().flatten().map(|log| log.path());
-        for path in [self.home.backups(), self.home.authorities()].into_iter().chain(logs) {
-            files.take(path)?;
-        }
-        self.home.prepare().map_err(io::Error::other)?;
-        if let Err(error) = keys.write(self.home.path()) {
-            self.keys().write(self.home.path())?;
-            return Err(error);
-        }
-        self.authorities.switch_root_keys(&keys.root);
-        self.logs.switch_root_keys(&keys.root);
-        self.backups.switch_root_keys(keys);
-        *self.keys.write() = Arc::clone(keys);
-        tracing::info!(
-            "the home directory has the root keys of a backup now; the former ones are in {}",
-            files.path().display()
-        );
-        Ok(())
-    }
+/// Takes a cluster out of an image: the one that had this name, or else the one that the backup is listed under.
+pub(super) fn take_cluster(image: &mut Image, name: Option<&str>) -> Result<Backup, RestoreError> {
+    let named = image.clusters.iter().position(|cluster| Some(cluster.layout.name.as_str()) == name);
+    let first = || image.clusters.iter().position(|cluster| cluster.serial() == image.header.serial);
+    // A cluster that was damaged at the time of the backup must not get the keys of another.
+    let part = Part::Cluster(name.unwrap_or_default().to_owned()).to_string();
+    let is_missing = image.installation.missing.contains(&part)
+        || (image.installation.is_whole && name.is_some_and(is_service_cluster));
+    let index = named.or_else(|| first().filter(|_| !is_missing)).ok_or(RestoreError::NotInImage(part))?;
+    Ok(image.clusters.remove(index))
 }

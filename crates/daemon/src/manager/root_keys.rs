@@ -1,13 +1,17 @@
 //! The files of the root keys while the daemon runs. Somebody who restores a backup may copy other keys over
 //! them.
 
-use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::{fs, io};
 
-use strongroom_daemon_home::{OtherKeysError, RootKeys};
+use strongroom_daemon_control::KeyCopies;
+use strongroom_daemon_home::{
+    AwsApi, Home, HomeError, KeyFile, KeyFileError, KeyRing, KeySource, OtherKeysError, RootKeys,
+};
 
-use super::restoring::SetAside;
+use super::restoring::RestoreError;
+use super::set_aside::SetAside;
 use super::{ClusterManager, ManagerError};
 
 /// What the daemon knows of the files.
@@ -21,7 +25,57 @@ pub(super) struct KeyFiles {
     saved: Option<PathBuf>,
 }
 
+/// Reads the root keys at the daemon's start.
+pub(super) fn open(home: &Home, source: &KeySource) -> Result<KeyRing, HomeError> {
+    let keys = KeyRing::open(home, source)?;
+    match keys.changed() {
+        // Nothing in etcd can even be found.
+        Some(KeyFile::Root) if home.store_settings().exists() => {
+            return Err(changed(home, &keys, KeyFile::Root));
+        }
+        Some(file) => tracing::error!("{}", changed(home, &keys, file)),
+        None => {}
+    }
+    Ok(keys)
+}
+
+/// Stores the ids of the keys, unless the keys are wrong. In a home directory without ids, only its data can
+/// tell that.
+pub(super) fn remember(home: &Home, keys: &KeyRing, needs_others: impl FnOnce() -> bool) {
+    if keys.changed().is_none()
+        && (KeyRing::is_saved(home) || !needs_others())
+        && let Err(error) = keys.save(home)
+    {
+        tracing::warn!("the key ring can't be written, and the next start retries: {error}");
+    }
+}
+
+/// Returns the error for a key that isn't the one that the home directory was used with.
+pub(super) fn changed(home: &Home, keys: &KeyRing, file: KeyFile) -> HomeError {
+    let path = file.path(home);
+    match keys.source() {
+        KeySource::Files => HomeError::RootKey { path, problem: KeyFileError::Changed },
+        source => {
+            let path = path.file_name().unwrap_or_default().into();
+            HomeError::RootKey { path, problem: KeyFileError::ChangedIn(source.to_string()) }
+        }
+    }
+}
+
+pub(super) fn given_keys(keys: &KeyCopies) -> Result<RootKeys, OtherKeysError> {
+    RootKeys::from_copies(&keys.root, &keys.maker)
+}
+
 impl ClusterManager {
+    /// Fails if `root.key` was changed, because nothing may be sealed under it.
+    pub(crate) fn check_root_key(&self) -> Result<(), HomeError> {
+        let keys = self.keys();
+        match keys.changed() {
+            Some(KeyFile::Root) => Err(changed(&self.home, &keys, KeyFile::Root)),
+            _ => Ok(()),
+        }
+    }
+
     /// Looks whether somebody has replaced the files of the root keys since the daemon read them.
     ///
     /// - If a cluster works, it needs the daemon's keys, so the daemon puts them back. The copied keys are
@@ -33,7 +87,18 @@ impl ClusterManager {
     /// Unless `at_once` is set, it waits for the next call before it changes anything.
     pub(super) fn follow_key_files(&self, at_once: bool) -> Result<Option<Arc<RootKeys>>, ManagerError> {
         let mut key_files = self.key_files.lock();
-        let (own, found) = (self.keys(), RootKeys::load(&self.home));
+        let own = self.keys();
+        if own.source().is_external() {
+            return Ok(None);
+        }
+        let found = RootKeys::load(&self.home);
+        if own.changed() == Some(KeyFile::Maker) {
+            // The daemon's key is the wrong one, and an operator may have put the right one back.
+            let found = found.and_then(|_| KeyRing::read(&self.home, own.source())).ok();
+            let is_right = |keys: &KeyRing| keys.changed().is_none() && keys.is_related(&own);
+            found.filter(is_right).into_iter().for_each(|keys| self.use_keys(keys));
+            return Ok(None);
+        }
         if found.as_ref().is_ok_and(|found| found.is_same(&own)) {
             key_files.have_changed = false;
             return Ok(key_files.copied.clone());
@@ -42,7 +107,9 @@ impl ClusterManager {
         if !(at_once || were_changed) || !self.has_home() {
             return Ok(None);
         }
-        if self.clusters.has_any_served() || self.is_shared_or_aws() {
+        let is_used =
+            self.clusters.has_any_served() || self.stores().is_some() || self.home.has_aws_records();
+        if is_used && own.changed().is_none() {
             let folder = self.put_keys_back(&own).map_err(OtherKeysError::NotPutBack)?;
             tracing::warn!(
                 "somebody replaced root.key or maker.key, but the clusters need the former ones. The daemon has put them back. The \
@@ -53,10 +120,11 @@ impl ClusterManager {
             return Ok(key_files.copied.clone());
         }
         let found = found?;
-        if self.needs_no_keys("") {
-            let adopted = SetAside::begin(&self.home, &own)
-                .and_then(|mut files| self.adopt(&Arc::new(found), &mut files).inspect_err(|_| files.undo()));
-            return adopted.map(|()| None).map_err(|error| OtherKeysError::NotReplaced(error).into());
+        if !is_used && own.changed().is_none() && self.needs_no_keys("") {
+            let mut files = SetAside::begin(&self.home, &own).map_err(OtherKeysError::NotReplaced)?;
+            let adopted = self.switch_keys(&KeyRing::new(Arc::new(found), &[]), &mut files);
+            adopted.inspect_err(|_| files.undo()).map_err(OtherKeysError::NotReplaced)?;
+            return Ok(None);
         }
         let saved = match &key_files.saved {
             Some(saved) => saved.clone(),
@@ -67,11 +135,102 @@ impl ClusterManager {
     }
 
     /// Moves the files away, and writes those of the daemon's own keys.
-    fn put_keys_back(&self, own: &RootKeys) -> io::Result<SetAside> {
+    fn put_keys_back(&self, own: &KeyRing) -> io::Result<SetAside> {
         let mut files = SetAside::begin(&self.home, own)?;
         files.take(self.home.root_key())?;
         files.take(self.home.maker_key())?;
         own.write(self.home.path())?;
         Ok(files)
+    }
+
+    /// Returns whether the keys of a backup are those of this installation.
+    pub(super) fn is_own(&self, keys: &KeyRing) -> bool {
+        self.check_root_key().is_ok() && self.keys().is_related(keys)
+    }
+
+    /// Returns whether nothing of value needs the root keys of this home directory, apart from a cluster with
+    /// this name, whose files are moved away with copies of the keys.
+    pub(super) fn needs_no_keys(&self, former: &str) -> bool {
+        !self.clusters.has_other(former)
+            && self.backup_with_data().is_none()
+            && !AwsApi::ALL.into_iter().any(|api| self.has_api_data(api))
+    }
+
+    /// Returns the id of a backup that has keys or other data.
+    pub(super) fn backup_with_data(&self) -> Option<String> {
+        let mut all = self.backups.list(None).into_iter();
+        all.find(|backup| backup.objects > 0 || backup.parts.has_data).map(|backup| backup.id)
+    }
+
+    /// Checks that the daemon can switch to the keys of a backup.
+    pub(super) fn check_adoption(&self, keys: &KeyRing) -> Result<(), ManagerError> {
+        let own = self.keys();
+        if self.stores().is_some() {
+            return Err(RestoreError::OtherKeysInEtcd.into());
+        }
+        if own.source().is_external() && !own.is_same(keys) {
+            return Err(OtherKeysError::External(own.source().to_string()).into());
+        }
+        Ok(())
+    }
+
+    /// Replaces the root keys of a home directory that needs none. What was made under the former ones is
+    /// moved away with them. The AWS APIs must be stopped.
+    pub(super) fn adopt(&self, keys: &KeyRing, files: &mut SetAside) -> Result<(), ManagerError> {
+        let _key_files = self.key_files.lock();
+        Ok(self.switch_keys(keys, files).map_err(OtherKeysError::NotReplaced)?)
+    }
+
+    fn switch_keys(&self, keys: &KeyRing, files: &mut SetAside) -> io::Result<()> {
+        // The logs of a former cluster may be in the folder already.
+        let logs = fs::read_dir(self.home.audit()).into_iter().flatten().flatten().map(|log| log.path());
+        for path in [self.home.backups(), self.home.authorities()].into_iter().chain(logs) {
+            files.take(path)?;
+        }
+        AwsApi::ALL.into_iter().try_for_each(|api| files.take_records(api))?;
+        self.home.prepare().map_err(io::Error::other)?;
+        let keys = keys.clone().with_source(self.keys().source());
+        if let Err(error) = keys.install(&self.home) {
+            self.keys().install(&self.home)?;
+            return Err(error);
+        }
+        self.logs.switch_root_keys(keys.first_root());
+        self.backups.forget_all();
+        self.use_keys(keys);
+        tracing::info!(
+            "the home directory has the root keys of a backup now; the former ones are in {}",
+            files.path().display()
+        );
+        Ok(())
+    }
+
+    /// Learns the former root keys that a backup of this installation knows. Returns whether the daemon must
+    /// restart, because running parts use another first key.
+    pub(super) fn merge_keys(&self, of_backup: &KeyRing) -> Result<bool, ManagerError> {
+        let _key_files = self.key_files.lock();
+        let own = self.keys();
+        let merged = own.merged(of_backup);
+        if own.changed().is_some() || merged.pairs().count() == own.pairs().count() {
+            return Ok(false);
+        }
+        let has_other_first = merged.first_root().to_bytes() != own.first_root().to_bytes();
+        if has_other_first && self.stores().is_some() {
+            // The names of all records in etcd depend on the first key.
+            return Err(RestoreError::OtherKeysInEtcd.into());
+        }
+        merged.save(&self.home).map_err(OtherKeysError::NotReplaced)?;
+        let is_idle = self.clusters.all().is_empty();
+        if has_other_first && is_idle {
+            self.logs.switch_root_keys(merged.first_root());
+        }
+        self.use_keys(merged);
+        Ok(has_other_first && !is_idle)
+    }
+
+    pub(super) fn use_keys(&self, keys: KeyRing) {
+        let keys = Arc::new(keys);
+        self.authorities.switch_root_keys(&keys.roots());
+        self.backups.set_keys(&keys);
+        *self.keys.write() = keys;
     }
 }

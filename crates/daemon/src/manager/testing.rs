@@ -4,16 +4,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use strongroom_crypto::seal::SealingKey;
 use strongroom_daemon_control::{BackupInfo, ObjectSummary, RecordedCalls, UnservedCluster};
 use strongroom_daemon_home::Home;
 use strongroom_daemon_listener::SharedState;
-use strongroom_model::{Blob, Handle, hex};
+use strongroom_model::Handle;
 use strongroom_node::StoredObject;
 
 use super::{ClusterManager, ManagerError};
 use crate::cluster::ClusterService;
-use crate::manager::clock::HsmClock;
 use crate::manager::fault_plans::PlanError;
 
 /// The most calls in a response about a recording.
@@ -122,23 +120,8 @@ impl ClusterManager {
         &self.common
     }
 
-    pub(crate) fn hsm_clock(&self) -> &HsmClock {
-        &self.hsm_clock
-    }
-
     pub(crate) fn home(&self) -> &Home {
         &self.home
-    }
-
-    /// Returns the key that seals the secrets of KMS.
-    pub(crate) fn kms_key(&self) -> SealingKey {
-        self.keys().root.derive("kms")
-    }
-
-    /// Returns the password of Private CA in its cluster. It's the same on all machines, and after a restore
-    /// of that cluster.
-    pub(crate) fn private_ca_password(&self) -> Blob {
-        Blob::from(hex(&self.keys().root.derive("private-ca").to_bytes()[..16]).into_bytes())
     }
 
     pub(crate) fn backups_of(&self, cluster: &str) -> Vec<BackupInfo> {

@@ -1,29 +1,108 @@
 //! What the manager knows to be wrong with the installation, apart from its clusters.
 
-use std::sync::{Arc, Weak};
+use strongroom_daemon_audit::{ChainKey, Logs};
+use strongroom_daemon_control::{About, BackupState, Part, Severity, Trouble};
+use strongroom_daemon_home::{AwsApi, KeyFile};
+use strongroom_model::SECONDS_PER_DAY;
 
-use strongroom_aws::HostedService;
-use strongroom_daemon_control::Trouble;
+use super::unserved::restore_command;
+use super::{ClusterManager, root_keys};
 
-use super::ClusterManager;
+/// A shorter jump of the clock, in days, is usually a machine that was off. Deletions wait in any case.
+const NOTABLE_JUMP: u64 = 7;
 
 impl ClusterManager {
-    /// Returns the troubles of backups, root keys, the clock, and APIs that aren't served.
+    /// Returns the troubles of backups, root keys, CAs, the clock, and APIs that aren't served.
     pub(crate) fn troubles(&self) -> Vec<Trouble> {
-        Vec::new()
-    }
-
-    /// Returns the AWS services that run.
-    pub(crate) fn hosted_services(&self) -> Vec<Arc<dyn HostedService>> {
-        self.hosted.read().iter().filter_map(Weak::upgrade).collect()
-    }
-
-    pub(crate) fn host(&self, services: &[Arc<dyn HostedService>]) {
-        *self.hosted.write() = services.iter().map(Arc::downgrade).collect();
+        let mut troubles = self.troubles_of_keys();
+        if let (Err(error), false) = (self.check_restored(None), self.maintenance.is_locked()) {
+            troubles.push(trouble(Severity::Bad, "A restore is unfinished", error));
+        }
+        for api in AwsApi::ALL {
+            let text = format!("The daemon can't serve {}", api.title());
+            troubles.extend(
+                self.problem_of(&Part::Api(api)).map(|problem| trouble(Severity::Bad, text, problem)),
+            );
+        }
+        troubles.extend(self.troubles_of_backups());
+        let days = self.confirmed_time.lag() / SECONDS_PER_DAY;
+        if days >= NOTABLE_JUMP {
+            let text = format!("The clock is {days} days ahead of the last time that the daemon knows");
+            let cause = "Keys and backups whose deletion is due stay until the daemon has run for 24 hours. Correct the \
+                         clock, or run `strongroom clock confirm` if it's right";
+            troubles.push(trouble(Severity::Warning, text, cause));
+        }
+        troubles
     }
 
     /// Returns the audit logs.
-    pub(crate) fn logs(&self) -> &strongroom_daemon_audit::Logs {
+    pub(crate) fn logs(&self) -> &Logs {
         &self.logs
     }
+
+    /// Returns the key that checks the audit logs.
+    pub(crate) fn audit_key(&self) -> ChainKey {
+        ChainKey::of(self.keys().first_root())
+    }
+
+    fn troubles_of_keys(&self) -> Vec<Trouble> {
+        let (keys, mut troubles) = (self.keys(), Vec::new());
+        match keys.changed().map(|file| (file, root_keys::changed(&self.home, &keys, file))) {
+            Some((KeyFile::Root, error)) => return vec![trouble(Severity::Bad, "root.key is wrong", error)],
+            Some((KeyFile::Maker, error)) => {
+                let cause = format!(
+                    "{error}. If no copy is left, `strongroom root-keys rotate` makes new keys, which don't open the \
+                     present backups"
+                );
+                troubles.push(trouble(
+                    Severity::Bad,
+                    "maker.key is wrong, so the daemon makes no backups",
+                    cause,
+                ));
+            }
+            None => {}
+        }
+        if keys.source().is_external() && (self.home.root_key().exists() || self.home.maker_key().exists()) {
+            let (source, home) = (keys.source(), self.home.path().display());
+            let cause = format!(
+                "The keys come from {source}. Delete root.key and maker.key in {home} and in its folder replaced"
+            );
+            troubles.push(trouble(Severity::Warning, "Root keys are still beside the data", cause));
+        }
+        if let Some(error) = self.authorities.damage() {
+            let cause = format!("{error}. {} brings it back", restore_command(&Part::Files, &self.backups));
+            troubles.push(trouble(Severity::Warning, "A CA of the home directory can't be used", cause));
+        }
+        troubles
+    }
+
+    fn troubles_of_backups(&self) -> Vec<Trouble> {
+        let (damaged, mut troubles) = (self.backups.damaged(), Vec::new());
+        if let Some((id, damage)) = damaged.last() {
+            let text = match damaged.len() {
+                1 => format!("The image of {id} is damaged"),
+                count => format!("The images of {count} backups are damaged, the newest is {id}"),
+            };
+            let cause = format!(
+                "{damage}. Check the disk, then run `strongroom backup create` and `strongroom backup delete --id {id}`"
+            );
+            troubles.push(trouble(Severity::Warning, text, cause));
+        }
+        let mut all = self.backups.list(None).into_iter();
+        let newest = all.rfind(|info| info.parts.is_installation && info.state == BackupState::Ready);
+        if let Some(info) = newest.filter(|info| !info.parts.missing.is_empty()) {
+            let text =
+                format!("The newest backup of the installation lacks {}", info.parts.missing.join(" and "));
+            troubles.push(trouble(
+                Severity::Warning,
+                text,
+                "When that works again, run `strongroom backup create`",
+            ));
+        }
+        troubles
+    }
+}
+
+fn trouble(severity: Severity, text: impl Into<String>, cause: impl ToString) -> Trouble {
+    Trouble { cause: Some(cause.to_string()), ..Trouble::new(severity, text.into(), About::Daemon) }
 }

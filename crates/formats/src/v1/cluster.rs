@@ -121,7 +121,7 @@ impl From<Missed> for v2::Missed {
 
 impl From<BackupHeader> for v2::BackupHeader {
     fn from(BackupHeader { id, created, serial, roots }: BackupHeader) -> Self {
-        Self { id, created, serial, roots }
+        Self { id, created, serial, roots, key_ids: None }
     }
 }
 

@@ -22,6 +22,9 @@ pub struct BackupHeader {
     /// Tells the roots apart that images are made under.
     #[cbor(n(3), with = "minicbor::bytes")]
     pub roots: [u8; 16],
+    /// An id of each root key, so that an error can name the wrong one. Format 3 added it.
+    #[n(4)]
+    pub key_ids: Option<[u32; 2]>,
 }
 
 /// A cluster's state at one revision. Records are written from [`Each`], since a copy of all would take much memory.

@@ -5,7 +5,7 @@ use std::fmt;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{Blob, Result};
 
-use super::KeyRing;
+use super::MaskingKeySet;
 
 /// A cluster's key and the certificates of it, in DER. There is a request while it waits for its customer's certificate.
 #[derive(Clone, PartialEq, Eq)]
@@ -57,7 +57,7 @@ impl Identity {
     }
 
     /// Returns the same with its private keys sealed under the current masking key.
-    pub(super) fn remasked(&self, ring: &KeyRing) -> Result<Self> {
+    pub(super) fn remasked(&self, ring: &MaskingKeySet) -> Result<Self> {
         let pkcs8 = ring.open(|masking| self.private_key(masking))?;
         let next = self.next.as_ref().map(|next| next.remasked(ring).map(Box::new)).transpose()?;
         Ok(Self { sealed: sealing(ring.current()).seal(&self.public_key_info, &pkcs8), next, ..self.clone() })

@@ -1,7 +1,7 @@
 //! A cluster's masking key, which can be replaced while its nodes run.
 //!
 //! Objects in memory keep their key material as it was sealed, so former keys stay here until the cluster is
-//! closed. Whatever leaves memory, for the store, a backup or a clone, passes [`KeyRing::remask`] first.
+//! closed. Whatever leaves memory, for the store, a backup or a clone, passes [`MaskingKeySet::remask`] first.
 
 use std::collections::HashSet;
 use std::iter::once;
@@ -18,10 +18,10 @@ use super::Record;
 pub type LoginId = [u8; 16];
 
 /// The masking keys that all nodes of a cluster in this process share.
-pub struct MaskingKeys(RwLock<Arc<KeyRing>>);
+pub struct MaskingKeys(RwLock<Arc<MaskingKeySet>>);
 
 /// The masking keys at one moment.
-pub struct KeyRing {
+pub struct MaskingKeySet {
     current: Arc<SealingKey>,
     former: Vec<Arc<SealingKey>>,
     pub(crate) tickets: SealingKey,
@@ -35,11 +35,11 @@ pub struct KeyRing {
 impl MaskingKeys {
     /// Begins with one key.
     pub fn new(key: SealingKey) -> Self {
-        Self(RwLock::new(Arc::new(KeyRing::new(key))))
+        Self(RwLock::new(Arc::new(MaskingKeySet::new(key))))
     }
 
     /// Returns the keys as they are now. They open everything that was read before this call.
-    pub fn ring(&self) -> Arc<KeyRing> {
+    pub fn ring(&self) -> Arc<MaskingKeySet> {
         Arc::clone(&self.0.read())
     }
 
@@ -53,11 +53,11 @@ impl MaskingKeys {
             keys.iter().map(|former| SealingKey::from_bytes(former.key.clone())).collect()
         };
         let outgoing = read(&stored.masking)?;
-        let mut new = KeyRing {
-            outgoing_tickets: outgoing.iter().map(KeyRing::ticket_key).collect(),
+        let mut new = MaskingKeySet {
+            outgoing_tickets: outgoing.iter().map(MaskingKeySet::ticket_key).collect(),
             former_tickets: read(&stored.tickets)?,
             kept_logins: stored.logins.as_chunks().0.iter().copied().collect(),
-            ..KeyRing::new(SealingKey::from_bytes(current.clone())?)
+            ..MaskingKeySet::new(SealingKey::from_bytes(current.clone())?)
         };
         let mut ring = self.0.write();
         for key in ring.all().cloned().chain(outgoing.into_iter().map(Arc::new)) {
@@ -79,7 +79,7 @@ impl MaskingKeys {
     }
 }
 
-impl KeyRing {
+impl MaskingKeySet {
     fn new(current: SealingKey) -> Self {
         Self {
             tickets: Self::ticket_key(&current),

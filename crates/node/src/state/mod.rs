@@ -16,7 +16,7 @@ pub use change::{Change, ClusterHandle, CommitError, Committed, Expect, Revision
 pub use commit_constraint::{CommitConstraint, Counted, Pending};
 pub use identity::{ClientTrust, Identity, TrustAnchor};
 pub(crate) use index::Index;
-pub use masking::{KeyRing, LoginId, MaskingKeys};
+pub use masking::{LoginId, MaskingKeySet, MaskingKeys};
 pub use record::{Policy, QuorumToken, Record, RecordKey, Revocation, User};
 pub use replica::Replica;
 pub(crate) use replica::Versioned;

@@ -2,19 +2,20 @@
 
 use std::path::PathBuf;
 
-use clap::{ArgGroup, Args, Subcommand};
+use clap::{ArgGroup, Args, Subcommand, ValueEnum};
+use strongroom_daemon_control::Part;
+use strongroom_daemon_home::AwsApi;
 
 use super::HomeOption;
-use super::node::ClusterArgs;
 
 pub(super) const HELP: &str = "\
 Examples:
-  strongroom backup create
+  strongroom backup create                         the whole installation
   strongroom backup list
   strongroom backup verify --id backup-ax3...      check every byte
   strongroom backup restore --id backup-ax3... --name clone --nodes 2
   strongroom backup copy --id backup-ax3... --to /mnt/safe/monday.image
-  strongroom backup restore --file /mnt/safe/monday.image --keys /mnt/safe --name default     after a loss
+  strongroom backup restore --file /mnt/safe/monday.image --keys /mnt/safe     after a loss
   strongroom backup delete --id backup-ax3...      deleted after seven days
   strongroom backup undelete --id backup-ax3...
   strongroom backup keep --id backup-ax3...        never expires; others do after 90 days
@@ -25,8 +26,17 @@ was created.";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BackupCommand {
-    /// Create a backup with the users, keys, certificates and policy
-    Create(ClusterArgs),
+    /// Create a backup of the whole installation, or of one cluster
+    ///
+    /// A backup of the installation has all clusters, the records of the AWS APIs, the CAs, the configuration and the saved
+    /// passwords.
+    Create {
+        #[command(flatten)]
+        home: HomeOption,
+        /// Back up only this cluster
+        #[arg(long, value_name = "NAME")]
+        cluster: Option<String>,
+    },
     /// List backups, the oldest first
     List {
         #[command(flatten)]
@@ -36,6 +46,8 @@ pub(crate) enum BackupCommand {
         cluster: Option<String>,
     },
     /// Check every byte of a backup, and print what it contains
+    ///
+    /// With --keys, it uses only those keys. It needs no daemon.
     Verify {
         #[command(flatten)]
         home: HomeOption,
@@ -62,26 +74,51 @@ pub(crate) enum BackupCommand {
         #[arg(long)]
         no_longer: bool,
     },
-    /// Create a cluster from a backup
+    /// Restore an installation, or create a cluster from a backup
     ///
-    /// The new cluster has the users, keys, certificates, policy and token label of the old one. Later changes in one
-    /// don't affect the other. The command starts the daemon if none runs. It replaces a damaged cluster of the same name,
-    /// and keeps its files.
-    Restore {
-        #[command(flatten)]
-        home: HomeOption,
-        #[command(flatten)]
-        selection: Image,
-        /// Name of the new cluster; no other cluster that works may have it
-        #[arg(long, value_name = "NAME")]
-        name: String,
-        /// Number of nodes
-        #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=28))]
-        nodes: u16,
-        /// Replace the cluster of this name, which must not have objects
-        #[arg(long)]
-        replace: bool,
-    },
+    /// Without --name, it restores every part of the backup that is missing or damaged here, and leaves the others alone. With
+    /// --name, it creates one cluster with the users, keys, certificates, policy and token label of the old one. The command
+    /// starts the daemon if none runs, and keeps all files that it replaces.
+    Restore(Restore),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Restore {
+    #[command(flatten)]
+    pub(crate) home: HomeOption,
+    #[command(flatten)]
+    pub(crate) selection: Image,
+    /// Restore one cluster under this name; no cluster that works may have it
+    #[arg(long, value_name = "NAME")]
+    pub(crate) name: Option<String>,
+    /// Number of nodes, with --name
+    #[arg(long, value_name = "N", default_value_t = 2, requires = "name", value_parser = clap::value_parser!(u16).range(1..=28))]
+    pub(crate) nodes: u16,
+    /// Restore one AWS API with its clusters, or the CAs and the configuration
+    #[arg(long, value_name = "PART", conflicts_with = "name")]
+    pub(crate) only: Option<PartName>,
+    /// Replace clusters that have no objects
+    #[arg(long)]
+    pub(crate) replace: bool,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(crate) enum PartName {
+    Cloudhsm,
+    Kms,
+    PrivateCa,
+    Files,
+}
+
+impl From<PartName> for Part {
+    fn from(name: PartName) -> Self {
+        match name {
+            PartName::Cloudhsm => Self::Api(AwsApi::CloudHsm),
+            PartName::Kms => Self::Api(AwsApi::Kms),
+            PartName::PrivateCa => Self::Api(AwsApi::PrivateCa),
+            PartName::Files => Self::Files,
+        }
+    }
 }
 
 /// A backup in the home.

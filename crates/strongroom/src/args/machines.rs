@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use strongroom_daemon_control::StoreSettings;
+use strongroom_daemon_home::AwsApi;
 
 use super::HomeOption;
 use crate::password::PasswordArg;
@@ -79,10 +80,10 @@ pub(crate) enum StoreCommand {
     ///
     /// Signatures go on meanwhile. Changes wait until the move is complete.
     Move(MoveStore),
-    /// Accept an older state, after etcd was restored from a snapshot
+    /// Accept a store that is older than its commit marker, or has lost it
     ///
-    /// Without this, the daemon doesn't start if etcd lacks changes that this machine has acknowledged. Run it on every
-    /// machine while the daemon is stopped.
+    /// The daemon refuses a store that may lack acknowledged changes. For one in the home directory, `strongroom status`
+    /// says when to run this. After etcd was restored from a snapshot, run it on every machine while the daemon is stopped.
     Accept(AcceptStore),
 }
 
@@ -107,4 +108,7 @@ pub(crate) struct AcceptStore {
     /// Name of the cluster [default: the first in client.toml]
     #[arg(long, value_name = "NAME")]
     pub(crate) cluster: Option<String>,
+    /// Accept the records of an AWS API instead of a cluster
+    #[arg(long, value_name = "API", conflicts_with = "cluster", value_parser = AwsApi::ALL.map(AwsApi::name))]
+    pub(crate) api: Option<String>,
 }

@@ -3,6 +3,7 @@
 mod access;
 mod audit;
 mod backup;
+mod clock;
 mod cluster;
 mod completions;
 mod configure;
@@ -23,6 +24,7 @@ mod names;
 mod new_cluster;
 mod node;
 mod quorum;
+mod root_keys;
 mod run;
 mod trace;
 mod up;
@@ -37,7 +39,8 @@ use strongroom_model::Error;
 
 pub(crate) use access::{Access, ApprovalOption, ClusterSelector, HomeOption};
 pub(crate) use audit::{AuditCommand, Format as AuditFormat, Logs as AuditLogs};
-pub(crate) use backup::{BackupCommand, Image as BackupImage};
+pub(crate) use backup::{BackupCommand, Image as BackupImage, Restore};
+pub(crate) use clock::ClockCommand;
 pub(crate) use cluster::{ClusterCommand, Initialize, MtlsCommand};
 pub(crate) use completions::Completions;
 pub(crate) use configure::{Configure, ConfigureCommand, Settings};
@@ -55,11 +58,12 @@ pub(crate) use key::{Encoding, KeyCommand, OneKey, Share};
 pub(crate) use key_make::{Import, KeyTermsArgs, NewKeyArgs, Pair, PairCommand, Symmetric, SymmetricCommand};
 pub(crate) use key_wrap::{Gcm, Oaep, Unwrap, UnwrapCommand, Wrap, WrapCommand};
 pub(crate) use login::{Interactive, Login, SecondFactor};
-pub(crate) use machines::{Join, MoveStore, StoreCertificates, StoreCommand};
+pub(crate) use machines::{AcceptStore, Join, MoveStore, StoreCertificates, StoreCommand};
 pub(crate) use names::{HashName, KeyTypeClass, MgfName};
 pub(crate) use new_cluster::{CryptoUser, NewCluster};
 pub(crate) use node::{ClusterArgs, NodeArgs, NodeCommand};
 pub(crate) use quorum::{Purpose, QuorumCommand, Scope, TokenSignCommand};
+pub(crate) use root_keys::RootKeysCommand;
 pub(crate) use run::Run;
 pub(crate) use trace::{Console, TraceCommand};
 pub(crate) use up::{METRICS_ADDRESS, Up};
@@ -238,6 +242,12 @@ pub(crate) enum Command {
     /// Create, check and restore backups
     #[command(subcommand, after_help = backup::HELP)]
     Backup(BackupCommand),
+    /// Replace the keys that protect the data and the backups
+    #[command(subcommand, after_help = root_keys::HELP)]
+    RootKeys(RootKeysCommand),
+    /// Confirm the time after a jump of the clock
+    #[command(subcommand, after_help = clock::HELP)]
+    Clock(ClockCommand),
     /// Import the tokens of other software
     #[command(subcommand, after_help = import::HELP)]
     Import(ImportCommand),

@@ -1,36 +1,37 @@
 //! `strongroom backup ...`.
 
+mod restore;
 mod text;
+mod transfer;
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind, Seek};
+use std::io::{self, ErrorKind};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
+use strongroom_daemon_backups::verify_file;
 use strongroom_daemon_control::{
-    BackupCommand as Ask, BackupInfo, BackupSource, ControlError, ControlRequest, KeyCopies, Restored,
-    VerifiedBackup, call,
+    BackupCommand as Ask, BackupInfo, ControlError, ControlRequest, KeyCopies, VerifiedBackup, call,
 };
-use strongroom_daemon_home::Home;
-use strongroom_explore::report::count;
+use strongroom_daemon_home::{Home, KeyRing, RootKeys};
 
-use self::text::{content, deleted, table};
-use super::{node, up};
+use self::text::{deleted, table};
+use self::transfer::{Given, Staged};
 use crate::args::{BackupCommand, BackupImage};
 use crate::daemon::{self, refused};
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, say};
-use crate::{client_config, files, module_path, secrets};
+use crate::secrets;
 
 /// Creates, lists, checks, changes and restores backups.
 pub(crate) fn run(command: &BackupCommand) -> Result<Output, CliError> {
     match command {
-        BackupCommand::Create(selection) => {
-            let (home, cluster) = node::cluster_of(selection)?;
-            let made = one(&home, Ask::Create { cluster })?;
-            let text = say(format!("Created {} of cluster {}.", made.id, made.cluster));
-            Ok(text.fields(content(made.created, made.users, made.objects)).with(json(&made)))
+        BackupCommand::Create { home, cluster } => {
+            let ask = cluster.clone().map_or(Ask::CreateWhole, |cluster| Ask::Create { cluster });
+            let made = one(&super::home(home), ask)?;
+            Ok(text::created(&made).with(json(&made)))
         }
         BackupCommand::List { home, cluster } => list(&super::home(home), cluster.clone()),
         BackupCommand::Verify { home, selection } => verify(&super::home(home), selection),
@@ -56,10 +57,7 @@ pub(crate) fn run(command: &BackupCommand) -> Result<Output, CliError> {
             let ask = Ask::Keep { id: of.id.clone(), forever: !no_longer };
             changed(&super::home(&of.home), ask, |_| format!("From now on, {} {effect}.", of.id))
         }
-        BackupCommand::Restore { home, selection, name, nodes, replace } => {
-            let options = Restore { name, nodes: *nodes, replace: *replace };
-            restore(&super::home(home), selection, &options)
-        }
+        BackupCommand::Restore(options) => restore::run(&super::home(&options.home), options),
     }
 }
 
@@ -71,116 +69,51 @@ fn list(home: &Home, cluster: Option<String>) -> Result<Output, CliError> {
 
 fn verify(home: &Home, selection: &BackupImage) -> Result<Output, CliError> {
     let mut given = Given::open(selection)?;
-    let _alone = lock(home)?;
-    let (source, _staged) = given.source(home)?;
-    let request = Ask::Verify { source, keys: given.keys };
-    let VerifiedBackup { id, serial, created, users, objects } =
-        call(home, ControlRequest::Backup(request)).map_err(refused(ErrorCode::Backup))?;
-    let text = say(format!("Verified {id}: every byte is what was written."));
-    Ok(text.fields(content(created, users, objects)).with(json!({
-        "message": "Every byte of the backup is what was written",
-        "id": id,
-        "cluster-serial": serial,
-        "created": created,
-        "users": users,
-        "objects": objects,
-    })))
-}
-
-/// The options of a restore.
-struct Restore<'a> {
-    name: &'a str,
-    nodes: u16,
-    replace: bool,
-}
-
-fn restore(home: &Home, selection: &BackupImage, options: &Restore<'_>) -> Result<Output, CliError> {
-    // What is missing must be reported before the restore, not after it.
-    let module = module_path::find()?;
-    // Root may read files that the daemon's user can't.
-    let mut given = Given::open(selection)?;
-    let is_running = daemon::status(home)?.is_some();
-    if !is_running {
-        up::act_as_owner(home)?;
-        home.prepare().map_err(CliError::from)?;
-    }
-    let _alone = secrets::lock(home)?;
-    let mut restore = || {
-        let (source, _staged) = given.source(home)?;
-        let request = Ask::Restore {
-            source,
-            name: options.name.to_owned(),
-            nodes: options.nodes,
-            keys: given.keys.clone(),
-            replace: options.replace,
-        };
-        match call(home, ControlRequest::Backup(request)) {
-            Ok(restored) => Ok(restored),
-            Err(ControlError::Exists) => Err(taken(home, options.name)?),
-            Err(error) => Err(refused(ErrorCode::Backup)(error)),
-        }
-    };
-    let restored: Restored = if is_running {
-        restore()
+    let needs_no_home = selection.file.is_some() && given.keys.is_some();
+    let verified = if needs_no_home || daemon::status(home)?.is_none() {
+        verify_here(home, selection, given.keys.as_ref())?
     } else {
-        daemon::start_for(home, daemon::StartOptions::default(), |_| restore())
-    }?;
-    let cluster = &restored.cluster;
-    let slot = client_config::update(home, std::slice::from_ref(cluster), options.name)?;
-    let message = message(home, &restored);
-    let (nodes, objects) = (count(cluster.nodes.len(), "node"), count(cluster.objects as usize, "object"));
-    let text = say(format!("Restored cluster {} with {nodes} and {objects}. {message}.", cluster.name))
-        .fields([
-            ("token label", cluster.label.clone()),
-            ("slot", slot.to_string()),
-            ("module", module.display().to_string()),
-            ("config", home.client_config().display().to_string()),
-            (
-                "set_aside",
-                restored.set_aside.as_ref().map(|path| path.display().to_string()).unwrap_or_default(),
-            ),
-        ]);
-    Ok(text.with(json!({
-        "message": message,
-        "cluster": cluster.name,
-        "label": cluster.label,
-        "slot": slot,
-        "module": module,
-        "config": home.client_config(),
-        "objects": cluster.objects,
-        "nodes": cluster.nodes.iter().map(node::json).collect::<Vec<_>>(),
-        "set_aside": restored.set_aside,
+        let _alone = secrets::lock(home)?;
+        let (source, _staged) = given.source(home)?;
+        call(home, ControlRequest::Backup(Ask::Verify { source, keys: given.keys }))
+            .map_err(refused(ErrorCode::Backup))?
+    };
+    let cluster = |(name, users, objects): &(String, u64, u64)| json!({ "name": (!name.is_empty()).then_some(name), "users": users, "objects": objects });
+    let api = |(name, inventory): &(String, Vec<(String, u64)>)| {
+        (name.clone(), inventory.iter().map(|(kind, count)| (kind.replace(' ', "-"), *count)).collect())
+    };
+    Ok(text::verified(&verified).with(json!({
+        "message": "Every byte of the backup is what was written",
+        "id": verified.id,
+        "cluster-serial": verified.serial,
+        "created": verified.created,
+        "users": verified.users,
+        "objects": verified.objects,
+        "installation": verified.is_installation,
+        "clusters": verified.clusters.iter().map(cluster).collect::<Vec<_>>(),
+        "apis": verified.apis.iter().map(api).collect::<Map<_, _>>(),
+        "files": verified.files,
+        "missing": verified.missing,
     })))
 }
 
-/// Returns the failure for the name of a cluster that works.
-fn taken(home: &Home, name: &str) -> Result<CliError, CliError> {
-    let status = daemon::status(home)?;
-    let found = status.iter().flat_map(|status| &status.clusters).find(|cluster| cluster.name == name);
-    let message = match found {
-        Some(cluster) if cluster.objects == 0 => format!(
-            "there is a cluster {name} already. It has no objects, so you can add --replace to put the backup in its place, or \
-             choose another --name"
-        ),
-        _ => format!(
-            "there is a cluster {name} already, and a restore never overwrites a cluster: choose another --name"
-        ),
+/// Verifies an image without a daemon.
+fn verify_here(
+    home: &Home,
+    selection: &BackupImage,
+    given: Option<&KeyCopies>,
+) -> Result<VerifiedBackup, CliError> {
+    let failed = |error: &dyn std::error::Error| CliError::new(ErrorCode::Backup, error.to_string());
+    let keys = match given.map(|keys| RootKeys::from_copies(&keys.root, &keys.maker)) {
+        Some(keys) => KeyRing::new(Arc::new(keys.map_err(|error| failed(&error))?), &[]),
+        None => super::serve::key_ring(home)
+            .map_err(|error| error.then("Name the backup's root keys with --keys FOLDER"))?,
     };
-    Ok(CliError::new(ErrorCode::ClusterExists, message))
-}
-
-/// Tells what a user needs to know after a restore.
-fn message(home: &Home, restored: &Restored) -> String {
-    let mut message = "The cluster has the users and passwords of the backup".to_owned();
-    if restored.has_other_keys {
-        message += &format!(
-            ". This home directory has other root keys than the backup: store copies of {} and {} in a folder of their own, because \
-             new backups need them",
-            home.root_key().display(),
-            home.maker_key().display()
-        );
-    }
-    message
+    let in_home = || Some(home.backups().join(selection.id.as_ref()?).with_extension("image"));
+    // Only the daemon reaches a bucket and other machines.
+    let path = selection.file.clone().or_else(|| in_home().filter(|path| path.exists()));
+    let path = path.ok_or_else(|| ControlError::NotRunning { home: home.path().to_owned() })?;
+    verify_file(&path, &keys).map_err(|error| failed(&error))
 }
 
 fn changed(home: &Home, ask: Ask, sentence: impl Fn(&BackupInfo) -> String) -> Result<Output, CliError> {
@@ -190,72 +123,6 @@ fn changed(home: &Home, ask: Ask, sentence: impl Fn(&BackupInfo) -> String) -> R
 
 fn one(home: &Home, ask: Ask) -> Result<BackupInfo, CliError> {
     call(home, ControlRequest::Backup(ask)).map_err(refused(ErrorCode::Backup))
-}
-
-/// A backup and root keys that a user has named, opened with the rights of that user.
-struct Given {
-    id: Option<String>,
-    file: Option<(PathBuf, File)>,
-    keys: Option<KeyCopies>,
-}
-
-impl Given {
-    fn open(selection: &BackupImage) -> Result<Self, CliError> {
-        let file = selection.file.as_ref().map(|path| match File::open(path) {
-            Ok(file) if file.metadata().is_ok_and(|found| found.is_file()) => Ok((path.clone(), file)),
-            Ok(_) => Err(unusable(path, "read", &"it isn't a file")),
-            Err(error) => Err(unusable(path, "read", &error)),
-        });
-        let keys = selection.keys.as_ref().map(|folder| {
-            let folder = Home::new(folder);
-            let read = |path: PathBuf| files::read_small(&path);
-            Ok::<_, CliError>(KeyCopies { root: read(folder.root_key())?, maker: read(folder.maker_key())? })
-        });
-        Ok(Self { id: selection.id.clone(), file: file.transpose()?, keys: keys.transpose()? })
-    }
-
-    /// Returns the backup as the daemon finds it.
-    fn source(&mut self, home: &Home) -> Result<(BackupSource, Option<Staged>), CliError> {
-        match (&self.id, &mut self.file) {
-            (Some(id), _) => Ok((BackupSource::Id(id.clone()), None)),
-            (None, Some((path, file))) => {
-                let staged = Staged::new(home)?;
-                staged
-                    .fill(home, file)
-                    .map_err(|error| unusable(path, "copied to the home directory", &error))?;
-                Ok((BackupSource::File(staged.0.clone()), Some(staged)))
-            }
-            (None, None) => Err(CliError::new(ErrorCode::Usage, "name the backup with --id or --file")),
-        }
-    }
-}
-
-/// A file in the home directory that passes an image between a user and the daemon. The daemon may run as another user, and a
-/// service doesn't see all folders. Dropping this deletes the file. The caller has locked the home directory.
-struct Staged(PathBuf);
-
-impl Staged {
-    fn new(home: &Home) -> Result<Self, CliError> {
-        let path = home.path().join("image.new");
-        // A command that was killed may have left it.
-        match fs::remove_file(&path) {
-            Err(error) if error.kind() != ErrorKind::NotFound => Err(unusable(&path, "deleted", &error)),
-            _ => Ok(Self(path)),
-        }
-    }
-
-    fn fill(&self, home: &Home, from: &mut File) -> io::Result<()> {
-        let mut file = File::options().write(true).create_new(true).mode(0o600).open(&self.0)?;
-        from.rewind()?;
-        io::copy(from, &mut file)?;
-        secrets::give_to_owner(home, &file)
-    }
-}
-
-impl Drop for Staged {
-    fn drop(&mut self) {
-        let _ = fs::remove_file(&self.0);
-    }
 }
 
 /// Writes the image of a backup to a new file.
@@ -313,5 +180,9 @@ fn json(info: &BackupInfo) -> Value {
         "bytes": info.bytes,
         "users": info.users,
         "objects": info.objects,
+        "installation": info.parts.is_installation,
+        "clusters": info.clusters().collect::<Vec<_>>(),
+        "apis": info.parts.apis,
+        "missing": info.parts.missing,
     })
 }

@@ -3,14 +3,14 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::json;
-use strongroom_daemon_control::{ClusterStatus, ControlRequest, Invited, Status, call};
-use strongroom_daemon_home::Home;
+use strongroom_daemon_control::{ClusterStatus, ControlRequest, Invited, Part, Status, call};
+use strongroom_daemon_home::{AwsApi, Home};
 use strongroom_daemon_machines::{accept_older, join as join_installation};
 use strongroom_explore::report::{count, duration};
 use strongroom_model::{is_managed_cluster, is_service_cluster};
 
 use super::{node, status, up};
-use crate::args::{HomeOption, Join, MoveStore, StoreCommand};
+use crate::args::{AcceptStore, HomeOption, Join, MoveStore, StoreCommand};
 use crate::daemon::{self, refused};
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, say};
@@ -48,7 +48,7 @@ pub(crate) fn join(arguments: &Join) -> Result<Output, CliError> {
         );
         return Err(CliError::new(ErrorCode::DaemonRuns, message));
     }
-    join_installation(&home, &invitation, &certificates)
+    join_installation(&home, &super::serve::key_source(&home)?, &invitation, &certificates)
         .map_err(|error| CliError::new(ErrorCode::Store, error.to_string()))?;
     let _alone = secrets::lock(&home)?;
     daemon::start_for(&home, daemon::StartOptions::default(), |status| {
@@ -77,7 +77,7 @@ pub(crate) fn join(arguments: &Join) -> Result<Output, CliError> {
 }
 
 /// Writes the clusters to client.toml.
-fn enter(home: &Home, status: &Status) -> Result<(), CliError> {
+pub(super) fn enter(home: &Home, status: &Status) -> Result<(), CliError> {
     match status.clusters.iter().find(|cluster| !is_service_cluster(&cluster.name)) {
         Some(first) => client_config::update(home, &status.clusters, &first.name).map(drop),
         None => Ok(()),
@@ -88,15 +88,30 @@ fn enter(home: &Home, status: &Status) -> Result<(), CliError> {
 pub(crate) fn store(command: &StoreCommand) -> Result<Output, CliError> {
     match command {
         StoreCommand::Move(arguments) => move_store(arguments),
-        StoreCommand::Accept(arguments) => {
-            let (home, cluster) = node::select(&arguments.home, arguments.cluster.as_deref())?;
-            up::act_as_owner(&home)?;
-            accept_older(&home, &cluster).map_err(CliError::from)?;
-            let message = format!("the next start accepts the state that etcd has of cluster {cluster}");
-            let text = say(format!("The next start accepts the state that etcd has of cluster {cluster}."));
-            Ok(text.with(json!({ "cluster": cluster, "message": message })))
-        }
+        StoreCommand::Accept(arguments) => accept(arguments),
     }
+}
+
+fn accept(arguments: &AcceptStore) -> Result<Output, CliError> {
+    let home = super::home(&arguments.home);
+    let accept_here = |part: Part, member: &str, name: &str| {
+        let message = format!("the daemon has accepted the store of {part}");
+        let text = say(format!("The daemon has accepted the store of {part}."));
+        call::<()>(&home, ControlRequest::AcceptStore(part)).map_err(refused(ErrorCode::Store))?;
+        Ok(text.with(json!({ member: name, "message": message })))
+    };
+    if let Some(api) = AwsApi::ALL.into_iter().find(|api| arguments.api.as_deref() == Some(api.name())) {
+        return accept_here(Part::Api(api), "api", api.name());
+    }
+    let (_, cluster) = node::select(&arguments.home, arguments.cluster.as_deref())?;
+    if home.cluster(&cluster).exists() {
+        return accept_here(Part::Cluster(cluster.clone()), "cluster", &cluster);
+    }
+    up::act_as_owner(&home)?;
+    accept_older(&home, &cluster).map_err(CliError::from)?;
+    let message = format!("the next start accepts the state that etcd has of cluster {cluster}");
+    let text = say(format!("The next start accepts the state that etcd has of cluster {cluster}."));
+    Ok(text.with(json!({ "cluster": cluster, "message": message })))
 }
 
 fn move_store(arguments: &MoveStore) -> Result<Output, CliError> {

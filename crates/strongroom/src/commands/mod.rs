@@ -3,6 +3,7 @@
 mod audit;
 mod backup;
 mod certificates;
+mod clock;
 mod cluster;
 mod completions;
 mod configure;
@@ -20,6 +21,7 @@ mod manuals;
 mod mtls;
 mod node;
 mod quorum;
+mod root_keys;
 mod run;
 mod second_factor;
 mod serve;
@@ -71,6 +73,8 @@ pub(crate) fn run(sessions: &SessionManager, command: Command, printer: Printer)
         Command::Console(arguments) => console::run(&arguments),
         Command::Audit(command) => audit::run(&command, printer),
         Command::Backup(command) => backup::run(&command),
+        Command::RootKeys(command) => root_keys::run(&command),
+        Command::Clock(command) => clock::run(&command),
         Command::Import(command) => import::run(&command),
     }
 }

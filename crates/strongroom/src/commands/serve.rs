@@ -4,6 +4,7 @@ use std::env;
 use std::io::{self, Write};
 
 use strongroom_daemon::{AwsError, ServeError, ServeOptions, StartError};
+use strongroom_daemon_home::{Home, KeyRing, KeySource};
 
 use crate::args::Serve;
 use crate::daemon;
@@ -32,6 +33,16 @@ pub(crate) fn run(arguments: Serve) -> Result<Output, CliError> {
     };
     strongroom_daemon::serve(&options).map_err(start_failure)?;
     Ok(Output::Nothing)
+}
+
+/// Returns where the daemon of a home directory gets its root keys.
+pub(super) fn key_source(home: &Home) -> Result<KeySource, CliError> {
+    strongroom_daemon::key_source(home).map_err(start_failure)
+}
+
+/// Reads the root keys of a home directory, as its daemon would.
+pub(super) fn key_ring(home: &Home) -> Result<KeyRing, CliError> {
+    Ok(KeyRing::read(home, &key_source(home)?)?)
 }
 
 /// Gives an error of the daemon's start its code.

@@ -10,7 +10,7 @@ pub(super) const COMMANDS: [Group; 6] = [
     ("Daemon and clusters", "up status console down serve node cluster"),
     ("Tests of applications", "run explore fault trace"),
     ("Users and keys", "user key crypto quorum interactive login logout quit"),
-    ("Operation", "backup audit configure import"),
+    ("Operation", "backup root-keys clock audit configure import"),
     ("Several machines", "invite join store"),
     ("Help", "completions manuals help"),
 ];

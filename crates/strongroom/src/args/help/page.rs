@@ -14,6 +14,8 @@ use crate::args;
 const PAGES: [(&str, &str); 17] = [
     ("audit", "audit-log.md"),
     ("backup", "backups.md"),
+    ("clock", "backups.md"),
+    ("root-keys", "root-keys.md"),
     ("cluster", "certificates.md"),
     ("configure", "network.md#strongroom-configure"),
     ("console", "harness.md"),

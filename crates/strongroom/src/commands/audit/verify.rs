@@ -125,7 +125,12 @@ pub(super) fn export(home: &Home, file: &Path, from: u64) -> Result<Output, CliE
 }
 
 fn key(home: &Home) -> Result<ChainKey, CliError> {
-    audit::key(home).map_err(|error| {
+    // Only the daemon may have access to the root keys.
+    let of_daemon = call(home, ControlRequest::AuditKey).map(ChainKey::from_bytes);
+    let key = of_daemon
+        .or_else(|_| crate::commands::serve::key_ring(home).map(|keys| ChainKey::of(keys.first_root())));
+    key.map_err(|error| {
+        let error = error.message();
         CliError::new(
             ErrorCode::Home,
             format!("{error}. The audit log can only be checked with the root key of its home directory"),

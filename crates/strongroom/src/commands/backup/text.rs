@@ -1,21 +1,23 @@
 //! Backups for people.
 
-use strongroom_daemon_control::BackupInfo;
+use strongroom_daemon_control::{BackupInfo, BackupState, VerifiedBackup};
+use strongroom_explore::report::count;
 
 use crate::output::Column::{Extra, Label, Whole};
-use crate::output::{Row, Text, time};
+use crate::output::{Row, Text, say, time};
 
 /// Returns a table with a line for each backup.
 pub(super) fn table(all: &[BackupInfo]) -> Text {
     let row = |info: &BackupInfo| {
         let state = match info.delete_at {
             Some(_) => "deleted",
+            None if info.state == BackupState::Damaged => "damaged",
             None if info.never_expires || info.source.is_some() => "kept",
             None => "ready",
         };
         Row::new(&[
             &info.id,
-            &info.cluster,
+            &if info.parts.is_installation { "(all)" } else { &info.cluster },
             &time(info.created),
             &state,
             &info.objects,
@@ -40,13 +42,43 @@ pub(super) fn table(all: &[BackupInfo]) -> Text {
     )
 }
 
-/// Returns the lines about what a backup has.
-pub(super) fn content(created: u64, users: u64, objects: u64) -> [(&'static str, String); 3] {
-    [
-        ("created", format!("{} UTC", time(created))),
-        ("users", users.to_string()),
-        ("objects", objects.to_string()),
-    ]
+/// Describes a new backup.
+pub(super) fn created(info: &BackupInfo) -> Text {
+    let mut fields = vec![("created", format!("{} UTC", time(info.created)))];
+    let text = if info.parts.is_installation {
+        fields.push(("clusters", info.clusters().collect::<Vec<_>>().join(", ")));
+        say(format!("Created {} of the whole installation.", info.id))
+    } else {
+        fields.extend([("users", info.users.to_string()), ("objects", info.objects.to_string())]);
+        say(format!("Created {} of cluster {}.", info.id, info.cluster))
+    };
+    fields.push(("AWS APIs", info.parts.apis.join(", ")));
+    with_missing(text.wrapped_fields(fields), &info.parts.missing)
+}
+
+/// Describes the content of a backup.
+pub(super) fn verified(backup: &VerifiedBackup) -> Text {
+    let mut fields = vec![
+        ("created", format!("{} UTC", time(backup.created))),
+        ("scope", if backup.is_installation { "the whole installation" } else { "one cluster" }.to_owned()),
+    ];
+    for (name, users, objects) in &backup.clusters {
+        let content = format!("{}, {}", count(*users as usize, "user"), count(*objects as usize, "object"));
+        fields.push(("cluster", if name.is_empty() { content } else { format!("{name}: {content}") }));
+    }
+    for (api, inventory) in &backup.apis {
+        let counts: Vec<_> = inventory.iter().map(|(kind, count)| format!("{kind}: {count}")).collect();
+        fields.push((api, counts.join(", ")));
+    }
+    fields.push(("files", backup.files.join(", ")));
+    let text = say(format!("Verified {}: every byte is what was written.", backup.id));
+    with_missing(text.wrapped_fields(fields), &backup.missing)
+}
+
+fn with_missing(text: Text, missing: &[String]) -> Text {
+    missing
+        .iter()
+        .fold(text, |text, part| text.warn(format!("It lacks {part}, which the daemon couldn't read.")))
 }
 
 /// Returns the sentences about a deleted backup.

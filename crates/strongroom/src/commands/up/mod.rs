@@ -69,7 +69,7 @@ fn start(arguments: &args::Up, home: &Home) -> Result<Value, CliError> {
         return bring_up(home, &module, &arguments.new, status);
     }
     if let Some(address) = &arguments.store {
-        use_etcd(home, &arguments.certificates.settings(address))
+        use_etcd(home, &super::serve::key_source(home)?, &arguments.certificates.settings(address))
             .map_err(|error| CliError::new(ErrorCode::Store, error.to_string()))?;
     }
     let work = |status| {

@@ -1,0 +1,142 @@
+"""Measures a backup and a restore of an installation. Run it with the Python that `cargo xtask tools` installs:
+
+cargo build --release && target/python/bin/python3 benches/backups.py target/release 10000 100000
+
+For each count, the installation gets that many AES keys in a cluster, and as many certificates in Private CA.
+"""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import json
+import multiprocessing
+import os
+import re
+import shutil
+import subprocess
+import tempfile
+import time
+from collections.abc import Iterator
+from multiprocessing.connection import Connection
+from pathlib import Path
+from typing import Any
+
+import pkcs11
+from pkcs11.util.ec import encode_named_curve_parameters
+from private_ca import EC, Root, openssl
+
+PIN = "app:1234-secret"
+FILLERS = 2
+
+
+class Installation:
+    """A home directory in a temporary folder."""
+
+    def __init__(self, binaries: Path, folder: Path) -> None:
+        self.binaries, self.folder, self.home = binaries, folder, folder / "home"
+
+    def run(self, line: str) -> Any:
+        words = [str(self.binaries / "strongroom"), *line.split(), "--home", str(self.home)]
+        ended = subprocess.run(words, cwd=self.folder, capture_output=True, timeout=600, check=False)
+        assert ended.returncode == 0, ended
+        return json.loads(ended.stdout)["data"]
+
+    def session(self) -> Any:
+        os.environ["STRONGROOM_CONFIG"] = str(self.home / "client.toml")
+        module = pkcs11.lib(str(self.binaries / "libstrongroom_pkcs11.so"))
+        return module.get_slots()[0].get_token().open(rw=True, user_pin=PIN)
+
+    def fill(self, root: Root, count: int) -> None:
+        session, issue = self.session(), root.issuing()
+        for _ in range(count):
+            session.generate_key(pkcs11.KeyType.AES, 256, store=True)
+            issue()
+
+    def sign(self, parent: Connection) -> None:
+        """Signs until the parent sends something, and answers with the longest call in seconds."""
+        curve = {pkcs11.Attribute.EC_PARAMS: encode_named_curve_parameters("secp256r1")}
+        _, key = self.session().generate_keypair(pkcs11.KeyType.EC, public_template=curve, store=True)
+        parent.send(None)
+        longest = 0.0
+        while not parent.poll():
+            began = time.perf_counter()
+            key.sign(bytes(32), mechanism=pkcs11.Mechanism.ECDSA)
+            longest = max(longest, time.perf_counter() - began)
+        parent.send(longest)
+
+    @contextlib.contextmanager
+    def measure(self, what: str, signs: bool = True) -> Iterator[None]:
+        """Prints the time of a block, the daemon's memory before it and at its peak, and the longest signature."""
+        process = Path("/proc", str(self.run("status")["pid"]))
+
+        def memory(name: str) -> int:
+            return int(re.findall(rf"{name}:\s*(\d+)", (process / "status").read_text())[0]) // 1024
+
+        own, other = multiprocessing.Pipe()
+        if signs:
+            multiprocessing.Process(target=self.sign, args=[other], daemon=True).start()
+            assert own.poll(60) and own.recv() is None
+        # This resets the peak (proc_pid_clear_refs(5)).
+        (process / "clear_refs").write_text("5")
+        before, began = memory("VmRSS"), time.perf_counter()
+        yield
+        seconds = time.perf_counter() - began
+        own.send(None)
+        assert not signs or own.poll(60), "a signature has failed"
+        longest = f"{own.recv() * 1000:.0f} ms" if signs else "–"
+        print(f"| {what} | {seconds:.1f} s | {before} → {memory('VmHWM')} MiB | {longest} |", flush=True)
+
+
+def measure(site: Installation, count: int) -> None:
+    port = int(site.run(f"up --aws 127.0.0.1:0 --crypto-user {PIN}")["aws_endpoint"].rpartition(":")[2])
+    root = Root(port, EC, openssl("req -new -newkey rsa:2048 -nodes -keyout /dev/null -subj /CN=shop.example"))
+    fillers = [multiprocessing.Process(target=site.fill, args=[root, count // FILLERS]) for _ in range(FILLERS)]
+    for filler in fillers:
+        filler.start()
+    for filler in fillers:
+        filler.join()
+        assert filler.exitcode == 0
+
+    with site.measure(f"{count:,} | none"):
+        time.sleep(2)
+    with site.measure(f"{count:,} | `backup create`"):
+        site.run("backup create")
+    with site.measure(f"{count:,} | `cluster rotate-masking-key`"):
+        site.run("cluster rotate-masking-key --cluster default")
+    with site.measure(f"{count:,} | `root-keys rotate`"):
+        backup = site.run("root-keys rotate")["backup"]
+    site.run(f"backup copy --id {backup} --to image")
+    content = site.run("backup verify --file image")
+    assert min(content["objects"], content["apis"]["private-ca"]["certificates"]) >= count, content
+    with site.measure(f"{count:,} | `backup restore --name clone`"):
+        site.run(f"backup restore --id {backup} --name clone")
+
+    for key in ("root.key", "maker.key"):
+        shutil.copy(site.home / key, site.folder)
+    site.run("down")
+    shutil.rmtree(site.home)
+    site.run("up --aws 127.0.0.1:0")
+    size = (site.folder / "image").stat().st_size >> 20
+    with site.measure(f"{count:,} | `backup restore` of everything, {size} MiB", signs=False):
+        site.run("backup restore --file image --keys . --replace")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description="Measures a backup and a restore of an installation.")
+    parser.add_argument("binaries", type=Path, help="the folder with the command and the module")
+    parser.add_argument("counts", type=int, nargs="+", help="numbers of keys and of certificates")
+    options = parser.parse_args()
+    multiprocessing.set_start_method("fork")
+    print("| keys and certificates | command | time | daemon's memory | longest signature |\n|---|---|---|---|---|")
+    for count in options.counts:
+        with tempfile.TemporaryDirectory() as folder:
+            site = Installation(options.binaries.resolve(), Path(folder))
+            try:
+                measure(site, count)
+            finally:
+                site.run("down")
+
+
+if __name__ == "__main__":
+    main()

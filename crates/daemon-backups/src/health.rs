@@ -1,0 +1,134 @@
+//! Finds damaged images before somebody needs them.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::time::{Duration, Instant};
+
+use rustix::io::Errno;
+use strongroom_cluster::ClusterError;
+use strongroom_daemon_control::{BackupInfo, BackupState, Part};
+use strongroom_daemon_home::files::FileError;
+use strongroom_model::SECONDS_PER_DAY;
+
+use super::{BackupError, Backups};
+
+/// How long a check of an unchanged image holds.
+const RECHECK: Duration = Duration::from_secs(SECONDS_PER_DAY);
+/// How long one round goes on to further images. With a round each second, checks take little of a core.
+const ROUND: Duration = Duration::from_millis(20);
+
+/// The last check of an image.
+pub(super) struct Check {
+    at: Instant,
+    file: Option<FileStamp>,
+    /// What is wrong with the image.
+    pub(super) damage: Option<String>,
+}
+
+/// The size of a file, and the time of its last change.
+type FileStamp = (u64, i64, i64);
+
+impl Backups {
+    /// Checks some images that have changed, or weren't checked for a day, the newest first. In a bucket it
+    /// checks only the newest backup of each cluster, because downloads cost money.
+    pub fn check_images(&self) -> Result<(), BackupError> {
+        let (began, images, all) = (Instant::now(), self.catalogue.images(), self.list(None));
+        let ids: BTreeSet<_> = all.iter().map(|info| &info.id).collect();
+        self.checks.lock().retain(|id, _| ids.contains(id));
+        let (mut seen, mut outcome) = (BTreeSet::new(), Ok(()));
+        for info in all.iter().rev().filter(|info| info.state != BackupState::PendingDeletion) {
+            let is_newest =
+                info.state == BackupState::Ready && seen.insert((&info.cluster, info.parts.is_installation));
+            let file = self.stamp(&info.id);
+            let is_remote = file.is_none() && images.has_bucket();
+            let is_current = |check: &Check| check.at.elapsed() < RECHECK && check.file == file;
+            if self.checks.lock().get(&info.id).is_some_and(is_current)
+                || images.is_missing(&info.id)
+                || (is_remote && !is_newest)
+            {
+                continue;
+            }
+            if let Err(error) = self.intact_image(&info.id)
+                && !is_damage(&error)
+                && is_remote
+            {
+                outcome = Err(error);
+            }
+            if began.elapsed() > ROUND {
+                break;
+            }
+        }
+        outcome
+    }
+
+    /// Returns the id and the damage of each damaged backup, the oldest first.
+    pub fn damaged(&self) -> Vec<(String, String)> {
+        let all = self.list(None).into_iter().filter(|info| info.state == BackupState::Damaged);
+        let checks = self.checks.lock();
+        all.filter_map(|info| checks.get(&info.id)?.damage.clone().map(|damage| (info.id, damage))).collect()
+    }
+
+    /// Returns the newest backup that contains a part. It checks an image that is here, unless it has already.
+    pub fn newest_with(&self, part: &Part) -> Option<BackupInfo> {
+        let has_part = |info: &BackupInfo| match part {
+            Part::Cluster(name) => info.clusters().any(|cluster| cluster == name),
+            Part::Api(api) => info.parts.apis.iter().any(|name| name == api.name()),
+            Part::Files => info.parts.is_installation && info.parts.missing.is_empty(),
+        };
+        let is_intact = |id: &str| match self.stamp(id) {
+            None => self.catalogue.images().has_bucket() || self.catalogue.images().is_missing(id),
+            file => {
+                let is_checked = self.checks.lock().get(id).is_some_and(|check| check.file == file);
+                is_checked || self.intact_image(id).is_ok()
+            }
+        };
+        let mut all = self.list(None).into_iter();
+        all.rfind(|info| info.state == BackupState::Ready && has_part(info) && is_intact(&info.id))
+    }
+
+    /// Returns whether the oldest image here was made under root keys that the daemon doesn't have.
+    pub fn needs_other_keys(&self) -> bool {
+        let oldest = self.catalogue.list().into_iter().find_map(|info| self.image_here(&info.id));
+        let checked = oldest.map(|image| self.authenticate(&image));
+        matches!(checked, Some(Err(BackupError::Image(ClusterError::OtherBackupKeys))))
+    }
+
+    /// Passes the image of a backup to `verify`, and remembers whether it's damaged.
+    pub(super) fn checking<T>(
+        &self,
+        id: &str,
+        verify: impl FnOnce(Vec<u8>) -> Result<T, BackupError>,
+    ) -> Result<T, BackupError> {
+        let file = self.stamp(id);
+        let outcome = self.catalogue.image(id).and_then(verify);
+        let damage = match &outcome {
+            Ok(_) => None,
+            // With a changed key the image isn't at fault, and nobody should delete it.
+            Err(error) if is_damage(error) && self.keys().changed().is_none() => Some(error.to_string()),
+            Err(_) => return outcome,
+        };
+        if let Some(damage) = &damage {
+            tracing::error!("{id} is damaged: {damage}");
+        }
+        self.checks.lock().insert(id.to_owned(), Check { at: Instant::now(), file, damage });
+        outcome
+    }
+
+    fn stamp(&self, id: &str) -> Option<FileStamp> {
+        let file = fs::metadata(self.catalogue.images().path(id)).ok()?;
+        Some((file.len(), file.ctime(), file.ctime_nsec()))
+    }
+}
+
+/// Returns whether an error is the image's. An unreachable bucket or a lack of descriptors isn't.
+fn is_damage(error: &BackupError) -> bool {
+    match error {
+        BackupError::Image(_) | BackupError::NoImage { .. } => true,
+        BackupError::Bucket(error) => error.is_not_found(),
+        BackupError::File(FileError::Read { error, .. }) => {
+            matches!(Errno::from_io_error(error), None | Some(Errno::IO | Errno::ACCESS))
+        }
+        _ => false,
+    }
+}

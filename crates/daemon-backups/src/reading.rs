@@ -1,0 +1,136 @@
+//! Opens images with the right root keys, and describes their content.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use strongroom_cluster::{BackupRoots, ClusterError, Image, SealedImage};
+use strongroom_crypto::seal::SealingKey;
+use strongroom_daemon_control::{BackupSource, VerifiedBackup};
+use strongroom_daemon_home::{KeyRing, RootKeys};
+
+use super::images::read_image;
+use super::{BackupError, Backups};
+
+/// An image that was read and verified completely.
+pub struct OpenedImage {
+    /// Its content.
+    pub image: Image,
+    /// The root keys that its installation had.
+    pub keys: KeyRing,
+    /// Its size in bytes.
+    pub bytes: u64,
+}
+
+/// Verifies the image in a file with only these keys, and describes it.
+pub fn verify_file(path: &Path, keys: &KeyRing) -> Result<VerifiedBackup, BackupError> {
+    Ok(describe(open(&read_image(path)?, Some(keys), keys.pairs().next())?.image))
+}
+
+impl Backups {
+    /// Reads and verifies an image, with the root keys of this home directory or with the given ones.
+    pub fn read_with(
+        &self,
+        source: &BackupSource,
+        given: Option<&Arc<RootKeys>>,
+    ) -> Result<OpenedImage, BackupError> {
+        let open = |image: Vec<u8>| open(&image, Some(&self.keys()), given);
+        match source {
+            BackupSource::Id(id) if given.is_none() => self.checking(id, open),
+            _ => open(self.image(source)?),
+        }
+    }
+
+    /// Reads and verifies a backup of this home directory.
+    pub fn read(&self, id: &str) -> Result<Image, BackupError> {
+        Ok(self.read_with(&BackupSource::Id(id.to_owned()), None)?.image)
+    }
+
+    /// Verifies an image, and describes it. If keys are given, no others are tried.
+    pub fn verify(
+        &self,
+        source: &BackupSource,
+        given: Option<&Arc<RootKeys>>,
+    ) -> Result<VerifiedBackup, BackupError> {
+        let opened = match given {
+            Some(_) => open(&self.image(source)?, None, given),
+            None => self.read_with(source, None),
+        };
+        Ok(describe(opened?.image))
+    }
+
+    /// Returns the image of a backup, after checking every byte.
+    pub(super) fn intact_image(&self, id: &str) -> Result<Vec<u8>, BackupError> {
+        self.checking(id, |image| self.authenticate(&image).map(|()| image))
+    }
+
+    pub(super) fn authenticate(&self, image: &[u8]) -> Result<(), BackupError> {
+        let sealed = SealedImage::parse(image)?;
+        let roots = self.keys().pairs().map(|pair| backup_roots(pair)).find(|roots| sealed.is_under(roots));
+        Ok(sealed.authenticate(&roots.ok_or(ClusterError::OtherBackupKeys)?)?)
+    }
+
+    fn image(&self, source: &BackupSource) -> Result<Vec<u8>, BackupError> {
+        match source {
+            BackupSource::Id(id) => self.catalogue.image(id),
+            BackupSource::File(path) => Ok(read_image(path)?),
+        }
+    }
+}
+
+/// Derives the two keys that encrypt all images.
+pub(super) fn backup_roots(keys: &RootKeys) -> BackupRoots {
+    roots_of(&keys.root, &keys.maker)
+}
+
+fn roots_of(root: &SealingKey, maker: &SealingKey) -> BackupRoots {
+    BackupRoots::new(&maker.to_bytes(), &root.derive("backup service root").to_bytes())
+}
+
+fn open(
+    image: &[u8],
+    own: Option<&KeyRing>,
+    given: Option<&Arc<RootKeys>>,
+) -> Result<OpenedImage, BackupError> {
+    let (sealed, bytes) = (SealedImage::parse(image)?, image.len() as u64);
+    let mut candidates = own.into_iter().flat_map(KeyRing::pairs).chain(given);
+    let Some(pair) = candidates.find(|pair| sealed.is_under(&backup_roots(pair))) else {
+        return Err(given.map_or(ClusterError::OtherBackupKeys.into(), |keys| wrong_keys(&sealed, keys)));
+    };
+    let image = sealed.open(&backup_roots(pair))?;
+    Ok(OpenedImage { keys: KeyRing::new(Arc::clone(pair), &image.installation.key_ring), image, bytes })
+}
+
+fn wrong_keys(image: &SealedImage<'_>, keys: &RootKeys) -> BackupError {
+    BackupError::WrongKeys(match image.matching_keys(&backup_roots(keys)) {
+        _ if image.is_under(&roots_of(&keys.maker, &keys.root)) => "root.key and maker.key are swapped",
+        Some([true, true]) => {
+            return ClusterError::Backup("its header was changed: take another copy".to_owned()).into();
+        }
+        Some([true, false]) => "it was made with another root.key",
+        Some([false, true]) => "it was made with another maker.key",
+        Some([false, false]) => "it was made with another root.key and another maker.key",
+        None => "it was made with another root.key or maker.key",
+    })
+}
+
+fn describe(Image { header, clusters, installation }: Image) -> VerifiedBackup {
+    let first = clusters.iter().find(|cluster| cluster.serial() == header.serial);
+    let first = first.map(|cluster| cluster.summary()).unwrap_or_default();
+    let clusters = clusters.into_iter().map(|cluster| {
+        let summary = cluster.summary();
+        (cluster.layout.name, summary.users, summary.objects)
+    });
+    let authorities = installation.authorities.iter().map(|ca| format!("authorities/{}.key", ca.name));
+    VerifiedBackup {
+        id: header.id,
+        serial: header.serial,
+        created: header.created,
+        users: first.users,
+        objects: first.objects,
+        is_installation: installation.is_whole,
+        clusters: clusters.collect(),
+        apis: installation.apis.into_iter().map(|api| (api.name, api.inventory)).collect(),
+        files: installation.files.into_iter().map(|file| file.name).chain(authorities).collect(),
+        missing: installation.missing,
+    }
+}

@@ -1,0 +1,134 @@
+//! The time by which things are deleted for good. It follows a jump of the system's clock only after the
+//! daemon has run for a day with the new time, or after an operator has confirmed it.
+
+use std::fs;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use strongroom_cluster::SystemClock;
+use strongroom_daemon_home::{Home, files};
+use strongroom_model::SECONDS_PER_DAY;
+use strongroom_node::Clock;
+
+/// The longest step of the clock that isn't a jump, in seconds. No waiting period is shorter than a week.
+const MAX_STEP: u64 = SECONDS_PER_DAY;
+/// How long the daemon must run after a jump, in seconds.
+const PROBATION: u64 = SECONDS_PER_DAY;
+const SAVE_EVERY: Duration = Duration::from_secs(600);
+
+/// The system's time, without its recent jumps.
+pub(crate) struct ConfirmedTime {
+    file: PathBuf,
+    /// The state, and when it was observed.
+    state: Mutex<(State, Instant)>,
+    saved: Mutex<Option<Instant>>,
+}
+
+/// The content of `clock.json`, in seconds.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+struct State {
+    /// The system's time at the last look.
+    seen: u64,
+    confirmed: u64,
+    /// How long the daemon has run since the last jump.
+    since_jump: u64,
+}
+
+impl ConfirmedTime {
+    /// Reads the state. Without a valid file, it begins at `last_backup`, or now.
+    pub(super) fn open(home: &Home, last_backup: Option<u64>) -> Self {
+        let file = home.clock();
+        let stored = fs::read(&file).ok().and_then(|text| serde_json::from_slice(&text).ok());
+        let state = stored.unwrap_or_else(|| State::at(last_backup.unwrap_or_else(|| SystemClock.now())));
+        Self { file, state: Mutex::new((state, Instant::now())), saved: Mutex::default() }
+    }
+
+    /// Returns the confirmed time, in seconds since 1970.
+    pub(crate) fn now(&self) -> u64 {
+        self.observe().confirmed
+    }
+
+    /// Returns by how many seconds the confirmed time is behind the system's.
+    pub(crate) fn lag(&self) -> u64 {
+        let state = self.observe();
+        state.seen - state.confirmed
+    }
+
+    /// Trusts the system's time.
+    pub(crate) fn confirm(&self) {
+        self.set(SystemClock.now());
+    }
+
+    /// Goes on from a time, such as that of a restored backup.
+    pub(super) fn set(&self, time: u64) {
+        *self.state.lock() = (State::at(time), Instant::now());
+        *self.saved.lock() = None;
+        self.save_if_due();
+    }
+
+    pub(super) fn save_if_due(&self) {
+        let mut saved = self.saved.lock();
+        if saved.is_some_and(|saved| saved.elapsed() < SAVE_EVERY) {
+            return;
+        }
+        *saved = Some(Instant::now());
+        let text = serde_json::to_vec(&self.observe()).expect("it has only numbers");
+        // An older file only makes the next start more cautious.
+        if let Err(error) = files::replace(&self.file, &text, files::PRIVATE) {
+            tracing::info!("{} can't be written: {error}", self.file.display());
+        }
+    }
+
+    fn observe(&self) -> State {
+        let (state, at) = &mut *self.state.lock();
+        let elapsed = at.elapsed().as_secs();
+        *at += Duration::from_secs(elapsed);
+        *state = state.after(elapsed, SystemClock.now());
+        *state
+    }
+}
+
+impl State {
+    const fn at(time: u64) -> Self {
+        Self { seen: time, confirmed: time, since_jump: 0 }
+    }
+
+    /// Returns the state after the daemon has run for `elapsed` seconds, and the system's clock shows `now`.
+    fn after(self, elapsed: u64, now: u64) -> Self {
+        let has_jumped = now.abs_diff(self.seen.saturating_add(elapsed)) > MAX_STEP;
+        let since_jump = if has_jumped { 0 } else { self.since_jump.saturating_add(elapsed) };
+        let confirmed = self.confirmed.saturating_add(elapsed);
+        if now <= confirmed.saturating_add(MAX_STEP) || since_jump >= PROBATION {
+            return Self::at(now);
+        }
+        if has_jumped {
+            let days = (now - confirmed) / SECONDS_PER_DAY;
+            tracing::info!(
+                "the clock is {days} days ahead of the last time seen, so deletions wait for a day"
+            );
+        }
+        Self { seen: now, confirmed, since_jump }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DAY: u64 = SECONDS_PER_DAY;
+
+    #[test]
+    fn jump_is_confirmed_after_a_day_of_running() {
+        assert_eq!(State::at(9 * DAY).after(0, 10 * DAY).confirmed, 10 * DAY);
+        let jumped = State::at(10 * DAY).after(5, 900 * DAY);
+        assert_eq!(jumped.confirmed, 10 * DAY + 5);
+        let later = jumped.after(DAY - 1, 901 * DAY - 1);
+        assert_eq!(later.confirmed, 11 * DAY + 4);
+        assert_eq!(later.after(1, 901 * DAY).confirmed, 901 * DAY);
+        // A second jump starts the day again, and a corrected clock ends it.
+        assert_eq!(later.after(1, 2000 * DAY).after(9, 2000 * DAY + 9).confirmed, 11 * DAY + 14);
+        assert_eq!(jumped.after(0, 10 * DAY + 60).confirmed, 10 * DAY + 60);
+    }
+}

@@ -1,0 +1,106 @@
+//! Keeps what a restore replaces. Files are moved away, never deleted.
+
+use std::fs::{self, DirBuilder};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+
+use strongroom_cluster::SystemClock;
+use strongroom_daemon_home::files::FileError;
+use strongroom_daemon_home::{AwsApi, Home, KeyRing, files};
+use strongroom_node::Clock;
+
+/// Files that were moved out of the way. Their folder has the layout of a home directory, with the root keys
+/// that they need, unless those are kept elsewhere.
+pub(super) struct SetAside {
+    home: Home,
+    folder: Home,
+    moved: Vec<PathBuf>,
+    /// Whether the folder has something that can't be moved back.
+    is_kept: bool,
+}
+
+impl SetAside {
+    /// Creates the folder, in `replaced/` in the home directory.
+    pub(super) fn begin(home: &Home, keys: &KeyRing) -> io::Result<Self> {
+        let create = |path: &Path| DirBuilder::new().mode(0o700).create(path);
+        let all = home.replaced();
+        create(&all)
+            .or_else(|error| if error.kind() == ErrorKind::AlreadyExists { Ok(()) } else { Err(error) })?;
+        let mut number = SystemClock.now();
+        let folder = loop {
+            let folder = all.join(number.to_string());
+            match create(&folder) {
+                Err(error) if error.kind() == ErrorKind::AlreadyExists => number += 1,
+                created => break created.map(|()| Home::new(&folder))?,
+            }
+        };
+        keys.install(&folder)?;
+        Ok(Self { home: home.clone(), folder, moved: Vec::new(), is_kept: false })
+    }
+
+    /// Moves a file or directory of the home directory, if it exists.
+    pub(super) fn take(&mut self, path: PathBuf) -> io::Result<()> {
+        let Ok(place) = path.strip_prefix(self.home.path()).map(Path::to_owned) else {
+            return Err(ErrorKind::InvalidInput.into());
+        };
+        let target = self.folder.path().join(&place);
+        let parent = target.parent().expect("the target is in the folder");
+        DirBuilder::new().mode(0o700).recursive(true).create(parent)?;
+        match files::rename(&path, &target) {
+            Ok(()) => self.moved.push(place),
+            Err(error) if error.kind() == ErrorKind::NotFound => {}
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Writes a file that stays, also if the others are moved back.
+    pub(super) fn keep(&mut self, name: &str, content: &str) -> Result<(), FileError> {
+        files::write_new(&self.folder.path().join(name), content.as_bytes())?;
+        self.is_kept = true;
+        Ok(())
+    }
+
+    /// Moves the files of a cluster.
+    pub(super) fn take_cluster(&mut self, name: &str) -> io::Result<()> {
+        self.take(self.home.cluster(name))?;
+        self.take(self.home.commit_marker(name))?;
+        // The nodes of the new cluster begin logs of their own.
+        self.take(self.home.audit_of(name))
+    }
+
+    /// Moves the store of an AWS API.
+    pub(super) fn take_records(&mut self, api: AwsApi) -> io::Result<()> {
+        let store = self.home.records_of(api);
+        let marker = store.with_extension("witness");
+        self.take(store).and_then(|()| self.take(marker))
+    }
+
+    /// Returns the folder, or deletes it if nothing was moved there.
+    pub(super) fn finish(self) -> Option<PathBuf> {
+        if self.is_kept || !self.moved.is_empty() {
+            return Some(self.path().to_owned());
+        }
+        self.undo();
+        None
+    }
+
+    /// Moves everything back.
+    pub(super) fn undo(self) {
+        for place in self.moved.iter().rev() {
+            let (from, to) = (self.folder.path().join(place), self.home.path().join(place));
+            if let Err(error) = fs::rename(&from, &to) {
+                tracing::error!("{} can't be moved back to {}: {error}", from.display(), to.display());
+                return;
+            }
+        }
+        if !self.is_kept {
+            let _ = fs::remove_dir_all(self.folder.path());
+        }
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        self.folder.path()
+    }
+}

@@ -1,0 +1,179 @@
+//! A cluster or an AWS API that the daemon can't serve, and the advice that loses the least.
+
+use std::fmt;
+use std::sync::Arc;
+
+use strongroom_cluster::ClusterError;
+use strongroom_daemon_backups::Backups;
+use strongroom_daemon_control::Part;
+use strongroom_daemon_home::HomeError;
+use strongroom_daemon_machines::MachinesError;
+use strongroom_model::ReturnCode;
+use strongroom_store::{StoreError, StoreErrorKind};
+
+use super::opening::OpenError;
+use crate::cluster::ServiceError;
+
+/// A part that keeps its name and its files without being served. Whoever asks for it gets this error.
+pub struct Unserved {
+    part: Part,
+    cause: String,
+    remedy: Remedy,
+    /// The advice names a backup only when it's shown, because backups come, go and get damaged.
+    backups: Arc<Backups>,
+}
+
+/// What brings a part back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Remedy {
+    /// The daemon opens it when the cause is gone.
+    Retry,
+    /// The cause says what to do.
+    InCause,
+    /// Only the commit marker is wrong.
+    Accept,
+    /// Changes are lost, but the store has more than any backup.
+    AcceptOlder,
+    /// Data is lost.
+    Restore,
+}
+
+impl Unserved {
+    pub(crate) fn new(part: Part, cause: String, remedy: Remedy, backups: &Arc<Backups>) -> Self {
+        Self { part, cause, remedy, backups: Arc::clone(backups) }
+    }
+
+    /// Describes a store in the home directory that doesn't open.
+    pub(crate) fn store(part: Part, error: &StoreError, backups: &Arc<Backups>) -> Self {
+        let remedy = match (error.kind(), error) {
+            (StoreErrorKind::Temporary, _) => Remedy::Retry,
+            (StoreErrorKind::Marker, _) => Remedy::Accept,
+            (_, StoreError::Behind { have, .. }) if *have > backed_up_revision(&part, backups) => {
+                Remedy::AcceptOlder
+            }
+            (StoreErrorKind::DataLost, _) => Remedy::Restore,
+            (StoreErrorKind::Other, _) => Remedy::InCause,
+        };
+        Self::new(part, error.cause(), remedy, backups)
+    }
+
+    pub(super) fn cluster(name: String, error: &OpenError, backups: &Arc<Backups>) -> Self {
+        let part = Part::Cluster(name);
+        let remedy = match error {
+            OpenError::Unreadable { error, .. } => match error {
+                ClusterError::Store(error) => return Self::store(part, error, backups),
+                ClusterError::Damaged { .. } | ClusterError::WornOut { .. } => Remedy::Restore,
+                // The commit that records the start has failed.
+                ClusterError::Other(error) if error.code == ReturnCode::DEVICE_MEMORY => Remedy::Retry,
+                _ => Remedy::InCause,
+            },
+            OpenError::InEtcd(MachinesError::Cluster { error: cause, .. })
+                if matches!(**cause, ClusterError::OtherRoot) =>
+            {
+                let cause = format!(
+                    "{error}. If another machine has rotated the root keys, copy them to a folder here, and run \
+                     `strongroom root-keys rotate --keys FOLDER`. Otherwise its first record is damaged"
+                );
+                return Self::new(part, cause, Remedy::Restore, backups);
+            }
+            OpenError::Missing { .. } | OpenError::InEtcd(_) => Remedy::Restore,
+            // Each attempt counts as a start of the cluster, so only a lack of space is retried.
+            OpenError::Service(ServiceError::Start(HomeError::Io { error, .. }))
+                if error.kind() == std::io::ErrorKind::StorageFull =>
+            {
+                Remedy::Retry
+            }
+            OpenError::Service(_) => {
+                return Self::new(
+                    part,
+                    format!("{error}. Correct that, and restart the daemon"),
+                    Remedy::InCause,
+                    backups,
+                );
+            }
+            OpenError::Start(_) => Remedy::Retry,
+            OpenError::Renamed { .. } => Remedy::InCause,
+        };
+        Self::new(part, error.to_string(), remedy, backups)
+    }
+
+    pub(crate) fn logged(self) -> Self {
+        tracing::error!("{self}");
+        self
+    }
+
+    pub(crate) const fn remedy(&self) -> Remedy {
+        self.remedy
+    }
+
+    /// Returns whether all data is probably there, so that a restore would lose some for nothing.
+    pub(super) const fn is_intact(&self) -> bool {
+        matches!(self.remedy, Remedy::Retry | Remedy::Accept)
+    }
+
+    fn accept_command(&self) -> String {
+        match &self.part {
+            Part::Cluster(name) => format!("`strongroom store accept --cluster {name}`"),
+            Part::Api(api) => format!("`strongroom store accept --api {}`", api.name()),
+            Part::Files => unreachable!("files have no store"),
+        }
+    }
+}
+
+impl fmt::Display for Unserved {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.part {
+            Part::Api(api) => write!(f, "{} can't be served: {}", api.title(), self.cause)?,
+            part => write!(f, "{part} can't be served: {}", self.cause)?,
+        }
+        let restore = || restore_command(&self.part, &self.backups);
+        match self.remedy {
+            Remedy::InCause => Ok(()),
+            Remedy::Retry => f.write_str(". Nothing is lost, and the daemon retries every few seconds"),
+            Remedy::Accept => {
+                write!(f, ". The data needs no backup: {} serves it again", self.accept_command())
+            }
+            Remedy::AcceptOlder => write!(
+                f,
+                ". What is left is newer than any backup here: {} serves that, and keeps a copy of the present files",
+                self.accept_command()
+            ),
+            Remedy::Restore => {
+                write!(f, ". {} replaces it by a backup, and keeps the present files", restore())
+            }
+        }
+    }
+}
+
+impl fmt::Debug for Unserved {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+impl std::error::Error for Unserved {}
+
+/// Returns the command that restores a part from its newest intact backup.
+pub(super) fn restore_command(part: &Part, backups: &Backups) -> String {
+    let source = backups.newest_with(part).map(|backup| format!("--id {}", backup.id));
+    let selection = match part {
+        Part::Cluster(name) => format!("--name {name}"),
+        Part::Api(api) => format!("--only {}", api.name()),
+        Part::Files => "--only files".to_owned(),
+    };
+    format!(
+        "`strongroom backup restore {} {selection}`",
+        source.as_deref().unwrap_or("--file FILE --keys FOLDER")
+    )
+}
+
+/// Returns the revision of a part in its newest backup: 0 without a backup, and the highest if it's unknown.
+fn backed_up_revision(part: &Part, backups: &Backups) -> u64 {
+    let Some(newest) = backups.newest_with(part) else { return 0 };
+    let revision = backups.read(&newest.id).ok().and_then(|image| match part {
+        Part::Cluster(name) => Some(image.cluster(name)?.layout.revision),
+        Part::Api(api) => Some(image.installation.api(api.name())?.revision),
+        Part::Files => None,
+    });
+    revision.unwrap_or(u64::MAX)
+}

@@ -1,0 +1,108 @@
+//! Collects everything for a backup of the whole installation. `docs/storage.md` lists what it leaves out.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::sync::Arc;
+
+use strongroom_daemon_control::{BackupInfo, BackupReason, Part};
+use strongroom_daemon_home::AwsApi;
+use strongroom_formats::v2::{Installation, NamedBytes};
+use strongroom_model::{is_managed_cluster, is_service_cluster};
+
+use super::{ClusterManager, ManagerError};
+use crate::cluster::{BACKUP_CLAIM, ClusterService};
+
+pub(super) const CONFIG: &str = "config.toml";
+pub(super) const CLIENT_CONFIG: &str = "client.toml";
+pub(super) const SECRETS: &str = "secrets.json";
+
+impl ClusterManager {
+    /// Returns the name of the cluster that commands use without `--cluster`.
+    pub(super) fn first_cluster(&self) -> String {
+        let config = strongroom_client::Config::from_file(&self.home.client_config()).ok();
+        let first = config.and_then(|config| config.clusters.into_iter().next());
+        first.map_or_else(|| "default".to_owned(), |cluster| cluster.name)
+    }
+
+    /// Makes a backup of the installation on request. The caller holds `maintenance`.
+    pub(super) fn back_up_whole(&self) -> Result<BackupInfo, ManagerError> {
+        self.make_whole(self.clusters.served(&self.first_cluster()).as_ref(), BackupReason::Requested)
+    }
+
+    /// Makes a backup of the installation if one is due. It also counts as that of the first cluster.
+    pub(super) fn back_up_whole_if_due(&self, now: u64) -> Result<(), ManagerError> {
+        let mut used = self.clusters.all();
+        used.retain(|service| service.cluster().info().initialized);
+        // A cluster of the CloudHSM API that has no HSMs exists only in its backups.
+        if used.is_empty() && !self.backups.list(None).iter().any(|info| is_managed_cluster(&info.cluster)) {
+            return Ok(());
+        }
+        let name = self.first_cluster();
+        // The CloudHSM API would show the backup as its own.
+        let own = used.iter().filter(|service| AwsApi::of_cluster(service.cluster().name()).is_none());
+        let first = own.min_by_key(|service| service.cluster().name() != name);
+        let of_first = first.and_then(|service| self.backups.due(service.cluster(), now));
+        let scheduled = || self.backups.is_installation_due(now).then_some(BackupReason::Scheduled);
+        let Some(reason) = of_first.or_else(scheduled) else { return Ok(()) };
+        if first.map_or(Ok(true), |service| service.cluster().claim_backup(now, BACKUP_CLAIM))? {
+            self.make_whole(first, reason)?;
+        }
+        Ok(())
+    }
+
+    fn make_whole(
+        &self,
+        first: Option<&Arc<ClusterService>>,
+        reason: BackupReason,
+    ) -> Result<BackupInfo, ManagerError> {
+        self.check_restored(None)?;
+        loop {
+            let services = self.clusters.all();
+            let is_included = |other: &Arc<_>| services.iter().any(|service| Arc::ptr_eq(service, other));
+            let first = first.filter(|first| is_included(first));
+            let clusters: Vec<_> = services.iter().map(|service| service.cluster()).collect();
+            let statuses: Vec<_> = services.iter().map(|service| service.status()).collect();
+            let address_of = |name: &str, node| {
+                let nodes = &statuses.iter().find(|status| status.name == name)?.nodes;
+                Some(nodes.iter().find(|other| other.node == node)?.address?.to_string())
+            };
+            let cluster = first.map(|service| service.cluster());
+            let backup =
+                self.backups.make_whole(cluster, &clusters, address_of, self.installation(), reason)?;
+            first.inspect(|service| service.mark_backup(&backup));
+            // KMS or Private CA may have created its cluster, and a record for a key in it, in the meantime.
+            let is_late = |service: &Arc<ClusterService>| {
+                is_service_cluster(service.cluster().name()) && !is_included(service)
+            };
+            if !self.clusters.all().iter().any(is_late) {
+                return Ok(backup);
+            }
+        }
+    }
+
+    fn installation(&self) -> Installation {
+        let unserved = self.clusters.problems().into_keys();
+        let mut installation = Installation {
+            aws_address: self.apis().and_then(|apis| apis.address()).map(|address| address.to_string()),
+            missing: unserved.map(|name| Part::Cluster(name).to_string()).collect(),
+            ..Installation::default()
+        };
+        for (name, authority) in self.authorities.export() {
+            match authority {
+                Ok(content) => installation.authorities.push(NamedBytes { name: name.to_owned(), content }),
+                Err(_) => installation.missing.push(format!("the CA {name}")),
+            }
+        }
+        let paths = [self.config_file.clone(), self.home.client_config(), self.home.secrets()];
+        for (name, path) in [CONFIG, CLIENT_CONFIG, SECRETS].into_iter().zip(paths) {
+            match fs::read(&path) {
+                Ok(content) => {
+                    installation.files.push(NamedBytes { name: name.to_owned(), content: content.into() })
+                }
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                Err(error) => installation.missing.push(format!("{} ({error})", path.display())),
+            }
+        }
+        installation
+    }
+}

@@ -1,0 +1,34 @@
+//! `strongroom root-keys ...`.
+
+use std::path::PathBuf;
+
+use clap::Subcommand;
+
+use super::HomeOption;
+
+pub(super) const HELP: &str = "\
+Examples:
+  strongroom root-keys rotate                  replace root.key and maker.key
+  strongroom root-keys generate --to new-keys  for keys that are kept elsewhere
+  strongroom root-keys rotate --keys new-keys";
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum RootKeysCommand {
+    /// Replace root.key and maker.key while applications go on
+    ///
+    /// The daemon keeps the former keys, sealed under the new ones, so old backups stay readable. Then it makes a backup.
+    /// Store that backup and copies of the new keys.
+    Rotate {
+        #[command(flatten)]
+        home: HomeOption,
+        /// Folder with the new root.key and maker.key [default: random keys]
+        #[arg(long, value_name = "FOLDER")]
+        keys: Option<PathBuf>,
+    },
+    /// Write a random root.key and maker.key to a folder
+    Generate {
+        /// Folder for the two files, which must not exist yet
+        #[arg(long, value_name = "FOLDER")]
+        to: PathBuf,
+    },
+}

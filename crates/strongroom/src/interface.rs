@@ -15,7 +15,7 @@ mod released;
 use released::{LISTS, check, read, workspace};
 
 /// Source files whose types are read from a configuration file, and that file's name.
-const CONFIGURATION: [(&str, &str); 11] = [
+const CONFIGURATION: [(&str, &str); 12] = [
     ("client.toml", "crates/client/src/config/client_toml.rs"),
     ("cloudhsm-pkcs11.cfg", "crates/client/src/config/cloudhsm.rs"),
     ("cloudhsm-pkcs11.cfg", "crates/client/src/config/logging.rs"),
@@ -24,6 +24,7 @@ const CONFIGURATION: [(&str, &str); 11] = [
     ("config.toml", "crates/daemon/src/aws/config.rs"),
     ("config.toml", "crates/daemon-backups/src/bucket/mod.rs"),
     ("config.toml", "crates/daemon-backups/src/policy.rs"),
+    ("config.toml", "crates/daemon-home/src/key_source.rs"),
     ("config.toml", "crates/daemon/src/config.rs"),
     ("config.toml", "crates/daemon/src/cluster/addresses.rs"),
     ("config.toml", "crates/daemon/src/aws/xks.rs"),

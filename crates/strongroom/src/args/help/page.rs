@@ -11,7 +11,7 @@ use super::groups::COMMANDS;
 use crate::args;
 
 /// The page that explains a command, if that isn't `docs/command-line.md` itself.
-const PAGES: [(&str, &str); 17] = [
+const PAGES: [(&str, &str); 19] = [
     ("audit", "audit-log.md"),
     ("backup", "backups.md"),
     ("clock", "backups.md"),

@@ -49,7 +49,7 @@ impl ClusterManager {
         }
         for api in AwsApi::ALL.into_iter().filter(|api| is_selected(&Part::Api(*api), only)) {
             if let Some(records) = image.installation.api(api.name()) {
-                add(Part::Api(api), self.needs_records(api, records)?);
+                add(Part::Api(api), self.needs_records(api, records, replace)?);
             }
         }
         if let Some(part) = only {
@@ -71,7 +71,7 @@ impl ClusterManager {
     fn needs_cluster(&self, backup: &Backup, replace: bool) -> Result<bool, ManagerError> {
         let name = &backup.layout.name;
         let Some(service) = self.clusters.find(name) else {
-            return self.is_damaged(&Part::Cluster(name.clone())).map(|_| true);
+            return self.is_damaged(&Part::Cluster(name.clone()), replace).map(|_| true);
         };
         let present = service.cluster().snapshot()?;
         // A service creates its cluster by itself, so nobody misses an empty one.
@@ -91,17 +91,17 @@ impl ClusterManager {
         Ok(true)
     }
 
-    fn needs_records(&self, api: AwsApi, records: &ApiRecords) -> Result<bool, ManagerError> {
+    fn needs_records(&self, api: AwsApi, records: &ApiRecords, replace: bool) -> Result<bool, ManagerError> {
         // An API that doesn't run learns of its damage by this look.
         let has_data = self.has_api_data(api);
-        Ok(self.is_damaged(&Part::Api(api))? || (!has_data && !records.records.is_empty()))
+        Ok(self.is_damaged(&Part::Api(api), replace)? || (!has_data && !records.records.is_empty()))
     }
 
-    /// Returns whether a part isn't served. Fails if it can come back without a loss.
-    fn is_damaged(&self, part: &Part) -> Result<bool, ManagerError> {
+    /// Returns whether a part isn't served. Fails if it can come back without a loss, unless `replace` is set.
+    fn is_damaged(&self, part: &Part, replace: bool) -> Result<bool, ManagerError> {
         match self.problem_of(part) {
-            Some(problem) if problem.is_intact() && !self.home.restoring().exists() => {
-                Err(ManagerError::Unserved(problem))
+            Some(problem) if problem.is_intact() && !replace && !self.home.restoring().exists() => {
+                Err(RestoreError::Intact(problem).into())
             }
             problem => Ok(problem.is_some()),
         }

@@ -39,6 +39,8 @@ pub enum RestoreError {
         "this backup is from before Strongroom 0.3, and doesn't have its cluster's name: add --name NAME"
     )]
     NoName,
+    #[error("{0}. A restore would lose its latest changes: if you want that, add --replace")]
+    Intact(Arc<Unserved>),
     #[error(
         "this home directory has {0}, which isn't from the backup, and a restore never overwrites data: restore into a \
          new directory with --home, or restore one cluster with --name. Nothing was changed"

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use rustix::io::Errno;
 use strongroom_cluster::ClusterError;
 use strongroom_daemon_backups::Backups;
 use strongroom_daemon_control::Part;
@@ -46,6 +47,10 @@ impl Unserved {
     /// Describes a store in the home directory that doesn't open.
     pub(crate) fn store(part: Part, error: &StoreError, backups: &Arc<Backups>) -> Self {
         let remedy = match (error.kind(), error) {
+            // A bad sector doesn't pass.
+            (_, StoreError::Io { error, .. }) if Errno::from_io_error(error) == Some(Errno::IO) => {
+                Remedy::Restore
+            }
             (StoreErrorKind::Temporary, _) => Remedy::Retry,
             (StoreErrorKind::Marker, _) => Remedy::Accept,
             (_, StoreError::Behind { have, .. }) if *have > backed_up_revision(&part, backups) => {

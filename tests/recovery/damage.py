@@ -86,6 +86,15 @@ class Damage(Case):
         self.assertEqual(home.labels(), {"early", "late"})
         self.assertGreater(int(home.create_key("new"), 16), int(lost, 16))
 
+    def test_cluster_without_any_file_is_missed_unless_it_was_deleted(self):
+        home = self.damaged
+        home.shell(f"rm -r {home.path}/clusters/another*")
+        home.up()
+        home.run(re.search("`strongroom (.*?)`", home.troubles())[1])
+        self.assertEqual(home.describe("another"), self.at_backup["another"])
+        home.run("cluster delete --cluster another --yes")
+        self.assertEqual(home.troubles(), "")
+
     def recover(self, name):
         home, path = self.damaged, self.damaged.path / name
         store = next((store for store in STORES if re.match(rf"{store}($|/|\.witness)", name)), None)

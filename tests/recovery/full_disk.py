@@ -27,6 +27,7 @@ class FullDisk(Case):
         filler = self.fill(0)
         image = home.store_elsewhere(backup=backup)
         home.refusal("backup create")
+        self.assertNotEqual(home.execute(["strongroom", "status", "--check"]).returncode, 0)
         self.assertIn("Nothing was changed", home.refusal("root-keys rotate"))
         home.down()
 

@@ -22,6 +22,9 @@ class RootKeys(Case):
         home.run("backup restore --file old/image --name clone")
         home.down()
         home.run("audit verify")
+        records = home.shell("strongroom audit show --format json --cluster another")
+        for opcode in ("SR_CREATE_BACKUP", "SR_EXPORT_BACKUP", "SR_ROTATE_ROOT_KEYS"):
+            self.assertIn(opcode, records)
 
         home.shell(f"cp old/*.key {home.path} && rm {home.path}/keyring.*")
         self.assertIn("another root key", home.refusal("up"))

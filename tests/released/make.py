@@ -84,7 +84,8 @@ def fill_default(home, folder):
     session = token_objects.Module(home).session(serial, "app")
     session.logout()
     # An object that nobody owns.
-    session.createObject([(PyKCS11.CKA_CLASS, PyKCS11.CKO_DATA), (PyKCS11.CKA_TOKEN, True), (PyKCS11.CKA_LABEL, "anybody's")])
+    session.createObject([(PyKCS11.CKA_CLASS, PyKCS11.CKO_DATA), (PyKCS11.CKA_TOKEN, True), (PyKCS11.CKA_PRIVATE, False),
+                          (PyKCS11.CKA_LABEL, "anybody's")])
     session.login(pin("app"))
     with open(f"{home}/authorities/customerCA.crt", encoding="ascii") as file:
         token_objects.make_each_kind(session, ssl.PEM_cert_to_DER_cert(file.read()))

@@ -232,3 +232,26 @@ fn former_keys_keep_their_bytes() {
     let former = FormerKeys { masking: key(1), tickets: key(2), logins: vec![3] };
     assert_eq!(hex(&write(&former)), "83818241010581824102054103");
 }
+
+#[test]
+fn installation_image_keeps_its_bytes() {
+    let nodes = vec![(1, Some("b".to_owned())), (2, None)];
+    let layout = ClusterLayout { name: "a".to_owned(), nodes, next_node: 3, revision: 4 };
+    assert_eq!(hex(&write(&layout)), "84616182820161628202f60304");
+    let named = |name: &str, byte| vec![NamedBytes { name: name.to_owned(), content: Blob::from([byte]) }];
+    let (inventory, records) = (vec![("b".to_owned(), 3)], vec![RawRecord { key: vec![4], value: vec![5] }]);
+    let installation = Installation {
+        is_whole: true,
+        key_ring: Blob::from([1]),
+        apis: vec![ApiRecords { name: "a".to_owned(), revision: 2, inventory, records }],
+        authorities: named("c", 6),
+        files: named("d", 7),
+        backups: vec![NestedBackup { entry: vec![8], image: vec![9] }],
+        aws_address: Some("e".to_owned()),
+        missing: vec!["f".to_owned()],
+    };
+    let image: Image = Image { clusters: Vec::new(), installation };
+    let bytes = "828088f54101818461610281826162038182410441058182616341068182616441078182410841096165816166";
+    assert_eq!(hex(&write(&image)), bytes);
+    assert_eq!(read(2, &unhex(bytes)), Ok(image));
+}

@@ -2,8 +2,9 @@
 //! tables.
 
 use std::fs;
+use std::path::{Path, PathBuf};
 
-use strongroom_daemon_control::{ClusterStatus, NodeStatus};
+use strongroom_daemon_control::{ClusterCertificates, ClusterStatus, ControlRequest, NodeStatus, call};
 use strongroom_daemon_home::Home;
 use strongroom_model::is_service_cluster;
 use toml::{Table, Value};
@@ -28,10 +29,46 @@ pub(crate) fn update(home: &Home, clusters: &[ClusterStatus], wanted: &str) -> R
     clusters.sort_by_cached_key(came);
     let slot = enter(&mut after, &clusters, wanted)
         .ok_or_else(|| damaged(home, "`cluster` isn't a list of tables"))?;
+    name_anchors(home, &mut after, &clusters);
     if before.as_ref() != Some(&after) {
         write(home, &after)?;
     }
     Ok(slot)
+}
+
+/// Returns a file with a cluster's trust anchor, or `None` until it has one. Writes the file if the anchor
+/// isn't the home directory's CA, as for a customer's CA or a backup from elsewhere.
+pub(crate) fn anchor_file(home: &Home, cluster: &str) -> Result<Option<PathBuf>, CliError> {
+    let request = ControlRequest::Certificates { cluster: cluster.to_owned() };
+    let certificates: ClusterCertificates =
+        call(home, request).map_err(daemon::refused(ErrorCode::Cluster))?;
+    let Some(anchor) = certificates.trust_anchor else { return Ok(None) };
+    let has_anchor = |path: &Path| fs::read(path).is_ok_and(|content| content == anchor.as_bytes());
+    if has_anchor(&home.customer_ca()) {
+        return Ok(Some(home.customer_ca()));
+    }
+    let path = home.authorities().join(format!("cluster-{cluster}.crt"));
+    if !has_anchor(&path) {
+        files::replace(&path, MODE, anchor.as_bytes())?;
+    }
+    Ok(Some(path))
+}
+
+/// Makes programs check the nodes of other machines with each cluster's own trust anchor, unless the user has named a file.
+fn name_anchors(home: &Home, config: &mut Table, clusters: &[ClusterStatus]) {
+    for table in config.get_mut("cluster").and_then(Value::as_array_mut).into_iter().flatten() {
+        if let Some(cluster) =
+            clusters.iter().find(|cluster| cluster.is_shared && is_named(table, &cluster.name))
+            && let Some(file) = table.get_mut("ca_file").filter(|file| is_own_anchor(file))
+            && let Ok(Some(path)) = anchor_file(home, &cluster.name)
+        {
+            *file = path.strip_prefix(home.path()).unwrap_or(&path).display().to_string().into();
+        }
+    }
+}
+
+fn is_own_anchor(file: &Value) -> bool {
+    file.as_str().is_some_and(|file| file == CUSTOMER_CA || file.starts_with("authorities/cluster-"))
 }
 
 /// Sets an option of a cluster that the configuration has.
@@ -123,7 +160,7 @@ fn knows(home: &Home, wanted: Option<&str>) -> bool {
     let nodes = meant.and_then(|table| table.get("nodes")).and_then(Value::as_array);
     nodes.into_iter().flatten().filter_map(Value::as_str).any(|node| {
         // Addresses that aren't sockets don't belong to this home directory.
-        node.strip_prefix("unix:").is_none_or(|path| std::path::Path::new(path).exists())
+        node.strip_prefix("unix:").is_none_or(|path| Path::new(path).exists())
     })
 }
 
@@ -147,7 +184,7 @@ fn enter(config: &mut Table, clusters: &[ClusterStatus], wanted: &str) -> Option
             table.entry("ca_file").or_insert_with(|| CUSTOMER_CA.into());
             // A program that runs learns them from the nodes here. One that starts while the daemon is dead needs them.
             table.insert("servers".into(), Value::Array(servers(cluster)));
-        } else if table.get("ca_file").and_then(Value::as_str) == Some(CUSTOMER_CA) {
+        } else if table.get("ca_file").is_some_and(is_own_anchor) {
             ["ca_file", "servers"].iter().for_each(|key| drop(table.remove(*key)));
         }
     }

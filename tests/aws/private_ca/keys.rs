@@ -72,7 +72,7 @@ fn after_a_restore_no_other_key_signs_for_a_lost_one() {
     let newer = create(&service);
 
     assert!(sign(&kept).is_ok());
-    assert_eq!(hsm.find(&newer).unwrap().handle, handle);
+    assert!(hsm.find(&newer).unwrap().handle > handle);
     assert_eq!(sign(&lost).unwrap_err().code, ReturnCode::KEY_HANDLE_INVALID);
 }
 

@@ -1,5 +1,7 @@
 //! Streams whose files expire, or are damaged while they are open.
 
+use strongroom_daemon_home::Home;
+
 use super::*;
 
 const DAY: u64 = 24 * 60 * 60;

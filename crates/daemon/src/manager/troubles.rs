@@ -1,9 +1,9 @@
 //! What the manager knows to be wrong with the installation, apart from its clusters.
 
 use strongroom_daemon_audit::{ChainKey, Logs};
-use strongroom_daemon_control::{About, BackupState, Part, Severity, Trouble};
+use strongroom_daemon_control::{About, BackupInfo, BackupReason, BackupState, Part, Severity, Trouble};
 use strongroom_daemon_home::{AwsApi, KeyFile};
-use strongroom_model::SECONDS_PER_DAY;
+use strongroom_model::{SECONDS_PER_DAY, is_managed_cluster};
 
 use super::unserved::restore_command;
 use super::{ClusterManager, root_keys};
@@ -88,9 +88,21 @@ impl ClusterManager {
             );
             troubles.push(trouble(Severity::Warning, text, cause));
         }
-        let mut all = self.backups.list(None).into_iter();
-        let newest = all.rfind(|info| info.parts.is_installation && info.state == BackupState::Ready);
-        if let Some(info) = newest.filter(|info| !info.parts.missing.is_empty()) {
+        let all = self.backups.list(None);
+        let newest =
+            all.iter().rposition(|info| info.parts.is_installation && info.state == BackupState::Ready);
+        let Some((info, later)) = newest.and_then(|newest| all[newest..].split_first()) else {
+            return troubles;
+        };
+        for name in info.clusters().filter(|name| self.has_vanished(name, later)) {
+            let restore = restore_command(&Part::Cluster(name.to_owned()), &self.backups);
+            let cause = format!(
+                "{} is missing. {restore} brings it back. To give it up, run `strongroom backup create`",
+                self.home.cluster(name).display()
+            );
+            troubles.push(trouble(Severity::Warning, format!("Cluster {name} has disappeared"), cause));
+        }
+        if !info.parts.missing.is_empty() {
             let text =
                 format!("The newest backup of the installation lacks {}", info.parts.missing.join(" and "));
             troubles.push(trouble(
@@ -100,6 +112,18 @@ impl ClusterManager {
             ));
         }
         troubles
+    }
+
+    /// Returns whether all files of a cluster are gone without a deletion, which ends with a backup.
+    fn has_vanished(&self, name: &str, later: &[BackupInfo]) -> bool {
+        let last = later.iter().rfind(|info| info.cluster == name);
+        let was_deleted = last.is_some_and(|info| info.reason == BackupReason::NodeRemoved);
+        let may_be_elsewhere =
+            is_managed_cluster(name) || self.stores().is_some() || self.maintenance.is_locked();
+        !was_deleted
+            && !may_be_elsewhere
+            && !self.home.cluster(name).exists()
+            && !self.home.commit_marker(name).exists()
     }
 }
 

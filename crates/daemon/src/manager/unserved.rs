@@ -127,10 +127,11 @@ impl Unserved {
 
 impl fmt::Display for Unserved {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.part {
-            Part::Api(api) => write!(f, "{} can't be served: {}", api.title(), self.cause)?,
-            part => write!(f, "{part} can't be served: {}", self.cause)?,
+        // The problem of an API always follows a sentence that names the API.
+        if let Part::Cluster(name) = &self.part {
+            write!(f, "cluster {name} can't be served: ")?;
         }
+        f.write_str(&self.cause)?;
         let restore = || restore_command(&self.part, &self.backups);
         match self.remedy {
             Remedy::InCause => Ok(()),

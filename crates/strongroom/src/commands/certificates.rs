@@ -2,7 +2,7 @@
 //! without the AWS API.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::SystemTime;
 
 use serde_json::{Map, Value, json};
@@ -14,6 +14,7 @@ use strongroom_daemon_home::Home;
 
 use super::node::select;
 use crate::args::{ClusterSelector, Initialize};
+use crate::client_config::anchor_file;
 use crate::daemon::refused;
 use crate::error::{CliError, ErrorCode};
 use crate::files;
@@ -113,21 +114,6 @@ pub(crate) fn renew(selector: &ClusterSelector, renewal: Renewal) -> Result<Outp
     Ok(say(format!("Renewed the certificate of cluster {cluster} until {}.", time(end)))
         .fields(anchor.iter().map(|path| ("clients trust", path.to_string_lossy())))
         .with(json!({"cluster": cluster, "renewed": true, "expires": end, "hsm_ca_cert": anchor})))
-}
-
-/// Returns a file with a cluster's trust anchor, or `None` until it has one. Writes the file if the anchor
-/// isn't the home directory's CA, as for a customer's CA or a backup from elsewhere.
-pub(super) fn anchor_file(home: &Home, cluster: &str) -> Result<Option<PathBuf>, CliError> {
-    let Some(anchor) = of(home, cluster)?.trust_anchor else { return Ok(None) };
-    let has_anchor = |path: &Path| fs::read(path).is_ok_and(|content| content == anchor.as_bytes());
-    if has_anchor(&home.customer_ca()) {
-        return Ok(Some(home.customer_ca()));
-    }
-    let path = home.authorities().join(format!("cluster-{cluster}.crt"));
-    if !has_anchor(&path) {
-        files::replace(&path, 0o644, anchor.as_bytes())?;
-    }
-    Ok(Some(path))
 }
 
 fn of(home: &Home, cluster: &str) -> Result<ClusterCertificates, CliError> {

@@ -15,13 +15,16 @@ pub(super) fn table(all: &[BackupInfo]) -> Text {
             None if info.never_expires || info.source.is_some() => "kept",
             None => "ready",
         };
+        // The list knows only the counts of the first cluster.
+        let total =
+            |count: u64| if info.parts.clusters.is_empty() { count.to_string() } else { "-".to_owned() };
         Row::new(&[
             &info.id,
             &if info.parts.is_installation { "(all)" } else { &info.cluster },
             &time(info.created),
             &state,
-            &info.objects,
-            &info.users,
+            &total(info.objects),
+            &total(info.users),
             &info.reason,
         ])
         .noted(info.delete_at.map(|at| format!("can be undeleted until {}", time(at))))

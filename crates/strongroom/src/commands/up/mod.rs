@@ -177,7 +177,7 @@ pub(super) fn activate(
     let secrets = secrets.of(&cluster.name);
     let mut described = describe(home, module, slot, cluster, secrets, status.pid);
     if cluster.nodes.iter().any(|node| node.address.is_some()) {
-        described["hsm_ca_cert"] = json!(super::certificates::anchor_file(home, &cluster.name)?);
+        described["hsm_ca_cert"] = json!(client_config::anchor_file(home, &cluster.name)?);
     }
     described["aws_endpoint"] = super::status::aws_endpoint(&status);
     Ok(described)

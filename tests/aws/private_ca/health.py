@@ -23,7 +23,9 @@ class Health(unittest.TestCase):
         wait_until(lambda: self.status("--json", ok=None).count('"pid"'), lambda: "the daemon takes no commands")
 
     def status(self, *options, ok=True):
-        return self.service.run(BIN / "strongroom", "status", "--home", self.service.home, *options, ok=ok).stdout.decode()
+        return self.service.run(
+            BIN / "strongroom", "status", "--home", self.service.home, *options, ok=ok
+        ).stdout.decode()
 
     def trouble(self, part):
         """Returns the daemon's only trouble with a part in its text."""
@@ -38,7 +40,11 @@ class Health(unittest.TestCase):
         plain = self.service.plain
         if days:
             library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"))
-            self.service.plain = plain | {"LD_PRELOAD": str(library), "FAKETIME": f"+{days}d", "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+            self.service.plain = plain | {
+                "LD_PRELOAD": str(library),
+                "FAKETIME": f"+{days}d",
+                "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+            }
         self.service.start()
         self.service.plain = plain
         self.wait_for_commands()
@@ -55,7 +61,9 @@ class Health(unittest.TestCase):
         self.assertIn("alias/missing", self.trouble("50 calls of kms:Encrypt failed with NotFoundException")["cause"])
         self.assertRegex(self.status("--human", "--check"), "^Trouble in the daemon")
         metrics = self.service.metrics()
-        self.assertIn('strongroom_aws_calls_total{service="kms",operation="Encrypt",error="NotFoundException"} 50', metrics)
+        self.assertIn(
+            'strongroom_aws_calls_total{service="kms",operation="Encrypt",error="NotFoundException"} 50', metrics
+        )
         self.assertIn('strongroom_troubles{severity="warning"} 1', metrics)
         self.assertRegex(metrics, r"\nstrongroom_disk_free_bytes\S* [1-9]")
 
@@ -85,7 +93,10 @@ class Health(unittest.TestCase):
         issued, _, revoked = map(json.loads, trail.read_text().splitlines())
         self.assertEqual(issued["responseElements"], {"certificateArn": leaf.arn})
         self.assertEqual((revoked["eventSource"], revoked["eventName"]), ("acm-pca.amazonaws.com", "RevokeCertificate"))
-        self.assertEqual((revoked["userIdentity"]["accountId"], revoked["requestParameters"]["certificateSerial"]), (OWNER, leaf.serial))
+        self.assertEqual(
+            (revoked["userIdentity"]["accountId"], revoked["requestParameters"]["certificateSerial"]),
+            (OWNER, leaf.serial),
+        )
         self.assertIn("was removed", self.trouble(f"has lost {earlier} records")["cause"])
 
     def test_records_and_clusters_that_differ_are_a_trouble_and_lose_nothing(self):
@@ -124,7 +135,9 @@ class Health(unittest.TestCase):
         self.assertLessEqual(crl(leaf.crl_url, issuer)[0].revocation_date_utc.timestamp(), time.time())
 
         def days_to_rotation():
-            return round((self.kms.get_key_rotation_status(KeyId=key)["NextRotationDate"].timestamp() - time.time()) / 86400)
+            return round(
+                (self.kms.get_key_rotation_status(KeyId=key)["NextRotationDate"].timestamp() - time.time()) / 86400
+            )
 
         wait_until(lambda: days_to_rotation() == 365, days_to_rotation)
 

@@ -49,6 +49,25 @@ class RootKeys(Case):
             home.shell(repair)
             wait_until(lambda: home.attempt("backup create")[0], home.troubles)
 
+    def test_home_without_key_ring_can_be_copied_over_a_new_one(self):
+        old, new = self.home("old"), self.home("new", NO_SCHEDULE)
+        for home in (old, new):
+            home.up()
+            home.down()
+        new.shell("rm -r old/keyring.* new/clusters new/audit && cp -a old/. new")
+        new.up()
+        self.assertEqual(new.troubles(), "")
+        new.run(f"backup verify --id {new.run('backup create')['id']} --keys old")
+
+    def test_restore_takes_over_both_keys_if_only_one_was_copied(self):
+        home = self.home()
+        home.up()
+        image = home.store_elsewhere()
+        home.lose()
+        home.shell("mkdir --mode 711 home && cp safe/root.key home")
+        home.run(f"backup restore {image}")
+        home.run(f"backup verify --id {home.run('backup create')['id']} --keys safe")
+
     def check_external_keys(self, home, prepare):
         """Uses, rotates and restores keys that come from the folder `vault`. No file of the home may have them."""
 

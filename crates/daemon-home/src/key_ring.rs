@@ -84,6 +84,15 @@ impl KeyRing {
         self.changed
     }
 
+    /// Returns a ring that trusts a changed root key, for a caller who has seen that it opens the data. That
+    /// happens when a home directory of an earlier format is copied over a new one. Returns `None` if the
+    /// stored ring has former keys, which must not be lost.
+    pub fn trusting(&self, home: &Home) -> Option<Self> {
+        let is_stale = self.changed == Some(KeyFile::Root) && KeyRingFile::read(home)?.sealed.is_empty();
+        let has_both = self.source.is_external() || RootKeys::load(home).is_ok();
+        (is_stale && has_both).then(|| Self { changed: None, ..self.clone() })
+    }
+
     /// Returns where the present keys come from.
     pub const fn source(&self) -> &KeySource {
         &self.source
@@ -172,7 +181,8 @@ impl KeyRing {
         if stored.names(KeyFile::Root, &rotated.root) { Ok(rotated) } else { saved.map(|()| rotated) }
     }
 
-    fn has(&self, keys: &RootKeys) -> bool {
+    /// Returns whether a pair is the present one or a former one.
+    pub fn has(&self, keys: &RootKeys) -> bool {
         self.all.iter().any(|pair| pair.is_same(keys))
     }
 

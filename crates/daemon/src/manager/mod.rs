@@ -172,6 +172,10 @@ impl ClusterManager {
             (name, Opened::Unserved(problem))
         }));
         let needs_other_root = opened.iter().any(|(_, cluster)| cluster.needs_other_root());
+        let opens_data =
+            !needs_other_root && opened.iter().any(|(_, cluster)| matches!(cluster, Opened::Cluster(_)));
+        let keys = keys.trusting(home).filter(|_| opens_data).map_or_else(|| Arc::clone(&keys), Arc::new);
+        backups.set_keys(&keys);
         root_keys::remember(home, &keys, || needs_other_root || backups.needs_other_keys());
         home.remove_sockets();
         let addresses = Arc::new(Addresses::open(home, network)?);

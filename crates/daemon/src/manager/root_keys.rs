@@ -28,13 +28,9 @@ pub(super) struct KeyFiles {
 /// Reads the root keys at the daemon's start.
 pub(super) fn open(home: &Home, source: &KeySource) -> Result<KeyRing, HomeError> {
     let keys = KeyRing::open(home, source)?;
-    match keys.changed() {
-        // Nothing in etcd can even be found.
-        Some(KeyFile::Root) if home.store_settings().exists() => {
-            return Err(changed(home, &keys, KeyFile::Root));
-        }
-        Some(file) => tracing::error!("{}", changed(home, &keys, file)),
-        None => {}
+    // Nothing in etcd can even be found.
+    if keys.changed() == Some(KeyFile::Root) && home.store_settings().exists() {
+        return Err(changed(home, &keys, KeyFile::Root));
     }
     Ok(keys)
 }
@@ -42,8 +38,9 @@ pub(super) fn open(home: &Home, source: &KeySource) -> Result<KeyRing, HomeError
 /// Stores the ids of the keys, unless the keys are wrong. In a home directory without ids, only its data can
 /// tell that.
 pub(super) fn remember(home: &Home, keys: &KeyRing, needs_others: impl FnOnce() -> bool) {
-    if keys.changed().is_none()
-        && (KeyRing::is_saved(home) || !needs_others())
+    if let Some(file) = keys.changed() {
+        tracing::error!("{}", changed(home, keys, file));
+    } else if (KeyRing::is_saved(home) || !needs_others())
         && let Err(error) = keys.save(home)
     {
         tracing::warn!("the key ring can't be written, and the next start retries: {error}");
@@ -145,7 +142,12 @@ impl ClusterManager {
 
     /// Returns whether the keys of a backup are those of this installation.
     pub(super) fn is_own(&self, keys: &KeyRing) -> bool {
-        self.check_root_key().is_ok() && self.keys().is_related(keys)
+        let own = self.keys();
+        match own.changed() {
+            None => own.has(keys),
+            Some(KeyFile::Maker) => own.is_related(keys),
+            Some(KeyFile::Root) => false,
+        }
     }
 
     /// Returns whether nothing of value needs the root keys of this home directory, apart from a cluster with

@@ -21,7 +21,7 @@ use super::prometheus::{PATIENCE, Prometheus, RANGE, RULES, program};
 const DASHBOARD: &str = "packaging/monitoring/dashboard.json";
 
 /// The alerts that the troubles cause, each with a part of its summary.
-const TROUBLES: [(&str, &str); 15] = [
+const TROUBLES: [(&str, &str); 16] = [
     ("StrongroomDaemonTrouble", "is in trouble"),
     ("StrongroomDaemonTrouble", "is in trouble"),
     ("StrongroomClusterDown", "No node of cluster stopped is up"),
@@ -31,6 +31,8 @@ const TROUBLES: [(&str, &str); 15] = [
     ("StrongroomRequestsSlow", "The p99 of sign in cluster default is "),
     ("StrongroomUserLocked", "locked a user of cluster default"),
     ("StrongroomBackupOverdue", "backup of cluster stopped is missing"),
+    // Its image has gone with the folder.
+    ("StrongroomBackupOverdue", "backup of cluster default is missing"),
     ("StrongroomBackupOverdue", "backup of cluster old is missing"),
     ("StrongroomCertificateExpires", "The certificate \"cluster\" of cluster old expires in 12 days"),
     ("StrongroomCertificateExpires", "The certificate \"trust_anchor 0x01\" of cluster old has expired"),

@@ -53,8 +53,10 @@ fn the_engine_and_the_provider() {
 
 #[test]
 fn users_and_quorum() {
-    let told = typed("docs/users-and-quorum.md");
-    let asks = ["cluster activate", "user create", "user change-password"];
+    // The page says that its profile needs this option for `user reset-password`.
+    let told =
+        typed("docs/users-and-quorum.md").replace("strongroom up ", "strongroom up --password-reset allow ");
+    let asks = ["cluster activate", "user create", "user change-password", "user reset-password"];
     let script: String = told
         .lines()
         // Signatures are the transcripts' matter: these lines wait for what only a session in between prints.

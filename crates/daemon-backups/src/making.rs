@@ -10,7 +10,7 @@ use strongroom_formats::v2::{ApiRecords, Installation, NestedBackup};
 use strongroom_model::{BackupParts, NodeId, Profile, is_managed_cluster, is_service_cluster};
 
 use super::entry::{Entry, EntryError};
-use super::reading::backup_roots;
+use super::reading::{backup_roots, wiping_stack};
 use super::{BackupError, Backups, catalogue, images, millis_of};
 
 /// The records of the AWS APIs.
@@ -163,9 +163,11 @@ impl Backups {
         let (id, roots) = (catalogue::new_id(), backup_roots(&keys));
         let header = BackupHeader { id: id.clone(), created: now.as_secs(), serial: serial.clone() };
         let installation = Installation { key_ring: keys.to_bytes(), ..installation };
-        let image = Image { header, clusters, installation }.seal(&roots)?;
-        // An image counts only if it can be read again.
-        Image::read(&roots, &image)?;
+        let image = wiping_stack(|| {
+            let image = Image { header, clusters, installation }.seal(&roots)?;
+            // An image counts only if it can be read again.
+            Image::read(&roots, &image).map(|_| image)
+        })?;
         let info = BackupInfo {
             id,
             state: BackupState::Ready,

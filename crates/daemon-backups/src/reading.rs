@@ -66,7 +66,7 @@ impl Backups {
     pub(super) fn authenticate(&self, image: &[u8]) -> Result<(), BackupError> {
         let sealed = SealedImage::parse(image)?;
         let roots = self.keys().pairs().map(|pair| backup_roots(pair)).find(|roots| sealed.is_under(roots));
-        Ok(sealed.authenticate(&roots.ok_or(ClusterError::OtherBackupKeys)?)?)
+        Ok(wiping_stack(|| sealed.authenticate(&roots.ok_or(ClusterError::OtherBackupKeys)?))?)
     }
 
     fn image(&self, source: &BackupSource) -> Result<Vec<u8>, BackupError> {
@@ -75,6 +75,24 @@ impl Backups {
             BackupSource::File(path) => Ok(read_image(path)?),
         }
     }
+}
+
+/// Calls `work`, and then wipes the stack that it has used. The cipher leaves blocks of plaintext there, and an
+/// image contains saved passwords.
+pub(super) fn wiping_stack<T>(work: impl FnOnce() -> T) -> T {
+    #[inline(never)]
+    fn call<T>(work: impl FnOnce() -> T) -> T {
+        work()
+    }
+
+    #[inline(never)]
+    fn wipe() {
+        strongroom_model::wipe(&mut [0; 128 * 1024]);
+    }
+
+    let result = call(work);
+    wipe();
+    result
 }
 
 /// Derives the two keys that encrypt all images.
@@ -96,7 +114,7 @@ fn open(
     let Some(pair) = candidates.find(|pair| sealed.is_under(&backup_roots(pair))) else {
         return Err(given.map_or(ClusterError::OtherBackupKeys.into(), |keys| wrong_keys(&sealed, keys)));
     };
-    let image = sealed.open(&backup_roots(pair))?;
+    let image = wiping_stack(|| sealed.open(&backup_roots(pair)))?;
     Ok(OpenedImage { keys: KeyRing::new(Arc::clone(pair), &image.installation.key_ring), image, bytes })
 }
 

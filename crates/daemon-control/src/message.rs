@@ -59,6 +59,8 @@ pub enum ControlRequest {
     RotateRootKeys(Option<KeyCopies>),
     /// Serves a store in the home directory that doesn't match its commit marker: [`ControlResponse::Status`].
     AcceptStore(Part),
+    /// Opens at once what waits for space or a permission: [`ControlResponse::Status`].
+    RetryUnserved,
     /// Trusts the system's clock after a jump: [`ControlResponse::Status`].
     ConfirmClock,
     /// Returns the key that checks audit logs, because a command may have no access to the root keys:

@@ -48,6 +48,10 @@ impl Handler for RequestHandler {
                 self.manager.accept_store(&part)?;
                 return self.handle(ControlRequest::Status);
             }
+            ControlRequest::RetryUnserved => {
+                self.manager.retry_unserved();
+                return self.handle(ControlRequest::Status);
+            }
             ControlRequest::ConfirmClock => {
                 self.manager.confirmed_time().confirm();
                 return self.handle(ControlRequest::Status);

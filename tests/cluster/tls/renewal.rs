@@ -42,6 +42,7 @@ fn cluster_keeps_its_trust_anchor_when_the_home_has_another_ca() {
     let mut cluster = single();
     cluster.stop();
     fs::remove_file(cluster.ca().with_extension("key")).expect("the key of the CA");
+    fs::remove_file(cluster.ca()).expect("the certificate of the CA");
     cluster.start_again();
     let refused = run_any(&mut cluster.strongroom(&["cluster", "renew-certificate"])).expect_failure();
     assert!(refused.stdout().contains("--new-ca"), "{}", refused.report());

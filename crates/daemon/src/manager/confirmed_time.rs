@@ -42,7 +42,11 @@ impl ConfirmedTime {
         let file = home.clock();
         let stored = fs::read(&file).ok().and_then(|text| serde_json::from_slice(&text).ok());
         let state = stored.unwrap_or_else(|| State::at(last_backup.unwrap_or_else(|| SystemClock.now())));
-        Self { file, state: Mutex::new((state, Instant::now())), saved: Mutex::default() }
+        let time = Self { file, state: Mutex::new((state, Instant::now())), saved: Mutex::default() };
+        if stored.is_none() {
+            time.save_if_due();
+        }
+        time
     }
 
     /// Returns the confirmed time, in seconds since 1970.

@@ -189,7 +189,8 @@ impl ClusterManager {
         for (name, cluster) in opened {
             let problem = match cluster {
                 Opened::Cluster(cluster) => {
-                    match ClusterService::start(home, *cluster, false, &common, &logs, &addresses) {
+                    let is_restored = restore_parts::was_being_restored(home, &name);
+                    match ClusterService::start(home, *cluster, is_restored, &common, &logs, &addresses) {
                         Ok(service) => {
                             served.insert(name, service);
                             continue;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use strongroom_daemon_control::Part;
-use strongroom_daemon_home::{HomeError, files};
+use strongroom_daemon_home::{AwsApi, HomeError, files};
 use strongroom_store::SledStore;
 
 use super::opening::{OpenError, Opened, accepted_marker, open};
@@ -15,9 +15,14 @@ use crate::cluster::ClusterService;
 impl ClusterManager {
     /// Opens again what has failed for a reason that can pass, such as a full disk.
     pub(crate) fn retry_unserved(&self) {
-        let Some(_alone) = self.maintenance.try_lock() else { return };
+        let is_waiting = |problem: Arc<Unserved>| problem.remedy() == Remedy::Retry;
+        let of_apis = AwsApi::ALL.into_iter().filter_map(|api| self.problem_of(&Part::Api(api)));
+        if !self.clusters.problems().into_values().chain(of_apis).any(is_waiting) {
+            return;
+        }
+        let _alone = self.maintenance.lock();
         for (name, problem) in self.clusters.problems() {
-            if problem.remedy() == Remedy::Retry && self.home.cluster(&name).exists() {
+            if is_waiting(problem) && self.home.cluster(&name).exists() {
                 // `status` has the error.
                 let _ = self.reopen(&name);
             }

@@ -8,7 +8,7 @@ use strongroom_cluster::{Backup, Cluster, SystemClock};
 use strongroom_daemon_audit::OwnerAction;
 use strongroom_daemon_backups::OpenedImage;
 use strongroom_daemon_control::{Part, RestoredParts};
-use strongroom_daemon_home::{AwsApi, HomeError, files};
+use strongroom_daemon_home::{AwsApi, Home, HomeError, files};
 use strongroom_formats::v2::{ApiRecords, RawRecord};
 use strongroom_model::NodeId;
 use strongroom_store::{SledStore, Store, StoreError, Write};
@@ -24,6 +24,19 @@ use super::{ClusterManager, ManagerError};
 struct Unfinished {
     id: String,
     parts: Vec<Part>,
+}
+
+impl Unfinished {
+    fn read(home: &Home) -> Option<Self> {
+        let text = fs::read(home.restoring()).ok()?;
+        let unknown = || Self { id: "a backup".to_owned(), parts: Vec::new() };
+        Some(serde_json::from_slice(&text).unwrap_or_else(|_| unknown()))
+    }
+}
+
+/// Returns whether a crash has interrupted the restore of a cluster, which then may have no audit logs yet.
+pub(super) fn was_being_restored(home: &Home, cluster: &str) -> bool {
+    Unfinished::read(home).is_some_and(|found| found.parts.contains(&Part::Cluster(cluster.to_owned())))
 }
 
 impl ClusterManager {
@@ -49,18 +62,12 @@ impl ClusterManager {
 
     /// Fails while a restore is unfinished: any restore, or that of one part.
     pub(crate) fn check_restored(&self, part: Option<&Part>) -> Result<(), RestoreError> {
-        match self.unfinished() {
+        match Unfinished::read(&self.home) {
             Some(Unfinished { id, parts }) if part.is_none_or(|part| parts.contains(part)) => {
                 Err(RestoreError::Interrupted(id))
             }
             _ => Ok(()),
         }
-    }
-
-    fn unfinished(&self) -> Option<Unfinished> {
-        let text = fs::read(self.home.restoring()).ok()?;
-        let unknown = || Unfinished { id: "a backup".to_owned(), parts: Vec::new() };
-        Some(serde_json::from_slice(&text).unwrap_or_else(|_| unknown()))
     }
 
     fn note_unfinished(&self, unfinished: &Unfinished) -> Result<(), HomeError> {
@@ -79,7 +86,7 @@ impl ClusterManager {
         plan: RestorePlan,
         only: Option<&Part>,
     ) -> Result<RestoredParts, ManagerError> {
-        let earlier = self.unfinished();
+        let earlier = Unfinished::read(&self.home);
         let mut done = RestoredParts {
             created: opened.image.header.created,
             // The interrupted restore may have written the configuration.

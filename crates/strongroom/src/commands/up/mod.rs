@@ -66,6 +66,9 @@ fn start(arguments: &args::Up, home: &Home) -> Result<Value, CliError> {
     if let Some(status) = daemon::status(home)? {
         check_options(options, &status, home)?;
         use_store(arguments, home)?;
+        // The user may just have freed some space.
+        let status =
+            if status.unserved.is_empty() { status } else { call(home, ControlRequest::RetryUnserved)? };
         return bring_up(home, &module, &arguments.new, status);
     }
     if let Some(address) = &arguments.store {

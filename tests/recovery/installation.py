@@ -20,7 +20,7 @@ from daemon import BIN, FULL, LIMIT, PIN, end, free_port, main, wait_until
 
 __all__ = ["FULL", "LIMIT", "PIN", "end", "free_port", "main", "wait_until"]
 
-DOCS = Path(__file__).resolve().parents[2] / "docs"
+ROOT = Path(__file__).resolve().parents[2]
 TARGETS = {"kms": "TrentService", "acm-pca": "ACMPrivateCA", "cloudhsm": "BaldrApiService"}
 NO_SCHEDULE = "[backups]\nevery_hours = 0\n"
 SUBNETS = ["subnet-0123456789abcdef0", "subnet-0123456789abcdef1"]
@@ -254,7 +254,7 @@ def encode(text):
 
 
 def section(page, heading):
-    return re.search(rf"^## {heading}\n(.*?)(?=^## |\Z)", (DOCS / page).read_text(), re.MULTILINE | re.DOTALL)[1]
+    return re.search(rf"^## {heading}\n(.*?)(?=^## |\Z)", (ROOT / page).read_text(), re.MULTILINE | re.DOTALL)[1]
 
 
 def files_of(folder):

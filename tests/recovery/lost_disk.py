@@ -11,7 +11,7 @@ OFFICER = {"pin": "admin:officers-secret", "role": "admin"}
 
 def typed(home, heading):
     """Types the commands of a section of docs/backups.md, which the README links to."""
-    script = "".join(re.findall(r"```sh\n(.*?)```", section("backups.md", heading), re.DOTALL))
+    script = "".join(re.findall(r"```sh\n(.*?)```", section("docs/backups.md", heading), re.DOTALL))
     script = script.replace("strongroom backup create", "id=$(strongroom backup create | jq -r .data.id)")
     home.shell(script.replace("backup-ax3qyx2kzt7mfo4b", "$id").replace("/var/lib/strongroom", str(home.path)))
 
@@ -93,7 +93,7 @@ class LostDisk(Case):
     def check_files(self, before, after):
         """Each file is listed in docs/storage.md, and is back unless the list calls it expendable."""
         patterns = {}
-        for names, fate in re.findall(r"^\| (`.*?) \| (.*?) \|", section("storage.md", "Files"), re.MULTILINE):
+        for names, fate in re.findall(r"^\| (`.*?) \| (.*?) \|", section("docs/storage.md", "Files"), re.MULTILINE):
             for name in re.findall("`(.*?)`", names):
                 patterns[re.sub(r"NAME|TIME|\bN\b|(?<=/)$", "*", name)] = fate
         for name, content in before.items():

@@ -45,6 +45,32 @@ class Clocks(Case):
         wait_until(lambda: state() == "PENDING_DELETION" and not self.has_key(), home.backups)
         self.assertTrue(home.run(f"backup undelete --id {old}")["never-expires"])
 
+    def test_audit_logs_expire_by_the_confirmed_clock(self):
+        home = self.moved
+        home.run("up --cluster gone")
+        home.run("cluster delete --cluster gone --yes")
+        home.run("node remove 1")
+        old = [home.path / "audit" / name for name in ("default/0/00000000.log", "default/1", "gone")]
+        home.down()
+        home.configure("[audit]\nretention_days = 30\n")
+        home.up(**later(31))
+        time.sleep(ROUNDS)
+        self.assertTrue(all(path.exists() for path in old))
+
+        home.run("node add")
+        home.run("node remove 2")
+        home.run("clock confirm")
+        # The first file of node 0 has young records by now, so it stays for another period.
+        for days, expired, kept in ((32, old[1:], "default/2"), (62, old, "default/0")):
+            home.down()
+            home.up(**later(days))
+            home.run("clock confirm")
+            home.down()
+            home.up(**later(days))
+            wait_until(lambda paths=expired: not any(path.exists() for path in paths), home.troubles)
+            self.assertTrue((home.path / "audit" / kept).exists())
+            home.run("audit verify")
+
     def test_restore_of_an_old_backup_leaves_time_to_cancel_deletions(self):
         home = self.moved
         image = home.store_elsewhere()

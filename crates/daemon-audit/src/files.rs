@@ -3,9 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use strongroom_daemon_home::{Home, HomeError, make_directory};
+use strongroom_daemon_home::{Home, HomeError};
 use strongroom_model::NodeId;
-use strongroom_node::audit::opcode;
 
 use super::chain::ChainKey;
 use super::record::stored;
@@ -131,28 +130,6 @@ pub fn size(home: &Home, cluster: &str) -> u64 {
     let entries = |dir: PathBuf| fs::read_dir(dir).into_iter().flatten().flatten();
     let files = entries(home.audit_of(cluster)).flat_map(|stream| entries(stream.path()));
     files.filter_map(|file| file.metadata().ok()).map(|metadata| metadata.len()).sum()
-}
-
-/// Moves the ended stream of a deleted cluster to `NAME.deleted-N`, since a new node has its name and number.
-pub(super) fn retire_ended(
-    home: &Home,
-    cluster: &str,
-    node: NodeId,
-    key: &ChainKey,
-) -> Result<(), HomeError> {
-    let dir = home.audit_of_node(cluster, node);
-    let last = numbers(&dir).unwrap_or_default().pop();
-    let content = last.and_then(|number| contents(&path(&dir, number)).ok()).unwrap_or_default();
-    let mut records = content.rsplit(|byte| *byte == b'\n').filter_map(|line| key.open(line));
-    let ends = [opcode::END_MARKER_OPCODE.name, opcode::DELETE_CLUSTER.name];
-    if !records.any(|record| ends.contains(&record.opcode_name())) {
-        return Ok(());
-    }
-    let mut names = (1..u32::MAX).map(|number| format!("{cluster}.deleted-{number}"));
-    let name =
-        names.find(|name| !home.audit_of_node(name, node).exists()).expect("a directory has fewer entries");
-    make_directory(&home.audit_of(&name), 0o700)?;
-    fs::rename(&dir, home.audit_of_node(&name, node)).map_err(|error| HomeError::io("move", &dir, error))
 }
 
 /// Returns the sequence number in a head, without checking the head.

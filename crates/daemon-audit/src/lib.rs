@@ -8,6 +8,7 @@
 #![forbid(unsafe_code)]
 
 mod chain;
+mod ended;
 mod files;
 mod line;
 mod logs;

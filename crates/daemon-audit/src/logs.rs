@@ -17,9 +17,9 @@ use strongroom_node::Node;
 use strongroom_node::audit::{AuditSink, Beginning, OwnerAction};
 
 use super::chain::ChainKey;
-use super::files;
 use super::settler::Settler;
 use super::sink::{FileSink, Found};
+use super::{ended, files, retention};
 
 /// The highest revision of a cluster that may have no logs yet, because the daemon was killed before it wrote
 /// any. Only the creation and two starts lead to this revision, so no log would have another event.
@@ -103,7 +103,7 @@ impl Logs {
         make_directory(&self.home.audit_of(cluster), 0o700)?;
         let is_young = node.revision() <= MAX_YOUNG;
         if is_young || is_added {
-            files::retire_ended(&self.home, cluster, node.id(), &self.key.lock())?;
+            ended::retire(&self.home, cluster, node.id(), &self.key.lock())?;
         }
         let hsm = format!("{}-{}", node.serial(), node.id().0);
         let (sink, found) = FileSink::open(&dir, &hsm, &self.key.lock(), node.boot(), now)?;
@@ -176,6 +176,30 @@ impl Logs {
                 tracing::warn!("expired records in {} can't be deleted: {error}", dir.display());
             }
         }
+        if retention_days > 0 {
+            let clusters = files::clusters(&self.home).unwrap_or_default();
+            clusters.iter().for_each(|cluster| self.expire_ended(cluster, retention_days, now));
+        }
+    }
+
+    /// Deletes the streams of a cluster that ended before the retention.
+    fn expire_ended(&self, cluster: &str, retention_days: u32, now: u64) {
+        // The lock keeps a new node from taking the directory meanwhile.
+        let open = self.open.lock();
+        let nodes = files::nodes(&self.home, cluster, None).unwrap_or_default();
+        for node in nodes.into_iter().filter(|node| !open.contains_key(&(cluster.to_owned(), *node))) {
+            let dir = self.home.audit_of_node(cluster, node);
+            let last = ended::last_record(&dir, &self.key.lock());
+            if last.is_some_and(|last| retention::has_expired(&last, retention_days, now)) {
+                match ended::remove(&dir) {
+                    Ok(()) => tracing::info!("deleted the expired audit log {}", dir.display()),
+                    Err(error) => {
+                        tracing::warn!("the expired log {} can't be deleted: {error}", dir.display())
+                    }
+                }
+            }
+        }
+        ended::tidy(&self.home.audit_of(cluster));
     }
 
     /// Returns the logs that are damaged or can't be written. Reads no records.

@@ -3,12 +3,19 @@
 //! It's chained and authenticated like any other, so only the daemon can declare records expired, and an
 //! export carries the proof with it.
 
+use strongroom_model::SECONDS_PER_DAY;
 use strongroom_node::audit::{Event, log_expired, opcode};
 
 use super::chain::ChainKey;
+use super::record::Record;
 
 /// The text before the first sequence number that remains. Stored logs depend on it.
 const BEFORE: &str = "records before 0x";
+
+/// Returns whether a record is older than the retention. `now` is in seconds since 1970.
+pub(super) fn has_expired(record: &Record, retention_days: u32, now: u64) -> bool {
+    record.time_usecs / 1_000_000 < now.saturating_sub(u64::from(retention_days) * SECONDS_PER_DAY)
+}
 
 /// Returns the event that declares all records before `first` expired.
 pub(super) fn event(first: u64, retention_days: u32) -> Event {

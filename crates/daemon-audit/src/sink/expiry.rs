@@ -4,8 +4,6 @@ use std::fs::{self, File};
 use std::io;
 use std::sync::atomic::Ordering;
 
-use strongroom_model::SECONDS_PER_DAY;
-
 use super::FileSink;
 use crate::line::Description;
 use crate::{Record, files, retention};
@@ -16,8 +14,7 @@ impl FileSink {
         if retention_days == 0 || !self.has_home() {
             return Ok(());
         }
-        let limit = now.saturating_sub(u64::from(retention_days) * SECONDS_PER_DAY);
-        let is_old = |record: &Record| record.time_usecs / 1_000_000 < limit;
+        let is_old = |record: &Record| retention::has_expired(record, retention_days, now);
         let open = self.close_old_file(is_old)?;
         let numbers = files::numbers(&self.dir).map_err(io::Error::other)?;
         let mut last_expired = None;

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# What life.sh, upgrade.sh, service.sh and restore.sh share. Their first argument is a .deb or an .rpm.
+# What life.sh and the scripts that follow it share. Their first argument is a .deb or an .rpm.
 set -eux
 package=$1
 home=/var/lib/strongroom

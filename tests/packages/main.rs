@@ -158,7 +158,7 @@ fn systemd_service_of_deb_runs_until_removal() {
 
 #[test]
 fn systemd_service_of_rpm_runs_until_removal() {
-    try_service(&package(".rpm"), "");
+    try_service(&package(".rpm"), "/tmp/credentials.sh $package");
 }
 
 /// Runs the scripts about the service in a real systemd. `more` has lines whose result doesn't depend on the format.

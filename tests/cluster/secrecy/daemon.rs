@@ -1,6 +1,8 @@
 //! The daemon's memory: keys that are destroyed are gone from it (docs/attacks.md A39), and so are passwords.
 
-use strongroom_testkit::Cluster;
+use std::time::Duration;
+
+use strongroom_testkit::{Cluster, wait_until};
 use strongroom_tests::alone_with_own_mounts;
 use strongroom_tests::raw::{Raw, Session};
 
@@ -73,7 +75,7 @@ fn session_keys_are_wiped_with_session_login_and_client() {
         main.login(cluster.pin()).expect("C_Login");
         known.use_all(main, &known.import(main, false));
         raw.finalize().expect("C_Finalize");
-        std::thread::sleep(std::time::Duration::from_millis(300));
+        std::thread::sleep(Duration::from_millis(300));
         assert_clean(&secrets, &cluster, "after C_Finalize");
     });
 }
@@ -92,6 +94,10 @@ fn the_daemon_remembers_no_passwords() {
         secrets.add_text("the app's password", app);
         secrets.add_text("the officer's password", officer);
         secrets.add_text("a wrong password", "quite-another-word");
+        // The first backup reads the saved passwords, and must not leave them behind.
+        wait_until("the first backup", Duration::from_secs(60), || {
+            cluster.log().contains("of the installation")
+        });
         for start in ["the one that made the cluster", "the next one"] {
             let session = raw.open().expect("C_OpenSession");
             assert!(session.login("app:quite-another-word").is_err());

@@ -17,17 +17,19 @@ import shutil
 import subprocess
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
 from multiprocessing.connection import Connection
 from pathlib import Path
 from typing import Any
 
 import pkcs11
 from pkcs11.util.ec import encode_named_curve_parameters
-from private_ca import EC, Root, openssl
+from private_ca import EC, Connect, Root, openssl
 
 PIN = "app:1234-secret"
 FILLERS = 2
+# The time between two calls of a load, in seconds.
+PAUSE = 0.005
 
 
 class Installation:
@@ -53,39 +55,47 @@ class Installation:
             session.generate_key(pkcs11.KeyType.AES, 256, store=True)
             issue()
 
-    def sign(self, parent: Connection) -> None:
-        """Signs until the parent sends something, and answers with the longest call in seconds."""
+    def signing(self) -> Callable[[], object]:
         curve = {pkcs11.Attribute.EC_PARAMS: encode_named_curve_parameters("secp256r1")}
         _, key = self.session().generate_keypair(pkcs11.KeyType.EC, public_template=curve, store=True)
-        parent.send(None)
-        longest = 0.0
-        while not parent.poll():
-            began = time.perf_counter()
-            key.sign(bytes(32), mechanism=pkcs11.Mechanism.ECDSA)
-            longest = max(longest, time.perf_counter() - began)
-        parent.send(longest)
+        return lambda: key.sign(bytes(32), mechanism=pkcs11.Mechanism.ECDSA)
 
     @contextlib.contextmanager
-    def measure(self, what: str, signs: bool = True) -> Iterator[None]:
-        """Prints the time of a block, the daemon's memory before it and at its peak, and the longest signature."""
+    def measure(self, what: str, loads: Sequence[Connect] = ()) -> Iterator[None]:
+        """Prints the time of a block, the daemon's memory before it and at its peak, and each load's longest call."""
         process = Path("/proc", str(self.run("status")["pid"]))
 
         def memory(name: str) -> int:
             return int(re.findall(rf"{name}:\s*(\d+)", (process / "status").read_text())[0]) // 1024
 
-        own, other = multiprocessing.Pipe()
-        if signs:
-            multiprocessing.Process(target=self.sign, args=[other], daemon=True).start()
+        pipes = []
+        for connect in loads:
+            own, other = multiprocessing.Pipe()
+            multiprocessing.Process(target=repeat, args=[connect, other], daemon=True).start()
             assert own.poll(60) and own.recv() is None
+            pipes.append(own)
         # This resets the peak (proc_pid_clear_refs(5)).
         (process / "clear_refs").write_text("5")
         before, began = memory("VmRSS"), time.perf_counter()
         yield
         seconds = time.perf_counter() - began
-        own.send(None)
-        assert not signs or own.poll(60), "a signature has failed"
-        longest = f"{own.recv() * 1000:.0f} ms" if signs else "–"
+        for own in pipes:
+            own.send(None)
+            assert own.poll(60), "a call has failed"
+        longest = " | ".join(f"{own.recv() * 1000:.0f} ms" for own in pipes) or "– | –"
         print(f"| {what} | {seconds:.1f} s | {before} → {memory('VmHWM')} MiB | {longest} |", flush=True)
+
+
+def repeat(connect: Connect, parent: Connection) -> None:
+    """Repeats a call until the parent sends something, and answers with the longest time in seconds."""
+    call, longest = connect(), 0.0
+    call()
+    parent.send(None)
+    while not parent.poll(PAUSE):
+        began = time.perf_counter()
+        call()
+        longest = max(longest, time.perf_counter() - began)
+    parent.send(longest)
 
 
 def measure(site: Installation, count: int) -> None:
@@ -98,18 +108,19 @@ def measure(site: Installation, count: int) -> None:
         filler.join()
         assert filler.exitcode == 0
 
-    with site.measure(f"{count:,} | none"):
+    loads = [site.signing, root.issuing]
+    with site.measure(f"{count:,} | none", loads):
         time.sleep(2)
-    with site.measure(f"{count:,} | `backup create`"):
+    with site.measure(f"{count:,} | `backup create`", loads):
         site.run("backup create")
-    with site.measure(f"{count:,} | `cluster rotate-masking-key`"):
+    with site.measure(f"{count:,} | `cluster rotate-masking-key`", loads):
         site.run("cluster rotate-masking-key --cluster default")
-    with site.measure(f"{count:,} | `root-keys rotate`"):
+    with site.measure(f"{count:,} | `root-keys rotate`", loads):
         backup = site.run("root-keys rotate")["backup"]
     site.run(f"backup copy --id {backup} --to image")
     content = site.run("backup verify --file image")
     assert min(content["objects"], content["apis"]["private-ca"]["certificates"]) >= count, content
-    with site.measure(f"{count:,} | `backup restore --name clone`"):
+    with site.measure(f"{count:,} | `backup restore --name clone`", loads):
         site.run(f"backup restore --id {backup} --name clone")
 
     for key in ("root.key", "maker.key"):
@@ -118,8 +129,12 @@ def measure(site: Installation, count: int) -> None:
     shutil.rmtree(site.home)
     site.run("up --aws 127.0.0.1:0")
     size = (site.folder / "image").stat().st_size >> 20
-    with site.measure(f"{count:,} | `backup restore` of everything, {size} MiB", signs=False):
+    with site.measure(f"{count:,} | `backup restore` of everything, {size} MiB"):
         site.run("backup restore --file image --keys . --replace")
+    began = time.perf_counter()
+    site.run("down")
+    site.run("up --aws 127.0.0.1:0")
+    print(f"| {count:,} | `down` and `up` | {time.perf_counter() - began:.1f} s | – | – | – |", flush=True)
 
 
 def main() -> None:
@@ -128,7 +143,8 @@ def main() -> None:
     parser.add_argument("counts", type=int, nargs="+", help="numbers of keys and of certificates")
     options = parser.parse_args()
     multiprocessing.set_start_method("fork")
-    print("| keys and certificates | command | time | daemon's memory | longest signature |\n|---|---|---|---|---|")
+    print("| count | command | time | daemon's memory | longest `C_Sign` | longest `IssueCertificate` |")
+    print("|---|---|---|---|---|---|")
     for count in options.counts:
         with tempfile.TemporaryDirectory() as folder:
             site = Installation(options.binaries.resolve(), Path(folder))

@@ -19,8 +19,8 @@ use super::Backup;
 use super::content::Content;
 use crate::ClusterError;
 
-/// The largest image in bytes.
-pub const MAX_IMAGE: usize = 1024 * 1024 * 1024;
+/// The largest image in bytes. It has room for the million certificates that a private CA can issue.
+pub const MAX_IMAGE: usize = 2 * 1024 * 1024 * 1024;
 const MAGIC: &[u8; 16] = b"STRONGROOM-IMAGE";
 /// The first format whose content is a [`v2::Image`].
 const WITH_INSTALLATION: u32 = 3;

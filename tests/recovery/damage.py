@@ -3,6 +3,7 @@
 import os
 import re
 import shutil
+from pathlib import Path
 
 from installation import FULL, NO_SCHEDULE, Case, files_of, flip, main, wait_until
 
@@ -94,6 +95,19 @@ class Damage(Case):
         self.assertEqual(home.describe("another"), self.at_backup["another"])
         home.run("cluster delete --cluster another --yes")
         self.assertEqual(home.troubles(), "")
+
+    def test_deletion_of_a_damaged_cluster_keeps_its_files(self):
+        home = self.damaged
+        for name in ("another", "aws-kms"):
+            cut(home.path / f"clusters/{name}/db")
+        found = files_of(home.path / "clusters/another")
+        home.up()
+        home.run(re.search("`strongroom (.*?)`", home.refusal("cluster delete --cluster aws-kms --yes"))[1])
+        self.assertIn("add --yes", home.refusal("cluster delete --cluster another"))
+        aside = Path(home.run("cluster delete --cluster another --yes")["set_aside"])
+        self.assertEqual((files_of(aside / "clusters/another"), home.troubles()), (found, ""))
+        home.run("up --cluster another")
+        self.assertEqual(home.labels("another"), set())
 
     def recover(self, name):
         home, path = self.damaged, self.damaged.path / name

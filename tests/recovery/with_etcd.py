@@ -1,9 +1,12 @@
 """Backups, restores and new root keys of an installation whose state is in etcd."""
 
 import contextlib
+import json
+import re
 import subprocess
+from pathlib import Path
 
-from installation import LIMIT, OPENER, Case, end, free_port, main, wait_until
+from installation import LIMIT, OPENER, Case, encode, end, free_port, main, wait_until
 
 
 class WithEtcd(Case):
@@ -22,6 +25,66 @@ class WithEtcd(Case):
                 return b"true" in answer.read()
 
         wait_until(is_healthy, log.read_text)
+
+    def kv(self, operation, **members):
+        with OPENER.open(f"http://{self.etcd}/v3/kv/{operation}", json.dumps(members).encode(), LIMIT) as answer:
+            return json.load(answer)
+
+    def record_of(self, store):
+        """Returns the key of a store's largest record, in Base64."""
+        found = self.kv("range", key=encode(f"/own/r/{store}/r"), range_end=encode(f"/own/r/{store}/s"))["kvs"]
+        return max(found, key=lambda record: len(record["value"]))["key"]
+
+    def test_damaged_records_are_restored_while_another_machine_runs(self):
+        first, second = self.home("first"), self.home("second")
+        first.fill(f"--store etcd://{self.etcd}/own")
+        second.run(f"join {first.run('invite')['invitation']}")
+        second.down()
+        second.up()
+        before, backup = first.describe_all(), first.run("backup create")["id"]
+        wait_until((second.path / f"backups/{backup}.image").exists, second.backups)
+        first.down()
+        self.kv("put", key=self.record_of("kms"), value=encode("changed"))
+        self.kv("put", key=encode("/own/r/cloudhsm/radded"), value=encode("added"))
+        for store in ("private-ca", "backups"):
+            self.kv("deleterange", key=self.record_of(store))
+
+        first.up()
+        self.assertEqual(first.describe("default"), before["default"])
+        found = re.findall("`strongroom (backup restore .*? --only (.*?))`", first.troubles())
+        advice = {api: line for line, api in found}
+        second.ciphertexts, second.certificates = first.ciphertexts, first.certificates
+        for api, create in (("private-ca", second.create_authority), ("kms", second.create_kms_key)):
+            aside = Path(first.run(advice[api])["set_aside"])
+            self.assertEqual(first.describe(api), before[api])
+            create()
+            self.assertEqual(second.describe(api), first.describe(api))
+        self.assertIn(encode("changed"), (aside / "kms.api.etcd.jsonl").read_text())
+
+        # Both machines now give the same advice, and following it twice must undo nothing.
+        second.down()
+        second.up()
+        first.run(advice["cloudhsm"])
+        self.assertEqual(first.describe("cloudhsm"), before["cloudhsm"])
+        late = first.create_cloudhsm_cluster()
+        self.assertIn("nothing was restored", second.refusal(advice["cloudhsm"]))
+        self.assertIn(late, str(second.describe("cloudhsm")))
+        newest = second.run("backup create")
+        self.assertEqual(newest["missing"], [])
+        self.assertLessEqual({backup, newest["id"]}, {one["id"] for one in first.backups()})
+        self.assertTrue((second.path / f"backups/{backup}.image").exists())
+
+    def test_backup_is_restored_into_an_empty_etcd(self):
+        home = self.home()
+        home.fill()
+        before, image = home.describe_all(), home.store_elsewhere()
+        home.lose()
+        home.configure("")
+        home.shell(f"cp safe/*.key {home.path}")
+        home.up(f"--cluster unused --store etcd://{self.etcd}/own")
+        home.run(f"backup restore {image}")
+        self.assertEqual(home.describe_all(), before)
+        self.assertEqual(list(home.path.glob("**/db")), [])
 
     def test_machine_without_apis_backs_up_everything(self):
         first, second = self.home("first"), self.home("second")

@@ -4,12 +4,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use strongroom_crypto::seal::SealingKey;
 use strongroom_node::state::Replica;
 use strongroom_store::{Snapshot, Store, Write};
 
 use crate::draft::Draft;
 use crate::follower::Follower;
 use crate::keys::{self, BACKUP, BOOTS, HANDLES, META, RESTORING};
+use crate::meta::OpenMeta;
 use crate::registers::Machine;
 use crate::{Cluster, ClusterError};
 
@@ -29,6 +31,7 @@ impl Cluster {
     pub fn move_to(
         &self,
         target: Arc<dyn Store>,
+        roots: &[&SealingKey],
         before_last: impl FnOnce() -> Result<(), String>,
     ) -> Result<(), ClusterError> {
         let coordinator = &self.coordinator;
@@ -56,7 +59,7 @@ impl Cluster {
                 }
             }
             let snapshot = store.load()?;
-            copy(&snapshot, &*target, before_last)?;
+            copy(&snapshot, &*target, roots, before_last)?;
             coordinator.replace_store(&target);
             if let Some(shared) = target.shared() {
                 shared.applied(coordinator.read(Replica::revision));
@@ -81,12 +84,18 @@ impl Cluster {
         !snapshot.records.is_empty() && !snapshot.records.iter().any(|(key, _)| key == RESTORING)
     }
 
-    /// Returns whether a store has nothing but what an earlier copy of this cluster left.
-    pub fn is_left_over(found: &Snapshot, cluster: &Snapshot) -> bool {
+    /// Returns whether a store has nothing but what an earlier copy of this cluster left. `roots` are the
+    /// present and former root keys.
+    pub fn is_left_over(found: &Snapshot, cluster: &Snapshot, roots: &[&SealingKey]) -> bool {
         let meta = |snapshot: &Snapshot| {
             snapshot.records.iter().find(|(key, _)| key == META).map(|(_, value)| value.clone())
         };
-        meta(found).is_none_or(|found| meta(cluster) == Some(found))
+        if meta(found).is_none_or(|found| meta(cluster) == Some(found)) {
+            return true;
+        }
+        // A rotation of keys since an interrupted copy has changed the first record.
+        let serial = |snapshot| Some(OpenMeta::open(roots, &meta(snapshot)?).ok()?.meta.serial);
+        !Self::is_complete(found) && serial(found).is_some_and(|found| serial(cluster) == Some(found))
     }
 
     /// Claims a scheduled backup for this machine. Returns false if another one has made it within `interval` seconds. A cluster
@@ -147,10 +156,11 @@ impl Cluster {
 fn copy(
     snapshot: &Snapshot,
     target: &dyn Store,
+    roots: &[&SealingKey],
     before_last: impl FnOnce() -> Result<(), String>,
 ) -> Result<(), ClusterError> {
     let old = target.load()?;
-    if !Cluster::is_left_over(&old, snapshot) {
+    if !Cluster::is_left_over(&old, snapshot, roots) {
         return Err(ClusterError::Exists);
     }
     let mark = |value: Option<Vec<u8>>| Write { key: RESTORING.to_owned(), value };
@@ -160,18 +170,8 @@ fn copy(
     let leftovers = leftovers.map(|(key, _)| Write { key: key.clone(), value: None });
     target.copy(old.revision, [mark(Some(vec![1]))].into_iter().chain(leftovers).collect(), 0)?;
 
-    let limit = target.batch_limit();
-    let (mut writes, mut size) = (Vec::new(), 0);
-    for (key, value) in &snapshot.records {
-        let len = key.len() + value.len();
-        if !writes.is_empty() && (writes.len() == limit.records || size + len > limit.bytes) {
-            target.copy(0, std::mem::take(&mut writes), 0)?;
-            size = 0;
-        }
-        writes.push(Write { key: key.clone(), value: Some(value.clone()) });
-        size += len;
-    }
-    target.copy(0, writes, 0)?;
+    let writes = snapshot.records.iter().cloned().map(|(key, value)| Write { key, value: Some(value) });
+    target.batch_limit().split(writes).try_for_each(|batch| target.copy(0, batch, 0))?;
     before_last().map_err(ClusterError::Refused)?;
     target.copy(0, vec![mark(None)], snapshot.revision)?;
     if target.load()? == *snapshot {

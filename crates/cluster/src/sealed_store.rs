@@ -42,11 +42,33 @@ impl SealedStore {
         Self { store, name, sealer: RecordSealer::new(SERIAL, &key), known: Mutex::default() }
     }
 
+    /// Fills a store whose damaged records were discarded. The fingerprint comes last, so the store counts as
+    /// damaged until it's complete. Other daemons then load it again.
+    ///
+    /// # Errors
+    ///
+    /// Those of the store.
+    pub fn refill(self, content: Snapshot) -> Result<(), StoreError> {
+        let (mut revision, mut fingerprint) = (self.store.load()?.revision, Fingerprint::default());
+        let version = revision + 1;
+        let sealed = content.records.into_iter().map(|(key, value)| {
+            fingerprint.add(self.sealer.mark(&key, version));
+            Write { value: Some(self.sealer.seal(&key, version, &value)), key }
+        });
+        for batch in self.store.batch_limit().split(sealed) {
+            revision = self.store.commit(revision, &[batch])?;
+        }
+        let last = content.revision.max(revision + 1);
+        let state = self.sealer.seal(STATE, last, &fingerprint.encode());
+        self.store.copy(revision, vec![Write { key: STATE.to_owned(), value: Some(state) }], last)
+    }
+
     fn damaged(&self) -> StoreError {
-        StoreError::Stopped(format!(
-            "the records of {} in etcd were changed by another program, or they are incomplete: restore a snapshot of etcd",
-            self.name
-        ))
+        StoreError::Damaged {
+            file: "etcd".into(),
+            what: format!("the records of {} were changed by another program, or are incomplete", self.name),
+            remedy: "restart the daemon, and follow the advice of `strongroom status`".to_owned(),
+        }
     }
 
     /// Encrypts a commit, and passes it to `write`.

@@ -11,12 +11,14 @@ use strongroom_model::limits;
 use strongroom_wire::{Frames, Stream, decode, encode};
 use zeroize::Zeroize;
 
-use super::FromResponse;
 use super::message::{ControlRequest, ControlResponse, RequestError, VERSION, Versioned};
+use super::{BackupCommand, FromResponse};
 
 /// How long a daemon may take to answer. Creating a cluster takes long, because password hashes are slow on
 /// purpose.
 const TIMEOUT: Duration = Duration::from_secs(120);
+/// How long it may take for work that grows with the data, or waits for such work.
+const LONG_TIMEOUT: Duration = Duration::from_secs(3600);
 /// How long it may take to return its status, or to accept a shutdown. It does both at once.
 const SHORT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -85,6 +87,14 @@ pub fn call<T: FromResponse>(home: &Home, request: ControlRequest) -> Result<T, 
     check_socket_path(&socket).map_err(ControlError::PathTooLong)?;
     let timeout = match request {
         ControlRequest::Status | ControlRequest::Shutdown => SHORT_TIMEOUT,
+        ControlRequest::Backup(BackupCommand::List { .. }) => TIMEOUT,
+        ControlRequest::Backup(_)
+        | ControlRequest::RotateRootKeys(_)
+        | ControlRequest::RotateMaskingKey { .. }
+        | ControlRequest::AcceptStore(_)
+        | ControlRequest::MoveStore { .. }
+        | ControlRequest::DeleteCluster { .. }
+        | ControlRequest::DeleteUnserved { .. } => LONG_TIMEOUT,
         _ => TIMEOUT,
     };
     let failed = |error: io::Error| match error.kind() {

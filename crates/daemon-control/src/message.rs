@@ -177,6 +177,11 @@ pub enum ControlRequest {
     /// [`ControlResponse::FastPasswordHashes`]. It isn't part of [`Status`], whose encoding older commands
     /// and daemons rely on.
     FastPasswordHashes,
+    /// Deletes a cluster that can't be served, and keeps its files: [`ControlResponse::SetAside`].
+    DeleteUnserved {
+        /// The cluster's name.
+        cluster: String,
+    },
 }
 
 /// A fault to inject into a node, for testing applications. All faults end when the daemon stops.
@@ -318,6 +323,8 @@ pub enum ControlResponse {
     Troubles(Vec<ClusterTroubles>),
     /// Whether the daemon hashes passwords at the lowest cost.
     FastPasswordHashes(bool),
+    /// The folder that files were moved to.
+    SetAside(PathBuf),
 }
 
 /// The status of a daemon.

@@ -1,5 +1,7 @@
 //! The types that [`call`](crate::call) can return.
 
+use std::path::PathBuf;
+
 use strongroom_model::{Blob, NodeId};
 
 use super::{
@@ -42,6 +44,7 @@ from_response! {
     RecordedCalls: Calls(calls) => calls,
     MonitorStatus: Monitor(status) => status,
     Invited: Invited(invited) => invited,
+    PathBuf: SetAside(folder) => folder,
     u32: Ending { pid } => pid,
     Vec<ObjectSummary>: Objects(objects) => objects,
     Vec<ClusterTroubles>: Troubles(troubles) => troubles,

@@ -8,23 +8,53 @@ use std::sync::Arc;
 
 use strongroom_cluster::SealedStore;
 use strongroom_daemon_home::{AwsApi, Home, HomeError};
-use strongroom_store::etcd::AcknowledgedFile;
-use strongroom_store::{MAX_COMMIT, SledStore, Store, StoreError, Write};
+use strongroom_store::etcd::{AcknowledgedFile, EtcdRecord, EtcdStore};
+use strongroom_store::{BatchLimit, MAX_COMMIT, SharedStore, SledStore, Snapshot, Store, StoreError, Write};
 
 use super::{SetupError, SharedStores};
 
 /// The extension of the files that say what this daemon has acknowledged.
 const MEMO: &str = "records";
-/// The size of the records at which a copy begins another commit, in bytes. All certificates of Private CA
-/// may not fit into one.
-const COPIED_AT_ONCE: usize = MAX_COMMIT / 4;
+/// The size of a copy's commits. All certificates of Private CA may not fit into one.
+const COPIED_AT_ONCE: BatchLimit = BatchLimit { records: usize::MAX, bytes: MAX_COMMIT / 4 };
+
+/// Records in etcd that fail their checks.
+pub struct DamagedRecords {
+    /// What etcd has of them, as it's stored.
+    pub raw: Vec<EtcdRecord>,
+    store: Arc<EtcdStore>,
+    sealed: SealedStore,
+}
+
+impl DamagedRecords {
+    /// Replaces them, unless another machine has changed them since they were read.
+    pub fn replace(self, content: Snapshot) -> Result<(), StoreError> {
+        let replaced = self.store.discard(&self.raw).and_then(|()| self.sealed.refill(content));
+        self.store.leave();
+        replaced
+    }
+}
 
 impl SharedStores {
     /// Opens the records with a name.
     pub fn records(&self, name: &'static str) -> Result<Arc<dyn Store>, StoreError> {
+        Ok(Arc::new(SealedStore::new(self.raw_records(name)?, name, &self.records)))
+    }
+
+    /// Returns the records with a name if they are damaged. This daemon must not have them open.
+    pub fn damaged_records(&self, name: &'static str) -> Result<Option<DamagedRecords>, StoreError> {
+        let store = self.raw_records(name)?;
+        let (raw, sealed) = (store.read_raw()?, SealedStore::new(store.clone(), name, &self.records));
+        match sealed.load() {
+            Err(StoreError::Damaged { .. }) => Ok(Some(DamagedRecords { raw, store, sealed })),
+            loaded => loaded.map(|_| None),
+        }
+    }
+
+    fn raw_records(&self, name: &str) -> Result<Arc<EtcdStore>, StoreError> {
         let prefix = self.key("r/", &[name.as_bytes(), b"/"].concat());
         let memo = AcknowledgedFile::new(&self.home.shared().join(name).with_extension(MEMO));
-        Ok(Arc::new(SealedStore::new(Arc::new(self.open_at(prefix, memo)?), name, &self.records)))
+        self.open_at(prefix, memo).map(Arc::new)
     }
 
     /// Opens the records of an AWS API. Those that are in the home directory move to etcd.
@@ -58,14 +88,8 @@ pub(super) fn copy_missing(from: &dyn Store, to: &dyn Store) -> Result<usize, St
     // All records have random ids, so equal keys mean the same.
     let is_missing = |key: &Vec<u8>| present.records.binary_search_by(|(known, _)| known.cmp(key)).is_err();
     let missing = from.records.into_iter().filter(|(key, _)| is_missing(key));
-    let mut missing = missing.peekable();
     let (mut revision, mut count) = (present.revision, 0);
-    while missing.peek().is_some() {
-        let (mut writes, mut size) = (Vec::new(), 0);
-        while let Some((key, value)) = missing.next_if(|_| size < COPIED_AT_ONCE) {
-            size += key.len() + value.len();
-            writes.push(Write { key, value: Some(value) });
-        }
+    for writes in COPIED_AT_ONCE.split(missing.map(|(key, value)| Write { key, value: Some(value) })) {
         count += writes.len();
         revision = to.commit(revision, &[writes])?;
     }

@@ -79,6 +79,9 @@ impl Handler for RequestHandler {
             ControlRequest::DeleteCluster { cluster } => {
                 self.manager.delete_cluster(&cluster).map(ControlResponse::Backup)
             }
+            ControlRequest::DeleteUnserved { cluster } => {
+                self.manager.delete_unserved(&cluster).map(ControlResponse::SetAside)
+            }
             ControlRequest::Listen { cluster } => self.manager.listen(&cluster).map(ControlResponse::Cluster),
             ControlRequest::FaultPlan { cluster, command } => match command {
                 FaultPlanCommand::Load { source, text } => self.manager.load_plan(&cluster, source, &text),

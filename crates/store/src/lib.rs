@@ -103,3 +103,22 @@ pub struct BatchLimit {
     /// The size of their keys and values, in bytes.
     pub bytes: usize,
 }
+
+impl BatchLimit {
+    /// Splits writes into commits of at most this size. A larger write gets a commit of its own.
+    pub fn split(self, writes: impl IntoIterator<Item = Write>) -> impl Iterator<Item = Vec<Write>> {
+        let len = |write: &Write| write.key.len() + write.value.as_ref().map_or(0, Vec::len);
+        let mut writes = writes.into_iter().peekable();
+        std::iter::from_fn(move || {
+            let mut batch = vec![writes.next()?];
+            let mut size = len(&batch[0]);
+            while let Some(write) =
+                writes.next_if(|write| batch.len() < self.records && size + len(write) <= self.bytes)
+            {
+                size += len(&write);
+                batch.push(write);
+            }
+            Some(batch)
+        })
+    }
+}

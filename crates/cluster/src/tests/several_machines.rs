@@ -231,12 +231,24 @@ fn a_cluster_does_not_move_to_the_place_of_another() {
     let expected = content(&other);
     let fixture = super::Fixture::new();
     let one = fixture.create(&empty()).unwrap();
-    let refused = one.move_to(machines.store(2), || Ok(()));
+    let refused = one.move_to(machines.store(2), &[], || Ok(()));
     assert!(matches!(refused, Err(ClusterError::Exists)), "{refused:?}");
     assert!(!one.is_shared());
     write(&other, "bob", 2);
     drop(other);
     assert_eq!(content(&machines.open(3)).len(), expected.len());
+}
+
+#[test]
+fn interrupted_move_resumes_after_root_key_rotation() {
+    let (machines, fixture) = (Machines::default(), super::Fixture::new());
+    let (one, new) = (fixture.create(&empty()).unwrap(), SealingKey::generate());
+    let roots = [&new, &Machines::root()];
+    one.move_to(machines.store(1), &roots, || Err("killed".to_owned())).unwrap_err();
+    one.reseal(&new).unwrap();
+    let other = super::Fixture::new().create(&empty()).unwrap();
+    assert!(matches!(other.move_to(machines.store(2), &roots, || Ok(())), Err(ClusterError::Exists)));
+    one.move_to(machines.store(1), &roots, || Ok(())).unwrap();
 }
 
 #[test]
@@ -251,12 +263,12 @@ fn a_cluster_moves_to_etcd_and_back_while_its_nodes_answer() {
     let fresh = handle.fresh_handle().unwrap();
 
     // A move that ended early leaves no cluster there, and can be repeated.
-    let interrupted = one.move_to(machines.store(1), || Err("killed".to_owned()));
+    let interrupted = one.move_to(machines.store(1), &[], || Err("killed".to_owned()));
     assert!(interrupted.unwrap_err().to_string().contains("killed"));
     let opened =
         Cluster::open(machines.store(2), &Machines::root(), Arc::<HandClock>::default(), HashCost::Fast);
     assert!(matches!(opened, Err(ClusterError::Empty)));
-    one.move_to(machines.store(1), || Ok(())).unwrap();
+    one.move_to(machines.store(1), &[], || Ok(())).unwrap();
     assert_eq!((content(&one), one.is_shared()), (expected.clone(), true));
     let two = machines.open(2);
     two.add_node().unwrap();
@@ -264,12 +276,12 @@ fn a_cluster_moves_to_etcd_and_back_while_its_nodes_answer() {
     assert_eq!(epoch(&two, NodeId(2), "new"), Some(1));
     assert!(handle.fresh_handle().unwrap() > fresh && two.coordinator.fresh_handle().unwrap() > fresh);
 
-    let refused = one.move_to(Arc::new(MemoryStore::new()), || Ok(())).unwrap_err().to_string();
+    let refused = one.move_to(Arc::new(MemoryStore::new()), &[], || Ok(())).unwrap_err().to_string();
     assert!(refused.contains("node 2 of cluster default runs on another machine"), "{refused}");
     two.remove_node(NodeId(2)).unwrap();
     drop(two);
     let back = Arc::new(MemoryStore::new());
-    one.move_to(Arc::<MemoryStore>::clone(&back), || Ok(())).unwrap();
+    one.move_to(Arc::<MemoryStore>::clone(&back), &[], || Ok(())).unwrap();
     handle.commit(set_user("last", Expect::Absent)).unwrap();
     let expected = content(&one);
     assert!(!one.is_shared() && one.coordinator.registers.read().machines.is_empty());

@@ -157,9 +157,8 @@ impl ApiHost for Aws {
     }
 
     fn retry(&self) {
-        let is_waiting = |api| self.problem(api).is_some_and(|problem| problem.remedy() == Remedy::Retry);
         // A restart interrupts the other APIs, so it waits until the store opens.
-        if AwsApi::ALL.into_iter().any(|api| is_waiting(api) && self.snapshot(api).is_ok())
+        if AwsApi::ALL.into_iter().any(|api| self.manager.may_recover(api) && self.snapshot(api).is_ok())
             && let Err(error) = self.pause().and(self.resume())
         {
             tracing::warn!("the AWS APIs can't be restarted: {error}");

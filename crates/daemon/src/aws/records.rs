@@ -6,7 +6,7 @@ use strongroom_daemon_control::Part;
 use strongroom_daemon_home::AwsApi;
 use strongroom_daemon_machines::AdoptError;
 use strongroom_formats::v2::{ApiRecords, RawRecord};
-use strongroom_store::{RecordsError, SledStore, Snapshot, Store, StoreError};
+use strongroom_store::{RecordsError, SledStore, Snapshot, Store};
 
 use super::AwsError;
 use super::error::ApiError;
@@ -26,12 +26,7 @@ impl OpenError {
         let (part, backups, path) = (Part::Api(api), manager.backups(), manager.home().records_of(api));
         match error.into() {
             ApiError::Store(error) | ApiError::Records(RecordsError::Store(error)) => {
-                Self::Unserved(match error {
-                    StoreError::Damaged { .. } if !path.exists() && manager.stores().is_some() => {
-                        Unserved::new(part, error.to_string(), Remedy::InCause, backups)
-                    }
-                    error => Unserved::store(part, &error, backups),
-                })
+                Self::Unserved(Unserved::store(part, &error, backups))
             }
             ApiError::Records(error) => Self::Unserved(Unserved::new(
                 part,

@@ -232,6 +232,12 @@ impl Addresses {
         }
     }
 
+    /// Frees the addresses of all nodes of a cluster.
+    pub(crate) fn free_all(&self, cluster: &str) {
+        let nodes = self.given.lock().get(cluster).cloned().unwrap_or_default();
+        nodes.into_keys().for_each(|node| self.free(cluster, NodeId(node)));
+    }
+
     fn store(&self, given: &Given) -> Result<(), AddressError> {
         let failed = |error| AddressError::NotStored { file: self.file.clone(), error };
         let text = serde_json::to_vec_pretty(given).map_err(|error| failed(error.into()))?;

@@ -35,16 +35,21 @@ impl ClusterManager {
         if !matches!(opened?, Opened::Unserved(_)) {
             return Ok(());
         }
-        files.keep(&format!("{name}.etcd.jsonl"), &lines(&records)).map_err(MachinesError::File)?;
+        keep_raw(files, name, &records)?;
         Ok(store.discard(&records).map_err(MachinesError::Store)?)
     }
 }
 
-/// Returns a line of JSON for each record, as etcd's HTTP interface takes it.
-fn lines(records: &[EtcdRecord]) -> String {
+/// Writes a file with a line of JSON for each record, as etcd's HTTP interface takes it.
+pub(super) fn keep_raw(
+    files: &mut SetAside,
+    name: &str,
+    records: &[EtcdRecord],
+) -> Result<(), MachinesError> {
     let line = |record: &EtcdRecord| {
         let [key, value] = [&record.key, &record.value].map(|bytes| Base64::encode_string(bytes));
         json!({"key": key, "value": value}).to_string() + "\n"
     };
-    records.iter().map(line).collect()
+    let lines: String = records.iter().map(line).collect();
+    files.keep(&format!("{name}.etcd.jsonl"), &lines).map_err(MachinesError::File)
 }

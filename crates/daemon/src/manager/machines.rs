@@ -15,7 +15,7 @@ use strongroom_daemon_machines::{
     MachinesError, Messages, SharedStores, accepted_marker, leave_at_next_start, own_address,
 };
 use strongroom_model::{is_managed_cluster, is_service_cluster};
-use strongroom_store::{StoreError, StoreFollower};
+use strongroom_store::{Snapshot, StoreError, StoreFollower};
 
 use super::opening::{OpenError, Opened, cluster_names, open_cluster};
 use super::{ClusterManager, ManagerError, StartError, ending};
@@ -23,6 +23,8 @@ use crate::cluster::{ClusterService, ServiceError};
 use crate::manager::clock::HsmClocks;
 use crate::manager::disk_space::{DiskSpace, open_store};
 
+/// The name of the list of backups in etcd.
+const BACKUPS: &str = "backups";
 /// How long opening a cluster isn't tried again after it failed, or while another machine creates it.
 const RETRY: Duration = Duration::from_secs(5);
 /// The interval at which old invitations are deleted.
@@ -108,6 +110,7 @@ pub(super) fn open_shared(
 pub(super) fn finish_moves(
     home: &Home,
     stores: &SharedStores,
+    keys: &KeyRing,
     disk_space: &Arc<DiskSpace>,
 ) -> Result<Vec<String>, StartError> {
     let mut shared = stores.look()?.clusters;
@@ -124,7 +127,7 @@ pub(super) fn finish_moves(
             shared.retain(|other| other != name);
             continue;
         };
-        if !Cluster::is_left_over(&snapshot, &local) {
+        if !Cluster::is_left_over(&snapshot, &local, &keys.roots()) {
             tracing::warn!("another machine has created a cluster {name}, too: this one serves its own");
             shared.retain(|other| other != name);
             continue;
@@ -156,7 +159,16 @@ pub(super) fn share_backups(
     backups: &Arc<Backups>,
     stores: &Arc<SharedStores>,
 ) -> Result<Option<StoreFollower>, MachinesError> {
-    let store = stores.records("backups")?;
+    let mut store = stores.records(BACKUPS)?;
+    if matches!(store.load(), Err(StoreError::Damaged { .. })) {
+        drop(store);
+        // Each machine has the whole list, and adds what etcd lacks.
+        if let Some(damaged) = stores.damaged_records(BACKUPS)? {
+            tracing::warn!("the list of backups in etcd is damaged, and is written again");
+            damaged.replace(Snapshot::default())?;
+        }
+        store = stores.records(BACKUPS)?;
+    }
     backups
         .share(Arc::clone(&store), Arc::<SharedStores>::clone(stores))
         .map_err(|error| MachinesError::Backups(Box::new(error)))?;
@@ -235,7 +247,7 @@ impl ClusterManager {
         let mark = moved(&self.home, name);
         let store = stores.store(name, true)?;
         let before_last = || fs::write(&mark, "").map_err(|error| error.to_string());
-        if let Err(error) = service.cluster().move_to(store, before_last) {
+        if let Err(error) = service.cluster().move_to(store, &self.keys().roots(), before_last) {
             // What was copied is incomplete. The next move replaces it, or the next start deletes it.
             let _ = fs::remove_file(&mark);
             return Err(match error {
@@ -257,7 +269,7 @@ impl ClusterManager {
         }
         ending::make_way(&self.home, name).map_err(MoveError::LeftOver)?;
         let store = open_store(&self.home.cluster(name), &self.disk_space)?;
-        service.cluster().move_to(store, || Ok(()))?;
+        service.cluster().move_to(store, &self.keys().roots(), || Ok(()))?;
         stores.remove(name)?;
         let is_last = stores.look().is_ok_and(|found| found.clusters.is_empty());
         if is_last && let Err(problem) = leave_at_next_start(&self.home) {

@@ -157,7 +157,7 @@ impl ClusterManager {
         if let Some(stores) = &stores {
             service_certificates.add_etcd(stores.settings());
             backup_follower = share_backups(&backups, stores)?;
-            for name in finish_moves(home, stores, &disk_space)? {
+            for name in finish_moves(home, stores, &keys, &disk_space)? {
                 let cluster = open_shared(home, stores, &name, &keys, &clocks, hash_cost)?;
                 opened.push((name, cluster));
             }

@@ -16,8 +16,8 @@ impl ClusterManager {
     /// Opens again what has failed for a reason that can pass, such as a full disk.
     pub(crate) fn retry_unserved(&self) {
         let is_waiting = |problem: Arc<Unserved>| problem.remedy() == Remedy::Retry;
-        let of_apis = AwsApi::ALL.into_iter().filter_map(|api| self.problem_of(&Part::Api(api)));
-        if !self.clusters.problems().into_values().chain(of_apis).any(is_waiting) {
+        let has_waiting_api = AwsApi::ALL.into_iter().any(|api| self.may_recover(api));
+        if !has_waiting_api && !self.clusters.problems().into_values().any(is_waiting) {
             return;
         }
         let _alone = self.maintenance.lock();
@@ -28,6 +28,16 @@ impl ClusterManager {
             }
         }
         self.apis().inspect(|apis| apis.retry());
+    }
+
+    /// Returns whether an API isn't served, and can come back without a command on this machine.
+    pub(crate) fn may_recover(&self, api: AwsApi) -> bool {
+        match self.problem_of(&Part::Api(api)).map(|problem| problem.remedy()) {
+            Some(Remedy::Retry) => true,
+            // Another machine may restore records in etcd.
+            Some(Remedy::Restore) => self.stores().is_some() && !self.home.records_of(api).exists(),
+            _ => false,
+        }
     }
 
     /// Serves a store in the home directory as it is, although it doesn't match its commit marker.
@@ -45,6 +55,7 @@ impl ClusterManager {
                 SledStore::accept(&self.home.cluster(name))?;
                 self.reopen(name)?;
             }
+            Part::Api(api) if self.may_recover(*api) => return Err(ManagerError::Unserved(problem)),
             Part::Api(api) => {
                 SledStore::accept(&self.home.records_of(*api))?;
                 self.without_apis(|| Ok(()))?;

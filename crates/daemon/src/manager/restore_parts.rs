@@ -1,7 +1,6 @@
 //! Restores an installation, or some of its parts, as they were: with their names, nodes and addresses.
 
 use std::fs;
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use strongroom_cluster::{Backup, Cluster, SystemClock};
@@ -11,8 +10,9 @@ use strongroom_daemon_control::{Part, RestoredParts};
 use strongroom_daemon_home::{AwsApi, Home, HomeError, files};
 use strongroom_formats::v2::{ApiRecords, RawRecord};
 use strongroom_model::NodeId;
-use strongroom_store::{SledStore, Store, StoreError, Write};
+use strongroom_store::{SledStore, Snapshot, Store, StoreError, Write};
 
+use super::damaged_in_etcd::keep_raw;
 use super::registry::NameReservation;
 use super::restore_plan::{RestorePlan, is_selected};
 use super::restoring::RestoreError;
@@ -47,6 +47,8 @@ impl ClusterManager {
         only: Option<&Part>,
         replace: bool,
     ) -> Result<RestoredParts, ManagerError> {
+        // Records that another machine has just restored must count as intact.
+        self.apis().inspect(|apis| apis.retry());
         let plan = self.plan_restore(&opened, only, replace)?;
         let is_of_api =
             |part: &Part| !matches!(part, Part::Cluster(name) if AwsApi::of_cluster(name).is_none());
@@ -158,7 +160,11 @@ impl ClusterManager {
             self.confirmed_time.set(image.header.created.min(self.confirmed_time.now()));
             aside.take_records(api).map_err(unmoved)?;
             let index = installation.apis.iter().position(|records| records.name == api.name());
-            self.write_records(api, installation.apis.remove(index.expect("the plan found the records")))?;
+            self.write_records(
+                api,
+                installation.apis.remove(index.expect("the plan found the records")),
+                aside,
+            )?;
         }
         if self.confirmed_time.lag() > 0 {
             let warning = "For 24 hours, deletions and the numbers of CRLs go by the backup's time. Cancel deletions \
@@ -194,30 +200,37 @@ impl ClusterManager {
         self.make(reservation, last_node, true, restore).map(drop)
     }
 
-    fn write_records(&self, api: AwsApi, records: ApiRecords) -> Result<(), StoreError> {
-        let store: Arc<dyn Store> = match self.stores() {
-            Some(stores) => stores.records(api.name())?,
-            None => Arc::new(SledStore::open(&self.home.records_of(api))?),
+    fn write_records(
+        &self,
+        api: AwsApi,
+        backup: ApiRecords,
+        aside: &mut SetAside,
+    ) -> Result<(), ManagerError> {
+        let records = backup.records.into_iter().map(|RawRecord { key, value }| (key, value)).collect();
+        let backup = Snapshot { revision: backup.revision, records };
+        let Some(stores) = self.stores() else {
+            return Ok(replace_records(&SledStore::open(&self.home.records_of(api))?, backup)?);
         };
-        let written = replace_records(&*store, records);
+        if let Some(damaged) = stores.damaged_records(api.name())? {
+            // No cluster's name has a dot.
+            keep_raw(aside, &format!("{}.api", api.name()), &damaged.raw)?;
+            return Ok(damaged.replace(backup)?);
+        }
+        let store = stores.records(api.name())?;
+        let written = replace_records(&*store, backup);
         store.shared().inspect(|shared| shared.leave());
-        written
+        Ok(written?)
     }
 }
 
 /// Replaces all records of a store. Its revision is at least the backup's, so that the two stay comparable.
-fn replace_records(store: &dyn Store, backup: ApiRecords) -> Result<(), StoreError> {
-    let (present, limit) = (store.load()?, store.batch_limit());
-    let deleted = present.records.into_iter().map(|(key, _)| Write { key, value: None });
-    let added = backup.records.into_iter().map(|RawRecord { key, value }| Write { key, value: Some(value) });
-    let (mut writes, mut revision) = (deleted.chain(added).peekable(), present.revision);
-    while writes.peek().is_some() {
-        let (mut batch, mut size) = (Vec::new(), 0);
-        while let Some(write) = writes.next_if(|_| size < limit.bytes && batch.len() < limit.records) {
-            size += write.key.len() + write.value.as_ref().map_or(0, Vec::len);
-            batch.push(write);
-        }
-        let next = if writes.peek().is_some() { revision + 1 } else { backup.revision.max(revision + 1) };
+fn replace_records(store: &dyn Store, backup: Snapshot) -> Result<(), StoreError> {
+    let Snapshot { mut revision, records } = store.load()?;
+    let deleted = records.into_iter().map(|(key, _)| Write { key, value: None });
+    let added = backup.records.into_iter().map(|(key, value)| Write { key, value: Some(value) });
+    let mut batches = store.batch_limit().split(deleted.chain(added)).peekable();
+    while let Some(batch) = batches.next() {
+        let next = if batches.peek().is_some() { revision + 1 } else { backup.revision.max(revision + 1) };
         store.copy(revision, batch, next)?;
         revision = next;
     }

@@ -44,7 +44,7 @@ impl Unserved {
         Self { part, cause, remedy, backups: Arc::clone(backups) }
     }
 
-    /// Describes a store in the home directory that doesn't open.
+    /// Describes a store that doesn't open.
     pub(crate) fn store(part: Part, error: &StoreError, backups: &Arc<Backups>) -> Self {
         let remedy = match (error.kind(), error) {
             // A bad sector doesn't pass.

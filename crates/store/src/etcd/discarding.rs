@@ -41,7 +41,16 @@ impl EtcdStore {
         }
     }
 
-    /// Deletes the records that [`Self::read_abandoned`] has returned.
+    /// Reads everything that etcd has of the store, as it's stored, whether other daemons use it or not.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::Etcd`] if etcd doesn't answer.
+    pub fn read_raw(&self) -> Result<Vec<EtcdRecord>, StoreError> {
+        self.read_all(&self.keys.prefix, self.ask()?.revision).map_err(|error| Self::unreachable(&error))
+    }
+
+    /// Deletes the records that [`Self::read_abandoned`] or [`Self::read_raw`] has returned.
     ///
     /// # Errors
     ///

@@ -1,5 +1,7 @@
 //! `strongroom cluster ...`.
 
+use std::path::PathBuf;
+
 use serde_json::{Value, json};
 use strongroom_client::Config;
 use strongroom_daemon_control::{BackupInfo, ClusterStatus, ControlRequest, Renewal, Status, call};
@@ -10,7 +12,7 @@ use strongroom_wire::{ClusterInfo, Extras, Request, Response};
 
 use super::{certificates, mtls};
 use crate::args::{ClusterCommand, ClusterSelector};
-use crate::daemon::{check_served, refused};
+use crate::daemon::refused;
 use crate::error::{CliError, ErrorCode};
 use crate::files::quoted;
 use crate::output::Column::{Extra, Whole};
@@ -61,7 +63,9 @@ fn rotate_masking_key(selector: &ClusterSelector) -> Result<Output, CliError> {
 /// saved passwords stay for a restore.
 fn delete(home: &Home, name: &str, is_confirmed: bool) -> Result<Output, CliError> {
     let status: Status = call(home, ControlRequest::Status)?;
-    check_served(&status, name)?;
+    if status.unserved.iter().any(|cluster| cluster.name == name) {
+        return delete_unserved(home, name, is_confirmed);
+    }
     let cluster = status.clusters.iter().find(|cluster| cluster.name == name).ok_or_else(|| {
         CliError::new(
             ErrorCode::Cluster,
@@ -70,11 +74,7 @@ fn delete(home: &Home, name: &str, is_confirmed: bool) -> Result<Output, CliErro
     })?;
     let objects = count(cluster.objects as usize, "token object");
     let place = if cluster.is_shared { " on all machines" } else { "" };
-    let question = format!("To delete cluster {name} with {objects}{place}, type its name");
-    if !is_confirmed && !prompt::ask(&question).is_ok_and(|answer| answer == name) {
-        let message = format!("cluster {name} wasn't deleted: confirm by typing its name, or add --yes");
-        return Err(CliError::new(ErrorCode::Input, message));
-    }
+    confirm_deletion(name, &format!("with {objects}{place}"), is_confirmed)?;
     let request = ControlRequest::DeleteCluster { cluster: name.to_owned() };
     let BackupInfo { id, .. } = call(home, request).map_err(refused(ErrorCode::Cluster))?;
     let config = Config::from_file(&home.client_config());
@@ -89,6 +89,25 @@ fn delete(home: &Home, name: &str, is_confirmed: bool) -> Result<Output, CliErro
         text = text.warn("It keeps slot 0, so commands still need --cluster for the other clusters.");
     }
     Ok(text.with(json!({"cluster": name, "backup": id, "restore": restore})))
+}
+
+fn delete_unserved(home: &Home, name: &str, is_confirmed: bool) -> Result<Output, CliError> {
+    confirm_deletion(name, "without a last backup, since it can't be served", is_confirmed)?;
+    let request = ControlRequest::DeleteUnserved { cluster: name.to_owned() };
+    let folder: PathBuf = call(home, request).map_err(refused(ErrorCode::Cluster))?;
+    let folder = folder.display().to_string();
+    Ok(say(format!("Deleted cluster {name}. It couldn't be served, so it has no last backup."))
+        .say(format!("Its files and audit logs are in {folder}."))
+        .with(json!({"cluster": name, "set_aside": folder})))
+}
+
+fn confirm_deletion(name: &str, details: &str, is_confirmed: bool) -> Result<(), CliError> {
+    let question = format!("To delete cluster {name} {details}, type its name");
+    if is_confirmed || prompt::ask(&question).is_ok_and(|answer| answer == name) {
+        return Ok(());
+    }
+    let message = format!("cluster {name} wasn't deleted: confirm by typing its name, or add --yes");
+    Err(CliError::new(ErrorCode::Input, message))
 }
 
 fn hsm_info(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, CliError> {

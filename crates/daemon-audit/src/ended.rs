@@ -41,7 +41,7 @@ pub(super) fn remove(dir: &Path) -> io::Result<()> {
     fs::rename(dir, &expired).and_then(|()| fs::remove_dir_all(&expired))
 }
 
-/// Deletes what an interrupted [`remove`] has left in a cluster's directory, and that directory if it's empty.
+/// Deletes what an interrupted [`remove`] has left in a cluster's directory, and that if it's empty.
 pub(super) fn tidy(dir: &Path) {
     let _ = fs::remove_dir_all(dir.join(EXPIRED));
     let _ = fs::remove_dir(dir);

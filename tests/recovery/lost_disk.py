@@ -130,6 +130,18 @@ class LostDisk(Case):
         home.up()
         self.assertEqual(home.describe("kms"), before)
 
+    def test_image_that_returns_is_ready_at_once(self):
+        home = self.home()
+        home.up()
+        wait_until(home.backups, home.troubles)
+        before = home.backups()
+        # The schedule then pauses for a minute, so no new check can clear the state.
+        home.shell(f"mv {home.path}/backups away && touch {home.path}/backups")
+        wait_until(lambda: "Backups fail" in home.troubles(), home.troubles)
+        self.assertEqual([one["state"] for one in home.backups()], ["DAMAGED"])
+        home.shell(f"rm {home.path}/backups && mv away {home.path}/backups")
+        self.assertEqual(home.backups(), before)
+
     def test_bad_input_changes_nothing(self):
         source = self.home("source", NO_SCHEDULE)
         source.fill()

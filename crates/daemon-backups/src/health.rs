@@ -23,7 +23,7 @@ pub(super) struct Check {
     at: Instant,
     file: Option<FileStamp>,
     /// What is wrong with the image.
-    pub(super) damage: Option<String>,
+    damage: Option<String>,
 }
 
 /// The size of a file, and the time of its last change.
@@ -60,6 +60,14 @@ impl Backups {
             }
         }
         outcome
+    }
+
+    /// Returns whether the last check of an image has failed. That no longer counts once a missing file is
+    /// back, as after a disk was mounted again.
+    pub(super) fn is_damaged(&self, id: &str) -> bool {
+        let failed =
+            self.checks.lock().get(id).filter(|check| check.damage.is_some()).map(|check| check.file);
+        failed.is_some_and(|file| file.is_some() || self.stamp(id).is_none())
     }
 
     /// Returns the id and the damage of each damaged backup, the oldest first.

@@ -133,9 +133,8 @@ impl Backups {
     pub fn list(&self, cluster: Option<&str>) -> Vec<BackupInfo> {
         let mut all = self.catalogue.list();
         all.retain(|info| cluster.is_none_or(|name| info.cluster == name));
-        let checks = self.checks.lock();
         for info in all.iter_mut().filter(|info| info.state == BackupState::Ready) {
-            if checks.get(&info.id).is_some_and(|check| check.damage.is_some()) {
+            if self.is_damaged(&info.id) {
                 info.state = BackupState::Damaged;
             }
         }

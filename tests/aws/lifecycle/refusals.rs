@@ -13,7 +13,8 @@ use crate::lifecycle::api::*;
 
 #[test]
 fn delete_hsm_keeps_hsm_if_backup_fails() {
-    let daemon = daemon();
+    // This test counts backups, and the schedule would replace the images that it moves away.
+    let daemon = configured("[backups]\nevery_hours = 0\n");
     let (id, hsms) = active(&daemon);
     make_key(&daemon, &id, "letters");
     let before = signature(&daemon, &id, ANN, "letters");

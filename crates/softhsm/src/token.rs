@@ -1,6 +1,7 @@
 //! Tokens and their objects.
 
 use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 
 use strongroom_model::{AttributeType as A, Attributes, Blob, Shape, Value};
@@ -43,7 +44,7 @@ pub struct Object {
 /// The tokens in a directory.
 #[derive(Debug, Default)]
 pub struct Tokens {
-    /// The tokens that were read completely.
+    /// The tokens that were read completely, in the order of their slots.
     pub tokens: Vec<Token>,
     /// Why each of the others wasn't.
     pub unreadable: Vec<TokenError>,
@@ -68,6 +69,7 @@ pub fn read(folder: &Path) -> Result<Tokens, TokenError> {
     if found.tokens.is_empty() && found.unreadable.is_empty() {
         return Err(TokenError::NoToken(folder.to_owned()));
     }
+    found.tokens.sort_by_key(Token::slot);
     Ok(found)
 }
 
@@ -85,6 +87,19 @@ impl Token {
     /// Returns the directory of the token.
     pub fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// Returns a checksum of the token with its encrypted objects, to notice changes. Another build can
+    /// compute another one.
+    pub fn checksum(&self) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        (&self.label, &self.serial, &self.objects).hash(&mut hasher);
+        hasher.finish()
+    }
+
+    /// Returns whether this is the user's PIN.
+    pub fn is_user_pin(&self, pin: &[u8]) -> bool {
+        self.user_key.as_ref().is_some_and(|key| key.open(pin).is_some())
     }
 
     /// Returns whether this is the officer's PIN.
@@ -108,6 +123,11 @@ impl Token {
             Ok(Object { name: name.clone(), attributes })
         };
         self.objects.iter().map(open).collect()
+    }
+
+    /// Returns the slot that SoftHSM gives the token: the last 31 bits of its serial number.
+    fn slot(&self) -> Option<u64> {
+        u64::from_str_radix(&self.serial, 16).ok().map(|serial| serial & 0x7fff_ffff)
     }
 
     /// Reads the token in a directory. Returns `None` if there is none.

@@ -5,11 +5,15 @@ use std::path::Path;
 
 use strongroom_crypto::Encoded;
 use strongroom_crypto::x509::Certificate;
-use strongroom_model::Blob;
+use strongroom_model::{Blob, Error};
+use strongroom_reference_pem::Layout;
 use strongroom_text::{Encoding, blocks, decode, is_der};
 
 use crate::error::{CliError, ErrorCode};
 use crate::files::{quoted, read_small};
+
+/// The bytes that all forms of a reference PEM have in common: a filler word, the handle, and two more words.
+const REFERENCE_LEN: usize = 20;
 
 /// A file with keys and certificates. Its functions return the only object of a kind, and accept others beside it.
 pub(crate) struct KeyFile {
@@ -88,13 +92,37 @@ impl KeyFile {
         &self.path
     }
 
+    /// Returns the error for a key of this file that is malformed or of an unsupported kind.
+    pub(crate) fn unusable(&self, error: &Error) -> CliError {
+        refused(format!("the key in {} can't be used: {}", self.path, error.message))
+    }
+
+    /// Returns whether the file has a public key, a certificate or a request, and nothing that can be a
+    /// private key.
+    pub(crate) fn is_public(&self) -> bool {
+        let is_public = |part: &Part| {
+            matches!(
+                part,
+                Part::Request | Part::Encoded(Encoded::PublicKey(_) | Encoded::Signed | Encoded::Pkcs7, _)
+            )
+        };
+        !self.parts.is_empty() && self.parts.iter().all(is_public)
+    }
+
     /// Returns the private key as PKCS#8.
     pub(crate) fn private_key(&self) -> Result<Blob, CliError> {
         let keys = self.all(|part| match part {
             Part::Encoded(Encoded::PrivateKey(info), _) => Some(info),
             _ => None,
         });
-        self.one(Wanted::PrivateKey, &keys, &self.openssl("pkey", "-out first.pem"))
+        let key = self.one(Wanted::PrivateKey, &keys, &self.openssl("pkey", "-out first.pem"))?;
+        if key.windows(REFERENCE_LEN).any(|bytes| Layout::EC.handle(bytes).is_some()) {
+            return Err(refused(format!(
+                "{} only refers to a key in a cluster: give a file with the real private key",
+                self.path
+            )));
+        }
+        Ok(key)
     }
 
     /// Returns the SubjectPublicKeyInfo of the public key. If the file has none, that's the key of the first certificate, because

@@ -103,7 +103,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ),
     (
         "user change-quorum token-sign register",
-        "user change-quorum token-sign register --public-key mine.pem --signed-token register.json",
+        "user change-quorum token-sign register --public-key mine.pub --signed-token register.json",
     ),
     ("user reset-password", "strongroom user reset-password --username admin --role admin"),
     ("user replicate", "strongroom user replicate --username bob --role crypto-user"),
@@ -154,6 +154,7 @@ const EXAMPLES: &[(&str, &str)] = &[
         "key generate-file",
         "strongroom key generate-file --encoding pkcs11-uri-pem --path web.key --filter attr.label=web attr.class=private-key",
     ),
+    ("key import pem", "strongroom key import pem --path web.key --label web --attributes sign=true"),
     (
         "key import pem",
         "strongroom key import pem --path ec.pub --label ec --key-type-class ec-public --attributes verify=true",
@@ -295,6 +296,15 @@ const EXAMPLES: &[(&str, &str)] = &[
     (
         "quorum token-sign generate",
         "quorum token-sign generate --service key-usage --token use.json --filter attr.label=payments",
+    ),
+    ("quorum token-sign sign", "strongroom quorum token-sign sign --token token.json --dry-run"),
+    (
+        "quorum token-sign sign",
+        "strongroom quorum token-sign sign --token token.json --private-key olga.pem --approver olga",
+    ),
+    (
+        "quorum token-sign sign",
+        "strongroom quorum token-sign sign --token register.json --private-key olga.pem",
     ),
     ("quorum token-sign list", "quorum token-sign list"),
     ("quorum token-sign delete", "quorum token-sign delete --scope user"),

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use strongroom_model::UserName;
 
-use super::names::{KeyTypeClass, MlDsaName};
-use super::{Access, parse};
+use super::names::MlDsaName;
+use super::{Access, KeyTypeClass, parse};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PairCommand {
@@ -120,19 +120,22 @@ pub(crate) struct KeyTermsArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Import {
-    /// Import a public key, or a private key in PKCS#8, from a PEM file
+    /// Import a private or a public key from a file in PEM or DER
     ///
-    /// The command encrypts a private key with the key that --wrapping-filter names, and the cluster unwraps it. An AES
-    /// key needs encrypt=true and unwrap=true, an RSA private key unwrap=true. The profile cloudhsm needs an RSA key.
+    /// The key can be of any type that the cluster's profile has. Give its usages with --attributes.
+    ///
+    /// With --wrapping-filter, the command encrypts a private key, and the cluster unwraps it. An AES key
+    /// needs encrypt=true and unwrap=true, an RSA private key unwrap=true. The profile cloudhsm needs an RSA
+    /// key.
     Pem {
         #[command(flatten)]
         new_key: NewKeyArgs,
         /// File to read
         #[arg(long, value_name = "FILE")]
         path: PathBuf,
-        /// ec-public, rsa-public, ec-private or rsa-private
+        /// Kind of key that the file must have [default: its private key, else its public key]
         #[arg(long, value_name = "KIND")]
-        key_type_class: KeyTypeClass,
+        key_type_class: Option<KeyTypeClass>,
         /// Filter for exactly one key, which encrypts the private key
         #[arg(long, value_name = "FILTER", num_args = 1..)]
         wrapping_filter: Vec<String>,

@@ -5,8 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 
 use super::key_make::{KeyTermsArgs, NewKeyArgs};
-use super::names::KeyTypeClass;
-use super::{Access, HashName, MgfName};
+use super::{Access, HashName, KeyTypeClass, MgfName};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum WrapCommand {

@@ -1,10 +1,11 @@
 //! `strongroom quorum ...`.
 
+use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use clap::{Subcommand, ValueEnum};
-use strongroom_model::{Error, Service};
+use clap::{Args, Subcommand, ValueEnum};
+use strongroom_model::{Error, Service, UserName};
 
 use super::access::login_help;
 use super::{Access, ApprovalOption, ClusterSelector, parse};
@@ -15,19 +16,20 @@ Examples:
   strongroom quorum token-sign list-quorum-values
   strongroom quorum token-sign set-quorum-value --service user --value 2
       two officers must approve before a user is created or deleted
+  strongroom quorum token-sign set-quorum-value --service quorum --value 2
+      and before a value changes; set this one last
+  strongroom quorum token-sign sign --token token.json --private-key olga.pem --approver olga
+      approves a token, on any machine
 
 In `strongroom interactive`, because a token ends with the login that generated it:
   quorum token-sign generate --service registration --token register.json
       a challenge of each node, to register the key of an approver
-  user change-quorum token-sign register --public-key mine.pem --signed-token register.json
+  quorum token-sign sign --token register.json --private-key mine.pem
+  user change-quorum token-sign register --public-key mine.pub --signed-token register.json
   quorum token-sign generate --service user --token token.json
   quorum token-sign list
   user create --username bob --role crypto-user --approval token.json
   quorum token-sign generate --service key-usage --token use.json --filter attr.label=payments
-
-An approver signs the token in the file, decoded from base64, with
-  openssl pkeyutl -sign -pkeyopt digest:sha256 -inkey approver.pem -in token.bin -out signature.bin
-and adds {\"username\": ..., \"signature\": BASE64} to the file's `signatures`.
 
 ",
     login_help!()
@@ -56,6 +58,11 @@ pub(crate) enum TokenSignCommand {
         #[arg(long, value_name = "FILTER", num_args = 1..)]
         filter: Vec<String>,
     },
+    /// Sign a token file with a private key; needs no cluster
+    ///
+    /// The file has a quorum token, a registration, or the challenges for a second factor. The command adds
+    /// the signatures to it, and prints who requests what.
+    Sign(SignToken),
     /// List the unused tokens
     List {
         #[command(flatten)]
@@ -106,11 +113,36 @@ pub(crate) enum TokenSignCommand {
     },
 }
 
+#[derive(Debug, Args)]
+pub(crate) struct SignToken {
+    /// Token file, which gets the signatures
+    #[arg(long, value_name = "FILE")]
+    pub(crate) token: PathBuf,
+    /// File with your RSA-2048 private key, in PEM or DER
+    #[arg(long, value_name = "FILE", required_unless_present = "dry_run")]
+    pub(crate) private_key: Option<PathBuf>,
+    /// Your user name, to approve a quorum token
+    #[arg(long, value_name = "NAME", value_parser = parse::<UserName>)]
+    pub(crate) approver: Option<UserName>,
+    /// Only print what the file requests
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+}
+
 /// The purpose of `generate`: a quorum token, or challenges for the registration of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
     Registration,
     Service(Service),
+}
+
+impl fmt::Display for Purpose {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Registration => f.write_str("registration"),
+            Self::Service(service) => write!(f, "{service}"),
+        }
+    }
 }
 
 impl FromStr for Purpose {

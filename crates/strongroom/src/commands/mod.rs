@@ -25,6 +25,7 @@ mod root_keys;
 mod run;
 mod second_factor;
 mod serve;
+mod sign_token;
 mod status;
 mod trace;
 mod up;

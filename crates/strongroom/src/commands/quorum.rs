@@ -12,6 +12,7 @@ use super::second_factor::challenges;
 use crate::args::{Access, ClusterSelector, Purpose, QuorumCommand, Scope, TokenSignCommand};
 use crate::attributes::Filter;
 use crate::error::{CliError, ErrorCode};
+use crate::files::quoted;
 use crate::output::Column::{Extra, Label, Whole};
 use crate::output::{Output, Row, Text, plain, say};
 use crate::session::{Session, SessionManager};
@@ -27,6 +28,7 @@ pub(crate) fn run(
         TokenSignCommand::Generate { access, service, token, filter } => {
             generate(sessions, access, *service, token, filter)
         }
+        TokenSignCommand::Sign(arguments) => super::sign_token::run(arguments),
         TokenSignCommand::List { access } => list(sessions, access),
         TokenSignCommand::Delete { access, scope } => {
             let session = sessions.login(access, Role::Admin)?;
@@ -92,11 +94,16 @@ fn generate(
             ask_for_token(&session, service, token, filter)?;
         }
     }
-    let next = match purpose {
-        Purpose::Registration => "Sign it with the key that you want to register.",
-        Purpose::Service(_) => "The approvers add their signatures to it.",
+    let (next, option) = match purpose {
+        Purpose::Registration => ("Sign it with the key that you want to register", ""),
+        Purpose::Service(_) => ("Each approver signs it", " --approver NAME"),
     };
-    Ok(say(format!("Wrote the token to {}. {next}", token.display())).with(json!({"path": token})))
+    let text = say(format!(
+        "Wrote the token to {}. {next}, here or with `strongroom` on any machine:",
+        token.display()
+    ))
+    .copyable(format!("  quorum token-sign sign --token {} --private-key FILE{option}", quoted(token)));
+    Ok(text.with(json!({"path": token})))
 }
 
 fn ask_for_token(

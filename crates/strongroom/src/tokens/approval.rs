@@ -3,24 +3,23 @@
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 use strongroom_crypto::digest::digest;
-use strongroom_model::{Handle, Hash, Role, Service};
+use strongroom_model::{Blob, Handle, Hash, Role, Service, UserName};
 use strongroom_wire::{Approval, Signature};
 
 use super::challenges::SIGNATURE;
-use super::encoding::{from_base64, to_base64, write_new};
+use super::encoding::{from_base64, to_base64, to_json, write_new};
+use super::signing::SigningKey;
+use super::subject::{self, PART};
 use crate::error::{CliError, ErrorCode};
 use crate::files::read_text;
 
 const VERSION: &str = "2.0";
-/// The number of bytes that each node adds to `approval_data`. No public page describes them; the length and the offsets below were
-/// read from the sample in the AWS CloudHSM User Guide, "Using quorum authentication for admins":
-/// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/quorum-auth-chsm-cli-admin.html>
-const PART: usize = 80;
 
-/// The file. Unknown members are ignored.
+/// The file. Unknown members have no effect, and stay when it's signed.
 #[derive(Debug, Serialize, Deserialize)]
-struct File {
+pub(super) struct File {
     version: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     service: Option<String>,
@@ -29,6 +28,8 @@ struct File {
     approval_data: String,
     token: String,
     signatures: Vec<Signed>,
+    #[serde(flatten)]
+    unknown: Map<String, Value>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -37,6 +38,39 @@ struct Signed {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     role: Option<String>,
     signature: String,
+    #[serde(flatten)]
+    unknown: Map<String, Value>,
+}
+
+impl File {
+    /// Adds a user's signature of `data`, in place of an earlier one.
+    pub(super) fn sign(
+        &mut self,
+        data: &[u8],
+        key: &SigningKey,
+        user: &UserName,
+        role: Role,
+    ) -> Result<(), CliError> {
+        let signature = key.sign(&digest(Hash::Sha256, &[data]))?;
+        self.signatures.retain(|signed| !signed.username.eq_ignore_ascii_case(user.as_str()));
+        // A key always gives the same signature, and no two users can register it.
+        if let Some(other) = self.signatures.iter().find(|signed| signed.signature == signature) {
+            let message = format!(
+                "this key has signed the token as {:?} already: give the key of {user}. If that name is wrong, \
+                 remove its entry from `signatures` in the file",
+                other.username
+            );
+            return Err(CliError::new(ErrorCode::TokenFile, message));
+        }
+        let (username, role) = (user.to_string(), Some(role.to_string()));
+        self.signatures.push(Signed { username, role, signature, unknown: Map::new() });
+        Ok(())
+    }
+
+    /// Returns the names beside the signatures.
+    pub(super) fn approvers(&self) -> Vec<&str> {
+        self.signatures.iter().map(|signed| signed.username.as_str()).collect()
+    }
 }
 
 /// Writes a token for its approvers. For the services of keys, the file names the service and the key.
@@ -52,11 +86,9 @@ pub(crate) fn write_token(
         approval_data: to_base64(data),
         token: to_base64(&digest(Hash::Sha256, &[data])),
         signatures: Vec::new(),
+        unknown: Map::new(),
     };
-    let text = serde_json::to_string_pretty(&file).map_err(|error| {
-        CliError::new(ErrorCode::Internal, format!("the token can't be encoded: {error}"))
-    })?;
-    write_new(path, 0o600, format!("{text}\n").as_bytes())
+    write_new(path, 0o600, &to_json(&file)?)
 }
 
 /// Reads the approvals in files of signed tokens.
@@ -68,8 +100,19 @@ pub(crate) fn read_approvals<'a>(
 
 /// Checks a file as far as possible without the cluster. The nodes check the signatures.
 fn read_approval(path: &Path) -> Result<Approval, CliError> {
+    let (file, data) = parse(path, &read_text(path)?)?;
+    if file.signatures.is_empty() {
+        return Err(CliError::verbatim("No token signatures provided"));
+    }
+    let signatures =
+        file.signatures.iter().map(|signed| signature(path, signed)).collect::<Result<_, _>>()?;
+    Ok(Approval { data, signatures })
+}
+
+/// Returns a file with its `approval_data`, if its members agree with each other.
+pub(super) fn parse(path: &Path, text: &str) -> Result<(File, Blob), CliError> {
     let shown = path.display();
-    let file: File = serde_json::from_str(&read_text(path)?).map_err(|error| {
+    let file: File = serde_json::from_str(text).map_err(|error| {
         CliError::new(
             ErrorCode::TokenFile,
             format!(
@@ -105,12 +148,7 @@ fn read_approval(path: &Path) -> Result<Approval, CliError> {
         ));
     }
     check_subject(path, &file, &data)?;
-    if file.signatures.is_empty() {
-        return Err(CliError::verbatim("No token signatures provided"));
-    }
-    let signatures =
-        file.signatures.iter().map(|signed| signature(path, signed)).collect::<Result<_, _>>()?;
-    Ok(Approval { data, signatures })
+    Ok((file, data))
 }
 
 fn signature(path: &Path, signed: &Signed) -> Result<Signature, CliError> {
@@ -127,9 +165,6 @@ fn signature(path: &Path, signed: &Signed) -> Result<Signature, CliError> {
 
 /// Refuses a file whose readable members differ from `approval_data`, which the approvers sign.
 fn check_subject(path: &Path, file: &File, data: &[u8]) -> Result<(), CliError> {
-    let number =
-        |from: usize, to: usize| data[from..to].iter().fold(0_u64, |sum, byte| sum << 8 | u64::from(*byte));
-    let service = Service::ALL.into_iter().find(|service| u64::from(service.number()) == number(2, 4));
     let edited = |what: &str| {
         CliError::new(
             ErrorCode::TokenFile,
@@ -137,19 +172,19 @@ fn check_subject(path: &Path, file: &File, data: &[u8]) -> Result<(), CliError> 
         )
     };
     if let Some(stated) = &file.service
-        && service.is_none_or(|service| service.to_string() != *stated)
+        && subject::purpose(data).is_none_or(|purpose| purpose.to_string() != *stated)
     {
         return Err(edited("service"));
     }
     match &file.key_reference {
-        Some(stated) if *stated != Handle(number(8, 16)).reference() => Err(edited("key_reference")),
+        Some(stated) if *stated != subject::key(data).reference() => Err(edited("key_reference")),
         _ => Ok(()),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, json};
+    use serde_json::json;
 
     use super::*;
 

@@ -3,17 +3,22 @@
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 use strongroom_crypto::digest::digest;
 use strongroom_model::{Blob, Hash};
 use strongroom_wire::SignedChallenge;
 
-use super::encoding::{from_base64, to_base64, write_new};
+use super::encoding::{from_base64, to_base64, to_json, write_new};
+use super::signing::SigningKey;
+use super::subject::Subject;
 use crate::error::{CliError, ErrorCode};
 use crate::files::read_text;
 
 const VERSION: &str = "2.0";
 /// The length of an RSA-2048 signature in bytes.
 pub(super) const SIGNATURE: usize = 256;
+/// The length of a SHA-256 digest in bytes.
+const DIGEST: usize = 32;
 
 /// The two formats of the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,11 +29,13 @@ pub(crate) enum Form {
     SecondFactor,
 }
 
-/// The file. Unknown members are ignored.
+/// The file. Unknown members have no effect, and stay when it's signed.
 #[derive(Debug, Serialize, Deserialize)]
-struct File {
+pub(super) struct File {
     version: String,
     tokens: Vec<Token>,
+    #[serde(flatten)]
+    unknown: Map<String, Value>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -37,6 +44,33 @@ struct Token {
     approval_data: Option<String>,
     unsigned: String,
     signed: String,
+    #[serde(flatten)]
+    unknown: Map<String, Value>,
+}
+
+impl File {
+    /// Returns whether the file has digests without their challenges, as that for a second factor does.
+    pub(super) fn has_only_digests(&self) -> bool {
+        let is_digest = |token: &Token| {
+            token.approval_data.is_none()
+                && from_base64(&token.unsigned).is_some_and(|digest| digest.len() == DIGEST)
+        };
+        !self.tokens.is_empty() && self.tokens.iter().all(is_digest)
+    }
+
+    /// Returns what the challenges say, if each fits its digest.
+    pub(super) fn subject(&self) -> Option<Subject> {
+        let challenges: Vec<Blob> = self.tokens.iter().map(stated).collect::<Option<_>>()?;
+        Subject::of(challenges.iter().map(|challenge| &challenge[..]))
+    }
+
+    /// Signs all digests.
+    pub(super) fn sign(&mut self, key: &SigningKey) -> Result<(), CliError> {
+        for token in &mut self.tokens {
+            token.signed = key.sign(&from_base64(&token.unsigned).unwrap_or_default())?;
+        }
+        Ok(())
+    }
 }
 
 /// Writes the challenges, with an entry for each.
@@ -45,30 +79,17 @@ pub(crate) fn write_challenges(path: &Path, challenges: &[Blob], form: Form) -> 
         approval_data: (form == Form::Registration).then(|| to_base64(challenge)),
         unsigned: to_base64(&unsigned(challenge)),
         signed: String::new(),
+        unknown: Map::new(),
     });
-    let file = File { version: VERSION.into(), tokens: tokens.collect() };
-    let text = serde_json::to_string_pretty(&file).map_err(|error| {
-        CliError::new(ErrorCode::Internal, format!("the token can't be encoded: {error}"))
-    })?;
-    write_new(path, 0o600, format!("{text}\n").as_bytes())
+    let file = File { version: VERSION.into(), tokens: tokens.collect(), unknown: Map::new() };
+    write_new(path, 0o600, &to_json(&file)?)
 }
 
 /// Reads signed challenges. All of them must be signed, in any order. `known` has the challenges for a file that contains only
 /// their digests.
 pub(crate) fn read_signed(path: &Path, known: Option<&[Blob]>) -> Result<Vec<SignedChallenge>, CliError> {
     let shown = path.display();
-    let file: File = serde_json::from_str(&read_text(path)?).map_err(|error| {
-        CliError::new(
-            ErrorCode::TokenFile,
-            format!("{shown} isn't a token file: {error}. It may be cut short or edited: generate a new one"),
-        )
-    })?;
-    if file.version != VERSION {
-        return Err(CliError::new(
-            ErrorCode::TokenFile,
-            format!("{shown} has version {:?}, but this command reads version {VERSION:?}", file.version),
-        ));
-    }
+    let file = parse(path, &read_text(path)?)?;
     if file.tokens.is_empty() || file.tokens.iter().all(|token| token.signed.is_empty()) {
         return Err(CliError::verbatim("No token signatures provided"));
     }
@@ -127,6 +148,24 @@ pub(crate) fn read_signed(path: &Path, known: Option<&[Blob]>) -> Result<Vec<Sig
     Ok(signed)
 }
 
+/// Parses a file, with or without signatures.
+pub(super) fn parse(path: &Path, text: &str) -> Result<File, CliError> {
+    let shown = path.display();
+    let file: File = serde_json::from_str(text).map_err(|error| {
+        CliError::new(
+            ErrorCode::TokenFile,
+            format!("{shown} isn't a token file: {error}. It may be cut short or edited: generate a new one"),
+        )
+    })?;
+    if file.version != VERSION {
+        return Err(CliError::new(
+            ErrorCode::TokenFile,
+            format!("{shown} has version {:?}, but this command reads version {VERSION:?}", file.version),
+        ));
+    }
+    Ok(file)
+}
+
 /// Returns the digest that the user signs.
 fn unsigned(challenge: &[u8]) -> Vec<u8> {
     digest(Hash::Sha256, &[challenge])
@@ -141,7 +180,7 @@ fn stated(token: &Token) -> Option<Blob> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, json};
+    use serde_json::json;
 
     use super::*;
 

@@ -39,6 +39,14 @@ pub(crate) fn meanings(file: Blob, name: &str) -> Vec<Blob> {
     encoded.into_iter().filter(|bytes| !bytes.is_empty()).chain([file]).collect()
 }
 
+/// Returns the content of a token file.
+pub(super) fn to_json(file: &impl serde::Serialize) -> Result<Vec<u8>, CliError> {
+    let text = serde_json::to_string_pretty(file).map_err(|error| {
+        CliError::new(ErrorCode::Internal, format!("the token can't be encoded: {error}"))
+    })?;
+    Ok(format!("{text}\n").into_bytes())
+}
+
 /// Creates a file. Never overwrites one, because it could have signatures or a key.
 pub(crate) fn write_new(path: &Path, mode: u32, content: &[u8]) -> Result<(), CliError> {
     let written = OpenOptions::new()

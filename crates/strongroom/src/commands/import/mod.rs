@@ -1,5 +1,6 @@
 //! `strongroom import ...`.
 
+mod journal;
 mod objects;
 mod source;
 mod target;
@@ -10,14 +11,13 @@ use strongroom_daemon_control::Status;
 use strongroom_daemon_home::Home;
 use strongroom_model::FIRST_OFFICER;
 
-use self::objects::Imported;
+use self::journal::Journal;
 use self::source::Source;
-use self::target::Target;
 use super::up;
-use crate::args::{ImportCommand, ImportSoftHsm};
+use crate::args::{ImportCommand, ImportSoftHsm, PinArg};
 use crate::error::CliError;
 use crate::output::Output;
-use crate::{client_config, daemon, module_path, secrets};
+use crate::{daemon, module_path, secrets};
 
 /// What to change in applications, after the path of the module.
 const NEXT: &str = "In applications, replace libsofthsm2.so by this module, and remove `serial`, `model` and \
@@ -38,7 +38,7 @@ fn softhsm(arguments: &ImportSoftHsm) -> Result<Output, CliError> {
     up::act_as_owner(&home)?;
     home.prepare().map_err(CliError::from)?;
     let _alone = secrets::lock(&home)?;
-    let import = |status: Status| import(&home, &status, &sources, arguments.nodes);
+    let import = |status: Status| import(&home, &status, &sources, arguments);
     let clusters = match daemon::status(&home)? {
         Some(status) => import(status)?,
         None => daemon::start_for(&home, daemon::StartOptions::default(), import)?,
@@ -57,40 +57,39 @@ fn softhsm(arguments: &ImportSoftHsm) -> Result<Output, CliError> {
 }
 
 /// Creates a cluster from each token, after it has checked that none of their names is taken.
-fn import(home: &Home, status: &Status, sources: &[Source], nodes: u16) -> Result<Vec<Value>, CliError> {
-    sources.iter().try_for_each(|source| target::check(home, status, source))?;
+fn import(
+    home: &Home,
+    status: &Status,
+    sources: &[Source],
+    arguments: &ImportSoftHsm,
+) -> Result<Vec<Value>, CliError> {
+    let mut journal = Journal::load(home)?;
+    let finished: Vec<Option<Value>> = sources
+        .iter()
+        .map(|source| target::check(home, status, source, &journal))
+        .collect::<Result<_, _>>()?;
     let mut clusters = Vec::new();
-    for (at, source) in sources.iter().enumerate() {
-        let target = target::create(home, source, nodes)?;
-        if source.objects.iter().any(objects::is_on_bare_curve) {
-            // Applications read these public keys in the form that SoftHSM has.
-            client_config::set(home, &source.cluster, "ec_point", "der")?;
-        }
-        let imported = target.fill(source).map_err(|error| {
-            let left = sources[at..].iter().map(|left| format!(" --token {}", left.serial));
-            error.then(&format!(
-                "The cluster {} is incomplete. Run the command again with{}, which begins it anew",
-                source.cluster,
-                left.collect::<String>()
-            ))
-        })?;
-        clusters.push(describe(home, source, &target, &imported));
+    for (source, finished) in sources.iter().zip(finished) {
+        let is_skipped = finished.is_some();
+        let mut report = match finished {
+            Some(report) => report,
+            None => target::create(home, source, arguments.nodes)?.fill(source, &mut journal).map_err(
+                |error| {
+                    let name = &source.cluster;
+                    error.then(&format!(
+                        "The cluster {name} is incomplete. Run the command again, which begins it anew"
+                    ))
+                },
+            )?,
+        };
+        // A PIN that wasn't on the command line stays unseen.
+        let pin = matches!(arguments.pin, Some(PinArg::Given(_)))
+            .then(|| format!("{}:{}", target::USER, *source.pin));
+        report["crypto_user"] = json!({ "username": target::USER, "pin": pin });
+        report["officer"] = json!({ "username": FIRST_OFFICER, "password_file": home.secrets() });
+        report["skipped"] = is_skipped.into();
+        clusters.push(report);
     }
+    journal.close(sources)?;
     Ok(clusters)
-}
-
-fn describe(home: &Home, source: &Source, target: &Target, imported: &Imported) -> Value {
-    let changed = imported.changed.iter();
-    json!({
-        "cluster": source.cluster,
-        "slot": target.slot,
-        "token_label": source.label,
-        "officer": { "username": FIRST_OFFICER, "password_file": home.secrets() },
-        "crypto_user": { "username": target::USER, "pin": format!("{}:{}", target::USER, *source.pin) },
-        "imported": imported.count,
-        "refused": imported.refused,
-        "changed": changed
-            .map(|(attribute, count)| json!({ "attribute": attribute.to_string(), "objects": count }))
-            .collect::<Vec<_>>(),
-    })
 }

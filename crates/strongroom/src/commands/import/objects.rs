@@ -180,9 +180,3 @@ fn describe(object: &Object, reason: &str) -> Json {
         "reason": reason,
     })
 }
-
-/// Returns whether it's a key of an Edwards or Montgomery curve. SoftHSM has their `CKA_EC_POINT` in DER, unlike PKCS#11 3.2.
-pub(super) fn is_on_bare_curve(object: &Object) -> bool {
-    let key_type = object.attributes.ulong(A::KEY_TYPE).and_then(KeyType::from_ck);
-    matches!(key_type, Some(KeyType::EcEdwards | KeyType::EcMontgomery))
-}

@@ -1,16 +1,20 @@
 //! Finds and decrypts the tokens of SoftHSM.
 
+use std::env;
+use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
 use strongroom_softhsm::{Object, Token, TokenError, Tokens, read};
 use zeroize::Zeroizing;
 
-use crate::args::ImportSoftHsm;
+use crate::args::{ImportSoftHsm, PinArg};
 use crate::error::{CliError, ErrorCode};
 use crate::{files, password};
 
 /// The option of `softhsm2.conf` that names the directory of the tokens.
 const TOKENDIR: &str = "directories.tokendir";
+/// The configuration for all users, on Debian and on other systems.
+const SYSTEM_CONFIGS: [&str; 2] = ["/etc/softhsm/softhsm2.conf", "/etc/softhsm2.conf"];
 /// The longest name of a cluster, in characters.
 const MAX_NAME: usize = 32;
 
@@ -18,7 +22,7 @@ const MAX_NAME: usize = 32;
 pub(super) struct Source {
     pub(super) cluster: String,
     pub(super) label: String,
-    pub(super) serial: String,
+    pub(super) checksum: u64,
     pub(super) pin: Zeroizing<String>,
     /// The officer's PIN if it's given.
     pub(super) officer_pin: Option<Zeroizing<String>>,
@@ -34,7 +38,9 @@ pub(super) fn find(arguments: &ImportSoftHsm) -> Result<Vec<Source>, CliError> {
             format!("--cluster is for one token: choose it with --token. There are {}", names(&tokens));
         return Err(CliError::new(ErrorCode::Usage, message));
     }
-    let sources: Vec<Source> = tokens.iter().map(|token| open(token, arguments)).collect::<Result<_, _>>()?;
+    let piped = piped_pins(arguments, &tokens)?;
+    let sources: Vec<Source> =
+        tokens.iter().map(|token| open(token, arguments, &piped)).collect::<Result<_, _>>()?;
     for (at, source) in sources.iter().enumerate() {
         if sources[..at].iter().any(|earlier| earlier.cluster == source.cluster) {
             let message = format!(
@@ -49,14 +55,34 @@ pub(super) fn find(arguments: &ImportSoftHsm) -> Result<Vec<Source>, CliError> {
     Ok(sources)
 }
 
-fn open(token: &Token, arguments: &ImportSoftHsm) -> Result<Source, CliError> {
-    let pin = match &arguments.pin {
-        Some(pin) => pin.read_new()?,
-        None => password::ask(&format!("the user PIN of the SoftHSM token {:?}", token.label()))
-            .map_err(|error| error.then("Use `--pin -` to read it from standard input"))?,
-    };
+/// Reads the PINs on standard input, unless that is a terminal.
+fn piped_pins(arguments: &ImportSoftHsm, tokens: &[Token]) -> Result<Vec<Zeroizing<String>>, CliError> {
+    if io::stdin().is_terminal() {
+        return Ok(Vec::new());
+    }
+    let options =
+        [&arguments.pin, &arguments.so_pin].into_iter().filter(|pin| matches!(pin, Some(PinArg::Stdin)));
+    let lines =
+        (0..options.count() * tokens.len()).map(|_| password::next_line().map(|line| password::typed(&line)));
+    let pins: Result<Vec<_>, CliError> = lines.collect();
+    pins.map_err(|error| error.then(&format!("Give a line for each PIN of {}", names(tokens))))
+}
+
+fn open(token: &Token, arguments: &ImportSoftHsm, piped: &[Zeroizing<String>]) -> Result<Source, CliError> {
+    let read_pin =
+        |option: Option<&PinArg>, kind: &str, fits: fn(&Token, &[u8]) -> bool| match (option, piped) {
+            (Some(PinArg::Given(pin)), _) => pin.read_new(),
+            // Slots have random numbers, so the lines can have any order. Trying a PIN leaves no trace in a token.
+            (Some(PinArg::Stdin), [first, ..]) => {
+                Ok(piped.iter().find(|pin| fits(token, pin.as_bytes())).unwrap_or(first).clone())
+            }
+            _ => password::ask(&format!("the {kind} PIN of the SoftHSM token {:?}", token.label()))
+                .map_err(|error| error.then("Use `--pin -` to read it from standard input")),
+        };
+    let pin = read_pin(arguments.pin.as_ref(), "user", Token::is_user_pin)?;
     let objects = token.open(pin.as_bytes()).map_err(refused)?;
-    let officer_pin = arguments.so_pin.as_ref().map(|pin| pin.read_new()).transpose()?;
+    let officer_pin =
+        arguments.so_pin.as_ref().map(|pin| read_pin(Some(pin), "SO", Token::is_officer_pin)).transpose()?;
     if officer_pin.as_ref().is_some_and(|pin| !token.is_officer_pin(pin.as_bytes())) {
         let message = format!("the SO PIN of the SoftHSM token {:?} is wrong", token.label());
         return Err(CliError::new(ErrorCode::Password, message));
@@ -64,7 +90,7 @@ fn open(token: &Token, arguments: &ImportSoftHsm) -> Result<Source, CliError> {
     Ok(Source {
         cluster: arguments.cluster.clone().unwrap_or_else(|| cluster_name(token.label())),
         label: token.label().to_owned(),
-        serial: token.serial().to_owned(),
+        checksum: token.checksum(),
         pin,
         officer_pin,
         objects,
@@ -102,12 +128,27 @@ fn names(tokens: &[Token]) -> String {
 
 /// Returns the directory of the tokens.
 fn folder(arguments: &ImportSoftHsm) -> Result<PathBuf, CliError> {
-    let Some(config) = &arguments.config else { return Ok(arguments.tokendir.clone().unwrap_or_default()) };
-    let text = files::read_text(config)?;
+    if let Some(folder) = &arguments.tokendir {
+        return Ok(folder.clone());
+    }
+    let config = arguments.config.clone().unwrap_or_else(default_config);
+    let text = files::read_text(&config).map_err(|error| {
+        error.then("Name SoftHSM's configuration with --config, or its tokens with --tokendir")
+    })?;
     tokendir(&text).map(PathBuf::from).ok_or_else(|| {
         let message = format!("{} has no line `{TOKENDIR} = DIR`: use --tokendir", config.display());
         CliError::new(ErrorCode::FileContent, message)
     })
+}
+
+/// Returns the configuration that SoftHSM reads; see softhsm2.conf(5).
+fn default_config() -> PathBuf {
+    let variable = |name: &str| env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+    let of_user = variable("HOME").map(|home| home.join(".config/softhsm2/softhsm2.conf"));
+    let of_system = SYSTEM_CONFIGS.map(PathBuf::from);
+    variable("SOFTHSM2_CONF")
+        .or_else(|| of_user.into_iter().chain(of_system).find(|path| path.exists()))
+        .unwrap_or_else(|| SYSTEM_CONFIGS[0].into())
 }
 
 /// Returns the directory in a configuration of SoftHSM. The last line with this option counts, and `#` starts a comment.

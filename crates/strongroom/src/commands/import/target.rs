@@ -3,6 +3,7 @@
 //! While it's being filled, it has a data object that marks it as unfinished. If the command fails, the next one finds the mark
 //! and begins anew, so no object is imported twice.
 
+use serde_json::{Value, json};
 use strongroom_daemon_control::{ClusterStatus, CreateCluster, Status};
 use strongroom_daemon_home::Home;
 use strongroom_model::{
@@ -10,10 +11,12 @@ use strongroom_model::{
 };
 use strongroom_wire::{Extras, Request};
 
+use super::journal::Journal;
 use super::objects::{self, Imported};
 use super::source::Source;
 use crate::commands::up::request_cluster;
 use crate::error::{CliError, ErrorCode};
+use crate::files::quoted;
 use crate::password::blob;
 use crate::secrets::{ClusterSecrets, Secrets, UserSecret};
 use crate::session::Session;
@@ -24,24 +27,44 @@ pub(super) const USER: &str = "app";
 
 /// The cluster that a token becomes.
 pub(super) struct Target {
-    pub(super) slot: usize,
+    slot: usize,
     session: Session,
     officer: UserSecret,
 }
 
-/// Checks that there is no cluster with the name, or one that an interrupted import has left.
-pub(super) fn check(home: &Home, status: &Status, source: &Source) -> Result<(), CliError> {
-    match status.clusters.iter().find(|cluster| cluster.name == source.cluster) {
-        Some(cluster) if !is_unfinished(home, status, cluster, source)? => Err(CliError::new(
-            ErrorCode::ClusterExists,
-            format!(
-                "there is a cluster {} already, and an import doesn't change it: choose another name with --cluster, \
-                 or other tokens with --token",
-                cluster.name
-            ),
-        )),
-        _ => Ok(()),
+/// Checks that there is no cluster with the name, or one that an interrupted import has left. Returns the
+/// report of that import if it has finished this token.
+pub(super) fn check(
+    home: &Home,
+    status: &Status,
+    source: &Source,
+    journal: &Journal,
+) -> Result<Option<Value>, CliError> {
+    let name = &source.cluster;
+    let Some(cluster) = status.clusters.iter().find(|cluster| cluster.name == *name) else { return Ok(None) };
+    if is_unfinished(home, status, cluster, source)? {
+        return Ok(None);
     }
+    let (secrets, user) = (Secrets::load(home)?, user(source)?);
+    let saved = secrets.of(name).filter(|saved| saved.crypto_users.contains(&user));
+    match journal.report(source, cluster) {
+        Some(report) if saved.is_some() => officer(home, source, Some(cluster), saved).map(|_| Some(report)),
+        _ => Err(taken(
+            home,
+            name,
+            &format!("there is a cluster {name} already, and an import doesn't change it"),
+        )),
+    }
+}
+
+/// Returns the error for a cluster that is in the way.
+fn taken(home: &Home, name: &str, problem: &str) -> CliError {
+    let message = format!(
+        "{problem}: choose other tokens with --token, or another name with --token and --cluster, or delete \
+         it with all its keys: `strongroom cluster delete --cluster {name} --home {}`",
+        quoted(home.path())
+    );
+    CliError::new(ErrorCode::ClusterExists, message)
 }
 
 /// Returns true if an import has begun to fill the cluster, and hasn't finished.
@@ -71,7 +94,7 @@ pub(super) fn create(home: &Home, source: &Source, nodes: u16) -> Result<Target,
     let status = daemon::running_status(home)?;
     let left = status.clusters.iter().find(|cluster| cluster.name == source.cluster);
     let mut secrets = Secrets::load(home)?;
-    let officer = officer(source, left, secrets.of(&source.cluster))?;
+    let officer = officer(home, source, left, secrets.of(&source.cluster))?;
     // Saved first, so that a crash can't lose them.
     let users = ClusterSecrets { officer: Some(officer.clone()), crypto_users: vec![user(source)?] };
     secrets.set(&source.cluster, users);
@@ -92,11 +115,14 @@ pub(super) fn create(home: &Home, source: &Source, nodes: u16) -> Result<Target,
     }
     let status = daemon::running_status(home)?;
     let slot = client_config::update(home, &status.clusters, &source.cluster)?;
+    // Applications read public keys on Edwards and Montgomery curves in SoftHSM's form, also new ones.
+    client_config::set(home, &source.cluster, "ec_point", "der")?;
     Ok(Target { slot, session: Session::at(home, &source.cluster)?, officer })
 }
 
 /// Returns the officer of the new cluster, or of one that an interrupted import has left.
 fn officer(
+    home: &Home,
     source: &Source,
     left: Option<&ClusterStatus>,
     saved: Option<&ClusterSecrets>,
@@ -104,13 +130,14 @@ fn officer(
     let saved =
         saved.and_then(|saved| saved.officer.as_ref()).filter(|_| left.is_some_and(|left| left.initialized));
     match (saved, &source.officer_pin) {
-        (Some(saved), Some(pin)) if saved.password != **pin => Err(CliError::new(
-            ErrorCode::ClusterExists,
-            format!(
-                "an interrupted import has left the cluster {} with another SO PIN: choose another name with --cluster",
-                source.cluster
-            ),
-        )),
+        (Some(saved), Some(pin)) if saved.password != **pin => {
+            let name = &source.cluster;
+            Err(taken(
+                home,
+                name,
+                &format!("an interrupted import has left the cluster {name} with another SO PIN"),
+            ))
+        }
         (Some(saved), _) => Ok(saved.clone()),
         (None, given) => {
             let password = given.clone().unwrap_or_else(password::generate);
@@ -134,8 +161,9 @@ fn mark() -> Attributes {
 }
 
 impl Target {
-    /// Creates the users and the objects of a token. First it deletes what an interrupted import has left.
-    pub(super) fn fill(&self, source: &Source) -> Result<Imported, CliError> {
+    /// Creates the users and the objects of a token, and returns the report. First it deletes what an
+    /// interrupted import has left.
+    pub(super) fn fill(&self, source: &Source, journal: &mut Journal) -> Result<Value, CliError> {
         let label = source.label.clone();
         self.done(&Request::InitToken { password: blob(&self.officer.password), label })?;
         let mark = self.session.call(&Request::Create { template: mark() })?.into_object()?;
@@ -150,8 +178,26 @@ impl Target {
             self.log_in_officer()?;
             objects::trust(&self.session, &mut imported)?;
         }
+        let (report, (_, serial)) = (self.report(source, &imported), self.session.token()?);
+        // In this order, an interruption leaves the mark or the entry.
+        journal.add(source, serial, report.clone())?;
         self.done(&Request::Destroy { handle: mark.handle })?;
-        Ok(imported)
+        Ok(report)
+    }
+
+    /// Describes the cluster, without secrets.
+    fn report(&self, source: &Source, imported: &Imported) -> Value {
+        let changed = imported.changed.iter();
+        json!({
+            "cluster": source.cluster,
+            "slot": self.slot,
+            "token_label": source.label,
+            "imported": imported.count,
+            "refused": imported.refused,
+            "changed": changed
+                .map(|(attribute, count)| json!({ "attribute": attribute.to_string(), "objects": count }))
+                .collect::<Vec<_>>(),
+        })
     }
 
     fn log_in_officer(&self) -> Result<(), CliError> {

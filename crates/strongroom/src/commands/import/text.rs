@@ -13,10 +13,17 @@ pub(super) fn describe(import: &Value) -> Text {
     for cluster in list(&import["clusters"]) {
         let (name, officer) = (plain(&cluster["cluster"]), &cluster["officer"]);
         let [username, file] = ["username", "password_file"].map(|member| plain(&officer[member]));
-        text = text.say(format!("Imported {} into cluster {name}.", objects(&cluster["imported"]))).fields([
+        let imported = objects(&cluster["imported"]);
+        let done = match cluster["skipped"].as_bool() {
+            Some(true) => {
+                format!("Skipped cluster {name}: an interrupted import has finished it, with {imported}.")
+            }
+            _ => format!("Imported {imported} into cluster {name}."),
+        };
+        text = text.say(done).fields([
             ("token label", plain(&cluster["token_label"])),
             ("slot", plain(&cluster["slot"])),
-            ("PIN", plain(&cluster["crypto_user"]["pin"])),
+            ("PIN", format!("the token's user PIN, which is saved in {file}")),
             ("officer", format!("{username}, whose password is in {file}")),
         ]);
         for object in list(&cluster["refused"]) {

@@ -1,5 +1,6 @@
 //! `strongroom key import`.
 
+use clap::ValueEnum;
 use strongroom_crypto::{Key, from_pkcs8, from_public_key_info};
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, Hash, KeyType, Mechanism, MechanismType, ObjectClass, ObjectInfo,
@@ -9,7 +10,7 @@ use strongroom_wire::{Extras, Operation, Request};
 
 use super::template::{self, KeyOrigin};
 use super::{file, find_one, made};
-use crate::args::{Import, KeyTypeClass, NewKeyArgs};
+use crate::args::{Import, KeyTypeClass};
 use crate::attributes::Filter;
 use crate::error::{CliError, ErrorCode};
 use crate::key_file::KeyFile;
@@ -25,62 +26,49 @@ pub(super) fn run(
     Import::Pem { new_key, path, key_type_class, wrapping_filter }: &Import,
 ) -> Result<Output, CliError> {
     let file = KeyFile::read(path)?;
-    match key_type_class.class() {
-        ObjectClass::PublicKey => public(sessions, new_key, *key_type_class, &file),
-        ObjectClass::PrivateKey => private(sessions, new_key, *key_type_class, &file, wrapping_filter),
-        _ => Err(CliError::new(
-            ErrorCode::Usage,
-            "a PEM file can't hold a secret key: set --key-type-class to ec-public, rsa-public, \
-             ec-private or rsa-private",
-        )),
+    let found = if file.is_public() { ObjectClass::PublicKey } else { ObjectClass::PrivateKey };
+    let class = key_type_class.map_or(found, KeyTypeClass::class);
+    let (parsed, to_wrap) = match class {
+        ObjectClass::PublicKey => (from_public_key_info(&file.public_key()?), None),
+        ObjectClass::PrivateKey => {
+            let der = file.private_key()?;
+            (from_pkcs8(&der), (!wrapping_filter.is_empty()).then_some(der))
+        }
+        _ => {
+            let message = "a PEM file can't hold a secret key: leave --key-type-class out";
+            return Err(CliError::new(ErrorCode::Usage, message));
+        }
+    };
+    let (key_type, material) = parsed.map_err(|error| file.unusable(&error))?;
+    if let Some(kind) = key_type_class {
+        expect(key_type, *kind, &file)?;
     }
-}
-
-fn public(
-    sessions: &SessionManager,
-    new_key: &NewKeyArgs,
-    kind: KeyTypeClass,
-    file: &KeyFile,
-) -> Result<Output, CliError> {
-    let (key_type, material) = from_public_key_info(&file.public_key()?)?;
-    expect(key_type, kind, file)?;
-    let mut template = template::of(sessions, new_key, ObjectClass::PublicKey, key_type, KeyOrigin::Create)?
-        .with(A::CLASS, ObjectClass::PublicKey.to_ck())
+    let origin = if to_wrap.is_some() { KeyOrigin::Unwrap } else { KeyOrigin::Create };
+    let mut template = template::of(sessions, new_key, class, key_type, origin)?
+        .with(A::CLASS, class.to_ck())
         .with(A::KEY_TYPE, key_type.to_ck());
+    let session = sessions.login(&new_key.access, Role::CryptoUser)?;
+    if let Some(der) = to_wrap {
+        return by_unwrapping(&session, wrapping_filter, &der, template);
+    }
     for (attribute, value) in material {
         template.set(attribute, value);
     }
-    let session = sessions.login(&new_key.access, Role::CryptoUser)?;
     made("Imported", &session, session.call_with(None, &Extras::default(), &Request::Create { template })?)
 }
 
-fn private(
-    sessions: &SessionManager,
-    new_key: &NewKeyArgs,
-    kind: KeyTypeClass,
-    file: &KeyFile,
+/// Imports a private key under a wrapping key, whose `CKA_UNWRAP_TEMPLATE` then applies.
+fn by_unwrapping(
+    session: &Session,
     wrapping_filter: &[String],
+    der: &Blob,
+    template: Attributes,
 ) -> Result<Output, CliError> {
-    let der = file.private_key()?;
-    let (key_type, _) = from_pkcs8(&der)?;
-    expect(key_type, kind, file)?;
-    if wrapping_filter.is_empty() {
-        return Err(CliError::new(
-            ErrorCode::Usage,
-            "a private key is imported under a wrapping key: name an AES key with encrypt=true and \
-             unwrap=true, or an RSA private key with unwrap=true, with --wrapping-filter",
-        ));
-    }
-    let template: Attributes =
-        template::of(sessions, new_key, ObjectClass::PrivateKey, key_type, KeyOrigin::Unwrap)?
-            .with(A::CLASS, ObjectClass::PrivateKey.to_ck())
-            .with(A::KEY_TYPE, key_type.to_ck());
     let filter = Filter::parse(wrapping_filter)?;
-    let session = sessions.login(&new_key.access, Role::CryptoUser)?;
-    let wrapping = find_one(&session, &filter, "so there is nothing to wrap the private key with")?;
+    let wrapping = find_one(session, &filter, "so there is nothing to wrap the private key with")?;
     let (mechanism, wrapped) = match wrapping.key_type {
-        Some(KeyType::Aes) => by_aes(&session, &wrapping, &der)?,
-        Some(KeyType::Rsa) => by_rsa(&session, &wrapping, &der)?,
+        Some(KeyType::Aes) => by_aes(session, &wrapping, der)?,
+        Some(KeyType::Rsa) => by_rsa(session, &wrapping, der)?,
         _ => {
             return Err(CliError::new(
                 ErrorCode::Key,
@@ -90,7 +78,7 @@ fn private(
         }
     };
     let request = Request::Unwrap { mechanism, unwrapping: wrapping.handle, wrapped, template };
-    made("Imported", &session, session.call_with(Some(wrapping.handle), &Extras::default(), &request)?)
+    made("Imported", session, session.call_with(Some(wrapping.handle), &Extras::default(), &request)?)
 }
 
 fn by_aes(session: &Session, wrapping: &ObjectInfo, der: &Blob) -> Result<(Mechanism, Blob), CliError> {
@@ -125,15 +113,21 @@ fn by_rsa(session: &Session, wrapping: &ObjectInfo, der: &Blob) -> Result<(Mecha
 
 /// Refuses a file with another type of key than the option says. AWS CloudHSM calls keys on Edwards curves EC keys, too.
 fn expect(key_type: KeyType, kind: KeyTypeClass, file: &KeyFile) -> Result<(), CliError> {
-    let is_ec =
-        matches!(key_type, KeyType::EcEdwards | KeyType::EcMontgomery) && kind.key_type() == KeyType::Ec;
-    if key_type == kind.key_type() || is_ec {
+    let is_ec = matches!(key_type, KeyType::EcEdwards | KeyType::EcMontgomery);
+    let fits = |kind: KeyTypeClass| kind.key_type() == key_type || (is_ec && kind.key_type() == KeyType::Ec);
+    if fits(kind) {
         return Ok(());
     }
     let (has, said) =
         (crate::attributes::key_type_name(key_type), crate::attributes::key_type_name(kind.key_type()));
+    let mut kinds = KeyTypeClass::value_variants().iter();
+    let fitting = kinds
+        .find(|other| other.class() == kind.class() && fits(**other))
+        .and_then(ValueEnum::to_possible_value);
+    let remedy =
+        fitting.map_or_else(|| "leave it out".to_owned(), |value| format!("set it to {}", value.get_name()));
     Err(CliError::new(
         ErrorCode::FileContent,
-        format!("{} has a key of type {has}, but --key-type-class says {said}", file.path()),
+        format!("{} has a key of type {has}, but --key-type-class says {said}: {remedy}", file.path()),
     ))
 }

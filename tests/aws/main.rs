@@ -2,6 +2,7 @@
 
 mod bucket;
 mod cloudhsm;
+mod https;
 mod kms;
 mod lifecycle;
 mod machines;

@@ -51,6 +51,8 @@ const PYTHON: &[&str] = &[
     "cryptography==50.0.2",
     "dynamodb-encryption-sdk==3.3.0",
     "PyKCS11==1.5.20",
+    "pymongo==4.20.3",
+    "pymongocrypt==1.21.4",
     PYTHON_PKCS11,
 ];
 

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
 
+use rustls::pki_types::ServerName;
 use serde::Deserialize;
 use zeroize::Zeroizing;
 
@@ -10,6 +11,8 @@ use crate::{AccountId, Identity, Region};
 
 /// The default port of the API.
 pub const DEFAULT_PORT: u16 = 5556;
+/// The empty file that is in a home directory if its daemon was started with [`ApiConfig::https`].
+pub const HTTPS_MARKER: &str = "aws-https";
 
 /// The address of the API, and who can call it.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -24,8 +27,11 @@ pub struct ApiConfig {
     pub account: AccountId,
     /// The accepted credentials. If this is empty, everybody who reaches the port can call, for any account.
     pub credentials: Vec<Credential>,
-    /// The host names that unsigned calls can use, in addition to `localhost`.
+    /// The host names that unsigned calls can use, in addition to `localhost`. The certificate for HTTPS
+    /// has them, too.
     pub host_names: Vec<String>,
+    /// Whether the daemon also serves HTTPS at the address.
+    pub https: bool,
 }
 
 impl Default for ApiConfig {
@@ -37,6 +43,7 @@ impl Default for ApiConfig {
             account: AccountId::try_from(text("123456789012")).expect("an account"),
             credentials: Vec::new(),
             host_names: Vec::new(),
+            https: false,
         }
     }
 }
@@ -49,6 +56,15 @@ impl ApiConfig {
                 "the AWS API can delete keys, so it listens on {} only with credentials: add \
                  [[aws.credentials]] with access_key and secret_key, or listen on 127.0.0.1",
                 self.listen
+            ));
+        }
+        let is_invalid = |name: &&String| name.ends_with('.') || ServerName::try_from(name.as_str()).is_err();
+        if self.https
+            && let Some(name) = self.host_names.iter().find(is_invalid)
+        {
+            return Some(format!(
+                "host_names in the section [aws] has {name:?}, which the certificate for HTTPS can't name: \
+                 write only a host name in ASCII or an IP address, such as kms.example or 10.0.1.5"
             ));
         }
         let mut keys: Vec<_> = self.credentials.iter().map(|credential| &credential.access_key).collect();

@@ -1,8 +1,9 @@
-//! TLS for the HTTP clients of buckets and of XKS proxies.
+//! TLS for the HTTP clients of buckets, of XKS proxies and of the AWS APIs.
 
 use std::path::Path;
 use std::sync::Arc;
 
+use rustls::CertificateError::{NotValidForName, NotValidForNameContext};
 use strongroom_tls::TlsError;
 use ureq::tls::{Certificate, RootCerts, TlsConfig, TlsProvider};
 
@@ -14,6 +15,17 @@ pub struct CaFileError {
     pub member: &'static str,
     /// What is wrong with the file.
     pub error: TlsError,
+}
+
+/// A cause of a failed handshake that the user can correct.
+#[derive(Clone, Copy, Debug)]
+pub enum HandshakeFailure {
+    /// The certificate doesn't name the host.
+    Name,
+    /// The certificate isn't trusted.
+    Trust,
+    /// The server's answer isn't TLS.
+    NoTls,
 }
 
 /// Trusts the authorities in a file, or else those that the system trusts. `member` names the file in the
@@ -32,4 +44,21 @@ pub fn tls(ca_file: Option<&Path>, member: &'static str) -> Result<TlsConfig, Ca
         .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
         .root_certs(roots)
         .build())
+}
+
+/// Returns why a request's handshake failed, or `None` for other errors.
+pub fn handshake_failure(error: &ureq::Error) -> Option<HandshakeFailure> {
+    let error = match error {
+        ureq::Error::Io(error) => error.get_ref()?.downcast_ref::<rustls::Error>()?,
+        ureq::Error::Rustls(error) => error,
+        _ => return None,
+    };
+    match error {
+        rustls::Error::InvalidCertificate(NotValidForName | NotValidForNameContext { .. }) => {
+            Some(HandshakeFailure::Name)
+        }
+        rustls::Error::InvalidCertificate(_) => Some(HandshakeFailure::Trust),
+        rustls::Error::InvalidMessage(_) => Some(HandshakeFailure::NoTls),
+        _ => None,
+    }
 }

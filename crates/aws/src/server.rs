@@ -4,7 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use strongroom_http::{Handler, HeaderMap, HttpError, HttpRequest, Server};
+use strongroom_http::{Handler, HeaderMap, HttpError, HttpRequest, Server, Tls};
 use thiserror::Error;
 
 use crate::access::Access;
@@ -54,12 +54,26 @@ impl ApiServer {
         services: Vec<Arc<dyn Service>>,
         limits: Limits,
     ) -> Result<Self, StartError> {
+        Self::start_with_tls(config, services, limits, Tls::Off)
+    }
+
+    /// Starts a server that can speak HTTPS.
+    ///
+    /// # Errors
+    ///
+    /// See [`ApiServer::start`].
+    pub fn start_with_tls(
+        config: ApiConfig,
+        services: Vec<Arc<dyn Service>>,
+        limits: Limits,
+        tls: Tls,
+    ) -> Result<Self, StartError> {
         if let Some(problem) = config.problem() {
             return Err(StartError::Config(problem));
         }
         let address = config.listen;
         let front = Arc::new(Front::new(Access::new(config), services));
-        let server = Server::start("the AWS API", address, limits, front);
+        let server = Server::start_with_tls("the AWS API", address, limits, tls, front);
         server.map(Self).map_err(|source| StartError::Listen { address, source })
     }
 

@@ -6,6 +6,7 @@
 #![forbid(unsafe_code)]
 
 mod spelling;
+mod tls;
 
 use std::convert::Infallible;
 use std::io;
@@ -23,16 +24,18 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use rustls::ServerConfig;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
-use tokio_rustls::TlsAcceptor;
+
+use crate::tls::Accepted;
 
 pub use hyper::HeaderMap;
+pub use rustls::ServerConfig;
+pub use tls::{CertificateSource, Tls};
 
 /// The greatest length of a request's body, in bytes.
 pub const MAX_BODY: usize = 1024 * 1024;
@@ -40,7 +43,7 @@ pub const MAX_BODY: usize = 1024 * 1024;
 const MAX_HEAD: usize = 32 * 1024;
 /// The greatest number of a request's headers.
 const MAX_HEADERS: usize = 64;
-/// The time limit for a head, and for an idle connection.
+/// The time limit for a TLS handshake, for a head, and for an idle connection.
 const HEAD_TIME: Duration = Duration::from_secs(20);
 /// The time limit for a body.
 const BODY_TIME: Duration = Duration::from_secs(10);
@@ -56,7 +59,7 @@ const MAX_CALLS: usize = 32;
 /// Limits that tests change.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
-    /// The time limit for a head, and for an idle connection.
+    /// The time limit for a TLS handshake, for a head, and for an idle connection.
     pub head_time: Duration,
     /// The time limit for a body.
     pub body_time: Duration,
@@ -140,10 +143,10 @@ impl Server {
         limits: Limits,
         handler: Arc<dyn Handler>,
     ) -> io::Result<Self> {
-        Self::start_with_tls(name, listen, limits, None, handler)
+        Self::start_with_tls(name, listen, limits, Tls::Off, handler)
     }
 
-    /// Starts a server as [`Self::start`] does, which accepts only TLS if there is a configuration for that.
+    /// Starts a server as [`Self::start`] does, which can speak HTTPS.
     ///
     /// # Errors
     ///
@@ -152,7 +155,7 @@ impl Server {
         name: &'static str,
         listen: SocketAddr,
         limits: Limits,
-        tls: Option<Arc<ServerConfig>>,
+        tls: Tls,
         handler: Arc<dyn Handler>,
     ) -> io::Result<Self> {
         let listener = std::net::TcpListener::bind(listen)?;
@@ -160,8 +163,7 @@ impl Server {
         let address = listener.local_addr()?;
         let runtime = Builder::new_current_thread().enable_all().max_blocking_threads(MAX_CALLS).build()?;
         let (stop, stopped) = watch::channel(false);
-        let site =
-            Site { name, limits, tls: tls.map(TlsAcceptor::from), handler, spelling: Extensions::new() };
+        let site = Site { name, limits, tls, handler, spelling: Extensions::new() };
         let thread = std::thread::Builder::new()
             .name("http".to_owned())
             .spawn(move || run(runtime, listener, site, stopped))?;
@@ -189,7 +191,7 @@ impl Drop for Server {
 struct Site {
     name: &'static str,
     limits: Limits,
-    tls: Option<TlsAcceptor>,
+    tls: Tls,
     handler: Arc<dyn Handler>,
     /// See [`spelling::of_aws`].
     spelling: Extensions,
@@ -219,14 +221,7 @@ async fn accept(listener: &TcpListener, site: &Site, mut stopped: watch::Receive
             (Ok((stream, peer)), Ok(permit)) => {
                 let (site, stopped) = (site.clone(), stopped.clone());
                 connections.spawn(async move {
-                    let _ = stream.set_nodelay(true);
-                    match &site.tls {
-                        None => converse(stream, peer.ip(), site, stopped).await,
-                        Some(tls) => match timeout(site.limits.head_time, tls.accept(stream)).await {
-                            Ok(Ok(stream)) => converse(stream, peer.ip(), site, stopped).await,
-                            _ => tracing::debug!("a TLS handshake with {} failed", site.name),
-                        },
-                    }
+                    connect(stream, peer.ip(), site, stopped).await;
                     drop(permit);
                 });
             }
@@ -245,6 +240,20 @@ fn reject(stream: &TcpStream, name: &str) {
     tracing::warn!("{name} has the maximum of {MAX_CONNECTIONS} connections, so it rejected one");
     let _ = stream
         .try_write(b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
+}
+
+async fn connect(stream: TcpStream, peer: IpAddr, site: Site, mut stopped: watch::Receiver<bool>) {
+    let _ = stream.set_nodelay(true);
+    let accepted = tokio::select! {
+        biased;
+        accepted = timeout(site.limits.head_time, site.tls.accept(stream)) => accepted,
+        _ = stopped.wait_for(|stopped| *stopped) => return,
+    };
+    match accepted.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+        Ok(Accepted::Plain(stream)) => converse(stream, peer, site, stopped).await,
+        Ok(Accepted::Encrypted(stream)) => converse(stream, peer, site, stopped).await,
+        Err(error) => tracing::debug!(%error, "a TLS handshake with {} failed", site.name),
+    }
 }
 
 async fn converse<S: AsyncRead + AsyncWrite + Unpin>(

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
-use strongroom_aws::{ApiServer, HostedService, Service};
+use strongroom_aws::{ApiServer, HostedService, Limits, Service};
 use strongroom_aws_cloudhsm::resources::ResourceManager;
 use strongroom_daemon_control::Part;
 use strongroom_daemon_home::AwsApi;
@@ -17,7 +17,7 @@ use super::data_plane::RealPlane;
 use super::error::ApiError;
 use super::opening::{open_kms, open_private_ca};
 use super::records::{OpenError, has_records, open_records, read_records};
-use super::{AwsConfig, AwsError};
+use super::{AwsConfig, AwsError, https};
 use crate::manager::ClusterManager;
 use crate::manager::unserved::{Remedy, Unserved};
 
@@ -75,10 +75,13 @@ impl Running {
             let private_ca = aws.add(manager, AwsApi::PrivateCa, |store| {
                 open_private_ca(store, manager, config, clock(CA_CLUSTER))
             })?;
-            let server = ApiServer::start(config.api.clone(), aws.front.clone());
+            let tls = https::tls(manager, &config.api);
+            let server =
+                ApiServer::start_with_tls(config.api.clone(), aws.front.clone(), Limits::default(), tls);
             let address = aws.server.insert(server.map_err(|error| AwsError::at(&path, error))?).local_addr();
             private_ca.inspect(|service| service.listens_at(address));
-            tracing::info!("serving the AWS APIs of CloudHSM, KMS and Private CA at http://{address}");
+            let scheme = if config.api.https { "https" } else { "http" };
+            tracing::info!("serving the AWS APIs of CloudHSM, KMS and Private CA at {scheme}://{address}");
         }
         let (running, workers) = channel();
         aws.workers = Some(workers);

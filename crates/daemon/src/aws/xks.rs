@@ -10,7 +10,7 @@ use strongroom_aws::hsm::{Hsm, LazyHsm};
 use strongroom_aws::{ApiConfig, Credential, Secret};
 use strongroom_aws_kms::XksServer;
 use strongroom_client::{ClusterConfig, Endpoint};
-use strongroom_http::{Limits, Server};
+use strongroom_http::{Limits, Server, Tls};
 use strongroom_model::{Blob, UserName};
 use strongroom_tls::{ClientTrust, Pair, ServerTls, TlsError};
 
@@ -90,9 +90,9 @@ impl XksConfig {
             ))
         };
         let cluster = LazyHsm::new(connect, epoch);
-        let server = XksServer::new(api, &self.path_prefix, cluster);
+        let (server, tls) = (XksServer::new(api, &self.path_prefix, cluster), Tls::Required(tls));
         let started =
-            Server::start_with_tls("the XKS proxy", listen, Limits::default(), Some(tls), Arc::new(server))
+            Server::start_with_tls("the XKS proxy", listen, Limits::default(), tls, Arc::new(server))
                 .map_err(|error| failed(Cause::Listen(error)))?;
         tracing::info!("serving the XKS proxy API at https://{}", started.local_addr());
         Ok(started)

@@ -1,5 +1,5 @@
 //! The certificate authorities in the home directory: two roots for the emulated hardware, and one that acts
-//! as the customer's. Each is created when it's first needed.
+//! as the customer's and certifies the AWS APIs for HTTPS. Each is created when it's first needed.
 
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -13,6 +13,8 @@ use strongroom_daemon_home::{Home, HomeError, check_private, files};
 use strongroom_formats::v2::NamedBytes;
 use strongroom_model::Blob;
 use strongroom_node::Clock;
+
+use super::ClusterManager;
 
 const KINDS: [AuthorityKind; 3] =
     [AuthorityKind::Customer, AuthorityKind::AwsRoot, AuthorityKind::ManufacturerRoot];
@@ -182,6 +184,18 @@ impl Authorities {
             tracing::info!("wrote the certificate {}", path.display());
         }
         Ok(authority)
+    }
+}
+
+impl ClusterManager {
+    /// Returns the authority that certifies the AWS APIs. A restore can replace it.
+    ///
+    /// It also certifies clusters. Their certificates name no host, so none passes for the APIs'. The APIs'
+    /// would pass for a cluster's, so its key must never leave the daemon's memory.
+    pub(crate) fn https_authority(&self) -> Result<Arc<Authority>, AuthorityError> {
+        // A new authority must not be sealed under a wrong key.
+        self.check_root_key()?;
+        self.authorities.customer()
     }
 }
 

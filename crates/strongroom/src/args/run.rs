@@ -31,6 +31,8 @@ The command finds the cluster by these variables:
       for other clients
   AWS_ENDPOINT_URL, AWS_ENDPOINT_URL_KMS, AWS_REGION, AWS_ACCESS_KEY_ID
       and others: with --aws, for AWS clients, which need no other setting
+  AWS_CA_BUNDLE
+      with --aws-https, the CA file that AWS clients must trust
   CLOUDHSM_PIN, OPENSSL_ENGINES, OPENSSL_MODULES
       with --openssl, for the engine and provider cloudhsm
   HSM_USER, HSM_PASSWORD
@@ -48,7 +50,11 @@ pub(crate) struct Run {
     pub(crate) new: NewCluster,
     /// Also serve AWS CloudHSM, KMS and Private CA, at a free port by default
     #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = "127.0.0.1:0")]
+    #[arg(default_value_if("aws_https", "true", "127.0.0.1:0"))]
     pub(crate) aws: Option<SocketAddr>,
+    /// Serve the AWS APIs over HTTPS, and set AWS_CA_BUNDLE; implies --aws
+    #[arg(long)]
+    pub(crate) aws_https: bool,
     /// Let OpenSSL find the engine and provider cloudhsm, and their PIN
     #[arg(long)]
     pub(crate) openssl: bool,

@@ -1,6 +1,7 @@
 //! `strongroom run`: a temporary cluster for a command, or until standard input ends.
 
 mod aws_client;
+mod aws_https;
 pub(super) mod openssl;
 
 use std::collections::BTreeMap;
@@ -10,7 +11,7 @@ use std::io::{self, ErrorKind, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::ExitStatusExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 use std::{env, fs, thread};
@@ -94,6 +95,9 @@ impl TemporaryCluster {
         let home = Home::new(directory.path());
         if !arguments.secure_password_hashes {
             daemon::configure_fast_password_hashes(&home)?;
+        }
+        if arguments.aws_https {
+            aws_https::configure(&home)?;
         }
         let options = StartOptions { aws: arguments.aws.map(Some), ..StartOptions::default() };
         let (daemon, status) = daemon::launch(&home, options, true)?;
@@ -244,12 +248,18 @@ pub(super) fn environment(
     if let Some(endpoint) = described["aws_endpoint"].as_str() {
         let file = home.path().join("aws-profile");
         let client = AwsClient::new(endpoint, &file, |name| env::var(name).ok());
-        fs::write(&file, client.profile).map_err(|error| {
-            CliError::new(ErrorCode::File, format!("{} can't be written: {error}", file.display()))
-        })?;
+        fs::write(&file, client.profile).map_err(|error| not_written(&file, &error))?;
+        if endpoint.starts_with("https:") {
+            let bundle = aws_https::ca_bundle(home, client.variables["AWS_ENDPOINT_URL"] != endpoint)?;
+            variables.insert("AWS_CA_BUNDLE", bundle.to_string_lossy().into_owned());
+        }
         variables.extend(client.variables);
     }
     Ok(variables)
+}
+
+fn not_written(file: &Path, error: &io::Error) -> CliError {
+    CliError::new(ErrorCode::File, format!("{} can't be written: {error}", file.display()))
 }
 
 /// Returns the variables with which the Java provider logs in as the first crypto user.

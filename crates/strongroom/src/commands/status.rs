@@ -2,7 +2,10 @@
 
 mod text;
 
+use std::path::PathBuf;
+
 use serde_json::{Value, json};
+use strongroom_aws::HTTPS_MARKER;
 use strongroom_daemon_control::{
     About, ClusterStatus, ClusterTroubles, ControlRequest, NodeState, NodeStatus, Severity, Status, Trouble,
     UnservedCluster, call,
@@ -119,6 +122,9 @@ fn json(status: &Status, troubles: &[ClusterTroubles], has_fast_hashes: bool) ->
         "troubles": troubles.collect::<Vec<_>>(),
         "unserved": status.unserved.iter().map(unserved).collect::<Vec<_>>(),
     });
+    if let Some(file) = aws_ca_bundle(status) {
+        described["aws_ca_bundle"] = json!(file.to_string_lossy());
+    }
     if let Some(etcd) = &status.etcd {
         described["store"] = etcd.as_str().into();
     }
@@ -127,7 +133,13 @@ fn json(status: &Status, troubles: &[ClusterTroubles], has_fast_hashes: bool) ->
 
 /// Returns the address of the AWS CloudHSM API, or null if the daemon doesn't serve it.
 pub(super) fn aws_endpoint(status: &Status) -> Value {
-    status.aws.map_or(Value::Null, |address| format!("http://{address}").into())
+    let scheme = if aws_ca_bundle(status).is_some() { "https" } else { "http" };
+    status.aws.map_or(Value::Null, |address| format!("{scheme}://{address}").into())
+}
+
+/// Returns the file that AWS clients must trust, if the daemon serves HTTPS.
+pub(super) fn aws_ca_bundle(status: &Status) -> Option<PathBuf> {
+    status.home.join(HTTPS_MARKER).exists().then(|| Home::new(status.home.clone()).customer_ca())
 }
 
 /// Describes a cluster that the daemon can't serve.

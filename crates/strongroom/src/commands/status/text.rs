@@ -48,7 +48,8 @@ pub(super) fn describe(status: &Status, troubles: &[ClusterTroubles], has_fast_h
     }
     text.gap().say(format!("Daemon {}, process {}", status.version, status.pid)).fields([
         ("home", status.home.display().to_string()),
-        ("AWS API", status.aws.map(|address| format!("http://{address}")).unwrap_or_default()),
+        ("AWS API", super::aws_endpoint(status).as_str().unwrap_or_default().to_owned()),
+        ("CA for AWS", super::aws_ca_bundle(status).unwrap_or_default().display().to_string()),
         ("store", status.etcd.clone().unwrap_or_default()),
         ("passwords", if has_fast_hashes { "insecure fast hashes" } else { "" }.to_owned()),
     ])

@@ -1,0 +1,104 @@
+//! The certificates with which the AWS APIs serve HTTPS. They're issued when a client needs one, and are
+//! kept only in memory.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::error::Error;
+use std::fs;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use strongroom_aws::{ApiConfig, HTTPS_MARKER};
+use strongroom_cluster::{Authority, SystemClock};
+use strongroom_daemon_home::{Home, files};
+use strongroom_http::{CertificateSource, ServerConfig, Tls};
+use strongroom_model::SECONDS_PER_DAY;
+use strongroom_node::Clock;
+use strongroom_tls::{ClientTrust, Pair, ServerTls};
+
+use super::server_certificate::certify_server;
+use crate::manager::ClusterManager;
+
+/// The names that every certificate has.
+const LOOPBACK: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
+/// How long a certificate is valid before and after its issue, in seconds, because clocks differ.
+const MARGIN: u64 = 30 * SECONDS_PER_DAY;
+/// The greatest number of certificates in memory. A client can choose among millions of loopback addresses.
+const MAX_CERTIFICATES: usize = 16;
+
+/// The certificates of a server: one for each address at which clients reach it.
+struct ApiCertificates {
+    manager: Arc<ClusterManager>,
+    names: BTreeSet<String>,
+    issued: Mutex<BTreeMap<IpAddr, Issued>>,
+}
+
+struct Issued {
+    authority: Arc<Authority>,
+    /// The time of issue, in seconds since 1970.
+    time: u64,
+    config: Arc<ServerConfig>,
+}
+
+/// Tells commands whether this daemon serves HTTPS. They can't ask the configuration, which may be
+/// elsewhere, or may have changed since the start.
+pub(super) fn announce(home: &Home, serves_https: bool) {
+    let path = home.path().join(HTTPS_MARKER);
+    let changed = match (path.exists(), serves_https) {
+        (false, true) => files::replace(&path, b"", files::PRIVATE),
+        (true, false) => fs::remove_file(&path),
+        _ => Ok(()),
+    };
+    if let Err(error) = changed {
+        tracing::warn!("commands show a wrong URL for the AWS APIs: {}: {error}", path.display());
+    }
+}
+
+/// Returns the TLS that a configuration asks for. HTTP always stays, because CRLs and OCSP need it.
+pub(super) fn tls(manager: &Arc<ClusterManager>, config: &ApiConfig) -> Tls {
+    if !config.https {
+        return Tls::Off;
+    }
+    let mut names: BTreeSet<_> = config.host_names.iter().map(|name| name.to_ascii_lowercase()).collect();
+    names.extend(LOOPBACK.map(str::to_owned));
+    names.insert(config.listen.ip().to_string());
+    let certificates = ApiCertificates { manager: Arc::clone(manager), names, issued: Mutex::default() };
+    // Clients need the authority's file before they connect. A damaged one must not stop the daemon,
+    // because a restore needs that.
+    if let Err(error) = certificates.current(config.listen.ip()) {
+        tracing::warn!("the AWS APIs can't serve HTTPS: {error}");
+    }
+    Tls::Optional(Arc::new(certificates))
+}
+
+impl ApiCertificates {
+    /// Returns settings with a certificate that the present authority has issued within a day of now.
+    fn current(&self, local: IpAddr) -> Result<Arc<ServerConfig>, Box<dyn Error>> {
+        let (authority, now) = (self.manager.https_authority()?, SystemClock.now());
+        let mut issued = self.issued.lock();
+        issued.retain(|_, old| {
+            Arc::ptr_eq(&old.authority, &authority) && now.abs_diff(old.time) < SECONDS_PER_DAY
+        });
+        if let Some(found) = issued.get(&local) {
+            return Ok(Arc::clone(&found.config));
+        }
+        let mut names = self.names.clone();
+        names.insert(local.to_string());
+        let validity = now.saturating_sub(MARGIN)..=now + MARGIN;
+        let (certificate, key) = certify_server(&authority, names.into_iter().collect(), validity)?;
+        let config =
+            ServerTls::new(Pair::new(vec![certificate], &key)?, &ClientTrust::default(), true)?.config();
+        if issued.len() == MAX_CERTIFICATES {
+            issued.clear();
+        }
+        issued.insert(local, Issued { authority, time: now, config: Arc::clone(&config) });
+        Ok(config)
+    }
+}
+
+impl CertificateSource for ApiCertificates {
+    fn config(&self, local: IpAddr) -> Option<Arc<ServerConfig>> {
+        // `status` reports the cause. A warning here would let any client fill the log.
+        self.current(local).inspect_err(|error| tracing::debug!("no certificate for HTTPS: {error}")).ok()
+    }
+}

@@ -1,0 +1,42 @@
+//! `--aws-https`: the daemon's setting, and the file that its clients trust.
+
+use std::fs::OpenOptions;
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::{env, fs};
+
+use strongroom_daemon_home::Home;
+
+use super::not_written;
+use crate::error::{CliError, ErrorCode};
+
+/// Turns HTTPS on in a new home directory. The setting is in a file, so that it outlasts a restart.
+pub(super) fn configure(home: &Home) -> Result<(), CliError> {
+    home.prepare().map_err(CliError::from)?;
+    let path = home.config();
+    let file = OpenOptions::new().append(true).create(true).mode(0o600).open(&path);
+    file.and_then(|mut file| file.write_all(b"[aws]\nlisten = \"127.0.0.1:0\"\nhttps = true\n"))
+        .map_err(|error| not_written(&path, &error))
+}
+
+/// Returns the file for `AWS_CA_BUNDLE`. If other services keep the user's endpoint, it also has the user's
+/// bundle.
+pub(super) fn ca_bundle(home: &Home, has_other_endpoint: bool) -> Result<PathBuf, CliError> {
+    let Some(present) = env::var_os("AWS_CA_BUNDLE").filter(|file| has_other_endpoint && !file.is_empty())
+    else {
+        return Ok(home.customer_ca());
+    };
+    let read = |file: &Path| {
+        fs::read(file).map_err(|error| {
+            let message =
+                format!("{} can't be read: {error}; correct or unset AWS_CA_BUNDLE", file.display());
+            CliError::new(ErrorCode::File, message)
+        })
+    };
+    // The user's file is first, because a byte order mark is valid only there.
+    let joined = [read(Path::new(&present))?, read(&home.customer_ca())?].join(&b'\n');
+    let path = home.path().join("aws-ca-bundle.crt");
+    fs::write(&path, joined).map_err(|error| not_written(&path, &error))?;
+    Ok(path)
+}

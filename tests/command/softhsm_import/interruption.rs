@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cryptoki_sys::*;
 use rustix::process::{Pid, Signal, kill_process};
-use strongroom_testkit::{Background, Cluster, run, wait_until};
+use strongroom_testkit::{Background, Cluster, bin_dir, run, wait_until};
 use strongroom_tests::alone;
 use strongroom_tests::raw::{Raw, Template};
 
@@ -69,7 +69,7 @@ fn an_interrupted_import_begins_anew_and_imports_nothing_twice() {
         let said = fs::read_to_string(&printed).expect("a message");
         assert!(said.contains(" of 402 objects were imported, but "), "{said}");
         assert!(
-            said.contains("The cluster many is incomplete. Run the command again with --token "),
+            said.contains("The cluster many is incomplete. Run the command again, which begins it anew"),
             "{said}"
         );
 
@@ -86,4 +86,42 @@ fn an_interrupted_import_begins_anew_and_imports_nothing_twice() {
         assert_eq!(objects(), OBJECTS);
         assert!(softhsm.refusal(&["--pin", PIN]).contains("there is a cluster many already"));
     });
+}
+
+#[test]
+fn repeated_import_skips_only_finished_and_unchanged_tokens() {
+    let cluster = Cluster::start();
+    let softhsm = SoftHsm::new(&cluster);
+    let generate =
+        |token: &str| softhsm.tool(token, PIN, &["--keygen", "--key-type", "AES:32", "--label", "aes"]);
+    for label in ["one", "two", "three"] {
+        softhsm.create(label, PIN);
+        generate(label);
+    }
+    let [finished, changed, last]: [String; 3] = softhsm.labels().try_into().expect("three tokens");
+    fs::write(softhsm.folder_of(&finished).join("empty.object"), "").expect("a file");
+
+    // The import fails at the last token, whose empty cluster doesn't answer.
+    run(&mut cluster.strongroom(&["up", "--cluster", &last, "--uninitialized", "--nodes", "1"]));
+    run(&mut cluster.strongroom(&["fault", "node", "stop", "0", "--cluster", &last]));
+    let failure = softhsm.refusal(&["--pin", PIN]);
+    assert!(failure.contains(&format!("The cluster {last} is incomplete")), "{failure}");
+    run(&mut cluster.strongroom(&["fault", "node", "start", "0", "--cluster", &last]));
+
+    generate(&changed);
+    let refusal = softhsm.refusal(&["--pin", PIN]);
+    assert!(refusal.contains(&format!("there is a cluster {changed} already")), "{refusal}");
+    let remedy = refusal.split('`').nth(1).expect("a command").split(' ').skip(1);
+    run(cluster.command(bin_dir().join("strongroom")).args(remedy).arg("--yes"));
+
+    let imported = softhsm.import(&["--pin", PIN]);
+    let expected = [(finished, true, 1, 1), (changed, false, 2, 0), (last, false, 1, 0)];
+    for (at, (name, is_skipped, keys, refused)) in expected.into_iter().enumerate() {
+        let report = &imported["clusters"][at];
+        assert!(report["cluster"] == name && report["skipped"] == is_skipped, "{report}");
+        assert_eq!(report["refused"].as_array().map(Vec::len), Some(refused), "{report}");
+        let listed = data(&run(&mut cluster.strongroom(&["key", "list", "--cluster", &name])));
+        assert_eq!(listed["total_key_count"], keys, "{listed}");
+    }
+    assert!(!cluster.home().join("import.json").exists());
 }

@@ -4,6 +4,7 @@ mod database;
 mod equality;
 mod interruption;
 mod refusals;
+mod settings;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -49,6 +50,20 @@ impl<'a> SoftHsm<'a> {
         let mut command = Command::new(program("softhsm2-util", "softhsm2"));
         command.args(["--init-token", "--free", "--label", label, "--pin", pin, "--so-pin", SO_PIN]);
         run(command.env("SOFTHSM2_CONF", self.config()));
+    }
+
+    /// Returns the labels of the tokens, in the order in which SoftHSM lists its slots.
+    fn labels(&self) -> Vec<String> {
+        let mut command = Command::new(program("softhsm2-util", "softhsm2"));
+        let slots = run(command.arg("--show-slots").env("SOFTHSM2_CONF", self.config())).stdout();
+        let labels = slots.lines().filter_map(|line| line.trim().strip_prefix("Label: "));
+        labels.map(|label| label.trim().to_owned()).collect()
+    }
+
+    /// Returns the folder of a token.
+    fn folder_of(&self, label: &str) -> PathBuf {
+        let found = strongroom_softhsm::read(&self.tokens()).expect("tokens").tokens;
+        found.iter().find(|token| token.label() == label).expect("a token").path().to_owned()
     }
 
     /// Runs `pkcs11-tool` with a token.

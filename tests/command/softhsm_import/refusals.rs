@@ -4,7 +4,6 @@ use std::fs::{self, File};
 use std::path::PathBuf;
 
 use rustix::fs::{FlockOperation, fcntl_lock};
-use strongroom_softhsm::read;
 use strongroom_testkit::{Cluster, DEFAULT_TIMEOUT, run, run_with};
 
 use super::{PIN, SoftHsm, clusters, data};
@@ -44,7 +43,7 @@ fn unreadable_token_creates_no_cluster() {
     refused(&["--pin", PIN, "--token", "one", "--cluster", "default"], "there is a cluster default already");
     refused(&["--pin", PIN, "--token", "one", "--cluster", "a/b"], "a cluster's name has");
 
-    fs::remove_dir_all(folder_of(&softhsm, "two")).expect("a folder");
+    fs::remove_dir_all(softhsm.folder_of("two")).expect("a folder");
     for path in object_files(&softhsm) {
         for locked in [path.clone(), path.with_extension("lock")] {
             let file = File::options().read(true).write(true).open(&locked).expect("a file");
@@ -61,13 +60,6 @@ fn unreadable_token_creates_no_cluster() {
     }
 }
 
-/// The folder of a token.
-fn folder_of(softhsm: &SoftHsm<'_>, label: &str) -> PathBuf {
-    let found = read(&softhsm.tokens()).expect("tokens").tokens;
-    let token = found.iter().find(|token| token.label() == label).expect("a token");
-    token.path().to_owned()
-}
-
 #[test]
 fn tokens_named_by_the_configuration_become_clusters() {
     let cluster = Cluster::start();
@@ -78,16 +70,17 @@ fn tokens_named_by_the_configuration_become_clusters() {
 
     // A damaged token doesn't keep others from being imported by name.
     softhsm.create("damaged", PIN);
-    let damaged = folder_of(&softhsm, "damaged");
+    let damaged = softhsm.folder_of("damaged");
     fs::write(damaged.join("token.object"), [0; 12]).expect("a file");
     assert!(softhsm.refusal(&["--pin", PIN]).contains("is damaged"));
-    softhsm.import(&["--pin", PIN, "--token", "one", "--cluster", "first"]);
+    let first = softhsm.import(&["--pin", PIN, "--token", "one", "--cluster", "first"]);
+    assert_eq!(first["clusters"][0]["crypto_user"]["pin"], format!("app:{PIN}"));
     fs::remove_dir_all(damaged).expect("a folder");
 
     let mut command = cluster.strongroom(&["import", "softhsm", "--pin", "-"]);
-    // The tokens are in the order of their folders, which have random names.
-    let tokens = read(&softhsm.tokens()).expect("tokens").tokens;
-    let pins = tokens.iter().map(|token| if token.label() == "one" { "1234\n" } else { "43:21\r\n" });
+    // The PINs needn't be in the order of the tokens.
+    let labels = softhsm.labels();
+    let pins = labels.iter().rev().map(|label| if label == "one" { "1234\n" } else { "43:21\r\n" });
     let pins: String = pins.collect();
     let imported = data(
         &run_with(command.arg("--config").arg(softhsm.config()), pins.as_bytes(), DEFAULT_TIMEOUT)
@@ -95,10 +88,10 @@ fn tokens_named_by_the_configuration_become_clusters() {
     );
     assert!(imported["message"].as_str().is_some_and(|text| text.contains("`app:`")), "{imported}");
     assert_eq!(clusters(&cluster), ["default", "first", "one", "two"]);
-    for (name, pin, keys) in [("one", PIN, 2), ("two", "43:21", 0)] {
+    for (name, keys) in [("one", 2), ("two", 0)] {
         let all = imported["clusters"].as_array().expect("clusters");
         let this = all.iter().find(|one| one["cluster"] == name).expect("a cluster");
-        assert_eq!(this["crypto_user"]["pin"], format!("app:{pin}"));
+        assert!(this["crypto_user"]["pin"].is_null(), "{this}");
         assert_eq!(this["imported"], keys);
         let listed = data(&run(&mut cluster.strongroom(&["key", "list", "--cluster", name])));
         assert_eq!(listed["total_key_count"], keys, "{listed}");

@@ -44,6 +44,7 @@ transcripts! {
     coverage
     deletion
     files
+    key_import
     key_quorum
     keys
     login
@@ -57,6 +58,7 @@ transcripts! {
     session_keys
     sharing
     signatures
+    token_signing
     users
     wrapping
 }

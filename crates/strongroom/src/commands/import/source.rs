@@ -72,7 +72,7 @@ fn open(token: &Token, arguments: &ImportSoftHsm, piped: &[Zeroizing<String>]) -
     let read_pin =
         |option: Option<&PinArg>, kind: &str, fits: fn(&Token, &[u8]) -> bool| match (option, piped) {
             (Some(PinArg::Given(pin)), _) => pin.read_new(),
-            // Slots have random numbers, so the lines can have any order. Trying a PIN leaves no trace in a token.
+            // Slots have random numbers, so the lines can have any order. A wrong PIN locks nothing here.
             (Some(PinArg::Stdin), [first, ..]) => {
                 Ok(piped.iter().find(|pin| fits(token, pin.as_bytes())).unwrap_or(first).clone())
             }

@@ -20,6 +20,7 @@ done
 export CLOUDHSM_PIN=app:1234-secret
 openssl engine -t cloudhsm | grep --fixed-strings '[ available ]'
 openssl list -providers -provider cloudhsm | grep 'status: active'
+openssl list -providers -provider-path /opt/cloudhsm/lib -provider cloudhsm | grep 'status: active'
 openssl dgst -provider cloudhsm -provider default -sha256 -sign web.key -out signature web.pub
 openssl dgst -sha256 -verify web.pub -signature signature web.pub
 openssl req -new -x509 -engine cloudhsm -key web.key -subj /CN=localhost -days 30 -out web.pem

@@ -28,6 +28,10 @@ class OpenSSL(NamedTuple):
         return path
 
     @property
+    def libcrypto(self):
+        return "libcrypto.so.3" if self == DEBIAN else str(self.prefix / "lib/libcrypto.so")
+
+    @property
     def setups(self):
         """Returns the names of the `SETUPS` that this version can load."""
         return {"1": ["engine"], "3": list(SETUPS), "4": PROVIDERS}[self.version[0]]

@@ -61,3 +61,8 @@ fn curl_and_python_use_keys_in_a_cluster() {
 fn entry_points_match_the_header() {
     pass("openssl/test_dispatch.py");
 }
+
+#[test]
+fn c_api_returns_a_right_result_or_an_error() {
+    pass("openssl/test_api.py");
+}

@@ -1,10 +1,11 @@
-"""curl and Python's `ssl` with reference PEMs. Most of them get the library by openssl.cnf."""
+"""curl, Node.js and Python's `ssl` with reference PEMs. Most of them get the library by openssl.cnf."""
 
 import keys
 import peer
 from cluster import PROVIDERS, main
 from load import PAGE, Load
 from servers import Case, Server, program, reserve_port
+from ways import MESSAGE, verify
 
 SETUPS = ["engine", *PROVIDERS]
 
@@ -60,6 +61,20 @@ class Clients(Case):
                     with Load(self.cluster, [server.ports[key]] * 4) as load:
                         load.go_on()
                     self.assertEqual(self.cluster.count() - before, len(load.answered))
+
+    def test_node_signs_in_each_way_that_loads_the_library(self):
+        shared = (self.cluster.root / "provider-last.cnf").read_text()
+        self.cluster.file(shared.replace("openssl_conf", "nodejs_conf"), "node.cnf")
+        own_form = self.ec.generate_file("provider-reference-pem")
+        verify(self.ec, self.node(own_form, "node").stdout)
+        verify(self.ec, self.node(self.ec.path, "provider-last", "--openssl-shared-config").stdout)
+        verify(self.ec, self.node(self.ec.path, None, first='crypto.setEngine("cloudhsm");').stdout)
+        self.assertIn("ERR_OSSL", self.node(own_form, None, ok=False).stderr)
+
+    def node(self, path, setup, *options, first="", ok=True):
+        sign = 'process.stdout.write(crypto.sign("sha256", fs.readFileSync(0), fs.readFileSync(process.argv[1])))'
+        line = ["node", *options, "--eval", first + sign, path]
+        return self.cluster.run(*line, env=self.cluster.environment(setup), stdin=MESSAGE, ok=ok)
 
     def curl(self, key, *options, **run):
         line = [program("curl"), "--silent", "--show-error", "--cacert", self.authority, *options]

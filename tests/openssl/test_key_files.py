@@ -1,8 +1,8 @@
 """The library reads each form of a reference PEM, and finds the key by its public part."""
 
 import keys
-from cluster import DEBIAN, Case, main
-from ways import ENGINE, PROVIDER, Way
+from cluster import DEBIAN, INSTALLATIONS, Case, main
+from ways import ENGINE, EVERY_WAY, PROVIDER, Way, fetch
 
 # OpenSSL gives the file to the provider's decoder in one order, and the decoded numbers in the other.
 WAYS = [ENGINE, PROVIDER, Way(DEBIAN, "provider-first")]
@@ -35,6 +35,31 @@ class KeyFiles(Case):
         for key in (self.rsa, self.ec):
             checked = PROVIDER.run(self.cluster, "pkey", "-check", "-pubout", "-in", key.path)
             self.assertEqual(checked.stdout, b"Key is valid\n" + key.public_path.read_bytes())
+
+    def test_provider_reference_pem_signs_with_the_provider(self):
+        with_provider = [way for way in EVERY_WAY if way.setup != "engine"]
+        for key in self.keys:
+            content = key.generate_file("provider-reference-pem").read_bytes()
+            self.expect_signatures(key, content, ways=with_provider if key is self.ec else [PROVIDER])
+
+    def test_provider_reference_pem_serves_tls(self):
+        options = ["-cert", self.ec.certificate, "-key", self.ec.generate_file("provider-reference-pem")]
+        with self.cluster.expect(sign=1), PROVIDER.server(self.cluster, 1, *options) as port:
+            fetch(port, keys.authority(self.cluster))
+
+    def test_provider_reference_pem_is_refused_without_the_provider(self):
+        for key in (self.rsa, self.ec):
+            path = key.generate_file("provider-reference-pem")
+            for way in [ENGINE, *(Way(version, "plain") for version in INSTALLATIONS)]:
+                with self.subTest(way=way, key=key):
+                    way.run(self.cluster, "pkey", "-noout", "-in", path, ok=False)
+
+    def test_no_reference_pem_is_imported_as_a_key(self):
+        for key, kind in ((self.rsa, "rsa-private"), (self.ec, "ec-private")):
+            options = ["--key-type-class", kind, "--label", "filler", "--wrapping-filter", keys.gate(self.cluster)]
+            for path in (key.path, key.generate_file("provider-reference-pem")):
+                refused = self.cluster.strongroom("key", "import", "pem", "--path", path, *options, ok=False)
+                self.assertIn("only refers to a key in a cluster", refused)
 
     def test_each_curve_signs_from_pkcs8(self):
         for key in self.keys:

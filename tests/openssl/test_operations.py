@@ -4,7 +4,7 @@ import hashlib
 
 import keys
 from cluster import DEBIAN, NEWEST, V3_5, Case, main
-from cryptography.hazmat.primitives.asymmetric import padding
+from cryptography.hazmat.primitives.asymmetric import ed25519, padding
 from ways import ENGINE, MESSAGE, PROVIDER, Way, algorithm, fetch, pkeyopts, verify
 
 NEW_PROVIDER = Way(V3_5, "provider-first")
@@ -108,6 +108,41 @@ class StandardProfile(Case):
                 way.expect_signature(key, digest="sha3-384")
                 expect_plaintext(way, key, padding.PKCS1v15())
                 expect_plaintext(way, key, oaep("sha512", "sha1"), OAEP, "rsa_oaep_md:sha512", "rsa_mgf1_md:sha1")
+
+    def test_input_of_the_wrong_length_is_not_signed(self):
+        rsa, ec = keys.generate(self.cluster), keys.generate(self.cluster, "secp256r1")
+        cases = [(ec, 32, ["digest:sha256"]), (rsa, 32, ["digest:sha256"]), (rsa, 36, ["digest:md5-sha1"])]
+        cases += [(rsa, 32, ["digest:sha256", "rsa_padding_mode:pss"])]
+        for way in [*WAYS, Way(NEWEST, "provider-first")]:
+            for key, length, settings in cases:
+                with self.subTest(way=way, key=key, settings=settings), self.cluster.expect(sign=1):
+                    line = ["pkeyutl", "-sign", "-inkey", key.path, *pkeyopts(*settings)]
+                    for given in (length - 1, length, length + 1):
+                        way.run(self.cluster, *line, stdin=b"a" * given, ok=given == length)
+            with self.subTest(way=way), self.cluster.expect(sign=2):
+                # Without a hash, ECDSA takes any length.
+                way.run(self.cluster, "pkeyutl", "-sign", "-inkey", ec.path, stdin=b"a" * 31)
+                line = ["rsautl", "-sign", "-raw", "-inkey", rsa.path]
+                for given in (255, 256):
+                    way.run(self.cluster, *line, stdin=b"a" * given, ok=given == 256)
+
+    def test_ed25519_takes_a_context_where_a_software_key_does(self):
+        key = keys.generate(self.cluster, "ed25519")
+        software = keys.from_private(self.cluster, "ed25519", ed25519.Ed25519PrivateKey.generate())
+        check = ["pkeyutl", "-verify", "-rawin", "-pubin", "-inkey", key.public_path, "-in", self.cluster.file(MESSAGE)]
+        for instance in ("Ed25519", "Ed25519ctx", "Ed25519ph"):
+            for context in ([], ["context-string:mail"]):
+                with self.subTest(instance, context=context):
+                    options = pkeyopts(f"instance:{instance}", *context)
+                    is_valid = NEW_PROVIDER.sign(software, *options, ok=None).returncode == 0
+                    signature = self.cluster.file(NEW_PROVIDER.sign(key, *options, ok=is_valid).stdout)
+                    self.cluster.openssl(*check, "-sigfile", signature, *options, version=V3_5, ok=is_valid)
+
+    def test_x25519_key_has_no_provider_reference_pem(self):
+        key, path = keys.generate(self.cluster, "x25519", uses=["derive"]), self.cluster.file()
+        line = ["key", "generate-file", "--path", path, *key.filter, "--encoding"]
+        self.assertIn("--encoding pkcs11-uri-pem", self.cluster.strongroom(*line, "provider-reference-pem", ok=False))
+        self.cluster.strongroom(*line, "pkcs11-uri-pem")
 
     def test_ed25519_signs_messages_certificates_and_handshakes(self):
         key = keys.generate(self.cluster, "ed25519")

@@ -24,17 +24,12 @@ class Process(Case):
 
     def test_threads_and_children_sign_with_one_login_and_end_cleanly(self):
         pair = [keys.generate(self.cluster), keys.generate(self.cluster, "secp256r1")]
-        libraries = {
-            Way(V1_1_1, "engine"): V1_1_1.prefix / "lib/libcrypto.so",
-            Way(DEBIAN, "engine"): "libcrypto.so.3",
-            Way(DEBIAN, "provider-last"): "libcrypto.so.3",
-            Way(V3_5, "both"): V3_5.prefix / "lib/libcrypto.so",
-            Way(V4_0, "provider-first"): V4_0.prefix / "lib/libcrypto.so",
-        }
+        ways = [Way(V1_1_1, "engine"), Way(DEBIAN, "engine"), Way(DEBIAN, "provider-last")]
+        ways += [Way(V3_5, "both"), Way(V4_0, "provider-first")]
         program = [sys.executable, "-IS", Path(__file__).resolve().with_name("threads_and_forks.py")]
-        for way in at_this_level(*libraries):
+        for way in at_this_level(*ways):
             with self.subTest(way=way), self.cluster.expect(sign=2 * SIGNATURES, login=1):
-                line = [*program, libraries[way], MESSAGE.decode(), *(key.path for key in pair)]
+                line = [*program, way.version.libcrypto, MESSAGE.decode(), *(key.path for key in pair)]
                 ended = self.cluster.run(*line, env=way.environment(self.cluster))
                 self.assertEqual(ended.stderr, "")
                 lines = ended.stdout.decode().splitlines()

@@ -1,7 +1,8 @@
 //! The reference PEM of AWS CloudHSM, which it also calls "fake PEM": a private key file with a real public part. Its private number has
 //! the key's handle between filler words, so every program can parse the file. `docs/openssl.md` describes the bytes.
 //!
-//! AWS hasn't published a form for Ed25519 and ML-DSA. Their files have a form of Strongroom's own ([`with_public_key`]).
+//! AWS hasn't published a form for Ed25519 and ML-DSA. Their files have a form of Strongroom's own ([`with_public_key`]),
+//! which RSA and EC keys can have, too.
 
 #![forbid(unsafe_code)]
 
@@ -47,9 +48,7 @@ pub fn encode(public_key_info: &[u8], handle: u64) -> Option<Encoded> {
                 der: sequence(&[&element(INTEGER, &[1]), &private, &curve, &point]),
             }
         }
-        PublicKey::Bytes { algorithm, key } => {
-            Encoded { label: "PRIVATE KEY", der: with_public_key::encode(algorithm, key, handle)? }
-        }
+        PublicKey::Bytes { .. } => with_public_key::encode(public_key_info, handle)?,
     })
 }
 

@@ -2,7 +2,7 @@
 
 use x509_cert::der::Decode;
 use x509_cert::der::asn1::{ObjectIdentifier, UintRef};
-use x509_cert::spki::SubjectPublicKeyInfoRef;
+use x509_cert::spki::{AlgorithmIdentifierRef, SubjectPublicKeyInfoRef};
 
 use crate::der::{NULL, bit_string, oid, sequence, unsigned};
 
@@ -40,11 +40,11 @@ impl Algorithm {
     }
 
     /// Encodes an `AlgorithmIdentifier`.
-    pub(crate) fn identifier(self, parameters: &[u8]) -> Vec<u8> {
+    fn identifier(self, parameters: &[u8]) -> Vec<u8> {
         sequence(&[&oid(self.oid().as_bytes()), parameters])
     }
 
-    pub(crate) fn of(oid: ObjectIdentifier) -> Option<Self> {
+    fn of(oid: ObjectIdentifier) -> Option<Self> {
         Self::ALL.into_iter().find(|algorithm| algorithm.oid() == oid)
     }
 }
@@ -79,7 +79,11 @@ impl<'a> PublicKey<'a> {
     /// Reads a `SubjectPublicKeyInfo`. Returns `None` if it's malformed, or if its algorithm has no reference PEM.
     pub fn from_info(info: &'a [u8]) -> Option<Self> {
         let SubjectPublicKeyInfoRef { algorithm, subject_public_key } = Decode::from_der(info).ok()?;
-        let key = subject_public_key.as_bytes()?;
+        Self::from_fields(algorithm, subject_public_key.as_bytes()?)
+    }
+
+    /// Reads the two fields of a `SubjectPublicKeyInfo`.
+    pub(crate) fn from_fields(algorithm: AlgorithmIdentifierRef<'a>, key: &'a [u8]) -> Option<Self> {
         match Algorithm::of(algorithm.oid)? {
             Algorithm::Rsa => {
                 let [modulus, exponent] = Vec::<UintRef<'_>>::from_der(key).ok()?.try_into().ok()?;
@@ -101,13 +105,19 @@ impl<'a> PublicKey<'a> {
 
     /// Encodes the key as a `SubjectPublicKeyInfo`.
     pub fn to_info(&self) -> Vec<u8> {
-        let (parameters, key) = match *self {
+        let (algorithm, key) = self.to_fields();
+        sequence(&[&algorithm, &bit_string(&key)])
+    }
+
+    /// Returns the encoded `AlgorithmIdentifier`, and the bytes of the key.
+    pub(crate) fn to_fields(self) -> (Vec<u8>, Vec<u8>) {
+        let (parameters, key) = match self {
             Self::Rsa { modulus, exponent } => {
                 (NULL.to_vec(), sequence(&[&unsigned(modulus), &unsigned(exponent)]))
             }
             Self::Ec { curve, point } => (oid(curve), point.to_vec()),
             Self::Bytes { key, .. } => (Vec::new(), key.to_vec()),
         };
-        sequence(&[&self.algorithm().identifier(&parameters), &bit_string(&key)])
+        (self.algorithm().identifier(&parameters), key)
     }
 }

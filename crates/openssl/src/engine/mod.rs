@@ -4,14 +4,13 @@
 //! engine gets all keys of a program. The methods send the operations of a reference PEM to the cluster, and
 //! pass software keys on to OpenSSL's own methods.
 
-mod ec;
 mod rsa;
 
 use std::ffi::{c_char, c_int, c_ulong, c_void};
 use std::sync::OnceLock;
 
-use self::ec::EcMethod;
 use self::rsa::RsaMethods;
+use crate::ec_method::EcMethod;
 use crate::entry_point::{entry_point, entry_points};
 use crate::error::{Error, Reason, Result};
 use crate::hsm::{self, Interface};
@@ -46,7 +45,7 @@ struct Engine {
     errors: &'static Errors,
     numbers: Numbers,
     rsa: RsaMethods,
-    ec: EcMethod,
+    ec: &'static EcMethod,
 }
 
 // SAFETY: nobody changes or frees the methods after their creation.
@@ -111,7 +110,7 @@ impl Engine {
             errors: Errors::of(library)?,
             numbers: Numbers::load(library)?,
             rsa: RsaMethods::new(library)?,
-            ec: EcMethod::new(library)?,
+            ec: EcMethod::of(library)?,
         })
     }
 }

@@ -12,7 +12,7 @@ use crate::entry_point::{entry_point, entry_points};
 use crate::error::{Error, Result};
 use crate::hsm::{self, Reference};
 use crate::libcrypto::padding::{self, unsupported};
-use crate::libcrypto::{Library, Opaque, bytes, functions, put};
+use crate::libcrypto::{Library, Opaque, bytes, check_len, functions, put};
 
 /// A private operation. It gets the input's length, the input, the output, the key and the padding, and
 /// returns the output's length or -1.
@@ -103,12 +103,26 @@ unsafe fn reference(key: Opaque) -> Option<Reference> {
     }
 }
 
+/// Returns the bytes of the modulus.
+///
+/// # Safety
+///
+/// `key` is an `RSA` with a modulus.
+unsafe fn size(key: Opaque) -> usize {
+    // SAFETY: the caller promises a key.
+    usize::try_from(unsafe { (engine().rsa.functions.RSA_size)(key) }).unwrap_or(0)
+}
+
 /// Signs. OpenSSL pads for PSS itself, and puts a digest into its `DigestInfo`.
 unsafe fn sign(len: c_int, input: *const u8, output: *mut u8, key: Opaque, padding: c_int) -> c_int {
     let in_cluster = |reference: &Reference, input: &[u8]| {
         let kind = match padding {
             padding::PKCS1 => MechanismType::RSA_PKCS,
-            padding::NONE => MechanismType::RSA_X_509,
+            padding::NONE => {
+                // SAFETY: OpenSSL passes a key.
+                check_len(input, unsafe { size(key) }, "input without padding")?;
+                MechanismType::RSA_X_509
+            }
             _ => return Err(unsupported(padding)),
         };
         reference.sign(&Mechanism::plain(kind), input, false)
@@ -159,10 +173,9 @@ unsafe fn operate(
     // SAFETY: the caller guarantees what this function's section on safety requires.
     unsafe {
         let reference = reference(key)?;
-        let room = usize::try_from((engine.rsa.functions.RSA_size)(key)).unwrap_or(0);
         Some(engine.errors.guard(-1, || {
             let result = in_cluster(&reference, bytes(input, usize::try_from(len).unwrap_or(0)))?;
-            Ok(c_int::try_from(put(&result, output, room)?).unwrap_or(-1))
+            Ok(c_int::try_from(put(&result, output, size(key))?).unwrap_or(-1))
         }))
     }
 }

@@ -100,6 +100,15 @@ pub(crate) unsafe fn bytes<'a>(data: *const u8, len: usize) -> &'a [u8] {
     if data.is_null() { &[] } else { unsafe { std::slice::from_raw_parts(data, len) } }
 }
 
+/// Checks the length of the input of a signature, as OpenSSL does for a software key. `what` names the input.
+pub(crate) fn check_len(input: &[u8], expected: usize, what: &str) -> Result<()> {
+    if input.len() != expected {
+        let message = format!("can't sign {} bytes: {what} must have {expected}", input.len());
+        return Err(Reason::WrongData.because(message));
+    }
+    Ok(())
+}
+
 /// Copies a result into the program's buffer, and returns its length.
 ///
 /// # Safety

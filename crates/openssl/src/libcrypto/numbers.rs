@@ -13,6 +13,7 @@ functions! {
         fn BN_bin2bn(*const u8, c_int, Opaque) -> Opaque;
         fn BN_bn2bin(Opaque, *mut u8) -> c_int;
         fn BN_clear_free(Opaque);
+        fn BN_is_bit_set(Opaque, c_int) -> c_int;
         fn BN_num_bits(Opaque) -> c_int;
     }
 }
@@ -32,6 +33,22 @@ impl Numbers {
             let mut bytes = Blob::zeroed(((self.BN_num_bits)(number).unsigned_abs() as usize).div_ceil(8));
             (self.BN_bn2bin)(number, bytes.as_mut_ptr());
             bytes
+        }
+    }
+
+    /// Returns the 32 bits that begin at the highest set bit of a number. The time doesn't depend on them.
+    ///
+    /// # Safety
+    ///
+    /// `number` is a `BIGNUM`.
+    pub(crate) unsafe fn leading_bits(&self, number: Opaque) -> u32 {
+        // SAFETY: the caller promises a number. OpenSSL returns 0 for a bit at a negative position.
+        unsafe {
+            let (len, mut bits) = ((self.BN_num_bits)(number), 0);
+            for at in 1..33 {
+                bits = bits << 1 | (self.BN_is_bit_set)(number, len - at).cast_unsigned();
+            }
+            bits
         }
     }
 

@@ -136,13 +136,14 @@ unsafe fn read_sequence(provider: &Provider, input: Opaque) -> Option<Blob> {
 
 /// Returns what a file refers to, or `None` if it's no reference PEM of this algorithm.
 fn reference(provider: &'static Provider, algorithm: Algorithm, file: &[u8]) -> Result<Option<Reference>> {
+    if let Some((public, handle)) = with_public_key::decode(file) {
+        let reference = || Reference { public_key_info: public.to_info(), handle };
+        return Ok((public.algorithm() == algorithm).then(reference));
+    }
     let (layout, number) = match algorithm {
         Algorithm::Rsa => (Layout::RSA, c"d"),
         Algorithm::Ec => (Layout::EC, c"priv"),
-        _ => {
-            let found = with_public_key::decode(file).filter(|(public, _)| public.algorithm() == algorithm);
-            return Ok(found.map(|(public, handle)| Reference { public_key_info: public.to_info(), handle }));
-        }
+        _ => return Ok(None),
     };
     // OpenSSL parses the file, so that the provider takes every form that OpenSSL would sign with.
     provider.errors.quietly(|| {

@@ -11,7 +11,7 @@ use super::keys::Key;
 use super::operation::{self, Operation, not_begun};
 use super::software::{Digest, Purpose};
 use crate::error::{Reason, Result};
-use crate::libcrypto::{bytes, padding};
+use crate::libcrypto::{bytes, check_len, padding};
 
 /// The lengths of a salt that depend on the key or the hash (`RSA_PSS_SALTLEN_*`). The other negative ones
 /// mean the longest salt.
@@ -105,10 +105,24 @@ unsafe fn sign(
     digest: *const u8,
     len: usize,
 ) -> c_int {
-    // SAFETY: OpenSSL passes both buffers with their lengths.
-    unsafe {
-        operation
-            .answer(signature, signature_len, room, |operation| sign_digest(operation, bytes(digest, len)))
+    let compute = |operation: &mut Operation| {
+        // SAFETY: OpenSSL passes the digest with its length.
+        let digest = unsafe { bytes(digest, len) };
+        check_ecdsa_digest(operation, digest)?;
+        sign_digest(operation, digest)
+    };
+    // SAFETY: OpenSSL passes the buffer with its length.
+    unsafe { operation.answer(signature, signature_len, room, compute) }
+}
+
+/// Checks that a digest fits the hash, if the program has named one. The node doesn't learn that hash.
+fn check_ecdsa_digest(operation: &Operation, digest: &[u8]) -> Result<()> {
+    if operation.key()?.algorithm != Algorithm::Ec {
+        return Ok(());
+    }
+    match usize::try_from(operation.software()?.integer(c"digest-size")?) {
+        Ok(expected @ 1..) => check_len(digest, expected, "a digest of this hash"),
+        _ => Ok(()),
     }
 }
 
@@ -136,7 +150,7 @@ unsafe fn digest_verify_final(operation: &mut Operation, signature: *const u8, l
 fn sign_digest(operation: &Operation, digest: &[u8]) -> Result<Blob> {
     let private = operation.private()?;
     if operation.key()?.algorithm == Algorithm::Rsa {
-        let mechanism = rsa_mechanism(operation)?;
+        let mechanism = rsa_mechanism(operation, digest)?;
         return private.sign(
             &mechanism,
             digest,
@@ -148,13 +162,20 @@ fn sign_digest(operation: &Operation, digest: &[u8]) -> Result<Blob> {
     Ok(der::sequence(&[&der::unsigned(r), &der::unsigned(s)]).into())
 }
 
-fn rsa_mechanism(operation: &Operation) -> Result<Mechanism> {
+/// Chooses the mechanism. It also checks the input's length where the mechanism has no hash that fixes it.
+fn rsa_mechanism(operation: &Operation, input: &[u8]) -> Result<Mechanism> {
     let (provider, software) = (operation.provider, operation.software()?);
+    let mut hash = software.name(c"digest")?;
     // TLS before 1.2 signs its two digests without a DigestInfo.
-    let hash = software.name(c"digest")?.filter(|name| !name.as_bytes().eq_ignore_ascii_case(b"MD5-SHA1"));
+    if hash.take_if(|name| name.as_bytes().eq_ignore_ascii_case(b"MD5-SHA1")).is_some() {
+        check_len(input, Hash::Md5.len() + Hash::Sha1.len(), "a digest of MD5-SHA1")?;
+    }
     let hash = hash.map(|name| provider.hash(&name)).transpose()?;
     match (software.integer(c"pad-mode")?, hash) {
-        (padding::NONE, None) => Ok(Mechanism::plain(MechanismType::RSA_X_509)),
+        (padding::NONE, None) => {
+            check_len(input, operation.public()?.max_result(), "input without padding")?;
+            Ok(Mechanism::plain(MechanismType::RSA_X_509))
+        }
         (padding::PKCS1, hash) => {
             let spec = MECHANISMS
                 .iter()

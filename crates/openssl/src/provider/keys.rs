@@ -113,6 +113,10 @@ fn import(key: &mut Key, selection: c_int, params: Params<'_>) -> c_int {
 
 /// Exports the public key, also if OpenSSL asks for more. Another provider never gets the filler.
 pub(super) unsafe fn export(key: &Key, selection: c_int, callback: Callback, argument: Opaque) -> c_int {
+    // Only EC keys have parameters. For the others an encoder would get an empty key, and read its numbers.
+    if selection & (PRIVATE_KEY | PUBLIC_KEY) == 0 && key.algorithm != Algorithm::Ec {
+        return 0;
+    }
     // SAFETY: OpenSSL passes a callback with its argument.
     key.public.as_ref().map_or(0, |public| unsafe { public.export(selection, callback, argument) })
 }

@@ -34,6 +34,8 @@ pub(super) struct MessageOptions {
     is_deterministic: bool,
     /// True for Ed25519ph.
     prehashes: bool,
+    /// True for Ed25519ctx.
+    needs_context: bool,
 }
 
 impl MessageOptions {
@@ -53,6 +55,7 @@ impl MessageOptions {
             }
             b"instance" => {
                 self.prehashes = value.eq_ignore_ascii_case(b"Ed25519ph");
+                self.needs_context = value.eq_ignore_ascii_case(b"Ed25519ctx");
                 false
             }
             b"nonce-type" | b"mu" | b"test-entropy" => is_on,
@@ -68,9 +71,15 @@ impl MessageOptions {
         Ok(())
     }
 
-    fn mechanism(&self, algorithm: Algorithm) -> Mechanism {
+    fn mechanism(&self, algorithm: Algorithm) -> Result<Mechanism> {
         let context = self.context.clone();
-        match algorithm {
+        Ok(match algorithm {
+            // PKCS#11 tells the two instances apart only by the context, so a node would use the other.
+            Algorithm::Ed25519 if !self.prehashes && self.needs_context == context.is_empty() => {
+                return Err(Reason::WrongData.because(
+                    "can't sign: the instance Ed25519ctx needs a context-string, and Ed25519 takes none",
+                ));
+            }
             Algorithm::Ed25519 if context.is_empty() && !self.prehashes => {
                 Mechanism::plain(MechanismType::EDDSA)
             }
@@ -85,7 +94,7 @@ impl MessageOptions {
                     params: model::Params::Context(SignContext { hedge, context, hash: None }),
                 }
             }
-        }
+        })
     }
 }
 
@@ -134,7 +143,7 @@ unsafe fn sign(
     unsafe {
         operation.answer(signature, signature_len, room, |operation| {
             operation.private()?.sign(
-                &operation.options.mechanism(operation.key()?.algorithm),
+                &operation.options.mechanism(operation.key()?.algorithm)?,
                 bytes(message, len),
                 false,
             )

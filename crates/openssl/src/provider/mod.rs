@@ -23,6 +23,7 @@ use self::abi::{Dispatch, Implementation, Kind, Param, Params};
 use self::catalog::Catalog;
 use self::dispatch::table;
 use self::software::Evp;
+use crate::ec_method::EcMethod;
 use crate::entry_point::entry_points;
 use crate::error::{Error, Reason, Result};
 use crate::hsm::{self, Interface};
@@ -43,6 +44,7 @@ type Read = unsafe extern "C" fn(Opaque, *mut u8, usize, *mut usize) -> c_int;
 /// The provider in one library context. OpenSSL frees it after all its keys and operations, so they borrow it
 /// as `'static`.
 pub(crate) struct Provider {
+    library: Library,
     /// The program's `OSSL_LIB_CTX`.
     context: Opaque,
     evp: Evp,
@@ -76,6 +78,10 @@ unsafe fn init(
     unsafe {
         let Ok(new) = Provider::new(handle, core).inspect_err(Error::log) else { return 0 };
         hsm::load(Interface::Provider);
+        // An OpenSSL that was built without its deprecated functions has no methods. The decoders still work.
+        if let Ok(method) = EcMethod::of(new.library) {
+            method.make_default();
+        }
         functions.write(FUNCTIONS.as_ptr());
         provider.write(Box::into_raw(Box::new(new)));
     }
@@ -105,7 +111,7 @@ impl Provider {
             )
         };
         let (evp, numbers, errors) = (Evp::load(library)?, Numbers::load(library)?, Errors::of(library)?);
-        Ok(Self { context, evp, numbers, errors, read, catalog: Catalog::default() })
+        Ok(Self { library, context, evp, numbers, errors, read, catalog: Catalog::default() })
     }
 }
 

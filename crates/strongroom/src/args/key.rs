@@ -130,6 +130,8 @@ pub(crate) enum Encoding {
     /// For the engine and provider cloudhsm; also cloudhsm-reference-pem
     #[value(alias = "cloudhsm-reference-pem")]
     ReferencePem,
+    /// For the provider cloudhsm; OpenSSL refuses the file without it
+    ProviderReferencePem,
     /// The PKCS#11 URI of a private key, for pkcs11-provider
     Pkcs11UriPem,
     /// A public key, as SubjectPublicKeyInfo

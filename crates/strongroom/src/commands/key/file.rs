@@ -8,7 +8,7 @@ use serde_json::json;
 use strongroom_crypto::Key;
 use strongroom_model::{AttributeType as A, Attributes, Blob, ObjectClass, ObjectInfo, Role, Value};
 use strongroom_reference_pem::der::element;
-use strongroom_reference_pem::{Encoded, encode};
+use strongroom_reference_pem::{Encoded, encode, with_public_key};
 use strongroom_wire::{AttributeResult, Request};
 
 use super::{find, find_one};
@@ -26,6 +26,8 @@ const PROVIDER_VERSION: &str = "PKCS#11 Provider URI v1.0";
 const EXPORTED: &str = "Successfully exported key in PEM format";
 const GENERATED: &str = "Successfully generated PEM reference";
 const GENERATED_URI_INSTEAD: &str = "Successfully generated PEM reference, as pkcs11-uri-pem, because CloudHSM has no form for this type of key";
+const NOT_FOR_PROVIDER: &str = "no file was written, because the provider cloudhsm has only RSA, EC, Ed25519 \
+                                and ML-DSA keys: use --encoding pkcs11-uri-pem with pkcs11-provider";
 
 /// Writes a public key, or a reference to a private key.
 pub(super) fn run(
@@ -46,6 +48,12 @@ pub(super) fn run(
                 Some(reference) => (reference, GENERATED),
                 None => (provider_key(&uri(&session, &key)?), GENERATED_URI_INSTEAD),
             }
+        }
+        Encoding::ProviderReferencePem => {
+            check_private(&key, "provider-reference-pem")?;
+            let [public_half] = bytes(&session, &key, [A::PUBLIC_HALF])?;
+            let reference = with_public_key::encode(&public_half, key.handle.0);
+            (reference.ok_or_else(|| CliError::new(ErrorCode::Key, NOT_FOR_PROVIDER))?, GENERATED)
         }
         Encoding::Pkcs11UriPem => {
             check_private(&key, "pkcs11-uri-pem")?;

@@ -1,19 +1,24 @@
-//! The engine's `EC_KEY_METHOD`: ECDSA.
+//! The `EC_KEY_METHOD` that signs with a reference PEM in the cluster, and leaves other keys to OpenSSL.
+//!
+//! The engine gets all its EC keys this way. The provider gets those that its decoders never see: the method
+//! is a default of the whole process, and OpenSSL's default provider uses it in every library context.
 
 use std::ffi::c_int;
 use std::ptr;
+use std::sync::{Once, OnceLock};
 
 use strongroom_model::{Mechanism, MechanismType};
-use strongroom_reference_pem::{Layout, PublicKey};
+use strongroom_reference_pem::{Layout, PublicKey, has_filler};
 
-use super::engine;
 use crate::entry_point::{entry_point, entry_points};
 use crate::error::{Error, Reason, Result};
 use crate::hsm::Reference;
-use crate::libcrypto::{Library, Opaque, bytes, functions};
+use crate::libcrypto::{Errors, Library, Numbers, Opaque, bytes, functions};
 
 /// The first byte of an uncompressed point.
 const UNCOMPRESSED: u8 = 4;
+/// The most copies of OpenSSL in one process that get a method.
+const MAX_COPIES: usize = 4;
 
 /// Signs a digest. It gets the digest, its length, two precomputed numbers and the key, and returns an
 /// `ECDSA_SIG` or null.
@@ -50,17 +55,55 @@ functions! {
     }
 }
 
-/// The method, and the functions of OpenSSL that it replaces.
-pub(super) struct EcMethod {
+/// The method of one copy of OpenSSL, and the functions of that copy that it replaces.
+pub(crate) struct EcMethod {
+    library: Library,
     functions: Functions,
-    pub(super) method: Opaque,
+    errors: &'static Errors,
+    numbers: Numbers,
+    pub(crate) method: Opaque,
     software_sign: Sign,
     software_agree: Agree,
+    made_default: Once,
 }
 
+// SAFETY: nobody changes or frees the method after its creation.
+unsafe impl Send for EcMethod {}
+// SAFETY: as above.
+unsafe impl Sync for EcMethod {}
+
+static METHODS: [OnceLock<EcMethod>; MAX_COPIES] = [const { OnceLock::new() }; MAX_COPIES];
+
+macro_rules! callbacks {
+    ($($copy:literal)*) => {
+        [$((entry_point!(sign_sig => sign::<$copy>), entry_point!(compute_key => agree::<$copy>))),*]
+    };
+}
+
+/// The functions of each of [`METHODS`]. No argument tells them which copy of OpenSSL calls.
+const CALLBACKS: [(Sign, Agree); MAX_COPIES] = callbacks!(0 1 2 3);
+
 impl EcMethod {
-    pub(super) fn new(library: Library) -> Result<Self> {
-        let f = Functions::load(library)?;
+    /// Returns the method of a copy of OpenSSL. The engine and all instances of the provider share it.
+    pub(crate) fn of(library: Library) -> Result<&'static Self> {
+        for (slot, callbacks) in METHODS.iter().zip(CALLBACKS) {
+            if slot.get().is_none() {
+                // If another thread was first, this method stays unused.
+                let _ = slot.set(Self::new(library, callbacks)?);
+            }
+            if let Some(method) = slot.get().filter(|method| method.library == library) {
+                return Ok(method);
+            }
+        }
+        Err(Reason::Unsupported.because(format!("the program has more than {MAX_COPIES} copies of OpenSSL")))
+    }
+
+    fn at(copy: usize) -> &'static Self {
+        METHODS[copy].get().expect("OpenSSL gets a method only after it's stored")
+    }
+
+    fn new(library: Library, (sign, agree): (Sign, Agree)) -> Result<Self> {
+        let (f, errors, numbers) = (Functions::load(library)?, Errors::of(library)?, Numbers::load(library)?);
         let failed = || Error::of_openssl("EC_KEY_METHOD_new");
         // SAFETY: each function gets a method that isn't null. The copy is this function's own.
         unsafe {
@@ -72,18 +115,28 @@ impl EcMethod {
             let (mut sign_to_der, mut prepare, mut software_sign, mut software_agree) =
                 (ptr::null_mut(), ptr::null_mut(), None, None);
             (f.EC_KEY_METHOD_get_sign)(method, &mut sign_to_der, &mut prepare, &mut software_sign);
-            (f.EC_KEY_METHOD_set_sign)(method, sign_to_der, prepare, entry_point!(sign_sig => sign));
+            (f.EC_KEY_METHOD_set_sign)(method, sign_to_der, prepare, sign);
             (f.EC_KEY_METHOD_get_compute_key)(method, &mut software_agree);
-            (f.EC_KEY_METHOD_set_compute_key)(method, entry_point!(compute_key => agree));
+            (f.EC_KEY_METHOD_set_compute_key)(method, agree);
             let (software_sign, software_agree) = software_sign.zip(software_agree).ok_or_else(failed)?;
-            Ok(Self { functions: f, method, software_sign, software_agree })
+            let made_default = Once::new();
+            Ok(Self {
+                library,
+                functions: f,
+                errors,
+                numbers,
+                method,
+                software_sign,
+                software_agree,
+                made_default,
+            })
         }
     }
 
-    /// Sets the method of new keys that have no engine.
-    pub(super) fn make_default(&self) {
+    /// Sets the method of new keys that have no engine. Later calls keep what the program has set since.
+    pub(crate) fn make_default(&self) {
         // SAFETY: the method lives as long as the process.
-        unsafe { (self.functions.EC_KEY_set_default_method)(self.method) }
+        self.made_default.call_once(|| unsafe { (self.functions.EC_KEY_set_default_method)(self.method) });
     }
 }
 
@@ -92,10 +145,16 @@ impl EcMethod {
 /// # Safety
 ///
 /// `key` is an `EC_KEY`.
-unsafe fn handle(key: Opaque) -> Option<u64> {
-    let engine = engine();
+unsafe fn handle(ec: &EcMethod, key: Opaque) -> Option<u64> {
     // SAFETY: the caller promises a key, whose number is null or valid.
-    Layout::EC.handle(&unsafe { engine.numbers.bytes((engine.ec.functions.EC_KEY_get0_private_key)(key)) })
+    unsafe {
+        let number = (ec.functions.EC_KEY_get0_private_key)(key);
+        // Each signature of a software key passes here, and copying its number would add 2% to its time.
+        if number.is_null() || !has_filler(&ec.numbers.leading_bits(number).to_be_bytes()) {
+            return None;
+        }
+        Layout::EC.handle(&ec.numbers.bytes(number))
+    }
 }
 
 /// Returns the public part of a key, as a `SubjectPublicKeyInfo`.
@@ -103,8 +162,8 @@ unsafe fn handle(key: Opaque) -> Option<u64> {
 /// # Safety
 ///
 /// `key` is an `EC_KEY`.
-unsafe fn public_key_info(key: Opaque) -> Result<Vec<u8>> {
-    let f = &engine().ec.functions;
+unsafe fn public_key_info(ec: &EcMethod, key: Opaque) -> Result<Vec<u8>> {
+    let f = &ec.functions;
     let incomplete =
         || Reason::Unsupported.because("the reference PEM lacks a named prime curve or its public key");
     // SAFETY: the caller promises a key. Its parts aren't null where they are used, and the functions for
@@ -116,7 +175,7 @@ unsafe fn public_key_info(key: Opaque) -> Result<Vec<u8>> {
         }
         let name = (f.OBJ_nid2obj)((f.EC_GROUP_get_curve_name)(group));
         let curve = bytes((f.OBJ_get0_data)(name), (f.OBJ_length)(name));
-        let point = uncompressed(group, point).filter(|_| !curve.is_empty()).ok_or_else(incomplete)?;
+        let point = uncompressed(ec, group, point).filter(|_| !curve.is_empty()).ok_or_else(incomplete)?;
         Ok(PublicKey::Ec { curve, point: &point }.to_info())
     }
 }
@@ -127,8 +186,8 @@ unsafe fn public_key_info(key: Opaque) -> Result<Vec<u8>> {
 /// # Safety
 ///
 /// `point` is an `EC_POINT` of `group`.
-unsafe fn uncompressed(group: Opaque, point: Opaque) -> Option<Vec<u8>> {
-    let (f, numbers) = (&engine().ec.functions, &engine().numbers);
+unsafe fn uncompressed(ec: &EcMethod, group: Opaque, point: Opaque) -> Option<Vec<u8>> {
+    let (f, numbers) = (&ec.functions, &ec.numbers);
     let places @ [x, y, z] = numbers.create([&[]; 3]).ok()?;
     // SAFETY: the caller promises the point, and the numbers are this function's own.
     let (status, [x, y, z], bits) = unsafe {
@@ -146,22 +205,28 @@ unsafe fn uncompressed(group: Opaque, point: Opaque) -> Option<Vec<u8>> {
     Some(encoded)
 }
 
-unsafe fn sign(digest: *const u8, len: c_int, inverse: Opaque, r: Opaque, key: Opaque) -> Opaque {
-    let engine = engine();
-    let f = &engine.ec.functions;
+unsafe fn sign<const COPY: usize>(
+    digest: *const u8,
+    len: c_int,
+    inverse: Opaque,
+    r: Opaque,
+    key: Opaque,
+) -> Opaque {
+    let ec = EcMethod::at(COPY);
+    let f = &ec.functions;
     // SAFETY: OpenSSL passes a digest and a key. The new signature takes the new numbers.
     unsafe {
-        let Some(handle) = handle(key) else {
-            return (engine.ec.software_sign)(digest, len, inverse, r, key);
+        let Some(handle) = handle(ec, key) else {
+            return (ec.software_sign)(digest, len, inverse, r, key);
         };
-        engine.errors.guard(ptr::null_mut(), || {
-            let reference = Reference { public_key_info: public_key_info(key)?, handle };
+        ec.errors.guard(ptr::null_mut(), || {
+            let reference = Reference { public_key_info: public_key_info(ec, key)?, handle };
             let digest = bytes(digest, usize::try_from(len).unwrap_or(0));
             let numbers = reference.sign(&Mechanism::plain(MechanismType::ECDSA), digest, false)?;
-            let [r, s] = engine.numbers.create(numbers.split_at(numbers.len() / 2).into())?;
+            let [r, s] = ec.numbers.create(numbers.split_at(numbers.len() / 2).into())?;
             let signature = (f.ECDSA_SIG_new)();
             if signature.is_null() {
-                [r, s].into_iter().for_each(|number| (engine.numbers.BN_clear_free)(number));
+                [r, s].into_iter().for_each(|number| (ec.numbers.BN_clear_free)(number));
                 return Err(Error::of_openssl("ECDSA_SIG_new"));
             }
             (f.ECDSA_SIG_set0)(signature, r, s);
@@ -171,15 +236,21 @@ unsafe fn sign(digest: *const u8, len: c_int, inverse: Opaque, r: Opaque, key: O
 }
 
 /// Refuses ECDH with a reference PEM. OpenSSL would compute a secret from the filler, which everybody knows.
-unsafe fn agree(secret: *mut *mut u8, len: *mut usize, other: Opaque, key: Opaque) -> c_int {
-    let engine = engine();
+unsafe fn agree<const COPY: usize>(
+    secret: *mut *mut u8,
+    len: *mut usize,
+    other: Opaque,
+    key: Opaque,
+) -> c_int {
+    let ec = EcMethod::at(COPY);
     // SAFETY: OpenSSL passes the arguments of its own function.
     unsafe {
-        match handle(key) {
-            None => (engine.ec.software_agree)(secret, len, other, key),
-            Some(_) => engine.errors.status(|| {
-                Err(Reason::Unsupported
-                    .because("the engine can't do ECDH with a key in a cluster: use PKCS#11"))
+        match handle(ec, key) {
+            None => (ec.software_agree)(secret, len, other, key),
+            Some(_) => ec.errors.status(|| {
+                Err(Reason::Unsupported.because(
+                    "the engine and the provider can't do ECDH with a key in a cluster: use PKCS#11",
+                ))
             }),
         }
     }

@@ -1,7 +1,7 @@
 //! The certificate of an authority, and those above it.
 
 use strongroom_aws::shown;
-use strongroom_crypto::x509::{PemKind, from_pem, is_blank};
+use strongroom_crypto::x509::is_blank;
 use strongroom_text::{blocks, decode, is_der};
 
 use crate::asn1::find;
@@ -12,6 +12,8 @@ use crate::{AuthorityType, PkiError, Result, import, oid};
 
 const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
 const END: &str = "-----END CERTIFICATE-----";
+/// The longest line of Base64 that is served as it came. PEM has 64 characters, and MIME 76.
+const MAX_LINE: usize = 76;
 /// The greatest number of certificates in `CertificateChain`. AWS supports five levels, and each level checks
 /// all names below it.
 const MAX_PARENTS: usize = 16;
@@ -75,23 +77,20 @@ impl Chain {
             );
             return Err(malformed("CertificateChain", &why));
         }
-        let for_issued = all.iter().map(|der| certificate_pem(der)).collect::<Vec<_>>().join("\n");
+        let for_issued = encode(&all);
+        let certificate_text = served_text(certificate, &all[..1]);
+        let chain_text = chain.map(|chain| served_text(chain, &all[1..]));
         let links =
             all.into_iter().enumerate().map(|(level, der)| Link::read(der, level)).collect::<Result<_>>()?;
-        Ok(Self {
-            links,
-            certificate_text: certificate.to_owned(),
-            chain_text: chain.map(str::to_owned),
-            for_issued,
-        })
+        Ok(Self { links, certificate_text, chain_text, for_issued })
     }
 
-    /// Returns `Certificate` as it came, in UTF-8.
+    /// Returns `Certificate` in PEM that all clients read: as it came, or else encoded again.
     pub fn certificate_text(&self) -> &str {
         &self.certificate_text
     }
 
-    /// Returns `CertificateChain` as it came, in UTF-8; `None` for a root.
+    /// Returns `CertificateChain` in the same way; `None` for a root.
     pub fn chain_text(&self) -> Option<&str> {
         self.chain_text.as_deref()
     }
@@ -115,6 +114,13 @@ impl Chain {
     /// Returns the last second of the authority's certificate.
     pub fn not_after(&self) -> i64 {
         self.own().not_after()
+    }
+
+    /// Returns whether both give the authority the same subject and key identifier. Clients match a
+    /// certificate with its CRL by these.
+    pub fn is_same_issuer(&self, other: &Self) -> bool {
+        let (own, other) = (self.own(), other.own());
+        own.subject.encoded == other.subject.encoded && own.key_id == other.key_id
     }
 
     /// Returns the authority's certificate.
@@ -197,28 +203,45 @@ fn text_of(file: &[u8], member: &str) -> Result<String> {
     decode(file).map(|text| text.to_string()).map_err(|why| malformed(member, &why.to_string()))
 }
 
-/// Decodes a text that has only certificates and blanks. Clients get this text back, and some of them fail on
-/// anything else.
+/// Decodes the certificates in a text. Other text can stand around them (RFC 7468 section 2).
 fn certificates(text: &str, member: &str) -> Result<Vec<Vec<u8>>> {
-    if let Some(other) = blocks(text).iter().find(|block| block.label() != "CERTIFICATE") {
+    let blocks = blocks(text);
+    if let Some(other) = blocks.iter().find(|block| block.label() != "CERTIFICATE") {
         return Err(malformed(
             member,
             &format!("has a PEM block of {}: give only certificates", shown(other.label())),
         ));
     }
-    let pieces = text.split_inclusive(END).map(|piece| piece.trim_matches(is_blank));
-    let read = |piece: &str| {
-        // The reader of PEM takes a line with a colon for a header.
-        if !piece.starts_with(BEGIN) || piece.contains(':') {
-            return Err(malformed(
-                member,
-                &format!("has text that isn't a certificate: keep only what is from {BEGIN} to {END}"),
-            ));
-        }
-        if !piece.ends_with(END) || piece.matches(BEGIN).count() > 1 {
-            return Err(malformed(member, &format!("is cut short: each certificate must end with {END}")));
-        }
-        from_pem(PemKind::Certificate, piece).map_err(|error| malformed(member, &error.message))
+    let is_other_text = blocks.is_empty() && !text.trim_matches(is_blank).is_empty();
+    if is_other_text || text.matches(END).count() > blocks.len() {
+        return Err(malformed(member, &format!("isn't PEM: each certificate must begin with {BEGIN}")));
+    }
+    blocks
+        .iter()
+        .map(|block| block.der().map(|der| der.to_vec()).map_err(|why| malformed(member, &why)))
+        .collect()
+}
+
+/// Returns the text that clients get for an imported one. It stays as it came if they can read it, because
+/// Terraform compares both, and repeats the import if they differ.
+fn served_text(imported: &str, certificates: &[Vec<u8>]) -> String {
+    if is_plain_pem(imported) { imported.to_owned() } else { encode(certificates) }
+}
+
+/// Returns whether each line is a boundary, Base64 inside a block, or empty between blocks.
+fn is_plain_pem(text: &str) -> bool {
+    let is_base64 = |line: &str| {
+        (1..=MAX_LINE).contains(&line.len())
+            && line.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+/=".contains(&byte))
     };
-    pieces.filter(|piece| !piece.is_empty()).map(read).collect()
+    let ends_inside = text.lines().try_fold(false, |is_inside, line| match (is_inside, line) {
+        (false, "") | (true, END) => Some(false),
+        (false, BEGIN) => Some(true),
+        _ => (is_inside && is_base64(line)).then_some(true),
+    });
+    ends_inside == Some(false)
+}
+
+fn encode(certificates: &[Vec<u8>]) -> String {
+    certificates.iter().map(|der| certificate_pem(der)).collect::<Vec<_>>().join("\n")
 }

@@ -5,7 +5,7 @@ use strongroom_crypto::x509::{PemKind, from_pem};
 use strongroom_text::{decode, is_der};
 
 use crate::asn1::{
-    AttributeTypeAndValue, Extension, Signed, SubjectPublicKeyInfo, constructed, elements, repeated,
+    AttributeTypeAndValue, Extension, Signed, SubjectPublicKeyInfo, constructed, elements, find, repeated,
 };
 use crate::names::{AlternativeName, Name};
 use crate::verify::{self, Unverified};
@@ -87,14 +87,22 @@ pub(crate) fn malformed(why: &str) -> PkiError {
     PkiError::MalformedCsr(format!("Csr {why}."))
 }
 
-/// Returns the extensions in the attributes (RFC 2985 section 5.4.2).
+/// Returns the extensions in the attributes (RFC 2985 section 5.4.2). If Microsoft's attribute repeats an
+/// extension of the standard one, the standard one counts.
 fn requested(attributes: Option<&Any>) -> der::Result<Vec<Extension>> {
     let Some(attributes) = attributes else { return Ok(Vec::new()) };
-    let mut all = Vec::new();
+    let (mut all, mut microsoft) = (Vec::new(), Vec::new());
     for attribute in elements::<AttributeTypeAndValue>(attributes, constructed(0))? {
-        if attribute.oid == oid::EXTENSION_REQUEST {
-            all.extend(elements::<Vec<Extension>>(&attribute.value, Tag::Set)?.into_iter().flatten());
-        }
+        let list = if attribute.oid == oid::EXTENSION_REQUEST {
+            &mut all
+        } else if attribute.oid == oid::MICROSOFT_EXTENSION_REQUEST {
+            &mut microsoft
+        } else {
+            continue;
+        };
+        list.extend(elements::<Vec<Extension>>(&attribute.value, Tag::Set)?.into_iter().flatten());
     }
+    microsoft.retain(|extension: &Extension| find(&all, &extension.oid).is_none());
+    all.append(&mut microsoft);
     Ok(all)
 }

@@ -74,21 +74,27 @@ impl<'a> Issuer<'a> {
         };
         let from_api = passthrough.map(ApiPassthrough::extensions).transpose()?.unwrap_or_default();
         let mut extensions = extensions::merged(order, chain.map(Chain::own), &csr, &from_api)?;
+        let has_api_names = find(&from_api, &oid::ALTERNATIVE_NAMES).is_some();
         if subject.is_empty() {
             if template.is_authority() {
                 return Err(csr::malformed(
                     "has no subject, and an authority needs one: create it with a subject",
                 ));
             }
-            // RFC 5280 section 4.2.1.6.
+            // RFC 5280 section 4.2.1.6. AWS doesn't repair a CSR, but ApiPassthrough has no member for the flag.
             for names in extensions.iter_mut().filter(|extension| extension.oid == oid::ALTERNATIVE_NAMES) {
+                if !names.critical && !has_api_names {
+                    return Err(csr::malformed(
+                        "must mark the SAN extension critical when it has an empty subject: create it with a subject, or \
+                         with OpenSSL's -addext subjectAltName=critical,DNS:NAME",
+                    ));
+                }
                 names.critical = true;
             }
         }
         if let Some(chain) = chain {
             check_path_length(chain, template)?;
-            let names_member =
-                find(&from_api, &oid::ALTERNATIVE_NAMES).map_or("Csr", |_| "ApiPassthrough.Extensions");
+            let names_member = if has_api_names { "ApiPassthrough.Extensions" } else { "Csr" };
             let names = AlternativeName::all_in(&extensions)?;
             check_names(&chain.links, &subject, &names, [subject_member, names_member])?;
         }

@@ -36,6 +36,8 @@ pub(crate) const PSS: Oid = known!("1.2.840.113549.1.1.10");
 // Attributes (RFC 2985, RFC 4519).
 pub(crate) const EMAIL_ADDRESS: Oid = known!("1.2.840.113549.1.9.1");
 pub(crate) const EXTENSION_REQUEST: Oid = known!("1.2.840.113549.1.9.14");
+/// Microsoft's older attribute with the same content, `szOID_CERT_EXTENSIONS`.
+pub(crate) const MICROSOFT_EXTENSION_REQUEST: Oid = known!("1.3.6.1.4.1.311.2.1.14");
 pub(crate) const DOMAIN_COMPONENT: Oid = known!("0.9.2342.19200300.100.1.25");
 pub(crate) const COMMON_NAME: Oid = known!("2.5.4.3");
 pub(crate) const SERIAL_NUMBER: Oid = known!("2.5.4.5");

@@ -54,6 +54,7 @@ impl Found {
         let decision = self.authority.policy.as_ref().map(|policy| self.decide(policy, call, action));
         match decision.unwrap_or(Decision::Undecided) {
             Decision::Allowed => true,
+            // PutPolicy refuses a Deny, but a policy that an earlier version stored can have one.
             Decision::Denied => false,
             Decision::Undecided => self.record().account == call.caller.account,
         }
@@ -65,7 +66,7 @@ impl Found {
     }
 
     /// Returns what a policy of this authority says about an action.
-    pub(crate) fn decide(&self, policy: &Policy, call: &ApiCall<'_>, action: &str) -> Decision {
+    fn decide(&self, policy: &Policy, call: &ApiCall<'_>, action: &str) -> Decision {
         let (record, caller) = (self.record(), call.caller);
         let global = GlobalFacts { caller, now: call.now, owner: &record.account, tags: &record.tags };
         let facts = |name: &str| match (name, action) {

@@ -43,7 +43,7 @@ impl PrivateCa {
         call: &ApiCall<'_>,
         input: ImportInput,
     ) -> Result<Value, Exception> {
-        let found = self.find(call, Rule::WITH_KEY)?;
+        let found = self.find(call, Rule::IMPORT)?;
         let issuer = found.issuer(None);
         let above = input.certificate_chain.as_ref().map(|chain| &chain.0[..]);
         if let Some(len) = above.map(<[u8]>::len).filter(|len| *len > MAX_CHAIN) {
@@ -55,7 +55,7 @@ impl PrivateCa {
         let chain =
             Arc::new(Chain::import(&input.certificate.0, above, issuer.kind, issuer.public_key_info, now)?);
         self.change(|state| {
-            let found = self.find_in(state, call, Rule::WITH_KEY)?;
+            let found = self.find_in(state, call, Rule::IMPORT)?;
             let mut record = found.record().clone();
             let number = record.import.map_or(0, |last| last + 1);
             record.import = Some(number);

@@ -12,7 +12,7 @@ use crate::arn::AuthorityArn;
 use crate::paging::{Page, Paging};
 use crate::records::{AuthorityRecord, Deletion, UsageMode, is_token_valid};
 use crate::revocation::RevocationConfiguration;
-use crate::state::{Entry, State};
+use crate::state::{Authority, Entry, State};
 use crate::status::{Rule, Status};
 use crate::tags::{Tag, add_tags};
 use crate::view::AuthorityView;
@@ -112,12 +112,15 @@ impl PrivateCa {
         call: &ApiCall<'_>,
         input: UpdateInput,
     ) -> Result<Value, Exception> {
-        self.edit(call, Rule::UPDATE, |found, record| {
+        // The API reference demands ACTIVE or DISABLED for all updates, but AWS does so only for Status: see
+        // test_ca_crud in https://github.com/aws-controllers-k8s/acmpca-controller.
+        let rule = if input.status.is_some() { Rule::SET_STATUS } else { Rule::WITH_KEY };
+        self.edit(call, rule, |found, record| {
             if let Some(revocation) = &input.revocation_configuration {
                 record.revocation = revocation.clone().completed()?;
             }
             let Some(status) = input.status.filter(|status| *status != found.status) else { return Ok(()) };
-            if !Rule::UPDATE.allows(status) {
+            if !Rule::SET_STATUS.allows(status) {
                 return Err(errors::invalid_args(format!(
                     "Status must be ACTIVE or DISABLED, and is {status}."
                 )));
@@ -186,17 +189,15 @@ fn new_record(call: &ApiCall<'_>, input: CreateInput) -> Result<AuthorityRecord,
     })
 }
 
-/// Returns the authority that an earlier call has created with the same idempotency token. If there is none,
-/// checks that the account may have another.
+/// Returns the authority that an earlier call has created with the same idempotency token and configuration.
+/// If there is none, checks that the account may have another.
 fn earlier_or_room(state: &State, new: &AuthorityRecord) -> Result<Option<AuthorityArn>, Exception> {
-    let now = new.created;
-    let all = state.authorities.values().map(|authority| &authority.record);
-    let own: Vec<_> = all
-        .filter(|record| record.account == new.account && record.region == new.region && !record.is_gone(now))
-        .collect();
-    let mut with_token = own.iter().filter(|record| new.token.is_some() && record.token == new.token);
-    if let Some(earlier) = with_token.find(|record| is_token_valid(record.created, now)) {
-        return Ok(Some(earlier.arn()));
+    let is_own = |record: &AuthorityRecord| {
+        record.account == new.account && record.region == new.region && !record.is_gone(new.created)
+    };
+    let own: Vec<_> = state.authorities.values().filter(|authority| is_own(&authority.record)).collect();
+    if let Some(earlier) = own.iter().find(|earlier| repeats(new, earlier)) {
+        return Ok(Some(earlier.record.arn()));
     }
     if own.len() < MAX_AUTHORITIES {
         return Ok(None);
@@ -204,4 +205,16 @@ fn earlier_or_room(state: &State, new: &AuthorityRecord) -> Result<Option<Author
     Err(errors::limit_exceeded(format!(
         "An account has at most {MAX_AUTHORITIES} authorities in a region, and deleted ones count while they can be restored. Use another account or region."
     )))
+}
+
+/// Returns whether the request for a new authority repeats that for an earlier one.
+fn repeats(new: &AuthorityRecord, earlier: &Authority) -> bool {
+    let record = &earlier.record;
+    new.token.is_some()
+        && new.token == record.token
+        && is_token_valid(record.created, new.created)
+        && (new.kind, new.usage_mode) == (record.kind, record.usage_mode)
+        && new.configuration == record.configuration
+        && new.standard == record.standard
+        && new.revocation == earlier.first_revocation
 }

@@ -13,6 +13,7 @@ use strongroom_crypto::random;
 
 use crate::access::{ApiCall, Found};
 use crate::records::{Bytes, CertificateRecord, Revocation, UsageMode, is_token_valid};
+use crate::revocation::CrlIssuer;
 use crate::state::{Entry, State};
 use crate::status::Rule;
 use crate::{PrivateCa, errors};
@@ -105,8 +106,11 @@ impl PrivateCa {
         input: &IssueInput,
     ) -> Result<CertificateRecord, Exception> {
         let authority = found.record();
-        let number = next_number(&self.records.read(), &authority.id)?;
-        let urls = authority.revocation.urls(self.revocation_url.wait(), &authority.id, number);
+        let (number, issuer) = {
+            let state = self.records.read();
+            (next_number(&state, &authority.id)?, crl_issuer(&state, found))
+        };
+        let urls = authority.revocation.urls(self.revocation_url.wait(), &authority.id, number, issuer);
         let serial = Serial(random::bytes());
         let order = Order {
             csr: &input.csr.0,
@@ -140,7 +144,7 @@ impl PrivateCa {
 
     pub(crate) fn get_certificate(&self, call: &ApiCall<'_>, input: GetInput) -> Result<Value, Exception> {
         let state = self.records.read();
-        let found = self.find_in(&state, call, Rule::WITH_KEY)?;
+        let found = self.find_in(&state, call, Rule::WITH_ISSUED)?;
         let id = &found.record().id;
         let serial = found.record().arn().serial_in(&input.certificate_arn)?;
         let record = certificate(&state, id, serial, "CertificateArn")?;
@@ -172,8 +176,9 @@ impl PrivateCa {
                     "Self-signed certificate can not be revoked. Remove it where clients trust it.",
                 ));
             }
-            Rule::IN_USE.check(found.status)?;
+            Rule::WITH_ISSUED.check(found.status)?;
             let record = record?;
+            Rule::IN_USE.check(found.status)?;
             check_revocable(call, &found, record)?;
             let number = state.issued(id).revoked.len();
             let revocation = Some(Revocation { number, time: call.now, reason: input.revocation_reason });
@@ -204,6 +209,17 @@ fn next_number(state: &State, id: &str) -> Result<usize, Exception> {
     Err(errors::limit_exceeded(format!(
         "An authority issues at most {MAX_CERTIFICATES} certificates: create another."
     )))
+}
+
+/// Compares an authority's present certificate with its earlier ones.
+fn crl_issuer(state: &State, found: &Found) -> CrlIssuer {
+    let (id, Some(present)) = (&found.record().id, &found.chain) else { return CrlIssuer::ORIGINAL };
+    let is_same = |import| state.chain(id, Some(import)).is_some_and(|chain| chain.is_same_issuer(present));
+    let latest = found.record().import.unwrap_or_default();
+    CrlIssuer {
+        first_import: (0..latest).find(|import| is_same(*import)).unwrap_or(latest),
+        signs_complete_crl: state.issued(id).complete_crl_import.is_none_or(is_same),
+    }
 }
 
 fn certificate<'a>(

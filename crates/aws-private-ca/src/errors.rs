@@ -14,7 +14,6 @@ exceptions! {
     invalid_state = "InvalidStateException";
     invalid_tag = "InvalidTagException";
     limit_exceeded = "LimitExceededException";
-    lockout_prevented = "LockoutPreventedException";
     not_found = "ResourceNotFoundException";
     permission_exists = "PermissionAlreadyExistsException";
     request_failed = "RequestFailedException";

@@ -115,7 +115,8 @@ impl PrivateCa {
             let content = self.content(&found, &report)?;
             let content_type =
                 if report.format == ReportFormat::Json { "application/json" } else { "text/csv" };
-            Ok(s3::Object { content: &content, content_type, version: &report.id, modified: report.created }
+            let (version, modified) = (&report.id, report.created);
+            Ok(s3::Object { content: &content, content_type, version, modified, has_unique_date: true }
                 .respond(request))
         });
         Some(answer.unwrap_or_else(|exception| s3::refusal(&exception)))

@@ -29,7 +29,7 @@ choices! {
 pub struct RevocationUrl(String);
 
 /// The shape `RevocationConfiguration`.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub(crate) struct RevocationConfiguration {
     crl_configuration: CrlConfiguration,
@@ -62,7 +62,7 @@ struct ExtensionConfiguration {
     omit_extension: bool,
 }
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct OcspConfiguration {
     enabled: bool,
@@ -77,6 +77,21 @@ pub(crate) struct Urls {
     /// The same as `crl`, if that is a partition.
     pub(crate) partition: Option<String>,
     pub(crate) ocsp: Option<String>,
+}
+
+/// The subject and key identifier under which an authority issues a certificate. A renewal can change them,
+/// and a CRL has only one issuer, so each needs CRLs of its own.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct CrlIssuer {
+    /// The number of the first import that has them.
+    pub(crate) first_import: u32,
+    /// Whether the complete CRL has them. Otherwise the certificate names a partition.
+    pub(crate) signs_complete_crl: bool,
+}
+
+impl CrlIssuer {
+    /// The issuer of an authority that no renewal has changed.
+    pub(crate) const ORIGINAL: Self = Self { first_import: 0, signs_complete_crl: true };
 }
 
 impl RevocationConfiguration {
@@ -128,7 +143,7 @@ impl RevocationConfiguration {
     }
 
     /// Returns the URLs for the certificate with a number, of the authority with an id.
-    pub(crate) fn urls(&self, base: &RevocationUrl, id: &str, number: usize) -> Urls {
+    pub(crate) fn urls(&self, base: &RevocationUrl, id: &str, number: usize, issuer: CrlIssuer) -> Urls {
         let (crl, ocsp) = (&self.crl_configuration, &self.ocsp_configuration);
         let ocsp = ocsp.enabled.then(|| match &ocsp.ocsp_custom_cname {
             Some(cname) => format!("http://{cname}"),
@@ -143,10 +158,14 @@ impl RevocationConfiguration {
             format!("{}/{}", host.trim_end_matches('/'), crl.custom_path.as_deref().unwrap_or("crl"));
         let name = format!("{}/{id}", folder.trim_end_matches('/'));
         // A partition has its own URL in it, so another host or path needs another partition.
-        let partition = (crl.crl_type == Some(CrlType::Partitioned)).then(|| {
-            let digest = Sha256::digest(format!("{name}/{}", number / PARTITION));
-            format!("{name}/{}.crl", uuid(u128::from_be_bytes(std::array::from_fn(|at| digest[at]))))
-        });
+        let partition =
+            (crl.crl_type == Some(CrlType::Partitioned) || !issuer.signs_complete_crl).then(|| {
+                let digest = Sha256::digest(match issuer.first_import {
+                    0 => format!("{name}/{}", number / PARTITION),
+                    import => format!("{name}/{}/{import}", number / PARTITION),
+                });
+                format!("{name}/{}.crl", uuid(u128::from_be_bytes(std::array::from_fn(|at| digest[at]))))
+            });
         Urls { crl: Some(partition.clone().unwrap_or_else(|| format!("{name}.crl"))), partition, ocsp }
     }
 }
@@ -194,7 +213,7 @@ mod tests {
             let configuration =
                 RevocationConfiguration::deserialize(json!({"CrlConfiguration": crl})).unwrap();
             let base = RevocationUrl::from("0.0.0.0:80".parse::<SocketAddr>().unwrap());
-            configuration.urls(&base, "ID", number).partition.unwrap()
+            configuration.urls(&base, "ID", number, CrlIssuer::ORIGINAL).partition.unwrap()
         };
         assert!(url("/", 0).starts_with("http://127.0.0.1:80/ID/"), "{}", url("/", 0));
         assert_eq!(url("a", 0), url("a", PARTITION - 1));

@@ -1,9 +1,11 @@
 //! Policies for other accounts, and the permission of AWS Certificate Manager (AWS Private CA User Guide,
 //! "Resource-based policies": <https://docs.aws.amazon.com/privateca/latest/userguide/pca-rbp.html>).
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use strongroom_aws::policy::{Decision, Policy};
+use strongroom_aws::policy::Policy;
 use strongroom_aws::{AccountId, Exception, Region, shown};
 
 use crate::access::{ApiCall, OnlyArn};
@@ -25,6 +27,8 @@ const SHARED: [&str; 7] = [
 ];
 /// The only principal of permissions.
 const ACM: &str = "acm.amazonaws.com";
+/// The actions that each permission must have.
+const RENEWAL: [&str; 3] = ["IssueCertificate", "GetCertificate", "ListPermissions"];
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -58,11 +62,12 @@ impl PrivateCa {
     pub(crate) fn put_policy(&self, call: &ApiCall<'_>, input: PolicyInput) -> Result<Value, Exception> {
         let policy = read_policy(&input.policy, &call.caller.region)
             .map_err(|violation| errors::invalid_policy(format!("Policy {violation}.")));
-        self.edit(call, Rule::WITH_KEY, |found, record| {
-            if found.decide(policy.as_ref().map_err(Clone::clone)?, call, "PutPolicy") == Decision::Denied {
-                return Err(errors::lockout_prevented(
-                    "Policy denies acm-pca:PutPolicy to the caller, who couldn't change it again: narrow its Deny.",
-                ));
+        self.edit(call, Rule::WITH_KEY, |_, record| {
+            let (policy, arn) = (policy.as_ref().map_err(Clone::clone)?, record.arn().to_string());
+            if policy.resources().any(|resource| resource != arn) {
+                return Err(errors::invalid_policy(format!(
+                    "Policy is about another resource than its authority: give each statement only the Resource {arn}."
+                )));
             }
             record.policy = Some(input.policy.clone());
             Ok(())
@@ -77,7 +82,7 @@ impl PrivateCa {
     }
 
     pub(crate) fn delete_policy(&self, call: &ApiCall<'_>, _: OnlyArn) -> Result<Value, Exception> {
-        self.edit(call, Rule::NOT_DELETED, |_, record| {
+        self.edit(call, Rule::ALWAYS, |_, record| {
             record.policy = None;
             Ok(())
         })
@@ -89,15 +94,14 @@ impl PrivateCa {
         input: PermissionInput,
     ) -> Result<Value, Exception> {
         self.edit(call, Rule::WITH_KEY, |_, record| {
-            if !input.is_for_acm(record) {
-                return Err(errors::invalid_request(format!(
-                    "Principal must be {ACM}, and SourceAccount the authority's account. Use PutPolicy for other accounts."
+            input.check_new(record)?;
+            let new = || Permission { created: call.now, actions: input.actions.clone() };
+            let permission = record.permission.get_or_insert_with(new);
+            if BTreeSet::from_iter(&permission.actions) != BTreeSet::from_iter(&input.actions) {
+                return Err(errors::permission_exists(format!(
+                    "{ACM} has a permission with other Actions: call DeletePermission first."
                 )));
             }
-            if record.permission.is_some() {
-                return Err(errors::permission_exists(format!("{ACM} has a permission: call DeletePermission first.")));
-            }
-            record.permission = Some(Permission { created: call.now, actions: input.actions.clone() });
             Ok(())
         })
     }
@@ -128,6 +132,26 @@ impl PrivateCa {
 }
 
 impl PermissionInput {
+    fn check_new(&self, record: &AuthorityRecord) -> Result<(), Exception> {
+        if self.principal != ACM {
+            return Err(errors::validation(format!(
+                "Principal must be {ACM}. Use PutPolicy for other accounts."
+            )));
+        }
+        if !RENEWAL.iter().all(|needed| self.actions.iter().any(|action| action == needed)) {
+            return Err(errors::validation(format!(
+                "Actions must contain all three actions that a renewal needs: {}.",
+                RENEWAL.join(", ")
+            )));
+        }
+        if !self.is_for_acm(record) {
+            return Err(errors::invalid_request(
+                "SourceAccount must be the authority's account. Use PutPolicy for other accounts.",
+            ));
+        }
+        Ok(())
+    }
+
     fn is_for_acm(&self, record: &AuthorityRecord) -> bool {
         self.principal == ACM && self.source_account.as_ref().is_none_or(|account| *account == record.account)
     }
@@ -136,6 +160,12 @@ impl PermissionInput {
 /// Parses and checks a new policy. The error continues a sentence that begins with "Policy".
 fn read_policy(text: &str, region: &Region) -> Result<Policy, String> {
     let policy = Policy::read(text, region)?;
+    if let Some(statement) = policy.denials().next() {
+        return Err(format!(
+            "has the statement {} with the Effect Deny, and can only allow: remove it, and allow less",
+            shown(statement)
+        ));
+    }
     if let Some(violation) = policy.foreign_principal(region) {
         return Err(format!("has a principal that can't call: {violation}"));
     }

@@ -10,6 +10,7 @@ use strongroom_aws_pki::{Chain, Serial, key_hashes};
 use strongroom_store::{RecordSet, RecordsError, StoreError, Write};
 
 use crate::records::{AuthorityRecord, CertificateRecord, ImportRecord};
+use crate::revocation::RevocationConfiguration;
 use crate::{PrivateCa, errors};
 
 /// The records in memory, by the ids of their authorities.
@@ -27,6 +28,9 @@ pub(crate) struct State {
 pub(crate) struct Authority {
     pub(crate) record: AuthorityRecord,
     pub(crate) policy: Option<Policy>,
+    /// Its configuration when it was created or loaded. A repeated creation has this one, also after an
+    /// update.
+    pub(crate) first_revocation: RevocationConfiguration,
 }
 
 /// The certificates of an authority.
@@ -35,8 +39,18 @@ pub(crate) struct Issued {
     pub(crate) revoked: BTreeSet<Serial>,
     /// The latest certificate that an account has ordered with an idempotency token.
     pub(crate) tokens: BTreeMap<(AccountId, String), Arc<CertificateRecord>>,
-    /// The URLs of the partitions of its CRL, by their file names.
-    pub(crate) partitions: BTreeMap<String, String>,
+    /// The partitions of its CRL, by their file names.
+    pub(crate) partitions: BTreeMap<String, Partition>,
+    /// The latest import that has issued a certificate without a partition. It signs the complete CRL.
+    pub(crate) complete_crl_import: Option<u32>,
+}
+
+/// A partition of a CRL.
+#[derive(Default)]
+pub(crate) struct Partition {
+    pub(crate) url: String,
+    /// The latest import that has issued a certificate in it. It signs the partition.
+    pub(crate) import: Option<u32>,
 }
 
 /// A change of one record. Its first member is the authority's id, and `None` deletes the record.
@@ -92,7 +106,9 @@ impl State {
         let policy = record.policy.as_ref().map(|text| Policy::read(text, &record.region));
         let policy = policy.transpose().map_err(|_| RecordsError::Unreadable(format!("a{}", record.id)))?;
         self.key_hashes.extend(hashes(&record).into_iter().map(|hash| (hash, record.id.clone())));
-        self.authorities.insert(record.id.clone(), Arc::new(Authority { record, policy }));
+        let known = self.authorities.get(&record.id);
+        let first_revocation = known.map_or(&record.revocation, |known| &known.first_revocation).clone();
+        self.authorities.insert(record.id.clone(), Arc::new(Authority { record, policy, first_revocation }));
         Ok(())
     }
 
@@ -120,6 +136,7 @@ impl Issued {
             revoked: BTreeSet::new(),
             tokens: BTreeMap::new(),
             partitions: BTreeMap::new(),
+            complete_crl_import: None,
         }
     }
 
@@ -137,7 +154,10 @@ impl Issued {
         if let Some((url, (_, file))) =
             record.partition.as_ref().and_then(|url| Some((url, url.rsplit_once('/')?)))
         {
-            self.partitions.insert(file.to_owned(), url.clone());
+            let partition = self.partitions.entry(file.to_owned()).or_default();
+            *partition = Partition { url: url.clone(), import: partition.import.max(record.import) };
+        } else {
+            self.complete_crl_import = self.complete_crl_import.max(record.import);
         }
         self.certificates.insert(record.serial, record);
     }
@@ -260,6 +280,18 @@ mod tests {
         ] {
             assert!(State::default().receive(unknown).is_err());
         }
+    }
+
+    #[test]
+    fn stored_policy_with_deny_and_partial_permission_are_loaded() {
+        let policy =
+            r#"{"Statement":{"Effect":"Deny","Principal":"*","Action":"acm-pca:ListTags","Resource":"*"}}"#;
+        let json = AUTHORITY.replace(r#""policy":null"#, &format!(r#""policy":{policy:?}"#));
+        let mut state = State::default();
+        state.receive(write("aID", &json)).unwrap();
+        let authority = &state.authorities["ID"];
+        assert_eq!(authority.policy.as_ref().unwrap().denials().count(), 1);
+        assert_eq!(authority.record.permission.as_ref().unwrap().actions, ["GetCertificate"]);
     }
 
     #[test]

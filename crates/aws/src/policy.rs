@@ -190,12 +190,20 @@ impl Policy {
 
     /// Returns the patterns of the actions that statements allow. A `NotAction` counts as `*`.
     pub fn allowed_actions(&self) -> impl Iterator<Item = &str> {
-        self.statements.iter().filter(|statement| statement.allows).flat_map(|statement| {
-            match &statement.actions {
-                Selection::These(actions) => actions.iter().map(String::as_str).collect(),
-                Selection::AllBut(_) => vec!["*"],
-            }
-        })
+        self.statements
+            .iter()
+            .filter(|statement| statement.allows)
+            .flat_map(|statement| statement.actions.patterns())
+    }
+
+    /// Returns the patterns of the resources of all statements. A `NotResource` counts as `*`.
+    pub fn resources(&self) -> impl Iterator<Item = &str> {
+        self.statements.iter().flat_map(|statement| statement.resources.patterns())
+    }
+
+    /// Returns the names of the statements with the effect `Deny`.
+    pub fn denials(&self) -> impl Iterator<Item = &str> {
+        self.statements.iter().filter(|statement| !statement.allows).map(|statement| statement.name.as_str())
     }
 
     /// Returns whether the policy allows something.
@@ -274,6 +282,13 @@ impl Selection<String> {
                 Err(format!("has an empty {name}: list what the Statement is about"))
             }
             _ => Ok(selection),
+        }
+    }
+
+    fn patterns(&self) -> Vec<&str> {
+        match self {
+            Self::These(patterns) => patterns.iter().map(String::as_str).collect(),
+            Self::AllBut(_) => vec!["*"],
         }
     }
 }

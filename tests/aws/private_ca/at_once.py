@@ -36,12 +36,25 @@ class AtOnce(Case):
         pca, before = self.service.client("222222222222"), self.service.objects()
         other = Authority(self.pca, IdempotencyToken="once")
         each = self.service.objects() - before
-        arns = together(lambda number: Authority(pca, name=f"Root {number}", IdempotencyToken="once").arn)
+        arns = together(lambda _: Authority(pca, IdempotencyToken="once").arn)
         [listed] = pca.list_certificate_authorities()["CertificateAuthorities"]
         self.assertEqual(arns, [listed["Arn"]] * THREADS)
         self.assertEqual(self.service.objects(), before + 2 * each)
         elsewhere = Authority(self.service.client(region="eu-west-1"), IdempotencyToken="once")
         self.assertEqual(len({other.arn, elsewhere.arn, listed["Arn"]}), 3)
+
+    def test_a_token_makes_another_authority_for_another_configuration(self):
+        changes = [{}, {"kind": "SUBORDINATE"}, {"name": "Other"}, {"key": "EC_secp384r1"}]
+        changes += [{"UsageMode": "SHORT_LIVED_CERTIFICATE"}, {"RevocationConfiguration": REVOCATION}]
+        changes += [{"KeyStorageSecurityStandard": "FIPS_140_2_LEVEL_2_OR_HIGHER"}]
+
+        def create_all():
+            return [Authority(self.pca, IdempotencyToken="1234", **change).arn for change in changes]
+
+        arns = create_all()
+        self.assertEqual(len(set(arns)), len(changes))
+        self.pca.update_certificate_authority(CertificateAuthorityArn=arns[0], RevocationConfiguration=REVOCATION)
+        self.assertEqual(create_all(), arns)
 
     def test_a_token_makes_one_certificate_for_each_authority(self):
         first, second = root(self.pca), root(self.pca)

@@ -2,16 +2,14 @@
 
 import base64
 import time
-from datetime import UTC, datetime, timedelta
 
-from common import REVOCATION, Authority, Case, csr, main, new_key, root, subordinate, template_arn
+from common import OPENSSL, REVOCATION, Authority, Case, csr, main, new_key, root, subordinate, template_arn
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.hazmat.primitives.serialization import Encoding
+from outsider import AUTHORITY, Outsider
 
 SUBORDINATE = "SubordinateCACertificate_PathLen0"
-AUTHORITY = x509.BasicConstraints(ca=True, path_length=None)
 
 
 def der(pem):
@@ -40,25 +38,6 @@ def csr_with_two_lists_of_names():
     return pem(element(0x30, signed + bytes.fromhex("300a06082a8648ce3d040302") + signature))
 
 
-class Outsider:
-    """A root that isn't in the daemon."""
-
-    def __init__(self, *extensions):
-        self.key, self.name = new_key(), x509.Name.from_rfc4514_string("CN=Outside")
-        self.pem = self.sign(self.key.public_key(), self.name, extensions or [(AUTHORITY, True)])
-
-    def certify(self, authority, *extensions, name=None, days=(-1, 100)):
-        request = x509.load_pem_x509_csr(authority.csr().encode())
-        return self.sign(request.public_key(), name or request.subject, extensions or [(AUTHORITY, True)], days)
-
-    def sign(self, public_key, name, extensions, days=(-1, 100)):
-        validity = [datetime.now(UTC) + timedelta(days=day) for day in days]
-        builder = x509.CertificateBuilder(self.name, name, public_key, x509.random_serial_number(), *validity)
-        for extension, critical in extensions:
-            builder = builder.add_extension(extension, critical)
-        return builder.sign(self.key, hashes.SHA256()).public_bytes(Encoding.PEM).decode()
-
-
 class BadInput(Case):
     @classmethod
     def setUpClass(cls):
@@ -80,9 +59,11 @@ class BadInput(Case):
         requests += [csr(None, extensions=[]), csr(extensions=[raw_extension("2.5.29.17", b"junk")])]
         self.refuse_orders("MalformedCSRException", "Csr", [{"Csr": request} for request in requests])
 
-    def test_a_request_can_have_text_around_it_or_only_an_alternative_name(self):
+    def test_a_request_can_have_text_around_it_or_only_a_critical_alternative_name(self):
         self.issuer.issue(b"Certificate Request:\n  Data: ...\n" + csr().replace(b"\n", b"\r\n") + b"\nRegards\n")
-        issued = self.issuer.issue(csr(None, extensions=[x509.SubjectAlternativeName([x509.DNSName("a.test")])]))
+        names = [x509.SubjectAlternativeName([x509.DNSName("a.test")])]
+        self.refuse_orders("MalformedCSRException", "critical", [{"Csr": csr(None, extensions=names)}])
+        issued = self.issuer.issue(csr(None, extensions=names, critical=True))
         self.assertTrue(issued.certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).critical)
 
     def test_a_validity_in_the_past_or_beyond_the_authority_is_refused(self):
@@ -152,11 +133,8 @@ class BadInput(Case):
             (malformed, "Certificate", "nonsense", chain),
             (malformed, "Certificate", good[:200] + good[265:], chain),
             (malformed, "Certificate", made.csr(), chain),
-            (malformed, "Certificate", f"subject=CN = New\n{good}", chain),
             (malformed, "Certificate", f"{good}\n{chain}", chain),
             (malformed, "CertificateChain", good, "nonsense"),
-            (malformed, "CertificateChain", good, f"{middle}\nThe root:\n{top}"),
-            (malformed, "CertificateChain", good, f"{chain}\nRegards"),
             (mismatch, "CertificateChain", good, f"{top}\n{middle}"),
             (mismatch, "CertificateChain", good, top),
             (mismatch, "CertificateChain", good, middle),
@@ -192,6 +170,14 @@ class BadInput(Case):
         made.install(certificate.encode("utf-16"), outsider.pem.encode("utf-8-sig"))
         leaf = made.issue()
         self.assertEqual((leaf.certificate.issuer, leaf.chain), (name, certificate + outsider.pem.strip()))
+
+    def test_openssl_reads_the_returned_chain_after_an_import_of_irregular_pem(self):
+        made, file = Authority(self.pca, "SUBORDINATE", "New"), self.service.file
+        own = self.middle.issue(made.csr(), SUBORDINATE)
+        for chain in (self.middle.pem + self.root.pem, f"{self.middle.pem}\nThe root:\n{self.root.pem}\nRegards"):
+            found = made.install(f"subject=CN = New\n{own.pem}", chain).call("get_certificate_authority_certificate")
+            self.assertEqual((found["Certificate"], found["CertificateChain"]), (own.pem, own.chain))
+            self.service.run(OPENSSL, "verify", "-CAfile", file(found["CertificateChain"]), file(found["Certificate"]))
 
     def test_a_contradictory_configuration_is_refused_before_a_key_is_generated(self):
         crl = REVOCATION["CrlConfiguration"]

@@ -27,6 +27,8 @@ OWNER = "111111111111"
 # The tests run in the Python environment of the target directory. Debian's OpenSSL lacks ML-DSA.
 OPENSSL = Path(sys.prefix).parent / "openssl/3.5/bin/openssl"
 REVOCATION = {"CrlConfiguration": {"Enabled": True, "S3BucketName": "crls"}, "OcspConfiguration": {"Enabled": True}}
+# The actions that each permission must have.
+RENEWAL = ["IssueCertificate", "GetCertificate", "ListPermissions"]
 # Any operation can raise these.
 OUTSIDE_THE_MODEL = ["ValidationException", "AccessDeniedException", "InternalFailure"]
 # The settings of whoever runs the tests mustn't lead a client elsewhere.
@@ -213,10 +215,10 @@ def new_key():
     return ec.generate_private_key(ec.SECP256R1())
 
 
-def csr(name="localhost", key=None, extensions=None):
+def csr(name="localhost", key=None, extensions=None, critical=False):
     """Returns a request as PEM. It has `name` as common name and, without `extensions`, as DNS name."""
     subject = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name)] if name else [])
     builder = x509.CertificateSigningRequestBuilder().subject_name(subject)
     for extension in [x509.SubjectAlternativeName([x509.DNSName(name)])] if extensions is None else extensions:
-        builder = builder.add_extension(extension, critical=False)
+        builder = builder.add_extension(extension, critical)
     return builder.sign(key or new_key(), hashes.SHA256()).public_bytes(Encoding.PEM)

@@ -4,7 +4,7 @@ import json
 from datetime import UTC, datetime, timedelta
 from unittest import mock
 
-from common import REVOCATION, Authority, Case, main, root, subordinate
+from common import RENEWAL, REVOCATION, Authority, Case, main, root, subordinate
 from plain_http import REVOKED, status
 
 CBOR = "smithy-rpc-v2-cbor"
@@ -60,7 +60,7 @@ class InCbor(Case):
         made.call("untag_certificate_authority", Tags=tags)
         made.call("tag_certificate_authority", Tags=[{"Key": "without a value"}])
         self.both(made, "list_tags")
-        made.call("create_permission", Principal="acm.amazonaws.com", Actions=["IssueCertificate"])
+        made.call("create_permission", Principal="acm.amazonaws.com", Actions=RENEWAL)
         self.both(made, "list_permissions", "CreatedAt")
         made.call("delete_permission", Principal="acm.amazonaws.com")
         statement = {"Effect": "Allow", "Principal": {"AWS": "2" * 12}, "Action": "acm-pca:ListTags"}

@@ -77,7 +77,7 @@ class Issuers(Case):
 
     def test_cert_manager_gets_a_default_certificate_with_names_and_no_subject_from_a_root(self):
         key, names = new_key(), x509.SubjectAlternativeName([x509.DNSName("shop.default.svc")])
-        request = csr("", key, [names, KEY_USAGE])
+        request = csr("", key, [names, KEY_USAGE], critical=True)
         [leaf] = self.cert_manager(self.root, "shop", request, "BlankEndEntityCertificate_APICSRPassthrough", 3600)
         self.assertEqual(leaf.public_key(), key.public_key())
         self.assertEqual(extension(leaf, x509.SubjectAlternativeName), names)

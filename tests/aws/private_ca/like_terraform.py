@@ -7,10 +7,9 @@ import json
 import uuid
 
 from botocore.exceptions import ClientError
-from common import OWNER, Authority, Case, Issued, csr, main, wait_until
+from common import OWNER, RENEWAL, Authority, Case, Issued, csr, main, wait_until
 
 PRINCIPAL = "acm.amazonaws.com"
-ACTIONS = {"IssueCertificate", "GetCertificate", "ListPermissions"}
 REVOCATION = {
     "CrlConfiguration": {"Enabled": True, "ExpirationInDays": 7, "S3BucketName": "example-crls"},
     "OcspConfiguration": {"Enabled": True},
@@ -54,7 +53,7 @@ class Terraform(Case):
         wait_until(lambda: made.describe()["Status"] != "CREATING", made.describe)
         state = self.read(made)
         self.assertEqual((state["Status"], state["certificate"]), ("PENDING_CERTIFICATE", None))
-        made.call("create_permission", Principal=PRINCIPAL, Actions=sorted(ACTIONS))
+        made.call("create_permission", Principal=PRINCIPAL, Actions=sorted(RENEWAL))
         made.call("put_policy", Policy=json.dumps(policy(made)))
         return made
 
@@ -82,7 +81,7 @@ class Terraform(Case):
         self.assertEqual(state["RevocationConfiguration"], revocation)
         [permission] = authority.call("list_permissions")["Permissions"]
         self.assertEqual((permission["Principal"], permission["SourceAccount"]), (PRINCIPAL, OWNER))
-        self.assertEqual(set(permission["Actions"]), ACTIONS)
+        self.assertCountEqual(permission["Actions"], RENEWAL)
         self.assertEqual(json.loads(authority.call("get_policy")["Policy"]), policy(authority))
 
     def revoke(self, authority, issued):
@@ -129,6 +128,8 @@ class Terraform(Case):
         pending = self.create("SUBORDINATE")
         order = {"Csr": csr(), "SigningAlgorithm": pending.signing, "Validity": {"Type": "DAYS", "Value": 1}}
         self.assertIsNone(unless(NOT_ISSUING, pending, "issue_certificate", **order))
+        pending.call("update_certificate_authority", RevocationConfiguration=REVOCATION)
+        self.assertEqual(self.read(pending)["RevocationConfiguration"]["CrlConfiguration"]["ExpirationInDays"], 7)
         self.destroy(pending)
 
 

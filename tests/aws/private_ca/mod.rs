@@ -21,6 +21,11 @@ fn crls_and_ocsp_show_a_revocation_at_once() {
 }
 
 #[test]
+fn conditional_requests_get_304_until_a_revocation() {
+    pass("caching.py");
+}
+
+#[test]
 fn unsigned_requests_reveal_nothing_else_and_cost_little() {
     pass("unsigned_requests.py");
 }

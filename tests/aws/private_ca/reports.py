@@ -43,6 +43,13 @@ class Reports(Reported):
     def read(self, key, **more):
         return self.s3.get_object(Bucket="reports", Key=key, **more)["Body"].read()
 
+    def test_get_object_evaluates_preconditions(self):
+        head = self.s3.head_object(Bucket="reports", Key=self.key)
+        self.assertEqual(self.read(self.key, IfMatch=head["ETag"]), self.read(self.key))
+        self.refused("PreconditionFailed", "If-Match", self.read, self.key, IfMatch='"other"')
+        self.refused("304", "Not Modified", self.read, self.key, IfNoneMatch=head["ETag"])
+        self.refused("304", "Not Modified", self.read, self.key, IfModifiedSince=head["LastModified"])
+
     def test_other_operations_of_s3_say_what_is_served(self):
         self.refused("NotImplemented", "GetObject", self.s3.create_bucket, Bucket="reports")
 

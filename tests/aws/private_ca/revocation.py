@@ -4,9 +4,10 @@ import base64
 from datetime import UTC, datetime, timedelta
 from urllib.parse import quote
 
-from common import OPENSSL, REVOCATION, Case, main, root, subordinate
+from common import OPENSSL, REVOCATION, Authority, Case, main, root, subordinate
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
+from outsider import AUTHORITY, Outsider
 from plain_http import GOOD, REVOKED, UNAUTHORIZED, ask, crl, fetch, numbers, question, read_ocsp, serials, status
 
 CRL = REVOCATION["CrlConfiguration"]
@@ -193,6 +194,32 @@ class Revocation(Case):
         self.assertEqual((later.crl_url, later.chain), (valid.crl_url, f"{renewed.pem}\n{self.root.pem}"))
         for leaf in (revoked, valid, later):
             self.check_with_openssl(leaf, issuer, is_revoked=leaf is revoked)
+
+    def test_certificates_keep_a_crl_after_a_renewal_with_another_subject_or_key_identifier(self):
+        outsider, file, leaves = Outsider(), self.service.file, []
+        for kind in ("COMPLETE", "PARTITIONED"):
+            configuration = {"CrlConfiguration": CRL | {"CrlType": kind}}
+            issuer, urls = Authority(self.pca, "SUBORDINATE", RevocationConfiguration=configuration), []
+            for subject, key_id in [("CN=A", b"1"), ("CN=B", b"1"), ("CN=B", b"2"), ("CN=B", b"2"), ("CN=A", b"1")]:
+                extensions = (AUTHORITY, True), (x509.SubjectKeyIdentifier(key_id), False)
+                name = x509.Name.from_rfc4514_string(subject)
+                leaf = issuer.install(outsider.certify(issuer, *extensions, name=name), outsider.pem).issue()
+                leaves.append((issuer, leaf))
+                urls.append(leaf.crl_url)
+            self.assertEqual([urls.index(url) for url in urls], [0, 1, 2, 2, 0])
+            issuer.install(outsider.certify(issuer), outsider.pem)
+
+        def verify(leaf, ok):
+            line = ["verify", "-crl_check", "-crl_download", "-CAfile", file(leaf.chain), file(leaf.pem)]
+            return self.service.run(OPENSSL, *line, ok=ok).stderr
+
+        for issuer, leaf in leaves:
+            verify(leaf, ok=True)
+            issuer.revoke(leaf)
+        self.service.stop()
+        self.service.start()
+        for _, leaf in leaves:
+            self.assertIn("certificate revoked", verify(leaf, ok=False))
 
     def test_answers_follow_the_configuration_and_the_state(self):
         issuer = subordinate(self.root)

@@ -2,7 +2,7 @@
 
 import json
 
-from common import OWNER, Case, main, root, subordinate, template_arn
+from common import OWNER, RENEWAL, Case, main, root, subordinate, template_arn
 
 GUEST, STRANGER = "222222222222", "333333333333"
 READ = ["DescribeCertificateAuthority", "GetCertificate", "GetCertificateAuthorityCertificate"]
@@ -107,13 +107,15 @@ class Sharing(Case):
         below = subordinate(self.guest)
         self.assertEqual(below.issue().chain, f"{below.pem}\n{self.own.pem}")
 
-    def test_a_denial_wins(self):
-        everybody = self.statement(*READ, account=[GUEST, STRANGER])
-        self.share(everybody, self.statement("ListTags", account=STRANGER, Effect="Deny"))
+    def test_a_policy_names_several_accounts_and_its_authority_in_lists(self):
+        self.share(self.statement(*READ, account=[GUEST, STRANGER], Resource=[self.own.arn]))
         self.addCleanup(self.own.call, "delete_policy")
-        self.guest.call("list_tags")
-        self.stranger.describe()
-        self.denied("ListTags", self.stranger.call, "list_tags")
+        self.assertEqual([self.guest.describe(), self.stranger.describe()], [self.own.describe()] * 2)
+
+    def test_a_policy_for_an_organization_admits_no_other_account(self):
+        members = {"StringEquals": {"aws:PrincipalOrgID": "o-1234567890"}}
+        self.share(self.statement(*READ, Principal="*", Condition=members))
+        self.denied("DescribeCertificateAuthority", self.guest.describe)
 
     def test_a_wrong_policy_is_refused_and_the_earlier_one_stays(self):
         policy = self.share(self.statement(*READ))
@@ -121,23 +123,35 @@ class Sharing(Case):
             self.refused("InvalidPolicyException", "Policy", self.own.call, "put_policy", Policy=text)
         for action in ("DeleteCertificateAuthority", "PutPolicy", "*", "Get*"):
             self.refused("InvalidPolicyException", f"acm-pca:{action}", self.share, self.statement(action))
-        lockout = self.statement("PutPolicy", account=OWNER, Effect="Deny")
-        self.refused("LockoutPreventedException", "PutPolicy", self.share, lockout)
+        allowed, arn = self.statement(*READ), self.own.arn
+        for denial in (allowed, self.statement("PutPolicy", account=OWNER)):
+            self.refused("InvalidPolicyException", "Deny", self.share, allowed, denial | {"Effect": "Deny"})
+        for resource in ("*", "my-ca", arn[:-12] + "0" * 12, arn[:-1] + "*", [arn, "*"]):
+            self.refused("InvalidPolicyException", arn, self.share, allowed, allowed | {"Resource": resource})
+        allowed["NotResource"] = allowed.pop("Resource")
+        self.refused("InvalidPolicyException", arn, self.share, allowed)
         self.assertEqual(json.loads(self.own.call("get_policy")["Policy"]), json.loads(policy))
 
     def test_certificate_manager_gets_one_permission(self):
-        call, actions = self.own.call, ["IssueCertificate", "GetCertificate", "ListPermissions"]
-        call("create_permission", Principal=ACM, Actions=actions)
+        call = self.own.call
+        call("create_permission", Principal=ACM, Actions=RENEWAL)
         [found] = call("list_permissions")["Permissions"]
         expected = {"CertificateAuthorityArn": self.own.arn, "Principal": ACM, "SourceAccount": OWNER}
         self.assertEqual({name: found[name] for name in expected}, expected)
-        self.assertEqual(found["Actions"], actions)
+        self.assertEqual(found["Actions"], RENEWAL)
         [statement] = json.loads(found["Policy"])["Statement"]
         self.assertEqual(statement["Principal"], {"Service": ACM})
-        again = {"Principal": ACM, "SourceAccount": OWNER, "Actions": actions[:1]}
-        self.refused("PermissionAlreadyExistsException", ACM, call, "create_permission", **again)
-        other = again | {"Principal": "s3.amazonaws.com"}
-        self.refused("InvalidRequestException", "Principal", call, "create_permission", **other)
+        again = {"Principal": ACM, "SourceAccount": OWNER, "Actions": RENEWAL[::-1]}
+        call("create_permission", **again)
+        for exception, member, value in [
+            ("ValidationException", "Actions", RENEWAL[:2]),
+            ("ValidationException", "Actions", RENEWAL[:1] * 3),
+            ("ValidationException", "Principal", "s3.amazonaws.com"),
+            ("InvalidRequestException", "SourceAccount", GUEST),
+            ("PermissionAlreadyExistsException", "Actions", [*RENEWAL, "DescribeCertificateAuthority"]),
+        ]:
+            self.refused(exception, member, call, "create_permission", **again | {member: value})
+        self.assertEqual(call("list_permissions")["Permissions"], [found])
         call("delete_permission", Principal=ACM, SourceAccount=OWNER)
         self.assertEqual(call("list_permissions")["Permissions"], [])
 

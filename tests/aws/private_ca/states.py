@@ -4,7 +4,7 @@ import json
 import uuid
 
 from botocore.exceptions import ClientError, WaiterError
-from common import OWNER, Authority, Case, csr, main, root
+from common import OWNER, RENEWAL, REVOCATION, Authority, Case, csr, main, root
 
 STATES = ["CREATING", "PENDING_CERTIFICATE", "ACTIVE", "DISABLED", "EXPIRED", "FAILED", "DELETED"]
 OUTCOMES = {
@@ -23,7 +23,8 @@ get_own_certificate -     -     ok    ok    ok    -     -
 issue               -     -     ok    -     -     -     -
 issue_own           -     ok    ok    -     ok    -     -
 get_certificate     -     ok    ok    ok    ok    -     -
-revoke              -     -     ok    ok    -     -     -
+revoke              -     none  ok    ok    -     -     -
+update_revocation   -     ok    ok    ok    ok    -     -
 create_report       -     -     ok    ok    -     -     -
 describe_report     none  none  ok    ok    ok    none  ok
 create_permission   -     ok    ok    ok    ok    -     -
@@ -31,7 +32,7 @@ list_permissions    ok    ok    ok    ok    ok    ok    -
 delete_permission   none  ok    ok    ok    ok    none  -
 put_policy          -     ok    ok    ok    ok    -     -
 get_policy          none  ok    ok    ok    ok    none  -
-delete_policy       ok    ok    ok    ok    ok    ok    -
+delete_policy       ok    ok    ok    ok    ok    ok    ok
 tag                 ok    ok    ok    ok    ok    ok    -
 list_tags           ok    ok    ok    ok    ok    ok    -
 untag               ok    ok    ok    ok    ok    ok    -
@@ -42,8 +43,7 @@ list_associations   ok    ok    ok    ok    ok    ok    ok
 CHANGES = {
     "enable": {"ACTIVE": "ACTIVE", "DISABLED": "ACTIVE"},
     "disable": {"ACTIVE": "DISABLED", "DISABLED": "DISABLED"},
-    "import_certificate": dict.fromkeys(["PENDING_CERTIFICATE", "ACTIVE", "EXPIRED"], "ACTIVE")
-    | {"DISABLED": "DISABLED"},
+    "import_certificate": dict.fromkeys(["PENDING_CERTIFICATE", "ACTIVE", "EXPIRED"], "ACTIVE"),
     "delete": dict.fromkeys(["PENDING_CERTIFICATE", "DISABLED", "EXPIRED"], "DELETED")
     | dict.fromkeys(["CREATING", "FAILED"], "gone"),
     "restore": {"DELETED": "DISABLED"},
@@ -55,6 +55,7 @@ WORDS = {
         "PENDING_CERTIFICATE",
     ): "The certificate authority must be in the ACTIVE or DISABLED state to be updated",
     ("issue", "PENDING_CERTIFICATE"): "The certificate authority is not in a valid state for issuing certificates",
+    ("get_certificate", "DELETED"): "not in the correct state to have issued certificates",
     ("list_permissions", "DELETED"): "The certificate authority is in the DELETED state",
     ("get_policy", "DELETED"): "The certificate authority is in the DELETED state",
 }
@@ -98,9 +99,10 @@ class Subject:
             "issue_own": lambda: made.order(self.csr, "RootCACertificate"),
             "get_certificate": lambda: call("get_certificate", CertificateArn=self.certificate),
             "revoke": lambda: call("revoke_certificate", CertificateSerial=serial, RevocationReason="SUPERSEDED"),
+            "update_revocation": lambda: call("update_certificate_authority", RevocationConfiguration=REVOCATION),
             "create_report": made.report,
             "describe_report": lambda: call("describe_certificate_authority_audit_report", AuditReportId=self.report),
-            "create_permission": lambda: call("create_permission", Principal=acm, Actions=["IssueCertificate"]),
+            "create_permission": lambda: call("create_permission", Principal=acm, Actions=RENEWAL),
             "list_permissions": lambda: call("list_permissions"),
             "delete_permission": lambda: call("delete_permission", Principal=acm),
             "put_policy": lambda: call("put_policy", Policy=policy),
@@ -157,6 +159,15 @@ class States(Table):
     def test_a_root_without_a_certificate_learns_which_template_it_needs(self):
         made = Authority(self.pca)
         self.refused("InvalidStateException", "RootCACertificate/V1", made.order, made.csr())
+
+    def test_a_refusal_names_the_remedy_for_the_present_state(self):
+        for state, operation, remedy in [
+            ("ACTIVE", "delete", "Disable it"),
+            ("DELETED", "delete", "RestoreCertificateAuthority"),
+            ("DELETED", "issue", "RestoreCertificateAuthority"),
+            ("DISABLED", "import_certificate", "Enable it"),
+        ]:
+            self.refused("InvalidStateException", remedy, Subject(self.pca, state).do, operation)
 
     def test_an_update_can_only_enable_and_disable(self):
         made = root(self.pca)

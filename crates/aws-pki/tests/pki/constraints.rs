@@ -15,7 +15,8 @@ fn constraints(permitted: &[Vec<u8>], excluded: &[Vec<u8>]) -> Vec<u8> {
 }
 
 fn issue(authority: &Authority, subject: &str, names: &[u8]) -> Result<Vec<u8>> {
-    authority.issue(&authority.signer.csr(&name(subject), &[&san(names)]), &json!({}))
+    let names = extension(SAN, subject.is_empty(), &seq(&[names]));
+    authority.issue(&authority.signer.csr(&name(subject), &[&names]), &json!({}))
 }
 
 /// Checks which names are in a subtree, by permitting it and by excluding it.

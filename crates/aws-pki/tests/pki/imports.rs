@@ -20,7 +20,7 @@ fn three_levels() -> (Authority, [String; 3]) {
 #[test]
 fn imported_pem_is_kept_and_issued_chain_is_normalized() {
     let (authority, [own, parent, root]) = three_levels();
-    let (saved, chain) = (own.replace('\n', "\r\n"), format!("\n {}\u{feff}{root}\n\n", parent.trim_end()));
+    let (saved, chain) = (own.replace('\n', "\r\n"), format!("\n{parent}\n{root}\n\n"));
     let wide: Vec<u8> = format!("\u{feff}{saved}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     let imported = authority.import(wide, Some(&chain)).unwrap();
     for read in [&Chain::restore(imported.certificate_text(), imported.chain_text()).unwrap(), &imported] {
@@ -37,6 +37,34 @@ fn imported_pem_is_kept_and_issued_chain_is_normalized() {
 }
 
 #[test]
+fn irregular_pem_is_encoded_again_when_imported_or_restored() {
+    let (authority, [own, parent, root]) = three_levels();
+    let forms: [fn(&str) -> String; 9] = [
+        |text| text.replace('\n', ""),
+        |text| text.replace('\n', " "),
+        |text| text.replace('\n', "\r"),
+        |text| text.replace('\n', "\n\n"),
+        |text| text.replace('\n', "\n  "),
+        |text| text.replacen('\n', "\nComment: a\n", 1),
+        |text| format!("{text}\u{feff}"),
+        |text| format!("{}%", text.trim_end()),
+        |text| format!("subject=CN = a\n{text}"),
+    ];
+    let expected = format!("{parent}{root}");
+    for form in forms {
+        let (certificate, chain) = (form(&own), form(&parent) + &form(&root));
+        for read in [authority.import(&certificate, Some(&chain)), Chain::restore(&certificate, Some(&chain))]
+        {
+            let read = read.unwrap();
+            assert_eq!(
+                (read.certificate_text(), read.chain_text()),
+                (own.trim_end(), Some(expected.trim_end()))
+            );
+        }
+    }
+}
+
+#[test]
 fn only_certificates_in_pem_are_read() {
     let (authority, [own, parent, root]) = three_levels();
     let chain = format!("{parent}{root}");
@@ -45,16 +73,15 @@ fn only_certificates_in_pem_are_read() {
         (format!("{own}{chain}").into(), "several PEM blocks"),
         (from_pem(PemKind::Certificate, &own).unwrap(), "DER"),
         (authority.csr(), "\"CERTIFICATE REQUEST\""),
-        (format!("subject=CN = own\n{own}").into(), "has text"),
+        ("subject=CN = own".into(), "isn't PEM"),
         (pem(&seq(&[NULL])).into(), "X.509"),
         (own.replace('M', "?").into(), "Base64"),
     ] {
         refused(authority.import(wrong, Some(&chain)), "MalformedCertificate", &["Certificate ", why]);
     }
     for (wrong, why) in [
-        (format!("{parent}# the root\n{root}"), "has text"),
-        (format!("{chain}%"), "has text"),
-        (chain.replacen('\n', "\nComment: a\n", 1), "has text"),
+        ("# the root".to_owned(), "isn't PEM"),
+        (chain[1..].to_owned(), "must begin with"),
         (chain[..chain.len() - 10].to_owned(), "cut short"),
         (format!("{}{root}", &parent[..100]), "cut short"),
         (format!("{parent}{}", pem(NULL)), "Certificate 2 in"),

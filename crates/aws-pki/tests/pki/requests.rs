@@ -63,11 +63,26 @@ fn a_damaged_or_contradictory_csr_is_refused_by_its_reason() {
 
 #[test]
 fn without_a_subject_the_names_are_critical_and_no_authority_results() {
-    let (root, csr) =
-        (Authority::root(), Signer::new().csr(&name(""), &[&san(&tlv(0x86, "spiffe://example/a"))]));
+    let (root, names) = (Authority::root(), seq(&[&tlv(0x86, "spiffe://example/a")]));
+    let [csr, not_critical] =
+        [true, false].map(|critical| Signer::new().csr(&name(""), &[&extension(SAN, critical, &names)]));
+    refused(root.issue(&not_critical, &json!({})), "MalformedCSR", &["Csr", "critical"]);
     assert!(extensions(&root.issue(&csr, &json!({})).unwrap())[SAN].0);
     let order = json!({"Template": "SubordinateCACertificate_PathLen0"});
     refused(root.issue(&csr, &order), "MalformedCSR", &["Csr", "no subject"]);
+}
+
+#[test]
+fn microsoft_extension_request_counts_after_the_standard_one() {
+    let (root, signer) = (Authority::root(), Signer::new());
+    let request = |kind, host| seq(&[&oid(kind), &tlv(0x31, seq(&[&san(&dns(host))]))]);
+    let (older, standard) =
+        (request("1.3.6.1.4.1.311.2.1.14", "older"), request("1.2.840.113549.1.9.14", "standard"));
+    for (attributes, host) in [(older.clone(), "older"), ([older, standard].concat(), "standard")] {
+        let info = seq(&[&[2, 1, 0], &name("CN=www"), &signer.info, &tlv(0xa0, attributes)]);
+        let certificate = root.issue(&csr_pem(&signer.signed(&info)), &json!({})).unwrap();
+        assert_eq!(extensions(&certificate)[SAN].1, seq(&[&dns(host)]));
+    }
 }
 
 #[test]

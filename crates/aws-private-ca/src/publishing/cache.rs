@@ -5,7 +5,11 @@ use std::hash::Hash;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use strongroom_aws::Timestamp;
+use sha2::{Digest, Sha256};
+use strongroom_aws::{Timestamp, s3};
+use strongroom_aws_pki::Revoked;
+use strongroom_http::{HttpRequest, HttpResponse};
+use strongroom_model::hex;
 
 /// The greatest number of answers. Then all are dropped.
 const MAX_ANSWERS: usize = 10_000;
@@ -15,9 +19,13 @@ pub(super) struct Cache<K>(Mutex<HashMap<K, Arc<Signed>>>);
 
 /// A signed answer.
 pub(super) struct Signed {
-    pub(super) der: Vec<u8>,
-    pub(super) made: Timestamp,
-    pub(super) basis: Basis,
+    der: Vec<u8>,
+    made: Timestamp,
+    basis: Basis,
+    /// Its entity tag.
+    version: String,
+    /// Whether no other answer to the same request has the same `Last-Modified`.
+    has_unique_date: bool,
 }
 
 /// What an answer depends on. The records give it for each request, so changes on other machines count, too.
@@ -31,6 +39,34 @@ pub(super) struct Basis {
     pub(super) life: i64,
 }
 
+impl Signed {
+    /// Creates an answer that reports these revocations.
+    pub(super) fn new(der: Vec<u8>, made: Timestamp, basis: Basis, revoked: &[Revoked]) -> Self {
+        // Clients of S3 take a tag without a hyphen for an MD5 digest, and check it.
+        let version = format!("sha256-{}", hex(&Sha256::digest(&der)));
+        // Another machine may have answered in the same second, just before a revocation.
+        let has_unique_date = revoked.iter().all(|revoked| revoked.time < made.whole_seconds());
+        Self { der, made, basis, version, has_unique_date }
+    }
+
+    /// Returns the end of its validity.
+    pub(super) fn next_update(&self) -> Timestamp {
+        self.made.plus_seconds(self.basis.life)
+    }
+
+    /// Returns the response with the answer, or the status 304 if the client has it.
+    pub(super) fn respond(&self, request: &HttpRequest<'_>, content_type: &'static str) -> HttpResponse {
+        let object = s3::Object {
+            content: &self.der,
+            content_type,
+            version: &self.version,
+            modified: self.made,
+            has_unique_date: self.has_unique_date,
+        };
+        object.respond(request)
+    }
+}
+
 impl<K: Eq + Hash> Cache<K> {
     /// Returns an answer that is still true, and in the first half of its life.
     pub(super) fn get(&self, access_request: &K, basis: Basis, now: Timestamp) -> Option<Arc<Signed>> {
@@ -39,8 +75,11 @@ impl<K: Eq + Hash> Cache<K> {
         (signed.basis == basis && fresh.contains(&now)).then_some(signed)
     }
 
-    pub(super) fn put(&self, access_request: K, signed: Signed) -> Arc<Signed> {
-        let (mut all, signed) = (self.0.lock(), Arc::new(signed));
+    pub(super) fn put(&self, access_request: K, mut signed: Signed) -> Arc<Signed> {
+        let (mut all, second) = (self.0.lock(), signed.made.whole_seconds());
+        signed.has_unique_date &=
+            all.get(&access_request).is_none_or(|former| former.made.whole_seconds() < second);
+        let signed = Arc::new(signed);
         if all.len() >= MAX_ANSWERS {
             all.clear();
         }

@@ -31,11 +31,7 @@ impl PrivateCa {
     /// Answers as S3 does, because AWS's CRLs are in a bucket.
     pub(super) fn answer_crl(&self, request: &HttpRequest<'_>, path: &str) -> HttpResponse {
         match self.crl(path) {
-            Ok(crl) => {
-                let (version, content_type) = (format!("crl-{}", crl.made.millis()), "application/pkix-crl");
-                s3::Object { content: &crl.der, content_type, version: &version, modified: crl.made }
-                    .respond(request)
-            }
+            Ok(crl) => crl.respond(request, "application/pkix-crl"),
             Err(Unanswered::Unknown) => {
                 s3::refusal(&Exception::new(404, "NoSuchKey", "There is no such CRL."))
             }
@@ -68,6 +64,7 @@ impl PrivateCa {
             .filter(|certificate| certain.whole_seconds() <= certificate.not_after + basis.life)
             .filter_map(|certificate| certificate.revoked(now))
             .collect();
+        let chain = state.chain(&key.0, basis.import);
         drop(state);
         let crl = Crl {
             number: certain.millis().unsigned_abs(),
@@ -76,20 +73,22 @@ impl PrivateCa {
             partition_url: partition.as_deref(),
             revoked: &revoked,
         };
-        let der = self.sign_published(&found, found.issuer(found.chain.as_deref()).crl(&crl))?;
-        Ok(crls.put(key, Signed { der, made: now, basis }))
+        let der = self.sign_published(&found, found.issuer(chain.as_deref()).crl(&crl))?;
+        Ok(crls.put(key, Signed::new(der, now, basis, &revoked)))
     }
 
     /// Returns the CRL at a path that ends with `AUTHORITY.crl` or `AUTHORITY/PARTITION.crl`.
     fn named_crl(&self, state: &State, path: &str, now: Timestamp) -> Option<Named> {
         let mut parts = path.rsplit('/');
         let (file, folder) = (parts.next()?, parts.next()?);
-        let partition = state.issued(folder).partitions.get(file).cloned();
+        let partition = state.issued(folder).partitions.get(file);
         let id = if partition.is_some() { folder } else { file.strip_suffix(".crl")? };
         let found = self.lookup(state, id, now).filter(|found| Rule::IN_USE.allows(found.status))?;
         let record = found.record();
-        let (import, life) = (record.import, record.revocation.crl_life()?);
+        // The authority's present certificate can have another subject than the one that issued these.
+        let import = partition.map_or(state.issued(id).complete_crl_import, |partition| partition.import);
+        let (import, life) = (import.or(record.import), record.revocation.crl_life()?);
         let basis = Basis { import, revocations: state.issued(id).revoked.len(), life };
-        Some(Named { found, key: (id.to_owned(), partition), basis })
+        Some(Named { found, key: (id.to_owned(), partition.map(|partition| partition.url.clone())), basis })
     }
 }

@@ -49,7 +49,9 @@ impl PrivateCa {
             _ => self.answer_ocsp(request, &path)?,
         };
         // A revocation must show at once, also behind a proxy.
-        response.headers.push(("cache-control", "no-cache".to_owned()));
+        if response.headers.iter().all(|(name, _)| *name != "cache-control") {
+            response.headers.push(("cache-control", "no-cache".to_owned()));
+        }
         Some(response)
     }
 

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use base64ct::{Base64, Encoding};
+use strongroom_aws::s3::http_date;
 use strongroom_aws_pki::{OcspRequest, OcspResponseStatus};
 use strongroom_http::{HttpRequest, HttpResponse};
 
@@ -12,6 +13,7 @@ use super::cache::{Basis, Signed};
 use crate::PrivateCa;
 use crate::status::Rule;
 
+const CONTENT_TYPE: &str = "application/ocsp-response";
 /// How long an answer is valid, in seconds.
 const LIFE: i64 = 3600;
 /// How many places in a path are tried as the start of a request.
@@ -27,17 +29,13 @@ impl PrivateCa {
             _ => return None,
         };
         let body = match access_request.map(|access_request| self.ocsp(access_request)) {
-            Some(Ok(signed)) => signed.der.clone(),
+            Some(Ok(signed)) => return Some(authoritative(request, &signed)),
             Some(Err(Unanswered::Unknown)) => OcspResponseStatus::Unauthorized.der(),
             Some(Err(Unanswered::Unavailable)) => OcspResponseStatus::TryLater.der(),
             None if is_meant => OcspResponseStatus::MalformedRequest.der(),
             None => return None,
         };
-        Some(HttpResponse {
-            status: 200,
-            headers: vec![("content-type", "application/ocsp-response".to_owned())],
-            body,
-        })
+        Some(HttpResponse { status: 200, headers: vec![("content-type", CONTENT_TYPE.to_owned())], body })
     }
 
     fn ocsp(&self, access_request: OcspRequest) -> Result<Arc<Signed>, Unanswered> {
@@ -68,8 +66,19 @@ impl PrivateCa {
         let unsigned =
             found.issuer(Some(&chain)).ocsp(&access_request, revoked, seconds, seconds + LIFE, seconds);
         let der = self.sign_published(&found, unsigned)?;
-        Ok(self.published.ocsp.put(access_request, Signed { der, made: now, basis }))
+        Ok(self.published.ocsp.put(access_request, Signed::new(der, now, basis, revoked.as_slice())))
     }
+}
+
+/// Returns the response with a signed answer. RFC 5019 section 6.2 forbids `no-cache` for it, but with
+/// `max-age=0` a proxy still shows a revocation at once.
+fn authoritative(request: &HttpRequest<'_>, signed: &Signed) -> HttpResponse {
+    let mut response = signed.respond(request, CONTENT_TYPE);
+    response.headers.extend([
+        ("cache-control", "max-age=0, public, no-transform, must-revalidate".to_owned()),
+        ("expires", http_date(signed.next_update())),
+    ]);
+    response
 }
 
 /// Returns whether the path or the media type of a request is that of OCSP.

@@ -1,4 +1,43 @@
-//! Runs the commands that the README and the manual tell users to type.
+//! Types the commands of the README and the manual on a terminal. `reader.py` explains how.
 
-mod readme;
-mod typed_pages;
+use strongroom_tests::unittest::pass;
+
+#[test]
+fn each_command_is_typed_played_or_exempt() {
+    pass("manual/test_coverage.py");
+}
+
+#[test]
+fn pages_on_applications_work_as_typed() {
+    pass("manual/test_applications.py");
+}
+
+#[test]
+fn pages_on_operations_work_as_typed() {
+    pass("manual/test_operations.py");
+}
+
+#[test]
+fn pages_on_users_and_keys_work_as_typed() {
+    pass("manual/test_users.py");
+}
+
+#[test]
+fn explore_page_shows_three_findings() {
+    pass("manual/test_explore.py");
+}
+
+#[test]
+fn cloudhsm_page_creates_a_cluster_that_signs() {
+    pass("manual/test_cloudhsm.py");
+}
+
+#[test]
+fn kms_page_shares_a_key_with_a_provider() {
+    pass("manual/test_kms.py");
+}
+
+#[test]
+fn private_ca_page_issues_and_revokes_certificates() {
+    pass("manual/test_private_ca.py");
+}

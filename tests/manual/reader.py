@@ -1,0 +1,126 @@
+"""The base of the tests that follow a page as its reader does."""
+
+import os
+import re
+import tempfile
+import unittest
+from pathlib import Path
+
+import pages
+from terminal import Answers, Terminal
+from untyped import is_untyped
+
+BIN = Path(os.environ["STRONGROOM_BIN_DIR"]).resolve()
+MODULE = BIN / "libstrongroom_pkcs11.so"
+UP = "strongroom up --crypto-user app:1234-secret"
+OFFICER = "officers-secret"
+AS_OFFICER = f"export STRONGROOM_ROLE=admin STRONGROOM_PIN=admin:{OFFICER}"
+
+
+class Reader(unittest.TestCase):
+    """Types all commands of `page`. Each must succeed, and print what the page shows below it.
+
+    `follow` names only the commands that need more, by some of their words. So prose can change freely, and a new
+    command is typed without a change of the test.
+    """
+
+    page: str
+
+    def follow(self) -> None:
+        """Does what the prose asks for, and checks what it promises."""
+        raise NotImplementedError
+
+    def test_commands_do_what_the_page_says(self) -> None:
+        # The paths of sockets must be short, so TMPDIR won't do.
+        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="sr", dir="/tmp")))
+        self.home = self.folder / "h"
+        # What readers replace in the page's commands, such as an id that an earlier command has printed.
+        self.placeholders: dict[str, str] = {}
+        self.left = [command for command in pages.commands(self.page) if not is_untyped(self.page, command.text)]
+        self.environment = {
+            "PATH": f"{BIN}:/usr/sbin:/usr/bin:/sbin:/bin",
+            "HOME": str(self.folder),
+            "TMPDIR": str(self.folder),
+            "STRONGROOM_HOME": str(self.home),
+            "AWS_ENDPOINT_URL": "http://127.0.0.1:5556",
+            "AWS_EC2_METADATA_DISABLED": "true",
+            "PAGER": "cat",
+        }
+        self.terminal = Terminal(self.folder, self.environment)
+        self.addCleanup(self.terminal.close)
+        self.follow()
+        while self.left:
+            self.through(self.left[0].text)
+
+    def type(self, text: str, *prints: str, answers: Answers = (), ok: bool = True) -> str:
+        """Types any command, and returns its output, which must have the patterns `prints` in their order."""
+        succeeded, printed = self.terminal.type(text, answers)
+        report = f"{self.page}: {text}\n\n{self.terminal.screen()}"
+        assert succeeded == ok, f"a command {'succeeds' if succeeded else 'fails'} in {report}"
+        position = 0
+        for pattern in prints:
+            found = re.compile(pattern, re.MULTILINE).search(printed, position)
+            assert found, f"{pattern!r} isn't printed in {report}"
+            position = found.end()
+        return printed
+
+    def before(self, words: str) -> None:
+        """Types the page's commands before the next one that has these words."""
+        for command in self.left[: self._index(words)]:
+            self.through(command.text)
+
+    def through(self, words: str, *prints: str, answers: Answers = (), ok: bool = True) -> str:
+        """Also types the command with these words, as `type` does."""
+        self.before(words)
+        command = self.left.pop(0)
+        text = command.text
+        for placeholder, value in self.placeholders.items():
+            text = text.replace(placeholder, value)
+        printed = self.type(text, *prints, answers=answers, ok=ok)
+        # In any order, since nodes work at the same time.
+        for line in command.shown:
+            assert re.search(pages.pattern(line), printed), f"{self.page} shows {line!r}, but this came:\n{printed}"
+        return printed
+
+    def in_second_terminal(self, words: str) -> str:
+        """Types the next commands in another terminal, which reaches no port of the first.
+
+        Returns the empty answer with which the first one goes on.
+        """
+        first, self.terminal = self.terminal, Terminal(self.folder, self.environment)
+        self.addCleanup(self.terminal.close)
+        self.through(words)
+        self.terminal = first
+        return ""
+
+    def jump(self, words: str) -> None:
+        """Continues at the command with these words. Those before it follow after the page's last one."""
+        index = self._index(words)
+        self.left = self.left[index:] + self.left[:index]
+
+    def blocks(self, language: str) -> list[str]:
+        """Returns the page's blocks of a language."""
+        return [block for found, block in pages.blocks(self.page) if found == language]
+
+    def save(self, name: str, content: str) -> None:
+        """Writes a file in the shell's first directory."""
+        path = self.folder / name
+        path.parent.mkdir(mode=0o700, exist_ok=True)
+        path.write_text(content)
+
+    def _index(self, words: str) -> int:
+        found = [index for index, command in enumerate(self.left) if words in command.text]
+        assert found, f"{self.page} has no further command with {words!r}"
+        return found[0]
+
+
+def copy(pattern: str, printed: str) -> str:
+    """Returns what a reader copies from the screen: the pattern's group, or else all that it matches."""
+    found: list[str] = re.findall(pattern, printed, re.MULTILINE)
+    assert found, f"{pattern!r} isn't printed:\n{printed}"
+    return found[0]
+
+
+def main() -> None:
+    """Runs the tests of a file, without their base class."""
+    unittest.main(defaultTest=[case.__name__ for case in Reader.__subclasses__()], verbosity=2)

@@ -1,0 +1,121 @@
+"""The pages that connect applications to a cluster."""
+
+import os
+import shutil
+import sys
+
+import pages
+from reader import BIN, MODULE, UP, Reader, copy, main
+from terminal import Unseen
+
+PIN = Unseen("app:1234-secret")
+
+
+class Readme(Reader):
+    page = "README.md"
+
+    def follow(self):
+        self.type(f"mkdir target && ln -s {BIN} target/debug")
+        self.through("strongroom up", "2 nodes", "token label +default", r"client\.toml")
+        self.through("--list-objects", "Private Key Object", "label: +web")
+        self.through("openssl req")
+        self.type("openssl x509 -in web.pem -noout -subject -pubkey | tee web.pub", "localhost")
+        self.type("echo hello | openssl dgst -sha256 -verify web.pub -signature sig", "Verified OK")
+
+
+class Clients(Reader):
+    page = "docs/clients.md"
+
+    def follow(self):
+        up = self.through("strongroom up", "token label +default")
+        self.assertEqual(copy(r"^ *slot +(\d+)", up), "0")
+        self.placeholders["/path/to/libstrongroom_pkcs11.so"] = copy(r"^ *module +(\S+)", up)
+        self.openssl()
+        self.through("ssh-keygen -D", "^ssh-rsa ")
+        self.type('eval "$(ssh-agent -s -P $MODULE)"')
+        self.through("ssh-add", answers=[("passphrase", PIN)])
+        self.type("ssh-add -l", r"web \(RSA\)")
+        for program, prints in zip(self.blocks("python"), ["^[0-9a-f]{512}$", "'web'"], strict=True):
+            self.save("program.py", program)
+            self.type(f"{sys.executable} program.py", prints)
+        self.through("p11tool", "Label: java")
+        self.nss()
+        self.softhsm()
+
+    def openssl(self):
+        self.through("KEY=")
+        self.type(next(command.text for command in pages.commands("README.md") if "-out web.pem" in command.text))
+        self.save("data", "a contract")
+        self.through("openssl dgst")
+        self.type("openssl dgst -verify <(openssl x509 -in web.pem -pubkey) -signature data.sig data", "Verified OK")
+        self.through("s_server")
+        self.type("until ss -ltn | grep :4433; do sleep 0.1; done")
+        self.type("curl -sS --cacert web.pem https://localhost:4433", "Ciphers supported")
+        self.through("pkcs11-uri-pem")
+        self.type("cat web.key", "PKCS#11 PROVIDER URI")
+
+    def nss(self):
+        self.type("openssl req -x509 -newkey ec -pkeyopt group:P-256 -nodes -subj /CN=mail -keyout k.pem -out c.pem")
+        self.type("openssl pkcs12 -export -inkey k.pem -in c.pem -name mail -passout pass:of-the-file -out keys.p12")
+        self.through("pk12util", "SUCCESSFUL", answers=[("pin for", PIN), ("PKCS12 file", Unseen("of-the-file"))])
+        self.through("certutil -K", "mail", answers=[("pin for", PIN)])
+
+    def softhsm(self):
+        self.save("softhsm2.conf", f"directories.tokendir = {self.folder}/tokens\n")
+        self.placeholders["/etc/softhsm/"] = f"{self.folder}/"
+        self.type("mkdir tokens && export SOFTHSM2_CONF=$PWD/softhsm2.conf")
+        self.type("softhsm2-util --init-token --free --label old --pin former-pin --so-pin 1234-officer")
+        self.type("softhsm2-util --import k.pem --token old --label moved --id 02 --pin former-pin")
+        self.through("import softhsm", "(?i)slot", answers=[("PIN", Unseen("former-pin"))])
+        empty = self.type("strongroom up --cluster empty --uninitialized")
+        self.type("SLOT=" + copy(r"^ *slot +(\d+)", empty))
+        self.through("--init-pin")
+        objects = "pkcs11-tool --module $MODULE --list-objects --login"
+        self.type(f"{objects} --token-label mine --pin 1234-user")
+        self.type(f"{objects} --token-label old --pin former-pin", "label: +moved")
+        self.type(f"{objects} --token-label default --pin {PIN}", "label: +web")
+
+
+class OpenSsl(Reader):
+    page = "docs/openssl.md"
+
+    def follow(self):
+        self.type(f"MODULE={MODULE}; {UP}")
+        self.through("openssl engine", r"\[ available \]")
+        self.through("web.key -check", "Key is valid")
+        self.through("-prverify", "Verified OK")
+        self.through("api.key -check", "api.key needs the engine")
+
+
+class Network(Reader):
+    page = "docs/network.md"
+
+    def follow(self):
+        self.type("ip address add 10.0.1.5 dev lo")
+        self.type(f"{UP} && strongroom key generate-symmetric aes --label far --key-length-bytes 32")
+        self.save("h/config.toml", next(block for block in self.blocks("toml") if "[network]" in block))
+        self.type("strongroom down")
+        addresses = ["10.0.1.5:2223", "10.0.1.5:2224"]
+        up = self.through("up --listen", *addresses)
+        self.type("strongroom node list", *addresses)
+        shutil.copy(copy(r"CA for TLS +(\S+)", up), self.folder)
+        # The other machine has the module, but not the daemon's home directory.
+        self.type(f"mkdir other && export STRONGROOM_HOME=$PWD/other MODULE={MODULE}")
+        self.through("pkcs11-tool", "label: +far", answers=[("PIN", PIN)])
+
+
+class Testing(Reader):
+    page = "docs/testing.md"
+
+    def follow(self):
+        # The reader's own test suite needs nothing but the variables.
+        suite = "sh -c 'pkcs11-tool --module $PKCS11_MODULE --session-rw -l -p $PKCS11_PIN -O && strongroom status'"
+        self.placeholders = {"pytest": suite, "mvn test": suite}
+        self.type(f"PATH={os.path.dirname(sys.executable)}:$PATH")
+        self.through("pytest", "standard")
+        self.through("mvn test", "cloudhsm")
+        self.through("create_key", "arn:aws:kms:us-east-1:123456789012:key/")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,26 @@
+"""The sample of docs/explore.md has three findings, and none after its corrections."""
+
+import re
+
+import pages
+from reader import Reader, main
+
+
+class Explore(Reader):
+    page = "docs/explore.md"
+
+    def follow(self):
+        self.type(f"cp -r {pages.ROOT}/kits/explore . && cd explore && alias cc='cc -Wall -Wextra -Werror'")
+        findings = self.blocks("text")[0].splitlines()
+        self.assertNotRegex(self.through("explore --setup", *map(re.escape, findings), ok=False), "(?m)^F4")
+        self.type("test $? = 2 && test -s explore.out/report.html")
+        self.through("--replay", "(?i)crash", ok=False)
+        self.type("test $? = 2")
+        self.through("--failed", r"^([1-9]\d*) of \1 runs .*: no findings, \1 clean errors")
+        self.placeholders["-- ./run-tests"] = "--setup ./setup -- ./sign contract.txt"
+        self.through("--junit")
+        self.type("cat explore.xml", "<testcase")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,197 @@
+"""The pages for those who run a cluster."""
+
+import re
+
+from reader import AS_OFFICER, MODULE, OFFICER, UP, Reader, copy, main
+from terminal import Unseen
+
+NEW_KEY = "strongroom key generate-symmetric aes --label payments --key-length-bytes 32"
+BACKUP_ID = "backup-[a-z0-9]{8,}"
+INVITATION = r"^strongroom-invitation-\S+"
+CERTIFICATE = "openssl req -x509 -newkey ec -pkeyopt group:P-256 -nodes"
+
+
+class AuditLog(Reader):
+    page = "docs/audit-log.md"
+
+    def follow(self):
+        self.type(f"{UP} && {NEW_KEY}")
+        self.through("--format text", "Sequence No", "CN_GENERATE_KEY")
+        self.through("--since")
+        self.type("grep -E 'payments|1234-secret' audit.jsonl", r"\A\Z", ok=False)
+        self.type("strongroom down && strongroom audit verify")
+
+
+class Backups(Reader):
+    page = "docs/backups.md"
+
+    def follow(self):
+        example = copy(BACKUP_ID, "".join(self.blocks("sh")))
+        self.placeholders["/var/lib/strongroom"] = str(self.home)
+        self.type(f"{UP} --officer-password {OFFICER}")
+        empty = copy(BACKUP_ID, self.type("strongroom backup create"))
+        self.type(f"strongroom backup restore --id {empty} --name clone && {NEW_KEY}")
+        self.type("strongroom status", re.escape(str(self.home)))
+
+        self.jump("mkdir")
+        self.placeholders[example] = copy(BACKUP_ID, self.through("backup create"))
+        self.through("backup verify", "default")
+
+        self.type(f"{AS_OFFICER}; strongroom user create --username bob --role crypto-user --password bobs-secret")
+        self.through("key replicate")
+        self.type("strongroom user list --cluster clone", "bob")
+        self.type("export STRONGROOM_ROLE=crypto-user STRONGROOM_PIN=app:1234-secret")
+        self.type("strongroom key list --cluster clone", "payments")
+
+        self.type("strongroom down && rm -r h")
+        self.through("restore --file", r"\d\d:\d\d")
+        self.type("strongroom key list", "payments")
+        self.assertNotIn("bob", self.type("strongroom user list"))
+
+        self.type("strongroom backup create && strongroom down && truncate --size 0 h/clusters/default/db")
+        self.type("strongroom up", ok=False)
+        self.placeholders[example] = copy(rf"restore\s+--id\s+({BACKUP_ID})", self.through("strongroom status"))
+        self.through("restore --id", "set_aside")
+        self.type("strongroom key list", "payments")
+
+
+class Certificates(Reader):
+    page = "docs/certificates.md"
+
+    def follow(self):
+        self.through("-CAfile aws_root", "hsm.crt: OK")
+        self.through("-CAfile manufacturer_root", "hsm.crt: OK")
+        self.type("openssl x509 -in hsm.crt -noout -issuer", "EMULATOR")
+        passphrase = ("pass phrase", Unseen("of-the-authority"))
+        self.through("-keyout customerCA.key", answers=[passphrase, passphrase])
+        self.through("-CAkey", answers=[passphrase])
+        self.terminal.password = OFFICER
+        self.through("cluster activate")
+        anchor = copy(r"CA for TLS +(\S+)", self.type("strongroom up --listen"))
+        self.type(f"openssl verify -CAfile {anchor} signed.crt", "OK")
+
+        # The command for a renewal is for clusters of the daemon's own authority.
+        self.type(f"STRONGROOM_HOME=$PWD/other; {UP} --officer-password {OFFICER}")
+        self.type("strongroom cluster certificates --save old")
+        self.through("renew-certificate")
+        self.type("strongroom cluster certificates --save new")
+        self.type("cmp {old,new}/cluster.crt", "differ", ok=False)
+        self.type("openssl verify -CAfile old/customerCA.crt new/cluster.crt", "OK")
+
+        self.type(f"{AS_OFFICER}; {CERTIFICATE} -subj /CN=clients -keyout clients.key -out clients.crt")
+        self.through("list-trust-anchors", "0x01")
+
+
+class CommandLine(Reader):
+    page = "docs/command-line.md"
+
+    def follow(self):
+        self.type(f"strongroom up --crypto-user alice:alices-secret && {NEW_KEY} && strongroom up --cluster staging")
+        deleted = self.through("cluster delete", answers=[("name", "staging")])
+        self.type(copy("strongroom backup restore[^`\n]*", deleted), "staging")
+        self.through("strongroom interactive", '^{"error_code":0', '^{"error_code":0.*payments')
+
+
+class Console(Reader):
+    page = "docs/console.md"
+
+    def follow(self):
+        self.type(UP)
+        address = copy(r"http://127\.0\.0\.1:\S+", self.through("strongroom console"))
+        visit = f"curl -sS --fail '{address}'"
+        self.type(visit, "<title>")
+        self.through("--stop")
+        self.type(visit, ok=False)
+        self.type("strongroom up --console", r"http://127\.0\.0\.1:")
+
+
+class Harness(Reader):
+    page = "docs/harness.md"
+
+    def follow(self):
+        tool = f"pkcs11-tool --module {MODULE} --login --pin app:1234-secret --id 01"
+        self.type(f"{UP} && {tool} --keypairgen --key-type EC:prime256v1")
+        self.save("plan.toml", self.blocks("toml")[0])
+        self.type("strongroom fault load plan.toml")
+        sign = f"echo hello | {tool} --sign --mechanism ECDSA-SHA256 -o sig"
+        self.type(f"{sign} && {sign}")
+        self.type("strongroom fault list", "HAPPENED", r"C_Sign.* 0 +2$")
+        # The tool gets past the fault, by signing in parts.
+        self.type(sign)
+        self.type("strongroom fault list", "HAPPENED", r"C_Sign.* 1 +3$")
+        self.assertNotIn("C_Sign", self.type("strongroom fault clear > /dev/null && strongroom fault list"))
+
+
+class Metrics(Reader):
+    page = "docs/metrics.md"
+
+    def follow(self):
+        address = "http://" + copy(r'targets: \["(.*?)"', self.blocks("yaml")[0]) + "/metrics"
+        self.type("strongroom up --metrics", address)
+        self.type(f"curl -sS --include {address}", "version=0.0.4", 'cluster="default"')
+
+
+class Replication(Reader):
+    page = "docs/replication-and-failure.md"
+
+    def follow(self):
+        self.type(f"{UP} --profile cloudhsm --officer-password {OFFICER} && {AS_OFFICER}")
+        self.type("strongroom fault node stop 1")
+        self.type("strongroom user create --username bob --role crypto-user --password bobs-secret")
+        self.type("strongroom fault node start 1")
+        self.through("user list", "bob.*inconsistent")
+        self.through("user replicate")
+        self.assertNotIn("inconsistent", self.type("strongroom user list", "bob"))
+
+
+class RootKeys(Reader):
+    page = "docs/root-keys.md"
+
+    def follow(self):
+        self.type(f"{UP} && {NEW_KEY} && cp h/root.key h/maker.key .")
+        self.through("root-keys rotate", BACKUP_ID)
+        self.type("cmp {.,h}/root.key || cmp {.,h}/maker.key", "differ", "differ", ok=False)
+        self.type("strongroom down && strongroom up && strongroom key list", "payments")
+
+
+class SeveralMachines(Reader):
+    """A machine is a home directory with an address of the loopback. One member of etcd has all three addresses."""
+
+    page = "docs/several-machines.md"
+    hosts = ("10.0.0.1", "10.0.0.2", "10.0.0.3")
+
+    def follow(self):
+        for host in self.hosts:
+            self.type(f"ip address add {host} dev lo")
+            self.save(f"{host}/config.toml", f'[network]\naddresses = ["{host}"]\n')
+        self.start_etcd()
+        self.type("STRONGROOM_HOME=$PWD/10.0.0.1")
+        self.placeholders["INVITATION"] = copy(INVITATION, self.through("strongroom invite"))
+        self.type("STRONGROOM_HOME=$PWD/10.0.0.2")
+        self.through("strongroom join")
+        self.type("STRONGROOM_HOME=$PWD/10.0.0.3")
+        self.type(f"strongroom join {self.placeholders['INVITATION']}", "invitation", ok=False)
+        self.type("strongroom join " + copy(INVITATION, self.type("strongroom invite --home 10.0.0.1")))
+        self.type("strongroom node list", *self.hosts)
+        self.type("STRONGROOM_HOME=$PWD/10.0.0.1; strongroom up", "3 nodes")
+        self.type("cat 10.0.0.1/client.toml", *self.hosts[1:])
+
+    def start_etcd(self):
+        names = ",".join(f"IP:{host}" for host in self.hosts)
+        urls = ",".join(f"https://{host}:2379" for host in self.hosts)
+        self.type(f"{CERTIFICATE} -subj /CN=ca -keyout ca.key -out ca.pem")
+        for name in ("etcd", "client"):
+            self.type(
+                f"{CERTIFICATE} -CA ca.pem -CAkey ca.key -subj /CN={name} -keyout {name}.key -out {name}.pem"
+                f" -addext basicConstraints=CA:FALSE -addext subjectAltName={names}"
+            )
+        self.type(
+            f"etcd --auto-compaction-retention=1h --listen-client-urls {urls} --advertise-client-urls {urls}"
+            " --cert-file etcd.pem --key-file etcd.key --trusted-ca-file ca.pem --client-cert-auth &> etcd.log &"
+        )
+        health = "curl -sf --cacert ca.pem --cert client.pem --key client.key https://10.0.0.1:2379/health"
+        self.type(f"until {health}; do sleep 0.1; done")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,29 @@
+"""The commands of the manual that no `Reader` types, by their page and their beginning."""
+
+# The file and the name of the test that runs them.
+PLAYED = {
+    ("docs/clients.md", "ssh -I"): ("tests/clients/openssh.rs", "ssh_logs_in_with_keys_of_every_kind"),
+    ("docs/install.md", "/usr/lib/strongroom/cloudhsm-links add"): (
+        "tests/packages/main.rs",
+        "deb_installs_works_and_uninstalls",
+    ),
+    # That test reads all blocks of the page, and has the provider's jar.
+    ("docs/jce.md", ""): ("tests/jce/test_tools.py", "test_the_commands_of_the_page_work"),
+}
+
+# The reason why no test runs them as they stand.
+EXEMPT = {
+    ("README.md", "cargo "): "It builds the workspace, or runs these very tests.",
+    ("docs/install.md", "cargo install"): "It downloads the repository, and builds it.",
+    ("docs/install.md", "pip install git+"): "It downloads the repository, and builds it.",
+    ("docs/install.md", "docker "): "It needs Docker's daemon. tests/packages/main.rs starts the image without that.",
+    ("docs/java.md", "mvn install:"): "Maven downloads its plugins.",
+    ("docs/performance.md", "cargo "): "It needs a release build, and an idle machine for minutes.",
+    ("docs/python.md", "python3 -m venv"): "It only prepares the download in the next line.",
+    ("docs/python.md", "pip install"): "It downloads packages. kits/python/check.sh installs the kit.",
+}
+
+
+def is_untyped(page: str, command: str) -> bool:
+    """Returns whether one of the tables has a command."""
+    return any(page == name and command.startswith(beginning) for name, beginning in [*PLAYED, *EXEMPT])

@@ -34,9 +34,13 @@ cd "$here"
 find src -name '*.java' > "$work/sources"
 # Newer compilers warn that Java 8 is old.
 javac --release 8 -encoding UTF-8 -Xlint:all,-options -Werror -d "$content" "@$work/sources"
+# Java 15 and later prefer these classes, which implement interfaces that Java 8 lacks.
+find src15 -name '*.java' > "$work/sources"
+javac --release 15 -encoding UTF-8 -Xlint:all,-options -Werror -cp "$content" -d "$content/META-INF/versions/15" "@$work/sources"
 cp ../../LICENSE "$content/META-INF"
 printf 'Automatic-Module-Name: com.amazonaws.cloudhsm.jce\nImplementation-Title: Strongroom\nImplementation-Version: %s\n' \
     "$version" > "$work/manifest"
+echo 'Multi-Release: true' >> "$work/manifest"
 
 # The order of files in a folder and their times differ each time.
 cd "$content"

@@ -5,13 +5,14 @@ The provider is the last one in `java.security`, and logs in by the environment.
 
 import contextlib
 import http.client
+import itertools
 import re
 import socket
 import ssl
 import subprocess
 import zipfile
 
-from jvm import HERE, JDK17, LIMIT, Case, class_path, debian_jars, end, main, wait_until
+from jvm import HERE, JDK17, JDKS, LIMIT, Case, class_path, debian_jars, end, main, wait_until
 
 STORE_PASSWORD = "of-the-file"
 TOMCAT = "annotations-api api catalina coyote jaspic-api jni juli servlet-api util util-scan"
@@ -84,21 +85,50 @@ class Tools(Case):
         self.assertIn("destroy", self.keytool("other.store", "-delete -alias secret", ok=False))
         self.assertEqual(self.classes_of("secret"), ["secret-key"])
 
-    def test_keytool_signs_with_an_ed25519_key_if_it_gets_the_algorithm(self):
+    def test_keytool_imports_the_first_certificate_of_a_generated_key(self):
+        labels = "--public-label inside-public --private-label inside --private-attributes sign=true"
+        self.cluster.strongroom(*f"key generate-asymmetric-pair ec --curve secp256r1 {labels}".split())
+        export = "key generate-file --encoding pem --path inside.pub --filter attr.label=inside-public"
+        self.cluster.strongroom(*export.split())
+        self.openssl("x509 -new -force_pubkey inside.pub -subj /CN=inside -CA ca.crt -CAkey ca.key -out inside.crt")
+        self.cluster.file(self.read("inside.crt") + self.read("ca.crt"), "inside.chain")
+        command = "-importcert -noprompt -alias"
+        self.assertIn("don't match", self.keytool("inside.store", f"{command} inside -file ec.crt", ok=False))
+        said = self.keytool("inside.store", f"{command} inside-public -file inside.chain", ok=False)
+        self.assertIn("already exists", said)
+        self.keytool("inside.store", f"{command} inside -file inside.chain")
+        self.assertIn(self.read("inside.crt"), self.certificates_in("inside.store"))
+
+    def test_keytool_and_jarsigner_sign_with_an_ed25519_key(self):
         self.keytool("edwards.store", "-genkeypair -alias edwards -keyalg Ed25519 -dname CN=edwards")
         with self.cluster.expect(sign=1):
-            self.keytool("edwards.store", "-certreq -alias edwards -sigalg Ed25519 -file edwards.csr")
+            self.keytool("edwards.store", "-certreq -alias edwards -file edwards.csr")
         self.certify("edwards")
+        self.assertEqual(self.signers_of_a_jar("edwards.store", "edwards"), [b"edwards"])
+
+    def test_ed25519_keys_have_the_interfaces_of_java_15(self):
+        classes = self.cluster.compile(HERE / "tools/Edwards.java", release=15)
+        for jdk in (jdk for jdk in JDKS if jdk.version >= 15):
+            with self.subTest(java=jdk.version), self.cluster.expect(sign=2):
+                self.assertEqual(self.cluster.java("Edwards", path=[classes], jdk=jdk).stdout, b"done\n")
 
     def test_jarsigner_signs_in_the_cluster_and_verifies_without_the_provider(self):
-        with zipfile.ZipFile(self.cluster.file(name="code.jar"), "w") as archive:
-            archive.writestr("content.txt", "content")
-        for alias in "Rsa", "ec":
-            with self.cluster.expect(sign=1):
-                self.tool("jarsigner", "both.store", f"code.jar {alias}")
-        ended = self.cluster.run(*self.jdk.tool("jarsigner"), "-verify", "-verbose", "code.jar")
-        self.assertIn(b"jar verified.", ended.stdout)
-        self.assertCountEqual(re.findall(rb'Signed by "CN=(\w+)"', ended.stdout), [b"rsa", b"ec"])
+        self.assertCountEqual(self.signers_of_a_jar("both.store", "Rsa", "ec"), [b"rsa", b"ec"])
+
+    def test_tls_works_and_leaves_no_keys_wherever_the_provider_stands(self):
+        suites = [
+            "TLS_AES_128_GCM_SHA256",
+            "TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA256",
+            "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256",
+            "TLS_RSA_WITH_AES_128_GCM_SHA256",
+        ]
+        jars = debian_jars("bcprov")
+        path = [self.cluster.compile(HERE / "tools/Handshakes.java", path=jars), *jars]
+        for jdk, place in itertools.product(JDKS, ["first", "last", "behind-bouncy-castle"]):
+            # The provider has this curve, unlike the default X25519.
+            arguments = ["-Djdk.tls.namedGroups=secp256r1", "Handshakes", place, STORE_PASSWORD, *suites]
+            with self.subTest(java=jdk.version, place=place), self.cluster.expect(sign=3, decrypt=1):
+                self.assertEqual(self.cluster.java(*arguments, path=path, jdk=jdk).stdout, b"0 new keys\n")
 
     def test_tomcat_signs_each_handshake_in_the_cluster(self):
         # Without an alias Tomcat takes the first key, which must be the file's and not any of the cluster's.
@@ -157,6 +187,17 @@ class Tools(Case):
     def copy(cls, source, target):
         cls.cluster.file(cls.cluster.file(name=source).read_bytes(), target)
 
+    def signers_of_a_jar(self, store, *aliases):
+        """Signs a new jar with each key, and returns the names that jarsigner verifies without the provider."""
+        with zipfile.ZipFile(self.cluster.file(name="code.jar"), "w") as archive:
+            archive.writestr("content.txt", "content")
+        for alias in aliases:
+            with self.cluster.expect(sign=1):
+                self.tool("jarsigner", store, f"code.jar {alias}")
+        ended = self.cluster.run(*self.jdk.tool("jarsigner"), "-verify", "-verbose", "code.jar")
+        self.assertIn(b"jar verified.", ended.stdout)
+        return re.findall(rb'Signed by "CN=(\w+)"', ended.stdout)
+
     def certificates_in(self, store):
         # Java 8 encrypts certificates with RC2.
         return self.openssl(f"pkcs12 -legacy -nokeys -in {store} -passin pass:{STORE_PASSWORD}")
@@ -212,8 +253,9 @@ class Manual(Case):
         self.cluster.file(program, "Hello.java")
         path = f"{JDK17.program().parent}:{self.cluster.plain['PATH']}"
         env = self.cluster.environment(JAR=class_path(), PATH=path, JAVA_TOOL_OPTIONS=" ".join(JDK17.options))
-        printed = self.cluster.run("bash", "-ec", "".join(commands), env=env).stdout.decode()
-        self.assertRegex(printed, r"(?s)^signed with \d+ bytes\n.*jar signed")
+        ended = self.cluster.run("bash", "-ec", "".join(commands), env=env)
+        self.assertNotIn("password", ended.stderr, "a command asks a question")
+        self.assertRegex(ended.stdout.decode(), r"(?s)^signed with \d+ bytes\n.*jar signed")
 
 
 if __name__ == "__main__":

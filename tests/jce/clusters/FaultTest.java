@@ -5,6 +5,7 @@ import static javax.crypto.Cipher.ENCRYPT_MODE;
 import static javax.crypto.Cipher.SECRET_KEY;
 import static javax.crypto.Cipher.UNWRAP_MODE;
 import static javax.crypto.Cipher.WRAP_MODE;
+import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -17,6 +18,8 @@ import com.amazonaws.cloudhsm.jce.jni.exception.ProviderException;
 import com.amazonaws.cloudhsm.jce.provider.AesCmacKdfFixedInputData;
 import com.amazonaws.cloudhsm.jce.provider.AesCmacKdfParameterSpec;
 import com.amazonaws.cloudhsm.jce.provider.CloudHsmProvider;
+import java.io.ByteArrayInputStream;
+import java.io.ByteArrayOutputStream;
 import java.nio.file.Files;
 import java.security.*;
 import java.util.HashMap;
@@ -170,6 +173,38 @@ class FaultTest extends Clusters {
         refused(ProviderException.class, "", signature::sign);
         signature.update(DATA);
         assertTrue(Software.verify(ECDSA, pair.getPublic(), DATA, signature.sign()));
+    }
+
+    @Test
+    void storeReportsALostKeyOnceAndStoresTheRest() throws Exception {
+        String lost = label();
+        String renewed = label();
+        Hsm own = explicit("default");
+        KeyStore store = own.store();
+        store.setKeyEntry(lost, Software.aes(bytes(16)), null, null);
+        store.setKeyEntry(renewed, Software.aes(bytes(16)), null, null);
+        own.provider.logout();
+        own.provider.login(null, answering(PIN));
+        store.setKeyEntry(renewed, Software.aes(bytes(16)), null, null);
+        assertStoreFailsButWrites(store, InternalException.class, "[" + lost + "]");
+        assertEquals(1, own.count(LABEL, renewed, TOKEN, true));
+        store.store(new ByteArrayOutputStream(), null);
+        Hsm.destroy(store.getKey(renewed, null));
+    }
+
+    @Test
+    void storeWritesItsFileThoughTheClusterIsLost() throws Exception {
+        KeyStore store = hsm.store();
+        store.setKeyEntry(label(), Software.aes(bytes(16)), null, null);
+        plan("stop = 'all'");
+        assertStoreFailsButWrites(store, RuntimeException.class, "CKR_");
+    }
+
+    private static void assertStoreFailsButWrites(KeyStore store, Class<? extends Exception> type, String words)
+            throws Exception {
+        ByteArrayOutputStream file = new ByteArrayOutputStream();
+        refused(type, words, () -> store.store(file, PASSWORD.toCharArray()));
+        KeyStore.getInstance("PKCS12").load(new ByteArrayInputStream(file.toByteArray()), PASSWORD.toCharArray());
     }
 
     private static byte[] sign() throws Exception {

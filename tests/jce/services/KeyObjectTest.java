@@ -108,6 +108,7 @@ class KeyObjectTest extends Base {
         assertFalse(key.isDestroyed());
         key.destroy();
         assertTrue(key.isDestroyed());
+        assertTrue(((SecretKey) sameKey).isDestroyed());
         assertNull(store().getKey(label, null));
         refused("", () -> cipher.doFinal(bytes(16)));
         refused("", () -> hsm.mac("AESCMAC", sameKey).doFinal());
@@ -134,6 +135,29 @@ class KeyObjectTest extends Base {
         assertFalse(written.toString("ISO-8859-1").contains(PASSWORD));
     }
 
+    @Test
+    void providerAndItsSecureRandomRefuseSerialization() throws Exception {
+        for (Object object : Arrays.asList(hsm.provider, SecureRandom.getInstance("AES-CTR-DRBG"))) {
+            ObjectOutputStream stream = new ObjectOutputStream(new ByteArrayOutputStream());
+            refused(NotSerializableException.class, "transient", () -> stream.writeObject(object));
+        }
+    }
+
+    @Test
+    void publicKeyHasTheHashCodeOfTheKeyInItsCertificate() throws Exception {
+        KeyPair edwards = hsm.generatePair("Ed25519", Hsm.map(), Hsm.map());
+        KeyPair lattice = hsm.generatePair("ML-DSA", Hsm.map(MLDSA_ALGORITHM, MldsaAlgorithm.MlDsa44), Hsm.map());
+        for (KeyPair pair : Arrays.asList(rsa(), hsm.generateEc(), edwards, lattice)) {
+            PublicKey certified = chain(pair.getPublic())[0].getPublicKey();
+            // A JDK that doesn't know an algorithm may encode its keys in another way.
+            int knownSince = pair == lattice ? 24 : pair == edwards ? 15 : 8;
+            if (Software.JAVA >= knownSince || pair.getPublic().equals(certified)) {
+                assertEquals(pair.getPublic(), certified);
+                assertEquals(certified.hashCode(), pair.getPublic().hashCode(), certified.getAlgorithm());
+            }
+        }
+    }
+
     private void assertEncodes(String type, PublicKey publicKey, PrivateKey key) throws Exception {
         assertEquals("PKCS#8", key.getFormat());
         PrivateKey read = KeyFactory.getInstance(type, Software.of("KeyFactory", type))
@@ -154,12 +178,7 @@ class KeyObjectTest extends Base {
                     rsa::getPrimeExponentQ, rsa::getCrtCoefficient));
         }
         for (Callable<BigInteger> number : numbers) {
-            // AWS doesn't say whether these methods throw.
-            try {
-                assertNull(number.call());
-            } catch (Exception allowed) {
-                assertFalse(allowed instanceof NullPointerException);
-            }
+            refused(UnsupportedOperationException.class, "only the provider CloudHSM", number::call);
         }
     }
 }

@@ -8,19 +8,13 @@ import com.amazonaws.cloudhsm.jce.provider.attributes.*;
 import java.io.ByteArrayInputStream;
 import java.io.ByteArrayOutputStream;
 import java.io.IOException;
-import java.math.BigInteger;
 import java.security.*;
 import java.security.cert.Certificate;
-import java.security.cert.CertificateFactory;
 import java.security.spec.InvalidKeySpecException;
 import java.security.spec.KeySpec;
 import java.security.spec.X509EncodedKeySpec;
 import java.util.*;
 import javax.crypto.SecretKey;
-import org.bouncycastle.asn1.x500.X500Name;
-import org.bouncycastle.asn1.x509.SubjectPublicKeyInfo;
-import org.bouncycastle.cert.X509v3CertificateBuilder;
-import org.bouncycastle.operator.jcajce.JcaContentSignerBuilder;
 import org.bouncycastle.util.encoders.Hex;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
@@ -56,6 +50,8 @@ class KeyStoreTest extends Base {
         assertFalse(store.isCertificateEntry(label));
         assertTrue(Collections.list(store.aliases()).contains(label));
         assertEquals(Collections.list(store.aliases()).size(), store.size());
+        assertTrue(store.entryInstanceOf(label, KeyStore.PrivateKeyEntry.class));
+        assertFalse(store.entryInstanceOf(label, KeyStore.TrustedCertificateEntry.class));
         assertNull(store.getCertificate(label));
         assertNull(store.getCertificateChain(label));
         try {
@@ -254,6 +250,31 @@ class KeyStoreTest extends Base {
         assertThrows(IOException.class, () -> load(store(), bytes(100)));
     }
 
+    @ParameterizedTest
+    @ValueSource(booleans = {true, false})
+    void storeSkipsAKeyThatAnotherObjectDestroyed(boolean deletesEntry) throws Exception {
+        String old = label();
+        KeyStore store = store();
+        store.setKeyEntry(old, Software.aes(bytes(16)), null, null);
+        Hsm.destroy(store().getKey(old, null));
+        if (deletesEntry) {
+            store.deleteEntry(old);
+        }
+        store.setKeyEntry(label, Software.aes(bytes(16)), null, null);
+        assertFalse(load(store(), save(store)).containsAlias(old));
+        assertEquals(1, hsm.count(LABEL, label, TOKEN, true));
+    }
+
+    @Test
+    void keyOfADeletedEntryStaysASessionKey() throws Exception {
+        KeyPair pair = hsm.generateEc(LABEL, label);
+        KeyStore store = store();
+        store.setKeyEntry("other alias", pair.getPrivate(), null, chain(pair.getPublic()));
+        store.deleteEntry("other alias");
+        save(store);
+        assertEquals(1, hsm.count(LABEL, label, TOKEN, false));
+    }
+
     private static byte[] save(KeyStore store) throws Exception {
         ByteArrayOutputStream file = new ByteArrayOutputStream();
         store.store(file, SECRET);
@@ -263,19 +284,5 @@ class KeyStoreTest extends Base {
     private static KeyStore load(KeyStore store, byte[] file) throws Exception {
         store.load(new ByteArrayInputStream(file), SECRET);
         return store;
-    }
-
-    /** Returns the certificate of a key, and that of its issuer. */
-    private static Certificate[] chain(PublicKey key) throws Exception {
-        return new Certificate[] {certificate("CN=leaf", key), certificate("CN=issuer", rsa().getPublic())};
-    }
-
-    private static Certificate certificate(String subject, PublicKey key) throws Exception {
-        SubjectPublicKeyInfo info = SubjectPublicKeyInfo.getInstance(key.getEncoded());
-        X509v3CertificateBuilder builder = new X509v3CertificateBuilder(
-                new X500Name("CN=issuer"), BigInteger.ONE, new Date(), new Date(), new X500Name(subject), info);
-        JcaContentSignerBuilder signer = new JcaContentSignerBuilder("SHA512withRSA").setProvider("CloudHSM");
-        byte[] encoded = builder.build(signer.build(rsa().getPrivate())).getEncoded();
-        return CertificateFactory.getInstance("X.509").generateCertificate(new ByteArrayInputStream(encoded));
     }
 }

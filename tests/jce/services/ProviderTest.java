@@ -59,34 +59,17 @@ class ProviderTest extends Base {
     void javaFindsTheProviderByTheKey() throws Exception {
         Provider[] providers = Security.getProviders();
         assertSame(hsm.provider, providers[providers.length - 1]);
-        PrivateKey edwards = hsm.generatePair("Ed25519", Hsm.map(), Hsm.map()).getPrivate();
-        assertSigns("SHA256withRSA", rsa().getPrivate());
-        assertSigns("NONEwithRSA", rsa().getPrivate());
-        assertSigns("SHA256withECDSA", hsm.generateEc().getPrivate());
-        assertSigns("NONEwithECDSA", hsm.generateEc().getPrivate());
-        assertSigns("Ed25519", edwards);
-        KeyAttributesMap size = Hsm.map(MLDSA_ALGORITHM, MldsaAlgorithm.MlDsa44);
-        assertSigns("ML-DSA", hsm.generatePair("ML-DSA", size, size).getPrivate());
-        Signature pss = Signature.getInstance("RSASSA-PSS");
-        pss.initSign(rsa().getPrivate());
-        pss.setParameter(new PSSParameterSpec("SHA-256", "MGF1", MGF1ParameterSpec.SHA256, 32, 1));
-        assertTrue(hsm.verify("SHA256withRSA/PSS", rsa().getPublic(), new byte[0], pss.sign()));
-        SecretKey aes = hsm.generate("AES", SIZE, 256);
-        for (String name : Arrays.asList("AES/GCM/NoPadding", "AES/CBC/PKCS5Padding", "AES/CTR/NoPadding")) {
-            Cipher cipher = Cipher.getInstance(name);
-            cipher.init(ENCRYPT_MODE, aes);
-            cipher.doFinal(bytes(10));
-            assertSame(hsm.provider, cipher.getProvider(), name);
+        assertKeysChooseTheProvider();
+    }
+
+    @Test
+    void javaFindsTheProviderByTheKeyBehindBouncyCastle() throws Exception {
+        Security.insertProviderAt(Software.bouncyCastle(), 1);
+        try {
+            assertKeysChooseTheProvider();
+        } finally {
+            Security.removeProvider("BC");
         }
-        for (String name : Arrays.asList("RSA/ECB/PKCS1Padding", "RSA/ECB/OAEPWithSHA-1AndMGF1Padding")) {
-            Cipher cipher = Cipher.getInstance(name);
-            cipher.init(DECRYPT_MODE, rsa().getPrivate());
-            byte[] sealed = Software.cipher(name, ENCRYPT_MODE, rsa().getPublic(), null).doFinal(new byte[9]);
-            assertArrayEquals(new byte[9], cipher.doFinal(sealed));
-        }
-        Mac mac = Mac.getInstance("HmacSHA256");
-        mac.init(hsm.generate("HmacSHA256", SIZE, 256));
-        assertSame(hsm.provider, mac.getProvider());
     }
 
     @Test
@@ -177,6 +160,37 @@ class ProviderTest extends Base {
         }
         // The threads have ended, and a session key outlives the thread that used it.
         assertPair(hsm, software, pair.getPrivate());
+    }
+
+    private void assertKeysChooseTheProvider() throws Exception {
+        PrivateKey edwards = hsm.generatePair("Ed25519", Hsm.map(), Hsm.map()).getPrivate();
+        assertSigns("SHA256withRSA", rsa().getPrivate());
+        assertSigns("NONEwithRSA", rsa().getPrivate());
+        assertSigns("SHA256withECDSA", hsm.generateEc().getPrivate());
+        assertSigns("NONEwithECDSA", hsm.generateEc().getPrivate());
+        assertSigns("Ed25519", edwards);
+        KeyAttributesMap size = Hsm.map(MLDSA_ALGORITHM, MldsaAlgorithm.MlDsa44);
+        assertSigns("ML-DSA", hsm.generatePair("ML-DSA", size, size).getPrivate());
+        Signature pss = Signature.getInstance("RSASSA-PSS");
+        pss.initSign(rsa().getPrivate());
+        pss.setParameter(new PSSParameterSpec("SHA-256", "MGF1", MGF1ParameterSpec.SHA256, 32, 1));
+        assertTrue(hsm.verify("SHA256withRSA/PSS", rsa().getPublic(), new byte[0], pss.sign()));
+        SecretKey aes = hsm.generate("AES", SIZE, 256);
+        for (String name : Arrays.asList("AES/GCM/NoPadding", "AES/CBC/PKCS5Padding", "AES/CTR/NoPadding")) {
+            Cipher cipher = Cipher.getInstance(name);
+            cipher.init(ENCRYPT_MODE, aes);
+            cipher.doFinal(bytes(10));
+            assertSame(hsm.provider, cipher.getProvider(), name);
+        }
+        for (String name : Arrays.asList("RSA/ECB/PKCS1Padding", "RSA/ECB/OAEPWithSHA-1AndMGF1Padding")) {
+            Cipher cipher = Cipher.getInstance(name);
+            cipher.init(DECRYPT_MODE, rsa().getPrivate());
+            byte[] sealed = Software.cipher(name, ENCRYPT_MODE, rsa().getPublic(), null).doFinal(new byte[9]);
+            assertArrayEquals(new byte[9], cipher.doFinal(sealed));
+        }
+        Mac mac = Mac.getInstance("HmacSHA256");
+        mac.init(hsm.generate("HmacSHA256", SIZE, 256));
+        assertSame(hsm.provider, mac.getProvider());
     }
 
     private static void assertSigns(String name, PrivateKey key) throws Exception {

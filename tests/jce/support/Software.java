@@ -71,7 +71,7 @@ final class Software {
         return bouncyCastle();
     }
 
-    private static synchronized Provider bouncyCastle() {
+    static synchronized Provider bouncyCastle() {
         if (bouncyCastle == null) {
             bouncyCastle = new BouncyCastleProvider();
         }

@@ -11,8 +11,8 @@ import java.util.Arrays;
 /** ECDSA. Java has the two numbers of a signature in DER, and PKCS#11 one after the other. */
 final class EcdsaSignature extends HsmSignature {
     /** Takes a null hash if the application computes the digest. */
-    EcdsaSignature(Hsm hsm, Hash hash) {
-        super(hsm, Kind.EC, hash == null ? Mechanism.ECDSA : hash.ecdsa, hash);
+    EcdsaSignature(Hsm hsm, Mechanism mechanism, Hash hash) {
+        super(hsm, Kind.EC, mechanism, hash);
     }
 
     @Override

@@ -6,6 +6,8 @@ import com.amazonaws.cloudhsm.jce.provider.attributes.KeyAttributesMap;
 import com.amazonaws.cloudhsm.jce.provider.attributes.ObjectClassType;
 import java.math.BigInteger;
 import java.security.Key;
+import java.security.KeyFactory;
+import java.security.NoSuchAlgorithmException;
 import java.security.PrivateKey;
 import java.security.PublicKey;
 import java.security.interfaces.ECKey;
@@ -97,6 +99,16 @@ final class Encodings {
             return new Encodings(Kind.EC, ObjectClassType.PRIVATE_KEY)
                     .with(KeyAttribute.EC_PARAMS, ((ECPrivateKeySpec) spec).getParams())
                     .withNumber(KeyAttribute.VALUE, ((ECPrivateKeySpec) spec).getS());
+        }
+        // Java 8 lacks the classes of these specs.
+        String type = spec == null ? "" : spec.getClass().getName();
+        if (type.startsWith("java.security.spec.EdEC")) {
+            try {
+                KeyFactory factory = Software.keyFactory("Ed25519");
+                return of(type.contains("Public") ? factory.generatePublic(spec) : factory.generatePrivate(spec));
+            } catch (NoSuchAlgorithmException e) {
+                throw Software.missing(e);
+            }
         }
         throw new InvalidKeySpecException(Failures.wrongClass(
                 "the spec must be a KeyAttributesMap, an encoding, or have all numbers of an RSA or EC key", spec));

@@ -2,7 +2,9 @@ package com.amazonaws.cloudhsm.jce.internal;
 
 import com.amazonaws.cloudhsm.jce.jni.exception.AuthenticationException;
 import com.amazonaws.cloudhsm.jce.jni.exception.InternalException;
+import com.amazonaws.cloudhsm.jce.jni.exception.KeyUsageException;
 import com.amazonaws.cloudhsm.jce.jni.exception.ProviderException;
+import java.security.InvalidKeyException;
 import java.util.Arrays;
 import java.util.function.Function;
 
@@ -38,7 +40,8 @@ final class Failures {
                 if (Arrays.asList(OF_LOST_KEY).contains(error)) {
                     message += ": the key was deleted, or it was a session key and has ended with its node or login";
                 }
-                return new InternalException("Unexpected error with the Provider: " + message, code);
+                RuntimeException usual = new InternalException("Unexpected error with the Provider: " + message, code);
+                return code.equals("CKR_KEY_FUNCTION_NOT_PERMITTED") ? unlessAws(KeyUsageException::new, usual) : usual;
         }
     }
 
@@ -47,6 +50,22 @@ final class Failures {
             return "Key does not meet the availability requirements: ";
         }
         return error.contains("(response code: 187)") ? "The HSM could not queue the request for processing: " : "";
+    }
+
+    /** Returns the exception for a use that a key doesn't allow, or throws as {@link #unlessAws} does. */
+    static InvalidKeyException ofUsage(String message) {
+        return unlessAws(KeyUsageException::new, new InvalidKeyException(message));
+    }
+
+    /**
+     * Returns {@code usual}, or throws AWS's unchecked exception if the application has asked for those. No
+     * class can be both, and existing programs catch the usual one.
+     */
+    static <T extends Exception> T unlessAws(Function<String, RuntimeException> ofAws, T usual) {
+        if (Boolean.getBoolean("strongroom.awsExceptions")) {
+            throw as(ofAws, usual);
+        }
+        return usual;
     }
 
     /** Returns an exception with the message of another, which becomes its cause. */

@@ -1,5 +1,6 @@
 package com.amazonaws.cloudhsm.jce.internal;
 
+import com.amazonaws.cloudhsm.jce.jni.exception.DataException;
 import com.amazonaws.cloudhsm.jce.jni.exception.InternalException;
 import java.nio.ByteBuffer;
 import java.security.AlgorithmParameters;
@@ -116,9 +117,13 @@ final class GcmCipher extends HsmCipher {
     byte[] finish(byte[] input, int offset, int length) throws IllegalBlockSizeException, BadPaddingException {
         byte[] message = data.endingWith(IllegalBlockSizeException::new, limit(), input, offset, length);
         if (!encrypts() && message.length < TAG) {
-            throw new AEADBadTagException("the input is shorter than its tag of " + TAG + " bytes");
+            throw badTag("the input is shorter than its tag of " + TAG + " bytes");
         }
-        return crypt(message, AEADBadTagException::new);
+        return crypt(message, GcmCipher::badTag);
+    }
+
+    private static AEADBadTagException badTag(String message) {
+        return Failures.unlessAws(DataException::new, new AEADBadTagException(message));
     }
 
     /** Returns the most bytes of input. */

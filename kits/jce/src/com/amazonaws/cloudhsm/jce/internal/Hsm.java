@@ -20,6 +20,7 @@ public final class Hsm {
     /** The place of the credentials with which the connection was opened, or null. */
     final String implicitLogin;
     final String loginAdvice;
+    final KeyIdentity.Registry identities = new KeyIdentity.Registry();
     private final String profile;
     private final List<String> quirks;
     /** The new handles of the session keys that have become token keys, and the reverse. */
@@ -39,6 +40,10 @@ public final class Hsm {
 
     boolean isStrict() {
         return profile.equals("strict");
+    }
+
+    boolean isCloudHsm() {
+        return profile.equals("cloudhsm");
     }
 
     /** Reports whether the cluster has the profile {@code cloudhsm} with this quirk. */

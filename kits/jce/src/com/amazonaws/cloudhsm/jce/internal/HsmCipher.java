@@ -46,6 +46,9 @@ abstract class HsmCipher extends CipherSpi {
     /** Reports whether the transformation has a mode of {@link Cipher}. */
     abstract boolean hasMode(int mode);
 
+    /** Refuses a use that no attribute of the key could allow. */
+    void checkUse(Key given, KeyAttribute usage) throws InvalidKeyException {}
+
     /** Takes the parameters of {@code init}, which may be null. */
     abstract void start(AlgorithmParameterSpec spec, SecureRandom random) throws InvalidAlgorithmParameterException;
 
@@ -163,6 +166,7 @@ abstract class HsmCipher extends CipherSpi {
         if (!hasMode(newMode)) {
             throw new UnsupportedOperationException("this transformation has no " + usage + "_MODE");
         }
+        checkUse(given, usage);
         key = new UsedKey(hsm, given, usage, kind);
         mode = newMode;
         attributes = new KeyAttributesMap();

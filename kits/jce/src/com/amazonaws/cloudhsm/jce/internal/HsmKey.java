@@ -16,28 +16,29 @@ import javax.security.auth.Destroyable;
 
 /** A key in a cluster. Two objects are equal if they are the same key of the same connection. */
 public abstract class HsmKey implements Key, Destroyable {
+    static final String HIDDEN = "the key can't leave the HSM in clear: it needs EXTRACTABLE, and "
+            + "`configure-jce --enable-clear-key-extraction-in-software`";
+
     private static final long serialVersionUID = 1L;
 
     final transient Hsm hsm;
     final transient KeyInfo info;
-    /** A session key gets a new handle when it becomes a token key. This one stays. */
-    private final long firstHandle;
-    private volatile boolean isDestroyed;
+    private final transient KeyIdentity identity;
 
     HsmKey(Hsm hsm, KeyInfo info) {
         this.hsm = hsm;
         this.info = info;
-        firstHandle = hsm.firstHandle(info.handle);
+        identity = hsm.identities.of(hsm.firstHandle(info.handle));
     }
 
     long handle() {
-        return hsm.presentHandle(firstHandle);
+        return hsm.presentHandle(identity.firstHandle);
     }
 
     /** Makes the key a token key, if it isn't one. A token key may be another user's, who alone may change it. */
     void persist() {
         if (!info.isToken) {
-            hsm.persist(firstHandle);
+            hsm.persist(identity.firstHandle);
         }
     }
 
@@ -78,8 +79,7 @@ public abstract class HsmKey implements Key, Destroyable {
     static byte[] encodingOf(Key key) throws InvalidKeySpecException {
         byte[] encoded = key == null ? null : key.getEncoded();
         if (encoded == null) {
-            throw new InvalidKeySpecException("the key can't leave the HSM in clear: it needs EXTRACTABLE, and "
-                    + "`configure-jce --enable-clear-key-extraction-in-software`");
+            throw new InvalidKeySpecException(HIDDEN);
         }
         return encoded;
     }
@@ -88,7 +88,7 @@ public abstract class HsmKey implements Key, Destroyable {
     boolean isRevealed() {
         return hsm.extractsKeys
                 && !hsm.isStrict()
-                && !isDestroyed
+                && !isDestroyed()
                 && info.kind != Kind.ML_DSA
                 && has(KeyAttribute.EXTRACTABLE)
                 && !has(KeyAttribute.WRAP_WITH_TRUSTED);
@@ -98,9 +98,9 @@ public abstract class HsmKey implements Key, Destroyable {
     @Override
     public void destroy() throws DestroyFailedException {
         try {
-            if (!isDestroyed) {
+            if (!isDestroyed()) {
                 hsm.destroy(handle());
-                isDestroyed = true;
+                hsm.identities.markDestroyed(identity);
             }
         } catch (InternalException e) {
             throw Failures.as(DestroyFailedException::new, e);
@@ -109,17 +109,17 @@ public abstract class HsmKey implements Key, Destroyable {
 
     @Override
     public boolean isDestroyed() {
-        return isDestroyed;
+        return identity.isDestroyed();
     }
 
     @Override
     public boolean equals(Object other) {
-        return other instanceof HsmKey && ((HsmKey) other).hsm == hsm && ((HsmKey) other).firstHandle == firstHandle;
+        return other instanceof HsmKey && ((HsmKey) other).hsm == hsm && ((HsmKey) other).identity.equals(identity);
     }
 
     @Override
     public int hashCode() {
-        return Long.hashCode(firstHandle);
+        return identity.hashCode();
     }
 
     @Override

@@ -1,5 +1,6 @@
 package com.amazonaws.cloudhsm.jce.internal;
 
+import com.amazonaws.cloudhsm.jce.jni.MldsaAlgorithm;
 import com.amazonaws.cloudhsm.jce.provider.attributes.KeyAttribute;
 import com.amazonaws.cloudhsm.jce.provider.attributes.KeyPairAttributesMap;
 import com.amazonaws.cloudhsm.jce.provider.attributes.KeyPairAttributesMapBuilder;
@@ -87,7 +88,31 @@ final class HsmKeyPairGenerator extends KeyPairGeneratorSpi {
             }
             return attributes;
         }
+        if (spec != null && spec.getClass().getName().equals("java.security.spec.NamedParameterSpec")) {
+            return attributesOf(nameOf(spec));
+        }
         throw new InvalidKeySpecException(Failures.wrongClass("initialize takes a KeyPairAttributesMap", spec));
+    }
+
+    private KeyPairAttributesMap attributesOf(String name) throws InvalidKeySpecException {
+        if (kind == Kind.ED25519 && name.equalsIgnoreCase("Ed25519")) {
+            return new KeyPairAttributesMap();
+        }
+        for (MldsaAlgorithm size : MldsaAlgorithm.values()) {
+            if (kind == Kind.ML_DSA && name.equalsIgnoreCase(MlDsaSignature.name(size))) {
+                return with(KeyAttribute.MLDSA_ALGORITHM, size);
+            }
+        }
+        throw new InvalidKeySpecException("the generator for " + kind.algorithm + " has no parameter set " + name);
+    }
+
+    /** Returns the name in a {@code NamedParameterSpec}, a class that Java 8 lacks. */
+    private static String nameOf(AlgorithmParameterSpec spec) {
+        try {
+            return (String) spec.getClass().getMethod("getName").invoke(spec);
+        } catch (ReflectiveOperationException e) {
+            throw new AssertionError("NamedParameterSpec has the public method getName", e);
+        }
     }
 
     private static KeyPairAttributesMap with(KeyAttribute attribute, Object value) {

@@ -21,7 +21,6 @@ import java.security.cert.Certificate;
 import java.security.cert.CertificateException;
 import java.security.spec.InvalidKeySpecException;
 import java.security.spec.KeySpec;
-import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collections;
 import java.util.Date;
@@ -35,10 +34,9 @@ import javax.crypto.SecretKey;
 /** The key store: keys are in the cluster, with their labels as aliases, and certificates in a local file. */
 public final class HsmKeyStore extends KeyStoreSpi {
     private final Hsm hsm;
-    /** Null before {@code load}. */
+    /** Both are null before {@code load}. */
     private KeyStoreFile file;
-    /** The keys that were set since, which {@code store} makes token keys. */
-    private final List<HsmKey> added = new ArrayList<>();
+    private PendingKeys pending;
 
     HsmKeyStore(Hsm hsm) {
         this.hsm = hsm;
@@ -67,16 +65,19 @@ public final class HsmKeyStore extends KeyStoreSpi {
     public synchronized void engineLoad(InputStream stream, char[] password)
             throws IOException, NoSuchAlgorithmException, CertificateException {
         file = new KeyStoreFile(stream, password);
-        added.clear();
+        pending = new PendingKeys();
     }
 
     @Override
     public synchronized void engineStore(OutputStream stream, char[] password)
             throws IOException, NoSuchAlgorithmException, CertificateException {
-        added.stream().filter(key -> !key.isDestroyed()).forEach(HsmKey::persist);
-        added.clear();
-        if (stream != null) {
-            file.store(stream, password);
+        try {
+            pending.persist();
+        } finally {
+            // The caller has truncated its file by now, so a failure must not cost it the certificates.
+            if (stream != null) {
+                file.store(stream, password);
+            }
         }
     }
 
@@ -145,7 +146,7 @@ public final class HsmKeyStore extends KeyStoreSpi {
         if (own instanceof HsmPrivateKey) {
             file.setKey(alias, (HsmPrivateKey) own, chain);
         }
-        added.add(own);
+        pending.put(alias, own);
     }
 
     @Override
@@ -170,6 +171,7 @@ public final class HsmKeyStore extends KeyStoreSpi {
         if (file.labels().contains(alias)) {
             file.delete(alias);
         }
+        pending.remove(alias);
     }
 
     @Override
@@ -202,9 +204,15 @@ public final class HsmKeyStore extends KeyStoreSpi {
 
     @Override
     public boolean engineEntryInstanceOf(String alias, Class<? extends KeyStore.Entry> type) {
-        return type == KeyStore.SecretKeyEntry.class
-                ? keysOf(alias).stream().anyMatch(key -> key.keyClass == ObjectClassType.SECRET_KEY)
-                : super.engineEntryInstanceOf(alias, type);
+        if (type == KeyStore.SecretKeyEntry.class) {
+            return hasKey(alias, ObjectClassType.SECRET_KEY);
+        }
+        if (type == KeyStore.PrivateKeyEntry.class) {
+            return engineGetCertificateChain(alias) != null || hasKey(alias, ObjectClassType.PRIVATE_KEY);
+        }
+        // `keytool -importcert` reports that an alias is in use only if it's that of a certificate.
+        return type == KeyStore.TrustedCertificateEntry.class
+                && (engineIsCertificateEntry(alias) || Callers.isKeytool("doCommands") && engineIsKeyEntry(alias));
     }
 
     @Override
@@ -214,7 +222,10 @@ public final class HsmKeyStore extends KeyStoreSpi {
 
     @Override
     public synchronized Certificate engineGetCertificate(String alias) {
-        return file.certificate(alias);
+        Certificate certificate = file.certificate(alias);
+        return certificate == null && Callers.isKeytool("installReply")
+                ? PlaceholderCertificate.of(KeySearch.objects(hsm, keysOf(alias)))
+                : certificate;
     }
 
     @Override
@@ -245,6 +256,10 @@ public final class HsmKeyStore extends KeyStoreSpi {
         List<KeyInfo> certified = KeySearch.forCertificate(hsm, chain[0]);
         certified.sort((a, b) -> Boolean.compare(contains(labelled, b), contains(labelled, a)));
         return certified.isEmpty() ? labelled : certified.subList(0, 1);
+    }
+
+    private boolean hasKey(String alias, ObjectClassType keyClass) {
+        return keysOf(alias).stream().anyMatch(key -> key.keyClass == keyClass);
     }
 
     private static boolean contains(List<KeyInfo> keys, KeyInfo wanted) {

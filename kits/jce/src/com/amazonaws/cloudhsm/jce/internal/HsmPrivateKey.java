@@ -8,8 +8,10 @@ import java.security.interfaces.ECPrivateKey;
 import java.security.interfaces.RSAPrivateCrtKey;
 import java.security.spec.ECParameterSpec;
 import java.security.spec.InvalidKeySpecException;
+import java.util.Optional;
+import java.util.function.Function;
 
-/** A private key in a cluster. Methods for secret numbers return null unless clear key extraction allows them. */
+/** A private key in a cluster. Methods for secret numbers throw unless clear key extraction allows them. */
 public class HsmPrivateKey extends HsmKey implements PrivateKey {
     private static final long serialVersionUID = 1L;
 
@@ -27,16 +29,26 @@ public class HsmPrivateKey extends HsmKey implements PrivateKey {
         return isRevealed() ? "PKCS#8" : null;
     }
 
+    /**
+     * Returns a secret number, and never null. A software provider would accept such a key in {@code init},
+     * and Java tries the next provider only if that call fails.
+     */
     BigInteger secretNumber(KeyAttribute attribute) {
+        return secret(key -> key.number(attribute)).orElseThrow(() -> new UnsupportedOperationException(
+                "only the provider CloudHSM can use this key, so pass that to getInstance; " + HIDDEN));
+    }
+
+    /** Returns what {@code copy} takes from the key's value, if clear key extraction allows that. */
+    <T> Optional<T> secret(Function<Encodings, T> copy) {
         byte[] encoded = getEncoded();
         if (encoded == null) {
-            return null;
+            return Optional.empty();
         }
         try {
             Encodings key = Encodings.ofPrivate(encoded);
-            BigInteger number = key.number(attribute);
+            T part = copy.apply(key);
             key.wipe();
-            return number;
+            return Optional.of(part);
         } catch (InvalidKeySpecException e) {
             throw Failures.as(InternalException::new, e);
         } finally {
@@ -113,8 +125,7 @@ public class HsmPrivateKey extends HsmKey implements PrivateKey {
          */
         @Override
         public String getAlgorithm() {
-            StackTraceElement[] callers = new Throwable().getStackTrace();
-            boolean isForSoftware = callers.length > 1 && callers[1].getClassName().startsWith("sun.security.ec.");
+            boolean isForSoftware = Callers.isSunEc();
             return isForSoftware && !isRevealed() ? "a key in an HSM, which only the provider CloudHSM can use" : "EC";
         }
 

@@ -45,7 +45,7 @@ public class HsmPublicKey extends HsmKey implements PublicKey {
 
     @Override
     public int hashCode() {
-        return Arrays.hashCode(encoded);
+        return encoded == null ? super.hashCode() : PublicKeyHash.of(encoded);
     }
 
     /** Serialises the key as one in software. */

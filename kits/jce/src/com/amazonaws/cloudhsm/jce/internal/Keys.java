@@ -1,5 +1,6 @@
 package com.amazonaws.cloudhsm.jce.internal;
 
+import com.amazonaws.cloudhsm.jce.jni.exception.AttributeException;
 import com.amazonaws.cloudhsm.jce.jni.exception.InternalException;
 import com.amazonaws.cloudhsm.jce.provider.attributes.KeyAttribute;
 import com.amazonaws.cloudhsm.jce.provider.attributes.ObjectClassType;
@@ -26,6 +27,10 @@ final class Keys {
         boolean isPublic = info.keyClass == ObjectClassType.PUBLIC_KEY;
         byte[] half = info.kind == Kind.OTHER ? null : hsm.read(info.handle, Template.PUBLIC_HALF);
         try {
+            // PKCS#11 has the same key type for Ed448.
+            if (info.kind == Kind.ED25519 && Encodings.ofPublic(half).kind == Kind.ED25519) {
+                return EdwardsKeys.of(hsm, info, half, isPublic);
+            }
             if (info.kind == Kind.RSA) {
                 return isPublic ? new HsmPublicKey.Rsa(hsm, info, half) : new HsmPrivateKey.Rsa(hsm, info, half);
             }
@@ -44,6 +49,9 @@ final class Keys {
         try {
             return of(hsm, hsm.create(template), algorithm);
         } catch (InternalException e) {
+            if (e.hasReturnCode("CKR_TEMPLATE_INCOMPLETE")) {
+                throw Failures.unlessAws(AttributeException::new, Failures.as(InvalidKeySpecException::new, e));
+            }
             Failures.throwAs(InvalidKeySpecException::new, e, Failures.OF_NEW_KEY);
             throw e;
         } finally {
@@ -101,7 +109,7 @@ final class Keys {
         checkKind(own.info.kind, kinds);
         // Somebody may have changed the attribute since the key was found.
         if (!own.info.allows(usage) && !hsm.describe(own.handle()).allows(usage)) {
-            throw new InvalidKeyException("the key can't do this, because its attribute " + usage + " is false");
+            throw Failures.ofUsage("the key can't do this, because its attribute " + usage + " is false");
         }
         return own;
     }

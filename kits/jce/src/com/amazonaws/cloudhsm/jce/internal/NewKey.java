@@ -1,5 +1,6 @@
 package com.amazonaws.cloudhsm.jce.internal;
 
+import com.amazonaws.cloudhsm.jce.jni.exception.AttributeException;
 import com.amazonaws.cloudhsm.jce.provider.attributes.KeyAttribute;
 import com.amazonaws.cloudhsm.jce.provider.attributes.KeyAttributesMap;
 import com.amazonaws.cloudhsm.jce.provider.attributes.ObjectClassType;
@@ -277,7 +278,9 @@ final class NewKey {
     private Object require(KeyAttribute attribute) throws InvalidKeySpecException {
         Object value = take(attribute);
         if (value == null) {
-            throw refusal(attribute, "is missing for this " + description());
+            InvalidKeySpecException missing = refusal(attribute, "is missing for this " + description());
+            // AWS's exception is known only for imports, and those need no size.
+            throw attribute == KeyAttribute.SIZE ? missing : Failures.unlessAws(AttributeException::new, missing);
         }
         return checkLength(attribute, value);
     }

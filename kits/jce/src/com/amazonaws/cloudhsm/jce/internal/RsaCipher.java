@@ -1,7 +1,12 @@
 package com.amazonaws.cloudhsm.jce.internal;
 
+import com.amazonaws.cloudhsm.jce.provider.attributes.KeyAttribute;
 import java.security.AlgorithmParameters;
 import java.security.InvalidAlgorithmParameterException;
+import java.security.InvalidKeyException;
+import java.security.Key;
+import java.security.PrivateKey;
+import java.security.PublicKey;
 import java.security.SecureRandom;
 import java.security.spec.AlgorithmParameterSpec;
 import javax.crypto.BadPaddingException;
@@ -41,6 +46,23 @@ final class RsaCipher extends HsmCipher {
     boolean hasMode(int mode) {
         boolean isForKeys = mode == Cipher.WRAP_MODE || mode == Cipher.UNWRAP_MODE;
         return padding != (isForKeys ? Padding.NONE : Padding.OAEP_WITH_AES);
+    }
+
+    @Override
+    void checkUse(Key given, KeyAttribute usage) throws InvalidKeyException {
+        boolean isForData = usage == KeyAttribute.ENCRYPT || usage == KeyAttribute.DECRYPT;
+        boolean needsPublicKey = usage == KeyAttribute.ENCRYPT || usage == KeyAttribute.WRAP;
+        if (needsPublicKey ? given instanceof PrivateKey : given instanceof PublicKey) {
+            String message = usage + "_MODE needs the " + (needsPublicKey ? "public" : "private") + " key";
+            if (isForData) {
+                message += ": to " + (needsPublicKey ? "sign" : "verify") + ", use the Signature NONEwithRSA";
+            }
+            throw Failures.ofUsage(message);
+        }
+        // After this exception, a client wraps the secret in software, and a server decrypts it here.
+        if (!isForData && Callers.isTls()) {
+            throw new InvalidKeyException("a premaster secret of TLS can't be a key in the HSM");
+        }
     }
 
     @Override

@@ -11,6 +11,13 @@ import java.util.List;
 
 /** The list of the provider's services, which follows AWS's. */
 public final class Services {
+    /**
+     * The types of services for which the JDK's TLS takes the first provider, whatever the key. It needs the
+     * values of its ephemeral keys, and each of them would stay in the cluster until the logout.
+     */
+    private static final List<String> NOT_FOR_TLS =
+            Arrays.asList("KeyFactory", "KeyGenerator", "KeyPairGenerator", "Mac");
+
     private final Provider provider;
     private final Hsm hsm;
     private final List<Provider.Service> services = new ArrayList<>();
@@ -71,7 +78,7 @@ public final class Services {
     private void addSignatures() {
         add("Mac", "AESCMAC", () -> new HsmMac(hsm, null));
         add("Signature", "NONEwithRSA", () -> new HsmSignature(hsm, Kind.RSA, Mechanism.RSA_PKCS, null));
-        add("Signature", "NONEwithECDSA", () -> new EcdsaSignature(hsm, null));
+        addEcdsa("NONEwithECDSA", null);
         add("Signature", "RSASSA-PSS", () -> new PssSignature(hsm, null));
         // Programs take the key's algorithm for the name of the signature.
         for (String name : Arrays.asList("Ed25519", Kind.ED25519.algorithm)) {
@@ -85,6 +92,15 @@ public final class Services {
         }
     }
 
+    private void addEcdsa(String name, Hash hash) {
+        Mechanism mechanism = hash == null ? Mechanism.ECDSA : hash.ecdsa;
+        add("Signature", name, () -> new EcdsaSignature(hsm, mechanism, hash));
+        // XML signatures ask for this format, which is that of PKCS#11. AWS doesn't list it.
+        if (!hsm.isCloudHsm()) {
+            add("Signature", name + "inP1363Format", () -> new HsmSignature(hsm, Kind.EC, mechanism, hash));
+        }
+    }
+
     /** Adds the services whose names contain a hash. */
     private void addWith(Hash hash) {
         add("MessageDigest", hash.algorithm, () -> Software.service("MessageDigest", hash.algorithm).newInstance(null));
@@ -92,7 +108,7 @@ public final class Services {
         add("Mac", "Hmac" + hash, () -> new HsmMac(hsm, hash));
         add("KeyAgreement", "ECDHwithX963" + hash + "KDF", () -> new HsmKeyAgreement(hsm, hash));
         add("Signature", hash + "withRSA", () -> new HsmSignature(hsm, Kind.RSA, hash.rsa, hash));
-        add("Signature", hash + "withECDSA", () -> new EcdsaSignature(hsm, hash));
+        addEcdsa(hash + "withECDSA", hash);
         for (String scheme : Arrays.asList("withRSA/PSS", "withRSAandMGF1", "withRSASSA-PSS")) {
             add("Signature", hash + scheme, () -> new PssSignature(hsm, hash));
         }
@@ -102,9 +118,13 @@ public final class Services {
     }
 
     private void add(String type, String algorithm, Factory factory) {
+        boolean servesTls = !NOT_FOR_TLS.contains(type);
         services.add(new Provider.Service(provider, type, algorithm, Services.class.getName(), null, null) {
             @Override
             public Object newInstance(Object parameter) throws NoSuchAlgorithmException {
+                if (!servesTls && Software.comesAfter(provider) && Callers.isTls()) {
+                    throw new NoSuchAlgorithmException("TLS needs a software provider for " + type + " " + algorithm);
+                }
                 return factory.create();
             }
         });

@@ -25,6 +25,16 @@ final class Software {
         throw new NoSuchAlgorithmException("no software provider has the " + type + " " + algorithm);
     }
 
+    /** Reports whether Java asks a provider before SunJCE, the last of its own that has algorithms. */
+    static boolean comesAfter(Provider provider) {
+        for (Provider listed : Security.getProviders()) {
+            if (listed == provider || listed.getName().equals("SunJCE")) {
+                return listed == provider;
+            }
+        }
+        return false;
+    }
+
     static KeyFactory keyFactory(String algorithm) throws NoSuchAlgorithmException {
         return KeyFactory.getInstance(algorithm, service("KeyFactory", algorithm).getProvider());
     }

@@ -6,6 +6,8 @@ import com.amazonaws.cloudhsm.jce.internal.Logins;
 import com.amazonaws.cloudhsm.jce.internal.Services;
 import com.amazonaws.cloudhsm.jce.jni.exception.ProviderInitializationException;
 import java.io.IOException;
+import java.io.NotSerializableException;
+import java.io.ObjectOutputStream;
 import java.security.AuthProvider;
 import javax.security.auth.Subject;
 import javax.security.auth.callback.CallbackHandler;
@@ -15,6 +17,7 @@ import javax.security.auth.login.LoginException;
  * The security provider for the keys in a Strongroom cluster. It takes the place of AWS CloudHSM's provider; see
  * {@code docs/jce.md}. Any number of threads may use it.
  */
+@SuppressWarnings("this-escape") // Each service needs its provider, and only keeps the reference.
 public class CloudHsmProvider extends AuthProvider {
     public static final String PROVIDER_NAME = "CloudHSM";
     public static final String CLOUDHSM_KEYSTORE_TYPE = "CloudHSM";
@@ -58,5 +61,11 @@ public class CloudHsmProvider extends AuthProvider {
     @Override
     public void setCallbackHandler(CallbackHandler handler) {
         defaultHandler = handler;
+    }
+
+    /** Refuses, also for a {@code SecureRandom}, which contains its provider. A copy would have no connection. */
+    private void writeObject(ObjectOutputStream unused) throws NotSerializableException {
+        throw new NotSerializableException(
+                "a CloudHsmProvider and its SecureRandom can't be serialized: make the field transient");
     }
 }

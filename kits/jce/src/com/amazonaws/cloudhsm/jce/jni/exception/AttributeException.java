@@ -1,0 +1,10 @@
+package com.amazonaws.cloudhsm.jce.jni.exception;
+
+/** An import with too few attributes. It's thrown only with {@code -Dstrongroom.awsExceptions=true}. */
+public class AttributeException extends RuntimeException {
+    private static final long serialVersionUID = 1L;
+
+    public AttributeException(String message) {
+        super(message);
+    }
+}

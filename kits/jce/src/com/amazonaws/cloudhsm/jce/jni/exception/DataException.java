@@ -1,0 +1,10 @@
+package com.amazonaws.cloudhsm.jce.jni.exception;
+
+/** Data that AES-GCM can't decrypt. It's thrown only with {@code -Dstrongroom.awsExceptions=true}. */
+public class DataException extends RuntimeException {
+    private static final long serialVersionUID = 1L;
+
+    public DataException(String message) {
+        super(message);
+    }
+}

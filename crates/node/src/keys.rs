@@ -132,18 +132,12 @@ impl Caller<'_> {
         };
         self.end_rehearsal()?;
         let pair = crypto::generate_pair(mechanism, &wanted)?;
-        let is_restricted = [&public, &private].into_iter().any(lists_mechanisms);
         let build = |class, template: &Attributes, material: Attributes, key: Key| {
             let mut material = joined(identity(class, key_type), material);
             complete(&mut material, &key)?;
             let subject = self.subject(class, Some(key_type));
             let mut attributes = rules::build(subject, Origin::Generate, template, &material)?;
             mark_local(&mut attributes, class, mechanism);
-            // An empty list restricts nothing. Clients such as pkcs11-provider read the lists of both halves, and take a missing one
-            // as an attribute that the token doesn't have.
-            if is_restricted && !attributes.contains(A::ALLOWED_MECHANISMS) {
-                attributes.set(A::ALLOWED_MECHANISMS, Value::Mechanisms(Vec::new()));
-            }
             self.assemble(attributes, Some(key))
         };
         let public = build(ObjectClass::PublicKey, &public, pair.public, pair.public_key)?;
@@ -247,11 +241,6 @@ fn mark_local(attributes: &mut Attributes, class: ObjectClass, mechanism: &Mecha
         attributes.set(A::ALWAYS_SENSITIVE, attributes.bool(A::SENSITIVE) == Some(true));
         attributes.set(A::NEVER_EXTRACTABLE, attributes.bool(A::EXTRACTABLE) == Some(false));
     }
-}
-
-/// Returns whether a template restricts the key to some mechanisms.
-fn lists_mechanisms(template: &Attributes) -> bool {
-    matches!(template.get(A::ALLOWED_MECHANISMS), Some(Value::Mechanisms(kinds)) if !kinds.is_empty())
 }
 
 /// Adds the attributes that a key prescribes for keys made with it to the caller's template.

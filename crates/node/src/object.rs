@@ -179,6 +179,7 @@ impl StoredObject {
                 .attributes
                 .get(attribute)
                 .cloned()
+                .or_else(|| rules::implied(attribute, &self.attributes))
                 .map_or(AttributeResult::Invalid, AttributeResult::Value));
         }
         if !reveals || !self.is(A::EXTRACTABLE) || self.is(A::SENSITIVE) {
@@ -193,7 +194,8 @@ impl StoredObject {
             (Some(Value::Bytes(own)), Value::Bytes(wanted)) if attribute == A::EC_POINT => {
                 strongroom_crypto::bare_point(own) == strongroom_crypto::bare_point(wanted)
             }
-            (own, _) => own == Some(value),
+            (Some(own), _) => own == value,
+            (None, _) => rules::implied(attribute, &self.attributes).as_ref() == Some(value),
         })
     }
 

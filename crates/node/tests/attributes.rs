@@ -143,7 +143,8 @@ fn defaults_are_the_standards() {
         let (public, private) = app.p256(false);
         for handle in [secret, public, private] {
             assert_eq!(app.attribute(handle, A::DERIVE), AttributeResult::Value(false.into()), "{profile}");
-            assert_eq!(app.attribute(handle, A::ALLOWED_MECHANISMS), AttributeResult::Invalid, "{profile}");
+            let unrestricted = AttributeResult::Value(Value::Mechanisms(Vec::new()));
+            assert_eq!(app.attribute(handle, A::ALLOWED_MECHANISMS), unrestricted, "{profile}");
         }
         let template = Attributes::new().with(A::CLASS, ObjectClass::Data.to_ck());
         let data = app.object(Request::Create { template: template.clone() }).handle;
@@ -170,7 +171,7 @@ fn derived_public_key_has_complementary_usages() {
 
 /// Clients such as pkcs11-provider take a missing list as an attribute that the token doesn't have.
 #[test]
-fn allowed_mechanisms_of_one_half_restrict_the_other() {
+fn unrestricted_half_of_a_pair_has_an_empty_list() {
     let world = world(Profile::Standard);
     let mut app = world.app(1);
     let list = || Value::Mechanisms(vec![MechanismType::ECDSA.0]);
@@ -184,7 +185,7 @@ fn allowed_mechanisms_of_one_half_restrict_the_other() {
         (ours(), none(), [&some, &empty]),
         (theirs(), ours(), [&empty, &some]),
         (ours(), ours(), [&some, &some]),
-        (none(), theirs(), [&AttributeResult::Invalid, &AttributeResult::Invalid]),
+        (none(), theirs(), [&empty, &empty]),
     ] {
         let generator = Mechanism::plain(MechanismType::EC_KEY_PAIR_GEN);
         let (public, private) = app.pair(generator, public.with(A::EC_PARAMS, P256), private);
@@ -270,5 +271,36 @@ fn built_in_objects_are_readable_and_immutable() {
         Request::Destroy { handle: clock },
     ] {
         assert_eq!(app.code(request.clone()), ReturnCode::ACTION_PROHIBITED, "{request:?}");
+    }
+}
+
+#[test]
+fn objects_have_all_attributes_of_their_class() {
+    use strongroom_node::rules::{Kind, RULES};
+
+    let world = world(Profile::Standard);
+    let mut app = world.app(1);
+    let (secret, (public, private)) = (app.aes(Attributes::new()), app.p256(false));
+    let mut create = |class: ObjectClass, template: Attributes| {
+        (class, app.object(Request::Create { template: template.with(A::CLASS, class.to_ck()) }).handle)
+    };
+    let some = b"some".as_slice();
+    let x509 = Attributes::new().with(A::CERTIFICATE_TYPE, 0).with(A::SUBJECT, some).with(A::VALUE, some);
+    let objects = [
+        create(ObjectClass::Data, Attributes::new()),
+        create(ObjectClass::Certificate, x509),
+        create(ObjectClass::Trust, Attributes::new().with(A::ISSUER, some).with(A::SERIAL_NUMBER, some)),
+        (ObjectClass::SecretKey, secret),
+        (ObjectClass::PublicKey, public),
+        (ObjectClass::PrivateKey, private),
+    ];
+    let of_attribute_certificates = [A::OWNER, A::AC_ISSUER, A::ATTR_TYPES];
+    for (class, handle) in objects {
+        let rules = RULES.iter().filter(|rule| rule.classes.contains(&class));
+        for rule in rules.filter(|rule| rule.keys.is_empty() || rule.keys == [Kind::Ec]) {
+            let is_missing = app.attribute(handle, rule.attribute) == AttributeResult::Invalid;
+            let is_foreign = of_attribute_certificates.contains(&rule.attribute);
+            assert_eq!(is_missing, is_foreign, "{} of {class:?}", rule.attribute);
+        }
     }
 }

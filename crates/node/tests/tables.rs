@@ -73,8 +73,8 @@ fn attributes() -> String {
     }
     page += "\nUnwrapped, encapsulated and decapsulated keys have `CKA_EXTRACTABLE` true by default. Session objects that are created\n\
              without a login have `CKA_PRIVATE` false by default. An empty `CKA_CHECK_VALUE`, in a template or set later, means that\n\
-             the object has none. `CKA_ALLOWED_MECHANISMS` can only be read of keys that it restricts, and of the other half of such\n\
-             a key pair. Without a list of its own, that half has an empty one and may use all mechanisms.\n\n\
+             the object has none. Without a restriction, `CKA_ALLOWED_MECHANISMS` and the attributes that hold a template are empty.\n\
+             `CKA_NAME_HASH_ALGORITHM` is `CKM_SHA_1` unless the template has it.\n\n\
              ## Under `strict`\n\nThe rules of `standard` hold, and these:\n\n";
     let unlike: Vec<String> = UNLIKE_WRAPPING.iter().map(|attribute| format!("`{attribute}`")).collect();
     let _ = writeln!(

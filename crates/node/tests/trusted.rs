@@ -213,8 +213,7 @@ fn a_wrap_template_is_applied_to_every_kind_of_value() {
             }
         }
         // An attribute that the key lacks.
-        let template =
-            Value::Template(Attributes::new().with(A::WRAP_TEMPLATE, Value::Template(Attributes::new())));
+        let template = Value::Template(Attributes::new().with(A::SUBJECT, b"".as_slice()));
         let wrapping = wrapping_key(&mut app, Attributes::new().with(A::WRAP_TEMPLATE, template));
         let key = extractable(&mut app, Attributes::new());
         assert_eq!(app.code(wrap(wrapping, key)), ReturnCode::KEY_HANDLE_INVALID);

@@ -224,7 +224,7 @@ def attributes():
         (value,) = read(session, private, name)
         assert (tuple(value) if name == "ID" else value) == expected, name
     assert read(session, public, "TRUSTED") == [False]
-    assert session.getAttributeValue(private, [CKA_ALLOWED_MECHANISMS], True) == [None], "the key has no restriction"
+    assert bytes(session.getAttributeValue(private, [CKA_ALLOWED_MECHANISMS], True)[0]) == b"", "the key has no restriction"
 
     session.setAttributeValue(private, [(CKA_LABEL, "other"), (CKA_ID, b"\1\2")])
     assert bytes(read(session, private, "ID")[0]) == b"\1\2"

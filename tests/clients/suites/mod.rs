@@ -21,6 +21,10 @@ const CRYPTOKI: &Exceptions = &[
     ("derive_key_extract_from_key", NOT_EXTRACTABLE),
     ("derive_key_xor_key_and_data", NOT_EXTRACTABLE),
     ("get_slot_event", "the test wants C_WaitForSlotEvent to be missing, as in kryoptic"),
+    (
+        "import_export",
+        "a key without a restriction has an empty CKA_ALLOWED_MECHANISMS, as in SoftHSM; the test wants none",
+    ),
     ("ml_dsa_hash", ONE_PART),
     ("slh_dsa_hash", ONE_PART),
     ("kbkdf_additional_keys_counter_mode", USAGES),

@@ -87,7 +87,7 @@ fn common_attributes_are_readable() {
                 assert!(session.attribute(key, attribute).is_ok(), "{attribute:#x}");
             }
             let unrestricted = session.attribute(key, CKA_ALLOWED_MECHANISMS);
-            assert_eq!(unrestricted, Err(ReturnCode::ATTRIBUTE_TYPE_INVALID));
+            assert_eq!(unrestricted, Ok(vec![]));
         }
         for key in [ec.private, rsa.private] {
             assert_eq!(session.attribute(key, CKA_ALWAYS_AUTHENTICATE), Ok(vec![0]));

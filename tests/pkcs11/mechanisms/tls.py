@@ -165,7 +165,7 @@ def limited(session, made, tls12):
     if tls12:
         assert session.get(made, ALLOWED_MECHANISMS)
     else:
-        assert refusal(session.get, made, ALLOWED_MECHANISMS) == ATTRIBUTE_TYPE_INVALID
+        assert session.get(made, ALLOWED_MECHANISMS) == b""
 
 
 def extended_masters(session):

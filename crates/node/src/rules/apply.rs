@@ -38,6 +38,18 @@ pub(crate) struct Subject {
 }
 
 impl Subject {
+    /// Returns the kind of object for messages, such as "public key of type RSA".
+    fn name(self) -> String {
+        let class = words(&format!("{:?}", self.class), ' ').to_lowercase();
+        match self.key {
+            None if self.class == ObjectClass::Certificate || self.class.is_key() => class,
+            None => format!("{class} object"),
+            Some(KeyType::Hmac(_)) => format!("{class} for HMAC"),
+            Some(KeyType::ChaCha20) => format!("{class} of type CHACHA20"),
+            Some(key) => format!("{class} of type {}", words(&format!("{key:?}"), '_').to_uppercase()),
+        }
+    }
+
     /// Returns whether the caller has a permission.
     const fn may(self, permission: Permission) -> bool {
         permission.is_granted(self.role, self.profile_settings.profile)
@@ -178,10 +190,13 @@ pub(crate) fn must_exist(subject: Subject) -> Result<()> {
         let message = format!("objects of class {class:?} are built in and can't be created");
         return Err(Error::new(ReturnCode::ATTRIBUTE_VALUE_INVALID, message));
     }
-    let what = key.map_or_else(|| format!("{class:?}"), |key| format!("{class:?} of type {key:?}"));
+    let remedy = match class {
+        ObjectClass::Certificate => ": create the cluster with `--quirk certificate-storage=on`",
+        _ => "",
+    };
     Err(Error::new(
         ReturnCode::ATTRIBUTE_VALUE_INVALID,
-        format!("the profile {} has no {what}", profile_settings.profile),
+        format!("the profile {} has no {}{remedy}", profile_settings.profile, subject.name()),
     ))
 }
 
@@ -361,17 +376,21 @@ fn check_shape(attribute: A, value: &Value) -> Result<()> {
 }
 
 fn foreign(attribute: A, subject: Subject) -> Error {
-    let Subject { class, key, .. } = subject;
-    Error::new(ReturnCode::TEMPLATE_INCONSISTENT, format!("a {class:?} ({key:?}) has no {attribute}"))
+    Error::new(ReturnCode::TEMPLATE_INCONSISTENT, format!("a {} has no {attribute}", subject.name()))
 }
 
 fn unsupported(attribute: A, subject: Subject) -> Error {
-    let Subject { class, key, profile_settings, .. } = subject;
-    let message = format!(
-        "the profile {} doesn't allow {attribute} in a template for a {class:?} ({key:?})",
-        profile_settings.profile
-    );
+    let (profile, name) = (subject.profile_settings.profile, subject.name());
+    let message = format!("the profile {profile} doesn't allow {attribute} in a template for a {name}");
     Error::new(ReturnCode::TEMPLATE_INCONSISTENT, message)
+}
+
+/// Separates the words of a name in camel case.
+fn words(name: &str, separator: char) -> String {
+    let parts = name
+        .char_indices()
+        .map(|(at, letter)| [(at > 0 && letter.is_uppercase()).then_some(separator), Some(letter)]);
+    parts.flatten().flatten().collect()
 }
 
 fn read_only(attribute: A, why: &str) -> Error {

@@ -103,6 +103,19 @@ impl Slot {
         Ok(self.client.get_or_init(|| client))
     }
 
+    /// Returns the slot's description. Without a configuration it has the cause, since most applications show no
+    /// other message.
+    pub(crate) fn description(&self) -> String {
+        if let Some(client) = self.connected() {
+            return format!("Strongroom cluster {}", client.config().name);
+        }
+        let error = configuration(self.config.as_deref()).err();
+        format!(
+            "Strongroom: {}",
+            error.map_or_else(|| "no configuration".to_owned(), |error| error.summary())
+        )
+    }
+
     /// Returns the cluster's client if there is one already.
     pub(crate) fn connected(&self) -> Option<&Arc<Client>> {
         self.client.get()

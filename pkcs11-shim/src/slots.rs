@@ -48,9 +48,8 @@ pub(crate) fn slot_info(module: &Module, slot: CK_SLOT_ID, info: Dest<CK_SLOT_IN
     let presence = if slot.is_present() { CKF_TOKEN_PRESENT } else { CKF_REMOVABLE_DEVICE };
     // Software isn't a hardware slot. The other profiles claim to be one, like AWS CloudHSM.
     let hardware = if slot.profile_settings().profile == Profile::Standard { 0 } else { CKF_HW_SLOT };
-    let name = slot.connected().map_or("no configuration", |client| client.config().name.as_str());
     info.put(CK_SLOT_INFO {
-        slotDescription: padded(&format!("Strongroom cluster {name}")),
+        slotDescription: padded(&slot.description()),
         manufacturerID: padded(MANUFACTURER),
         flags: hardware | presence,
         hardwareVersion: VERSION,

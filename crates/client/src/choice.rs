@@ -1,6 +1,5 @@
 //! Chooses the node for a request, and keeps the list of nodes up to date.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use strongroom_model::{Handle, NodeId, ObjectLocation};
@@ -8,6 +7,7 @@ use strongroom_wire::{InstanceId, Member};
 
 use crate::config::Endpoint;
 use crate::node_pool::NodePool;
+use crate::view::View;
 
 /// How many requests in a row go to one node before the next node's turn. Each change of nodes wakes another
 /// thread of the daemon, possibly on a sleeping core.
@@ -94,7 +94,12 @@ pub(crate) fn turn_of(process_group: InstanceId) -> usize {
 /// there, since a container may see the sockets elsewhere. Members without a pool get one, if the client can
 /// reach them. Nodes that the cluster listed before and no longer lists are removed. Near nodes come first.
 pub(crate) fn follow(node_pools: &[Arc<NodePool>], members: &[Member], has_tls: bool) -> Vec<Arc<NodePool>> {
-    let member_at = |endpoint: &Endpoint| members.iter().find(|member| is_at(member, endpoint));
+    let view = View::of(node_pools, members);
+    let member_at = |endpoint: &Endpoint| {
+        members.iter().find(|member| {
+            view.socket(member).into_iter().chain(view.address(member)).any(|at| at == *endpoint)
+        })
+    };
     // A client that only uses TCP may be on another machine, so it can't use sockets.
     let by_tcp =
         node_pools.iter().all(|node_pool| matches!(node_pool.address.endpoint(), Endpoint::Tcp { .. }));
@@ -116,7 +121,7 @@ pub(crate) fn follow(node_pools: &[Arc<NodePool>], members: &[Member], has_tls: 
     }
     for member in members {
         if !followed.iter().any(|node_pool| node_pool.node() == Some(member.node))
-            && let Some(endpoint) = endpoint_of(member, by_tcp)
+            && let Some(endpoint) = view.socket(member).filter(|_| !by_tcp).or_else(|| view.address(member))
             && (has_tls || matches!(endpoint, Endpoint::Unix(_)))
         {
             followed.push(Arc::new(NodePool::new(endpoint, false, Some(member.node))));
@@ -124,24 +129,6 @@ pub(crate) fn follow(node_pools: &[Arc<NodePool>], members: &[Member], has_tls: 
     }
     followed.sort_by_key(|node_pool| !node_pool.is_near);
     followed
-}
-
-fn is_at(member: &Member, endpoint: &Endpoint) -> bool {
-    match endpoint {
-        Endpoint::Unix(path) => path.to_str() == Some(&member.socket),
-        Endpoint::Tcp { .. } => {
-            member.address.as_ref().is_some_and(|address| *address == endpoint.to_string())
-        }
-    }
-}
-
-/// Returns the endpoint for a node without a pool, or `None` if this client can't reach it.
-fn endpoint_of(member: &Member, by_tcp: bool) -> Option<Endpoint> {
-    if !by_tcp && !member.socket.is_empty() {
-        return Some(Endpoint::Unix(member.socket.clone().into()));
-    }
-    let address: SocketAddr = member.address.as_ref()?.parse().ok()?;
-    Some(Endpoint::Tcp { host: address.ip().to_string(), port: address.port() })
 }
 
 #[cfg(test)]
@@ -185,6 +172,25 @@ mod tests {
             .collect();
         assert_eq!(seen, [(tcp("127.5.5.5"), Some(NodeId(4))), (tcp("127.5.5.6"), Some(NodeId(6)))]);
         assert_eq!(follow(&followed, &members[..1], true).len(), 1);
+    }
+
+    #[test]
+    fn unspecified_address_becomes_the_host_that_answered() {
+        let tcp = |host: &str, port| Endpoint::Tcp { host: host.to_owned(), port };
+        let node_pools = [("silent", None), ("hsm", Some(NodeId(0)))]
+            .map(|(host, node)| Arc::new(NodePool::new(tcp(host, 2223), true, node)));
+        let members = [0, 1]
+            .map(|node| Member { address: Some(format!("0.0.0.0:{}", 2223 + node)), ..member(node, "") });
+        let followed = follow(&node_pools, &members, true);
+        assert_eq!(*followed[2].address.endpoint(), tcp("hsm", 2224));
+        assert!(Arc::ptr_eq(&followed[2], &follow(&followed, &members, true)[2]));
+    }
+
+    #[test]
+    fn new_node_is_found_in_a_volume_that_is_mounted_elsewhere() {
+        let members = [member(0, "/nowhere/s/0"), member(1, "/nowhere/s/1")];
+        let followed = follow(&[node_pool("/mnt/s/0", true, Some(0))], &members, false);
+        assert_eq!(seen(&followed), [("/mnt/s/0", Some(0)), ("/mnt/s/1", Some(1))]);
     }
 
     #[test]

@@ -39,6 +39,7 @@ mod search;
 mod send;
 mod state;
 pub mod trace_file;
+mod view;
 mod wait;
 mod watch;
 

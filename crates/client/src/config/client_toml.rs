@@ -3,7 +3,7 @@
 //! ```toml
 //! [[cluster]]
 //! name = "default"
-//! nodes = ["unix:/var/lib/strongroom/s/default-0.sock"]
+//! nodes = ["unix:/var/lib/strongroom/s/default-0.sock"] # a relative path begins at this file's directory
 //! reconnect_ms = 3000     # how long a call waits for a daemon to restart
 //! call_timeout_ms = 60000 # timeout of a call; generating or deriving keys gets ten times as long; 0: none
 //! retry = "standard"      # "off": never send a request twice
@@ -40,6 +40,8 @@ use super::{
 
 /// The longest `spin_us`. Longer polling costs more than the sleep that it saves.
 const MAX_SPIN_US: u64 = 1000;
+/// The folder of the sockets in a home directory.
+const SOCKETS: &str = "s";
 
 /// Reads the file's text. Relative paths begin at `folder`.
 pub(super) fn parse(text: &str, folder: Option<&Path>) -> Result<Config, String> {
@@ -117,7 +119,8 @@ impl Table {
                  {{ host = \"ADDRESS\" }} in `servers`"
             ));
         }
-        let nodes: Result<Vec<Endpoint>, String> = self.nodes.iter().map(|node| node.parse()).collect();
+        let nodes: Result<Vec<Endpoint>, String> =
+            self.nodes.iter().map(|node| socket(node, folder)).collect();
         let spin_us = self.spin_us.unwrap_or(SPIN_US);
         if spin_us > MAX_SPIN_US {
             return Err(format!("cluster {name:?}: spin_us is {spin_us}; it may be 0 to {MAX_SPIN_US}"));
@@ -174,6 +177,24 @@ impl Table {
     }
 }
 
+/// Reads an entry of `nodes`.
+fn socket(text: &str, folder: Option<&Path>) -> Result<Endpoint, String> {
+    let path = text.strip_prefix("unix:").filter(|path| !path.is_empty() && !path.contains('\0'));
+    let (Some(path), Some(folder)) = (path.map(Path::new), folder) else { return text.parse() };
+    // The daemon writes absolute paths, because released modules read no others. They lead nowhere if its home
+    // directory is a volume that is mounted elsewhere.
+    let is_moved = |sockets: &Path| {
+        sockets.is_absolute()
+            && sockets.ends_with(SOCKETS)
+            && !sockets.exists()
+            && folder.join(SOCKETS).is_dir()
+    };
+    Ok(Endpoint::Unix(match path.file_name() {
+        Some(name) if path.parent().is_some_and(is_moved) => folder.join(SOCKETS).join(name),
+        _ => folder.join(path),
+    }))
+}
+
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
@@ -197,6 +218,17 @@ mod tests {
         assert_eq!(config.clusters[0].call_timeout(), Some(Duration::from_secs(60)));
         assert_eq!(ClusterConfig { call_timeout_ms: 0, ..second.clone() }.call_timeout(), None);
         assert_eq!(second.nodes[0].to_string(), "unix:/b");
+    }
+
+    #[test]
+    fn sockets_are_found_beside_the_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let text = "[[cluster]]\nname = 'a'\nnodes = ['unix:s/0', 'unix:/nowhere/s/1']";
+        let nodes = || parse(text, Some(folder.path())).unwrap().clusters.remove(0).nodes;
+        let at = |path| Endpoint::Unix(folder.path().join(path));
+        assert_eq!(nodes(), [at("s/0"), at("/nowhere/s/1")]);
+        std::fs::create_dir(folder.path().join("s")).unwrap();
+        assert_eq!(nodes(), [at("s/0"), at("s/1")]);
     }
 
     #[test]

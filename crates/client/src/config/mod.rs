@@ -4,20 +4,21 @@
 
 mod client_toml;
 mod cloudhsm;
+mod error;
 mod logging;
 mod search;
 mod tls;
 
+use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
-use std::{fmt, io};
 
 use serde::Deserialize;
-use strongroom_model::{Error, ReturnCode};
 use strongroom_wire::Availability;
 
 pub use cloudhsm::{CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE, CLOUDHSM_JCE_FILE, CLOUDHSM_PROVIDER_FILE};
+pub use error::ConfigError;
 pub use logging::Logging;
 pub use search::{CLOUDHSM_VARIABLE, is_privileged};
 pub use tls::{Tls, TlsFiles};
@@ -114,38 +115,6 @@ pub enum Endpoint {
     },
 }
 
-/// The reason why there is no configuration.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum ConfigError {
-    /// No configuration file exists.
-    #[error(
-        "no {FILE} found; looked for {}. Run `strongroom up` to create a cluster and its {FILE}, or set \
-         STRONGROOM_CONFIG to the path of the file",
-        Listed(looked)
-    )]
-    NotFound {
-        /// The paths that the client tried.
-        looked: Vec<PathBuf>,
-    },
-    /// A file that can't be read.
-    #[error("can't read {}: {source}; run `strongroom up` to create a cluster and its {FILE}", path.display())]
-    Read {
-        /// The file.
-        path: PathBuf,
-        /// The reason.
-        source: io::Error,
-    },
-    /// The configuration has a mistake.
-    #[error("{}: {message}", Origin(path))]
-    Invalid {
-        /// The file; `None` if the text isn't from a file.
-        path: Option<PathBuf>,
-        /// The mistake.
-        message: String,
-    },
-}
-
 impl ClusterConfig {
     /// Returns the configuration of a cluster with default settings.
     pub fn new(name: impl Into<String>, nodes: Vec<Endpoint>) -> Self {
@@ -196,34 +165,6 @@ impl fmt::Display for Endpoint {
             Self::Unix(path) => write!(f, "unix:{}", path.display()),
             Self::Tcp { host, port } if host.contains(':') => write!(f, "[{host}]:{port}"),
             Self::Tcp { host, port } => write!(f, "{host}:{port}"),
-        }
-    }
-}
-
-impl From<ConfigError> for Error {
-    fn from(error: ConfigError) -> Self {
-        Self::new(ReturnCode::GENERAL_ERROR, error.to_string())
-    }
-}
-
-struct Listed<'a>(&'a [PathBuf]);
-
-impl fmt::Display for Listed<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (at, path) in self.0.iter().enumerate() {
-            write!(f, "{}{}", if at == 0 { "" } else { ", " }, path.display())?;
-        }
-        Ok(())
-    }
-}
-
-struct Origin<'a>(&'a Option<PathBuf>);
-
-impl fmt::Display for Origin<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.0 {
-            Some(path) => write!(f, "{}", path.display()),
-            None => f.write_str("the configuration"),
         }
     }
 }

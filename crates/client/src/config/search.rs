@@ -114,10 +114,17 @@ impl Config {
     ///
     /// [`ConfigError::Invalid`].
     pub fn check(path: &Path, text: &str) -> Result<Self, ConfigError> {
-        match path.extension().and_then(|extension| extension.to_str()) {
-            Some("cfg" | "json") => Self::check_cloudhsm(path, text, cloudhsm::CONFIGURE),
-            _ => parse_at(path, text, client_toml::parse),
+        if Self::is_cloudhsm_name(path) {
+            return Self::check_cloudhsm(path, text, cloudhsm::CONFIGURE);
         }
+        parse_at(path, text, client_toml::parse)
+    }
+
+    /// Reports whether a file's name says that it has AWS CloudHSM's format.
+    pub fn is_cloudhsm_name(path: &Path) -> bool {
+        path.extension().is_some_and(|extension| {
+            ["cfg", "json"].iter().any(|known| extension.eq_ignore_ascii_case(known))
+        })
     }
 
     /// Does what [`Self::check`] does for a file in AWS CloudHSM's format, whatever its name is.
@@ -273,6 +280,23 @@ mod tests {
         std::fs::write(&file, b"name = \"\xe4\"").unwrap();
         let error = Config::from_file(&file).unwrap_err().to_string();
         assert!(error.contains("save it as UTF-8"), "{error}");
+    }
+
+    #[test]
+    fn extension_selects_the_format_in_any_case() {
+        let error = Config::check(Path::new("X.JSON"), "{}").unwrap_err().to_string();
+        assert!(error.contains("missing field `clusters`"), "{error}");
+    }
+
+    #[test]
+    fn summary_names_the_file_and_the_line() {
+        let summary = |name, text| Config::check(Path::new(name), text).unwrap_err().summary();
+        assert_eq!(
+            summary("/etc/client.toml", "[[cluster]]\nname = 'a'\nnode = 1"),
+            "mistake in client.toml, line 3"
+        );
+        assert_eq!(summary("a.cfg", "{\n,"), "mistake in a.cfg, line 2");
+        assert!(summary("client.toml", "").starts_with("client.toml: there is no cluster"));
     }
 
     #[test]

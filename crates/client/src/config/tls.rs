@@ -49,7 +49,8 @@ impl Tls {
         &self.files
     }
 
-    pub(crate) const fn ready(&self) -> &ClientTls {
+    /// Returns what the files contain, ready for connections.
+    pub const fn ready(&self) -> &ClientTls {
         &self.ready
     }
 }

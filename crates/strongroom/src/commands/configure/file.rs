@@ -31,8 +31,7 @@ impl Document {
         };
         let text = files::read(path)?.map(|content| strongroom_text::decode(&content)).transpose();
         let text = text.map_err(|why| damaged(&format!("it {why}")))?;
-        let is_cloudhsm = is_cloudhsm
-            || path.extension().is_some_and(|extension| extension == "cfg" || extension == "json");
+        let is_cloudhsm = is_cloudhsm || strongroom_client::Config::is_cloudhsm_name(path);
         if !is_cloudhsm {
             return text
                 .as_ref()

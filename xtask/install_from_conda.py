@@ -14,7 +14,8 @@ async def install(package: str, release: str, folder: str) -> None:
     machine = rattler.VirtualPackage.detect()
     records = await rattler.solve(["conda-forge"], [f"{package} =={release}"], gateway, virtual_packages=machine)
     # With conda's libgcc in the folder, the library under test could use that one instead of the system's.
-    wanted = [record for record in records if record.name.normalized == package]
+    # MongoDB never loads that library, so it gets the libraries that it was built with.
+    wanted = [record for record in records if package in (record.name.normalized, "mongodb")]
     # On the folder's file system, the client links the files instead of copying them.
     with tempfile.TemporaryDirectory(dir=folder) as cache:
         await rattler.install(wanted, folder, cache_dir=Path(cache), show_progress=False)

@@ -8,4 +8,3 @@ mod lifecycle;
 mod machines;
 mod private_ca;
 mod service;
-mod step_by_step;

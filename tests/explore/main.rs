@@ -38,11 +38,6 @@ fn a_command_that_cannot_be_explored_gets_advice() {
 }
 
 #[test]
-fn the_sample_of_the_manual_has_three_findings() {
-    pass("explore/test_manual.py");
-}
-
-#[test]
 fn whole_catalog_gives_the_same_findings_under_load() {
     eprint!("{}", run("explore/full.py", VERY_LONG).stdout());
 }

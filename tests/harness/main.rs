@@ -4,6 +4,7 @@
 mod alerts;
 mod calls;
 mod console;
+mod containers;
 mod events;
 mod health;
 mod metrics;

@@ -85,6 +85,7 @@ class OpenSsl(Reader):
         self.through("web.key -check", "Key is valid")
         self.through("-prverify", "Verified OK")
         self.through("api.key -check", "api.key needs the engine")
+        self.through("dgst -sign safe.key", "safe.key needs the provider")
 
 
 class Network(Reader):

@@ -14,6 +14,12 @@ class PrivateCa(Reader):
         self.through("visit ||", "The server refuses the client")
         self.type("wait; cat server.log", "certificate revoked")
         self.through("s3 cp", "certificateArn", "KEY_COMPROMISE")
+        self.save("later.toml", self.blocks("toml")[0])
+        for command, status in [("load later.toml", "EXPIRED"), ("clear", "ACTIVE")]:
+            self.type(f"strongroom fault {command}")
+            self.type("pca describe-certificate-authority --certificate-authority-arn $CA | cat", status)
+        self.save("sign.toml", '[[fault]]\nfunction = "C_Sign"\nstop = 0')
+        self.type("strongroom fault load sign.toml --cluster aws-private-ca", "waits for a PKCS#11 call")
 
 
 if __name__ == "__main__":

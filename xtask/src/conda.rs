@@ -1,4 +1,5 @@
-//! Programs from conda-forge: the test runner, and the versions of OpenSSL, Java and Terraform that Debian lacks.
+//! Programs from conda-forge: the test runner, MongoDB, and the versions of OpenSSL, Java and Terraform that
+//! Debian lacks.
 
 use std::fs;
 use std::path::PathBuf;
@@ -11,7 +12,7 @@ use crate::target;
 /// The client of conda-forge, from PyPI.
 pub(crate) const RATTLER: &str = "py-rattler==0.30.0";
 
-/// A release of a package. The system provides the libraries that it needs.
+/// A release of a package. The system provides the libraries that it needs, except for MongoDB's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Package {
     name: &'static str,
@@ -59,8 +60,12 @@ pub(crate) const TERRAFORM: &[Package] = &[
     },
 ];
 
-/// Large files and folders of JDKs that no test reads.
-const UNUSED: [&str; 3] = ["src.zip", "lib/jvm/lib/src.zip", "lib/jvm/jmods"];
+/// The server for the key vault of PyMongo's field encryption, 400 MB with its libraries.
+pub(crate) const MONGODB: Package =
+    Package { name: "mongodb", release: "8.3.7", folder: "mongodb", program: "bin/mongod" };
+
+/// Large files and folders of JDKs and MongoDB that no test reads.
+const UNUSED: [&str; 4] = ["src.zip", "lib/jvm/lib/src.zip", "lib/jvm/jmods", "bin/mongos"];
 
 const fn openssl(folder: &'static str, release: &'static str) -> Package {
     Package { name: "openssl", release, folder, program: "bin/openssl" }

@@ -8,7 +8,7 @@
 //! A file that no group of the default level covers selects that whole level. So the crates that every test
 //! depends on, such as `crates/node/`, stand only in groups of the full level.
 
-use crate::conda::{OPENSSL_3_5, OTHER_JDKS, OTHER_OPENSSLS, TERRAFORM};
+use crate::conda::{MONGODB, OPENSSL_3_5, OTHER_JDKS, OTHER_OPENSSLS, TERRAFORM};
 use crate::needs::Need::{self, *};
 
 /// Tests with the same level, needs and paths. A test can be in several groups.
@@ -76,10 +76,10 @@ pub(crate) const TABLE: &[Group] = &[
     Group {
         subject: "docs", level: Level::Default,
         tests: &[
-            "pkcs11::functions::documented", "manual::readme", "manual::typed_pages", "strongroom strongroom",
+            "pkcs11::functions::documented", "manual::each_command", "manual::pages", "strongroom strongroom",
             "strongroom-node peers", "strongroom-node tables",
         ],
-        needs: &[BASICS, JAVA, Python, SSH],
+        needs: &[BASICS, ETCD, JAVA, Python, SOFTHSM, SSH, Debian(&["gnutls-bin", "libnss3-tools"])],
         paths: &["*.md", "crates/strongroom/"],
     },
     // Crates whose own tests start other programs.
@@ -155,9 +155,9 @@ pub(crate) const TABLE: &[Group] = &[
         subject: "openssl", level: Level::Default,
         tests: &[
             "openssl", "clients::libp11", "strongroom-reference-pem",
-            "manual::typed_pages::the_engine_and_the_provider",
+            "manual::pages_on_applications",
         ],
-        needs: &[BASICS, NGINX, Python, Conda(&[OPENSSL_3_5]), Debian(&["apache2-bin", "haproxy", "stunnel4"])],
+        needs: &[BASICS, NGINX, Node, Python, Conda(&[OPENSSL_3_5]), Debian(&["apache2-bin", "haproxy", "stunnel4"])],
         paths: &["crates/openssl/", "crates/reference-pem/", "tests/openssl/"],
     },
     Group {
@@ -219,7 +219,7 @@ pub(crate) const TABLE: &[Group] = &[
         subject: "backups", level: Level::Default,
         tests: &[
             "cluster::backups", "aws::bucket", "command::transcripts", "aws::lifecycle",
-            "aws::machines::backups", "released", "manual::typed_pages::backups",
+            "aws::machines::backups", "released", "manual::pages_on_operations",
         ],
         needs: &[BASICS, Python],
         paths: &["crates/daemon-backups/src/", "crates/strongroom/src/commands/backup", "tests/released/"],
@@ -291,16 +291,34 @@ pub(crate) const TABLE: &[Group] = &[
     },
     // The AWS APIs.
     Group {
+        subject: "kms", level: Level::Default,
+        tests: &["aws::https"],
+        needs: &[BASICS, Python],
+        paths: &[
+            "crates/aws/", "crates/http/", "crates/daemon/src/aws", "crates/strongroom/src/commands/run",
+            "crates/strongroom/src/commands/configure/http.rs",
+        ],
+    },
+    Group {
+        subject: "kms", level: Level::Full("PyMongo's field encryption with MongoDB"),
+        tests: &["aws::https::pymongo"],
+        needs: &[Conda(&[MONGODB])],
+        paths: &[
+            "crates/daemon/src/aws/https.rs", "tests/aws/https/with_pymongo.py",
+            "tests/aws/https/field_encryption.py",
+        ],
+    },
+    Group {
         subject: "cloudhsm", level: Level::Default,
         tests: &[
-            "aws::cloudhsm", "aws::kms::key_stores", "aws::lifecycle", "aws::machines", "aws::step_by_step",
+            "aws::cloudhsm", "aws::kms::key_stores", "aws::lifecycle", "aws::machines", "manual::cloudhsm",
         ],
         needs: &[AWS_CLI, BASICS, Python],
         paths: &["crates/aws/", "crates/aws-cloudhsm/", "crates/http/", "crates/daemon/src/aws"],
     },
     Group {
         subject: "cloudhsm", level: Level::Default,
-        tests: &["aws::step_by_step"],
+        tests: &["manual::cloudhsm"],
         needs: &[],
         paths: &["docs/aws-api.md"],
     },
@@ -308,7 +326,7 @@ pub(crate) const TABLE: &[Group] = &[
         subject: "kms", level: Level::Default,
         tests: &[
             "workspace::fuzz", "aws::kms", "aws::machines::the_apis", "aws::machines::an_installation",
-            "released",
+            "released", "manual::kms",
         ],
         needs: &[AWS_CLI, BASICS, Python],
         paths: &[
@@ -318,7 +336,7 @@ pub(crate) const TABLE: &[Group] = &[
     },
     Group {
         subject: "kms", level: Level::Default,
-        tests: &["aws::kms::page"],
+        tests: &["manual::kms"],
         needs: &[],
         paths: &["docs/kms.md"],
     },
@@ -326,13 +344,14 @@ pub(crate) const TABLE: &[Group] = &[
         subject: "private-ca", level: Level::Default,
         tests: &[
             "workspace::fuzz", "aws::machines::the_apis", "aws::private_ca", "released", "strongroom-aws-pki",
+            "manual::private_ca",
         ],
         needs: &[AWS_CLI, BASICS, GO, JAVA, NGINX, Python],
         paths: &["crates/aws/", "crates/http/", "crates/aws-pki/", "crates/aws-private-ca/"],
     },
     Group {
         subject: "private-ca", level: Level::Default,
-        tests: &["aws::private_ca::page"],
+        tests: &["manual::private_ca"],
         needs: &[],
         paths: &["docs/private-ca.md"],
     },
@@ -353,7 +372,7 @@ pub(crate) const TABLE: &[Group] = &[
         paths: &[
             "crates/faults/", "crates/http/", "crates/monitor/", "crates/daemon-listener/src/faults/",
             "crates/daemon/src/manager/fault_plans.rs", "crates/daemon/src/monitoring",
-            "crates/strongroom/src/commands/console.rs", "crates/strongroom/src/commands/fault.rs",
+            "crates/strongroom/src/commands/console.rs", "crates/strongroom/src/commands/fault", "packaging/image.toml",
             "crates/strongroom/src/commands/trace/", "packaging/monitoring/", "tests/clients/java/Pool.java",
         ],
     },
@@ -377,7 +396,7 @@ pub(crate) const TABLE: &[Group] = &[
     },
     Group {
         subject: "explore", level: Level::Default,
-        tests: &["explore", "strongroom-testkit exploration"],
+        tests: &["explore", "manual::explore", "strongroom-testkit exploration"],
         needs: &[BASICS, JAVA, Python],
         paths: &[
             "crates/explore/", "crates/faults/", "crates/strongroom/src/args/explore.rs",
@@ -386,7 +405,7 @@ pub(crate) const TABLE: &[Group] = &[
     },
     Group {
         subject: "explore", level: Level::Default,
-        tests: &["explore::the_sample"],
+        tests: &["manual::explore"],
         needs: &[],
         paths: &["docs/explore.md", "kits/explore/"],
     },
@@ -405,7 +424,7 @@ pub(crate) const TABLE: &[Group] = &[
     // The command, and what users install.
     Group {
         subject: "command", level: Level::Default,
-        tests: &["command::transcripts", "released", "command::run"],
+        tests: &["command::transcripts", "released", "command::run", "command::up"],
         needs: &[BASICS, Python],
         paths: &["crates/strongroom/"],
     },

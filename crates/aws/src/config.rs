@@ -11,8 +11,6 @@ use crate::{AccountId, Identity, Region};
 
 /// The default port of the API.
 pub const DEFAULT_PORT: u16 = 5556;
-/// The empty file that is in a home directory if its daemon was started with [`ApiConfig::https`].
-pub const HTTPS_MARKER: &str = "aws-https";
 
 /// The address of the API, and who can call it.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]

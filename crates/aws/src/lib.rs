@@ -51,7 +51,7 @@ pub use access::Access;
 pub use caller::{AccountId, Caller, Identity, Origin};
 pub use calls::{CallCount, CallCounts, FailingCalls};
 pub use clock::{Clock, SystemClock, lasts};
-pub use config::{ApiConfig, Credential, DEFAULT_PORT, HTTPS_MARKER, Secret};
+pub use config::{ApiConfig, Credential, DEFAULT_PORT, Secret};
 pub use exception::Exception;
 pub use front::{request_id, uuid};
 pub use hosted::{HostedService, KeyMaterial};

@@ -30,9 +30,11 @@ const OFFICER: &str = "admin";
 
 /// The options of a new cluster.
 pub struct CreateOptions {
-    /// The name, which is also the token's first label: 1 to [`MAX_NAME`] letters, digits or the characters `_ -`, with
+    /// The name: 1 to [`MAX_NAME`] letters, digits or the characters `_ -`, with
     /// a letter or digit at the beginning. Files are named after it.
     pub name: String,
+    /// The token's first label, of 1 to [`MAX_NAME`] bytes; `None` for the name.
+    pub label: Option<String>,
     /// The number of nodes, 1 to [`limits::MAX_NODES`].
     pub nodes: u16,
     /// The number of the first node. It isn't 0 if there was another cluster of this name: audit logs of its nodes may
@@ -63,6 +65,7 @@ impl CreateOptions {
     pub fn check(&self) -> Result<(), ClusterError> {
         let refuse = |sentence: String| Err(ClusterError::Options(sentence));
         check_shape(&self.name, self.nodes)?;
+        self.label.as_deref().map_or(Ok(()), check_label)?;
         check_numbers(&self.name, self.first_node, self.nodes)?;
         let Some(officer) = &self.officer_password else {
             if self.uninitialized && self.crypto_users.is_empty() {
@@ -102,7 +105,7 @@ impl CreateOptions {
         hash_cost: HashCost,
     ) -> Result<Change, ClusterError> {
         let policy = Policy {
-            label: self.name.clone(),
+            label: self.label.as_ref().unwrap_or(&self.name).clone(),
             profile: self.profile,
             cloudhsm_options: self.cloudhsm_options,
             default_user: self.crypto_users.first().map(|(name, _)| name.clone()),
@@ -156,7 +159,8 @@ pub(crate) fn check_shape(name: &str, nodes: u16) -> Result<(), ClusterError> {
         && name.as_bytes()[0].is_ascii_alphanumeric();
     if !valid {
         return Err(ClusterError::Options(format!(
-            "a cluster's name has 1 to {MAX_NAME} letters, digits or the characters _ - and starts with a letter or digit"
+            "a cluster's name has 1 to {MAX_NAME} letters, digits or the characters _ - and starts with a letter or digit; \
+             `up` and `run` take any label with --token-label"
         )));
     }
     if !(1..=limits::MAX_NODES).contains(&usize::from(nodes)) {
@@ -166,6 +170,16 @@ pub(crate) fn check_shape(name: &str, nodes: u16) -> Result<(), ClusterError> {
         )));
     }
     Ok(())
+}
+
+/// Checks a token's label. PKCS#11 pads it with spaces, so applications would never see one at its end.
+fn check_label(label: &str) -> Result<(), ClusterError> {
+    if (1..=MAX_NAME).contains(&label.len()) && !label.ends_with(' ') && !label.contains(char::is_control) {
+        return Ok(());
+    }
+    Err(ClusterError::Options(format!(
+        "a token's label has 1 to {MAX_NAME} bytes of UTF-8, no control character, and no space at its end"
+    )))
 }
 
 /// Generates a token's serial number: 16 hexadecimal digits.

@@ -100,6 +100,7 @@ fn a_copy_is_no_newer_than_its_source() {
     let keys = Arc::new(KeyRing::open(&home, &KeySource::Files).unwrap());
     let options = CreateOptions {
         name: "default".to_owned(),
+        label: None,
         nodes: 1,
         first_node: 0,
         profile: Profile::Standard,

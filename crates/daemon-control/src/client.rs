@@ -65,6 +65,12 @@ pub enum ControlError {
         /// How long the command waited.
         timeout: Duration,
     },
+    /// The control socket is closed to this user.
+    #[error("can't reach the daemon at {}: Permission denied. Only its user and root can manage it, so run the command as one of them", socket.display())]
+    Denied {
+        /// The control socket.
+        socket: PathBuf,
+    },
     /// The connection failed.
     #[error("can't reach the daemon at {}: {error}", socket.display())]
     Io {
@@ -103,6 +109,7 @@ pub fn call<T: FromResponse>(home: &Home, request: ControlRequest) -> Result<T, 
             let who = pid.map(|pid| format!("process {}", pid.trim()));
             ControlError::Timeout { home: home.path().to_owned(), who, timeout }
         }
+        io::ErrorKind::PermissionDenied => ControlError::Denied { socket: socket.clone() },
         _ => ControlError::Io { socket: socket.clone(), error },
     };
     let mut stream = match Stream::connect(&socket) {
@@ -128,7 +135,14 @@ pub fn call<T: FromResponse>(home: &Home, request: ControlRequest) -> Result<T, 
     }
     let answer: Versioned<Result<ControlResponse, RequestError>> =
         decode(body).map_err(|_| other_version())?;
-    let response = answer.body.map_err(|refusal| match refusal {
+    content(answer.body)
+}
+
+/// Returns the content of a response, or the daemon's error.
+pub(super) fn content<T: FromResponse>(
+    answer: Result<ControlResponse, RequestError>,
+) -> Result<T, ControlError> {
+    let response = answer.map_err(|refusal| match refusal {
         RequestError::Exists => ControlError::Exists,
         RequestError::Failed(message) => ControlError::Refused(message),
     })?;
@@ -136,10 +150,10 @@ pub fn call<T: FromResponse>(home: &Home, request: ControlRequest) -> Result<T, 
 }
 
 /// Sends a message and wipes its buffer.
-pub(super) fn send(stream: &mut Stream, message: &impl serde::Serialize) -> io::Result<()> {
+pub(super) fn send(stream: &mut impl io::Write, message: &impl serde::Serialize) -> io::Result<()> {
     let mut frame = Vec::new();
     encode(message, &mut frame)?;
-    let sent = io::Write::write_all(stream, &frame);
+    let sent = stream.write_all(&frame);
     frame.zeroize();
     sent
 }

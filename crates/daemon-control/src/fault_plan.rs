@@ -66,3 +66,24 @@ pub struct RecordedCalls {
     /// How many calls were dropped since the number that was asked for.
     pub lost: u64,
 }
+
+/// A call that failed, or equal ones of one second.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct FailedCall {
+    /// The time since then, in milliseconds.
+    pub age_ms: u64,
+    /// The number of calls.
+    pub count: u64,
+    /// The PKCS#11 function, or the command.
+    pub function: String,
+    /// The name of the mechanism.
+    pub mechanism: Option<String>,
+    /// The label of the key.
+    pub key: Option<String>,
+    /// The user who was logged in, or tried to log in.
+    pub user: Option<String>,
+    /// The name of the return code.
+    pub result: String,
+    /// Why it failed.
+    pub reason: Option<String>,
+}

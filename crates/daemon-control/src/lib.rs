@@ -1,6 +1,7 @@
 //! The control socket, over which the `strongroom` command manages a running daemon.
 //!
 //! Only the daemon's user and root can connect. A connection carries one request and its response, in frames.
+//! Other clients can only cause faults, over a [`FaultConnection`].
 
 #![forbid(unsafe_code)]
 
@@ -9,6 +10,7 @@ mod client;
 mod fault_plan;
 mod machines;
 mod message;
+mod remote;
 mod response;
 mod server;
 mod trouble;
@@ -19,13 +21,14 @@ pub use backup::{
 };
 pub use client::{ControlError, call};
 pub use fault_plan::{
-    FaultPlanCommand, FaultPlanStatus, FaultStatus, MonitorStatus, ObjectSummary, RecordedCalls,
+    FailedCall, FaultPlanCommand, FaultPlanStatus, FaultStatus, MonitorStatus, ObjectSummary, RecordedCalls,
 };
 pub use machines::{Invited, StoreSettings};
 pub use message::{
     AuditHead, ClusterCertificates, ClusterStatus, ControlRequest, ControlResponse, CreateCluster, Fault,
     NodeState, NodeStatus, RENEWAL_PERIOD, Renewal, RequestError, ResetPassword, Status,
 };
+pub use remote::{FAULT_PORT, FaultConnection, FaultRequest};
 pub use response::FromResponse;
 pub use server::{ControlServer, Handler};
 pub use trouble::{About, ClusterTroubles, Severity, Trouble};

@@ -11,7 +11,9 @@ use super::backup::{
     BackupCommand, BackupInfo, KeyCopies, Part, Restored, RestoredParts, RotatedKeys, UnservedCluster,
     VerifiedBackup,
 };
-use super::fault_plan::{FaultPlanCommand, FaultPlanStatus, MonitorStatus, ObjectSummary, RecordedCalls};
+use super::fault_plan::{
+    FailedCall, FaultPlanCommand, FaultPlanStatus, MonitorStatus, ObjectSummary, RecordedCalls,
+};
 use super::machines::{Invited, StoreSettings};
 use super::trouble::ClusterTroubles;
 
@@ -182,6 +184,32 @@ pub enum ControlRequest {
         /// The cluster's name.
         cluster: String,
     },
+    /// Creates a cluster whose token has another label than its name: [`ControlResponse::Created`].
+    CreateLabeledCluster {
+        /// The cluster.
+        cluster: CreateCluster,
+        /// The label.
+        label: String,
+    },
+    /// Returns the last calls that failed, the oldest first: [`ControlResponse::FailedCalls`].
+    FailedCalls {
+        /// The cluster's name.
+        cluster: String,
+        /// The most calls.
+        limit: u16,
+    },
+    /// Makes modules report the calls that they refuse themselves, until the daemon stops:
+    /// [`ControlResponse::Status`].
+    ReportRefusals,
+    /// Lets all clients of a cluster cause its faults, until the daemon stops: [`ControlResponse::FaultPort`].
+    AllowRemoteFaults {
+        /// The cluster's name.
+        cluster: String,
+        /// The port for clients that use TLS; 0 selects a free one.
+        port: u16,
+    },
+    /// Returns whether the AWS APIs also speak TLS: [`ControlResponse::ServesHttps`].
+    ServesHttps,
 }
 
 /// A fault to inject into a node, for testing applications. All faults end when the daemon stops.
@@ -325,6 +353,12 @@ pub enum ControlResponse {
     FastPasswordHashes(bool),
     /// The folder that files were moved to.
     SetAside(PathBuf),
+    /// Calls that failed.
+    FailedCalls(Vec<FailedCall>),
+    /// The port for remote faults; `None` if the nodes have no addresses.
+    FaultPort(Option<u16>),
+    /// Whether the AWS APIs also speak TLS.
+    ServesHttps(bool),
 }
 
 /// The status of a daemon.
@@ -440,6 +474,14 @@ pub enum RequestError {
     Exists,
     /// The message for the user: what failed, why, and what to do.
     Failed(String),
+}
+
+impl RequestError {
+    pub(crate) fn other_version() -> Self {
+        Self::Failed(
+            "the command has another version than the daemon: use the version that the daemon has".to_owned(),
+        )
+    }
 }
 
 /// A message after the version of the protocol, which is first in all versions.

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use strongroom_model::{Blob, NodeId};
 
 use super::{
-    AuditHead, BackupInfo, ClusterCertificates, ClusterStatus, ClusterTroubles, ControlResponse,
+    AuditHead, BackupInfo, ClusterCertificates, ClusterStatus, ClusterTroubles, ControlResponse, FailedCall,
     FaultPlanStatus, Invited, MonitorStatus, ObjectSummary, RecordedCalls, Restored, RestoredParts,
     RotatedKeys, Status, VerifiedBackup,
 };
@@ -45,10 +45,12 @@ from_response! {
     MonitorStatus: Monitor(status) => status,
     Invited: Invited(invited) => invited,
     PathBuf: SetAside(folder) => folder,
+    Vec<FailedCall>: FailedCalls(calls) => calls,
+    Option<u16>: FaultPort(port) => port,
     u32: Ending { pid } => pid,
     Vec<ObjectSummary>: Objects(objects) => objects,
     Vec<ClusterTroubles>: Troubles(troubles) => troubles,
-    bool: FastPasswordHashes(answer) | HasPasswordReset(answer) => answer,
+    bool: FastPasswordHashes(answer) | HasPasswordReset(answer) | ServesHttps(answer) => answer,
 }
 
 impl FromResponse for () {

@@ -148,9 +148,7 @@ fn answer(socket: UnixStream, at: &Path, handler: &dyn Handler) -> io::Result<()
             ))
         })
     } else {
-        Err(RequestError::Failed(
-            "the command has another version than the daemon: use the version that the daemon has".to_owned(),
-        ))
+        Err(RequestError::other_version())
     };
     frames.wipe();
     send(&mut stream, &Versioned { version: VERSION, body: result })

@@ -43,6 +43,14 @@ pub enum HomeError {
         /// The id of its owner.
         owner: u32,
     },
+    /// The directory is another user's, but this one can create a folder in it.
+    #[error("{0} belongs to the user with id {owner}, and other users can read or write it: use a folder inside it, with `--home {0}/strongroom`", path.display())]
+    SharedVolume {
+        /// The directory.
+        path: PathBuf,
+        /// The id of its owner.
+        owner: u32,
+    },
     /// Another daemon serves this home directory.
     #[error("another daemon serves {} ({}): stop it with `strongroom down --home {}`, or choose another directory with --home",
         home.display(), pid.map_or_else(|| "process id unknown".to_owned(), |pid| format!("process {pid}")), home.display())]

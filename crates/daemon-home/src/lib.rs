@@ -17,6 +17,7 @@ use std::io::ErrorKind;
 use std::os::unix::fs::{DirBuilderExt, FileTypeExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
+use rustix::fs::{Access, access};
 use serde::{Deserialize, Serialize};
 use strongroom_model::{CA_CLUSTER, KMS_CLUSTER, NodeId, is_managed_cluster};
 
@@ -261,6 +262,11 @@ impl Home {
         self.sockets().join(format!("{cluster}-{}.sock", node.0))
     }
 
+    /// The socket at which all users can cause a cluster's faults, if it allows that.
+    pub fn fault_socket(&self, cluster: &str) -> PathBuf {
+        self.sockets().join(format!("{cluster}.faults"))
+    }
+
     /// Removes the sockets that a daemon left that was killed: nobody answers there, and a node may be a
     /// member no more. The caller holds the home.
     pub fn remove_sockets(&self) {
@@ -291,6 +297,16 @@ impl Home {
             // To take the right to it from others would be bad advice.
             Err(HomeError::Exposed { path, .. }) if self.is_something_else() => {
                 return Err(HomeError::NoHome { path });
+            }
+            // Kubernetes makes such volumes. Only the owner could change the mode.
+            Err(HomeError::Exposed { path, mode, .. }) => {
+                return Err(match check_private(&path, 0, HOME_MODE) {
+                    Err(HomeError::NotOurs { path, owner }) if access(&path, Access::WRITE_OK).is_ok() => {
+                        HomeError::SharedVolume { path, owner }
+                    }
+                    Err(error) => error,
+                    Ok(()) => HomeError::Exposed { path, mode, wanted: HOME_MODE },
+                });
             }
             checked => checked?,
         }

@@ -337,6 +337,7 @@ mod tests {
     fn cluster(store: &Arc<Buggy>) -> Cluster {
         let options = CreateOptions {
             name: "default".to_owned(),
+            label: None,
             nodes: 1,
             first_node: 0,
             profile: Profile::Standard,

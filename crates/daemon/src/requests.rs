@@ -4,9 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
 
-use strongroom_daemon_control::{
-    ControlRequest, ControlResponse, FaultPlanCommand, Handler, RequestError, Status,
-};
+use strongroom_daemon_control::{ControlRequest, ControlResponse, Handler, RequestError, Status};
 
 use crate::manager::ClusterManager;
 use crate::monitoring::Monitors;
@@ -16,6 +14,8 @@ pub(crate) struct RequestHandler {
     pub(crate) manager: Arc<ClusterManager>,
     /// The address of the AWS API.
     pub(crate) aws: Option<SocketAddr>,
+    /// Whether that address also speaks TLS.
+    pub(crate) serves_https: bool,
     pub(crate) monitors: Arc<Monitors>,
     pub(crate) end: Sender<()>,
 }
@@ -29,6 +29,9 @@ impl Handler for RequestHandler {
             ControlRequest::AuditHeads => Ok(ControlResponse::AuditHeads(self.manager.audit_heads())),
             ControlRequest::CreateCluster(wanted) => {
                 self.manager.create_cluster(wanted).map(ControlResponse::Created)
+            }
+            ControlRequest::CreateLabeledCluster { cluster, label } => {
+                self.manager.create_labeled(cluster, Some(label)).map(ControlResponse::Created)
             }
             ControlRequest::Fault { cluster, node, fault } => {
                 self.manager.fault(&cluster, node, fault).map(ControlResponse::Cluster)
@@ -83,12 +86,17 @@ impl Handler for RequestHandler {
                 self.manager.delete_unserved(&cluster).map(ControlResponse::SetAside)
             }
             ControlRequest::Listen { cluster } => self.manager.listen(&cluster).map(ControlResponse::Cluster),
-            ControlRequest::FaultPlan { cluster, command } => match command {
-                FaultPlanCommand::Load { source, text } => self.manager.load_plan(&cluster, source, &text),
-                FaultPlanCommand::Status => self.manager.plan_status(&cluster),
-                FaultPlanCommand::Clear => self.manager.clear_plan(&cluster),
+            ControlRequest::FaultPlan { cluster, command } => self.manager.plan_command(&cluster, command),
+            ControlRequest::AllowRemoteFaults { cluster, port } => {
+                self.manager.allow_remote_faults(&cluster, port).map(ControlResponse::FaultPort)
             }
-            .map(ControlResponse::FaultPlan),
+            ControlRequest::FailedCalls { cluster, limit } => {
+                self.monitors.failed_calls(&cluster, limit.into()).map(ControlResponse::FailedCalls)
+            }
+            ControlRequest::ReportRefusals => {
+                self.monitors.report_refusals();
+                return self.handle(ControlRequest::Status);
+            }
             ControlRequest::LimitCapacity { cluster, hsm_type } => {
                 self.manager.limit_capacity(&cluster, hsm_type).map(ControlResponse::Cluster)
             }
@@ -101,6 +109,7 @@ impl Handler for RequestHandler {
             ControlRequest::Monitor { console, metrics } => {
                 Ok(ControlResponse::Monitor(self.monitors.start(console, metrics)?))
             }
+            ControlRequest::ServesHttps => Ok(ControlResponse::ServesHttps(self.serves_https)),
             ControlRequest::StopConsole => Ok(ControlResponse::Monitor(self.monitors.stop_console()?)),
             ControlRequest::Troubles => Ok(ControlResponse::Troubles(self.monitors.troubles())),
             ControlRequest::FastPasswordHashes => {

@@ -92,6 +92,7 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
         let api = &mut aws.get_or_insert_default().api;
         api.listen = address.unwrap_or(api.listen);
     }
+    let serves_https = aws.as_ref().is_some_and(|aws| aws.api.https);
     let aws = Aws::start(&manager, aws)?;
     let xks = config.xks.map(|xks| xks.start(&manager)).transpose()?;
     let monitors = Arc::new(Monitors::new(&manager));
@@ -103,6 +104,7 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     let handler = RequestHandler {
         manager: Arc::clone(&manager),
         aws: aws.address(),
+        serves_https,
         monitors: Arc::clone(&monitors),
         end: end.clone(),
     };

@@ -224,6 +224,15 @@ impl Judge {
         problems.collect()
     }
 
+    /// Returns the lines of the faults that only a call can cause.
+    pub fn lines_that_need_calls(&self) -> impl Iterator<Item = usize> {
+        self.plan
+            .faults
+            .iter()
+            .filter(|fault| fault.event().is_none() || !fault.when.is_timed())
+            .map(|fault| fault.line)
+    }
+
     /// Returns when the next event without a call is due.
     pub fn next_due(&self) -> Option<Duration> {
         let state = self.state.lock();

@@ -200,6 +200,7 @@ impl From<HomeError> for CliError {
             HomeError::Exposed { .. }
             | HomeError::NoHome { .. }
             | HomeError::NotOurs { .. }
+            | HomeError::SharedVolume { .. }
             | HomeError::PathTooLong { .. }
             | HomeError::KeyCommand { .. }
             | HomeError::RootKey { .. } => ErrorCode::Home,

@@ -51,6 +51,11 @@ pub(crate) fn next_line() -> Result<Zeroizing<String>, CliError> {
 }
 
 impl PasswordArg {
+    /// Reports whether the password comes from standard input, where others don't see it.
+    pub(crate) fn is_unseen(&self) -> bool {
+        self.0.as_str() == "-"
+    }
+
     /// Returns a password that is being set, without what a file added to it ([`password::typed`]).
     pub(crate) fn read_new(&self) -> Result<Zeroizing<String>, CliError> {
         Ok(typed(&self.read()?))
@@ -59,7 +64,7 @@ impl PasswordArg {
     /// Returns the password for a login, for `-` from standard input. A byte-order mark and line ends stay, because only a node knows
     /// whether the user's password has them.
     pub(crate) fn read(&self) -> Result<Zeroizing<String>, CliError> {
-        if self.0.as_str() != "-" {
+        if !self.is_unseen() {
             return Ok(self.0.clone());
         }
         if let Some(line) = NEXT_PASSWORD.take() {

@@ -56,6 +56,9 @@ pub(crate) struct UserSecret {
     #[zeroize(skip)]
     pub(crate) username: UserName,
     pub(crate) password: String,
+    /// Whether the password came from a prompt or from standard input. Then `up` never prints it.
+    #[serde(default, rename = "unseen", skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_unseen: bool,
 }
 
 impl UserSecret {

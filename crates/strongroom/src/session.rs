@@ -1,7 +1,7 @@
 //! Connections to clusters, for commands that manage users and keys.
 
 mod identity;
-mod selector;
+pub(crate) mod selector;
 
 use std::cell::RefCell;
 use std::rc::Rc;

@@ -181,10 +181,10 @@ fn passwords_come_from_standard_input() {
     assert_eq!(finished.stdout(), again.stdout());
     data(Command::new(strongroom()).arg("down").arg("--home").arg(&home));
     let printed = common::parse(&finished);
-    assert_eq!(printed["data"]["crypto_users"][0]["pin"], "web:web-secret");
+    assert_eq!(printed["data"]["crypto_users"][0], serde_json::json!({ "username": "web", "pin": null }));
     assert_eq!(printed["data"]["crypto_users"][1]["pin"].as_str().unwrap().len(), "java:".len() + 20);
     let secrets = fs::read_to_string(home.join("secrets.json")).unwrap();
-    assert!(secrets.contains("officer-secret"));
+    assert!(secrets.contains("\"officer-secret\"") && secrets.contains("\"web-secret\""));
 }
 
 #[test]

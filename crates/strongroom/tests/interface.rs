@@ -101,6 +101,10 @@ fn the_members_of_the_output_are_as_released() {
     for (line, printed) in INTERACTIVE.iter().zip(played.stdout().lines()) {
         note(line, &parsed(printed), &mut found);
     }
+    play(&cluster, "quorum token-sign sign --token user.json --dry-run", &mut found);
+    let refused = ["login", "--username", "app", "--role", "crypto-user", "--password", "a-wrong-one"];
+    run_with(&mut cluster.strongroom(&refused), b"", limit).expect_failure();
+    play(&cluster, "trace errors --last 1", &mut found);
     play(&cluster, "down", &mut found);
 
     for (folder, file) in [

@@ -103,3 +103,14 @@ fn is_alive(pid: u32) -> bool {
         !stat.rsplit(')').next().is_some_and(|rest| rest.trim_start().starts_with(['Z', 'X']))
     })
 }
+
+#[test]
+fn labeled_cluster_lists_its_failed_calls() {
+    let mut cluster = Cluster::builder().token_label("My Token").start();
+    cluster.restart();
+    assert_eq!((cluster.token_label(), cluster.failed_calls()), ("My Token", Vec::new()));
+    let mut login =
+        cluster.strongroom(&["login", "--username=app", "--role=crypto-user", "--password=a-wrong-one"]);
+    assert!(!login.output().expect("the command").status.success());
+    assert!(cluster.failed_calls()[0].starts_with("C_Login returned CKR_PIN_INCORRECT"));
+}

@@ -148,6 +148,7 @@ class Clients(unittest.TestCase):
             try:
                 up = service.strongroom("up", "--insecure-fast-password-hashes")
                 self.assertEqual(service.client("kms", up["aws_endpoint"]).list_keys()["Keys"], [])
+                self.assertEqual(up["aws_ca_bundle"], str(service.ca))
                 # The daemon keeps fewer certificates than that.
                 addresses = [f"127.0.0.{host}" for host in range(1, 21)]
                 self.assertEqual(len({service.certificate(name, address=name) for name in addresses}), 20)

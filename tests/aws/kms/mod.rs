@@ -2,7 +2,6 @@
 
 mod key_stores;
 mod keys;
-mod page;
 mod regions;
 mod software;
 

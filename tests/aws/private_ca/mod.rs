@@ -2,7 +2,6 @@
 
 mod clients;
 mod keys;
-mod page;
 
 /// Runs the tests of a file in `tests/aws/private_ca`.
 #[track_caller]

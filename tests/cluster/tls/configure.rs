@@ -161,7 +161,7 @@ fn invalid_configuration_is_not_written() {
             "--server-client-key-file",
         ),
         (&["-a", "127.0.0.9", "--hsm-ca-cert", text(&ca), "--log-level", "info"], "STRONGROOM_LOG"),
-        (&["--cluster-id", "c", "--endpoint", "https://127.0.0.1:1"], "is served over HTTP"),
+        (&["--cluster-id", "c", "--endpoint", "ftp://127.0.0.1:1"], "is served over HTTP or HTTPS"),
         (&["--cluster-id", "c", "--endpoint", "http://127.0.0.1:1"], "doesn't answer"),
         (&["--cluster-id", "c", "--endpoint", "http://192.0.2.1:1"], "AWS_ACCESS_KEY_ID"),
         (&["remove-cluster", "--cluster-id", "c"], "has no cluster c"),

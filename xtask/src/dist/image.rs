@@ -24,7 +24,7 @@ const USER: u32 = 1000;
 const USERS: &str = "root:x:0:0::/root:/\nstrongroom:x:1000:1000::/var/lib/strongroom:/\n";
 const GROUPS: &str = "root:x:0:\nstrongroom:x:1000:\n";
 /// Makes the nodes reachable from outside the container.
-const CONFIG: &str = "[network]\naddresses = [\"0.0.0.0\"]\nport = 2223\n";
+const CONFIG: &str = include_str!("../../../packaging/image.toml");
 /// The media types of the image's parts.
 const INDEX: &str = "application/vnd.oci.image.index.v1+json";
 const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";

@@ -1,6 +1,7 @@
 //! Certificate authorities: two roots for the emulated hardware, and one that acts as the customer's.
 
 use std::fmt;
+use std::ops::RangeInclusive;
 
 use strongroom_crypto::x509::{Certificate, CertificateOrder, Issuer, Usage};
 use strongroom_crypto::{Key, from_pkcs8, generate_pair, to_pkcs8};
@@ -115,6 +116,25 @@ impl Authority {
     /// Returns its certificate.
     pub fn certificate(&self) -> &Certificate {
         &self.certificate
+    }
+
+    /// Returns a certificate for the AWS APIs as DER, and its new key as PKCS#8. `names` are host names and
+    /// IP addresses, and `validity` is in seconds since 1970.
+    ///
+    /// # Errors
+    ///
+    /// The errors of AWS-LC, and `FUNCTION_FAILED` for a name that isn't ASCII.
+    pub fn certify_apis(&self, names: Vec<String>, validity: RangeInclusive<u64>) -> Result<(Vec<u8>, Blob)> {
+        let key = new_ec_key()?;
+        let issuer = Issuer { key: &self.key, certificate: Some(&self.certificate) };
+        let certificate = issuer.issue(&CertificateOrder {
+            subject: &format!("CN=Strongroom AWS APIs,{ORGANIZATION}"),
+            public_key_info: &key.public_key_info()?,
+            usage: Usage::Server(names),
+            not_before: *validity.start(),
+            not_after: *validity.end(),
+        })?;
+        Ok((certificate.der().to_vec(), to_pkcs8(&key)?))
     }
 
     /// Signs a certificate for another authority.

@@ -98,6 +98,7 @@ impl World {
         let root = SealingKey::from_bytes(Blob::from([7; 32])).map_err(|error| error.to_string())?;
         let options = CreateOptions {
             name: "sim".to_owned(),
+            label: None,
             nodes,
             first_node: 0,
             profile,

@@ -127,6 +127,7 @@ impl Fixture {
 fn options() -> CreateOptions {
     CreateOptions {
         name: "default".to_owned(),
+        label: None,
         nodes: 2,
         first_node: 0,
         profile: Profile::Standard,

@@ -1,5 +1,6 @@
 //! Creates certificates and certificate requests.
 
+use std::net::IpAddr;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -38,7 +39,7 @@ const CLIENT_AUTH: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.6.1.5.5.
 pub enum Usage {
     /// Signing certificates. The number limits the CAs between this one and an end certificate; `None` for no limit.
     Authority(Option<u8>),
-    /// A TLS server with these DNS names.
+    /// A TLS server with these DNS names and IP addresses.
     Server(Vec<String>),
     /// A TLS client.
     Client,
@@ -157,7 +158,10 @@ impl BuilderProfile for Profile<'_> {
         if let Usage::Server(names) = self.usage
             && !names.is_empty()
         {
-            let names = names.iter().map(|name| Ok(GeneralName::DnsName(Ia5StringRef::new(name)?.into())));
+            let names = names.iter().map(|name| match name.parse::<IpAddr>() {
+                Ok(address) => Ok(GeneralName::from(address)),
+                Err(_) => Ok(GeneralName::DnsName(Ia5StringRef::new(name)?.into())),
+            });
             let names = names.collect::<x509_cert::der::Result<Vec<_>>>()?;
             add(SubjectAltName(names).to_extension(&self.subject, &[])?);
         }

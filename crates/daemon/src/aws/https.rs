@@ -3,20 +3,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
-use std::fs;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use strongroom_aws::{ApiConfig, HTTPS_MARKER};
+use strongroom_aws::ApiConfig;
 use strongroom_cluster::{Authority, SystemClock};
-use strongroom_daemon_home::{Home, files};
 use strongroom_http::{CertificateSource, ServerConfig, Tls};
 use strongroom_model::SECONDS_PER_DAY;
 use strongroom_node::Clock;
 use strongroom_tls::{ClientTrust, Pair, ServerTls};
 
-use super::server_certificate::certify_server;
 use crate::manager::ClusterManager;
 
 /// The names that every certificate has.
@@ -38,20 +35,6 @@ struct Issued {
     /// The time of issue, in seconds since 1970.
     time: u64,
     config: Arc<ServerConfig>,
-}
-
-/// Tells commands whether this daemon serves HTTPS. They can't ask the configuration, which may be
-/// elsewhere, or may have changed since the start.
-pub(super) fn announce(home: &Home, serves_https: bool) {
-    let path = home.path().join(HTTPS_MARKER);
-    let changed = match (path.exists(), serves_https) {
-        (false, true) => files::replace(&path, b"", files::PRIVATE),
-        (true, false) => fs::remove_file(&path),
-        _ => Ok(()),
-    };
-    if let Err(error) = changed {
-        tracing::warn!("commands show a wrong URL for the AWS APIs: {}: {error}", path.display());
-    }
 }
 
 /// Returns the TLS that a configuration asks for. HTTP always stays, because CRLs and OCSP need it.
@@ -85,7 +68,7 @@ impl ApiCertificates {
         let mut names = self.names.clone();
         names.insert(local.to_string());
         let validity = now.saturating_sub(MARGIN)..=now + MARGIN;
-        let (certificate, key) = certify_server(&authority, names.into_iter().collect(), validity)?;
+        let (certificate, key) = authority.certify_apis(names.into_iter().collect(), validity)?;
         let config =
             ServerTls::new(Pair::new(vec![certificate], &key)?, &ClientTrust::default(), true)?.config();
         if issued.len() == MAX_CERTIFICATES {

@@ -9,7 +9,6 @@ mod kms;
 mod opening;
 mod records;
 mod running;
-mod server_certificate;
 mod service_clusters;
 mod xks;
 
@@ -57,7 +56,6 @@ impl Aws {
         if let Some((config, address)) = config.as_mut().zip(running.address()) {
             config.api.listen = address;
         }
-        https::announce(manager.home(), config.as_ref().is_some_and(|config| config.api.https));
         let running = Mutex::new(running);
         let aws =
             Arc::new(Self { manager: Arc::clone(manager), config, has_stopped: Mutex::default(), running });

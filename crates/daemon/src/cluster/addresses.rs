@@ -135,6 +135,14 @@ impl Addresses {
         self.given.lock().get(cluster)?.get(&node.0).copied()
     }
 
+    /// Returns the address that clients learn. They replace an unspecified one by the host that they have reached,
+    /// which is wrong for the nodes of another machine.
+    pub(crate) fn announced(&self, cluster: &str, node: NodeId) -> Option<SocketAddrV4> {
+        let address = self.of(cluster, node)?;
+        let machine = self.machine.get().filter(|own| address.ip().is_unspecified() && !own.is_loopback());
+        Some(machine.map_or(address, |machine| SocketAddrV4::new(*machine, address.port())))
+    }
+
     /// Gives a node the requested address, or any. A node that has an address keeps it, unless another is
     /// requested.
     pub(crate) fn allot(

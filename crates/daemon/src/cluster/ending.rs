@@ -150,6 +150,7 @@ mod tests {
         let (store, root) = (Arc::new(Slow::default()), SealingKey::generate());
         let options = CreateOptions {
             name: "default".to_owned(),
+            label: None,
             nodes: 1,
             first_node: 0,
             profile: Profile::Standard,

@@ -184,14 +184,21 @@ impl ClusterService {
 
     /// Returns the state of the fault plan.
     pub(crate) fn plan_status(&self) -> FaultPlanStatus {
-        match &*self.interceptor.plan.read() {
-            Some(plan) => FaultPlanStatus {
-                source: Some(plan.source.clone()),
-                age_ms: u64::try_from(plan.now().as_millis()).unwrap_or(u64::MAX),
-                faults: plan.judge.status(),
-                problems: plan.judge.problems(),
-            },
-            None => FaultPlanStatus::default(),
+        let Some(plan) = self.interceptor.plan.read().clone() else { return FaultPlanStatus::default() };
+        let mut problems = plan.judge.problems();
+        if strongroom_model::is_service_cluster(self.cluster.name()) {
+            problems.extend(plan.judge.lines_that_need_calls().map(|line| {
+                format!(
+                    "the fault in line {line} waits for a PKCS#11 call, and the AWS API makes none: use an event \
+                     without a condition, such as `stop = \"all\"`"
+                )
+            }));
+        }
+        FaultPlanStatus {
+            source: Some(plan.source.clone()),
+            age_ms: u64::try_from(plan.now().as_millis()).unwrap_or(u64::MAX),
+            faults: plan.judge.status(),
+            problems,
         }
     }
 

@@ -5,6 +5,7 @@ mod conditions;
 mod ending;
 mod error;
 mod fault_injection;
+pub(crate) mod fault_server;
 mod members;
 mod owner;
 #[cfg(test)]
@@ -50,6 +51,7 @@ pub(crate) struct ClusterService {
     addresses: Arc<Addresses>,
     cluster: Arc<Cluster>,
     tls_policy: Arc<TlsPolicy>,
+    fault_server: Mutex<Option<fault_server::FaultServer>>,
     interceptor: Arc<ClusterInterceptor>,
     node_entries: Mutex<BTreeMap<NodeId, NodeEntry>>,
     /// What the timeline knows of the nodes. Taken before `node_entries`.
@@ -118,6 +120,7 @@ impl ClusterService {
             addresses,
             cluster,
             tls_policy,
+            fault_server: Mutex::default(),
             interceptor,
             node_entries: Mutex::default(),
             conditions: Mutex::default(),
@@ -141,7 +144,7 @@ impl ClusterService {
         let published = self.cluster.set_sockets(move |node| Member {
             node,
             socket: home.socket(&name, node).to_string_lossy().into_owned(),
-            address: addresses.of(&name, node).map(|address| address.to_string()),
+            address: addresses.announced(&name, node).map(|address| address.to_string()),
         });
         if let Err(error) = published {
             tracing::warn!("other machines don't know the addresses of the nodes here: {error}");
@@ -240,6 +243,7 @@ impl ClusterService {
 
     /// Stops accepting calls. [`Self::wait`] waits for those that were accepted.
     pub(crate) fn stop(&self) {
+        self.fault_server.lock().take();
         let mut node_entries = self.node_entries.lock();
         node_entries
             .values_mut()

@@ -18,6 +18,15 @@ impl ClusterManager {
     ///
     /// [`ManagerError`]. Then there is no new cluster.
     pub fn create_cluster(&self, wanted: CreateCluster) -> Result<ClusterStatus, ManagerError> {
+        self.create_labeled(wanted, None)
+    }
+
+    /// Does the same as [`Self::create_cluster`]. Without a label, the token has the cluster's name.
+    pub(crate) fn create_labeled(
+        &self,
+        wanted: CreateCluster,
+        label: Option<String>,
+    ) -> Result<ClusterStatus, ManagerError> {
         let CreateCluster {
             name,
             nodes,
@@ -40,6 +49,7 @@ impl ClusterManager {
         };
         let options = CreateOptions {
             name,
+            label,
             nodes,
             first_node: 0,
             profile,
@@ -66,6 +76,7 @@ impl ClusterManager {
         let first_node = self.fresh_number(name);
         let options = CreateOptions {
             name: name.to_owned(),
+            label: None,
             nodes: 1,
             first_node,
             profile: Profile::CloudHsm,

@@ -5,13 +5,16 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::{fs, io};
 
-use strongroom_daemon_control::{ClusterStatus, Fault, FaultPlanStatus};
+use strongroom_daemon_control::{
+    ClusterStatus, ControlResponse, Fault, FaultPlanCommand, FaultPlanStatus, FaultRequest, RequestError,
+};
 use strongroom_daemon_home::files::FileError;
 use strongroom_daemon_listener::RunningPlan;
 use strongroom_faults::{Capacity, DueEvent, Event, InvalidPlan, Inventory, Nodes, Plan};
 use strongroom_model::HsmType;
 use strongroom_monitor::{Mark, MarkKind, Moment};
 
+use crate::cluster::fault_server::Handler;
 use crate::cluster::{ClusterService, ServiceError};
 use crate::manager::{ClusterManager, ManagerError};
 
@@ -27,6 +30,8 @@ pub enum PlanError {
     Invalid(InvalidPlan),
     #[error("can't start a thread for the plan: {0}")]
     NoThread(io::Error),
+    #[error("remote faults: {0}")]
+    Remote(io::Error),
     #[error(
         "can't list the objects of cluster {cluster}, since none of its nodes runs: run `strongroom fault clear`, or start a node"
     )]
@@ -47,6 +52,51 @@ enum EventError {
 }
 
 impl ClusterManager {
+    /// Carries out a command about a cluster's fault plan.
+    pub(crate) fn plan_command(
+        self: &Arc<Self>,
+        cluster: &str,
+        command: FaultPlanCommand,
+    ) -> Result<ControlResponse, ManagerError> {
+        match command {
+            FaultPlanCommand::Load { source, text } => self.load_plan(cluster, source, &text),
+            FaultPlanCommand::Status => self.plan_status(cluster),
+            FaultPlanCommand::Clear => self.clear_plan(cluster),
+        }
+        .map(ControlResponse::FaultPlan)
+    }
+
+    /// Lets all clients of a cluster cause its faults. Returns the port for TLS, if the nodes have addresses.
+    pub(crate) fn allow_remote_faults(
+        self: &Arc<Self>,
+        cluster: &str,
+        port: u16,
+    ) -> Result<Option<u16>, ManagerError> {
+        self.check_allows_plans()?;
+        let service = self.cluster_of(cluster)?;
+        let (manager, allowed, name) = (Arc::downgrade(self), Arc::downgrade(&service), cluster.to_owned());
+        let handler: Arc<Handler> = Arc::new(move |request| {
+            // A later cluster with the same name doesn't inherit the permission.
+            let manager = manager.upgrade().filter(|manager| {
+                manager.cluster_of(&name).is_ok_and(|service| Arc::as_ptr(&service) == allowed.as_ptr())
+            });
+            let manager =
+                manager.ok_or_else(|| RequestError::Failed(format!("cluster {name} has stopped")))?;
+            Ok(match request {
+                FaultRequest::Node(node, fault) => ControlResponse::Cluster(manager.cause_fault(
+                    &name,
+                    node,
+                    fault,
+                    "A remote client ran `strongroom fault node`",
+                )?),
+                FaultRequest::Plan(command) => manager.plan_command(&name, command)?,
+            })
+        });
+        Ok(service
+            .allow_remote_faults(&self.home.fault_socket(cluster), port, &handler)
+            .map_err(PlanError::Remote)?)
+    }
+
     /// Loads a fault plan for a cluster, in place of the one that it has.
     ///
     /// # Errors

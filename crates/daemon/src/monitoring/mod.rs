@@ -14,18 +14,19 @@ mod troubles;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fs, io};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use strongroom_crypto::random;
-use strongroom_daemon_control::{ClusterTroubles, MonitorStatus, RequestError};
+use strongroom_daemon_control::{ClusterTroubles, FailedCall, MonitorStatus, RequestError};
 use strongroom_daemon_home::files;
 use strongroom_model::hex;
 use strongroom_monitor::{Console, Mark, MarkKind, Metrics, Moment};
 
 use self::source::ManagerSource;
-use crate::manager::ClusterManager;
+use crate::manager::{ClusterManager, ManagerError};
 
 /// The port of the metrics.
 const METRICS_PORT: u16 = 9464;
@@ -79,6 +80,8 @@ pub(crate) struct Monitors {
     source: Arc<ManagerSource>,
     console: Mutex<Option<RunningConsole>>,
     metrics: Mutex<Option<Metrics>>,
+    /// Whether modules report the calls that they refuse, also without a console.
+    wants_refusals: AtomicBool,
 }
 
 struct RunningConsole {
@@ -103,12 +106,37 @@ impl Monitors {
             manager: Arc::clone(manager),
             console: Mutex::default(),
             metrics: Mutex::default(),
+            wants_refusals: AtomicBool::new(false),
         }
     }
 
     /// Returns what is wrong with the daemon and each cluster, also while no console runs.
     pub(crate) fn troubles(&self) -> Vec<ClusterTroubles> {
         troubles::troubles(&self.manager, &self.source.comparison)
+    }
+
+    /// Makes modules report the calls that they refuse themselves.
+    pub(crate) fn report_refusals(&self) {
+        let _console = self.console.lock();
+        self.wants_refusals.store(true, Ordering::Relaxed);
+        self.manager.common().recorder.set_wants_refusals(true);
+    }
+
+    /// Returns the last calls of a cluster that failed, the oldest first.
+    pub(crate) fn failed_calls(&self, cluster: &str, limit: usize) -> Result<Vec<FailedCall>, ManagerError> {
+        let errors =
+            self.manager.cluster_of(cluster)?.interceptor().timeline.last_errors(limit, Moment::now());
+        let described = errors.into_iter().rev().map(|(call, age, count)| FailedCall {
+            age_ms: u64::try_from(age.as_millis()).unwrap_or(u64::MAX),
+            count,
+            function: call.function.into_owned(),
+            mechanism: call.mechanism.map(|mechanism| mechanism.to_string()),
+            key: call.key.filter(|label| !label.is_empty()),
+            user: call.user,
+            result: call.result.to_string(),
+            reason: call.message,
+        });
+        Ok(described.collect())
     }
 
     /// Starts what isn't running yet, and returns the addresses of both.
@@ -141,7 +169,10 @@ impl Monitors {
                 Some(started.map_err(|error| failed("the server for metrics", listen, error))?);
         }
         manager.common().set_measured(running_console.is_some() || running_metrics.is_some());
-        manager.common().recorder.set_wants_refusals(running_console.is_some());
+        manager
+            .common()
+            .recorder
+            .set_wants_refusals(running_console.is_some() || self.wants_refusals.load(Ordering::Relaxed));
         Ok(MonitorStatus {
             console: running_console
                 .as_ref()

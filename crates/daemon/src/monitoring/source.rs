@@ -98,6 +98,6 @@ fn plan(manager: &ClusterManager, service: &ClusterService) -> Value {
         "text": plan.map(|plan| &plan.text),
         "loaded": plan.map(|plan| manager.common().clock.epoch().time(plan.loaded())),
         "faults": plan.map(|plan| plan.judge.status()).unwrap_or_default(),
-        "problems": plan.map(|plan| plan.judge.problems()).unwrap_or_default(),
+        "problems": service.plan_status().problems,
     })
 }

@@ -162,6 +162,16 @@ impl Timeline {
         errors
     }
 
+    /// Returns the last errors, the newest first, each with its age and the number of equal calls in its second.
+    pub fn last_errors(&self, limit: usize, now: Moment) -> Vec<(Call, Duration, u64)> {
+        let lines = self.calls_at(now).errors.clone();
+        lines
+            .newest_first()
+            .take(limit)
+            .map(|line| (line.call.clone(), now.since(line.moment), line.count))
+            .collect()
+    }
+
     /// Returns when a user last gave a wrong password, if that was in the last hour.
     pub fn last_wrong_password(&self, user: &str, now: Moment) -> Option<Moment> {
         let lines = self.calls_at(now).errors.clone();

@@ -24,6 +24,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("fault list", "strongroom fault list"),
     ("fault clear", "strongroom fault clear"),
     ("trace record", "strongroom trace record > calls.jsonl"),
+    ("trace errors", "strongroom trace errors --last 20"),
     ("trace summary", "strongroom trace summary calls.jsonl"),
     ("trace plans", "strongroom trace plans calls.jsonl --failures error,logout"),
     ("console", "strongroom console"),

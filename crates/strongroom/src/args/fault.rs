@@ -13,6 +13,9 @@ Examples:
   strongroom fault clear            end the plan and all that it caused
   strongroom fault node stop 1      stop node 1 at once, as in a crash
 
+Other users and containers can use these commands after `strongroom up --remote-faults`. Over TLS they connect to port
+2222, or to the one in STRONGROOM_FAULT_PORT.
+
 A plan says which PKCS#11 calls fail, when, and how; docs/harness.md describes it:
   [[fault]]
   function = \"C_Sign\"

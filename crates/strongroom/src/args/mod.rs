@@ -21,7 +21,6 @@ mod key_type_class;
 mod key_wrap;
 mod login;
 mod machines;
-#[expect(dead_code, reason = "`KeyTypeClass` has moved to its own file")]
 mod names;
 mod new_cluster;
 mod node;

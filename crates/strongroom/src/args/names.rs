@@ -1,7 +1,7 @@
-//! Names of hashes and key types, as cloudhsm-cli has them.
+//! Names of hashes and parameter sets, as cloudhsm-cli has them.
 
 use clap::ValueEnum;
-use strongroom_model::{Hash, KeyType, ObjectClass};
+use strongroom_model::Hash;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum HashName {
@@ -69,42 +69,6 @@ impl MgfName {
             Self::Sha256 => Hash::Sha256,
             Self::Sha384 => Hash::Sha384,
             Self::Sha512 => Hash::Sha512,
-        }
-    }
-}
-
-/// What an imported or unwrapped key is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum KeyTypeClass {
-    Aes,
-    GenericSecret,
-    EcPrivate,
-    EcEdwardsPrivate,
-    EcMontgomeryPrivate,
-    RsaPrivate,
-    EcPublic,
-    RsaPublic,
-}
-
-impl KeyTypeClass {
-    pub(crate) const fn class(self) -> ObjectClass {
-        match self {
-            Self::Aes | Self::GenericSecret => ObjectClass::SecretKey,
-            Self::EcPrivate | Self::EcEdwardsPrivate | Self::EcMontgomeryPrivate | Self::RsaPrivate => {
-                ObjectClass::PrivateKey
-            }
-            Self::EcPublic | Self::RsaPublic => ObjectClass::PublicKey,
-        }
-    }
-
-    pub(crate) const fn key_type(self) -> KeyType {
-        match self {
-            Self::Aes => KeyType::Aes,
-            Self::GenericSecret => KeyType::GenericSecret,
-            Self::EcPrivate | Self::EcPublic => KeyType::Ec,
-            Self::EcEdwardsPrivate => KeyType::EcEdwards,
-            Self::EcMontgomeryPrivate => KeyType::EcMontgomery,
-            Self::RsaPrivate | Self::RsaPublic => KeyType::Rsa,
         }
     }
 }

@@ -13,9 +13,12 @@ use crate::password::PasswordArg;
 
 #[derive(Debug, Args)]
 pub(crate) struct NewCluster {
-    /// Name of the cluster and label of the token
+    /// Name of the cluster
     #[arg(long, value_name = "NAME", default_value = "default")]
     pub(crate) cluster: String,
+    /// Label of the token, such as "My Token" [default: the name]
+    #[arg(long, value_name = "LABEL")]
+    pub(crate) token_label: Option<String>,
     /// Number of nodes, 1 to 28 [default: 2]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=28))]
     pub(crate) nodes: Option<u16>,
@@ -44,6 +47,9 @@ pub(crate) struct NewCluster {
     /// Fault plan to load: which PKCS#11 calls fail, and how
     #[arg(long, value_name = "FILE")]
     pub(crate) faults: Option<PathBuf>,
+    /// Let other users and containers cause faults; over TLS at port 2222
+    #[arg(long, value_name = "PORT", num_args = 0..=1, require_equals = true)]
+    pub(crate) remote_faults: Option<Option<u16>>,
     /// Limit each node to the speed of one HSM: hsm1.medium or hsm2m.medium
     #[arg(long, value_name = "TYPE", value_parser = parse::<HsmType>)]
     pub(crate) capacity: Option<HsmType>,

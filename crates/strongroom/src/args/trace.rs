@@ -5,12 +5,13 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use super::{Choice, HomeOption};
+use super::{Choice, ClusterArgs, HomeOption};
 
 pub(super) const HELP: &str = "\
 Examples:
   strongroom trace record > calls.jsonl     record until Ctrl-C
   strongroom trace summary calls.jsonl
+  strongroom trace errors                   the last calls that failed, and why
 
 To record one application only, name a file in its environment: STRONGROOM_TRACE=calls.jsonl. Recordings have no
 passwords, keys or data.";
@@ -26,6 +27,16 @@ pub(crate) enum TraceCommand {
         /// Name of the cluster [default: the first in client.toml]
         #[arg(long, value_name = "NAME")]
         cluster: Option<String>,
+    },
+    /// Show the last calls that failed, with the reasons
+    ///
+    /// This needs no recording: the daemon keeps the failed calls of the last hour.
+    Errors {
+        /// Number of calls to show
+        #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..=1000))]
+        last: u16,
+        #[command(flatten)]
+        selection: ClusterArgs,
     },
     /// Tell what an application does, and what it should do instead
     Summary {

@@ -1,18 +1,20 @@
 //! `strongroom fault ...`.
 
+mod target;
+
 use std::io::{self, Read};
 use std::path::Path;
 
 use serde_json::json;
 use strongroom_daemon_control::{
-    ClusterStatus, ControlRequest, Fault, FaultPlanCommand, FaultPlanStatus, call,
+    ClusterStatus, ControlRequest, Fault, FaultPlanCommand, FaultPlanStatus, FaultRequest, call,
 };
 use strongroom_daemon_home::Home;
 use strongroom_explore::report::{count, duration};
 use strongroom_faults::{InvalidPlan, Inventory, MAX_PLAN, Plan};
 use strongroom_model::NodeId;
 
-use super::node::{cluster_of, show};
+use super::node::show;
 use crate::args::{FaultCommand, NodeArgs, NodeFault};
 use crate::daemon::refused;
 use crate::error::{CliError, ErrorCode};
@@ -22,17 +24,19 @@ use crate::output::{Output, Row, Text, say};
 
 /// Injects or ends a fault of a node, or manages the fault plan.
 pub(crate) fn run(command: &FaultCommand) -> Result<Output, CliError> {
+    let plan = |selection, command| {
+        target::request::<FaultPlanStatus>(selection, &FaultRequest::Plan(command), ErrorCode::FaultPlan)
+    };
     match command {
         FaultCommand::Node(fault) => node(fault),
         FaultCommand::Load { file, selection } => {
-            let (home, cluster) = cluster_of(selection)?;
-            let status = FaultPlanFile::read(file)?.load(&home, &cluster)?;
+            let FaultPlanFile { source, text, .. } = FaultPlanFile::read(file)?;
+            let (cluster, status) = plan(selection, FaultPlanCommand::Load { source, text })?;
             let faults = count(status.faults.len(), "fault");
             Ok(describe(say(format!("Loaded a plan with {faults} for cluster {cluster}.")), &status))
         }
         FaultCommand::List(selection) => {
-            let (home, cluster) = cluster_of(selection)?;
-            let status = send(&home, &cluster, FaultPlanCommand::Status)?;
+            let (cluster, status) = plan(selection, FaultPlanCommand::Status)?;
             let sentence = match status.source.as_deref() {
                 None => {
                     format!("Cluster {cluster} has no fault plan. `strongroom fault load FILE` loads one.")
@@ -46,8 +50,7 @@ pub(crate) fn run(command: &FaultCommand) -> Result<Output, CliError> {
             Ok(describe(say(sentence), &status))
         }
         FaultCommand::Clear(selection) => {
-            let (home, cluster) = cluster_of(selection)?;
-            let status = send(&home, &cluster, FaultPlanCommand::Clear)?;
+            let (cluster, status) = plan(selection, FaultPlanCommand::Clear)?;
             Ok(describe(say(format!("Cluster {cluster} has no fault plan now.")), &status))
         }
     }
@@ -114,6 +117,19 @@ pub(super) fn send(
     call(home, request).map_err(refused(ErrorCode::FaultPlan))
 }
 
+/// Returns a sentence for each fault of a cluster's plan that hasn't happened, and the known reasons.
+pub(super) fn missed(home: &Home, cluster: &str) -> Result<Vec<String>, CliError> {
+    // This has a short timeout, so a daemon that a test has suspended doesn't delay its end.
+    call::<()>(home, ControlRequest::Status)?;
+    let status = send(home, cluster, FaultPlanCommand::Status)?;
+    let source = status.source.as_deref().filter(|source| *source != "-").unwrap_or("the plan");
+    let missed = status.faults.iter().filter(|fault| fault.happened == 0).map(|fault| {
+        let (line, text, calls) = (fault.line, &fault.text, fault.matched);
+        format!("the fault in line {line} of {source} never happened (matching calls: {calls}): {text}")
+    });
+    Ok(missed.chain(status.problems.iter().cloned()).collect())
+}
+
 /// Describes the faults of a plan, below a text.
 fn describe(mut text: Text, status: &FaultPlanStatus) -> Output {
     if !status.faults.is_empty() {
@@ -127,9 +143,8 @@ fn describe(mut text: Text, status: &FaultPlanStatus) -> Output {
 /// Injects or ends a fault of a node, and returns the state of the cluster's nodes.
 fn node(fault: &NodeFault) -> Result<Output, CliError> {
     let (of, fault, done) = translate(fault);
-    let (home, cluster) = cluster_of(&of.selection)?;
-    let cluster: ClusterStatus = call(&home, ControlRequest::Fault { cluster, node: NodeId(of.node), fault })
-        .map_err(refused(ErrorCode::Node))?;
+    let (_, cluster): (_, ClusterStatus) =
+        target::request(&of.selection, &FaultRequest::Node(NodeId(of.node), fault), ErrorCode::Node)?;
     Ok(show(say(format!("{done} node {} of cluster {}.", of.node, cluster.name)), &cluster))
 }
 

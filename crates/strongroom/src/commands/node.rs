@@ -117,15 +117,20 @@ pub(super) fn table(text: Text, cluster: &ClusterStatus) -> Text {
     let is_spread = cluster.nodes.iter().any(|node| node.machine.is_some());
     let mut columns = vec![Whole("node"), Whole("state"), Prose("faults")];
     columns.extend(is_spread.then_some(Label("machine")));
+    let has_addresses = cluster.nodes.iter().any(|node| node.address.is_some());
+    columns.extend(has_addresses.then_some(Whole("address")));
     columns.extend(["connections", "requests", "revision", "socket"].map(Extra));
     let row = |node: &NodeStatus| {
         let mut cells = vec![node.node.0.to_string(), node.state.to_string(), faults(node)];
         cells.extend(is_spread.then(|| node.machine.clone().unwrap_or_else(|| "this one".to_owned())));
+        cells.extend(
+            has_addresses.then(|| node.address.map(|address| address.to_string()).unwrap_or_default()),
+        );
         // Only its own machine knows the figures of a node.
         let figure = |number: u64| if node.machine.is_none() { number.to_string() } else { String::new() };
         cells.extend([node.connections, node.requests, node.revision].map(figure));
         cells.push(match node.machine {
-            Some(_) => node.address.map(|address| address.to_string()).unwrap_or_default(),
+            Some(_) => String::new(),
             // All are in one folder of the home directory, and their whole paths would make the table too wide.
             None => node.socket.file_name().unwrap_or_default().display().to_string(),
         });

@@ -24,10 +24,11 @@ use signal_hook::iterator::SignalsInfo;
 use signal_hook::iterator::exfiltrator::WithOrigin;
 use signal_hook::low_level::siginfo::Cause;
 use strongroom_client::Config;
+use strongroom_daemon_control::{ControlRequest, call};
 use strongroom_daemon_home::Home;
 use tempfile::TempDir;
 
-use super::{console, up};
+use super::{console, fault, up};
 use crate::daemon::StartOptions;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer};
@@ -51,10 +52,11 @@ const END_LIMIT: Duration = Duration::from_secs(10);
 
 /// Runs the command with a cluster of its own. Failures go to standard error, because standard output is the command's.
 pub(crate) fn run(arguments: &args::Run, printer: Printer) -> Output {
-    let outcome = TemporaryCluster::start(arguments).map(|cluster| match arguments.command.split_first() {
-        Some((program, rest)) => cluster.run(program, rest),
-        None => cluster.hold(printer),
-    });
+    let outcome =
+        TemporaryCluster::start(arguments).and_then(|cluster| match arguments.command.split_first() {
+            Some((program, rest)) => Ok(cluster.run(program, rest)),
+            None => cluster.hold(printer),
+        });
     Output::Exit(outcome.unwrap_or_else(|error| match arguments.command.is_empty() {
         true => u8::from(!printer.print(Err(error))),
         false => complain(&error.to_string(), NO_CLUSTER),
@@ -71,7 +73,7 @@ fn complain(message: &str, code: u8) -> u8 {
 struct TemporaryCluster {
     daemon: Child,
     /// Deleted after the end of the daemon, which may have been killed.
-    _home: TempDir,
+    directory: TempDir,
     /// What `up` would print.
     described: Value,
     environment: BTreeMap<&'static str, String>,
@@ -101,8 +103,7 @@ impl TemporaryCluster {
         }
         let options = StartOptions { aws: arguments.aws.map(Some), ..StartOptions::default() };
         let (daemon, status) = daemon::launch(&home, options, true)?;
-        let mut cluster =
-            Self { daemon, _home: directory, described: Value::Null, environment: BTreeMap::new() };
+        let mut cluster = Self { daemon, directory, described: Value::Null, environment: BTreeMap::new() };
         cluster.described = up::bring_up(&home, &module, &arguments.new, status)
             .map_err(|failure| daemon::explained(&home, failure))?;
         configure(&home, &arguments.new.cluster, &arguments.client)?;
@@ -159,7 +160,9 @@ impl TemporaryCluster {
         if let (Ok(signals), Ok(handle)) = (signals, handle) {
             thread::spawn(move || forward(signals, &handle));
         }
-        match child.wait() {
+        let ended = child.wait();
+        self.report_missed_faults();
+        match ended {
             Ok(status) => status.code().map_or_else(
                 || BY_SIGNAL + status.signal().and_then(|signal| u8::try_from(signal).ok()).unwrap_or(0),
                 |code| u8::try_from(code).unwrap_or(u8::MAX),
@@ -169,15 +172,29 @@ impl TemporaryCluster {
     }
 
     /// Says how to use the cluster, and keeps it until standard input ends.
-    fn hold(mut self, printer: Printer) -> u8 {
-        let text = up::text::describe(&self.described).gap().say("Ctrl-D or Ctrl-C removes the cluster.");
+    fn hold(mut self, printer: Printer) -> Result<u8, CliError> {
+        let home = Home::new(self.directory.path());
+        // The test kits hold clusters. They show why calls failed, and need all PINs in the JSON.
+        call::<()>(&home, ControlRequest::ReportRefusals)?;
+        let shown = up::without_unseen_pins(&home, self.described.clone())?;
+        let text = up::text::describe(&shown).gap().say("Ctrl-D or Ctrl-C removes the cluster.");
         self.described["environment"] = json!(self.environment);
-        if !printer.print(Ok(text.with(self.described.take()))) {
-            return 1;
+        if !printer.print(Ok(text.with(self.described.clone()))) {
+            return Ok(1);
         }
         // An error also means that nobody writes there any more.
         let _ = io::copy(&mut io::stdin().lock(), &mut io::sink());
-        0
+        self.report_missed_faults();
+        Ok(0)
+    }
+
+    /// A test whose fault never happens can pass without having tested anything.
+    fn report_missed_faults(&self) {
+        let cluster = self.described["cluster"].as_str().unwrap_or_default();
+        // The command may have stopped the daemon.
+        for line in fault::missed(&Home::new(self.directory.path()), cluster).unwrap_or_default() {
+            let _ = writeln!(io::stderr(), "strongroom run: {line}");
+        }
     }
 }
 

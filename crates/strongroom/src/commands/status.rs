@@ -5,7 +5,6 @@ mod text;
 use std::path::PathBuf;
 
 use serde_json::{Value, json};
-use strongroom_aws::HTTPS_MARKER;
 use strongroom_daemon_control::{
     About, ClusterStatus, ClusterTroubles, ControlRequest, NodeState, NodeStatus, Severity, Status, Trouble,
     UnservedCluster, call,
@@ -139,7 +138,9 @@ pub(super) fn aws_endpoint(status: &Status) -> Value {
 
 /// Returns the file that AWS clients must trust, if the daemon serves HTTPS.
 pub(super) fn aws_ca_bundle(status: &Status) -> Option<PathBuf> {
-    status.home.join(HTTPS_MARKER).exists().then(|| Home::new(status.home.clone()).customer_ca())
+    let home = Home::new(status.home.clone());
+    let serves_https = status.aws.is_some() && matches!(call(&home, ControlRequest::ServesHttps), Ok(true));
+    serves_https.then(|| home.customer_ca())
 }
 
 /// Describes a cluster that the daemon can't serve.

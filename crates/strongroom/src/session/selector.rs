@@ -12,7 +12,7 @@ use crate::error::{CliError, ErrorCode};
 
 /// Returns the home directory and the client configuration. The directory of another configuration can also have a
 /// `secrets.json`.
-pub(super) fn find(selector: &ClusterSelector) -> Result<(Home, Config), CliError> {
+pub(crate) fn find(selector: &ClusterSelector) -> Result<(Home, Config), CliError> {
     let of_home = |home: PathBuf| -> Result<(Home, Config), CliError> {
         let home = Home::new(home);
         client_config::refresh(&home, selector.cluster.as_deref())?;
@@ -35,7 +35,7 @@ pub(super) fn find(selector: &ClusterSelector) -> Result<(Home, Config), CliErro
 }
 
 pub(super) fn load(file: &Path) -> Result<Config, CliError> {
-    if !file.exists() {
+    if matches!(file.try_exists(), Ok(false)) {
         let folder = file.parent().unwrap_or(Path::new("/")).display();
         return Err(CliError::new(
             ErrorCode::Config,
@@ -45,7 +45,7 @@ pub(super) fn load(file: &Path) -> Result<Config, CliError> {
     Config::from_file(file).map_err(CliError::from)
 }
 
-pub(super) fn pick(config: Config, wanted: Option<&str>) -> Result<ClusterConfig, CliError> {
+pub(crate) fn pick(config: Config, wanted: Option<&str>) -> Result<ClusterConfig, CliError> {
     let names: Vec<String> = config.clusters.iter().map(|cluster| cluster.name.clone()).collect();
     let mut clusters = config.clusters.into_iter();
     let picked = match wanted {

@@ -19,9 +19,15 @@ pub struct Builder {
 }
 
 impl Builder {
-    /// Sets the cluster's name, which is also the token's label. The default is `default`.
+    /// Sets the cluster's name. The default is `default`.
     pub fn name(mut self, name: &str) -> Self {
         self.name = Some(name.into());
+        self
+    }
+
+    /// Sets the token's label, such as `My Token`. The default is the cluster's name.
+    pub fn token_label(mut self, label: &str) -> Self {
+        self.more.push(format!("--token-label={label}"));
         self
     }
 

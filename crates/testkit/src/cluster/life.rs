@@ -2,6 +2,7 @@
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
 use std::thread;
 use std::time::Duration;
@@ -12,6 +13,7 @@ use serde_json::Value;
 use super::guard::Guard;
 use super::{Builder, Cluster, Up};
 use crate::exploration::announce_test;
+use crate::nodes::parse;
 use crate::process::run_with;
 use crate::wait::wait_for_end;
 
@@ -118,6 +120,17 @@ impl Cluster {
         self.start_again();
     }
 
+    /// Returns the last ten calls that nodes refused, each with the reason. The oldest comes first. A daemon that doesn't run has
+    /// none.
+    ///
+    /// # Panics
+    ///
+    /// When the daemon doesn't answer in time.
+    pub fn failed_calls(&self) -> Vec<String> {
+        let finished = run_with(&mut self.on_nodes(&["trace", "errors"]), b"", DOWN_TIMEOUT);
+        if finished.success() { parse(&finished, "lines") } else { Vec::new() }
+    }
+
     /// Returns the daemon's log, which is empty if there is none.
     pub fn log(&self) -> String {
         fs::read(self.home().join("daemon.log"))
@@ -129,6 +142,10 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         if thread::panicking() {
+            let calls = catch_unwind(AssertUnwindSafe(|| self.failed_calls())).unwrap_or_default();
+            if !calls.is_empty() {
+                eprintln!("--- last failed calls\n{}", calls.join("\n"));
+            }
             let log = self.log();
             let lines: Vec<_> = log.lines().collect();
             let tail = &lines[lines.len().saturating_sub(30)..];
@@ -136,7 +153,7 @@ impl Drop for Cluster {
         }
         // The test may have started another daemon for this home directory, so `strongroom down` comes first. A second panic
         // would abort the process.
-        let asked = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
+        let asked = catch_unwind(AssertUnwindSafe(|| {
             run_with(&mut self.strongroom(&["down"]), b"", DOWN_TIMEOUT).success()
         }));
         let gone = matches!(asked, Ok(true));

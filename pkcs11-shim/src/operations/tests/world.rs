@@ -43,6 +43,7 @@ fn cluster() -> &'static Cluster {
     CLUSTER.get_or_init(|| {
         let options = CreateOptions {
             name: "test".into(),
+            label: None,
             nodes: 2,
             first_node: 0,
             profile: Profile::Standard,

@@ -24,11 +24,11 @@ pub(super) const COMMON: &str = "Common options";
 const LAST: [Group; 2] = [("Login", "login-username login-role"), (COMMON, "cluster json human home")];
 
 const NEW_CLUSTER: &[Group] = &[
-    ("Cluster", "cluster nodes profile"),
+    ("Cluster", "cluster token-label nodes profile"),
     ("Users", "crypto-user officer-password password-reset uninitialized own-ca"),
     ("With --profile cloudhsm", "hsm-type mode quirk"),
-    ("Access for applications", "listen aws openssl jce client"),
-    ("Tests and observation", "faults capacity console metrics"),
+    ("Access for applications", "listen aws aws-https openssl jce client"),
+    ("Tests and observation", "faults remote-faults capacity console metrics"),
     ("Daemon", "foreground insecure-fast-password-hashes secure-password-hashes"),
     ("Several machines", "store store-ca store-cert store-key"),
 ];

@@ -74,7 +74,13 @@ pub(super) fn addresses(
             format!("the AWS API at {} refused the call (status {status}): {message}", endpoint.authority),
         ));
     }
-    nodes(id, &region, &answer).ok_or_else(strange)?
+    let mut nodes = nodes(id, &region, &answer).ok_or_else(strange)??;
+    // Nodes that listen at all addresses are where the API is.
+    nodes
+        .iter_mut()
+        .filter(|(host, _)| host == "0.0.0.0")
+        .for_each(|(host, _)| host.clone_from(&endpoint.host));
+    Ok(nodes)
 }
 
 /// Returns the nodes in an answer, or `None` if the answer has another format.

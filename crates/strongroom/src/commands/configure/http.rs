@@ -24,7 +24,7 @@ pub(super) struct Endpoint {
     /// `HOST` or `HOST:PORT`, as in the header `host`.
     pub(super) authority: String,
     scheme: &'static str,
-    host: String,
+    pub(super) host: String,
     port: u16,
 }
 

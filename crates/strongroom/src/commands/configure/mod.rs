@@ -86,6 +86,11 @@ fn change(settings: &Settings, adds: bool) -> Result<Output, CliError> {
         let ca = cluster.tls.as_ref().map(|tls| ("CA", tls.files().ca.display().to_string()));
         text = text.gap().say(format!("Cluster {}", cluster.name)).fields(nodes.chain(ca));
     }
+    if settings.addresses.len() == 1 {
+        text = text.gap().say(
+            "Programs learn the other nodes from this one, so they can't start while it's down. To avoid that, name all nodes after -a.",
+        );
+    }
     if let Some(missing) = target.missing(&document) {
         text = text.gap().warn(format!("But {missing}"));
         written["missing"] = missing.into();

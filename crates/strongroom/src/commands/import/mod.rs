@@ -14,7 +14,7 @@ use strongroom_model::FIRST_OFFICER;
 use self::journal::Journal;
 use self::source::Source;
 use super::up;
-use crate::args::{ImportCommand, ImportSoftHsm, PinArg};
+use crate::args::{ImportCommand, ImportSoftHsm};
 use crate::error::CliError;
 use crate::output::Output;
 use crate::{daemon, module_path, secrets};
@@ -82,9 +82,7 @@ fn import(
                 },
             )?,
         };
-        // A PIN that wasn't on the command line stays unseen.
-        let pin = matches!(arguments.pin, Some(PinArg::Given(_)))
-            .then(|| format!("{}:{}", target::USER, *source.pin));
+        let pin = (!source.is_pin_unseen).then(|| format!("{}:{}", target::USER, *source.pin));
         report["crypto_user"] = json!({ "username": target::USER, "pin": pin });
         report["officer"] = json!({ "username": FIRST_OFFICER, "password_file": home.secrets() });
         report["skipped"] = is_skipped.into();

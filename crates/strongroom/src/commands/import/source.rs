@@ -24,6 +24,8 @@ pub(super) struct Source {
     pub(super) label: String,
     pub(super) checksum: u64,
     pub(super) pin: Zeroizing<String>,
+    /// Whether that PIN wasn't on the command line, and so must not be printed.
+    pub(super) is_pin_unseen: bool,
     /// The officer's PIN if it's given.
     pub(super) officer_pin: Option<Zeroizing<String>>,
     pub(super) objects: Vec<Object>,
@@ -92,6 +94,7 @@ fn open(token: &Token, arguments: &ImportSoftHsm, piped: &[Zeroizing<String>]) -
         label: token.label().to_owned(),
         checksum: token.checksum(),
         pin,
+        is_pin_unseen: !matches!(arguments.pin, Some(PinArg::Given(_))),
         officer_pin,
         objects,
     })

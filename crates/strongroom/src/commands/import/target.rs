@@ -111,7 +111,7 @@ pub(super) fn create(home: &Home, source: &Source, nodes: u16) -> Result<Target,
             password_reset: None,
             own_ca: false,
         };
-        request_cluster(home, &mut secrets, request)?;
+        request_cluster(home, &mut secrets, request, None)?;
     }
     let status = daemon::running_status(home)?;
     let slot = client_config::update(home, &status.clusters, &source.cluster)?;
@@ -141,13 +141,21 @@ fn officer(
         (Some(saved), _) => Ok(saved.clone()),
         (None, given) => {
             let password = given.clone().unwrap_or_else(password::generate);
-            Ok(UserSecret { username: UserName::first_officer(), password: password.to_string() })
+            Ok(UserSecret {
+                username: UserName::first_officer(),
+                password: password.to_string(),
+                is_unseen: given.is_some(),
+            })
         }
     }
 }
 
 fn user(source: &Source) -> Result<UserSecret, CliError> {
-    Ok(UserSecret { username: USER.parse()?, password: source.pin.to_string() })
+    Ok(UserSecret {
+        username: USER.parse()?,
+        password: source.pin.to_string(),
+        is_unseen: source.is_pin_unseen,
+    })
 }
 
 /// Returns the object that marks a cluster as unfinished.

@@ -1,6 +1,7 @@
 //! `strongroom trace ...`.
 
 mod advice;
+mod errors;
 pub(super) mod plans;
 mod summary;
 
@@ -40,6 +41,7 @@ pub(crate) fn run(command: &TraceCommand, printer: Printer) -> Result<Output, Cl
             let (home, cluster) = select(home, cluster.as_deref())?;
             plans::of_cluster(&home, &cluster, choice, printer)
         }
+        TraceCommand::Errors { last, selection } => errors::list(selection, *last),
         TraceCommand::Summary { file } => {
             let summary = read(file)?;
             Ok(summary.text().with(summary.json()))

@@ -32,6 +32,9 @@ pub(super) fn check_same(
     if let Some(nodes) = new.nodes.filter(|nodes| usize::from(*nodes) != cluster.nodes.len()) {
         return refuse(&format!("it has {} nodes, not {nodes}", cluster.nodes.len()));
     }
+    if let Some(label) = new.token_label.as_ref().filter(|label| **label != cluster.label) {
+        return refuse(&format!("its token's label is {:?}, not {label:?}", cluster.label));
+    }
     if let Some(profile) = new.profile.filter(|profile| *profile != cluster.profile) {
         return refuse(&format!("its profile is {}, not {profile}", cluster.profile));
     }
@@ -62,7 +65,7 @@ pub(super) fn check_passwords(new: &NewCluster, home: &Home, secrets: &mut Secre
     }
     for (role, name, password) in asked(new)? {
         let known = users.iter().position(|(of, known)| (*of, &known.username) == (role, &name));
-        let Some(password) = password else {
+        let Some((password, is_unseen)) = password else {
             if known.is_none() {
                 let what = format!("`up` created no user {name} in it");
                 return refuse(cluster, &format!("{what} (create one with `strongroom user create`)"));
@@ -73,8 +76,8 @@ pub(super) fn check_passwords(new: &NewCluster, home: &Home, secrets: &mut Secre
         let typed = password::typed(&password);
         let is_typed = known.is_some_and(|known| users[known].1.password == *typed);
         let password = if is_typed { typed } else { password };
-        let asked = UserSecret { username: name, password: password.to_string() };
-        let is_known = known.is_some_and(|known| users.remove(known).1 == asked);
+        let asked = UserSecret { username: name, password: password.to_string(), is_unseen };
+        let is_known = known.is_some_and(|known| users.remove(known).1.password == asked.password);
         match is_right(home, cluster, role, &asked) {
             Ok(true) => secrets.note(cluster, role, asked),
             Ok(false) => {
@@ -98,18 +101,19 @@ pub(super) fn check_passwords(new: &NewCluster, home: &Home, secrets: &mut Secre
     if secrets.of(cluster) == before.as_ref() { Ok(()) } else { secrets.save(home) }
 }
 
-/// A user that an option names, with the password if it has one.
-type Asked = (Role, UserName, Option<Zeroizing<String>>);
+/// A user that an option names, with the password if it has one, and whether that is unseen.
+type Asked = (Role, UserName, Option<(Zeroizing<String>, bool)>);
 
 /// Returns the users that the options name. Passwords are read in the same order as for a new cluster, because each can be a
 /// line of standard input.
 fn asked(new: &NewCluster) -> Result<Vec<Asked>, CliError> {
+    let read = |given: &password::PasswordArg| given.read().map(|password| (password, given.is_unseen()));
     let mut asked = Vec::new();
     if let Some(given) = &new.officer_password {
-        asked.push((Role::Admin, UserName::first_officer(), Some(given.read()?)));
+        asked.push((Role::Admin, UserName::first_officer(), Some(read(given)?)));
     }
     for user in &new.crypto_users {
-        let password = user.password.as_ref().map(|given| given.read()).transpose()?;
+        let password = user.password.as_ref().map(read).transpose()?;
         asked.push((Role::CryptoUser, user.name.clone(), password));
     }
     Ok(asked)

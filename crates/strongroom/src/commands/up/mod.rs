@@ -1,5 +1,6 @@
 //! `strongroom up`.
 
+mod create;
 mod existing;
 pub(super) mod text;
 
@@ -14,42 +15,59 @@ use rustix::thread::{set_thread_gid, set_thread_groups, set_thread_res_uid};
 use serde_json::{Value, json};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
-use strongroom_daemon_control::{ClusterStatus, ControlError, ControlRequest, CreateCluster, Status, call};
+use strongroom_daemon_control::{ClusterStatus, ControlError, ControlRequest, FAULT_PORT, Status, call};
 use strongroom_daemon_home::Home;
 use strongroom_daemon_machines::use_etcd;
-use strongroom_model::{CloudHsmOptions, Profile, UserName};
+use strongroom_model::Role;
 
+use self::create::create;
+pub(super) use self::create::request_cluster;
 use super::explore::own_clusters;
 use super::fault::FaultPlanFile;
-use crate::args::{self, CryptoUser, NewCluster};
+use crate::args::{self, NewCluster};
 use crate::daemon::{self, Service, StartOptions, refused};
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer};
-use crate::password::{self, blob};
-use crate::secrets::{self, ClusterSecrets, Secrets, UserSecret};
+use crate::secrets::{self, ClusterSecrets, Secrets};
 use crate::{client_config, module_path};
 
 const DEFAULT_NODES: u16 = 2;
-const DEFAULT_CRYPTO_USER: &str = "app";
 /// How often `--foreground` looks for signals and the daemon's end.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Starts the daemon and creates a cluster. Changes nothing that exists.
 pub(crate) fn run(arguments: &args::Up, printer: Printer) -> Result<Output, CliError> {
     let home = super::home(&arguments.home);
-    let mut described = start(arguments, &home)?;
+    let mut described = without_unseen_pins(&home, start(arguments, &home)?)?;
     if arguments.console || arguments.metrics.is_some() {
         let console = arguments.console.then_some(SocketAddr::from(([127, 0, 0, 1], 0)));
         let status = super::console::start(&home, console, arguments.metrics)?;
         described["console"] = super::console::url(&status);
         described["metrics"] = super::console::metrics_url(&status);
     }
-    let described = text::describe(&described).with(described);
+    let mut text = text::describe(&described);
+    if arguments.new.own_ca && client_config::anchor_file(&home, &arguments.new.cluster)?.is_none() {
+        text = text::with_certification(text, &arguments.new.cluster);
+    }
+    let described = text.with(described);
     if !arguments.foreground {
         return Ok(described);
     }
     printer.print(Ok(described));
     stay(&home)
+}
+
+/// Removes the PINs that must not be printed from the description of a cluster.
+pub(super) fn without_unseen_pins(home: &Home, mut described: Value) -> Result<Value, CliError> {
+    let mut secrets = Secrets::load(home)?;
+    let cluster = described["cluster"].as_str().unwrap_or_default().to_owned();
+    for user in described["crypto_users"].as_array_mut().into_iter().flatten() {
+        let name = user["username"].as_str().unwrap_or_default().parse()?;
+        if secrets.user_mut(&cluster, Role::CryptoUser, &name).is_none_or(|saved| saved.is_unseen) {
+            user["pin"] = Value::Null;
+        }
+    }
+    Ok(described)
 }
 
 /// Starts the daemon and creates a cluster, unless they're there, and describes how to use it.
@@ -182,7 +200,18 @@ pub(super) fn activate(
     if cluster.nodes.iter().any(|node| node.address.is_some()) {
         described["hsm_ca_cert"] = json!(client_config::anchor_file(home, &cluster.name)?);
     }
+    if let Some(port) = new.remote_faults {
+        let request = ControlRequest::AllowRemoteFaults {
+            cluster: new.cluster.clone(),
+            port: port.unwrap_or(FAULT_PORT),
+        };
+        let port: Option<u16> = call(home, request).map_err(refused(ErrorCode::FaultPlan))?;
+        described["remote_faults"] = json!({ "port": port });
+    }
     described["aws_endpoint"] = super::status::aws_endpoint(&status);
+    if let Some(file) = super::status::aws_ca_bundle(&status) {
+        described["aws_ca_bundle"] = json!(file.to_string_lossy());
+    }
     Ok(described)
 }
 
@@ -215,76 +244,6 @@ fn check_options(options: StartOptions, status: &Status, home: &Home) -> Result<
 
 fn find<'a>(status: &'a Status, name: &str) -> Option<&'a ClusterStatus> {
     status.clusters.iter().find(|cluster| cluster.name == name)
-}
-
-/// Creates the cluster. It saves the passwords first, so that a crash can't lose them.
-fn create(new: &NewCluster, home: &Home, secrets: &mut Secrets) -> Result<(), CliError> {
-    let users = new_users(new, secrets.of(&new.cluster))?;
-    secrets.set(&new.cluster, users.clone());
-    secrets.save(home)?;
-    let request = CreateCluster {
-        name: new.cluster.clone(),
-        nodes: new.nodes.unwrap_or(DEFAULT_NODES),
-        profile: new.profile.unwrap_or(Profile::Standard),
-        cloudhsm_options: new.cloudhsm_options(CloudHsmOptions::default()),
-        officer_password: users.officer.as_ref().map(|officer| blob(&officer.password)),
-        crypto_users: users
-            .crypto_users
-            .iter()
-            .map(|user| (user.username.clone(), blob(&user.password)))
-            .collect(),
-        uninitialized: new.uninitialized || new.own_ca,
-        password_reset: new.password_reset,
-        own_ca: new.own_ca,
-    };
-    request_cluster(home, secrets, request)
-}
-
-/// Asks the daemon for a cluster whose passwords are saved already. Removes them if the daemon refuses.
-pub(super) fn request_cluster(
-    home: &Home,
-    secrets: &mut Secrets,
-    request: CreateCluster,
-) -> Result<(), CliError> {
-    let name = request.name.clone();
-    match call(home, ControlRequest::CreateCluster(request)) {
-        Ok(()) => Ok(()),
-        Err(error) => {
-            // After any other error the cluster may exist, and its passwords are needed.
-            if matches!(error, ControlError::Refused(_)) {
-                secrets.remove(&name);
-                secrets.save(home)?;
-            }
-            Err(refused(ErrorCode::Cluster)(error))
-        }
-    }
-}
-
-/// Returns the users to create: those of the options, those that an interrupted `up` has saved, or the default ones.
-fn new_users(new: &NewCluster, earlier: Option<&ClusterSecrets>) -> Result<ClusterSecrets, CliError> {
-    if new.uninitialized || new.own_ca {
-        return Ok(ClusterSecrets::default());
-    }
-    let nothing_asked = new.officer_password.is_none() && new.crypto_users.is_empty();
-    if let Some(earlier) = earlier.filter(|earlier| nothing_asked && earlier.officer.is_some()) {
-        return Ok(earlier.clone());
-    }
-    let secret =
-        |username: UserName, given: Option<&password::PasswordArg>| -> Result<UserSecret, CliError> {
-            let password = match given {
-                Some(given) => given.read_new()?,
-                None => password::generate(),
-            };
-            Ok(UserSecret { username, password: password.to_string() })
-        };
-    let officer = secret(UserName::first_officer(), new.officer_password.as_ref())?;
-    let usual = [CryptoUser { name: DEFAULT_CRYPTO_USER.parse()?, password: None }];
-    let asked: &[CryptoUser] = if new.crypto_users.is_empty() { &usual } else { &new.crypto_users };
-    let crypto_users = asked
-        .iter()
-        .map(|user| secret(user.name.clone(), user.password.as_ref()))
-        .collect::<Result<_, _>>()?;
-    Ok(ClusterSecrets { officer: Some(officer), crypto_users })
 }
 
 fn describe(

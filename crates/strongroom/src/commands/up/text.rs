@@ -9,28 +9,32 @@ use crate::output::{Text, say};
 /// Describes a cluster, from the JSON that `up` prints otherwise.
 pub(crate) fn describe(cluster: &Value) -> Text {
     let member = |name: &str| cluster[name].as_str().unwrap_or_default();
-    let nodes = cluster["nodes"].as_array().map_or(0, Vec::len);
-    let pins = cluster["crypto_users"].as_array().map(Vec::as_slice).unwrap_or_default();
-    let pins: Vec<&str> = pins.iter().filter_map(|user| user["pin"].as_str()).collect();
+    let list = |name: &str| cluster[name].as_array().map(Vec::as_slice).unwrap_or_default();
+    let (nodes, slot) = (list("nodes").len(), cluster["slot"].to_string());
+    let pins: Vec<String> = list("crypto_users").iter().map(pin).collect();
+    let addresses: Vec<String> = list("nodes").iter().filter_map(address).collect();
+    let remote_faults = cluster["remote_faults"].get("port").map(|port| match port.as_u64() {
+        Some(port) => format!("all clients can cause them, over TLS at port {port}"),
+        None => "all users of this machine can cause them".to_owned(),
+    });
     let officer = cluster["officer"]["password_file"]
         .as_str()
         .map(|file| format!("admin, whose password is in {file}"));
-    let mut fields = vec![("module", member("module")), ("token label", member("token_label"))];
-    fields.extend(pins.iter().map(|pin| ("PIN", *pin)));
+    let mut fields =
+        vec![("module", member("module")), ("token label", member("token_label")), ("slot", &slot)];
+    fields.extend(pins.iter().map(|pin| ("PIN", pin.as_str())));
+    fields.push(("officer", officer.as_deref().unwrap_or_default()));
+    fields.extend(addresses.iter().map(|address| ("address", address.as_str())));
     fields.extend([
-        ("officer", officer.as_deref().unwrap_or_default()),
         ("CA for TLS", member("hsm_ca_cert")),
+        ("faults", remote_faults.as_deref().unwrap_or_default()),
         ("AWS API", member("aws_endpoint")),
+        ("CA for AWS", member("aws_ca_bundle")),
         ("console", member("console")),
         ("metrics", member("metrics")),
     ]);
     let module = quoted(member("module"));
-    let trial = match pins.first() {
-        Some(pin) => {
-            format!("--login --pin {} --keypairgen --key-type EC:prime256v1 --label first", quoted(pin))
-        }
-        None => "--list-token-slots".to_owned(),
-    };
+    let trial = trial(cluster);
     say(format!(
         "Cluster {} is running: {}, profile {}.",
         member("cluster"),
@@ -43,6 +47,47 @@ pub(crate) fn describe(cluster: &Value) -> Text {
     .say("Try it:")
     .copyable(format!("  export STRONGROOM_CONFIG={}", quoted(member("config"))))
     .copyable(format!("  pkcs11-tool --module {module} {trial}"))
+}
+
+/// Adds the next step for a cluster that waits for a certificate from the user's CA.
+pub(super) fn with_certification(text: Text, cluster: &str) -> Text {
+    text.gap()
+        .say("Then save its certificate request, sign that with your CA, and run `strongroom cluster initialize`:")
+        .copyable(format!("  strongroom cluster certificates --cluster {cluster} --save pems"))
+}
+
+fn pin(user: &Value) -> String {
+    let hidden = || {
+        format!("{}:PASSWORD, with the password that you gave", user["username"].as_str().unwrap_or_default())
+    };
+    user["pin"].as_str().map_or_else(hidden, str::to_owned)
+}
+
+fn address(node: &Value) -> Option<String> {
+    let address = node["address"].as_str()?;
+    Some(match address.strip_prefix("0.0.0.0:") {
+        Some(port) => format!("port {port} of all addresses of this machine (node {})", node["node"]),
+        None => format!("{address} (node {})", node["node"]),
+    })
+}
+
+/// Returns arguments for `pkcs11-tool` that work with this cluster. Labels needn't be unique, so they name the slot.
+fn trial(cluster: &Value) -> String {
+    let user = &cluster["crypto_users"][0];
+    if user.is_null() {
+        return "--list-token-slots".to_owned();
+    }
+    // Without the option, the tool asks for the PIN.
+    let pin = user["pin"].as_str().map(|pin| format!(" --pin {}", quoted(pin))).unwrap_or_default();
+    let login = format!("--slot {} --login{pin}", cluster["slot"]);
+    let generate = "--keypairgen --key-type EC:prime256v1 --label first";
+    match cluster["profile"].as_str() {
+        // The key availability check needs two nodes.
+        Some("cloudhsm") if cluster["nodes"][1].is_null() => format!("{login} --session-rw --list-objects"),
+        Some("cloudhsm") => format!("{login} --session-rw {generate} --usage-sign --private"),
+        Some("strict") => format!("{login} {generate} --usage-sign"),
+        _ => format!("{login} {generate}"),
+    }
 }
 
 #[cfg(test)]

@@ -50,7 +50,7 @@ pub(crate) fn register(
     let request = Request::ChangeMfa { role: user.role, user: user.username.clone(), key: Some(key) };
     session.done(&Extras::default(), &request)?;
     if let Some(password) = password {
-        set_password(&session, user, &password, &Extras::default(), Request::ChangePassword)
+        set_password(&session, user, &password, None, &Extras::default(), Request::ChangePassword)
             .map_err(|error| error.after("the second factor is set up"))?;
     }
     Ok(described("Set up the second factor of", user))

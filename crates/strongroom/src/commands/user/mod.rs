@@ -17,7 +17,7 @@ use crate::args::{
 use crate::error::CliError;
 use crate::output::Column::{Extra, Label, Whole};
 use crate::output::{Output, Row, Text, plain, say};
-use crate::password::{self, blob};
+use crate::password::{self, PasswordArg, blob};
 use crate::secrets::Secrets;
 use crate::session::{Session, SessionManager};
 use crate::tokens::read_approvals;
@@ -89,7 +89,7 @@ fn change_password(
         true => Request::ChangePasswordAndDeregister,
         false => Request::ChangePassword,
     };
-    set_password(&session, user, &password, &extras, request)?;
+    set_password(&session, user, &password, arguments.password.as_ref(), &extras, request)?;
     Ok(described("Changed the password of", user))
 }
 
@@ -98,12 +98,13 @@ fn set_password(
     session: &Session,
     user: &User,
     password: &str,
+    given: Option<&PasswordArg>,
     extras: &Extras,
     request: fn(Login) -> Request,
 ) -> Result<(), CliError> {
     let logged_in = session.logged_in_user();
     session.done(extras, &request(new_login(user, password)))?;
-    save_password(session.home(), session.cluster(), user.role, &user.username, password)?;
+    save_password(session.home(), session.cluster(), user.role, &user.username, password, given)?;
     if logged_in.is_some_and(|logged_in| (logged_in.role, &logged_in.user) == (user.role, &user.username)) {
         // A user with a second factor can't log in this way. The next command then asks for a login.
         let _ = session.log_in(user.role, user.username.clone(), password, None);
@@ -112,16 +113,19 @@ fn set_password(
 }
 
 /// Replaces a saved password. `up` prints those of users that it created, so they must be current.
+/// `given` is the option that the password comes from.
 fn save_password(
     home: &Home,
     cluster: &str,
     role: Role,
     name: &UserName,
     password: &str,
+    given: Option<&PasswordArg>,
 ) -> Result<(), CliError> {
     let noted = Secrets::update(home, |secrets| {
         secrets.user_mut(cluster, role, name).is_some_and(|known| {
             known.password = password.to_string();
+            known.is_unseen = given.is_none_or(PasswordArg::is_unseen);
             true
         })
     });

@@ -12,9 +12,9 @@ use crate::password::{self, blob};
 
 /// Sets a password over the control socket, which only the daemon's owner can use.
 pub(super) fn run(arguments: &args::ResetPassword) -> Result<Output, CliError> {
-    let args::ResetPassword { selector, username, role, password, deregister_mfa } = arguments;
+    let args::ResetPassword { selector, username, role, password: given, deregister_mfa } = arguments;
     let (home, cluster) = select(&selector.home, selector.cluster.as_deref())?;
-    let password = password::new(&format!("the new password of {username}"), password.as_ref())?;
+    let password = password::new(&format!("the new password of {username}"), given.as_ref())?;
     let reset = ResetPassword {
         cluster: cluster.clone(),
         role: *role,
@@ -23,7 +23,7 @@ pub(super) fn run(arguments: &args::ResetPassword) -> Result<Output, CliError> {
         deregister_mfa: *deregister_mfa,
     };
     call::<()>(&home, ControlRequest::ResetPassword(reset)).map_err(refused(ErrorCode::Cluster))?;
-    save_password(&home, &cluster, *role, username, &password)?;
+    save_password(&home, &cluster, *role, username, &password, given.as_ref())?;
     let text =
         say(format!("Reset the password of {}. The audit log has recorded it.", named(*role, username)));
     Ok(text.with(name_and_role(username, *role)))

@@ -1,0 +1,129 @@
+//! Accepts requests for a cluster's faults from all who can reach its nodes: at a socket beside theirs, and over
+//! TLS at their addresses. It doesn't depend on a node, so it can start the last one again.
+
+use std::collections::BTreeSet;
+use std::net::{Ipv4Addr, TcpListener};
+use std::os::fd::OwnedFd;
+use std::path::Path;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use std::{io, thread};
+
+use rustix::io::Errno;
+use rustix::net::{Shutdown, SocketFlags, accept_with, shutdown};
+use strongroom_daemon_control::{ControlResponse, FaultConnection, FaultRequest, RequestError};
+use strongroom_daemon_home::SocketFile;
+use strongroom_daemon_listener::TlsPolicy;
+use strongroom_wire::Stream;
+
+use super::ClusterService;
+
+/// The most connections of one listener. It closes others at once.
+const MAX_CONNECTIONS: usize = 32;
+
+/// Carries out a request.
+pub(crate) type Handler = dyn Fn(FaultRequest) -> Result<ControlResponse, RequestError> + Send + Sync;
+
+/// The listeners of one cluster. Dropping this closes them.
+pub(super) struct FaultServer {
+    file: SocketFile,
+    listeners: Vec<Arc<OwnedFd>>,
+}
+
+impl ClusterService {
+    /// Starts the listeners, in place of earlier ones. Returns the port, if the nodes have addresses.
+    pub(crate) fn allow_remote_faults(
+        &self,
+        socket: &Path,
+        mut port: u16,
+        handler: &Arc<Handler>,
+    ) -> io::Result<Option<u16>> {
+        let name = self.cluster.name();
+        let hosts: BTreeSet<Ipv4Addr> =
+            self.node_ids().into_iter().filter_map(|id| Some(*self.address(id)?.ip())).collect();
+        let mut running = self.fault_server.lock();
+        running.take();
+        let (listener, file) = SocketFile::bind(socket, 0o666).map_err(io::Error::other)?;
+        let mut server = FaultServer { file, listeners: Vec::new() };
+        for host in &hosts {
+            let listener = TcpListener::bind((*host, port)).map_err(|error| {
+                io::Error::other(format!(
+                    "can't listen at {host}:{port} ({error}): choose another with --remote-faults=PORT"
+                ))
+            })?;
+            port = listener.local_addr()?.port();
+            server.serve(name, listener.into(), Some(Arc::downgrade(&self.tls_policy)), handler)?;
+        }
+        server.serve(name, listener.into(), None, handler)?;
+        *running = Some(server);
+        tracing::warn!("all clients of cluster {name} can cause its faults");
+        Ok((!hosts.is_empty()).then_some(port))
+    }
+}
+
+impl FaultServer {
+    fn serve(
+        &mut self,
+        cluster: &str,
+        listener: OwnedFd,
+        tls: Option<Weak<TlsPolicy>>,
+        handler: &Arc<Handler>,
+    ) -> io::Result<()> {
+        let listener = Arc::new(listener);
+        self.listeners.push(Arc::clone(&listener));
+        let responder =
+            Arc::new(Responder { cluster: cluster.to_owned(), tls, handler: Arc::clone(handler) });
+        thread::Builder::new().name("faults".to_owned()).spawn(move || responder.accept(&listener)).map(drop)
+    }
+}
+
+impl Drop for FaultServer {
+    fn drop(&mut self) {
+        self.file.remove();
+        for listener in &self.listeners {
+            let _ = shutdown(listener, Shutdown::Both);
+        }
+    }
+}
+
+/// What the connections of a listener share. Each has a reference, which counts them.
+struct Responder {
+    cluster: String,
+    /// A strong reference would keep the store of a deleted cluster open.
+    tls: Option<Weak<TlsPolicy>>,
+    handler: Arc<Handler>,
+}
+
+impl Responder {
+    fn accept(self: Arc<Self>, listener: &OwnedFd) {
+        loop {
+            match accept_with(listener, SocketFlags::CLOEXEC) {
+                Ok(_) if Arc::strong_count(&self) > MAX_CONNECTIONS => {}
+                Ok(socket) => {
+                    let responder = Arc::clone(&self);
+                    // Without a thread the connection closes, which the client reports.
+                    let _ = thread::Builder::new().name("fault".to_owned()).spawn(move || {
+                        if let Err(error) = responder.answer(socket) {
+                            tracing::debug!("a request for a fault failed: {error}");
+                        }
+                    });
+                }
+                // The listener was shut down.
+                Err(Errno::INVAL) => return,
+                Err(_) => thread::sleep(Duration::from_millis(100)),
+            }
+        }
+    }
+
+    fn answer(&self, socket: OwnedFd) -> io::Result<()> {
+        let connection = match &self.tls {
+            Some(policy) => {
+                let tls = policy.upgrade().ok_or(io::ErrorKind::NotConnected)?();
+                let session = tls.map_err(io::Error::other)?.session().map_err(io::Error::other)?;
+                FaultConnection::open(Stream::of_tcp(socket.into())?, Some(session))
+            }
+            None => FaultConnection::open(Stream::new(socket.into()), None),
+        };
+        connection?.answer(&self.cluster, &*self.handler)
+    }
+}

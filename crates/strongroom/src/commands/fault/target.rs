@@ -1,0 +1,126 @@
+//! Sends a request for a fault to the daemon: by its control socket, or else as a client of the cluster.
+
+use std::net::ToSocketAddrs;
+use std::path::Path;
+use std::time::Duration;
+use std::{env, io};
+
+use strongroom_client::{Client, ClusterConfig, Endpoint};
+use strongroom_daemon_control::{
+    ControlError, FAULT_PORT, FaultConnection, FaultRequest, FromResponse, call,
+};
+use strongroom_daemon_home::Home;
+use strongroom_wire::Stream;
+
+use crate::args::{ClusterArgs, ClusterSelector};
+use crate::commands::node::cluster_of;
+use crate::daemon::refused;
+use crate::error::{CliError, ErrorCode};
+use crate::session::selector::{find, pick};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const PORT_VARIABLE: &str = "STRONGROOM_FAULT_PORT";
+
+/// Returns the name of the selected cluster, and the response. `code` is for what the daemon refuses to do.
+pub(super) fn request<T: FromResponse>(
+    selection: &ClusterArgs,
+    request: &FaultRequest,
+    code: ErrorCode,
+) -> Result<(String, T), CliError> {
+    let configured = || {
+        let selector = ClusterSelector { home: selection.home.clone(), cluster: selection.cluster.clone() };
+        pick(find(&selector)?.1, selection.cluster.as_deref())
+    };
+    let local = cluster_of(selection)
+        .map(|(home, cluster)| (call(&home, request.clone().for_cluster(cluster.clone())), cluster));
+    let config = match local {
+        Ok((Err(error @ ControlError::NotRunning { .. }), _)) => {
+            let is_remote = |config: &ClusterConfig| {
+                config.nodes.iter().all(|node| !matches!(node, Endpoint::Unix(socket) if socket.starts_with(crate::commands::home(&selection.home).path())))
+            };
+            configured().ok().filter(is_remote).ok_or(error)?
+        }
+        Ok((Err(error @ ControlError::Denied { .. }), _)) => configured().map_err(|_| error)?,
+        Ok((response, cluster)) => return Ok((cluster, response.map_err(refused(code))?)),
+        Err(error) if selection.home.home.is_some() => return Err(error),
+        Err(_) => configured()?,
+    };
+    let name = name_at_daemon(&config);
+    let response = connect(&config)?.call(name.as_deref(), request).map_err(|error| {
+        CliError::new(
+            ErrorCode::Daemon,
+            format!("the daemon of cluster {} didn't answer: {error}", config.name),
+        )
+    })?;
+    Ok((config.name, response.map_err(refused(code))?))
+}
+
+/// Returns the cluster's own name if it's needed and known: another cluster at the same address can have the port.
+fn name_at_daemon(config: &ClusterConfig) -> Option<String> {
+    config.tls.as_ref()?;
+    // The nodes may be stopped, or hang.
+    let impatient = ClusterConfig { call_timeout_ms: 500, ..config.clone() };
+    config.cluster_id.clone().or_else(|| Some(Client::new(impatient).probe().ok()?.name.clone()))
+}
+
+/// Connects beside the first node where that is possible.
+fn connect(config: &ClusterConfig) -> Result<FaultConnection, CliError> {
+    let port = match env::var(PORT_VARIABLE).ok().filter(|port| !port.trim().is_empty()) {
+        None => FAULT_PORT,
+        Some(port) => port.trim().parse().map_err(|_| {
+            CliError::new(
+                ErrorCode::Usage,
+                format!("{PORT_VARIABLE} is {port:?}: set it to a port, such as {FAULT_PORT}"),
+            )
+        })?,
+    };
+    let mut endpoints: Vec<_> = config.nodes.iter().filter_map(|node| beside(node, port)).collect();
+    endpoints.dedup();
+    let mut reasons = Vec::new();
+    for endpoint in endpoints {
+        match open(config, &endpoint) {
+            Ok(connection) => return Ok(connection),
+            Err(error) => reasons.push(format!("{endpoint}: {error}")),
+        }
+    }
+    let message = format!(
+        "cluster {} accepts no faults from here ({}): run this command where the daemon runs, as its user, or start the cluster there with --remote-faults",
+        config.name,
+        reasons.join("; ")
+    );
+    Err(CliError::new(ErrorCode::Daemon, message))
+}
+
+/// Returns where the cluster of a node accepts faults.
+fn beside(node: &Endpoint, port: u16) -> Option<Endpoint> {
+    match node {
+        Endpoint::Unix(socket) => {
+            // The configuration can give the cluster any name, but the socket has the daemon's.
+            let (cluster, _node) = socket.file_name()?.to_str()?.rsplit_once('-')?;
+            let name = Home::new(Path::new("/")).fault_socket(cluster);
+            Some(Endpoint::Unix(socket.with_file_name(name.file_name()?)))
+        }
+        Endpoint::Tcp { host, .. } => Some(Endpoint::Tcp { host: host.clone(), port }),
+        _ => None,
+    }
+}
+
+fn open(config: &ClusterConfig, endpoint: &Endpoint) -> io::Result<FaultConnection> {
+    let mut failure = io::Error::other("it has no address");
+    match (endpoint, &config.tls) {
+        (Endpoint::Unix(socket), _) => {
+            return FaultConnection::open(Stream::connect_within(socket, CONNECT_TIMEOUT)?, None);
+        }
+        (Endpoint::Tcp { host, port }, Some(tls)) => {
+            for address in (host.as_str(), *port).to_socket_addrs()? {
+                let session = tls.ready().session(address.ip()).map_err(io::Error::other)?;
+                match Stream::connect_tcp(address, CONNECT_TIMEOUT) {
+                    Ok(stream) => return FaultConnection::open(stream, Some(session)),
+                    Err(error) => failure = error,
+                }
+            }
+        }
+        _ => {}
+    }
+    Err(failure)
+}

@@ -174,6 +174,44 @@ def test_the_report_of_a_failure_says_what_the_cluster_did(pytester: pytest.Pyte
     result.stdout.no_fnmatch_line("*created cluster default*")
 
 
+def test_report_of_a_failure_has_the_reasons_of_refused_calls(pytester: pytest.Pytester) -> None:
+    pytester.makepyfile(
+        """
+        import pkcs11, pytest
+
+        @pytest.mark.strongroom(profile="strict", token_label="My Token")
+        def test_it(strongroom):
+            token = pkcs11.lib(strongroom.module).get_token(token_label="My Token")
+            with token.open(rw=True, user_pin=strongroom.pin) as session:
+                with pytest.raises(pkcs11.MechanismInvalid):
+                    session.digest(b"", mechanism=pkcs11.Mechanism.AES_CBC)
+                session.generate_keypair(pkcs11.KeyType.RSA, 2048)
+        """
+    )
+    pytester.runpytest_subprocess().stdout.fnmatch_lines(
+        [
+            "*Strongroom's last failed calls*",
+            "C_DigestInit returned CKR_MECHANISM_INVALID: *",
+            "C_GenerateKeyPair returned CKR_TEMPLATE_INCONSISTENT: *CKA_*user app*",
+        ]
+    )
+
+
+def test_summary_names_faults_that_never_happened(pytester: pytest.Pytester) -> None:
+    pytester.makepyfile(
+        """
+        def test_it(strongroom):
+            with strongroom.faults({"function": "C_Sign", "hang": "1s"}, {"stop": 1}):
+                pass
+            strongroom.load_plan({"function": "C_Verify", "hang": "1s"})
+        """
+    )
+    result = pytester.runpytest()
+    result.assert_outcomes(passed=1)
+    result.stdout.fnmatch_lines(["*faults that never happened*", "*::test_it: *C_Sign*", "*::test_it: *C_Verify*"])
+    result.stdout.no_fnmatch_line("*stop = 1*")
+
+
 def test_each_worker_of_xdist_has_a_cluster(pytester: pytest.Pytester) -> None:
     pytester.makepyfile(
         """

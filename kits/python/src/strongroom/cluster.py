@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from types import TracebackType
@@ -67,6 +67,7 @@ class Cluster:
         profile: str | None = None,
         users: Users = (),
         name: str | None = None,
+        token_label: str | None = None,
         client: Mapping[str, Any] | None = None,
         options: Sequence[str] = (),
     ) -> None:
@@ -75,15 +76,20 @@ class Cluster:
         nodes: the number of nodes, 1 to 28; default: 2
         profile: standard (default), cloudhsm or strict
         users: names of crypto users, or a dictionary of names and passwords; default: app
-        name: the cluster's name, which is also the token's label; default: default
+        name: the cluster's name; default: default
+        token_label: the token's label, such as "My Token"; default: the name
         client: settings of the module in ``client.toml``, such as {"retry": "off"}
         options: more options of ``strongroom up``, such as ["--quirk", "no-read-only-sessions=off"]
         """
-        self._arguments = arguments(nodes, profile, users, name, client, options)
+        self._arguments = arguments(nodes, profile, users, name, client, options, token_label)
         self._run: Run | None = None
         self._last_log = ""
         #: Ends the recording or the fault of an exploring test, before the test changes the plan.
         self._before_plan_changes: Callable[[], None] = lambda: None
+        #: Whether the test has loaded the present plan itself. An exploration reports its own plans.
+        self._has_own_plan = False
+        #: The faults of the test's earlier plans that never happened.
+        self._missed: list[FaultStatus] = []
 
     def __repr__(self) -> str:
         return f"<Cluster in {self.home}>" if self.running else "<Cluster that doesn't run>"
@@ -114,6 +120,7 @@ class Cluster:
     def stop(self) -> None:
         """Removes the cluster with all its keys. Does nothing if it doesn't run."""
         if self._run is not None:
+            self._note_missed()
             self._last_log = self.log
             run, self._run = self._run, None
             run.stop()
@@ -191,6 +198,11 @@ class Cluster:
             return ""
 
     @property
+    def failed_calls(self) -> list[str]:
+        """The last ten calls that failed, each with the cluster's reason. The oldest comes first."""
+        return list(self._on_nodes("trace", "errors")["lines"])
+
+    @property
     def nodes(self) -> list[NodeStatus]:
         """The state of all nodes, ordered by number."""
         return [_status(node) for node in self._on_nodes("node", "list")["nodes"]]
@@ -250,12 +262,14 @@ class Cluster:
         """
         text = "\n".join([f"seed = {seed}", *map(plan_text, faults)])
         self._before_plan_changes()
+        self._note_missed()
         try:
             self._fault_plan("load", "-", text=text)
         except StrongroomError as error:
             if any(isinstance(fault, str) for fault in faults):
                 raise
             raise StrongroomError(without_numbers(str(error), text)) from None
+        self._has_own_plan = True
 
     @property
     def plan(self) -> list[FaultStatus]:
@@ -265,6 +279,7 @@ class Cluster:
     def clear_plan(self) -> None:
         """Removes the fault plan, and ends all that it caused. In an exploring test, no later call fails."""
         self._before_plan_changes()
+        self._note_missed()
         self._fault_plan("clear")
 
     def add_node(self) -> int:
@@ -296,6 +311,13 @@ class Cluster:
             raise StrongroomError("the cluster doesn't run: use it inside `with Cluster() as cluster`")
         data: dict[str, Any] = self._run.started
         return data
+
+    def _note_missed(self) -> None:
+        if self._has_own_plan:
+            self._has_own_plan = False
+            # The test may have killed the daemon.
+            with suppress(StrongroomError):
+                self._missed += [fault for fault in self.plan if not fault.happened]
 
     def _variable(self, name: str, whose: str) -> str:
         try:

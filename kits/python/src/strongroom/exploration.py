@@ -52,6 +52,7 @@ class Trial:
             self._recording = Process(["trace", "plans"], [*place, *self._arguments])
         else:
             cluster.load_plan(self.failure.plan)
+            cluster._has_own_plan = False
         before = cluster._before_plan_changes
 
         def end() -> None:

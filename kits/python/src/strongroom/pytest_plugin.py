@@ -7,7 +7,7 @@ from collections.abc import Generator, Iterator
 import pytest
 
 from strongroom import pytest_exploration
-from strongroom.cluster import Cluster
+from strongroom.cluster import Cluster, FaultStatus
 from strongroom.command import StrongroomError
 from strongroom.marker import SCOPES, Wanted, check_scope, read, refusal
 
@@ -16,6 +16,9 @@ _SCOPE = "strongroom_scope"
 
 #: The number of lines of the log that the report of a failed test has.
 _LOG_LINES = 40
+
+#: The title of a report's section with the faults that never happened.
+_MISSED = "Strongroom's faults that never happened"
 
 #: The cluster that runs, or has run last, and the length of its log after the start.
 _CLUSTER = pytest.StashKey[tuple[Cluster, int]]()
@@ -28,7 +31,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line(
         "markers",
-        "strongroom(scope, nodes, profile, users, name, client, options): choose the cluster of the fixture strongroom",
+        "strongroom(scope, nodes, profile, users, name, token_label, client, options): "
+        "choose the cluster of the fixture strongroom",
     )
     config.pluginmanager.register(pytest_exploration)
     try:
@@ -87,25 +91,48 @@ def strongroom(request: pytest.FixtureRequest) -> Iterator[Cluster]:
 def pytest_runtest_makereport(
     item: pytest.Item, call: pytest.CallInfo[None]
 ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """Adds to the report of a failure what the cluster did: its fault plan, and the end of its log."""
+    """Adds to the report of a failure what the cluster did: its failed calls, its plan, and the end of its log."""
     report = yield
     cluster, started = item.config.stash.get(_CLUSTER, (None, 0))
     if cluster is not None:
         if report.failed:
             # The start is the same in all tests.
             lines = cluster.log[started:].splitlines()[-_LOG_LINES:]
-            for title, section in (("Strongroom's fault plan", _plan(cluster)), ("End of Strongroom's log", lines)):
+            for title, section in (*_state(cluster), ("End of Strongroom's log", lines)):
                 if section:
                     report.sections.append((title, "\n".join(section)))
-        if call.when == "teardown" and not cluster.running:
-            del item.config.stash[_CLUSTER]
+        if call.when == "teardown":
+            if cluster._missed:
+                report.sections.append((_MISSED, "\n".join(map(_describe, cluster._missed))))
+                cluster._missed.clear()
+            if not cluster.running:
+                del item.config.stash[_CLUSTER]
     return report
 
 
-def _plan(cluster: Cluster) -> list[str]:
-    """Returns a line for each fault of the cluster's plan, if it has one."""
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
+    """Lists the faults that never happened: their tests can pass without having tested anything."""
+    lines = [
+        f"{report.nodeid}: {line}"
+        for reports in terminalreporter.stats.values()
+        for report in reports
+        for line in dict(getattr(report, "sections", ())).get(_MISSED, "").splitlines()
+    ]
+    if lines:
+        terminalreporter.section(_MISSED, yellow=True)
+        terminalreporter.line("\n".join(lines))
+
+
+def _state(cluster: Cluster) -> list[tuple[str, list[str]]]:
+    """Returns the sections that need a running cluster."""
+    if not cluster.running:
+        return []
     try:
-        faults = cluster.plan if cluster.running else []
+        plan = [_describe(fault) for fault in cluster.plan]
+        return [("Strongroom's last failed calls", cluster.failed_calls), ("Strongroom's fault plan", plan)]
     except StrongroomError as error:
-        return [str(error)]
-    return [f"{fault.text}: happened {fault.happened} times in {fault.matched} calls" for fault in faults]
+        return [("Strongroom's fault plan", [str(error)])]
+
+
+def _describe(fault: FaultStatus) -> str:
+    return f"{fault.text}: happened {fault.happened} times in {fault.matched} calls"

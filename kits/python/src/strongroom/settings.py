@@ -17,6 +17,7 @@ def arguments(
     name: str | None,
     client: Mapping[str, Any] | None,
     options: Sequence[str],
+    token_label: str | None = None,
 ) -> list[str]:
     """Returns the arguments for ``strongroom run``, which checks the values.
 
@@ -25,7 +26,8 @@ def arguments(
     _check("nodes", nodes, int, "a number")
     _check("profile", profile, str, "a string")
     _check("name", name, str, "a string")
-    rendered: list[str] = []
+    _check("token_label", token_label, str, "a string")
+    rendered = [] if token_label is None else [f"--token-label={token_label}"]
     for option, value in (("--nodes", nodes), ("--profile", profile), ("--cluster", name)):
         if value is not None:
             rendered += [option, str(value)]

@@ -16,6 +16,7 @@ import java.util.Map;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeUnit;
 import java.util.stream.Collectors;
+import java.util.stream.Stream;
 
 /**
  * A temporary cluster with a daemon of its own. All methods throw {@link StrongroomException} if they fail, and wait
@@ -33,6 +34,10 @@ public final class Cluster implements AutoCloseable {
     private Token token;
     private Runnable deselect;
     private volatile Runnable beforePlanChanges = () -> {};
+    /** Whether the test has loaded the present plan itself. An exploration reports its own plans. */
+    private volatile boolean hasOwnPlan;
+    /** The length of the log after the start, which is the same in all tests. */
+    private final int logStart;
 
     Cluster(List<String> options, List<String> providerOptions, boolean isCloudHsm, boolean implicitLogin) {
         Class<?> providerType = isCloudHsm ? CloudHsm.find() : null;
@@ -46,6 +51,7 @@ public final class Cluster implements AutoCloseable {
         BufferedReader output =
                 new BufferedReader(new InputStreamReader(process.getInputStream(), StandardCharsets.UTF_8));
         started = Command.nextData(output, errors, process, command);
+        logStart = log().length();
         cloudHsm = isCloudHsm ? new CloudHsm(this, providerType, implicitLogin) : null;
     }
 
@@ -83,12 +89,16 @@ public final class Cluster implements AutoCloseable {
     }
 
     /**
-     * Creates a token key that can sign, and its self-signed certificate, without which Java doesn't list a key.
+     * Creates a token key. A private key can sign, and gets a self-signed certificate, without which Java doesn't list
+     * it. An AES key can encrypt and decrypt.
      *
-     * @param algorithm {@code RSA} for 2048 bits, or {@code EC} for the curve P-256
+     * @param algorithm {@code RSA} for 2048 bits, {@code EC} for the curve P-256, or {@code AES} for 256 bits
      */
     public void createKey(String alias, String algorithm) {
-        if (cloudHsm == null) {
+        if (algorithm.equalsIgnoreCase("AES")) {
+            onNodes("key", "generate-symmetric", "aes", "--label=" + alias, "--key-length-bytes=32",
+                    "--attributes", "encrypt=true", "decrypt=true");
+        } else if (cloudHsm == null) {
             token().createKey(alias, algorithm);
         } else {
             cloudHsm.createKey(alias, algorithm);
@@ -115,7 +125,7 @@ public final class Cluster implements AutoCloseable {
         return (Long) started.get("slot");
     }
 
-    /** Returns the label of the token, which is the cluster's name. */
+    /** Returns the label of the token. */
     public String tokenLabel() {
         return text("token_label");
     }
@@ -217,7 +227,14 @@ public final class Cluster implements AutoCloseable {
      * @param plan a text in TOML with one or more {@code [[fault]]}
      */
     public void loadPlan(String plan) {
+        replacePlan(plan);
+        hasOwnPlan = true;
+    }
+
+    /** Loads a plan whose faults needn't happen. */
+    void replacePlan(String plan) {
         beforePlanChanges.run();
+        printMissedFaults();
         Command.run(commandOnNodes(List.of("fault", "load", "-")), plan);
     }
 
@@ -242,13 +259,13 @@ public final class Cluster implements AutoCloseable {
 
     /** Returns how often each fault of the present plan happened, in the order of the plan. */
     public List<Long> faultsHappened() {
-        List<?> faults = (List<?>) ((Map<?, ?>) onNodes("fault", "list")).get("faults");
-        return faults.stream().map(fault -> (Long) ((Map<?, ?>) fault).get("happened")).collect(Collectors.toList());
+        return faults().map(fault -> (Long) fault.get("happened")).collect(Collectors.toList());
     }
 
     /** Removes the fault plan, and ends all that it caused. In a test with {@link Explore}, no later call fails. */
     public void clearPlan() {
         beforePlanChanges.run();
+        printMissedFaults();
         onNodes("fault", "clear");
     }
 
@@ -293,6 +310,12 @@ public final class Cluster implements AutoCloseable {
         return Command.run(command);
     }
 
+    /** Returns the last ten calls that failed, each with the cluster's reason. The oldest comes first. */
+    public List<String> failedCalls() {
+        List<?> lines = (List<?>) ((Map<?, ?>) onNodes("trace", "errors")).get("lines");
+        return lines.stream().map(String.class::cast).collect(Collectors.toList());
+    }
+
     /** Returns the daemon's log, which is empty if there is none. */
     public String log() {
         try {
@@ -305,6 +328,7 @@ public final class Cluster implements AutoCloseable {
     /** Removes the cluster and its files. Does nothing the second time. */
     @Override
     public void close() {
+        printMissedFaults();
         synchronized (this) {
             if (token != null) {
                 token.close();
@@ -360,6 +384,38 @@ public final class Cluster implements AutoCloseable {
         command.command().add("--cluster=" + text("cluster"));
         command.environment().put("STRONGROOM_HOME", text("home"));
         return command;
+    }
+
+    /** Returns the failed calls for a report, or why there are none: the test may have killed the daemon. */
+    List<String> failedCallsOrWhyNot() {
+        try {
+            return failedCalls();
+        } catch (StrongroomException error) {
+            return List.of(error.getMessage());
+        }
+    }
+
+    List<String> logSinceStart() {
+        String log = log();
+        return log.substring(Math.min(logStart, log.length())).lines().collect(Collectors.toList());
+    }
+
+    private Stream<Map<?, ?>> faults() {
+        return ((List<?>) ((Map<?, ?>) onNodes("fault", "list")).get("faults")).stream().map(fault -> (Map<?, ?>) fault);
+    }
+
+    /** A test whose fault never happens can pass without having tested anything. */
+    private void printMissedFaults() {
+        if (!hasOwnPlan) {
+            return;
+        }
+        hasOwnPlan = false;
+        try {
+            faults().filter(fault -> fault.get("happened").equals(0L))
+                    .forEach(fault -> System.err.println("Strongroom: this fault never happened: " + fault.get("text")));
+        } catch (StrongroomException error) {
+            System.err.println("Strongroom: " + error.getMessage());
+        }
     }
 
     boolean hasCryptoUser() {

@@ -20,6 +20,9 @@ public final class ClusterBuilder {
                 .name(settings.name())
                 .provider(settings.provider())
                 .implicitLogin(settings.implicitLogin());
+        if (!settings.tokenLabel().isEmpty()) {
+            builder.tokenLabel(settings.tokenLabel());
+        }
         for (String user : settings.cryptoUsers()) {
             builder.option("--crypto-user=" + user);
         }
@@ -42,9 +45,14 @@ public final class ClusterBuilder {
         return option("--profile=" + profile);
     }
 
-    /** Sets the cluster's name, which is also the token's label. The default is {@code default}. */
+    /** Sets the cluster's name. The default is {@code default}. */
     public ClusterBuilder name(String name) {
         return option("--cluster=" + name);
+    }
+
+    /** Sets the token's label, such as {@code My Token}. The default is the cluster's name. */
+    public ClusterBuilder tokenLabel(String label) {
+        return option("--token-label=" + label);
     }
 
     /** Adds a crypto user. Without any there is {@code app}, with a random password. */

@@ -145,15 +145,19 @@ abstract class ClusterExtension implements ParameterResolver, InvocationIntercep
         }
         StringBuilder report = new StringBuilder();
         for (Cluster cluster : clusters) {
-            report.append("--- end of the log of cluster ").append(cluster.tokenLabel()).append(", used by ")
-                    .append(context.getDisplayName()).append(", which failed\n");
-            List<String> lines = List.of(cluster.log().split("\n"));
-            for (String line : lines.subList(Math.max(0, lines.size() - LOG_LINES), lines.size())) {
-                report.append(line).append('\n');
-            }
+            String whose = " of cluster " + cluster.tokenLabel() + ", used by " + context.getDisplayName();
+            append(report, "last failed calls" + whose, cluster.failedCallsOrWhyNot());
+            List<String> log = cluster.logSinceStart();
+            append(report, "end of the log" + whose, log.subList(Math.max(0, log.size() - LOG_LINES), log.size()));
         }
         // At once, so that the reports of parallel tests stay apart.
         System.err.print(report);
+    }
+
+    private static void append(StringBuilder report, String title, List<String> lines) {
+        if (!lines.isEmpty()) {
+            report.append("--- ").append(title).append(", which failed\n").append(String.join("\n", lines)).append('\n');
+        }
     }
 
     /** What JUnit closes, in old and new versions. */

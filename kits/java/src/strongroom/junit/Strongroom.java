@@ -27,8 +27,11 @@ public @interface Strongroom {
     /** Returns the profile: {@code standard}, {@code cloudhsm} or {@code strict}. */
     String profile() default "standard";
 
-    /** Returns the cluster's name, which is also the token's label. */
+    /** Returns the cluster's name. */
     String name() default "default";
+
+    /** Returns the token's label, such as {@code My Token}. If it's empty, the label is the name. */
+    String tokenLabel() default "";
 
     /**
      * Returns the crypto users, each as {@code name:password}. Without any there is {@code app}, with a random

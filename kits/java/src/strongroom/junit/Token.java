@@ -107,7 +107,12 @@ final class Token {
             Certificate certificate = SelfSigned.certify(pair, alias);
             keyStore().setKeyEntry(alias, pair.getPrivate(), null, new Certificate[] {certificate});
         } catch (GeneralSecurityException error) {
-            throw new StrongroomException("the key " + alias + " can't be created: " + reason(error), error);
+            // SunPKCS11 has only the code.
+            String code = reason(error);
+            String why = cluster.failedCallsOrWhyNot().stream()
+                    .filter(call -> call.contains(code))
+                    .reduce(code, (earlier, later) -> later);
+            throw new StrongroomException("the key " + alias + " can't be created: " + why, error);
         }
     }
 

@@ -99,7 +99,7 @@ final class Trial implements TestTemplateInvocationContext, ParameterResolver, I
             words.addAll(arguments);
             recording = new Recording(cluster.commandOnNodes(words));
         } else {
-            cluster.loadPlan(failure.plan());
+            cluster.replacePlan(failure.plan());
         }
         cluster.beforePlanChanges(() -> end(cluster));
     }

@@ -13,6 +13,7 @@ import java.security.Signature;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
+import javax.crypto.Cipher;
 import org.junit.jupiter.api.Test;
 
 /** Clusters that a test starts by itself, and the control of their nodes. */
@@ -44,6 +45,18 @@ class ClusterTest {
             assertEquals(null, Security.getProvider(cluster.provider().getName()));
             cluster.close();
         }
+    }
+
+    @Test
+    @Strongroom(profile = "cloudhsm", tokenLabel = "My Token")
+    void createKeyHasAesAndNamesTheQuirkForCertificates(Cluster cluster) throws Exception {
+        assertEquals("My Token", cluster.tokenLabel());
+        cluster.createKey("data", "AES");
+        Cipher cipher = Cipher.getInstance("AES/ECB/NoPadding", cluster.provider());
+        cipher.init(Cipher.ENCRYPT_MODE, cluster.keyStore().getKey("data", null));
+        assertEquals(16, cipher.doFinal(new byte[16]).length);
+        String message = assertThrows(StrongroomException.class, () -> cluster.createKey("key", "EC")).getMessage();
+        assertTrue(message.contains("certificate-storage=on"), message);
     }
 
     @Test

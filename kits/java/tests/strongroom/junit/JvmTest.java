@@ -2,7 +2,6 @@ package strongroom.junit;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
-import static org.junit.jupiter.api.Assertions.fail;
 
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
@@ -27,7 +26,9 @@ class JvmTest {
         String title = "--- end of the log of cluster failing, used by fails(Cluster), which failed\n";
         assertTrue(printed.contains(title), printed);
         String log = printed.substring(printed.indexOf(title));
-        assertTrue(log.contains("INFO"), printed);
+        assertTrue(log.contains("has a fault plan") && !log.contains("root.key"), printed);
+        assertTrue(printed.contains("which failed\nC_Login returned CKR_PIN_INCORRECT"), printed);
+        assertTrue(printed.contains("this fault never happened: function = \"C_Sign\""), printed);
         assertEquals(2, printed.split("--- end of the log").length, printed);
     }
 
@@ -36,7 +37,8 @@ class JvmTest {
     static class Fails {
         @Test
         void fails(Cluster cluster) {
-            fail("as it should");
+            cluster.loadPlan("[[fault]]\nfunction = \"C_Sign\"\nhang = \"1s\"");
+            cluster.strongroom("login", "--username=app", "--role=crypto-user", "--password=a-wrong-one");
         }
 
         @Test

@@ -48,6 +48,7 @@ class Up(DaemonCase):
         listed = self.cluster.run("strongroom", "run", "--token-label", "ca.example.com 2", "sh", "-c", script)
         self.assertIn(b": ca.example.com 2\n", listed.stdout)
         self.assertIn("SR-CLUSTER-EXISTS", self.up("--token-label", "Another", ok=False))
+        self.assertIn("--token-label", self.up("--cluster", "My Token", ok=False))
         self.assertIn("1 to 32 bytes", self.up("--cluster", "long", "--token-label", "x" * 33, ok=False))
 
     def test_password_from_standard_input_is_never_printed(self):

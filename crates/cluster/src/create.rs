@@ -64,7 +64,9 @@ impl CreateOptions {
     /// [`ClusterError::Options`] with a message for users.
     pub fn check(&self) -> Result<(), ClusterError> {
         let refuse = |sentence: String| Err(ClusterError::Options(sentence));
-        check_shape(&self.name, self.nodes)?;
+        check_cluster_name(&self.name)
+            .or_else(|rule| refuse(format!("{rule}; `up` and `run` take any label with --token-label")))?;
+        check_nodes(self.nodes)?;
         self.label.as_deref().map_or(Ok(()), check_label)?;
         check_numbers(&self.name, self.first_node, self.nodes)?;
         let Some(officer) = &self.officer_password else {
@@ -154,15 +156,23 @@ fn hash_passwords(
 
 /// Checks the name and the number of nodes of a new cluster.
 pub(crate) fn check_shape(name: &str, nodes: u16) -> Result<(), ClusterError> {
+    check_cluster_name(name).map_err(ClusterError::Options)?;
+    check_nodes(nodes)
+}
+
+fn check_cluster_name(name: &str) -> Result<(), String> {
     let valid = (1..=MAX_NAME).contains(&name.len())
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte))
         && name.as_bytes()[0].is_ascii_alphanumeric();
     if !valid {
-        return Err(ClusterError::Options(format!(
-            "a cluster's name has 1 to {MAX_NAME} letters, digits or the characters _ - and starts with a letter or digit; \
-             `up` and `run` take any label with --token-label"
-        )));
+        return Err(format!(
+            "a cluster's name has 1 to {MAX_NAME} letters, digits or the characters _ - and starts with a letter or digit"
+        ));
     }
+    Ok(())
+}
+
+fn check_nodes(nodes: u16) -> Result<(), ClusterError> {
     if !(1..=limits::MAX_NODES).contains(&usize::from(nodes)) {
         return Err(ClusterError::Options(format!(
             "a cluster has 1 to {} nodes, not {nodes}",

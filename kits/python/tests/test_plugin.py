@@ -92,7 +92,7 @@ def test_the_marker_chooses_scope_and_settings(pytester: pytest.Pytester) -> Non
 def test_a_wrong_marker_is_refused_before_any_test_runs(pytester: pytest.Pytester) -> None:
     wrong = {
         "node=3": "there is no setting node: did you mean nodes?",
-        "colour=3": "there is no setting colour: use scope, nodes, profile, users, name, client, options",
+        "colour=3": "there is no setting colour: use scope, nodes, profile, users, name, token_label, client, options",
         "'module'": "'module' has no name: write, for example, nodes=3",
         "scope='modul'": "scope='modul' isn't valid: use function, class, module, package, session",
         "nodes='3'": "nodes='3' isn't valid: use a number",
@@ -184,7 +184,7 @@ def test_report_of_a_failure_has_the_reasons_of_refused_calls(pytester: pytest.P
             token = pkcs11.lib(strongroom.module).get_token(token_label="My Token")
             with token.open(rw=True, user_pin=strongroom.pin) as session:
                 with pytest.raises(pkcs11.MechanismInvalid):
-                    session.digest(b"", mechanism=pkcs11.Mechanism.AES_CBC)
+                    session.digest(b"", mechanism=pkcs11.Mechanism.AES_ECB)
                 session.generate_keypair(pkcs11.KeyType.RSA, 2048)
         """
     )

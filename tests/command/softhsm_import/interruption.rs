@@ -107,6 +107,12 @@ fn repeated_import_skips_only_finished_and_unchanged_tokens() {
     let failure = softhsm.refusal(&["--pin", PIN]);
     assert!(failure.contains(&format!("The cluster {last} is incomplete")), "{failure}");
     run(&mut cluster.strongroom(&["fault", "node", "start", "0", "--cluster", &last]));
+    let officer = || {
+        let secrets = fs::read(cluster.home().join("secrets.json")).expect("saved passwords");
+        let secrets: serde_json::Value = serde_json::from_slice(&secrets).expect("JSON");
+        secrets[&last]["officer"]["password"].as_str().expect("a password").to_owned()
+    };
+    let first_password = officer();
 
     generate(&changed);
     let refusal = softhsm.refusal(&["--pin", PIN]);
@@ -115,6 +121,7 @@ fn repeated_import_skips_only_finished_and_unchanged_tokens() {
     run(cluster.command(bin_dir().join("strongroom")).args(remedy).arg("--yes"));
 
     let imported = softhsm.import(&["--pin", PIN]);
+    assert_eq!(officer(), first_password, "a request in flight may still set the first password");
     let expected = [(finished, true, 1, 1), (changed, false, 2, 0), (last, false, 1, 0)];
     for (at, (name, is_skipped, keys, refused)) in expected.into_iter().enumerate() {
         let report = &imported["clusters"][at];

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use strongroom_daemon_control::{ClusterStatus, CreateCluster, Status};
 use strongroom_daemon_home::Home;
 use strongroom_model::{
-    AttributeType as A, Attributes, CloudHsmOptions, ObjectClass, Profile, Role, UserName,
+    AttributeType as A, Attributes, CloudHsmOptions, ObjectClass, Profile, ReturnCode, Role, UserName,
 };
 use strongroom_wire::{Extras, Request};
 
@@ -127,10 +127,11 @@ fn officer(
     left: Option<&ClusterStatus>,
     saved: Option<&ClusterSecrets>,
 ) -> Result<UserSecret, CliError> {
-    let saved =
-        saved.and_then(|saved| saved.officer.as_ref()).filter(|_| left.is_some_and(|left| left.initialized));
-    match (saved, &source.officer_pin) {
-        (Some(saved), Some(pin)) if saved.password != **pin => {
+    let fits = |saved: &UserSecret| source.officer_pin.as_ref().is_none_or(|pin| saved.password == **pin);
+    match left.zip(saved.and_then(|saved| saved.officer.as_ref())) {
+        // Also if the cluster has no officer yet: the daemon may still be hashing this password.
+        Some((_, saved)) if fits(saved) => Ok(saved.clone()),
+        Some((left, _)) if left.initialized => {
             let name = &source.cluster;
             Err(taken(
                 home,
@@ -138,8 +139,8 @@ fn officer(
                 &format!("an interrupted import has left the cluster {name} with another SO PIN"),
             ))
         }
-        (Some(saved), _) => Ok(saved.clone()),
-        (None, given) => {
+        _ => {
+            let given = &source.officer_pin;
             let password = given.clone().unwrap_or_else(password::generate);
             Ok(UserSecret {
                 username: UserName::first_officer(),
@@ -173,7 +174,12 @@ impl Target {
     /// interrupted import has left.
     pub(super) fn fill(&self, source: &Source, journal: &mut Journal) -> Result<Value, CliError> {
         let label = source.label.clone();
-        self.done(&Request::InitToken { password: blob(&self.officer.password), label })?;
+        let initialize = Request::InitToken { password: blob(&self.officer.password), label };
+        match self.done(&initialize) {
+            // The last request of an interrupted import may have won the race. There is only one.
+            Err(error) if error.is_refusal(ReturnCode::FUNCTION_FAILED) => self.done(&initialize)?,
+            result => result?,
+        }
         let mark = self.session.call(&Request::Create { template: mark() })?.into_object()?;
         self.log_in_officer()?;
         let user = user(source)?;

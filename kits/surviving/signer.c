@@ -5,6 +5,7 @@
 
 #include <dlfcn.h>
 #include <err.h>
+#include <fcntl.h>
 #include <p11-kit/pkcs11.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -74,9 +75,9 @@ static CK_RV sign(CK_BYTE *data, CK_ULONG length, CK_BYTE *signature, CK_ULONG *
 
 static void save(const char *path, const CK_BYTE *data, size_t length)
 {
-    char temporary[strlen(path) + sizeof ".XXXXXX"];
-    snprintf(temporary, sizeof temporary, "%s.XXXXXX", path);
-    int file = mkstemp(temporary);
+    char temporary[strlen(path) + 16];
+    snprintf(temporary, sizeof temporary, "%s.%d", path, getpid());
+    int file = open(temporary, O_WRONLY | O_CREAT | O_EXCL, 0666);
     if (file < 0) err(1, "can't create %s", temporary);
     bool is_written = write(file, data, length) == (ssize_t)length && fsync(file) == 0;
     if (close(file) == 0 && is_written && rename(temporary, path) == 0) return;

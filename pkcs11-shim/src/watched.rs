@@ -14,7 +14,7 @@ use strongroom_model::{Error, Handle, MechanismType, NodeId, Profile, Result, Re
 use strongroom_wire::{AnnouncedCall, CallFacts, CallQuery, CallRecord, Request};
 
 pub(crate) use self::arguments::{Arguments, Described};
-use self::arguments::{RawArgument, described};
+use self::arguments::{RawArgument, described, returned_length};
 use crate::module::Module;
 use crate::session::Session;
 use crate::slot::Slot;
@@ -30,6 +30,8 @@ pub(crate) struct WatchedCall {
     /// The clusters that the call concerns, each with what its daemon said about it.
     clusters: Vec<(Arc<Client>, CallFacts)>,
     is_recorded: bool,
+    /// Whether a fault plan has ended the sessions of the process.
+    has_restarted: bool,
     start: CallStart,
 }
 
@@ -42,6 +44,7 @@ impl WatchedCall {
             mechanism: None,
             clusters: Vec::new(),
             is_recorded: trace_file::is_on(),
+            has_restarted: false,
             start: CallStart::now(),
         }
     }
@@ -57,10 +60,13 @@ impl WatchedCall {
         let can_fail = slot.is_some() || matches!(self.function, "C_GetInfo" | "C_GetSlotList");
         let question =
             if can_fail && !self.asks_for_length() { CallQuery::Verdict } else { CallQuery::Facts };
-        let result = match slot {
-            Some(slot) => self.announce_to(&[slot], Scope::Cluster, question),
+        let result = match &slot {
+            Some(slot) => self.announce_to(std::slice::from_ref(slot), Scope::Cluster, question),
             None => self.announce_to(module.slots(), Scope::Module, question),
         };
+        if let Some(slot) = slot.filter(|_| self.has_restarted) {
+            module.close_all_sessions(slot.id() as u64)?;
+        }
         result.inspect_err(|error| {
             self.leave_removed_token(error.code);
             if let Some(session) = &self.session
@@ -138,6 +144,7 @@ impl WatchedCall {
         for (client, facts) in self.clusters.iter_mut().filter(|(client, _)| is_asked(client)) {
             let announced = client.announce(&call, scope, options);
             *facts = announced.facts;
+            self.has_restarted |= announced.has_restarted;
             announced.failure.map_or(Ok(()), Err)?;
         }
         Ok(())
@@ -158,8 +165,13 @@ impl WatchedCall {
             return;
         }
         let (node, cloudhsm) = self.session.as_ref().map(|session| session.notes().end()).unwrap_or_default();
+        let mut arguments = described(&self.arguments);
+        if result == ReturnCode::OK && self.function.ends_with("Final") {
+            // SAFETY: the function has succeeded, so it has written the length.
+            arguments.extend(unsafe { returned_length(&self.arguments) });
+        }
         let record = CallRecord {
-            arguments: described(&self.arguments),
+            arguments,
             node,
             cloudhsm: cloudhsm.or_else(|| self.refused_by_cloudhsm()).filter(|_| result == ReturnCode::OK),
             mechanism: self.mechanism,
@@ -190,7 +202,7 @@ impl WatchedCall {
                 [
                     (_, RawArgument::Bytes { is_null: true })
                         | ("list", RawArgument::Pointer { is_null: true }),
-                    (_, RawArgument::Pointer { is_null: false })
+                    (_, RawArgument::Pointer { is_null: false } | RawArgument::Output(_))
                 ]
             )
         })

@@ -1,4 +1,4 @@
-"""Tries the whole catalogue on the twelve programs, under load, and prints figures. It takes 15 minutes on two cores.
+"""Tries the whole catalogue on the programs with planted mistakes, under load, and prints figures.
 
     STRONGROOM_BIN_DIR=target/release target/python/bin/python3 tests/explore/full.py [PROGRAM...]
 
@@ -13,6 +13,7 @@ import sys
 import time
 from concurrent.futures import ProcessPoolExecutor
 
+from planted import PLANTED
 from sandbox import Sandbox
 from test_corrected import expect_a_note_on_varying_calls
 from test_interruptions import expect_kills_to_leave_nothing
@@ -46,7 +47,7 @@ def catalogue(box, program, variant, jobs):
     """Returns the number of runs, and the findings."""
     # Dozens of runs hang, and `within_a_minute` has tried the default limit.
     limit = ["--timeout", "6s"] if (program.result, variant) == ("hang", "mistaken") else []
-    options = ["--jobs", str(jobs), "--budget", "30m", *limit]
+    options = ["--quick", "--jobs", str(jobs), "--budget", "30m", *limit]
     report = box.explore(*options, *program.arguments(variant), code=(0, 2), limit=1900)
     assert report["complete"], report["counts"]
     (expect_no_finding if variant == "correct" else program.expect_mistake)(report)
@@ -54,6 +55,15 @@ def catalogue(box, program, variant, jobs):
         for finding in report["findings"]:
             replay(box, finding, REPLAYS)
     return report["counts"]["runs"], sorted((finding["result"], finding["id"]) for finding in report["findings"])
+
+
+def planted(box, program):
+    """Tries all failures on a corrected program of planted.py, and the fitting one on its mistake."""
+    corrected = box.explore("--quick", "--budget", "30m", *program.arguments("correct"), limit=1900)
+    expect_no_finding(corrected)
+    plan = ["--quick", "--calls", program.function, "--failures", program.failure]
+    program.expect_mistake(box.explore(*plan, *program.arguments("mistaken"), code=2))
+    return f"{program.result}; corrected, no finding in {corrected['counts']['runs']} runs"
 
 
 def varying(box):
@@ -120,9 +130,11 @@ def print_table(programs, done):
 
 def main():
     # The programs that wait longest begin first.
-    programs = [BY_NAME[name] for name in sys.argv[1:] or BY_NAME]
+    chosen = {program.name: program for program in PLANTED} | BY_NAME
+    chosen = [chosen[name] for name in sys.argv[1:] or chosen]
+    programs, more = [one for one in chosen if one not in PLANTED], [one for one in chosen if one in PLANTED]
     programs.sort(key=lambda program: (program.result != "hang", program.source.endswith(".c")))
-    for source in [*(program.source for program in programs), "invoices.c", "api_token.c", "varying.c"]:
+    for source in [*(program.source for program in chosen), "invoices.c", "api_token.c", "varying.c"]:
         build(source)
 
     done = side_by_side(1, [(overhead,)])
@@ -130,9 +142,11 @@ def main():
     both = [(catalogue, program, variant) for program in programs for variant in ("mistaken", "correct")]
     with busy_cores():
         done |= side_by_side(4 * CORES, [(*task, 1) for task in both] + [(varying,), (kills,)])
-        done |= side_by_side(CORES + 1, [(*task, 8) for task in both])
+        done |= side_by_side(CORES + 1, [(*task, 8) for task in both] + [(planted, one) for one in more])
 
     all_same = print_table(programs, done)
+    for program in more:
+        print(f"{program.name}: {done[planted, program] or 'FAILED'}")
     for test in (overhead, varying, kills):
         print(f"{test.__name__}: {done[test,] or 'FAILED'}")
     sys.exit(0 if all_same and all(done.values()) else 1)

@@ -13,6 +13,31 @@ fn twelve_planted_mistakes_are_found_and_replayed() {
 }
 
 #[test]
+fn planted_mistakes_of_servers_and_aws_clients_are_found() {
+    pass("explore/test_planted.py");
+}
+
+#[test]
+fn servers_are_started_watched_and_stopped() {
+    pass("explore/test_servers.py");
+}
+
+#[test]
+fn findings_name_the_line_in_each_language() {
+    pass("explore/test_places.py");
+}
+
+#[test]
+fn aws_calls_meet_plans_and_are_recorded() {
+    pass("explore/test_aws_faults.py");
+}
+
+#[test]
+fn surviving_examples_have_no_finding() {
+    run("explore/test_surviving.py", VERY_LONG);
+}
+
+#[test]
 fn options_choose_plans_and_shape_runs() {
     pass("explore/test_options.py");
 }

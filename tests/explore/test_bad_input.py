@@ -36,7 +36,19 @@ class BadInput(Case):
         self.assertIn("--check", self.refuse(api_token("correct"), "--check", "test -e no-such-file"))
 
     def test_a_command_that_uses_no_hsm(self):
-        self.assertRegex(self.refuse("echo hello"), r"(?s)no PKCS#11 call.*PKCS11_MODULE")
+        self.assertRegex(self.refuse("echo hello"), r"(?s)no PKCS#11 call.*PKCS11_MODULE.*--aws")
+
+    def test_a_command_that_uses_another_endpoint(self):
+        self.assertIn("AWS_ENDPOINT_URL", self.refuse("echo hello", "--aws"))
+
+    def test_a_test_that_fails_alone_leaves_the_report_incomplete(self):
+        suite = f"""for test in a b; do
+            echo '{{"test":"'$test'"}}' >> $STRONGROOM_TRACE; {api_token("correct")}
+        done"""
+        alone = f"[ {{}} = a ]; {api_token('correct')}"
+        report = self.explore(*ONE_PLAN, "--thorough", "--test", alone, *shell(suite))
+        self.assertEqual((report["complete"], report["tests_left"], len(report["runs"])), (False, 1, 1))
+        self.assertIn("the test b fails", "\n".join(report["notes"]))
 
     def test_options_that_choose_no_call_of_the_command(self):
         self.assertIn("--calls", self.refuse(api_token("correct"), "--calls", "C_Decrypt"))

@@ -3,7 +3,7 @@
 from sandbox import FULL, Case, main, shell
 from twelve import EC_KEY, TWELVE, build, expect_no_finding
 
-ROUND_1 = "error,outage,lost-reply,logout"
+ROUND_1 = "error,outage,lost-reply,logout,restart"
 # Failures of later rounds, each for a program that reacts to it. full.py tries all on all.
 MORE = {
     "data_key": "no-session-keys",
@@ -20,7 +20,7 @@ ALWAYS = {"ensure_key", "patient", "server"}
 class Corrected(Case):
     def survive(self, program):
         failures = ",".join(filter(None, [ROUND_1, MORE.get(program.name)]))
-        report = self.explore("--failures", failures, *program.arguments("correct"))
+        report = self.explore(*([] if FULL else ["--quick"]), "--failures", failures, *program.arguments("correct"))
         expect_no_finding(report)
         tried = {(run["function"], run["failure"]) for run in report["runs"] if run["result"] != "not-reached"}
         self.assertIn((program.function, program.failure), tried, "the plan that shows the mistake must have run")
@@ -41,7 +41,7 @@ class Corrected(Case):
 
 
 def expect_a_note_on_varying_calls(box, *options):
-    report = box.explore(*options, "--setup", EC_KEY, "--", *build("varying.c"), "correct")
+    report = box.explore("--quick", *options, "--setup", EC_KEY, "--", *build("varying.c"), "correct")
     expect_no_finding(report)
     assert not report["baseline"]["same_calls"], report["baseline"]
     assert any("calls" in note and "differ" in note for note in report["notes"]), report["notes"]

@@ -7,7 +7,7 @@ from twelve import TWELVE, replay
 class Mistaken(Case):
     def find(self, program):
         # full.py tries the whole catalogue, with the default limit.
-        options = ["--calls", program.function, "--failures", program.failure]
+        options = ["--quick", "--calls", program.function, "--failures", program.failure]
         options += ["--timeout", "4s"] if program.result == "hang" else []
         report = self.explore(*options, *program.arguments("mistaken"), code=0 if program.result == "leak" else 2)
         program.expect_mistake(report)

@@ -30,7 +30,16 @@ class Plans(Case):
         plans = listed["plans"]
         self.assertEqual(len(set(names(plans))), len(plans))
         self.assertEqual(plans[0]["function"], "C_GenerateRandom", "calls that produce something come first")
-        rounds = {"error": 1, "outage": 1, "lost-reply": 1, "logout": 1, "code": 3, "node": 3, "broken": 3}
+        rounds = {
+            "error": 1,
+            "outage": 1,
+            "lost-reply": 1,
+            "logout": 1,
+            "restart": 1,
+            "code": 3,
+            "node": 3,
+            "broken": 3,
+        }
         order = [rounds.get(plan["failure"], 2) for plan in plans]
         self.assertEqual((order, set(order)), (sorted(order), {1, 2, 3}))
         self.assertNotIn("hang", [plan["failure"] for plan in plans])
@@ -141,7 +150,7 @@ class Runs(Case):
             done
             ! grep -q failure reports/*
         """
-        report = self.explore(*TWO_PLANS, "--results", "reports/*.xml", *shell(script))
+        report = self.explore(*TWO_PLANS, "--quick", "--results", "reports/*.xml", *shell(script))
         failed = {run["name"]: run["failed_tests"] for run in report["runs"]}
         self.assertEqual(failed, {"C_GenerateRandom #1: error": 1, "C_GenerateRandom #1: outage": 3})
 

@@ -90,7 +90,7 @@ def build(source):
         flags = [f"-J{flag}" for flag in QUICK_JVM]
         subprocess.run(["javac", *flags, "-Xlint:all", "-Werror", "-d", BUILT, path], check=True, timeout=120)
         return ["java", *QUICK_JVM, "-cp", str(BUILT), path.stem]
-    flags = ["-Wall", "-Wextra", "-Werror", "-pthread", "-I/usr/include/p11-kit-1"]
+    flags = ["-g", "-Wall", "-Wextra", "-Werror", "-pthread", "-I/usr/include/p11-kit-1"]
     subprocess.run(["cc", *flags, "-o", BUILT / path.stem, path, "-ldl"], check=True, timeout=120)
     return [str(BUILT / path.stem)]
 

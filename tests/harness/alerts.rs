@@ -183,9 +183,8 @@ fn lose_a_cluster_and_create_one_ten_years_ago(second: &mut Cluster) {
 
 /// Makes so many wrong calls of KMS that they are a trouble.
 fn fail_aws_calls(cluster: &Cluster) {
-    let status = data(cluster, &["status"]);
     for _ in 0..50 {
-        let call = ureq::post(status["aws_endpoint"].as_str().expect("an address"));
+        let call = ureq::post(cluster.aws_endpoint().expect("an address"));
         call.header("x-amz-target", "TrentService.Encrypt").send("{}").expect_err("no key");
     }
 }

@@ -17,7 +17,7 @@ class Explore(Reader):
         self.through("--replay", "(?i)crash", ok=False)
         self.type("test $? = 2")
         self.through("--failed", r"^([1-9]\d*) of \1 runs .*: no findings, \1 clean errors")
-        self.placeholders["-- ./run-tests"] = "--setup ./setup -- ./sign contract.txt"
+        self.placeholders["-- ./one-task"] = "--setup ./setup -- ./sign contract.txt"
         self.through("--junit")
         self.type("cat explore.xml", "<testcase")
 

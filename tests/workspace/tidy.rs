@@ -11,12 +11,13 @@ use crate::sources::{assert_none, crates_in, root, sources, tracked, words};
 /// The most lines of a file. Files aim for 300.
 const MAX_LINES: usize = 800;
 
-/// The folders that may use `unsafe`: four with product code, the others only for tests.
-const UNSAFE_FOLDERS: [&str; 7] = [
+/// The folders that may use `unsafe`: five with product code, the others only for tests.
+const UNSAFE_FOLDERS: [&str; 8] = [
     "pkcs11-shim/",
     "crates/openssl/",
     "crates/jce/src/jni/",
     "crates/crypto/src/ffi/",
+    "crates/stacks/",
     "crates/testkit/",
     "tests/",
     "benches/",
@@ -61,13 +62,14 @@ fn unsafe_code_stays_in_its_folders() {
     });
     assert_none(
         &offences,
-        "`unsafe` belongs into pkcs11-shim/, crates/openssl/, crates/jce/src/jni/ and crates/crypto/src/ffi/ (tests apart):",
+        "`unsafe` belongs into pkcs11-shim/, crates/openssl/, crates/stacks/, crates/jce/src/jni/ and crates/crypto/src/ffi/ (tests apart):",
     );
 }
 
 #[test]
 fn crates_without_unsafe_code_say_so() {
-    let with: BTreeSet<&str> = ["crates/crypto", "crates/jce", "crates/openssl", "crates/testkit"].into();
+    let with: BTreeSet<&str> =
+        ["crates/crypto", "crates/jce", "crates/openssl", "crates/stacks", "crates/testkit"].into();
     let silent: Vec<String> = tracked()
         .into_iter()
         .filter(|path| path.starts_with("crates/") || path.starts_with("xtask/"))

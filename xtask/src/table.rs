@@ -397,7 +397,7 @@ pub(crate) const TABLE: &[Group] = &[
     Group {
         subject: "explore", level: Level::Default,
         tests: &["explore", "manual::explore", "strongroom-testkit exploration"],
-        needs: &[BASICS, JAVA, Python],
+        needs: &[BASICS, Debian(&["g++"]), GO, JAVA, Python],
         paths: &[
             "crates/explore/", "crates/faults/", "crates/strongroom/src/args/explore.rs",
             "crates/strongroom/src/commands/explore/", "tests/explore/",
@@ -416,7 +416,19 @@ pub(crate) const TABLE: &[Group] = &[
         paths: &["crates/explore/", "crates/strongroom/src/commands/explore/", "tests/explore/"],
     },
     Group {
-        subject: "explore", level: Level::Full("all failures on all twelve programs, under load"),
+        subject: "explore", level: Level::Larger("ten more planted mistakes, instead of five"),
+        tests: &["explore::planted"],
+        needs: &[],
+        paths: &["crates/explore/", "crates/strongroom/src/commands/explore/", "tests/explore/"],
+    },
+    Group {
+        subject: "explore", level: Level::Larger("all failures on the manual's sound programs"),
+        tests: &["explore::surviving"],
+        needs: &[],
+        paths: &["docs/surviving-hsm-failures.md", "kits/surviving/"],
+    },
+    Group {
+        subject: "explore", level: Level::Full("all failures on all planted programs, under load"),
         tests: &["explore::whole_catalog"],
         needs: &[],
         paths: &["tests/explore/full.py"],
@@ -501,6 +513,7 @@ pub(crate) const FIRST: &[&str] =
 
 /// Tests that may take an hour. Any other may take ten minutes.
 pub(crate) const VERY_LONG: &[&str] = &[
+    "explore::surviving",
     "explore::whole_catalog",
     "aws::private_ca::clients::terraform",
     "recovery::crashes",

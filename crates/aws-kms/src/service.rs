@@ -183,6 +183,17 @@ impl HostedService for Kms {
         of_worker.into_iter().chain(self.records.read().failed_stores()).collect()
     }
 
+    fn resources(&self) -> Vec<(&'static str, String)> {
+        let state = self.records.read();
+        let mut all: Vec<_> = state.aliases.keys().map(|alias| ("KMS alias", alias.name.clone())).collect();
+        for (place, key) in state.keys.iter().filter(|(_, key)| key.record.deletion.is_none()) {
+            all.push(("KMS key", key.record.description.clone()));
+            let grants = state.grants.get(place).into_iter().flat_map(|grants| grants.values());
+            all.extend(grants.map(|grant| ("KMS grant", grant.name.clone().unwrap_or_default())));
+        }
+        all
+    }
+
     fn key_material(&self) -> Vec<KeyMaterial> {
         self.records.read().key_material()
     }

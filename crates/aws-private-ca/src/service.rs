@@ -152,6 +152,17 @@ impl HostedService for PrivateCa {
         ends.collect()
     }
 
+    fn resources(&self) -> Vec<(&'static str, String)> {
+        let state = self.records.read();
+        let mut kinds = Vec::new();
+        for (id, _) in state.authorities.iter().filter(|(_, authority)| authority.record.deletion.is_none()) {
+            let issued = state.issued(id);
+            let valid = issued.certificates.keys().filter(|serial| !issued.revoked.contains(serial));
+            kinds.extend(valid.map(|_| strongroom_model::ISSUED_CERTIFICATE).chain(["private CA"]));
+        }
+        kinds.into_iter().map(|kind| (kind, String::new())).collect()
+    }
+
     fn key_material(&self) -> Vec<KeyMaterial> {
         let state = self.records.read();
         let records = state.authorities.values().map(|authority| &authority.record);

@@ -10,6 +10,7 @@ use strongroom_http::{HeaderMap, HttpRequest};
 
 use crate::access::Access;
 use crate::idempotency::{Attempt, ResponseCache};
+use crate::interceptor::{ApiCall, Delivery, Interceptor, resource};
 use crate::sts::Sts;
 use crate::{Api, Caller, Exception, Operation, Protocol, Service, s3};
 
@@ -29,11 +30,16 @@ pub(crate) struct Front {
     responses: ResponseCache,
     /// At least one.
     services: Vec<Arc<dyn Service>>,
+    interceptor: Option<Arc<dyn Interceptor>>,
 }
 
 impl Front {
-    pub(crate) fn new(access: Access, services: Vec<Arc<dyn Service>>) -> Self {
-        Self { access, responses: ResponseCache::default(), services }
+    pub(crate) fn new(
+        access: Access,
+        services: Vec<Arc<dyn Service>>,
+        interceptor: Option<Arc<dyn Interceptor>>,
+    ) -> Self {
+        Self { access, responses: ResponseCache::default(), services, interceptor }
     }
 
     /// Returns the response to a request for a file of a service; `None` if it's a call of an operation.
@@ -89,8 +95,22 @@ impl Front {
         let input = operation
             .check(api, protocol.read_input(request.body, operation.input)?)
             .inspect_err(|exception| service.refused(&caller, operation, exception))?;
-        let attempt = operation.changes.then(|| Attempt::of(request, &caller, operation.name)).flatten();
-        self.responses.once(attempt, || perform(service, operation, &caller, input, protocol))
+        let call = ApiCall { api, operation, resource: resource(&input), request };
+        let mut input = Some(input);
+        let mut perform_once = |delivery| {
+            let is_stored = operation.changes && delivery == Delivery::Sent;
+            let attempt = is_stored.then(|| Attempt::of(request, &caller, operation.name)).flatten();
+            let input = input.take().expect("an attempt is carried out once");
+            Ok(self.responses.once(attempt, || perform(service, operation, &caller, input, protocol))?.body)
+        };
+        let result = match &self.interceptor {
+            Some(interceptor) => interceptor.intercept(&call, &mut perform_once),
+            None => perform_once(Delivery::Sent),
+        };
+        if let (Err(exception), Some(_)) = (&result, input) {
+            service.refused(&caller, operation, exception);
+        }
+        Ok(ApiResponse { status: 200, protocol, error: None, body: result? })
     }
 }
 

@@ -35,6 +35,10 @@ pub trait HostedService: Service {
         Vec::new()
     }
 
+    /// Returns the kind and the name of each resource that isn't being deleted, for `strongroom explore`.
+    /// Generated IDs differ from run to run, so a resource without a chosen name has an empty one.
+    fn resources(&self) -> Vec<(&'static str, String)>;
+
     /// Returns the key material that the records rely on. After a restore, a cluster can lack some.
     fn key_material(&self) -> Vec<KeyMaterial> {
         Vec::new()

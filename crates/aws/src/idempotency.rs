@@ -41,8 +41,7 @@ pub(crate) struct Attempt {
 impl Attempt {
     /// Describes an attempt. Returns `None` if the call has no invocation id.
     pub(crate) fn of(request: &HttpRequest<'_>, caller: &Caller, operation: &str) -> Option<Self> {
-        let id =
-            IDS.iter().find_map(|name| text(request.headers, name)).filter(|id| id.len() <= LONGEST_ID)?;
+        let id = invocation_id(request.headers)?;
         let digest =
             |text: String, body: &[u8]| Sha256::new().chain_update(text).chain_update(body).finalize().into();
         Some(Self {
@@ -53,9 +52,14 @@ impl Attempt {
     }
 }
 
+/// Returns the id that all attempts of a call have.
+pub(crate) fn invocation_id(headers: &HeaderMap) -> Option<&str> {
+    IDS.iter().find_map(|name| text(headers, name)).filter(|id| id.len() <= LONGEST_ID)
+}
+
 /// Returns whether the client says that it has sent the call before, as in
 /// `amz-sdk-request: attempt=2; max=3`.
-fn is_repeated(headers: &HeaderMap) -> bool {
+pub(crate) fn is_repeated(headers: &HeaderMap) -> bool {
     let pairs = text(headers, "amz-sdk-request").unwrap_or_default().split(';');
     let attempt = pairs.filter_map(|pair| pair.trim().strip_prefix("attempt=")).next();
     let retries = RETRIES.iter().find_map(|name| text(headers, name)?.split('/').next());

@@ -10,7 +10,7 @@ use thiserror::Error;
 use crate::access::Access;
 use crate::config::ApiConfig;
 use crate::front::{ApiResponse, Front, refused, request_id};
-use crate::{Exception, Protocol, Service};
+use crate::{Exception, Interceptor, Protocol, Service};
 
 pub use strongroom_http::{Limits, MAX_BODY};
 
@@ -54,10 +54,10 @@ impl ApiServer {
         services: Vec<Arc<dyn Service>>,
         limits: Limits,
     ) -> Result<Self, StartError> {
-        Self::start_with_tls(config, services, limits, Tls::Off)
+        Self::start_with_tls(config, services, limits, Tls::Off, None)
     }
 
-    /// Starts a server that can speak HTTPS.
+    /// Starts a server that can speak HTTPS, and pass its calls through an interceptor.
     ///
     /// # Errors
     ///
@@ -67,12 +67,13 @@ impl ApiServer {
         services: Vec<Arc<dyn Service>>,
         limits: Limits,
         tls: Tls,
+        interceptor: Option<Arc<dyn Interceptor>>,
     ) -> Result<Self, StartError> {
         if let Some(problem) = config.problem() {
             return Err(StartError::Config(problem));
         }
         let address = config.listen;
-        let front = Arc::new(Front::new(Access::new(config), services));
+        let front = Arc::new(Front::new(Access::new(config), services, interceptor));
         let server = Server::start_with_tls("the AWS API", address, limits, tls, front);
         server.map(Self).map_err(|source| StartError::Listen { address, source })
     }
@@ -124,6 +125,9 @@ impl Handler for Front {
 }
 
 fn response(response: ApiResponse, id: String) -> strongroom_http::HttpResponse {
+    if response.error == Some(strongroom_model::AWS_NO_REPLY) {
+        return strongroom_http::HttpResponse::NONE;
+    }
     let mut headers =
         vec![("content-type", response.protocol.content_type().to_owned()), ("x-amzn-requestid", id)];
     if response.protocol == Protocol::Cbor {

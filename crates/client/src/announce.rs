@@ -30,6 +30,8 @@ pub struct Announced {
     pub facts: CallFacts,
     /// The error that the function must return.
     pub failure: Option<Error>,
+    /// Whether the process has lost its sessions before the call.
+    pub has_restarted: bool,
 }
 
 impl Client {
@@ -56,10 +58,11 @@ impl Client {
         });
         let is_judged = meets_plan || facts.fault.is_some();
         let is_late = || self.config.call_timeout().is_some_and(|limit| begun.elapsed() >= limit);
+        let has_restarted = verdict.as_ref().is_ok_and(CallVerdict::is_restart);
         let failure = match verdict {
-            Ok(CallVerdict::Fails(error)) => Some(error),
+            Ok(CallVerdict::Fails(error)) if !has_restarted => Some(error),
             // The request of the call goes to the same node, since the plan may have a fault for that one.
-            Ok(_) => return Announced { facts, failure: None },
+            Ok(_) => return Announced { facts, failure: None, has_restarted },
             // A node that is busy says no more than that.
             Err(error) if error.code == ReturnCode::FUNCTION_FAILED => {
                 facts =
@@ -76,7 +79,7 @@ impl Client {
             // The node has had its turn.
             self.turn.0.fetch_add(self.step.load(Ordering::Relaxed), Ordering::Relaxed);
         }
-        Announced { facts, failure }
+        Announced { facts, failure, has_restarted }
     }
 
     /// Makes calls go to the nodes in turn after a new plan, beginning with the first, so that the same calls

@@ -2,9 +2,9 @@
 //! JSON for each call.
 
 use std::fs::OpenOptions;
-use std::io::Write;
+use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Once, OnceLock};
 
 use strongroom_wire::{CallLine, CallRecord};
@@ -20,6 +20,9 @@ pub fn set_up() {
     FILE.get_or_init(|| {
         let path = std::path::absolute(process_log::variable("STRONGROOM_TRACE")?).ok()?;
         crate::watch_always();
+        if let Some(folder) = process_log::variable(strongroom_stacks::VARIABLE) {
+            strongroom_stacks::set_up(folder.into());
+        }
         Some(path)
     });
 }
@@ -32,16 +35,9 @@ pub fn is_on() -> bool {
 /// Appends a record.
 pub fn write(record: &CallRecord) {
     let Some(path) = FILE.get().and_then(Option::as_ref) else { return };
-    let Ok(mut line) = crate::to_json(&CallLine(record)) else { return };
-    line.push('\n');
-    // Opened for each line, as the log is, since some daemons close all descriptors that they don't know. One
-    // write for the line, so that processes can share the file.
-    let written = OpenOptions::new()
-        .append(true)
-        .create(true)
-        .mode(0o600)
-        .open(path)
-        .and_then(|mut file| file.write_all(line.as_bytes()));
+    let stack = strongroom_stacks::save();
+    let Ok(line) = crate::to_json(&CallLine(record, stack.as_deref())) else { return };
+    let written = append(path, line);
     // Who sets the variable counts on the recording. One message is enough, since later calls mostly fail for
     // the same reason.
     static TOLD: Once = Once::new();
@@ -53,4 +49,16 @@ pub fn write(record: &CallRecord) {
             ));
         });
     }
+}
+
+/// Appends a line to a recording.
+///
+/// # Errors
+///
+/// The system's error.
+pub fn append(path: &Path, mut line: String) -> io::Result<()> {
+    line.push('\n');
+    // Opened for each line, as the log is, since some daemons close all descriptors that they don't know. One
+    // write for the line, so that processes can share the file.
+    OpenOptions::new().append(true).create(true).mode(0o600).open(path)?.write_all(line.as_bytes())
 }

@@ -210,6 +210,13 @@ pub enum ControlRequest {
     },
     /// Returns whether the AWS APIs also speak TLS: [`ControlResponse::ServesHttps`].
     ServesHttps,
+    /// Appends all AWS calls to a recording, if the daemon allows fault plans: [`ControlResponse::Status`].
+    RecordAwsCalls {
+        /// The absolute path of the recording.
+        file: PathBuf,
+    },
+    /// Returns what the AWS APIs have, if the daemon allows fault plans: [`ControlResponse::AwsResources`].
+    AwsResources,
 }
 
 /// A fault to inject into a node, for testing applications. All faults end when the daemon stops.
@@ -359,6 +366,8 @@ pub enum ControlResponse {
     FaultPort(Option<u16>),
     /// Whether the AWS APIs also speak TLS.
     ServesHttps(bool),
+    /// The kind and the name of each resource.
+    AwsResources(Vec<(String, String)>),
 }
 
 /// The status of a daemon.

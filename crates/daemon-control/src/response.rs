@@ -48,6 +48,7 @@ from_response! {
     Vec<FailedCall>: FailedCalls(calls) => calls,
     Option<u16>: FaultPort(port) => port,
     u32: Ending { pid } => pid,
+    Vec<(String, String)>: AwsResources(resources) => resources,
     Vec<ObjectSummary>: Objects(objects) => objects,
     Vec<ClusterTroubles>: Troubles(troubles) => troubles,
     bool: FastPasswordHashes(answer) | HasPasswordReset(answer) | ServesHttps(answer) => answer,

@@ -76,7 +76,8 @@ pub struct SharedState {
 }
 
 impl SharedState {
-    pub(crate) fn is_measured(&self) -> bool {
+    /// Reports whether the console or the metrics want every call.
+    pub fn is_measured(&self) -> bool {
         self.is_measured.load(Ordering::Relaxed)
     }
 

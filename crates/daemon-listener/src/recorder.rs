@@ -104,9 +104,20 @@ impl Recorder {
         self.has(IS_RECORDED)
     }
 
+    /// Reports whether calls are recorded, or any cluster has a plan.
+    pub fn is_watching(&self) -> bool {
+        self.has(IS_RECORDED | HAS_PLAN)
+    }
+
     /// Adds a call.
     pub(crate) fn add(&self, cluster: &str, record: &CallRecord) {
-        let Ok(text) = serde_json::to_string(&CallLine(record)) else { return };
+        if let Ok(text) = serde_json::to_string(&CallLine(record, None)) {
+            self.add_line(cluster, text);
+        }
+    }
+
+    /// Adds a call as a line of JSON.
+    pub fn add_line(&self, cluster: &str, text: String) {
         if text.len() > MAX_LINE || !self.is_on() {
             return;
         }

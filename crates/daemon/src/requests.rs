@@ -109,6 +109,11 @@ impl Handler for RequestHandler {
             ControlRequest::Monitor { console, metrics } => {
                 Ok(ControlResponse::Monitor(self.monitors.start(console, metrics)?))
             }
+            ControlRequest::RecordAwsCalls { file } => {
+                self.manager.record_aws_calls(file)?;
+                return self.handle(ControlRequest::Status);
+            }
+            ControlRequest::AwsResources => self.manager.aws_resources().map(ControlResponse::AwsResources),
             ControlRequest::ServesHttps => Ok(ControlResponse::ServesHttps(self.serves_https)),
             ControlRequest::StopConsole => Ok(ControlResponse::Monitor(self.monitors.stop_console()?)),
             ControlRequest::Troubles => Ok(ControlResponse::Troubles(self.monitors.troubles())),

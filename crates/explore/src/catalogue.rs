@@ -5,6 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use strongroom_model::{AWS_THROTTLING, AwsService};
 
 use crate::functions;
 use crate::recording::Call;
@@ -23,10 +24,17 @@ pub enum FailureKind {
     Outage,
     LostReply,
     Logout,
+    Restart,
+    Throttled,
+    Stale,
     Removed,
     NoSessionKeys,
     NoKey,
     Slow,
+    Reinitialize,
+    Busy,
+    Full,
+    Denied,
     Code,
     Node,
     Broken,
@@ -35,15 +43,22 @@ pub enum FailureKind {
 
 impl FailureKind {
     /// All kinds.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 19] = [
         Self::Error,
         Self::Outage,
         Self::LostReply,
         Self::Logout,
+        Self::Restart,
+        Self::Throttled,
+        Self::Stale,
         Self::Removed,
         Self::NoSessionKeys,
         Self::NoKey,
         Self::Slow,
+        Self::Reinitialize,
+        Self::Busy,
+        Self::Full,
+        Self::Denied,
         Self::Code,
         Self::Node,
         Self::Broken,
@@ -71,8 +86,22 @@ impl FailureKind {
     }
 
     /// Reports whether the failure lasts to the end of the run, so that no program can repair anything.
-    pub(crate) const fn is_permanent(self) -> bool {
+    pub const fn is_permanent(self) -> bool {
         matches!(self, Self::Outage | Self::Node | Self::Hang)
+    }
+
+    /// Reports whether the failure affects later calls, too.
+    pub const fn lingers(self) -> bool {
+        self.is_permanent()
+            || matches!(
+                self,
+                Self::Logout
+                    | Self::Restart
+                    | Self::Removed
+                    | Self::NoSessionKeys
+                    | Self::Reinitialize
+                    | Self::Busy
+            )
     }
 
     /// Reports whether only the first call of a function gets the failure.
@@ -82,7 +111,31 @@ impl FailureKind {
 
     /// Returns the action of each plan that makes a call fail in this way, with its return code if it has several.
     pub(crate) fn actions(self, call: &Call, nodes: usize) -> Vec<(Option<&'static str>, String)> {
+        if let Some(service) = call.service() {
+            return Vec::from_iter(self.aws_action(call, service).map(|action| (None, action)));
+        }
+        self.pkcs11_actions(call, nodes)
+    }
+
+    fn aws_action(self, call: &Call, service: &AwsService) -> Option<String> {
+        let throw = |exception: &str| format!("return = \"{exception}\"");
+        match self {
+            Self::Error => Some(throw(service.internal)),
+            Self::Outage => Some(throw(service.internal) + "\nonwards = true"),
+            Self::Throttled => Some(throw(AWS_THROTTLING)),
+            Self::Denied => Some(throw(service.denied)),
+            Self::Stale => call.if_stale.map(throw),
+            // Plans have the same words for these.
+            Self::LostReply | Self::Slow | Self::Hang => {
+                self.pkcs11_actions(call, 0).pop().map(|(_, action)| action)
+            }
+            _ => None,
+        }
+    }
+
+    fn pkcs11_actions(self, call: &Call, nodes: usize) -> Vec<(Option<&'static str>, String)> {
         let needs_login = call.uses_key() || functions::creates(&call.function);
+        let does_work = needs_login || functions::result_of(&call.function).is_some();
         let (is_possible, action) = match self {
             Self::Error => (true, "return = \"CKR_DEVICE_ERROR\"".to_owned()),
             Self::Outage => (true, "return = \"CKR_DEVICE_ERROR\"\nonwards = true".to_owned()),
@@ -90,6 +143,14 @@ impl FailureKind {
                 (functions::changes(&call.function) && call.is_ok(), "drop = \"after\"\ntimes = 1".to_owned())
             }
             Self::Logout => (needs_login, "forget = \"login\"".to_owned()),
+            Self::Restart => (does_work, "forget = \"sessions\"".to_owned()),
+            // The libraries for OpenSSL and Java have neither sessions nor C_Finalize.
+            Self::Reinitialize => {
+                (does_work && call.arguments.session.is_some(), "forget = \"clients\"".to_owned())
+            }
+            Self::Busy => (does_work, "return = \"CKR_FUNCTION_FAILED\"\nburst = 3".to_owned()),
+            Self::Full => (call.function == "C_OpenSession", "full = \"sessions\"".to_owned()),
+            Self::Throttled | Self::Stale | Self::Denied => return Vec::new(),
             Self::Removed => {
                 (needs_login, format!("remove_token = true\nfor = \"{}ms\"", REMOVAL.as_millis()))
             }
@@ -118,10 +179,17 @@ impl FailureKind {
 
     const fn row(self) -> (&'static str, u8, &'static str) {
         match self {
-            Self::Error => ("error", 1, "this one call returns CKR_DEVICE_ERROR"),
+            Self::Error => {
+                ("error", 1, "this one call fails with CKR_DEVICE_ERROR, or on AWS with status 500")
+            }
             Self::Outage => ("outage", 1, "the HSM is gone, so this call and all later ones fail"),
             Self::LostReply => ("lost-reply", 1, "the HSM does the work, but its reply is lost"),
             Self::Logout => ("logout", 1, "the login ends before this call"),
+            Self::Restart => {
+                ("restart", 1, "the HSM restarts before this call, which ends all sessions and the login")
+            }
+            Self::Throttled => ("throttled", 1, "every attempt of this call gets ThrottlingException"),
+            Self::Stale => ("stale", 1, "this call doesn't see yet what the command has just created"),
             Self::Removed => {
                 ("removed", 2, "the token is removed for half a second, which closes all sessions")
             }
@@ -130,6 +198,10 @@ impl FailureKind {
             }
             Self::NoKey => ("no-key", 2, "the HSM that gets this call lacks the key"),
             Self::Slow => ("slow", 2, "this call takes three seconds"),
+            Self::Reinitialize => ("reinitialize", 2, "all calls fail until C_Finalize and C_Initialize"),
+            Self::Busy => ("busy", 2, "this call and the next two return CKR_FUNCTION_FAILED"),
+            Self::Full => ("full", 2, "the HSM has no session left for this call"),
+            Self::Denied => ("denied", 3, "this one call is denied"),
             Self::Code => ("code", 3, "this one call returns another error code"),
             Self::Node => ("node", 3, "one HSM of the cluster crashes"),
             Self::Broken => ("broken", 3, "the connection breaks before the HSM gets this call"),

@@ -11,15 +11,16 @@ pub fn coverage(baseline: &Recording, runs: &[Run]) -> Coverage {
         runs.iter().filter(|run| run.result != RunResult::NotReached && is_about(&run.plan)).count()
     };
     let mut coverage = Coverage::default();
-    for name in functions::ALL {
-        match baseline.calls.iter().filter(|call| call.function == *name).count() {
+    for name in functions::with_aws() {
+        match baseline.calls.iter().filter(|call| call.function == name).count() {
             // A recording begins after the application has fetched the functions.
-            0 if name.starts_with("C_GetInterface") || *name == "C_GetFunctionList" => {}
-            0 => coverage.unused_functions.push((*name).to_owned()),
+            0 if name.starts_with("C_GetInterface") || name == "C_GetFunctionList" => {}
+            0 if !functions::ALL.contains(&name) => {}
+            0 => coverage.unused_functions.push(name.to_owned()),
             calls => coverage.functions.push(Used {
-                name: (*name).to_owned(),
+                name: name.to_owned(),
                 calls,
-                runs: tried(&|plan| plan.function == *name),
+                runs: tried(&|plan| plan.function == name),
             }),
         }
     }

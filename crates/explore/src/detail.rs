@@ -38,6 +38,8 @@ pub(crate) fn of(plan: &Plan, run: &Observation, verdict: &Verdict) -> Detail {
         check: run.check.as_ref().and_then(failed).or_else(|| second?.check.as_ref().and_then(failed)),
         second_run: second.and_then(|second| failed(&second.ended)),
         calls: shown.collect(),
+        stack: verdict.stack.clone(),
+        crash_stack: verdict.crash_stack.clone(),
     }
 }
 

@@ -1,11 +1,13 @@
 //! Groups runs into findings.
 
+use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 use std::hash::Hash;
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+use crate::remedy::remedy;
 use crate::report::{Detail, Finding, Run, count};
 use crate::{Exit, Known, Observation, Plan, RunResult, Verdict, detail};
 
@@ -24,12 +26,16 @@ pub struct Judged {
     pub confirmed: bool,
     /// What an earlier run of this plan showed, if that didn't happen again.
     pub once: Option<String>,
+    /// See [`Verdict::severity`].
+    pub severity: usize,
+    hint: Option<String>,
     detail: Detail,
 }
 
 impl Judged {
     /// Keeps what the reports need of a run.
     pub fn new(plan: &Plan, observed: &Observation, verdict: &Verdict, confirmed: bool) -> Self {
+        let recovery = observed.server.as_ref().and_then(|server| server.recovery);
         let run = Run {
             id: digest(&format!("{} {} {}", plan.function, plan.failure, verdict.result)),
             plan: plan.clone(),
@@ -40,6 +46,7 @@ impl Judged {
             exit_code: if let Exit::Code(code) = observed.ended.exit { Some(code) } else { None },
             calls: observed.recording.len(),
             failed_tests: observed.failed_tests,
+            recovery_seconds: recovery.filter(|recovery| recovery.works).map(|recovery| recovery.seconds),
             detail: Detail::default(),
         };
         Self {
@@ -47,6 +54,8 @@ impl Judged {
             cause: verdict.cause.clone(),
             confirmed,
             once: None,
+            severity: verdict.severity(),
+            hint: verdict.hint.clone(),
             detail: detail::of(plan, observed, verdict),
         }
     }
@@ -73,12 +82,16 @@ pub fn findings(judged: &[Judged], known: &Known, command: &str) -> (Vec<Run>, V
     groups.sort_by_key(|members| (runs[members[0]].result, members[0]));
     let mut ids = HashSet::new();
     let mut findings = Vec::new();
-    for members in groups {
+    for mut members in groups {
         let first = &runs[members[0]];
         // Two findings can begin with the same function, failure and result.
         let mut candidates =
             std::iter::once(first.id.clone()).chain((2..).map(|number| format!("{}-{number}", first.id)));
         let id = candidates.find(|id| ids.insert(id.clone())).expect("the candidates have no end");
+        // The id stays that of the first run, but a reader must see the worst.
+        members.sort_by_key(|at| (!judged[*at].confirmed, Reverse(judged[*at].severity)));
+        let first = &runs[members[0]];
+        let (remedy, remedy_link) = remedy(first.result, &first.plan);
         findings.push(Finding {
             id,
             name: String::new(),
@@ -86,6 +99,11 @@ pub fn findings(judged: &[Judged], known: &Known, command: &str) -> (Vec<Run>, V
             reason: first.reason.clone(),
             confirmed: judged[members[0]].confirmed,
             known: None,
+            caller: first.detail.stack.caller().or(first.plan.caller.as_ref()).cloned(),
+            stack: first.detail.stack.clone(),
+            crash_stack: first.detail.crash_stack.clone(),
+            remedy: remedy.to_owned(),
+            remedy_link,
             calls: distinct(members.iter().map(|at| runs[*at].plan.call.clone())),
             failures: distinct(members.iter().map(|at| runs[*at].plan.failure)),
             plan: commented(first, command),
@@ -94,9 +112,19 @@ pub fn findings(judged: &[Judged], known: &Known, command: &str) -> (Vec<Run>, V
         });
     }
     for finding in &mut findings {
-        finding.known = known.reason(finding, &runs, &ids).map(str::to_owned);
+        // The id of another run counts, since another budget or shard can make that the first. But no id names two findings.
+        let others = finding.runs.iter().map(|at| &runs[*at].id).filter(|id| ids.insert((*id).clone()));
+        let own: Vec<&String> = others.chain([&finding.id]).collect();
+        finding.known = known.reason(finding, &runs, &own).map(str::to_owned);
     }
-    findings.sort_by_key(|finding| (!finding.confirmed, finding.known.is_some()));
+    findings.sort_by_key(|finding| {
+        (
+            !finding.confirmed,
+            finding.known.is_some(),
+            finding.result,
+            Reverse(judged[finding.runs[0]].severity),
+        )
+    });
     for (at, finding) in findings.iter_mut().enumerate() {
         finding.name = format!("F{}", at + 1);
         finding.runs.iter().for_each(|run| runs[*run].finding = Some(finding.name.clone()));
@@ -127,6 +155,7 @@ pub fn hints(judged: &[Judged]) -> Vec<String> {
                 "One fault fails {failed} tests, so they may share a session or a key that nothing restores"
             ))
         }),
+        hint(&|one| one.hint.clone()),
         hint(&|one| one.once.as_ref().map(|once| format!("This happened once, but not again: {once}"))),
     ];
     hints.into_iter().flatten().collect()

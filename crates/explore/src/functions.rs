@@ -1,19 +1,19 @@
-//! What the functions of PKCS#11 are good for.
+//! What the functions of PKCS#11 and AWS are good for.
 
-use strongroom_model::{CREATE_OBJECT_FUNCTIONS, OBJECT_FUNCTIONS};
+use strongroom_model::{AwsService, CREATE_OBJECT_FUNCTIONS, OBJECT_FUNCTIONS};
 
 macro_rules! names {
     ($([$($name:ident)*])*) => { &[$($(stringify!($name),)*)*] };
 }
 
-/// All functions, in the standard's order.
+/// All functions of PKCS#11, in the standard's order.
 pub(crate) const ALL: &[&str] = strongroom_model::functions!(names);
 
 /// The other functions that change the token.
 const CHANGING: [&str; 5] =
     ["C_DestroyObject", "C_SetAttributeValue", "C_InitToken", "C_InitPIN", "C_SetPIN"];
 /// The functions that end something. A program can ignore their errors.
-const CLOSING: [&str; 7] = [
+const CLOSING: [&str; 13] = [
     "C_CloseSession",
     "C_CloseAllSessions",
     "C_Logout",
@@ -21,7 +21,34 @@ const CLOSING: [&str; 7] = [
     "C_FindObjectsFinal",
     "C_SessionCancel",
     "C_DestroyObject",
+    "kms:ScheduleKeyDeletion",
+    "kms:DeleteAlias",
+    "kms:RetireGrant",
+    "kms:RevokeGrant",
+    "acm-pca:DeleteCertificateAuthority",
+    "cloudhsm:DeleteCluster",
 ];
+/// The AWS calls whose result a program needs.
+const AWS_RESULTS: [&str; 13] = [
+    "kms:Decrypt",
+    "kms:DeriveSharedSecret",
+    "kms:Encrypt",
+    "kms:GenerateDataKey",
+    "kms:GenerateDataKeyPair",
+    "kms:GenerateDataKeyWithoutPlaintext",
+    "kms:GenerateMac",
+    "kms:GenerateRandom",
+    "kms:ReEncrypt",
+    "kms:Sign",
+    "kms:Verify",
+    "kms:VerifyMac",
+    "acm-pca:IssueCertificate",
+];
+
+/// Returns the functions of PKCS#11, and then those of AWS.
+pub(crate) fn with_aws() -> impl Iterator<Item = &'static str> {
+    ALL.iter().copied().chain(AwsService::all_functions())
+}
 
 /// Reports whether a function creates an object.
 pub(crate) fn creates(function: &str) -> bool {
@@ -30,7 +57,9 @@ pub(crate) fn creates(function: &str) -> bool {
 
 /// Reports whether a function creates, changes or destroys something.
 pub(crate) fn changes(function: &str) -> bool {
-    creates(function) || CHANGING.contains(&function)
+    creates(function)
+        || CHANGING.contains(&function)
+        || AwsService::of(function).is_some_and(|service| service.changing.contains(&function))
 }
 
 /// Reports whether a function that names an object uses it as a key.
@@ -58,13 +87,23 @@ pub(crate) fn result_of(function: &str) -> Option<&'static str> {
         "C_WrapKey" | "C_WrapKeyAuthenticated" => "C_WrapKey",
         "C_GenerateRandom" => "C_GenerateRandom",
         "C_SetAttributeValue" => "C_SetAttributeValue",
-        _ => return CREATE_OBJECT_FUNCTIONS.into_iter().find(|name| *name == function),
+        _ => return CREATE_OBJECT_FUNCTIONS.into_iter().chain(AWS_RESULTS).find(|name| *name == function),
     })
 }
 
 /// Reports whether only the HSM can give a result, because it needs a secret in it. A program can compute the others itself.
 pub(crate) fn needs_hsm(result: &str) -> bool {
-    ["C_Sign", "C_Decrypt", "C_WrapKey", "C_UnwrapKey", "C_DecapsulateKey"].contains(&result)
+    [
+        "C_Sign",
+        "C_Decrypt",
+        "C_WrapKey",
+        "C_UnwrapKey",
+        "C_DecapsulateKey",
+        "kms:Sign",
+        "kms:Decrypt",
+        "acm-pca:IssueCertificate",
+    ]
+    .contains(&result)
 }
 
 /// Returns how soon a function's calls are tried: first those that produce something, then those that look for something.
@@ -84,8 +123,10 @@ mod tests {
 
     #[test]
     fn the_lists_name_functions_of_the_standard() {
-        for name in [&CREATE_OBJECT_FUNCTIONS[..], &CHANGING, &OBJECT_FUNCTIONS, &CLOSING].concat() {
-            assert!(ALL.contains(&name), "{name}");
+        for name in
+            [&CREATE_OBJECT_FUNCTIONS[..], &CHANGING, &OBJECT_FUNCTIONS, &CLOSING, &AWS_RESULTS].concat()
+        {
+            assert!(with_aws().any(|known| known == name), "{name}");
         }
     }
 }

@@ -1,7 +1,5 @@
 //! The file of known findings, which don't make an exploration fail.
 
-use std::collections::HashSet;
-
 use serde::Deserialize;
 
 use crate::report::{Finding, Run};
@@ -89,12 +87,10 @@ impl Known {
         entries.collect::<Result<_, _>>().map(Self)
     }
 
-    /// Returns why a finding is known. `ids` are those of all findings.
-    pub(crate) fn reason(&self, finding: &Finding, runs: &[Run], ids: &HashSet<String>) -> Option<&str> {
+    /// Returns why a finding is known. `ids` are those that name it.
+    pub(crate) fn reason(&self, finding: &Finding, runs: &[Run], ids: &[&String]) -> Option<&str> {
         let meets = |entry: &Entry, run: &Run| {
-            // The id of a run counts, since another budget or shard can make another run the first.
-            let is_named = |id: &String| *id == finding.id || (*id == run.id && !ids.contains(id));
-            (entry.ids.is_empty() || entry.ids.iter().any(is_named))
+            (entry.ids.is_empty() || entry.ids.iter().any(|id| ids.contains(&id)))
                 && (entry.results.is_empty() || entry.results.contains(&run.result))
                 && (entry.calls.is_empty()
                     || entry.calls.iter().any(|pattern| names(pattern, &run.plan.function)))

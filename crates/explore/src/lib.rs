@@ -18,9 +18,11 @@ mod observation;
 mod plan;
 mod planner;
 mod recording;
+mod remedy;
 pub mod report;
 mod result;
 mod selection;
+mod stack;
 mod test_results;
 
 pub use baseline::Baseline;
@@ -30,10 +32,13 @@ pub use detail::printed;
 pub use findings::{Judged, digest, findings, hints};
 pub use judge::{Expect, Verdict, judge};
 pub use known::{Known, KnownError};
-pub use observation::{Ended, Exit, FileState, Limit, Object, Observation, SecondRun, State};
+pub use observation::{
+    Crash, Ended, Exit, FileState, Limit, Object, Observation, Recovery, SecondRun, ServerRun, State,
+};
 pub use plan::Plan;
-pub use planner::{MAX_CALLS, Planner, Plans};
+pub use planner::{MAX_CALLS, Planned, Planner, Plans, Test};
 pub use recording::{Recording, plan_source};
 pub use result::RunResult;
 pub use selection::{Selection, function_pattern, matches};
+pub use stack::{Frame, Stack};
 pub use test_results::failed_tests;

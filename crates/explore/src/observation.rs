@@ -1,13 +1,13 @@
 //! What can be seen of a run from outside.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use serde::{Deserialize, Serialize};
 
-use crate::Recording;
 use crate::baseline::data;
+use crate::{Recording, Stack};
 
 /// The signals by which a program dies of its own mistake (signal(7)). Others come from outside, or from its own time limit.
 const FATAL_SIGNALS: [(i32, &str); 7] = [
@@ -37,10 +37,55 @@ pub struct Observation {
     pub state: State,
     /// How many tests failed, with `--results`.
     pub failed_tests: Option<usize>,
-    /// How `--check` ended. It only runs after a command that succeeded.
+    /// How `--check` ended. After a failure it only runs if it succeeds before the command, too.
     pub check: Option<Ended>,
     /// The next run, without a fault.
     pub second: Option<SecondRun>,
+    /// The processes that made calls and crashed.
+    pub crashes: Vec<Crash>,
+    /// What the server did, with `--server`. Then `ended` has the exit of the last request that decided.
+    pub server: Option<ServerRun>,
+}
+
+/// The crash of a process.
+#[derive(Clone, Debug)]
+pub struct Crash {
+    /// The signal's number.
+    pub signal: i32,
+    /// The stack of the thread that got it.
+    pub stack: Stack,
+}
+
+/// What a server did in a run.
+#[derive(Clone, Debug, Default)]
+pub struct ServerRun {
+    /// The seconds until the first request succeeded.
+    pub ready_after: Option<f64>,
+    /// How it ended, if it did so by itself.
+    pub exit: Option<Exit>,
+    /// The number of all requests.
+    pub requests: usize,
+    /// The number of requests that failed after the first success.
+    pub failed: usize,
+    /// The seconds of the longest request that succeeded.
+    pub request_seconds: f64,
+    /// Whether the requests after the first success left the objects as they were.
+    pub keeps_objects: bool,
+    /// What happened after the fault.
+    pub recovery: Option<Recovery>,
+}
+
+/// The requests after the end of a fault.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Recovery {
+    /// Whether they succeeded again.
+    pub works: bool,
+    /// The time until they did, or for which they were sent.
+    pub seconds: f64,
+    /// Their number.
+    pub requests: usize,
+    /// The number of those that failed.
+    pub failed: usize,
 }
 
 /// The run after a run, with its token and its files.
@@ -98,19 +143,25 @@ pub enum Limit {
 /// The token and the working directory after a run.
 #[derive(Clone, Debug, Default)]
 pub struct State {
-    /// The token objects of all users.
+    /// The token objects of all users, and the resources of the AWS APIs.
     pub objects: Vec<Object>,
     /// The files that the run has written, by their paths in the working directory.
     pub files: BTreeMap<String, FileState>,
+    /// The files that had content before the run, and are gone or empty.
+    pub lost_files: BTreeSet<String>,
+    /// The objects before the run.
+    pub earlier_objects: Vec<Object>,
 }
 
-/// A token object.
+/// A token object or an AWS resource.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Object {
     /// Its class, as a noun: `private key`.
-    pub class: &'static str,
+    pub class: String,
     /// Its label.
     pub label: String,
+    /// Whether it belongs to an AWS API.
+    pub is_aws: bool,
 }
 
 /// A file.
@@ -151,7 +202,7 @@ impl Ended {
 
 impl Exit {
     /// Returns the signal, if the program or the last command of its shell has crashed.
-    pub(crate) fn crash(self) -> Option<Self> {
+    pub fn crash(self) -> Option<Self> {
         let signal = match self {
             Self::Code(code) => code - BY_SIGNAL,
             Self::Signal(signal) => signal,

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::FailureKind;
+use crate::{FailureKind, Frame};
 
 /// The fault plan of a run, and what it stands for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,6 +19,8 @@ pub struct Plan {
     pub mechanism: Option<String>,
     /// The label of the key that the call uses, if it uses one.
     pub key: Option<String>,
+    /// The place in the program that makes the call, if it's known.
+    pub caller: Option<Frame>,
     /// How the call fails.
     pub failure: FailureKind,
     /// The return code, for [`FailureKind::Code`]. A call has a plan for each code.

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 pub enum RunResult {
     Silent,
     Crash,
+    Damage,
     Hang,
     Lasting,
     Stuck,
@@ -25,9 +26,10 @@ pub enum RunResult {
 
 impl RunResult {
     /// All results.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::Silent,
         Self::Crash,
+        Self::Damage,
         Self::Hang,
         Self::Lasting,
         Self::Stuck,
@@ -54,8 +56,9 @@ impl RunResult {
         match self {
             Self::Silent => ("silent", "the command reports success, but its result is wrong or missing"),
             Self::Crash => ("crash", "the command crashes"),
+            Self::Damage => ("damage", "the command fails, and destroys an earlier result"),
             Self::Hang => ("hang", "the command doesn't end"),
-            Self::Lasting => ("lasting", "the HSM works again, but the command's calls go on failing"),
+            Self::Lasting => ("lasting", "the HSM works again, but the program goes on failing"),
             Self::Stuck => ("stuck", "the next run fails, although the HSM works again"),
             Self::Storm => ("storm", "the command floods the HSM with calls"),
             Self::Leftover => {

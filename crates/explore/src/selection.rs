@@ -7,10 +7,12 @@ use crate::{FailureKind, functions};
 pub struct Selection {
     /// Patterns of functions, such as `C_Sign*`. Without any, all functions are chosen.
     pub calls: Vec<String>,
-    /// The failures. Without any, all but [`FailureKind::Hang`] are chosen.
+    /// The failures. Without any, all that suit the command are chosen.
     pub failures: Vec<FailureKind>,
     /// Whether every call fails, instead of one of each group.
     pub thorough: bool,
+    /// Whether a server is explored.
+    pub has_server: bool,
 }
 
 impl Selection {
@@ -19,10 +21,13 @@ impl Selection {
     }
 
     pub(crate) fn has_failure(&self, failure: FailureKind) -> bool {
-        match self.failures.is_empty() {
+        match failure {
+            _ if !self.failures.is_empty() => self.failures.contains(&failure),
             // Every program without a time limit of its own would hang.
-            true => failure != FailureKind::Hang,
-            false => self.failures.contains(&failure),
+            FailureKind::Hang => false,
+            // The next start of a command initializes the module anyway.
+            FailureKind::Reinitialize => self.has_server,
+            _ => true,
         }
     }
 }
@@ -31,12 +36,14 @@ impl Selection {
 ///
 /// # Errors
 ///
-/// A message, if it matches no function of PKCS#11.
+/// A message, if it matches no function of PKCS#11 or AWS.
 pub fn function_pattern(text: &str) -> Result<String, String> {
     let pattern = text.trim();
-    match functions::ALL.iter().any(|function| names(pattern, function)) {
+    match functions::with_aws().any(|function| names(pattern, function)) {
         true => Ok(pattern.to_owned()),
-        false => Err("no PKCS#11 function has such a name; write one like C_Sign or 'C_Sign*'".to_owned()),
+        false => {
+            Err("no function has such a name; write one like C_Sign, 'C_Sign*' or kms:Encrypt".to_owned())
+        }
     }
 }
 

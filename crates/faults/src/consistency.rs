@@ -1,9 +1,10 @@
 //! Checks that the members of a fault fit together.
 
+use strongroom_model::AwsService;
 use toml::de::DeTable;
 
 use crate::matching::Part;
-use crate::parse::{ACTIONS, LASTS, ONWARDS};
+use crate::parse::{ACTIONS, BURST, LASTS, ONWARDS};
 use crate::plan::{Action, Fault, Forgotten};
 
 /// Checks a fault. Returns the member that doesn't fit, with the reason.
@@ -67,19 +68,59 @@ pub(crate) fn check(fault: &Fault, table: &DeTable<'_>) -> Result<(), (&'static 
             "an event without a condition happens once, at `from`: use `for` for its length",
         );
     }
+    if fault.burst.is_some() && (fault.onwards || !can_happen_to_all(fault)) {
+        return fail(BURST, "`burst` needs `return`, `delay`, `hang` or `drop`, without `onwards`");
+    }
+    check_aws(fault, table)?;
     if fault.onwards { check_onwards(fault) } else { Ok(()) }
+}
+
+fn can_happen_to_all(fault: &Fault) -> bool {
+    matches!(
+        fault.action,
+        None | Some(Action::Return(_) | Action::Throw(_) | Action::Hang(_) | Action::Drop(_))
+    )
+}
+
+/// Checks that a fault doesn't mix what only PKCS#11 has with what only AWS has.
+fn check_aws(fault: &Fault, table: &DeTable<'_>) -> Result<(), (&'static str, String)> {
+    let Fault { when, action, .. } = fault;
+    if let Some(Action::Throw(exception)) = action
+        && (when.functions.is_empty() || when.functions.iter().any(|name| AwsService::of(name).is_none()))
+    {
+        let advice = "name only such calls in `function`, as in \"kms:Encrypt\" or \"kms:*\"";
+        return Err(("return", format!("only AWS calls can fail with {}: {advice}", exception.name)));
+    }
+    let Some(function) = when.aws_function() else { return Ok(()) };
+    let mut unknown = ["mechanism", "user", "node", "process", "session"].into_iter();
+    if let Some(name) = unknown.find(|name| table.contains_key(*name)) {
+        return Err((
+            name,
+            format!("a call of {function} has no {name} that a plan knows: leave `{name}` out"),
+        ));
+    }
+    match action {
+        Some(Action::Return(_)) => Err((
+            "return",
+            format!("{function} has no return code: name an exception, such as ThrottlingException"),
+        )),
+        Some(Action::Forget(what)) if *what != Forgotten::Key => {
+            Err(("forget", format!("for {function}, only \"key\" can be forgotten")))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Checks that a fault can happen to every call, and that nothing else limits it.
 fn check_onwards(fault: &Fault) -> Result<(), (&'static str, String)> {
-    let Fault { when, action, .. } = fault;
+    let when = &fault.when;
     if fault.event().is_some() {
         return Err((
             ONWARDS,
             "an event without `for` lasts until the plan is cleared: leave `onwards` out".to_owned(),
         ));
     }
-    if !matches!(action, None | Some(Action::Return(_) | Action::Hang(_) | Action::Drop(_))) {
+    if !can_happen_to_all(fault) {
         let message =
             "`onwards` needs something that can happen to every call: `return`, `delay`, `hang` or `drop`";
         return Err((ONWARDS, message.to_owned()));

@@ -45,6 +45,9 @@ impl Counter {
 
     /// Numbers the process and the session of a call if they are new, and returns their numbers.
     pub(crate) fn number(&mut self, call: &Call<'_>) -> Numbers {
+        if call.service().is_some() {
+            return Numbers::default();
+        }
         let known = self.processes.len();
         if known < MAX_NUMBERED {
             self.processes.entry(call.process).or_insert(Process { number: known as u64 + 1, sessions: 0 });
@@ -59,6 +62,11 @@ impl Counter {
             });
         }
         self.look_up(call)
+    }
+
+    /// Returns the numbers of all processes.
+    pub(crate) fn processes(&self) -> impl Iterator<Item = u64> + use<> {
+        1..=self.processes.len() as u64
     }
 
     /// Counts a call of a function, and returns which one it is.

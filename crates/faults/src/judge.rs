@@ -12,13 +12,14 @@ use strongroom_model::{Error, MechanismType, NodeId, ReturnCode};
 use crate::counting::{Counter, Numbers};
 use crate::plan::{Action, Break, Conditions, Delay, Event, Fault, Forgotten, MAX_DELAY, Plan};
 use crate::queue::{Queue, Turn};
+use crate::{AwsException, MODULE_FUNCTIONS};
 
 /// How long the unused part of a rate can be used later.
 const RATE_WINDOW: Duration = Duration::from_secs(1);
 /// How long after an event was impossible it's due again.
 const NEXT_TRY: Duration = Duration::from_secs(1);
 
-/// A call of a PKCS#11 function.
+/// A call of a PKCS#11 function or of an AWS API.
 #[derive(Clone, Copy, Debug)]
 pub struct Call<'a> {
     /// The function's name.
@@ -44,13 +45,15 @@ pub enum Verdict {
     GoOn,
     /// The function returns this error.
     Fail(Error),
+    /// The AWS call fails with this exception.
+    Throw(AwsException),
     /// It waits until the plan is cleared, or for this time.
     Hang(Duration),
     /// The connection breaks during the call's request.
     Drop(Break),
     /// The node is busy.
     Busy,
-    /// The node forgets the login, or all session keys. Then the call goes on.
+    /// The node forgets the login, the sessions, or all session keys. Then the call goes on.
     Forget(Forgotten),
     /// Something happens to the cluster. Then the call goes on.
     Event(DueEvent),
@@ -104,8 +107,11 @@ pub struct Judge {
 struct State {
     faults: Vec<FaultState>,
     counter: Counter,
-    /// The place of the fault with `onwards` that has happened.
-    onwards: Option<usize>,
+    /// The place of the fault with `onwards` or `burst` that goes on, and for how many more calls. Each AWS
+    /// API fails by itself, so the key is its prefix, or `None` for PKCS#11.
+    ongoing: HashMap<Option<&'static str>, (usize, u64)>,
+    /// The processes that a restart still affects, each with the place of its fault.
+    forgotten: HashMap<u64, usize>,
 }
 
 #[derive(Debug)]
@@ -137,7 +143,8 @@ impl Judge {
             impossible: None,
         };
         let faults = (0..plan.faults.len()).map(state).collect();
-        let state = State { faults, counter: Counter::default(), onwards: None };
+        let state =
+            State { faults, counter: Counter::default(), ongoing: HashMap::new(), forgotten: HashMap::new() };
         Self { plan, state: Mutex::new(state) }
     }
 
@@ -148,9 +155,14 @@ impl Judge {
 
     /// Decides about a call. All faults count it, and the first that applies happens. After a fault with `onwards`, only that one does.
     pub fn decide(&self, call: &Call<'_>, now: Duration) -> Outcome {
-        let State { faults, counter, onwards } = &mut *self.state.lock();
+        let State { faults: states, counter, ongoing, forgotten } = &mut *self.state.lock();
+        let api = call.service().map(|service| service.prefix);
+        let onwards = ongoing.get_mut(&api).and_then(|(at, left)| {
+            *left = left.checked_sub(1)?;
+            Some(*at)
+        });
         let mut numbers = counter.number(call);
-        let faults = self.plan.faults.iter().zip(faults).enumerate();
+        let faults = self.plan.faults.iter().zip(states.iter_mut()).enumerate();
         // A client repeats a call that was answered with "busy". So that it's counted once, the rates decide first.
         let (rates, others): (Vec<_>, Vec<_>) =
             faults.partition(|(_, (fault, _))| matches!(fault.action, Some(Action::Rate(_))));
@@ -167,7 +179,7 @@ impl Judge {
         numbers.nth = counter.count(call.function);
         let mut outcome = None;
         for (at, (fault, state)) in others {
-            let goes_on = *onwards == Some(at);
+            let goes_on = onwards == Some(at);
             if !(goes_on || (fault.concerns(call) && fault.when.include(call, numbers, now))) {
                 continue;
             }
@@ -175,7 +187,22 @@ impl Judge {
             if goes_on || (state.is_hit(&fault.when) && outcome.is_none() && onwards.is_none()) {
                 state.happened += 1;
                 outcome = Some(state.outcome(at, fault, call, numbers));
-                *onwards = fault.onwards.then_some(at);
+                if let Some(calls) = fault.onwards.then_some(u64::MAX).or(fault.burst).filter(|_| !goes_on) {
+                    ongoing.insert(api, (at, calls - 1));
+                }
+                if matches!(fault.action, Some(Action::Forget(Forgotten::Sessions | Forgotten::Clients))) {
+                    forgotten.extend(counter.processes().map(|process| (process, at)));
+                }
+            }
+        }
+        // Each process notices a restart at its next call of a slot or session.
+        if let Some(process) = numbers.process.filter(|_| !MODULE_FUNCTIONS.contains(&call.function))
+            && let Some(&at) = forgotten.get(&process)
+        {
+            let outcome =
+                outcome.get_or_insert_with(|| states[at].outcome(at, &self.plan.faults[at], call, numbers));
+            if outcome.verdict == Verdict::Forget(Forgotten::Sessions) {
+                forgotten.remove(&process);
             }
         }
         outcome.unwrap_or(Outcome { delay: Duration::ZERO, verdict: Verdict::GoOn, line: None, numbers })
@@ -224,12 +251,13 @@ impl Judge {
         problems.collect()
     }
 
-    /// Returns the lines of the faults that only a call can cause.
+    /// Returns the lines of the faults that only a PKCS#11 call can cause.
     pub fn lines_that_need_calls(&self) -> impl Iterator<Item = usize> {
         self.plan
             .faults
             .iter()
             .filter(|fault| fault.event().is_none() || !fault.when.is_timed())
+            .filter(|fault| fault.when.aws_function().is_none())
             .map(|fault| fault.line)
     }
 
@@ -292,13 +320,20 @@ impl FaultState {
         let verdict = match &fault.action {
             None | Some(Action::Rate(_)) => Verdict::GoOn,
             Some(Action::Return(code)) => fail(*code, &format!("line {} makes the call fail", fault.line)),
+            Some(Action::Throw(exception)) => Verdict::Throw(*exception),
             Some(Action::Hang(limit)) => Verdict::Hang(*limit),
             Some(Action::Drop(point)) => Verdict::Drop(*point),
             Some(Action::Full(resource)) => {
                 let (code, message) = resource.refusal();
                 fail(code, message)
             }
-            Some(Action::Forget(Forgotten::Key)) => fail(call.no_key(), "the node doesn't have the key"),
+            Some(Action::Forget(Forgotten::Key)) => match call.service() {
+                Some(service) => Verdict::Throw(AwsException { name: service.not_found, status: 400 }),
+                None => fail(call.no_key(), "the node doesn't have the key"),
+            },
+            Some(Action::Forget(Forgotten::Clients)) => {
+                fail(ReturnCode::DEVICE_ERROR, "the HSM has restarted: call C_Finalize and C_Initialize")
+            }
             Some(Action::Forget(Forgotten::User)) => {
                 fail(ReturnCode::PIN_INCORRECT, "the node doesn't have the user")
             }

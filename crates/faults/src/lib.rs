@@ -8,6 +8,7 @@
 mod capacity;
 mod consistency;
 mod counting;
+mod exceptions;
 mod judge;
 mod matching;
 mod parse;
@@ -19,6 +20,7 @@ mod words;
 
 pub use capacity::{Capacity, Load};
 pub use counting::Numbers;
+pub use exceptions::AwsException;
 pub use judge::{Call, DueEvent, FaultStatus, Judge, Outcome, Verdict};
 pub use parse::ACTIONS as FAULT_KINDS;
 pub use plan::{

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use strongroom_model::{CREATE_OBJECT_FUNCTIONS, OBJECT_FUNCTIONS, ReturnCode};
+use strongroom_model::{AwsService, CREATE_OBJECT_FUNCTIONS, NodeId, OBJECT_FUNCTIONS, ReturnCode};
 
 use crate::counting::Numbers;
 use crate::judge::Call;
@@ -100,7 +100,8 @@ impl Conditions {
     /// Reports whether a call meets the conditions, apart from those that count calls.
     pub(crate) fn include(&self, call: &Call<'_>, numbers: Numbers, now: Duration) -> bool {
         let Self { functions, mechanisms, user, key, node, process, session, from, until, .. } = self;
-        let is_any = functions.is_empty() && !MODULE_FUNCTIONS.contains(&call.function);
+        let is_any =
+            functions.is_empty() && !MODULE_FUNCTIONS.contains(&call.function) && call.service().is_none();
         (is_any || functions.contains(&call.function))
             && (mechanisms.is_empty()
                 || call.mechanism.is_some_and(|mechanism| mechanisms.contains(&mechanism)))
@@ -114,7 +115,17 @@ impl Conditions {
     }
 }
 
-impl Call<'_> {
+impl<'a> Call<'a> {
+    /// Describes an AWS call. `key` is the key, alias, CA or cluster that it names.
+    pub const fn of_aws(function: &'a str, key: Option<&'a str>) -> Self {
+        Self { function, mechanism: None, user: None, key, node: NodeId(0), process: [0; 16], session: 0 }
+    }
+
+    /// Returns the API of an AWS call.
+    pub(crate) fn service(&self) -> Option<&'static AwsService> {
+        AwsService::of(self.function)
+    }
+
     /// Returns the code for a key that doesn't exist.
     pub(crate) fn no_key(&self) -> ReturnCode {
         match OBJECT_FUNCTIONS.contains(&self.function) {

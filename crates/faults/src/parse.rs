@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use strongroom_model::{NodeId, UserName};
+use strongroom_model::{NodeId, ReturnCode, UserName};
 use toml::de::{DeTable, DeValue};
 
 use crate::consistency::check;
@@ -50,6 +50,8 @@ pub const ACTIONS: [&str; 12] = [
 pub(crate) const LASTS: &str = "for";
 /// Makes a fault happen to all later calls, too.
 pub(crate) const ONWARDS: &str = "onwards";
+/// Makes a fault happen to several calls in a row.
+pub(crate) const BURST: &str = "burst";
 
 /// What [`Action::Full`] can name. The last two are events.
 const RESOURCES: [&str; 4] = ["sessions", "keys", "disk", "audit-log"];
@@ -73,7 +75,7 @@ impl Plan {
         })?;
         let table = parsed.get_ref();
         let of_fault = |name: &str| {
-            CONDITIONS.iter().chain(&ACTIONS).chain([&LASTS, &ONWARDS]).any(|known| *known == name)
+            CONDITIONS.iter().chain(&ACTIONS).chain([&LASTS, &ONWARDS, &BURST]).any(|known| *known == name)
         };
         if let Some((name, _)) = table.iter().find(|(name, _)| of_fault(name.get_ref())) {
             let message =
@@ -101,13 +103,13 @@ fn fault(text: &Text<'_>, entry: Found<'_, '_>) -> Result<Fault, InvalidPlan> {
     let DeValue::Table(table) = entry.get_ref() else {
         return Err(text.problem(&entry.span(), "a fault is a table"));
     };
-    let known: Vec<_> = CONDITIONS.into_iter().chain(ACTIONS).chain([LASTS, ONWARDS]).collect();
+    let known: Vec<_> = CONDITIONS.into_iter().chain(ACTIONS).chain([LASTS, ONWARDS, BURST]).collect();
     text.check_members(table, &known)?;
     let when = conditions(text, table)?;
     let delay = table.get("delay").map(|value| delay(text, value)).transpose()?;
     let mut given = ACTIONS.iter().filter(|name| **name != "delay" && table.contains_key(**name));
     let action = match (given.next(), given.next()) {
-        (Some(name), None) => Some(action(text, table, name)?),
+        (Some(name), None) => Some(action(text, table, name, &when)?),
         (None, _) => None,
         (Some(one), Some(other)) => {
             let span = table.get(*other).map_or(entry.span(), |value| value.span());
@@ -116,11 +118,20 @@ fn fault(text: &Text<'_>, entry: Found<'_, '_>) -> Result<Fault, InvalidPlan> {
         }
     };
     let onwards = table.get(ONWARDS).map_or(Ok(false), |value| text.boolean(ONWARDS, value))?;
+    let burst = table.get(BURST).map(|value| text.integer(BURST, value, 1)).transpose()?;
     let line = text.place(entry.span().start).line;
     let places =
         table.iter().map(|(name, value)| (name.get_ref().to_string(), text.place(value.span().start)));
-    let fault =
-        Fault { line, text: members(text, table), places: places.collect(), when, delay, action, onwards };
+    let fault = Fault {
+        line,
+        text: members(text, table),
+        places: places.collect(),
+        when,
+        delay,
+        action,
+        onwards,
+        burst,
+    };
     check(&fault, table).map_err(|(name, message)| {
         let span = table.get(name).map_or(entry.span(), |value| value.span());
         text.problem(&span, message)
@@ -151,7 +162,7 @@ fn conditions(text: &Text<'_>, table: &DeTable<'_>) -> Result<Conditions, Invali
     let time = |name: &str| table.get(name).map(|value| text.duration(name, value)).transpose();
     let functions = words("function")?.into_iter();
     let functions =
-        functions.map(|(name, span)| words::function(&name).map_err(|message| text.problem(&span, message)));
+        functions.map(|(name, span)| words::functions(&name).map_err(|message| text.problem(&span, message)));
     let mechanisms = words("mechanism")?.into_iter();
     let mechanisms = mechanisms
         .map(|(name, span)| words::mechanism(&name).map_err(|message| text.problem(&span, message)));
@@ -163,7 +174,7 @@ fn conditions(text: &Text<'_>, table: &DeTable<'_>) -> Result<Conditions, Invali
     let nth = table.get("nth").map(|value| text.each(value, |value| text.integer("nth", value, 1)));
     let probability = table.get("probability").map(|value| text.number("probability", value, 1.0));
     Ok(Conditions {
-        functions: functions.collect::<Result<_, _>>()?,
+        functions: functions.collect::<Result<Vec<_>, _>>()?.concat(),
         mechanisms: mechanisms.collect::<Result<_, _>>()?,
         user: user.transpose()?,
         key: key.transpose()?,
@@ -229,12 +240,17 @@ fn delay(text: &Text<'_>, value: Found<'_, '_>) -> Result<Delay, InvalidPlan> {
     }
 }
 
-fn action(text: &Text<'_>, table: &DeTable<'_>, name: &str) -> Result<Action, InvalidPlan> {
+fn action(
+    text: &Text<'_>,
+    table: &DeTable<'_>,
+    name: &str,
+    when: &Conditions,
+) -> Result<Action, InvalidPlan> {
     let Some(value) = table.get(name) else { return Err(text.problem(&(0..0), "there is no action")) };
     let lasts = table.get(LASTS).map(|value| text.duration(LASTS, value)).transpose()?;
     let event = |event| Ok(Action::Event { event, lasts });
     match name {
-        "return" => return_code(text, value).map(Action::Return),
+        "return" => returned(text, value, when),
         "hang" => text.duration(name, value).map(Action::Hang),
         "drop" => {
             text.choice(name, value, &[("before", Break::Before), ("after", Break::After)]).map(Action::Drop)
@@ -246,6 +262,8 @@ fn action(text: &Text<'_>, table: &DeTable<'_>, name: &str) -> Result<Action, In
                 ("user", Forgotten::User),
                 ("login", Forgotten::Login),
                 ("session-keys", Forgotten::SessionKeys),
+                ("sessions", Forgotten::Sessions),
+                ("clients", Forgotten::Clients),
             ];
             text.choice(name, value, &choices).map(Action::Forget)
         }
@@ -266,13 +284,20 @@ fn action(text: &Text<'_>, table: &DeTable<'_>, name: &str) -> Result<Action, In
     }
 }
 
-fn return_code(text: &Text<'_>, value: Found<'_, '_>) -> Result<strongroom_model::ReturnCode, InvalidPlan> {
-    match value.get_ref() {
-        // The codes of other manufacturers have no names here.
-        DeValue::Integer(_) => text.integer("return", value, 1).map(strongroom_model::ReturnCode),
-        _ => words::return_code(text.string("return", value)?)
-            .map_err(|message| text.problem(&value.span(), message)),
+/// Reads a return code or an exception. A misspelled one gets a suggestion that fits the functions.
+fn returned(text: &Text<'_>, value: Found<'_, '_>, when: &Conditions) -> Result<Action, InvalidPlan> {
+    // The codes of other manufacturers have no names here.
+    if matches!(value.get_ref(), DeValue::Integer(_)) {
+        return text.integer("return", value, 1).map(|code| Action::Return(ReturnCode(code)));
     }
+    let name = text.string("return", value)?;
+    let code = || words::return_code(name).map(Action::Return);
+    let exception = || words::exception(name).map(Action::Throw);
+    let found = match when.aws_function() {
+        Some(_) => exception().or_else(|message| code().or(Err(message))),
+        None => code().or_else(|message| exception().or(Err(message))),
+    };
+    found.map_err(|message| text.problem(&value.span(), message))
 }
 
 /// Reads by how many seconds to move a clock: "+10m" or "-1h".

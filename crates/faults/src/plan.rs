@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use strongroom_model::{MechanismType, NodeId, ReturnCode};
+use strongroom_model::{AwsService, MechanismType, NodeId, ReturnCode};
+
+use crate::AwsException;
 
 /// The longest plan, in bytes.
 pub const MAX_PLAN: usize = 512 * 1024;
@@ -37,6 +39,8 @@ pub struct Fault {
     pub action: Option<Action>,
     /// Whether it happens to all later calls once it has happened, whatever the conditions say.
     pub onwards: bool,
+    /// To how many calls in a row it happens each time, whatever the conditions say about the later ones.
+    pub burst: Option<u64>,
 }
 
 /// A place in the text of a plan.
@@ -51,7 +55,7 @@ pub struct Place {
 /// The conditions of a fault. A call must meet all of them.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Conditions {
-    /// The functions, such as `C_Sign`; any if it's empty.
+    /// The functions, such as `C_Sign` or `kms:Sign`; any of a slot or session if it's empty.
     pub functions: Vec<&'static str>,
     /// The mechanisms; any if it's empty.
     pub mechanisms: Vec<MechanismType>,
@@ -100,6 +104,8 @@ pub enum Delay {
 pub enum Action {
     /// The function returns this code and does nothing.
     Return(ReturnCode),
+    /// The AWS call fails with this exception and does nothing.
+    Throw(AwsException),
     /// The function doesn't return before the plan is cleared, or this time has passed.
     Hang(Duration),
     /// The connection to the node breaks.
@@ -139,6 +145,10 @@ pub enum Forgotten {
     Login,
     /// All session keys and multi-part operations of the node.
     SessionKeys,
+    /// The sessions and logins of all processes, as in a restart.
+    Sessions,
+    /// All processes: their calls fail until they finalize the module and initialize it again.
+    Clients,
 }
 
 /// What the HSMs have run out of.
@@ -183,7 +193,7 @@ impl Fault {
     pub const fn kind(&self) -> &'static str {
         match &self.action {
             None => "delay",
-            Some(Action::Return(_)) => "return",
+            Some(Action::Return(_) | Action::Throw(_)) => "return",
             Some(Action::Hang(_)) => "hang",
             Some(Action::Drop(_)) => "drop",
             Some(Action::Rate(_)) => "rate",
@@ -202,6 +212,11 @@ impl Fault {
 }
 
 impl Conditions {
+    /// Returns the first of the functions that belongs to an AWS API.
+    pub fn aws_function(&self) -> Option<&'static str> {
+        self.functions.iter().copied().find(|function| AwsService::of(function).is_some())
+    }
+
     /// Reports whether the fault happens at a time, without a call.
     pub fn is_timed(&self) -> bool {
         let of_time = Self { from: self.from, until: self.until, ..Self::default() };

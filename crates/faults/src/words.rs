@@ -1,6 +1,8 @@
 //! The words that a plan may contain: functions, mechanisms and return codes; and the nearest one to a misspelt word.
 
-use strongroom_model::{MECHANISMS, MechanismType, ReturnCode};
+use strongroom_model::{AwsService, MECHANISMS, MechanismType, ReturnCode};
+
+use crate::exceptions::{AwsException, EXCEPTIONS};
 
 /// The similarity from which on a word is suggested, from 0 to 1.
 const SIMILAR: f64 = 0.4;
@@ -33,12 +35,26 @@ static MORE_CODES: &[(&str, ReturnCode)] = more_codes! {
 
 /// Reports whether a plan can name a PKCS#11 function, such as `C_Sign`, and make it fail.
 pub fn can_fail(function: &str) -> bool {
-    failing().any(|name| name == function)
+    FUNCTIONS.contains(&function) || MODULE_FUNCTIONS.contains(&function)
 }
 
 /// Returns the functions that can fail.
 pub(crate) fn failing() -> impl Iterator<Item = &'static str> {
-    FUNCTIONS.iter().chain(MODULE_FUNCTIONS).copied()
+    FUNCTIONS.iter().chain(MODULE_FUNCTIONS).copied().chain(AwsService::all_functions())
+}
+
+/// Finds one function, or with `kms:*` all of an AWS API.
+pub(crate) fn functions(text: &str) -> Result<Vec<&'static str>, String> {
+    match AwsService::of(text.trim()).filter(|service| text.trim()[service.prefix.len()..] == *":*") {
+        Some(service) => Ok(service.functions().collect()),
+        None => function(text).map(|function| vec![function]),
+    }
+}
+
+/// Finds an exception by its name.
+pub(crate) fn exception(text: &str) -> Result<AwsException, String> {
+    let found = EXCEPTIONS.iter().find(|known| known.name.eq_ignore_ascii_case(text.trim()));
+    found.copied().ok_or_else(|| unknown("AWS exception", text, EXCEPTIONS.iter().map(|known| known.name)))
 }
 
 /// Finds a function by its name.

@@ -129,3 +129,48 @@ fn other_crates_read_functions_and_times_as_plans_do() {
         [Some(500), Some(120_000), None].map(|ms| ms.map(Duration::from_millis))
     );
 }
+
+#[test]
+fn burst_hits_the_next_calls_of_any_function() {
+    assert_eq!(
+        lines(&format!("[[fault]]\nfunction = 'C_Sign'\nnth = 2\nburst = 3\n{ERROR}")),
+        [0, 0, 1, 1, 1, 0, 0, 0]
+    );
+}
+
+#[test]
+fn each_earlier_process_notices_a_restart_once() {
+    assert_eq!(lines("[[fault]]\nfunction = 'C_Login'\nforget = 'sessions'"), [0, 0, 0, 0, 0, 1, 0, 1]);
+    assert_eq!(lines("[[fault]]\nnth = 1\nforget = 'sessions'"), [0, 1, 0, 0, 0, 0, 0, 0]);
+}
+
+#[test]
+fn forgotten_client_fails_until_it_initializes_again() {
+    assert_eq!(lines("[[fault]]\nnth = 1\nforget = 'clients'"), [0, 1, 1, 0, 0, 0, 0, 1]);
+}
+
+#[test]
+fn outage_stays_within_its_api() {
+    let hit = |fault: &str| {
+        let judge = judge(&format!("[[fault]]\nonwards = true\n{fault}"));
+        ["kms:Sign", "C_Sign", "acm-pca:ListTags", "kms:Decrypt"]
+            .map(|function| judge.decide(&call(function, 1, 1), Duration::ZERO).line.is_some())
+    };
+    assert_eq!(hit("function = 'KMS:sign'\nreturn = 'kmsinternalexception'"), [true, false, false, true]);
+    assert_eq!(hit(ERROR), [false, true, false, false]);
+}
+
+#[test]
+fn plan_that_mixes_aws_and_pkcs11_is_refused() {
+    for (fault, expected) in [
+        ("function = 'kms:Sign'\nreturn = 'CKR_DEVICE_ERROR'", "name an exception"),
+        ("return = 'ThrottlingException'", "only AWS calls"),
+        ("function = 'kms:*'\nreturn = 'ThrotlingException'", "`ThrottlingException`"),
+        ("function = 'kms:Encript'\ndelay = '1s'", "`kms:Encrypt`"),
+        ("function = 'kms:Sign'\nnode = 0\ndelay = '1s'", "leave `node` out"),
+        ("function = 'kms:Sign'\nforget = 'login'", "only \"key\""),
+    ] {
+        let error = Plan::parse(format!("[[fault]]\n{fault}").as_bytes()).expect_err(fault);
+        assert!(error.message.contains(expected), "{error}");
+    }
+}

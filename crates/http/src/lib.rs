@@ -8,7 +8,6 @@
 mod spelling;
 mod tls;
 
-use std::convert::Infallible;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -99,6 +98,11 @@ pub struct HttpResponse {
     pub headers: Vec<(&'static str, String)>,
     /// Its body.
     pub body: Vec<u8>,
+}
+
+impl HttpResponse {
+    /// Closes the connection instead of answering.
+    pub const NONE: Self = Self { status: 0, headers: Vec::new(), body: Vec::new() };
 }
 
 /// Why a request has no answer of its own.
@@ -267,9 +271,9 @@ async fn converse<S: AsyncRead + AsyncWrite + Unpin>(
         let site = site.clone();
         async move {
             let spelling = site.spelling.clone();
-            let mut response = serve(request, peer, site).await;
+            let mut response = serve(request, peer, site).await.ok_or(io::ErrorKind::ConnectionAborted)?;
             *response.extensions_mut() = spelling;
-            Ok::<_, Infallible>(response)
+            Ok::<_, io::Error>(response)
         }
     });
     let connection = http1::Builder::new()
@@ -294,12 +298,12 @@ async fn converse<S: AsyncRead + AsyncWrite + Unpin>(
     let _ = timeout(STOP_TIME, connection).await;
 }
 
-async fn serve(request: Request<Incoming>, peer: IpAddr, site: Site) -> Response<Full<Bytes>> {
+async fn serve(request: Request<Incoming>, peer: IpAddr, site: Site) -> Option<Response<Full<Bytes>>> {
     let (head, body) = request.into_parts();
     let fail = |head: &Parts, error| site.handler.handle_error(head.uri.path(), &head.headers, error);
     let body = match read(&head, body, site.limits).await {
         Ok(body) => body,
-        Err(error) => return response(fail(&head, error), true),
+        Err(error) => return Some(response(fail(&head, error), true)),
     };
     let (handler, of_call) = (Arc::clone(&site.handler), head.clone());
     let answered = tokio::task::spawn_blocking(move || {
@@ -312,7 +316,8 @@ async fn serve(request: Request<Incoming>, peer: IpAddr, site: Site) -> Response
             body: &body,
         })
     });
-    response(answered.await.unwrap_or_else(|_| fail(&head, HttpError::Panicked)), false)
+    let answer = answered.await.unwrap_or_else(|_| fail(&head, HttpError::Panicked));
+    (answer.status != HttpResponse::NONE.status).then(|| response(answer, false))
 }
 
 /// Reads a body, if it isn't too large.

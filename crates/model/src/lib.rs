@@ -4,6 +4,7 @@
 #![forbid(unsafe_code)]
 
 mod attribute;
+mod aws_functions;
 mod backup;
 mod blob;
 mod bounded;
@@ -23,6 +24,7 @@ mod user;
 
 pub use self::time::{DateTime, SECONDS_PER_DAY};
 pub use attribute::{AttributeType, Attributes, Shape, Value};
+pub use aws_functions::{AWS_NO_REPLY, AWS_OK, AWS_THROTTLING, AwsService, ISSUED_CERTIFICATE};
 pub use backup::{BackupInfo, BackupOrigin, BackupParts, BackupReason, BackupState};
 pub use blob::{Blob, wipe};
 pub use bounded::at_most;

@@ -56,6 +56,7 @@ pub(crate) struct Up {
     crypto_users: Vec<CryptoUser>,
     pub(crate) nodes: Vec<Node>,
     pid: u32,
+    aws_endpoint: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -197,6 +198,11 @@ impl Cluster {
     /// Returns the daemon's process id.
     pub fn daemon_pid(&self) -> u32 {
         self.up.pid
+    }
+
+    /// Returns the endpoint of the AWS APIs, if the cluster has the option `--aws`.
+    pub fn aws_endpoint(&self) -> Option<&str> {
+        self.up.aws_endpoint.as_deref()
     }
 
     /// Returns the environment variables that a client needs.

@@ -74,7 +74,7 @@ pub struct Exploration {
 }
 
 impl Exploration {
-    /// Returns the defaults: the default cluster, the failures of round 1, and one call of each group.
+    /// Returns the defaults: the default cluster, round 1 without `restart`, and one call of each group.
     pub fn new() -> Self {
         Self::default()
     }

@@ -5,15 +5,15 @@ use strongroom_model::DateTime;
 
 use crate::calls::{Argument, CallRecord, TemplateValue};
 
-/// A record, to be written as a line of JSON.
+/// A record and the name of its stack, to be written as a line of JSON.
 #[derive(Clone, Copy, Debug)]
-pub struct CallLine<'a>(pub &'a CallRecord);
+pub struct CallLine<'a>(pub &'a CallRecord, pub Option<&'a str>);
 
 impl Serialize for CallLine<'_> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         let CallRecord { time, duration, process, thread, function, arguments, result, facts, .. } = self.0;
         let mut line = to.serialize_map(None)?;
-        line.serialize_entry("time", &written(*time))?;
+        line.serialize_entry("time", &recorded_time(*time))?;
         line.serialize_entry("process", process)?;
         line.serialize_entry("thread", thread)?;
         line.serialize_entry("function", function)?;
@@ -30,6 +30,7 @@ impl Serialize for CallLine<'_> {
         if_known(&mut line, "key", facts.key.as_ref())?;
         if_known(&mut line, "plan", facts.plan.as_ref())?;
         if_known(&mut line, "fault", facts.fault)?;
+        if_known(&mut line, "stack", self.1)?;
         line.end()
     }
 }
@@ -79,7 +80,7 @@ impl Serialize for Attribute<'_> {
 }
 
 /// Writes microseconds since 1970 as RFC 3339 does.
-fn written(time: u64) -> String {
+pub fn recorded_time(time: u64) -> String {
     let DateTime { year, month, day, hour, minute, second } = DateTime::from_unix(time / 1_000_000);
     format!("{year}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:06}Z", time % 1_000_000)
 }

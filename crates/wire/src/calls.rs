@@ -152,3 +152,19 @@ pub enum CallVerdict {
     /// [`CallQuery::Rest`].
     Waits(u64),
 }
+
+/// The message that makes a failure the notice of a restart.
+const RESTARTED: &str = "the HSM has restarted (fault plan)";
+
+impl CallVerdict {
+    /// Returns the notice that the process has lost its sessions, after which the call begins. It has the
+    /// form of a failure, so that older modules close their sessions, too.
+    pub fn restarted() -> Self {
+        Self::Fails(Error::new(ReturnCode::DEVICE_REMOVED, RESTARTED))
+    }
+
+    /// Reports whether this is [`Self::restarted`].
+    pub fn is_restart(&self) -> bool {
+        matches!(self, Self::Fails(error) if error.message == RESTARTED)
+    }
+}

@@ -29,7 +29,7 @@ mod shared_memory;
 mod stream;
 mod watch_page;
 
-pub use call_line::CallLine;
+pub use call_line::{CallLine, recorded_time};
 pub use calls::{
     AnnouncedCall, Argument, CallFacts, CallQuery, CallRecord, CallVerdict, Judgement, MAX_ARGUMENTS,
     MAX_TEXT, TemplateValue,

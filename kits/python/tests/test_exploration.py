@@ -134,3 +134,24 @@ def test_the_command_learns_how_to_select_each_test(pytester: pytest.Pytester, m
     monkeypatch.setenv("STRONGROOM_EXPLORE", str(pytester.path))
     pytester.runpytest().assert_outcomes(passed=2)
     assert recording.read_text() == '{"test":"test_names.py::test_it[1]"}\n{"test":"test_names.py::test_it[2]"}\n'
+
+
+def test_kms_calls_are_explored_and_explained(pytester: pytest.Pytester) -> None:
+    pytester.makepyfile(
+        """
+        import http.client, json, os, pytest
+
+        def kms(operation, **members):
+            connection = http.client.HTTPConnection(os.environ["AWS_ENDPOINT_URL_KMS"].partition("//")[2], timeout=60)
+            connection.request("POST", "/", json.dumps(members), {"X-Amz-Target": f"TrentService.{operation}"})
+            return json.load(connection.getresponse())["KeyMetadata"]
+
+        @pytest.mark.strongroom(options=["--aws"])
+        @pytest.mark.strongroom_explore(failures=["stale"])
+        def test_new_key(strongroom):
+            kms("DescribeKey", KeyId=kms("CreateKey")["Arn"])
+        """
+    )
+    output = pytester.runpytest_subprocess("-v").stdout.str()
+    assert "FAILED [kms:DescribeKey #1: stale]" in output
+    assert "kms:DescribeKey returned NotFoundException" in output

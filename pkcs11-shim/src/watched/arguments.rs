@@ -22,6 +22,8 @@ pub(crate) enum RawArgument {
     Bytes {
         is_null: bool,
     },
+    /// Room for a length or a handle. It isn't NULL.
+    Output(*const u64),
     /// Another pointer.
     Pointer {
         is_null: bool,
@@ -78,6 +80,12 @@ impl Described for *mut u8 {
     }
 }
 
+impl Described for *mut u64 {
+    unsafe fn describe(self) -> RawArgument {
+        if self.is_null() { RawArgument::Pointer { is_null: true } } else { RawArgument::Output(self) }
+    }
+}
+
 macro_rules! pointers {
     ($($target:ty)*) => {
         $(impl Described for *mut $target {
@@ -89,7 +97,7 @@ macro_rules! pointers {
 }
 
 pointers! {
-    u64 c_void CK_INFO CK_SLOT_INFO CK_TOKEN_INFO CK_MECHANISM_INFO CK_SESSION_INFO CK_ASYNC_DATA
+    c_void CK_INFO CK_SLOT_INFO CK_TOKEN_INFO CK_MECHANISM_INFO CK_SESSION_INFO CK_ASYNC_DATA
     *mut CK_FUNCTION_LIST
 }
 
@@ -106,7 +114,9 @@ pub(super) fn described(arguments: &Arguments) -> Vec<(String, Argument)> {
             RawArgument::Mechanism(kind) => Argument::Text(kind.to_string()),
             RawArgument::Bytes { is_null: true } | RawArgument::Pointer { is_null: true } => Argument::Null,
             // Its content is data or a result.
-            RawArgument::Bytes { is_null: false } | RawArgument::Pointer { is_null: false } => continue,
+            RawArgument::Bytes { is_null: false }
+            | RawArgument::Pointer { is_null: false }
+            | RawArgument::Output(_) => continue,
             RawArgument::Template(start) => match arguments.get(at + 1) {
                 Some((_, RawArgument::Number(count))) => template(start, *count),
                 _ => continue,
@@ -115,6 +125,20 @@ pub(super) fn described(arguments: &Arguments) -> Vec<(String, Argument)> {
         described.push(((*name).to_owned(), argument));
     }
     described
+}
+
+/// Returns the length of a function's output, as one more argument.
+///
+/// # Safety
+///
+/// The function has written that length.
+pub(super) unsafe fn returned_length(arguments: &Arguments) -> Option<(String, Argument)> {
+    let [.., (_, RawArgument::Bytes { is_null: false }), (_, RawArgument::Output(length))] = arguments[..]
+    else {
+        return None;
+    };
+    // SAFETY: the pointer is valid and its target is initialized, by the contract.
+    Some(("returned_len".to_owned(), Argument::Number(unsafe { length.read_unaligned() })))
 }
 
 /// Describes a template. Only attributes that describe the object have their values.

@@ -37,7 +37,7 @@ use strongroom_aws::{CallCounts, Caller, Exception, HostedService, ServiceTroubl
 use strongroom_store::{Records, RecordsError, Snapshot, Store};
 
 use crate::errors;
-use crate::shapes::{HsmState, Timestamp};
+use crate::shapes::{ClusterState, HsmState, Timestamp};
 use stored::{Attempt, Resources};
 use work::{Retries, Work};
 
@@ -205,6 +205,21 @@ impl HostedService for ResourceManager {
     fn work(&self) -> Result<Duration, Exception> {
         self.reconcile();
         Ok(POLL_INTERVAL)
+    }
+
+    fn resources(&self) -> Vec<(&'static str, String)> {
+        let resources = self.records.read();
+        let mut kinds = Vec::new();
+        for cluster in resources.clusters.values() {
+            if !matches!(cluster.state, ClusterState::DeleteInProgress | ClusterState::Deleted) {
+                let hsms = cluster
+                    .hsms
+                    .iter()
+                    .filter(|hsm| !matches!(hsm.state, HsmState::DeleteInProgress | HsmState::Deleted));
+                kinds.extend(hsms.map(|_| "CloudHSM node").chain(["CloudHSM cluster"]));
+            }
+        }
+        kinds.into_iter().map(|kind| (kind, String::new())).collect()
     }
 
     /// Returns the HSMs whose nodes can't be created or removed, and the clusters that only the records have.

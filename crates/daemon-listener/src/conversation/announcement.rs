@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use strongroom_faults::{Call, Forgotten, Judge, MODULE_FUNCTIONS, Outcome, Verdict, can_fail};
+use strongroom_faults::{Call, Forgotten, MODULE_FUNCTIONS, Outcome, Verdict, can_fail};
 use strongroom_model::{Error, Handle, ReturnCode};
 use strongroom_monitor::Call as Listed;
 use strongroom_node::Connection;
@@ -68,7 +68,7 @@ impl Conversation<'_> {
         let session = (self.instance, call.session);
         let (numbers, line, verdict) = match announced.question {
             CallQuery::Verdict if can_fail(call.function) => {
-                let outcome = self.with_judge(plan, |judge, now| judge.decide(call, now));
+                let outcome = cluster.with_judge(plan, |judge, now| judge.decide(call, now));
                 if let (Verdict::Busy, Some(line)) = (&outcome.verdict, outcome.line) {
                     cluster.note_throttled(session, line);
                     if self.removed_token(call).is_none() {
@@ -90,7 +90,7 @@ impl Conversation<'_> {
                 (numbers, line.or(throttled), verdict)
             }
             CallQuery::Verdict | CallQuery::Facts => {
-                let numbers = self.with_judge(plan, |judge, _| judge.look_up(call));
+                let numbers = cluster.with_judge(plan, |judge, _| judge.look_up(call));
                 (numbers, cluster.take_throttled(session), CallVerdict::Begins)
             }
             CallQuery::Rest(number) => {
@@ -110,14 +110,6 @@ impl Conversation<'_> {
             plan: plan.map(|plan| plan.source.chars().take(MAX_SOURCE).collect()),
         };
         Some(Judgement { verdict, facts, is_watched: plan.is_some() || self.common.recorder.is_on() })
-    }
-
-    /// Passes on the judge that numbers the cluster's calls, and its time.
-    fn with_judge<T>(&self, plan: Option<&RunningPlan>, ask: impl FnOnce(&Judge, Duration) -> T) -> T {
-        match plan {
-            Some(plan) => ask(&plan.judge, plan.now()),
-            None => ask(&self.interceptor.cluster.without_plan.read(), Duration::ZERO),
-        }
     }
 
     /// Does what a plan has decided about a call. Returns the line of the fault that has happened, and how
@@ -141,16 +133,20 @@ impl Conversation<'_> {
             plan.delay(outcome.delay, has_gone);
         }
         let (mut line, mut point, mut failure) = (outcome.line, None, None);
+        let mut verdict = CallVerdict::Begins;
         match outcome.verdict {
-            Verdict::GoOn | Verdict::Busy => {}
+            Verdict::GoOn | Verdict::Busy | Verdict::Throw(_) => {}
             // Its request loses the connection.
             Verdict::Drop(at) => point = Some(at),
             Verdict::Fail(error) => failure = Some(error),
             Verdict::Hang(limit) => plan.delay(limit, has_gone),
             Verdict::Forget(Forgotten::SessionKeys) => self.node.lose_session_state(),
-            Verdict::Forget(_) => {
+            Verdict::Forget(what) => {
                 // It fails if nobody is logged in.
                 let _ = connection.end_login();
+                if what == Forgotten::Sessions {
+                    verdict = CallVerdict::restarted();
+                }
             }
             Verdict::Event(due) if plan.cause(&due) => {}
             Verdict::Event(_) => line = None,
@@ -171,7 +167,7 @@ impl Conversation<'_> {
                 .cluster
                 .announce((self.instance, call.session), Announced { point, delay, line }),
         }
-        (line, failure.map_or(CallVerdict::Begins, CallVerdict::Fails))
+        (line, failure.map_or(verdict, CallVerdict::Fails))
     }
 
     /// Returns the error of a call that needs the token, if that isn't in its slot.

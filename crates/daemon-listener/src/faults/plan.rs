@@ -83,7 +83,7 @@ impl RunningPlan {
     }
 
     /// Returns the fault that begins in a line.
-    pub(crate) fn fault_in(&self, line: usize) -> Option<&Fault> {
+    pub fn fault_in(&self, line: usize) -> Option<&Fault> {
         self.judge.plan().faults.iter().find(|fault| fault.line == line)
     }
 
@@ -132,7 +132,7 @@ impl RunningPlan {
     }
 
     /// Causes an event, and returns when it has happened. Returns false if it's impossible.
-    pub(crate) fn cause(&self, due: &DueEvent) -> bool {
+    pub fn cause(&self, due: &DueEvent) -> bool {
         let DueEvent { event, lasts, .. } = due;
         if let Err(problem) = (self.act)(self, due, true) {
             // It may have happened in part.
@@ -173,7 +173,7 @@ impl RunningPlan {
     }
 
     /// Blocks for a time, until the plan ends or `has_ended` returns true.
-    pub(crate) fn delay(&self, delay: Duration, has_ended: impl Fn() -> bool) {
+    pub fn delay(&self, delay: Duration, has_ended: impl Fn() -> bool) {
         let until = Instant::now() + delay;
         let mut state = self.state.lock();
         while !state.is_ended && !has_ended() {

@@ -5,6 +5,7 @@ mod config;
 mod data_plane;
 mod error;
 mod https;
+mod interceptor;
 mod kms;
 mod opening;
 mod records;

@@ -15,6 +15,7 @@ use strongroom_store::{Store, StoreFollower};
 use super::clock::ServiceClock;
 use super::data_plane::RealPlane;
 use super::error::ApiError;
+use super::interceptor::AwsInterceptor;
 use super::opening::{open_kms, open_private_ca};
 use super::records::{OpenError, has_records, open_records, read_records};
 use super::{AwsConfig, AwsError, https};
@@ -35,6 +36,7 @@ pub(super) struct Running {
     /// The threads that follow other machines.
     followers: Vec<StoreFollower>,
     server: Option<ApiServer>,
+    interceptor: Option<Arc<AwsInterceptor>>,
     /// Disconnects when all workers have ended. It's `None` until they start.
     workers: Option<Receiver<()>>,
 }
@@ -76,8 +78,14 @@ impl Running {
                 open_private_ca(store, manager, config, clock(CA_CLUSTER))
             })?;
             let tls = https::tls(manager, &config.api);
-            let server =
-                ApiServer::start_with_tls(config.api.clone(), aws.front.clone(), Limits::default(), tls);
+            let interceptor = aws.interceptor.insert(AwsInterceptor::new(manager)).clone();
+            let server = ApiServer::start_with_tls(
+                config.api.clone(),
+                aws.front.clone(),
+                Limits::default(),
+                tls,
+                Some(interceptor),
+            );
             let address = aws.server.insert(server.map_err(|error| AwsError::at(&path, error))?).local_addr();
             private_ca.inspect(|service| service.listens_at(address));
             let scheme = if config.api.https { "https" } else { "http" };
@@ -140,6 +148,7 @@ impl Running {
 impl Drop for Running {
     /// Stops the server, then the workers. What they can't finish in time is repeated after the next start.
     fn drop(&mut self) {
+        self.interceptor.iter().for_each(|interceptor| interceptor.stop());
         drop(self.server.take());
         self.services.iter().for_each(|(_, service)| service.worker().stop());
         if self

@@ -87,6 +87,8 @@ pub struct ClusterManager {
     backup_follower: Mutex<Option<StoreFollower>>,
     disk_space: Arc<DiskSpace>,
     clocks: HsmClocks,
+    /// The file to which AWS calls are appended.
+    pub(crate) aws_recording: RwLock<Option<PathBuf>>,
     confirmed_time: ConfirmedTime,
     hash_cost: HashCost,
     /// The stores in etcd, if new clusters are there.
@@ -223,6 +225,7 @@ impl ClusterManager {
             backup_follower: Mutex::new(backup_follower),
             disk_space,
             clocks,
+            aws_recording: RwLock::default(),
             hash_cost,
             stores: RwLock::new(stores),
             allows_plans: AtomicBool::new(true),

@@ -45,6 +45,20 @@ impl ClusterManager {
         Ok(RecordedCalls { lines: recorded.lines, next: recorded.next, lost: recorded.lost })
     }
 
+    /// Appends all AWS calls to a file from now on.
+    pub(crate) fn record_aws_calls(&self, file: PathBuf) -> Result<(), ManagerError> {
+        self.check_allows_plans()?;
+        *self.aws_recording.write() = Some(file);
+        Ok(())
+    }
+
+    /// Returns the kind and the name of each resource of the AWS APIs.
+    pub(crate) fn aws_resources(&self) -> Result<Vec<(String, String)>, ManagerError> {
+        self.check_allows_plans()?;
+        let resources = self.hosted_services().into_iter().flat_map(|service| service.resources());
+        Ok(resources.map(|(kind, name)| (kind.to_owned(), name.chars().take(MAX_LABEL).collect())).collect())
+    }
+
     /// Returns the token objects of all users.
     ///
     /// # Errors

@@ -18,7 +18,7 @@ pub(super) const SECRETS: &str = "secrets.json";
 
 impl ClusterManager {
     /// Returns the name of the cluster that commands use without `--cluster`.
-    pub(super) fn first_cluster(&self) -> String {
+    pub(crate) fn first_cluster(&self) -> String {
         let config = strongroom_client::Config::from_file(&self.home.client_config()).ok();
         let first = config.and_then(|config| config.clusters.into_iter().next());
         first.map_or_else(|| "default".to_owned(), |cluster| cluster.name)

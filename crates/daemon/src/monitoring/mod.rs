@@ -129,11 +129,11 @@ impl Monitors {
         let described = errors.into_iter().rev().map(|(call, age, count)| FailedCall {
             age_ms: u64::try_from(age.as_millis()).unwrap_or(u64::MAX),
             count,
+            result: call.result_name().into_owned(),
             function: call.function.into_owned(),
             mechanism: call.mechanism.map(|mechanism| mechanism.to_string()),
             key: call.key.filter(|label| !label.is_empty()),
             user: call.user,
-            result: call.result.to_string(),
             reason: call.message,
         });
         Ok(described.collect())

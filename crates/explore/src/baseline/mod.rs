@@ -3,10 +3,10 @@
 mod output;
 mod state;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::report::Printed;
-use crate::{Observation, detail, digest};
+use crate::{Observation, Recording, ServerRun, detail, digest, functions};
 pub(crate) use output::{ExpectedOutput, Strictness, data};
 pub(crate) use state::ExpectedState;
 
@@ -31,6 +31,16 @@ pub struct Baseline {
     pub(crate) successes: BTreeMap<String, usize>,
     /// The most failed calls of each function.
     pub(crate) failures: BTreeMap<String, usize>,
+    /// The calls that only cancel an operation, by function and number.
+    pub(crate) cancellations: BTreeSet<(String, Option<u64>)>,
+    /// For each result that the command obtains repeatedly, the functions that it calls each time.
+    pub(crate) loops: BTreeMap<&'static str, BTreeSet<String>>,
+    /// The most processes that crash. Some tests expect a crash.
+    pub(crate) crashes: usize,
+    /// What the server did in the first run, with the longest times of all.
+    pub server: Option<ServerRun>,
+    /// Sentences about callers that can't be named.
+    unknown_callers: Vec<String>,
     pub(crate) open_sessions: usize,
     pub(crate) failed_tests: usize,
     /// Everything that the first run printed, in which a message of a crash means nothing.
@@ -75,6 +85,11 @@ impl Baseline {
             refuses_second_run: second.is_some_and(|second| !second.ended.is_success()),
             successes: run.recording.tally(|call| call.is_ok()),
             failures: run.recording.tally(|call| call.has_failed()),
+            cancellations: run.recording.cancellations(),
+            loops: loops(&run.recording),
+            crashes: run.crashes.len(),
+            server: run.server.clone(),
+            unknown_callers: unknown_callers(&run.recording),
             open_sessions: run.recording.open_sessions(),
             failed_tests: run.failed_tests.unwrap_or_default(),
             messages: format!("{}\n{}", run.ended.stdout, run.ended.stderr),
@@ -93,6 +108,12 @@ impl Baseline {
             let most = self.failures.entry(function).or_default();
             *most = count.max(*most);
         }
+        self.crashes = self.crashes.max(run.crashes.len());
+        if let (Some(server), Some(other)) = (&mut self.server, &run.server) {
+            server.ready_after = server.ready_after.into_iter().chain(other.ready_after).reduce(f64::max);
+            server.request_seconds = server.request_seconds.max(other.request_seconds);
+            server.keeps_objects &= other.keeps_objects;
+        }
         self.open_sessions = self.open_sessions.max(run.recording.open_sessions());
         self.failed_tests = self.failed_tests.max(run.failed_tests.unwrap_or_default());
     }
@@ -103,8 +124,42 @@ impl Baseline {
             "The command's calls differ from run to run. So plans also name the mechanism and the key of a call, and some \
              faults may not happen. Fixed input and one thread make runs the same.",
         );
-        calls.into_iter().chain(self.output.note()).map(str::to_owned).collect()
+        // The output of a server is never compared.
+        let output = self.output.note().filter(|_| self.server.is_none());
+        calls.into_iter().chain(output).map(str::to_owned).chain(self.unknown_callers.clone()).collect()
     }
+}
+
+fn loops(recording: &Recording) -> BTreeMap<&'static str, BTreeSet<String>> {
+    let (mut last_call, mut last_result) = (BTreeMap::<&str, usize>::new(), BTreeMap::new());
+    let mut loops = BTreeMap::<_, BTreeSet<String>>::new();
+    for (at, call) in recording.counted().enumerate().filter(|(_, call)| !functions::closes(&call.function)) {
+        last_call.insert(&call.function, at);
+        if let Some(result) = functions::result_of(&call.function).filter(|_| call.is_ok())
+            && let Some(previous) = last_result.insert(result, at)
+        {
+            let common = loops
+                .entry(result)
+                .or_insert_with(|| last_call.keys().map(|name| (*name).to_owned()).collect());
+            common.retain(|function| last_call[function.as_str()] > previous);
+        }
+    }
+    loops
+}
+
+fn unknown_callers(recording: &Recording) -> Vec<String> {
+    let mut callers = recording.counted().filter_map(|call| call.frames.as_ref()?.caller());
+    let stripped = callers.find(|caller| caller.line.is_none()).map(|caller| {
+        let binary = caller.file.rsplit_once("+0x").map(|(binary, _)| binary).or(caller.function.as_deref());
+        format!(
+            "{} has no debug symbols, so findings can't name its lines. Build it with -g, and don't strip it.",
+            binary.unwrap_or("The program")
+        )
+    });
+    let aws = recording.counted().any(|call| call.service().is_some() && call.frames.is_none());
+    let aws = aws
+        .then(|| "Findings can't name the lines of these AWS calls: that works only with boto3.".to_owned());
+    stripped.into_iter().chain(aws).collect()
 }
 
 fn outline(run: &Observation) -> String {

@@ -105,7 +105,11 @@ impl ExpectedOutput {
     pub(crate) fn compare(&self, ended: &Ended, strictness: Strictness) -> Vec<Difference> {
         let printed: Vec<&str> = lines(ended).collect();
         if printed.is_empty() && !self.can_be_empty {
-            return vec![Difference::new("it printed nothing".to_owned(), MISSING)];
+            let lines = self.first.iter().map(not_printed);
+            return [Difference::new("it printed nothing".to_owned(), MISSING)]
+                .into_iter()
+                .chain(lines)
+                .collect();
         }
         if self.is_cut || ended.is_cut || printed.iter().eq(self.first.iter().map(|line| &line.text)) {
             return Vec::new();
@@ -128,10 +132,7 @@ impl ExpectedOutput {
         }
         let Some((first, others)) = lacked.split_first() else { return Vec::new() };
         let first = self.describe(&first.text, &printed, &exact).uncertain_if(is_tolerant || self.varies);
-        let others = others
-            .iter()
-            .map(|line| Difference::new(format!("it didn't print {}", quoted(&line.text, 0)), MISSING));
-        [first].into_iter().chain(others).collect()
+        [first].into_iter().chain(others.iter().copied().map(not_printed)).collect()
     }
 
     /// Says what a run printed in place of a line. `exact` has the run's lines without times.
@@ -178,6 +179,10 @@ pub(crate) fn data(text: &str) -> impl Iterator<Item = &str> {
         .find_iter(text)
         .map(|found| found.as_str())
         .filter(|word| word.contains(|letter: char| letter.is_ascii_digit()))
+}
+
+fn not_printed(line: &Line) -> Difference {
+    Difference::new(format!("it didn't print {}", quoted(&line.text, 0)), MISSING)
 }
 
 /// Quotes a line from a character on.

@@ -1,6 +1,6 @@
 //! Compares the token and the files after a run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Difference, Strictness, tally};
 use crate::{FileState, Object, State};
@@ -14,9 +14,11 @@ pub(crate) struct ExpectedState {
     /// The objects whose labels are always the same.
     objects: BTreeMap<Object, usize>,
     /// How many objects of each class there are; `None` if that varies. Some programs give their keys random labels.
-    classes: BTreeMap<&'static str, Option<usize>>,
+    classes: BTreeMap<String, Option<usize>>,
     /// The files with the smallest size that they had, and with their hashes if these are always the same.
     files: BTreeMap<String, FileState>,
+    /// The files that any baseline deletes or empties.
+    lost_files: BTreeSet<String>,
 }
 
 impl ExpectedState {
@@ -26,20 +28,22 @@ impl ExpectedState {
             objects: tally(state.objects.iter().cloned()),
             classes: classes(state).into_iter().map(|(class, count)| (class, Some(count))).collect(),
             files: results.map(|(path, file)| (path.clone(), *file)).collect(),
+            lost_files: state.lost_files.clone(),
         }
     }
 
     pub(super) fn add(&mut self, state: &State) {
+        self.lost_files.extend(state.lost_files.iter().cloned());
         let counts = classes(state);
         for class in counts.keys() {
-            self.classes.entry(class).or_default();
+            self.classes.entry(class.clone()).or_default();
         }
         for (class, count) in &mut self.classes {
             count.take_if(|count| counts.get(class) != Some(count));
         }
         let present = tally(state.objects.iter());
         self.objects.retain(|object, count| {
-            present.get(object) == Some(count) && self.classes[object.class].is_some()
+            present.get(object) == Some(count) && self.classes[&object.class].is_some()
         });
         self.files.retain(|path, file| {
             let Some(other) = state.files.get(path) else { return false };
@@ -52,10 +56,18 @@ impl ExpectedState {
     }
 
     /// Returns the objects that a state has beyond the baseline's, as a phrase such as `a private key "tls" and 2 certificates`.
-    pub(crate) fn extra_objects(&self, state: &State) -> Option<Difference> {
+    pub(crate) fn extra_objects(
+        &self,
+        state: &State,
+        counts: impl Fn(&Object) -> bool,
+    ) -> Option<Difference> {
+        let state = &State {
+            objects: state.objects.iter().filter(|object| counts(object)).cloned().collect(),
+            ..State::default()
+        };
         let present = tally(state.objects.iter());
-        let phrase = |(class, count): (&str, usize)| {
-            let most = self.classes.get(class).copied().unwrap_or(Some(0))?;
+        let phrase = |(class, count): (String, usize)| {
+            let most = self.classes.get(&class).copied().unwrap_or(Some(0))?;
             let is_new = |(object, count): &(&&Object, &usize)| {
                 object.class == class && self.objects.get(object).is_none_or(|usual| usual < count)
             };
@@ -66,7 +78,7 @@ impl ExpectedState {
                 (0, _) => None,
                 (1, Some((object, _))) => Some(format!("a {class} \"{}\"", object.label)),
                 (1, None) => Some(format!("a {class}")),
-                (more, _) => Some(format!("{more} {class}s")),
+                (more, _) => Some(crate::report::count(more, &class)),
             }
         };
         let phrases: Vec<String> = classes(state).into_iter().filter_map(phrase).collect();
@@ -95,6 +107,25 @@ impl ExpectedState {
         missing
     }
 
+    /// Returns the files and objects that exist before and after a baseline, and that a run has destroyed.
+    pub(crate) fn destroyed(&self, state: &State) -> Vec<Difference> {
+        let files = state.lost_files.difference(&self.lost_files).filter(|path| !is_log(path)).map(|path| {
+            let now = if state.files.contains_key(path) { "empty" } else { "gone" };
+            Difference::new(format!("the earlier {path} is {now}"), "a file is destroyed")
+        });
+        let (present, counts) = (tally(&state.objects), classes(state));
+        let earlier = tally(state.earlier_objects.iter().map(|object| &object.class));
+        // If the number stays, the replacement exists and only lacks its name.
+        let objects = state.earlier_objects.iter().filter(|object| {
+            self.objects.contains_key(object)
+                && !present.contains_key(object)
+                && counts.get(&object.class) < earlier.get(&object.class)
+        });
+        let gone =
+            |object| Difference::new(format!("{} is gone", named_object(object)), "an object is destroyed");
+        files.chain(objects.map(gone)).collect()
+    }
+
     /// Returns the files whose content is always the same, but not in this state.
     pub(crate) fn changed_files(&self, state: &State, strictness: Strictness) -> Vec<Difference> {
         let changed = self.files.iter().filter(|(path, expected)| {
@@ -113,12 +144,11 @@ impl ExpectedState {
         changed.map(|(path, _)| differs(path)).collect()
     }
 
-    fn missing_objects(&self, state: &State) -> Vec<Difference> {
+    pub(crate) fn missing_objects(&self, state: &State) -> Vec<Difference> {
         let present = tally(state.objects.iter());
         let named =
             self.objects.iter().filter(|(object, count)| present.get(object).is_none_or(|has| has < *count));
-        let named: Vec<_> =
-            named.map(|(Object { class, label }, _)| format!("the {class} \"{label}\" is missing")).collect();
+        let named: Vec<_> = named.map(|(object, _)| format!("{} is missing", named_object(object))).collect();
         let counts = classes(state);
         let few = self.classes.iter().filter(|(class, usual)| {
             usual.is_some_and(|usual| counts.get(*class).is_none_or(|count| *count < usual))
@@ -140,8 +170,12 @@ impl ExpectedState {
     }
 }
 
-fn classes(state: &State) -> BTreeMap<&'static str, usize> {
-    tally(state.objects.iter().map(|object| object.class))
+fn named_object(Object { class, label, .. }: &Object) -> String {
+    if label.is_empty() { format!("a {class}") } else { format!("the {class} \"{label}\"") }
+}
+
+fn classes(state: &State) -> BTreeMap<String, usize> {
+    tally(state.objects.iter().map(|object| object.class.clone()))
 }
 
 /// Reports whether a file tells about a run instead of being its result. Such files differ after every error.

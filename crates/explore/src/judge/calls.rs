@@ -7,12 +7,12 @@ use crate::baseline::Difference;
 use crate::catalogue::REMOVAL;
 use crate::recording::Call;
 use crate::report::count;
-use crate::{FailureKind, functions};
+use crate::{FailureKind, RunResult, functions};
 
 /// From how many failed calls on a failure lasts.
 const LASTING: usize = 3;
 /// A storm has more calls than three times the baseline's and this number.
-const STORM: usize = 50;
+pub(super) const STORM: usize = 50;
 
 impl Case<'_> {
     /// Returns the place of the first call that the fault happened to.
@@ -26,7 +26,64 @@ impl Case<'_> {
 
     /// Reports whether the HSM did what a call asked for. It did if only the reply was lost.
     fn has_worked(&self, call: &Call) -> bool {
-        call.is_ok() || (self.plan.failure == FailureKind::LostReply && self.is_fault(call))
+        call.is_ok()
+            || (self.plan.failure == FailureKind::LostReply && self.is_fault(call))
+            || self.only_cancels(call)
+    }
+
+    /// Reports whether a failed call had no result to give. After a failed update, its operation had one.
+    fn only_cancels(&self, call: &Call) -> bool {
+        self.baseline.cancellations.contains(&(call.function.clone(), call.nth))
+            && !self
+                .run
+                .recording
+                .calls
+                .iter()
+                .any(|call| call.has_failed() && call.function.ends_with("Update"))
+    }
+
+    /// Returns the call whose failure the program has probably mishandled.
+    pub(super) fn culprit(&self, result: RunResult) -> Option<&Call> {
+        let calls = &self.run.recording.calls[self.fault()?..];
+        let mut failed = calls.iter().filter(|call| call.has_failed() && !functions::closes(&call.function));
+        let found = match result {
+            _ if !self.plan.failure.lingers() => None,
+            RunResult::Crash => failed.next_back(),
+            RunResult::Hang | RunResult::Storm | RunResult::Lasting => {
+                let mut sites = BTreeMap::new();
+                failed.for_each(|call| sites.entry(call.site()).or_insert((0, call)).0 += 1);
+                // The same call of a loop, wherever in it the fault began and the run ended.
+                let most = sites.values().map(|(count, _)| *count).max().unwrap_or(0);
+                sites.into_values().find(|(count, _)| 2 * count > most).map(|(_, call)| call)
+            }
+            _ => failed.next(),
+        };
+        found.or(calls.first())
+    }
+
+    /// Returns the calls that began when the HSM worked again.
+    fn after_fault(&self, at: usize) -> impl Iterator<Item = &Call> {
+        let calls = &self.run.recording.calls;
+        let is_part = |call: &Call| match self.plan.failure {
+            FailureKind::Busy => self.is_fault(call),
+            FailureKind::Removed => call.result == "CKR_TOKEN_NOT_PRESENT",
+            _ => false,
+        };
+        let end = calls.iter().rposition(is_part).unwrap_or(at).max(at);
+        let lasts = if self.plan.failure == FailureKind::Removed { REMOVAL.as_secs_f64() } else { 0.0 };
+        let later = calls[end + 1..].iter().filter(move |call| calls[at].seconds_until(call) >= lasts);
+        later.filter(|call| !functions::closes(&call.function))
+    }
+
+    /// Returns how often the baseline obtains each result.
+    fn needed_results(&self) -> BTreeMap<&'static str, usize> {
+        let mut needed = BTreeMap::<&str, usize>::new();
+        for (function, count) in &self.baseline.successes {
+            if let Some(result) = functions::result_of(function) {
+                *needed.entry(result).or_default() += count;
+            }
+        }
+        needed
     }
 
     /// Reports whether every function that matters has succeeded as often as in the baseline.
@@ -38,15 +95,9 @@ impl Case<'_> {
 
     /// Returns the results that the command can't have: a call failed, and no later call did the same.
     pub(super) fn results_never_obtained(&self) -> Vec<Difference> {
-        let mut needed = BTreeMap::<&str, usize>::new();
-        for (function, count) in &self.baseline.successes {
-            if let Some(result) = functions::result_of(function) {
-                *needed.entry(result).or_default() += count;
-            }
-        }
         // A command whose calls vary can leave one out by itself.
         let has_cause = self.baseline.outline.is_some() || self.run.recording.last_failure().is_some();
-        let differences = needed.into_iter().filter_map(|(result, needed)| {
+        let differences = self.needed_results().into_iter().filter_map(|(result, needed)| {
             let of_result =
                 |call: &&Call| call.nth.is_some() && functions::result_of(&call.function) == Some(result);
             let calls: Vec<&Call> = self.run.recording.calls.iter().filter(of_result).collect();
@@ -80,13 +131,9 @@ impl Case<'_> {
             .get(&fault.function)?
             .checked_sub(done)
             .filter(|left| *left >= LASTING)?;
-        let lasts = if self.plan.failure == FailureKind::Removed { REMOVAL.as_secs_f64() } else { 0.0 };
-        let later = calls[at + 1..]
-            .iter()
-            .filter(|call| fault.seconds_until(call) >= lasts && !functions::closes(&call.function));
         // The failures of each function since its last success.
         let mut failures = BTreeMap::<&str, (usize, &str)>::new();
-        for call in later {
+        for call in self.after_fault(at) {
             if call.has_failed() {
                 let (count, code) = failures.entry(&call.function).or_default();
                 (*count, *code) = (*count + 1, &call.result);
@@ -101,6 +148,38 @@ impl Case<'_> {
             let text = format!("the fault is over, but the next {failed} calls of {function} fail ({code}), and none succeeds");
             Difference::new(text, "calls go on failing").uncertain_if(self.baseline.outline.is_none())
         })
+    }
+
+    /// Finds a command that goes through the rest of its loop after a fault, and never obtains its result
+    /// again. No call needs to fail for that: a search can find nothing.
+    pub(super) fn never_works_again(&self) -> Option<Difference> {
+        let at =
+            self.fault().filter(|_| !self.plan.failure.is_permanent() && !self.run.ended.is_success())?;
+        let (before, after) = self.run.recording.calls.split_at(at);
+        // A command that gives up and cleans up searches for its keys, too.
+        if after.iter().any(|call| call.is_ok() && functions::changes(&call.function)) {
+            return None;
+        }
+        self.needed_results().into_iter().find_map(|(result, needed)| {
+            let obtains = |call: &&Call| call.nth.is_some() && call.is_ok() && functions::result_of(&call.function) == Some(result);
+            let remaining = needed.saturating_sub(before.iter().filter(obtains).count());
+            let rounds = self.baseline.loops.get(result)?.iter().filter_map(|function| {
+                let calls = self.after_fault(at).filter(|call| call.nth.is_some() && call.function == *function);
+                Some(calls.count() / (self.baseline.successes.get(function)? / needed).max(1))
+            });
+            let goes_on = remaining > LASTING && 4 * rounds.max()? >= 3 * remaining;
+            (goes_on && !after.iter().any(|call| obtains(&call))).then(|| {
+                let text = format!("the fault is over and it goes on, but {result} never succeeds again, instead of {remaining} times");
+                Difference::new(text, "calls go on failing").uncertain_if(self.baseline.outline.is_none())
+            })
+        })
+    }
+
+    /// Reports whether the last three pauses between the calls have grown.
+    pub(super) fn backs_off(&self) -> bool {
+        let pauses = self.run.recording.calls.windows(2).map(|pair| pair[0].seconds_until(&pair[1]));
+        let pauses: Vec<f64> = pauses.filter(|seconds| *seconds > 0.1).collect();
+        matches!(pauses[..], [.., first, second, third] if second > 1.3 * first && third > 1.3 * second)
     }
 
     pub(super) fn storm(&self) -> Option<Difference> {
@@ -123,5 +202,6 @@ impl Case<'_> {
 
 /// Reports whether a call that didn't succeed has told the program what it wanted to know.
 fn is_answer(call: &Call) -> bool {
-    call.result == "CKR_SIGNATURE_INVALID"
+    ["CKR_SIGNATURE_INVALID", "KMSInvalidSignatureException", "KMSInvalidMacException"]
+        .contains(&&*call.result)
 }

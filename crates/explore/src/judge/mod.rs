@@ -3,12 +3,14 @@
 //! One false alarm costs more trust than a missed fault. So a rule only fits if no correct program would behave in this way.
 
 mod calls;
+mod server;
+mod state;
 
 use serde::{Deserialize, Serialize};
 
 use crate::baseline::{Difference, Strictness};
 use crate::report::duration;
-use crate::{Baseline, Ended, Exit, FailureKind, Limit, Observation, Plan, RunResult, SecondRun, functions};
+use crate::{Baseline, Crash, Ended, Exit, FailureKind, Limit, Observation, Plan, RunResult, Stack, digest};
 
 /// What runtimes and shells print about a crash. A test runner or a script hides the signal.
 const CRASH_MESSAGES: [&str; 11] = [
@@ -41,12 +43,18 @@ pub struct Verdict {
     pub result: RunResult,
     /// Why, as a clause.
     pub reason: String,
-    /// Names what goes wrong, if the run is a finding. Runs with the same cause are one finding.
+    /// Names what goes wrong and where, if the run is a finding. Runs with the same cause are one finding.
     pub cause: Option<String>,
     /// Whether chance can explain the result, so that one repetition isn't enough.
     pub is_uncertain: bool,
     /// The differences from the baseline that the reason doesn't name.
     pub differences: Vec<String>,
+    /// A sentence about something that is suspicious, but no finding. It has no period.
+    pub hint: Option<String>,
+    /// The stack of the call whose failure the program has mishandled.
+    pub stack: Stack,
+    /// The stack of the crash.
+    pub crash_stack: Stack,
 }
 
 /// A run, and what the rules compare it with.
@@ -62,8 +70,12 @@ pub fn judge(baseline: &Baseline, plan: &Plan, run: &Observation, expect: Expect
     if !run.has_happened && case.fault().is_none() {
         return Verdict::harmless(RunResult::NotReached, String::new());
     }
-    let rules: [fn(&Case<'_>) -> Option<Verdict>; 8] = [
-        |case| case.hang(),
+    if let Some(server) = &run.server {
+        return case.locate(case.judge_server(server, expect));
+    }
+    let rules: [fn(&Case<'_>) -> Option<Verdict>; 10] = [
+        // A script waits in vain for a server that has crashed.
+        |case| case.hang().filter(|_| case.crashed_process().is_none()),
         |case| case.crash(),
         |case| case.silent(),
         |case| case.output(),
@@ -71,34 +83,77 @@ pub fn judge(baseline: &Baseline, plan: &Plan, run: &Observation, expect: Expect
         |case| Verdict::finding(RunResult::Storm, "", Vec::from_iter(case.storm())),
         |case| case.stuck(),
         |case| case.leftover(),
+        |case| Verdict::finding(RunResult::Lasting, "", Vec::from_iter(case.never_works_again())),
+        |case| case.damage(),
     ];
-    rules.iter().find_map(|rule| rule(&case)).unwrap_or_else(|| case.ordinary(expect))
+    case.locate(rules.iter().find_map(|rule| rule(&case)).unwrap_or_else(|| case.ordinary(expect)))
 }
 
 impl Verdict {
+    /// Returns how bad the run is among those of its finding. The worst one is the finding's example.
+    pub fn severity(&self) -> usize {
+        if self.result == RunResult::Output { self.differences.len() } else { 0 }
+    }
+
     fn harmless(result: RunResult, reason: String) -> Self {
-        Self { result, reason, cause: None, is_uncertain: false, differences: Vec::new() }
+        let (differences, stack, crash_stack) = Default::default();
+        Self { result, reason, cause: None, is_uncertain: false, differences, hint: None, stack, crash_stack }
     }
 
     /// Returns a finding if there is a difference. The first is its cause.
     fn finding(result: RunResult, introduction: &str, differences: Vec<Difference>) -> Option<Self> {
         let first = differences.first()?;
+        let reason = format!("{introduction}{}", first.text);
         Some(Self {
-            result,
-            reason: format!("{introduction}{}", first.text),
             cause: Some(format!("{result}: {}", first.cause)),
             is_uncertain: first.is_uncertain,
             differences: differences.into_iter().skip(1).map(|difference| difference.text).collect(),
+            ..Self::harmless(result, reason)
         })
     }
 }
 
 impl Case<'_> {
+    /// Adds the place to a finding. The same symptom at another place is another bug, which a known one must
+    /// not hide.
+    fn locate(&self, mut verdict: Verdict) -> Verdict {
+        let Some(cause) = &mut verdict.cause else { return verdict };
+        let culprit = self.culprit(verdict.result);
+        let mut site = culprit.map_or_else(|| self.plan.function.clone(), |call| call.site());
+        // Without a stack, only their keys tell two AWS calls apart.
+        if culprit.is_some_and(|call| call.service().is_some() && call.frames.is_none()) {
+            site += self.plan.key.as_deref().unwrap_or_default();
+        }
+        // A program needs other code to recover from each of these.
+        if verdict.result == RunResult::Lasting && self.plan.failure.lingers() {
+            let failure = if self.plan.failure == FailureKind::Removed {
+                FailureKind::Restart
+            } else {
+                self.plan.failure
+            };
+            site += failure.name();
+        }
+        *cause += &format!(" at {}", digest(&(site + &verdict.crash_stack.site())));
+        verdict.stack = culprit.and_then(|call| call.frames.as_deref()).cloned().unwrap_or_default();
+        verdict
+    }
+
+    fn crashed_process(&self) -> Option<&Crash> {
+        self.run.crashes.first().filter(|_| self.run.crashes.len() > self.baseline.crashes)
+    }
+
     fn hang(&self) -> Option<Verdict> {
         let Exit::Stopped(limit) = self.run.ended.exit else { return None };
         let time = duration(self.run.ended.seconds);
         let (what, cause) = match (limit, self.run.recording.calls.last()) {
             (Limit::Output | Limit::Files, _) => ("it writes more and more".to_owned(), "it goes on"),
+            (Limit::Time, Some(last)) if self.backs_off() => (
+                format!(
+                    "it retries {} with growing pauses, so it may give up within a larger --timeout",
+                    last.function
+                ),
+                "it goes on",
+            ),
             (_, Some(last)) if limit == Limit::Calls || self.goes_on_calling() => {
                 (format!("its calls go on, the last is {} ({})", last.function, last.result), "it goes on")
             }
@@ -118,14 +173,21 @@ impl Case<'_> {
             (stderr.contains(message) || stdout.contains(message))
                 && !self.baseline.messages.contains(message)
         };
-        let difference = match exit.crash() {
-            Some(signal) => Difference::new(signal.to_string(), signal.to_string()),
-            None => {
+        let process = self.crashed_process();
+        let own = self.run.server.as_ref().map_or(Some(*exit), |server| server.exit);
+        let difference = match (own.and_then(Exit::crash), process.map(|crash| Exit::Signal(crash.signal))) {
+            (Some(signal), _) => Difference::new(signal.to_string(), signal.to_string()),
+            (None, Some(signal)) => {
+                Difference::new(format!("{signal} in one of its processes"), signal.to_string())
+            }
+            (None, None) => {
                 let message = CRASH_MESSAGES.into_iter().find(is_new)?;
-                Difference::new(format!("{exit}, and it printed \"{message}\""), message)
+                let exit = own.map(|exit| format!("{exit}, and ")).unwrap_or_default();
+                Difference::new(format!("{exit}it printed \"{message}\""), message)
             }
         };
-        Verdict::finding(RunResult::Crash, "", vec![difference])
+        let crash_stack = process.map(|crash| crash.stack.clone()).unwrap_or_default();
+        Some(Verdict { crash_stack, ..Verdict::finding(RunResult::Crash, "", vec![difference])? })
     }
 
     fn silent(&self) -> Option<Verdict> {
@@ -135,11 +197,7 @@ impl Case<'_> {
         let (expected, state) = (&self.baseline.state, &self.run.state);
         let mut differences = self.results_never_obtained();
         differences.extend(expected.missing(state));
-        let extra = expected.extra_objects(state);
-        differences.extend(extra.map(|extra| Difference {
-            text: format!("the token has {} more than usual", extra.text),
-            ..extra
-        }));
+        differences.extend(self.extra_objects());
         differences.extend(failed_check(self.run.check.as_ref()));
         differences.extend(expected.changed_files(state, self.strictness()));
         if let Some(failed) = self.run.failed_tests.filter(|failed| *failed > self.baseline.failed_tests) {
@@ -162,72 +220,42 @@ impl Case<'_> {
         if self.has_done_all_work() { Strictness::Tolerant } else { Strictness::Exact }
     }
 
-    fn stuck(&self) -> Option<Verdict> {
-        let second = self.run.second.as_ref().filter(|second| !second.ended.is_success())?;
-        let missing = self.baseline.state.missing(&self.run.state);
-        // It refuses to do its work twice, and the work is done.
-        if self.baseline.refuses_second_run && missing.is_empty() {
-            return None;
-        }
-        let text = format!("the next run without a fault fails ({})", second.ended.exit);
-        let mut differences = vec![Difference::new(text, "the next run fails").uncertain_if(true)];
-        differences.extend(missing);
-        Verdict::finding(RunResult::Stuck, &format!("{}, and ", self.run.ended.exit), differences)
-    }
-
-    fn leftover(&self) -> Option<Verdict> {
-        let second = self
-            .run
-            .second
-            .as_ref()
-            .filter(|second| second.ended.is_success() && !self.run.ended.is_success())?;
-        let extra = self.baseline.state.extra_objects(&second.state).filter(|_| !self.could_not_undo(second));
-        let mut differences = Vec::from_iter(
-            extra.map(|extra| Difference { text: format!("it left {}", extra.text), ..extra }),
-        );
-        let mut missing = self.baseline.state.missing(&second.state);
-        // The second run may remove something in the baseline, too.
-        if let Some(after_two) = &self.baseline.after_two {
-            let also = after_two.missing(&second.state);
-            missing.retain(|difference| also.iter().any(|other| other.cause == difference.cause));
-        }
-        missing.extend(failed_check(second.check.as_ref()));
-        let later = |difference: Difference| Difference {
-            text: format!("after the next run, {}", difference.text),
-            ..difference
-        };
-        differences.extend(missing.into_iter().map(later));
-        Verdict::finding(RunResult::Leftover, &format!("{}, and ", self.run.ended.exit), differences)
-    }
-
-    /// Reports whether a command that adds keys in each run has added just those, when it had no way or no reason to remove them.
-    fn could_not_undo(&self, second: &SecondRun) -> bool {
-        let is_as_after_two =
-            self.baseline.after_two.as_ref().is_some_and(|two| two.extra_objects(&second.state).is_none());
-        is_as_after_two
-            && (self.plan.failure.is_permanent()
-                || (functions::closes(&self.plan.function) && self.has_done_all_work()))
-    }
-
     /// Judges a run that no rule fits.
     fn ordinary(&self, expect: Expect) -> Verdict {
         let exit = self.run.ended.exit;
         if self.run.ended.is_success() {
-            return match self.run.recording.open_sessions().saturating_sub(self.baseline.open_sessions) {
-                0 => Verdict::harmless(RunResult::Survived, String::new()),
-                more => Verdict::harmless(
+            let more = self.run.recording.open_sessions().saturating_sub(self.baseline.open_sessions);
+            if more > 0 {
+                return Verdict::harmless(
                     RunResult::Leak,
                     format!("{more} more sessions than usual are open at the end"),
-                ),
-            };
+                );
+            }
+            let hint = self.baseline.state.extra_objects(&self.run.state, |_| true).map(|extra| {
+                format!(
+                    "A retry creates {} too many. Pass an idempotency token or a name if the call has one",
+                    extra.text
+                )
+            });
+            return Verdict { hint, ..Verdict::harmless(RunResult::Survived, String::new()) };
         }
         let tests =
             self.run.failed_tests.map(|failed| format!(", {failed} of its tests failed")).unwrap_or_default();
-        let mut verdict = Verdict::harmless(RunResult::Error, format!("{exit}{tests}"));
-        // No program succeeds without an HSM.
-        if expect == Expect::Success && self.plan.failure != FailureKind::Outage {
+        self.clean_error(format!("{exit}{tests}"), expect)
+    }
+
+    fn clean_error(&self, reason: String, expect: Expect) -> Verdict {
+        let mut verdict = Verdict::harmless(RunResult::Error, reason);
+        // No program succeeds without an HSM, or without permission.
+        if expect == Expect::Success
+            && !matches!(self.plan.failure, FailureKind::Outage | FailureKind::Denied)
+        {
             verdict.cause = Some(format!("error: {}", self.plan.failure));
-            verdict.reason += ", but --expect success requires 0";
+            verdict.reason += if self.run.server.is_some() {
+                ", despite --expect success"
+            } else {
+                ", but --expect success requires 0"
+            };
         }
         verdict
     }

@@ -73,6 +73,8 @@ fn outcome(report: &Report, judged: &Judged) -> Outcome {
         format!("Result: {message}"),
     ];
     lines.extend(run.detail.differences.iter().map(|difference| format!("Difference: {difference}")));
+    lines.extend(finding.places().map(|place| format!("Place: {place}")));
+    lines.push(format!("Remedy: {} See {}", finding.remedy, finding.remedy_link));
     lines.extend([format!("See it again: {}", report.replay_of(finding)), String::new(), "Plan:".to_owned()]);
     lines.extend(run.plan.text.lines().map(str::to_owned));
     Outcome::Failed { kind: run.result.name(), message, lines }

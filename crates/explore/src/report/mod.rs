@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{FailureKind, Plan, RunResult};
+use crate::{FailureKind, Frame, Plan, RunResult, Stack};
 
 pub use html::html;
 pub use junit::junit;
@@ -26,6 +26,8 @@ pub struct Report {
     pub complete: bool,
     /// The command, quoted for a shell.
     pub command: String,
+    /// The line of `--server`.
+    pub server: Option<String>,
     /// The folder with the results.
     pub out: String,
     /// The command line that shows a finding again, without the finding's name: `strongroom explore --replay`.
@@ -52,6 +54,12 @@ pub struct Report {
     pub runs: Vec<Run>,
     /// The plans that haven't run.
     pub left: Vec<Plan>,
+    /// The number of tests that have no plans yet, with `--test`.
+    #[serde(default)]
+    pub tests_left: usize,
+    /// The number of calls that no run has failed, of those that the options choose.
+    #[serde(default)]
+    pub untried_calls: usize,
 }
 
 /// The command without faults.
@@ -100,6 +108,20 @@ pub struct Finding {
     pub confirmed: bool,
     /// The reason in the file of known findings, if it's there.
     pub known: Option<String>,
+    /// The place of the call whose failure the program mishandles.
+    pub caller: Option<Frame>,
+    /// The stack of that call.
+    #[serde(default)]
+    pub stack: Stack,
+    /// The stack of the crash.
+    #[serde(default)]
+    pub crash_stack: Stack,
+    /// What a sound program does, in two sentences.
+    #[serde(default)]
+    pub remedy: String,
+    /// The section of the manual with examples.
+    #[serde(default)]
+    pub remedy_link: String,
     /// The calls of its runs, each once: `C_Sign #2`.
     pub calls: Vec<String>,
     /// The failures of its runs, each once.
@@ -134,6 +156,8 @@ pub struct Run {
     pub calls: usize,
     /// How many tests failed, with `--results`.
     pub failed_tests: Option<usize>,
+    /// How long after the fault a server worked again.
+    pub recovery_seconds: Option<f64>,
     /// What only the page shows.
     #[serde(skip)]
     pub detail: Detail,
@@ -152,6 +176,10 @@ pub struct Detail {
     pub second_run: Option<Printed>,
     /// Some calls before and after the fault, in their order.
     pub calls: Vec<ShownCall>,
+    /// See [`Finding::stack`].
+    pub stack: Stack,
+    /// The stack of the crash.
+    pub crash_stack: Stack,
 }
 
 /// What a program printed, shortened to some kilobytes.

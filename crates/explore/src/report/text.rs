@@ -64,10 +64,18 @@ fn finding_block(report: &Report, finding: &Finding) -> Vec<Line> {
     let runs = format!("{plan_name}{others} (id {})", finding.id);
     let mut lines = Vec::from(announcement(&finding.name, finding.result, &finding.reason, runs));
     let indent = indent(&finding.name);
+    lines.extend(finding.places().map(|place| Line::Beside(indent.clone(), place)));
+    let alike = report.findings.iter().find(|other| other.is_new() && other.remedy == finding.remedy);
     match &finding.known {
         Some(reason) => lines.push(Line::Beside(indent, format!("known: {reason}"))),
         None if !finding.confirmed => lines.push(Line::Beside(indent, format!("unconfirmed: {UNCONFIRMED}"))),
-        None => {}
+        None => match alike.filter(|first| first.name != finding.name) {
+            Some(first) => lines.push(Line::Beside(indent, format!("remedy: as for {}", first.name))),
+            None => lines.push(Line::Beside(
+                indent,
+                format!("remedy: {} See {}", finding.remedy, finding.remedy_link),
+            )),
+        },
     }
     lines
 }
@@ -85,6 +93,7 @@ fn remarks(report: &Report) -> Vec<Line> {
         add("", &format!("The report has {}.", count(report.hints.len() - LONGEST_LIST, "more hint")));
     }
     report.notes.iter().for_each(|note| add("note", note));
+    report.recovery().inspect(|clause| add("recovery", clause));
     let Coverage { functions, mechanisms, .. } = &report.coverage;
     if !functions.is_empty() {
         let used = match mechanisms.len() {
@@ -97,6 +106,7 @@ fn remarks(report: &Report) -> Vec<Line> {
     if !untried.is_empty() {
         add("not tried", &untried);
     }
+    report.untried_calls().inspect(|clause| add("not tried", clause));
     report.advice.iter().for_each(|advice| add("advice", advice));
     lines
 }

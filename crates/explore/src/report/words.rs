@@ -1,7 +1,9 @@
 //! Words that all forms of the report use.
 
+use strongroom_model::AwsService;
+
 use super::{Finding, Report, Used};
-use crate::{Plan, RunResult};
+use crate::{FailureKind, Plan, RunResult};
 
 /// Returns a time as people say it: `0.5 s`, `48 s`, `5 min`, `2 h 10 min`.
 pub fn duration(seconds: f64) -> String {
@@ -40,6 +42,10 @@ pub(super) fn reason_or_meaning(reason: &str, result: RunResult) -> &str {
 pub(super) fn fault_clause(plan: &Plan) -> String {
     match &plan.code {
         Some(code) => format!("this one call returns {code}"),
+        None if plan.failure == FailureKind::Error => match AwsService::of(&plan.function) {
+            Some(service) => format!("every attempt of this call gets {}", service.internal),
+            None => "this one call returns CKR_DEVICE_ERROR".to_owned(),
+        },
         None => plan.failure.meaning().to_owned(),
     }
 }
@@ -61,11 +67,39 @@ impl Report {
             1 => "1 plan hasn't run".to_owned(),
             left => format!("{left} plans haven't run"),
         };
-        Some(format!("{rest}. Run the same command again to continue."))
+        let tests = match self.tests_left {
+            0 => String::new(),
+            tests => format!(", with {} still to explore", count(tests, "test")),
+        };
+        Some(format!("{rest}{tests}. Run the same command again to continue."))
+    }
+
+    /// Returns a clause about the calls that no fault has met, if there are any.
+    pub(super) fn untried_calls(&self) -> Option<String> {
+        let calls = self.untried_calls;
+        (calls > 0).then(|| format!("no run has failed {} of the baseline", count(calls, "other call")))
+    }
+
+    /// Returns a clause about how soon a server worked again, if it ever did.
+    pub(super) fn recovery(&self) -> Option<String> {
+        let runs: Vec<_> =
+            self.runs.iter().filter_map(|run| Some((run.recovery_seconds?, &run.plan.name))).collect();
+        let (seconds, name) = runs.iter().max_by(|one, other| one.0.total_cmp(&other.0))?;
+        Some(format!(
+            "the server worked again in {}, after at most {} ({name})",
+            count(runs.len(), "run"),
+            duration(*seconds)
+        ))
     }
 }
 
 impl Finding {
+    /// Returns clauses that say where the call and the crash are.
+    pub(super) fn places(&self) -> impl Iterator<Item = String> {
+        let crash = self.crash_stack.caller().map(|frame| format!("crashed in {frame}"));
+        self.caller.iter().map(|frame| format!("called in {frame}")).chain(crash)
+    }
+
     /// Returns the lines that accept the finding in the file of known findings.
     pub(super) fn known_entry(&self) -> [String; 3] {
         [

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use serde_json::json;
 use strongroom_explore::{
-    Ended, Exit, FailureKind, FileState, Object, Observation, Plan, Recording, SecondRun, State,
+    Ended, Exit, FailureKind, FileState, Frame, Object, Observation, Plan, Recording, SecondRun, Stack, State,
 };
 
 /// Makes a recording from calls such as `C_Sign`, with a tenth of a second between them.
@@ -30,7 +30,11 @@ pub(crate) fn recording(calls: &str) -> Recording {
         line["arguments"]["session"] = line["session_number"].clone();
         lines += &format!("{line}\n");
     }
-    Recording::of_run(lines.as_bytes())
+    let mut recording = Recording::of_run(lines.as_bytes());
+    recording.attach_stacks(|name| {
+        Some(Stack(vec![Frame { function: None, file: name.to_owned(), line: Some(1) }]).into())
+    });
+    recording
 }
 
 pub(crate) fn ended(code: i32, stdout: &str) -> Ended {
@@ -43,8 +47,13 @@ pub(crate) fn state(keys: &[&str], files: &[(&str, u64, u64)]) -> State {
     let file = |(path, size, content): &(&str, u64, u64)| {
         ((*path).to_owned(), FileState::new(*size, Some(&content.to_le_bytes())))
     };
-    let key = |label: &&str| Object { class: "private key", label: (*label).to_owned() };
-    State { objects: keys.iter().map(key).collect(), files: files.iter().map(file).collect() }
+    let key =
+        |label: &&str| Object { class: "private key".to_owned(), is_aws: false, label: (*label).to_owned() };
+    State {
+        objects: keys.iter().map(key).collect(),
+        files: files.iter().map(file).collect(),
+        ..State::default()
+    }
 }
 
 pub(crate) fn run(code: i32, calls: &str) -> Observation {
@@ -57,6 +66,8 @@ pub(crate) fn run(code: i32, calls: &str) -> Observation {
         failed_tests: None,
         check: None,
         second: None,
+        crashes: Vec::new(),
+        server: None,
     }
 }
 
@@ -72,6 +83,7 @@ pub(crate) fn plan(function: &str, failure: FailureKind) -> Plan {
         function: function.to_owned(),
         mechanism: None,
         key: None,
+        caller: None,
         failure,
         code: None,
         test: None,

@@ -1,24 +1,35 @@
 //! Groups of runs, their ids, and known findings.
 
 use strongroom_explore::report::Finding;
-use strongroom_explore::{Baseline, Expect, FailureKind, Judged, Known, findings, judge};
+use strongroom_explore::{Baseline, Expect, FailureKind, Judged, Known, Observation, findings, judge};
 
-use crate::common::{plan, run};
+use crate::common::{ended, plan, run};
 
-/// Returns the findings of a program that crashes after two failures, and ignores a third.
+/// Returns the findings of a program that crashes after two failures of one call, and ignores a third.
 fn found(known: &str) -> Vec<Finding> {
-    let baseline = Baseline::new(&run(0, "C_Login C_Sign"));
     let runs = [
         ("C_Login", FailureKind::Error, 139),
         ("C_Login", FailureKind::Outage, 1),
         ("C_Sign", FailureKind::Error, 0),
-        ("C_Sign", FailureKind::Logout, 139),
+        ("C_Login", FailureKind::Logout, 139),
     ];
-    let judged = runs.map(|(function, failure, code)| {
-        let (plan, run) = (plan(function, failure), run(code, &format!("!{function}=DEVICE_ERROR")));
+    findings_of(&runs, known)
+}
+
+fn findings_of(runs: &[(&str, FailureKind, i32)], known: &str) -> Vec<Finding> {
+    let baseline = Baseline::new(&run(0, "C_Login C_Sign"));
+    let judged = runs.iter().map(|&(call, failure, code)| {
+        let (function, place) = call.split_once(" in ").unwrap_or((call, "main"));
+        let (plan, run) =
+            (plan(function, failure), run(code, &format!("!{function}=DEVICE_ERROR,stack:{place}")));
         Judged::new(&plan, &run, &judge(&baseline, &plan, &run, Expect::Clean), true)
     });
-    findings(&judged, &Known::parse(known.as_bytes()).expect("a valid file"), "./sign 'a\nb'").1
+    findings(
+        &judged.collect::<Vec<_>>(),
+        &Known::parse(known.as_bytes()).expect("a valid file"),
+        "./sign 'a\nb'",
+    )
+    .1
 }
 
 #[test]
@@ -38,11 +49,11 @@ fn runs_that_go_wrong_in_the_same_way_are_one_finding() {
 #[test]
 fn a_finding_is_known_by_its_id_or_by_one_of_its_runs() {
     let id = found("")[1].id.to_uppercase();
-    let of_other_run = strongroom_explore::digest("C_Sign logout crash");
+    let of_other_run = strongroom_explore::digest("C_Login logout crash");
     for entry in [
         format!("id = ' {id}'"),
         format!("id = ['0', '{of_other_run}']"),
-        "result = 'Crash'\r\ncalls = 'C_Sig*'".to_owned(),
+        "result = 'Crash'\r\ncalls = 'C_Log*'".to_owned(),
     ] {
         let found = found(&format!("\u{feff}[[known]]\r\n{entry}\r\nreason = 'reported'\r\n"));
         let known: Vec<_> = found.iter().map(|one| (one.result.name(), one.known.as_deref())).collect();
@@ -62,4 +73,32 @@ fn a_mistake_in_the_file_is_named() {
         let error = Known::parse(format!("[[known]]\n{entry}").as_bytes()).expect_err(entry).to_string();
         assert!(error.contains(expected), "{error}");
     }
+}
+
+#[test]
+fn known_finding_hides_no_other_function_or_place() {
+    let known = ("C_Sign in sign", FailureKind::Error, 139);
+    let entry = format!("[[known]]\nid = '{}'\nreason = 'reported'", findings_of(&[known], "")[0].id);
+    for call in ["C_Login in sign", "C_Sign in renew"] {
+        let new = (call, FailureKind::Error, 139);
+        for runs in [[known, new], [new, known]] {
+            let found = findings_of(&runs, &entry);
+            assert_eq!(found.iter().map(Finding::is_new).collect::<Vec<_>>(), [true, false], "{runs:?}");
+        }
+    }
+}
+
+#[test]
+fn worst_run_is_the_example_and_the_first_gives_the_id() {
+    let printing = |calls, stdout| Observation { ended: ended(0, stdout), ..run(0, calls) };
+    let baseline = Baseline::new(&printing("C_FindObjects", "one\ntwo\nthree"));
+    let judged = [(FailureKind::Error, "one\ntwo"), (FailureKind::Outage, "one")].map(|(failure, stdout)| {
+        let (plan, run) = (plan("C_FindObjects", failure), printing("!C_FindObjects=DEVICE_ERROR", stdout));
+        Judged::new(&plan, &run, &judge(&baseline, &plan, &run, Expect::Clean), true)
+    });
+    let (runs, found) = findings(&judged, &Known::default(), "./list");
+    assert_eq!(
+        (&found[0].id, &found[0].runs[..], &found[0].reason),
+        (&runs[0].id, &[1, 0][..], &runs[1].reason)
+    );
 }

@@ -147,7 +147,7 @@ fn numbers_of_keys_and_sizes_that_vary_arent_compared() {
 fn output_may_mention_retry_but_must_keep_data() {
     let writing = |calls, text: &str| {
         let file = FileState::new(text.len() as u64, Some(text.as_bytes()));
-        leaving(0, calls, State { objects: Vec::new(), files: [("result.json".to_owned(), file)].into() })
+        leaving(0, calls, State { files: [("result.json".to_owned(), file)].into(), ..State::default() })
     };
     let usual = baseline(&[writing("C_Sign", "retries 0, MAC 0123456789abcdef0")]);
     let after_retry = |text| result(&usual, Error, &writing("!C_Sign=DEVICE_ERROR C_Sign", text));
@@ -226,4 +226,74 @@ fn a_session_that_nobody_closes_is_a_leak() {
         of_calls(usual, Error, 0, &format!("C_OpenSession !C_Sign=SESSION_HANDLE_INVALID {again}")),
         RunResult::Survived
     );
+}
+
+#[test]
+fn loop_that_never_obtains_its_result_again_is_lasting() {
+    let usual = "C_FindObjects C_Sign ".repeat(12);
+    let after =
+        |rest: &str| of_calls(&usual, Logout, 1, &format!("C_FindObjects !C_Sign=USER_NOT_LOGGED_IN {rest}"));
+    assert_eq!(after(&"C_FindObjects ".repeat(11)), RunResult::Lasting);
+    // It gives up, cleans up, or recovers late.
+    for rest in [
+        "C_FindObjects ".repeat(3),
+        "C_FindObjects C_DestroyObject ".repeat(11),
+        "C_FindObjects ".repeat(11) + "C_Sign",
+    ] {
+        assert_eq!(after(&rest), RunResult::Error, "{rest}");
+    }
+    let without_key = format!("!C_FindObjects=DEVICE_ERROR {}", "C_SignInit=KEY_HANDLE_INVALID ".repeat(12));
+    assert_eq!(
+        of_calls(&format!("C_FindObjects {}", "C_SignInit C_Sign ".repeat(12)), Error, 1, &without_key),
+        RunResult::Lasting
+    );
+}
+
+#[test]
+fn command_may_finish_one_phase_and_skip_the_next() {
+    let usual = "C_FindObjects ".repeat(12) + &"C_Sign ".repeat(12);
+    assert_eq!(
+        of_calls(&usual, Error, 1, &format!("!C_FindObjects=DEVICE_ERROR {}", "C_FindObjects ".repeat(11))),
+        RunResult::Error
+    );
+}
+
+#[test]
+fn failed_final_that_only_cancels_is_no_finding() {
+    for (update, expected) in [("", RunResult::Survived), ("C_EncryptUpdate", RunResult::Silent)] {
+        let calls = |last: &str| format!("C_EncryptInit {update} {last}");
+        assert_eq!(
+            of_calls(&calls("C_EncryptFinal"), Error, 0, &calls("!C_EncryptFinal=DEVICE_ERROR")),
+            expected
+        );
+    }
+}
+
+#[test]
+fn failed_run_must_keep_earlier_files_and_keys() {
+    let left = |keys, lost: &str| State {
+        lost_files: [lost.to_owned()].into(),
+        earlier_objects: state(&["tls"], &[]).objects,
+        ..state(keys, &[])
+    };
+    let baseline = baseline(&[leaving(0, "C_Sign", left(&["tls"], "input"))]);
+    let after = |state| result(&baseline, Outage, &leaving(1, "!C_Sign=DEVICE_ERROR", state));
+    assert_eq!([left(&["tls"], "release.sig"), left(&[], "input")].map(after), [RunResult::Damage; 2]);
+    let harmless = [left(&["tls"], "input"), left(&["tls"], "sign.log"), left(&["tls-new"], "input")];
+    assert_eq!(harmless.map(after), [RunResult::Error; 3]);
+    let failed_check = Observation {
+        check: Some(ended(1, "")),
+        ..leaving(1, "!C_Sign=DEVICE_ERROR", left(&["tls"], "input"))
+    };
+    assert_eq!(result(&baseline, Outage, &failed_check), RunResult::Damage);
+}
+
+#[test]
+fn hang_with_growing_pauses_names_the_timeout() {
+    let calls =
+        [0, 1, 3, 7, 15].map(|second| format!("!C_Sign=DEVICE_ERROR,time:2026-01-01T00:00:{second}Z"));
+    let mut waiting = run(1, &calls.join(" "));
+    waiting.ended.exit = Exit::Stopped(Limit::Time);
+    let verdict = judge(&baseline(&[run(0, "C_Sign")]), &plan("C_Sign", Outage), &waiting, Expect::Clean);
+    assert!(verdict.reason.contains("--timeout"), "{verdict:?}");
 }

@@ -39,7 +39,8 @@ fn planner_tries_one_call_per_group_and_each_function_first() {
 #[test]
 fn every_plan_is_valid_and_the_rounds_are_in_order() {
     let program = format!(
-        "C_Initialize C_OpenSession C_Login C_GenerateKey,mechanism:CKM_AES_KEY_GEN {SIGN} C_DestroyObject,key:a\"\\"
+        "C_Initialize C_OpenSession C_Login C_GenerateKey,mechanism:CKM_AES_KEY_GEN {SIGN} \
+         kms:CreateKey,attempt:1,created:new kms:Sign,attempt:1,key:new C_DestroyObject,key:a\"\\"
     );
     let all = Selection { failures: FailureKind::ALL.to_vec(), ..Selection::default() };
     let plans = plans(&all, &[&program, &format!("C_GetInfo {program}")]).required;
@@ -76,7 +77,7 @@ fn calls_that_change_their_order_are_named_by_more_conditions() {
 }
 
 #[test]
-fn only_tests_with_a_new_kind_of_call_are_chosen() {
+fn only_tests_with_a_new_kind_of_call_are_required() {
     let call = |function: &str, process: u32| {
         let members = r#""time":"2026-01-01T00:00:00.0Z","duration_us":1,"thread":1,"result":"CKR_OK","nth":1,"plan":"explore-1""#;
         format!(r#"{{{members},"function":"{function}","process":{process}}}"#)
@@ -93,5 +94,26 @@ fn only_tests_with_a_new_kind_of_call_are_chosen() {
         "{\"ti".to_owned(),
     ];
     let recording = Recording::of_run(lines.join("\n").as_bytes());
-    assert_eq!(Planner::new(&Selection::default()).tests(&recording), ["a", "d"]);
+    let tests = Planner::new(&Selection::default()).tests(&recording);
+    let tests: Vec<_> = tests.iter().map(|test| (&*test.name, test.is_required)).collect();
+    assert_eq!(tests, [("a", true), ("d", true), ("b", false)]);
+}
+
+#[test]
+fn each_call_site_is_required_and_its_other_calls_are_spare() {
+    let program = "C_Login C_Sign,stack:a C_Login C_Sign,stack:a C_Login C_Sign,stack:b";
+    let selection = Selection { calls: vec!["C_Sign".to_owned()], ..only(FailureKind::Error) };
+    let of_command = plans(&selection, &[program]);
+    assert_eq!(calls(&of_command), ["C_Sign #1", "C_Sign #3"]);
+    assert_eq!(of_command.spare.iter().map(|plan| &plan.call).collect::<Vec<_>>(), ["C_Sign #2"]);
+    assert_eq!(
+        calls(&plans(&Selection { has_server: true, ..selection }, &[program])),
+        ["C_Sign #2", "C_Sign #3"]
+    );
+}
+
+#[test]
+fn only_calls_that_name_something_new_can_be_stale() {
+    let program = "kms:CreateKey,attempt:1,created:new kms:Sign,attempt:1,key:old kms:Sign,attempt:1,key:new";
+    assert_eq!(calls(&plans(&only(FailureKind::Stale), &[program])), ["kms:Sign #2"]);
 }

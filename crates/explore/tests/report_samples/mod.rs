@@ -6,7 +6,7 @@ use serde_json::Value;
 use strongroom_explore::report::{
     BaselineReport, Counts, Coverage, Detail, Finding, Printed, Report, Run, ShownCall, Used,
 };
-use strongroom_explore::{FailureKind, Plan, RunResult};
+use strongroom_explore::{FailureKind, Frame, Plan, RunResult, Stack};
 
 /// The calls of a program that creates a key and signs, with their mechanisms.
 const CALLS: [(&str, Option<&str>); 8] = [
@@ -31,6 +31,7 @@ pub(crate) fn empty() -> Report {
     Report {
         complete: true,
         command: "./sign contract.pdf".into(),
+        server: None,
         out: "explore.out".into(),
         replay: "strongroom explore --replay".into(),
         known_file: "explore-known.toml".into(),
@@ -49,20 +50,24 @@ pub(crate) fn empty() -> Report {
         coverage: Coverage::default(),
         runs: Vec::new(),
         left: Vec::new(),
+        tests_left: 0,
+        untried_calls: 0,
     }
 }
 
 /// Returns a complete report without findings.
 pub(crate) fn good() -> Report {
-    use FailureKind::{Code, Error, Hang, Logout, LostReply, NoKey, NoSessionKeys, Outage, Removed};
+    use FailureKind::{
+        Broken, Code, Error, Logout, LostReply, NoKey, NoSessionKeys, Node, Outage, Removed, Slow,
+    };
     let mut report = empty();
     for failure in FailureKind::ALL {
         let places = match failure {
-            Hang | Code => continue,
             LostReply => 4..5,
             Logout | Removed => 4..7,
             NoKey | NoSessionKeys => 5..7,
-            _ => 0..8,
+            Error | Outage | Slow | Node | Broken => 0..8,
+            _ => continue,
         };
         for place in places {
             let fails = place < 7 && matches!(failure, Error | Outage | LostReply | Logout | Removed | NoKey);
@@ -151,6 +156,8 @@ pub(crate) fn with_suffix(suffix: &str) -> Report {
             check: Some(output("check")),
             second_run: Some(output("second")),
             calls: vec![call],
+            stack: stack(suffix),
+            crash_stack: stack(suffix),
         };
     }
     report
@@ -173,6 +180,14 @@ pub(crate) fn large(runs: usize) -> Report {
     counted(report)
 }
 
+fn stack(suffix: &str) -> Stack {
+    Stack(vec![Frame {
+        function: Some(format!("main{suffix}")),
+        file: format!("sign.c{suffix}"),
+        line: Some(42),
+    }])
+}
+
 fn plan(place: usize, failure: FailureKind, code: Option<&str>) -> Plan {
     let ((function, mechanism), nth) = (CALLS[place % CALLS.len()], place / CALLS.len() + 1);
     let call = format!("{function} #{nth}");
@@ -186,6 +201,7 @@ fn plan(place: usize, failure: FailureKind, code: Option<&str>) -> Plan {
         key: function.starts_with("C_Sign").then(|| "release".into()),
         failure,
         code: code.map(Into::into),
+        caller: stack("").0.pop(),
         test: None,
         cluster: 0,
         text: format!("[[fault]]\nfunction = \"{function}\"\nnth = {nth}\nreturn = \"{returned}\"\n"),
@@ -211,6 +227,7 @@ fn run(plan: Plan, fails: bool) -> Run {
         exit_code: Some(fails.into()),
         calls: 22,
         failed_tests: None,
+        recovery_seconds: None,
         detail: Detail {
             printed: if fails { printed("Opening token \"test\"\n", &error) } else { printed(NORMAL, "") },
             calls: (place.saturating_sub(2)..CALLS.len().min(place + 3)).map(shown).collect(),
@@ -241,6 +258,11 @@ fn find<'a>(report: &'a mut Report, result: RunResult, reason: &str, plans: &[&s
         reason: reason.into(),
         confirmed: true,
         known: None,
+        caller: example.plan.caller.clone(),
+        stack: stack(""),
+        crash_stack: if result == RunResult::Crash { stack("") } else { Stack::default() },
+        remedy: "Check the result. Report the error.".into(),
+        remedy_link: "docs/surviving-hsm-failures.md#check-every-result".into(),
         calls: vec![example.plan.call.clone()],
         failures: vec![example.plan.failure],
         plan: format!("# Observed: {reason}\n{}", example.plan.text),

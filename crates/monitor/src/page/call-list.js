@@ -111,11 +111,12 @@ export class CallList {
 function row(call) {
   const isAtTime = view.tab === "calls" && Math.floor(call.time / 1000) === Math.floor(view.time / 1000);
   const key = call.key === null ? call.handle : label(call.key);
-  const tone = call.is_error ? "bad" : call.result === "CKR_OK" && "quiet";
+  const isOk = call.result === "CKR_OK" || call.result === "OK";
+  const tone = call.is_error ? "bad" : isOk && "quiet";
   return h("tr", { class: call.is_error ? "is-bad" : isAtTime && "current" },
     h("td.time", null, moment(call.time, now())),
     h("td.function", null, h("span", null, call.function), " ", call.mechanism && h("span.quiet.mechanism", null, call.mechanism)),
-    h("td.result", { class: (call.result !== "CKR_OK" || call.fault !== null) && "long" },
+    h("td.result", { class: (!isOk || call.fault !== null) && "long" },
       h("span.code", { class: tone }, call.result), " ", reason(call)),
     h("td.key", { "data-name": "key" }, call.handle === null ? key : link({ tab: "keys", key: call.handle }, {}, key)),
     h("td.user", { "data-name": "user" }, call.user !== null && link({ tab: "users", user: call.user }, {}, h("bdi", null, call.user))),

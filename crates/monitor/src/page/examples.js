@@ -99,6 +99,24 @@ return = "CKR_PIN_LOCKED"
 `,
   },
   {
+    title: "The HSM restarts",
+    summary: "At the next signature, all processes lose their sessions and their login.",
+    plan: `[[fault]]
+function = "C_Sign"
+nth = 1
+forget = "sessions"
+`,
+  },
+  {
+    title: "KMS throttles",
+    summary: "Every attempt of every third KMS call fails.",
+    plan: `[[fault]]
+function = "kms:*"
+every = 3
+return = "ThrottlingException"
+`,
+  },
+  {
     title: "The network is slow",
     summary: "Half of the signatures wait more than 20 ms, and one in a hundred more than 500 ms.",
     plan: `[[fault]]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use strongroom_model::{Handle, MechanismType, NodeId, ReturnCode};
+use strongroom_model::{AWS_OK, Handle, MechanismType, NodeId, ReturnCode};
 
 use crate::{Epoch, Moment, Search};
 
@@ -27,6 +27,8 @@ pub struct Call {
     pub handle: Option<Handle>,
     /// What it returned.
     pub result: ReturnCode,
+    /// The exception of an AWS call, or [`AWS_OK`]. It takes the place of `result`.
+    pub aws_result: Option<&'static str>,
     /// Its mechanism.
     pub mechanism: Option<MechanismType>,
     /// The line of the plan whose fault happened to it.
@@ -48,6 +50,7 @@ impl Call {
             node,
             handle: None,
             result: ReturnCode::OK,
+            aws_result: None,
             mechanism: None,
             fault: None,
             function: function.into(),
@@ -59,7 +62,15 @@ impl Call {
 
     /// Reports whether it failed in a way that its application doesn't expect.
     pub fn is_error(&self) -> bool {
-        self.result != ReturnCode::OK && (self.fault.is_some() || !self.result.is_expected())
+        match self.aws_result {
+            Some(result) => result != AWS_OK,
+            None => self.result != ReturnCode::OK && (self.fault.is_some() || !self.result.is_expected()),
+        }
+    }
+
+    /// Returns the name of its return code or exception.
+    pub fn result_name(&self) -> Cow<'static, str> {
+        self.aws_result.or(self.result.name()).map_or_else(|| self.result.to_string().into(), Cow::Borrowed)
     }
 }
 
@@ -92,7 +103,7 @@ impl CallFilter {
             && (self.user.is_none() || self.user == call.user)
             && self.result.as_ref().is_none_or(|result| match result.as_str() {
                 "errors" => call.is_error(),
-                name => name == call.result.to_string(),
+                name => name == call.result_name(),
             })
             && self.key.finds(call.handle, call.key.as_deref().unwrap_or_default())
     }
@@ -121,7 +132,12 @@ impl Lines {
     pub(super) fn add(&mut self, mut call: Call, moment: Moment, took: Option<Duration>) {
         let mut place = self.present.iter().position(|line| line.call == call);
         if place.is_none() && self.present.len() >= MAX_DETAILED {
-            call = Call { result: call.result, fault: call.fault, ..Call::of(call.function, call.node) };
+            call = Call {
+                result: call.result,
+                aws_result: call.aws_result,
+                fault: call.fault,
+                ..Call::of(call.function, call.node)
+            };
             place = self.present.iter().position(|line| line.call == call);
         }
         match place {
@@ -168,13 +184,12 @@ pub(super) fn list(all: &[Lines], filter: &CallFilter, epoch: Epoch, now: Moment
     let calls: Vec<_> = found.iter().take(filter.limit).map(|line| describe(line, epoch)).collect();
 
     let every = || all.iter().flat_map(Lines::newest_first).map(|line| &line.call);
-    let codes = choices(every().map(|call| call.result.0));
     json!({
         "now": epoch.time(now),
         "more": found.len() > calls.len(),
         "calls": calls,
         "choices": {
-            "results": codes.into_iter().map(|code| ReturnCode(code).to_string()).collect::<BTreeSet<_>>(),
+            "results": choices(every().map(Call::result_name)),
             "functions": choices(every().map(|call| &*call.function)),
             "users": choices(every().filter_map(|call| call.user.as_deref())),
         },
@@ -198,7 +213,7 @@ fn describe(Line { call, moment, count, longest }: &Line, epoch: Epoch) -> Value
         "count": count,
         "function": call.function,
         "mechanism": call.mechanism.map(|mechanism| mechanism.to_string()),
-        "result": call.result.to_string(),
+        "result": call.result_name(),
         "is_error": call.is_error(),
         "message": call.message,
         "fault": call.fault,

@@ -92,10 +92,13 @@ impl Timeline {
     pub fn add(&self, call: Call, now: Moment, took: Option<Duration>) {
         let error = call.is_error().then_some(call.result);
         let mut calls = self.calls_at(now);
-        let totals = calls.present.entry(call.node).or_default();
-        let has_room = |code: &ReturnCode| code.name().is_some() || totals.errors.len() < MAX_CODES;
-        let counted = error.map(|code| if has_room(&code) { code } else { ReturnCode::GENERAL_ERROR });
-        totals.count(counted, took);
+        // The totals are those of the cluster's nodes. The AWS APIs count their own calls.
+        if call.aws_result.is_none() {
+            let totals = calls.present.entry(call.node).or_default();
+            let has_room = |code: &ReturnCode| code.name().is_some() || totals.errors.len() < MAX_CODES;
+            let counted = error.map(|code| if has_room(&code) { code } else { ReturnCode::GENERAL_ERROR });
+            totals.count(counted, took);
+        }
         if error.is_some() { &mut calls.errors } else { &mut calls.others }.add(call, now, took);
     }
 
@@ -141,11 +144,11 @@ impl Timeline {
         recent
     }
 
-    /// Returns the errors of the last five minutes by their codes, the most frequent first.
+    /// Returns the PKCS#11 errors of the last five minutes by their codes, the most frequent first.
     pub fn errors(&self, now: Moment) -> Vec<Errors> {
         let lines = self.calls_at(now).errors.clone();
         let mut by_code: BTreeMap<u64, Errors> = BTreeMap::new();
-        for line in lines.newest_first() {
+        for line in lines.newest_first().filter(|line| line.call.aws_result.is_none()) {
             let (moment, is_new) = (line.moment, now.since(line.moment) <= TROUBLES_FOR);
             if is_new {
                 let first = || Errors { latest: line.call.clone(), last: moment, since: moment, count: 0 };

@@ -353,7 +353,12 @@ mod tests {
 
     /// Returns the words that the shell passes to `strongroom`.
     fn words(line: &str) -> Vec<&str> {
-        let typed = line.split_whitespace().take_while(|word| !matches!(*word, "<" | ">"));
+        let mut is_quoted = false;
+        let words = line.split(|letter: char| {
+            is_quoted ^= letter == '\'';
+            letter.is_whitespace() && !is_quoted
+        });
+        let typed = words.filter(|word| !word.is_empty()).take_while(|word| !matches!(*word, "<" | ">"));
         typed.skip_while(|word| *word == "strongroom").collect()
     }
 

@@ -16,6 +16,8 @@ pub(super) const HELP: &str = "\
 Examples:
   strongroom explore -- ./run-tests
   strongroom explore --setup ./create-keys --check ./verify-signature -- ./sign contract.pdf
+  strongroom explore --server './server --port $STRONGROOM_PORT' -- ./one-request
+  strongroom explore --aws -- ./encrypt-with-kms
   strongroom explore --list -- ./run-tests      the plans and the expected time
   strongroom explore --replay F2                one finding again, with the output of the command
   strongroom explore --test 'pytest {}' --budget 2m -- pytest
@@ -24,11 +26,12 @@ The command runs hundreds of times, so it must not send mail or change shared sy
 the working directory, a TMPDIR, and a free port in STRONGROOM_PORT. It gets the variables of `strongroom run`.
 
 Failures, by round:
-  1  error, outage, lost-reply, logout
-  2  removed, no-session-keys, no-key, slow
-  3  code, node, broken; hang only if --failures names it
+  1  error, outage, lost-reply, logout, restart, throttled, stale
+  2  removed, no-session-keys, no-key, slow, busy, full; reinitialize with --server or if --failures names it
+  3  denied, code, node, broken; hang only if --failures names it
 
-The exit code is 0 without new findings, 2 with some, 1 if the command can't be explored, and 130 after Ctrl-C.";
+The exit code is 0 without new findings, 2 with some, 1 if the command can't be explored, 3 if
+--require-complete isn't met, and 130 after Ctrl-C.";
 
 #[derive(Debug, Args)]
 pub(crate) struct Explore {
@@ -38,6 +41,12 @@ pub(crate) struct Explore {
     /// Shell command that must succeed whenever the command did
     #[arg(long, value_name = "CMD")]
     pub(crate) check: Option<String>,
+    /// Shell command that starts a server; COMMAND is then one request
+    #[arg(long, value_name = "CMD", conflicts_with_all = ["test", "results"])]
+    pub(crate) server: Option<String>,
+    /// Time in which the server must work again [default: 10s]
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    pub(crate) recovery: Option<Duration>,
     /// What the command must do when a call fails
     #[arg(long, value_name = "RULE", default_value = "clean")]
     pub(crate) expect: Expect,
@@ -58,6 +67,15 @@ pub(crate) struct Explore {
     /// Time for everything, such as 90s or 2h [default: 10m]
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub(crate) budget: Option<Duration>,
+    /// Don't spend the rest of the budget on more calls of each group
+    #[arg(long, conflicts_with = "thorough")]
+    pub(crate) quick: bool,
+    /// Exit with 3 if the budget ends before all plans have run
+    #[arg(long)]
+    pub(crate) require_complete: bool,
+    /// Don't collect stacks, and don't watch processes for crashes
+    #[arg(long)]
+    pub(crate) no_stacks: bool,
     /// Runs at the same time [default: one for each core]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
     pub(crate) jobs: Option<u16>,
@@ -87,7 +105,7 @@ pub(crate) struct Explore {
     pub(crate) junit: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) new: NewCluster,
-    /// Also serve AWS CloudHSM, KMS and Private CA, at a free port
+    /// Also serve AWS CloudHSM, KMS and Private CA, and fail their calls
     #[arg(long)]
     pub(crate) aws: bool,
     /// Let OpenSSL find the engine and provider cloudhsm, and their PIN
@@ -107,7 +125,7 @@ pub(crate) struct Explore {
 /// The options that choose plans, also for `trace plans`.
 #[derive(Debug, Args)]
 pub(crate) struct Choice {
-    /// Only these functions, such as 'C_Sign*,C_Login'
+    /// Only these functions, such as 'C_Sign*,C_Login,kms:*'
     #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = function_pattern)]
     calls: Vec<String>,
     /// Only these failures, such as logout,outage
@@ -135,7 +153,12 @@ impl Explore {
 
 impl Choice {
     pub(crate) fn selection(&self) -> Selection {
-        Selection { calls: self.calls.clone(), failures: self.failures.clone(), thorough: self.thorough }
+        Selection {
+            calls: self.calls.clone(),
+            failures: self.failures.clone(),
+            thorough: self.thorough,
+            has_server: false,
+        }
     }
 }
 

@@ -28,7 +28,7 @@ use strongroom_daemon_control::{ControlRequest, call};
 use strongroom_daemon_home::Home;
 use tempfile::TempDir;
 
-use super::{console, fault, up};
+use super::{console, fault, trace, up};
 use crate::daemon::StartOptions;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer};
@@ -107,6 +107,7 @@ impl TemporaryCluster {
         cluster.described = up::bring_up(&home, &module, &arguments.new, status)
             .map_err(|failure| daemon::explained(&home, failure))?;
         configure(&home, &arguments.new.cluster, &arguments.client)?;
+        trace::record_aws_calls(&home)?;
         cluster.watch(&home, arguments)?;
         cluster.environment = environment(&home, &cluster.described)?;
         if arguments.openssl {

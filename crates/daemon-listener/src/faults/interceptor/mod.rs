@@ -56,7 +56,7 @@ pub struct ClusterInterceptor {
     /// What the fault plan has for the next requests of sessions.
     announced: Mutex<HashMap<(InstanceId, u64), Announced>>,
     /// Numbers the calls of recordings while there is no plan.
-    pub(crate) without_plan: RwLock<Judge>,
+    without_plan: RwLock<Judge>,
     /// What the plan has decided about calls whose clients haven't asked for the rest yet, by their numbers.
     waiting: Mutex<HashMap<(InstanceId, u64), Outcome>>,
     next_waiting: AtomicU64,
@@ -108,6 +108,14 @@ impl ClusterInterceptor {
         self.plan.read().is_some()
             || self.capacity.read().is_some()
             || self.is_removed.load(Ordering::Relaxed)
+    }
+
+    /// Passes on the judge that numbers the cluster's calls, and its time.
+    pub fn with_judge<T>(&self, plan: Option<&RunningPlan>, ask: impl FnOnce(&Judge, Duration) -> T) -> T {
+        match plan {
+            Some(plan) => ask(&plan.judge, plan.now()),
+            None => ask(&self.without_plan.read(), Duration::ZERO),
+        }
     }
 
     /// Notes what the plan has for the next request of a session, in place of what it had for an earlier call

@@ -1,7 +1,12 @@
 //! The findings: a list of all, and a card for each.
 
+use std::sync::LazyLock;
+
+use regex::Regex;
+
 use super::markup::{Text, chip, code, copyable, each, meaning, run_link, sentence, tone};
 use super::run::{evidence, facts};
+use crate::remedy::section;
 use crate::report::standing::{Judged, Standing};
 use crate::report::words::{UNCONFIRMED, reason_or_meaning};
 use crate::report::{Finding, Report, count};
@@ -48,7 +53,7 @@ fn card(report: &Report, runs: &[Judged], place: usize, finding: &Finding) -> St
     format!(
         "<details class=\"card finding {tone}\" id=\"finding-{number}\"{open}>\n\
          <summary><h3>{name} {chip} <span>{meaning}</span></h3></summary>\n{notice}\
-         <dl class=\"facts\">{facts}{others}<dt>See it again</dt><dd>{replay}</dd></dl>\n{evidence}{more}</details>\n",
+         <dl class=\"facts\">{facts}{remedy}{others}<dt>See it again</dt><dd>{replay}</dd></dl>\n{evidence}{more}</details>\n",
         tone = tone(standing),
         number = place + 1,
         open = if standing == Standing::Known { "" } else { " open" },
@@ -56,10 +61,37 @@ fn card(report: &Report, runs: &[Judged], place: usize, finding: &Finding) -> St
         chip = chip(finding.result, standing),
         meaning = meaning(finding.result, standing),
         facts = each(example, |run| facts(run, &finding.reason)),
+        remedy = remedy(finding),
         others = others(&own.collect::<Vec<_>>()),
         replay = copyable([report.replay_of(finding)]),
         evidence = each(example, |run| evidence(report, run, &finding.plan)),
         more = files_and_acceptance(report, finding),
+    )
+}
+
+fn remedy(finding: &Finding) -> String {
+    // Prose and code take turns between the fences.
+    let parts = section(&finding.remedy_link).unwrap_or_default().split("```").enumerate();
+    let examples = each(parts, |(at, part)| match at % 2 {
+        0 => each(part.trim().split("\n\n"), paragraph),
+        _ => copyable(part.lines().skip(1)),
+    });
+    format!(
+        "<dt>Remedy</dt><dd><p>{}</p><details><summary>Surviving HSM failures: {}</summary>{examples}</details></dd>",
+        Text(&finding.remedy),
+        code(&finding.remedy_link),
+    )
+}
+
+/// Converts a paragraph of the manual. Its links lead nowhere from the report, so only their texts stay.
+fn paragraph(markdown: &str) -> String {
+    static LINK: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r"\[([^]]*)\]\([^)]*\)").expect("a valid pattern"));
+    let text = LINK.replace_all(markdown, "$1").replace('\n', " ").replace("**", "");
+    let parts = text.split('`').enumerate();
+    format!(
+        "<p>{}</p>",
+        each(parts, |(at, part)| if at % 2 == 0 { Text(part).to_string() } else { code(part) })
     )
 }
 

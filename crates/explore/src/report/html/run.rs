@@ -2,11 +2,11 @@
 
 use super::markup::{Text, chip, code, copyable, each, list, meaning, sentence, subject, tone};
 use super::output::{comparison, printed};
-use crate::RunResult;
 use crate::recording::is_failure;
 use crate::report::standing::{Judged, Standing};
 use crate::report::words::fault_clause;
 use crate::report::{Report, Run, ShownCall, count, duration};
+use crate::{RunResult, Stack};
 
 /// The bytes that all panels together spend on output and calls. Further panels only have the result and the plan.
 const EVIDENCE_BYTES: usize = 3 << 20;
@@ -48,7 +48,10 @@ pub(super) fn facts(run: &Run, reason: &str) -> String {
     let reason = if reason.is_empty() { String::new() } else { format!("<p><b>{}</b></p>", Text(reason)) };
     format!(
         "<dt>The fault</dt><dd><p><b>{failure}</b> at <b>{call}</b>{context}</p><p>{fault}</p></dd>\
-         <dt>What happened</dt><dd>{reason}{differences}<p class=\"quiet\">{end} after {time} and {calls}{tests}.</p></dd>",
+         <dt>What happened</dt><dd>{reason}{differences}<p class=\"quiet\">{end} after {time} and {calls}{tests}.</p></dd>\
+         {caller}{crash}",
+        caller = stack("Called in", &run.detail.stack),
+        crash = stack("Crashed in", &run.detail.crash_stack),
         call = code(&plan.call),
         failure = plan.failure,
         fault = Text(&sentence(&fault_clause(plan))),
@@ -94,6 +97,13 @@ fn panel(report: &Report, judged: &Judged, evidence: &str) -> String {
         meaning = meaning(run.result, standing),
         facts = facts(run, &run.reason),
     )
+}
+
+fn stack(title: &str, stack: &Stack) -> String {
+    each(stack.caller(), |caller| {
+        let (caller, frames) = (code(&caller.to_string()), copyable(stack.0.iter().map(ToString::to_string)));
+        format!("<dt>{title}</dt><dd><details><summary>{caller}</summary>{frames}</details></dd>")
+    })
 }
 
 fn plan(text: &str) -> String {

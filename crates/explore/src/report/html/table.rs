@@ -92,6 +92,13 @@ fn failures(report: &Report) -> BTreeSet<FailureKind> {
 fn row(entries: &[Entry], columns: &BTreeSet<FailureKind>, has_clusters: bool) -> String {
     let (plan, _) = entries[0];
     let mut about = subject(plan);
+    about.extend(
+        plan.caller
+            .as_ref()
+            .and_then(|caller| Some(code(&format!("{}:{}", caller.file.rsplit('/').next()?, caller.line?)))),
+    );
+    // The heading names the test.
+    let call = plan.call.split_once(" in ").map_or(&*plan.call, |(call, _)| call);
     about.extend((has_clusters && plan.cluster > 0).then(|| format!("cluster {}", plan.cluster)));
     let about =
         if about.is_empty() { String::new() } else { format!(" <small>{}</small>", about.join(", ")) };
@@ -104,7 +111,7 @@ fn row(entries: &[Entry], columns: &BTreeSet<FailureKind>, has_clusters: bool) -
     });
     let has_finding = entries.iter().any(|(_, judged)| judged.is_some_and(|judged| judged.finding.is_some()));
     let class = if has_finding { "" } else { " class=\"calm\"" };
-    format!("<tr{class}><th scope=\"row\">{}{about}</th>{cells}</tr>\n", code(&plan.call))
+    format!("<tr{class}><th scope=\"row\">{}{about}</th>{cells}</tr>\n", code(call))
 }
 
 fn cell(&(plan, judged): &Entry) -> String {

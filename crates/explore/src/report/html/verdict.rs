@@ -1,6 +1,6 @@
 //! The top of the page: the verdict, and the numbers behind it.
 
-use super::markup::{Text, code, each, tone};
+use super::markup::{self, Text, code, each, tone};
 use crate::report::standing::{Judged, Standing, tally};
 use crate::report::{Report, count, duration};
 
@@ -22,12 +22,17 @@ pub(super) fn verdict(report: &Report, runs: &[Judged]) -> String {
         "<section class=\"card verdict {colour}\" aria-label=\"Verdict\">\n<p class=\"command\">{command}</p>\n\
          <p class=\"sentence\">{sentence}</p>\n\
          <p class=\"quiet\">Without a fault, the command takes {time} and makes {calls}{varies}. \
-         Strongroom ran it {times} more in {total}, each time with a plan that lets the HSM fail at one of these calls.{notes}</p>\n\
+         Strongroom ran it {times} more in {total}, each time with a plan that lets the HSM fail at one of these calls.{more}{notes}</p>\n\
          {unfinished}{bar}</section>\n",
-        command = code(&report.command),
+        command = each(&report.server, |server| format!("{} with the request ", code(server)))
+            + &code(&report.command),
+        more = each(report.recovery().into_iter().chain(report.untried_calls()), |clause| format!(
+            " {}",
+            Text(&markup::sentence(&clause))
+        )),
         sentence = Text(&sentence),
         time = duration(baseline.seconds),
-        calls = count(baseline.calls, "PKCS#11 call"),
+        calls = count(baseline.calls, "call"),
         times = count(runs.len(), "time"),
         total = duration(report.seconds),
         bar = bar(report, runs),

@@ -5,74 +5,68 @@ use std::num::NonZero;
 use std::thread;
 
 use strongroom_explore::report::{count, duration};
-use strongroom_explore::{FailureKind, MAX_CALLS, Plan, Planner, Plans};
+use strongroom_explore::{FailureKind, Planner, Plans, Recording, Selection, Test};
 
-use super::baselines::{self, Baselines};
+use super::agenda::{Agenda, Need};
+use super::baselines::Baselines;
 use super::earlier::Earlier;
 use super::job::Job;
+use super::out::Started;
 use super::schedule::{Results, Schedule};
+use super::stop::Reason;
 use super::subject::{self, Subject};
 use super::template::Template;
 use super::trial::{self, Observed};
-use super::{Context, Outcome, reporting, resume, supervisor};
+use super::{Context, Outcome, diagnosis, reporting, resume, supervisor};
 use crate::error::{CliError, ErrorCode};
 
-/// What the baselines have shown.
-pub(super) struct Prepared {
+/// An exploration that has its first baseline.
+pub(super) struct Exploration<'a> {
+    pub(super) context: &'a Context,
+    template: Template,
+    jobs: Vec<Job>,
+    /// The command, or the tests whose plans have been due.
     pub(super) subjects: Vec<Subject>,
     /// The run of the whole command, with `--test`.
     survey: Option<Observed>,
-    /// The plans of this shard. The optional ones come last.
-    pub(super) plans: Vec<Plan>,
-    /// The number of plans that must run.
-    pub(super) required: usize,
+    pub(super) agenda: Agenda,
+    /// The tests that fail alone. They count as left, so the next start tries them again.
+    skipped: Vec<Test>,
+    pub(super) results: Results,
+    pub(super) started: Started,
 }
 
 /// Explores the command, lists the plans, or replays a finding.
 pub(super) fn run(context: &Context, earlier: Option<&Earlier>) -> Result<Outcome, CliError> {
-    let arguments = &context.arguments;
     supervisor::remove_abandoned();
-    if earlier.is_none() && !arguments.list {
+    if earlier.is_none() && !context.arguments.list {
         context.out.remove_reports()?;
     }
-    let mut jobs =
-        (0..job_count(context)).map(|number| Job::start(context, number)).collect::<Result<Vec<_>, _>>()?;
-    let template = Template::create(context, &mut jobs[0])?;
-    let mut prepared = Prepared::new(context, &template, &mut jobs, earlier)?;
+    let mut this = Exploration::new(context, earlier)?;
     if let Some(finding) = earlier.and_then(|earlier| earlier.finding.as_ref()) {
-        let (subject, plan) = (&prepared.subjects[0], &prepared.plans[0]);
+        let (subject, plan) = (&this.subjects[0], &this.agenda.plans[0]);
         context.progress.begin(0, &plan.name);
-        let observed = trial::observe(context, &template, &mut jobs[0], subject.trial(context, Some(plan)))?;
+        let observed =
+            trial::observe(context, &this.template, &mut this.jobs[0], subject.trial(context, Some(plan)))?;
         return Ok(reporting::replay(finding, plan, &observed, &subject.judge(context, plan, &observed)));
     }
-    context.out.save_baseline(prepared.whole())?;
-    let seconds = prepared.announce(context, jobs.len());
-    if arguments.list {
-        return Ok(reporting::list(context, &prepared, seconds));
+    context.out.save_baseline(this.whole())?;
+    let seconds = this.announce();
+    if context.arguments.list {
+        return Ok(reporting::list(&this, seconds));
     }
-
-    let mut schedule = Schedule::new(context, &template, &prepared.subjects, &prepared.plans);
-    let mut started = resume::begin(context, &prepared, earlier, &mut schedule, &mut jobs)?;
-    let mut required = prepared.required;
-    let waiting = waiting_plans(schedule.results(), required);
-    schedule.run(&mut jobs, waiting)?;
-    if required < prepared.plans.len() && looks_at_codes(schedule.results()) {
-        let more = count(prepared.plans.len() - required, "more plan");
-        context
-            .progress
-            .say("plans", &format!("{more}, because the return code changes what the command does"));
-        required = prepared.plans.len();
-        let waiting = waiting_plans(schedule.results(), required);
-        schedule.run(&mut jobs, waiting)?;
+    let ran = resume::begin(&mut this).and_then(|()| this.run_all());
+    // A stop also ends the baselines of a test, and what has run until then still counts.
+    if !matches!(context.stop.reason(), Some(Reason::Budget | Reason::Signal(_))) {
+        ran?;
     }
-    let results = std::mem::take(schedule.results());
-    drop(jobs);
-    prepared.required = required;
+    this.jobs.clear();
+    this.agenda.tests.extend(this.skipped.drain(..));
 
-    let report = reporting::report(context, &prepared, results)?;
-    started.unfinished.take_if(|_| report.complete);
-    context.out.save_started(&started)?;
-    reporting::outcome(context, &report)
+    let report = reporting::report(&this)?;
+    this.started.unfinished.take_if(|_| report.complete);
+    context.out.save_started(&this.started)?;
+    reporting::outcome(context, report)
 }
 
 fn job_count(context: &Context) -> usize {
@@ -84,10 +78,6 @@ fn job_count(context: &Context) -> usize {
     arguments.jobs.map_or_else(|| thread::available_parallelism().map_or(1, NonZero::get), usize::from)
 }
 
-fn waiting_plans(results: &Results, required: usize) -> Vec<usize> {
-    (0..required).filter(|place| !results.runs.contains_key(place)).collect()
-}
-
 /// Reports whether a call has had different results with different return codes.
 fn looks_at_codes(results: &Results) -> bool {
     let mut seen = HashMap::new();
@@ -96,57 +86,151 @@ fn looks_at_codes(results: &Results) -> bool {
     returns.any(|run| *seen.entry(run.plan.place).or_insert(run.result) != run.result)
 }
 
-impl Prepared {
-    fn new(
-        context: &Context,
-        template: &Template,
-        jobs: &mut Vec<Job>,
-        earlier: Option<&Earlier>,
-    ) -> Result<Self, CliError> {
-        let baselines = Baselines { context, template };
-        let selection = context.arguments.choice.selection();
+impl<'a> Exploration<'a> {
+    /// Runs the setup and the first baselines, and makes the first plans.
+    fn new(context: &'a Context, earlier: Option<&Earlier>) -> Result<Self, CliError> {
+        let refuse = |message| Err(CliError::new(ErrorCode::Explore, message));
+        let mut jobs = (0..job_count(context))
+            .map(|number| Job::start(context, number))
+            .collect::<Result<Vec<_>, _>>()?;
+        let template = Template::create(context, &mut jobs[0])?;
+        let (subjects, survey, agenda, skipped, results, started) = Default::default();
+        let mut this = Self { context, template, jobs, subjects, survey, agenda, skipped, results, started };
+        if let Some(earlier) = earlier {
+            this.learn(earlier.plans[0].test.as_deref())?;
+            this.agenda.add(context, Plans { required: earlier.plans.clone(), ..Plans::default() })?;
+        } else if context.arguments.test.is_some() {
+            let survey = Baselines { context, template: &this.template }.survey(&mut this.jobs[0])?;
+            this.agenda.tests = Planner::new(&this.selection()).tests(&survey.run.recording).into();
+            this.survey = Some(survey);
+            if this.agenda.tests.is_empty() {
+                return refuse(
+                    "the recording names no test that makes these calls: --test needs tests with one of Strongroom's \
+                     kits, or a runner that appends the line {\"test\":\"NAME\"} to $STRONGROOM_TRACE before each test",
+                );
+            }
+        } else {
+            this.plan(None)?;
+        }
+        resume::recognize(&mut this, earlier);
+        while this.agenda.tests_left() > 0 && (this.agenda.total == 0 || context.arguments.list) {
+            this.plan_next_test()?;
+        }
+        if this.agenda.total == 0 {
+            return refuse(
+                "no call of the command fits --calls and --failures: run `strongroom explore --list` without them to see all plans",
+            );
+        }
+        Ok(this)
+    }
+
+    fn selection(&self) -> Selection {
+        Selection {
+            has_server: self.context.arguments.server.is_some(),
+            ..self.context.arguments.choice.selection()
+        }
+    }
+
+    /// Runs the baselines of the command or a test, and returns their recordings and the number of nodes.
+    fn learn(&mut self, test: Option<&str>) -> Result<(Vec<Recording>, usize), CliError> {
+        let baselines = Baselines { context: self.context, template: &self.template };
+        let (subject, recordings) = baselines.learn(&mut self.jobs, test, self.survey.as_ref())?;
+        if self.subjects.is_empty() {
+            self.template.passes_check = baselines.passes_check(&mut self.jobs[0], &subject)?;
+        }
+        let nodes = subject.first.running_nodes;
+        self.subjects.push(subject);
+        Ok((recordings, nodes))
+    }
+
+    fn plan(&mut self, test: Option<&str>) -> Result<(), CliError> {
+        let ((recordings, nodes), selection) = (self.learn(test)?, self.selection());
         let mut planner = Planner::new(&selection);
-        let survey = (earlier.is_none() && context.arguments.test.is_some())
-            .then(|| baselines.survey(&mut jobs[0]))
-            .transpose()?;
-        let tests: Vec<Option<String>> = match (earlier, &survey) {
-            (Some(earlier), _) => earlier
-                .plans
-                .iter()
-                .map(|plan| plan.test.clone())
-                .collect::<BTreeSet<_>>()
-                .into_iter()
-                .collect(),
-            (None, Some(survey)) => planner.tests(&survey.run.recording).into_iter().map(Some).collect(),
-            (None, None) => vec![None],
-        };
-        if tests.is_empty() {
-            let message = "the recording names no test that makes these calls: --test needs tests with one of Strongroom's kits";
-            return Err(CliError::new(ErrorCode::Explore, message));
+        planner.planned = std::mem::take(&mut self.agenda.planned);
+        planner.add(&recordings, test, nodes);
+        let plans = planner.finish();
+        self.agenda.planned = planner.planned;
+        self.agenda.add(self.context, plans)
+    }
+
+    fn plan_next_test(&mut self) -> Result<(), CliError> {
+        let test = self.agenda.tests[0].clone();
+        match self.plan(Some(&test.name)) {
+            // One test must not cost the findings of all others.
+            Err(error) if !self.results.runs.is_empty() && self.context.stop.reason().is_none() => {
+                self.context.note(&format!("A test is skipped: {error}"));
+                self.skipped.push(test);
+            }
+            planned => planned?,
         }
-        let mut subjects = Vec::new();
-        for test in &tests {
-            let (subject, recordings) = baselines.learn(jobs, test.as_deref())?;
-            planner.add(&recordings, test.as_deref(), subject.first.running_nodes);
-            subjects.push(subject);
+        self.agenda.tests.pop_front();
+        self.started.agenda.insert(self.agenda.clone()).tests.extend(self.skipped.clone());
+        Ok(())
+    }
+
+    /// Runs the required plans, and then the others as long as the budget lasts.
+    fn run_all(&mut self) -> Result<(), CliError> {
+        let context = self.context;
+        while self.agenda.tests_left() > 0 {
+            self.run_waiting(Need::Required, 1)?;
+            self.plan_next_test()?;
+            context.out.save_started(&self.started)?;
         }
-        let plans = match earlier {
-            Some(earlier) => Plans { required: earlier.plans.clone(), ..Plans::default() },
-            None => planner.finish(),
-        };
-        check(&plans)?;
-        let (shard, shards) =
-            context.arguments.shard.filter(|_| context.arguments.replay.is_none()).unwrap_or((1, 1));
-        let own = |plans: Vec<Plan>| plans.into_iter().skip(shard - 1).step_by(shards);
-        let mut all: Vec<Plan> = own(plans.required).collect();
-        let required = all.len();
-        all.extend(own(plans.optional));
-        Ok(Self { subjects, survey, plans: all, required })
+        self.run_waiting(Need::Required, u8::MAX)?;
+        if looks_at_codes(&self.results)
+            && let more @ 1.. = self.agenda.require_optional()
+        {
+            let more = count(more, "more plan");
+            context
+                .progress
+                .say("plans", &format!("{more}, because the return code changes what the command does"));
+            self.run_waiting(Need::Required, u8::MAX)?;
+        }
+        if context.arguments.quick
+            || (self.agenda.with(Need::Spare).next().is_none() && self.agenda.tests.is_empty())
+        {
+            return Ok(());
+        }
+        context.progress.say(
+            "plans",
+            "all have run; the rest of the budget goes to similar calls, unless you add --quick",
+        );
+        self.run_waiting(Need::Spare, u8::MAX)?;
+        while !self.agenda.tests.is_empty() {
+            self.plan_next_test()?;
+            self.run_waiting(Need::Required, u8::MAX)?;
+            self.run_waiting(Need::Spare, u8::MAX)?;
+        }
+        Ok(())
+    }
+
+    /// Runs the plans with a need that haven't run, up to a round.
+    fn run_waiting(&mut self, need: Need, last_round: u8) -> Result<(), CliError> {
+        let waiting = self.agenda.with(need).filter(|(place, _)| !self.results.runs.contains_key(place));
+        let ranked: BTreeSet<_> = waiting.map(|(place, plan)| (plan.failure.round(), place)).collect();
+        let due = ranked.into_iter().filter(|(round, _)| *round <= last_round);
+        self.run_plans(&due.map(|(_, place)| place).collect::<Vec<_>>())
+    }
+
+    /// Runs plans. A test gets its baselines when its first plan is due. Fails after a stop.
+    pub(super) fn run_plans(&mut self, mut places: &[usize]) -> Result<(), CliError> {
+        loop {
+            let plans = &self.agenda.plans;
+            let ready =
+                places.iter().take_while(|place| subject::of(&self.subjects, &plans[**place]).is_some());
+            let (now, later) = places.split_at(ready.count());
+            Schedule::new(self.context, &self.template, &self.subjects, plans, &mut self.results)
+                .run(&mut self.jobs, now.iter().copied())?;
+            self.context.stop.check()?;
+            let Some(next) = later.first() else { return Ok(()) };
+            self.learn(plans[*next].test.clone().as_deref())?;
+            places = later;
+        }
     }
 
     /// Returns a run of the whole command without a fault.
     pub(super) fn whole(&self) -> &Observed {
-        self.survey.as_ref().unwrap_or(&self.subjects[0].first)
+        self.survey.as_ref().unwrap_or_else(|| &self.subjects[0].first)
     }
 
     /// Reports whether the calls are the same in all baselines.
@@ -155,27 +239,33 @@ impl Prepared {
     }
 
     /// Says what the baselines have shown, and what comes now. Returns the expected time.
-    fn announce(&self, context: &Context, jobs: usize) -> f64 {
+    fn announce(&self) -> f64 {
+        let (context, jobs) = (self.context, self.jobs.len());
         let run = &self.whole().run;
         let same = if self.has_same_calls() { "the same each time" } else { "not the same each time" };
         let tests = self
             .survey
             .as_ref()
-            .map(|_| format!(", in {}", count(self.subjects.len(), "test")))
+            .map(|_| format!(", in {}", count(self.subjects.len() + self.agenda.tests_left(), "test")))
             .unwrap_or_default();
         let calls = count(run.recording.len(), "call");
         context.progress.say("baseline", &format!("{}, {calls}{tests}, {same}", duration(run.ended.seconds)));
-        self.subjects.iter().for_each(|subject| baselines::add_notes(context, subject));
+        self.subjects.iter().for_each(|subject| diagnosis::add_notes(context, subject));
 
-        let plans = &self.plans[..self.required];
-        let seconds =
-            plans.iter().map(|plan| subject::of(&self.subjects, plan).expected_seconds(plan)).sum::<f64>()
-                / jobs as f64;
+        let plans: Vec<_> = self.agenda.with(Need::Required).map(|(_, plan)| plan).collect();
+        let seconds = plans
+            .iter()
+            .filter_map(|plan| {
+                Some(subject::of(&self.subjects, plan).or(self.subjects.first())?.expected_seconds(plan))
+            })
+            .sum::<f64>()
+            / jobs as f64;
         let rounds =
             count(plans.iter().map(|plan| plan.failure.round()).collect::<BTreeSet<_>>().len(), "round");
         let budget = duration(context.budget.as_secs_f64());
+        let more = if self.agenda.tests_left() > 0 { ", and more for each further test" } else { "" };
         let text = format!(
-            "{} in {rounds}, about {} with {}; the budget is {budget}",
+            "{} in {rounds}, about {} with {}{more}; the budget is {budget}",
             plans.len(),
             duration(seconds),
             count(jobs, "job")
@@ -192,17 +282,4 @@ impl Prepared {
         }
         seconds
     }
-}
-
-fn check(plans: &Plans) -> Result<(), CliError> {
-    let message = if plans.is_cut {
-        format!(
-            "more than {MAX_CALLS} calls would get plans: leave out --thorough, or choose functions with --calls"
-        )
-    } else if plans.required.is_empty() {
-        "no call of the command fits --calls and --failures: run `strongroom explore --list` without them to see all plans".to_owned()
-    } else {
-        return Ok(());
-    };
-    Err(CliError::new(ErrorCode::Explore, message))
 }

@@ -20,10 +20,8 @@ use strongroom_explore::Ended;
 use super::supervisor::{Program, Request};
 use super::workdir::Workdir;
 use super::{Context, own_clusters, tree};
-use crate::commands::run;
+use crate::commands::{run, trace};
 use crate::error::{CliError, ErrorCode};
-
-pub(super) const TRACE: &str = "STRONGROOM_TRACE";
 
 /// A job.
 #[derive(Debug)]
@@ -45,7 +43,10 @@ impl Job {
         let start = || -> io::Result<_> {
             let (ours, theirs) = UnixStream::pair()?;
             let mut command = Command::new(env::current_exe()?);
-            command.args(["run", "--supervise"]).env_remove(TRACE).env_remove(own_clusters::VARIABLE);
+            command
+                .args(["run", "--supervise"])
+                .env_remove(trace::VARIABLE)
+                .env_remove(own_clusters::VARIABLE);
             command.stdin(OwnedFd::from(theirs.try_clone()?)).stdout(OwnedFd::from(theirs));
             // A reader of our standard error must not wait for a supervisor that cleans up.
             let supervisor = command.arg0("strongroom").stderr(Stdio::null()).spawn()?;
@@ -89,6 +90,10 @@ impl Job {
         }
         if context.arguments.jce {
             variables.extend(run::implicit_login(described));
+        }
+        // All attempts of a call meet its fault, so more of them would only add the SDK's pauses.
+        if context.arguments.aws && env::var_os("AWS_MAX_ATTEMPTS").is_none() {
+            variables.insert("AWS_MAX_ATTEMPTS", "2".to_owned());
         }
         let variables = variables.into_iter().map(|(name, value)| (name, value.into()));
         let own = [

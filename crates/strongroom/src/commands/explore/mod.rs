@@ -1,8 +1,10 @@
-//! `strongroom explore`: runs a command again and again, each time with one PKCS#11 call failing.
+//! `strongroom explore`: runs a command again and again, each time with one call failing.
 //!
 //! `exploration.rs` has the steps. `crates/explore` makes the plans, judges the runs and formats the reports.
 
+mod agenda;
 mod baselines;
+mod diagnosis;
 mod earlier;
 mod exploration;
 mod job;
@@ -12,6 +14,7 @@ mod progress;
 mod reporting;
 mod resume;
 mod schedule;
+mod stacks;
 mod stop;
 mod subject;
 pub(super) mod supervisor;
@@ -22,6 +25,7 @@ mod workdir;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 use std::{env, io, thread};
@@ -46,6 +50,8 @@ const DEFAULT_BUDGET: Duration = Duration::from_secs(600);
 const DEFAULT_KNOWN: &str = "explore-known.toml";
 /// The exit code if there are new findings.
 const FOUND: u8 = 2;
+/// The exit code if `--require-complete` isn't met.
+const INCOMPLETE: u8 = 3;
 /// How often signals, the budget and the progress are looked at.
 const TICK: Duration = Duration::from_millis(50);
 
@@ -69,10 +75,13 @@ struct Context {
     stop: Stop,
     progress: Progress,
     notes: Mutex<Vec<String>>,
+    symbols: stacks::SymbolCache,
+    /// Whether a baseline has shown that waiting for the server's end is in vain.
+    server_ignores_sigterm: AtomicBool,
 }
 
-/// What to print, and whether it has new findings.
-type Outcome = (Output, bool);
+/// What to print, and the exit code.
+type Outcome = (Output, u8);
 
 /// Explores a command, and prints the report.
 pub(crate) fn run(arguments: Explore, printer: Printer) -> Output {
@@ -83,8 +92,7 @@ pub(crate) fn run(arguments: Explore, printer: Printer) -> Output {
     };
     let code = match (&outcome, reason) {
         (_, Some(Reason::Signal(signal))) => BY_SIGNAL + u8::try_from(signal).unwrap_or_default(),
-        (Ok((_, true)), _) => FOUND,
-        (Ok(_), _) => 0,
+        (Ok((_, code)), _) => *code,
         (Err(_), _) => 1,
     };
     let is_printed = match outcome {
@@ -124,6 +132,12 @@ fn start(arguments: Explore) -> Result<(Result<Outcome, CliError>, Option<Reason
 impl Context {
     fn new(mut arguments: Explore, earlier: Option<&Earlier>) -> Result<Self, CliError> {
         let begun = Instant::now();
+        if arguments.recovery.is_some() && arguments.server.is_none() {
+            return Err(CliError::new(
+                ErrorCode::Explore,
+                "--recovery is for a server: start that with --server",
+            ));
+        }
         let directory = match earlier.and_then(|earlier| earlier.directory.clone()) {
             Some(directory) => directory,
             None => env::current_dir().map_err(file_failure("read", Path::new("the working directory")))?,
@@ -152,6 +166,8 @@ impl Context {
             stop: Stop::default(),
             progress: Progress::new(),
             notes: Mutex::default(),
+            symbols: Mutex::default(),
+            server_ignores_sigterm: AtomicBool::new(false),
             arguments,
             words,
             directory,

@@ -6,9 +6,10 @@ use std::io::Write;
 use std::path::{Path, PathBuf, absolute};
 
 use serde::{Deserialize, Serialize};
-use strongroom_explore::Judged;
 use strongroom_explore::report::{self, Finding, Report};
+use strongroom_explore::{Judged, Stack};
 
+use super::agenda::Agenda;
 use super::trial::Observed;
 use super::{file_failure, tree};
 use crate::args::Explore;
@@ -46,6 +47,8 @@ pub(super) struct Started {
     pub(super) directory: OsString,
     /// A hash of the command, the options and the baseline, while plans are left.
     pub(super) unfinished: Option<String>,
+    /// With `--test`, the plans so far. The next start then needs no baselines for the finished tests.
+    pub(super) agenda: Option<Agenda>,
 }
 
 /// Reports whether a folder has the results of an exploration.
@@ -167,6 +170,8 @@ impl Out {
         let differences: String = differences.iter().map(|line| format!("{line}\n")).collect();
         let mut files =
             vec![("plan.toml", finding.plan.as_bytes()), ("differences.txt", differences.as_bytes())];
+        let stacks = stack_lines(&finding.stack, &finding.crash_stack);
+        files.extend((!stacks.is_empty()).then_some(("stack.txt", stacks.as_bytes())));
         files.extend(observed.into_iter().flat_map(files_of));
         save(&self.path.join(FINDINGS).join(&finding.name), &files)
     }
@@ -185,6 +190,14 @@ impl Out {
         }
         Ok(())
     }
+}
+
+/// Returns the stacks of a call and of a crash, as far as they are known.
+pub(super) fn stack_lines(call: &Stack, crash: &Stack) -> String {
+    let stacks = [("called in", call), ("crashed in", crash)].into_iter();
+    let lines = stacks
+        .flat_map(|(title, stack)| std::iter::once(title).chain(std::iter::repeat("from")).zip(&stack.0));
+    lines.map(|(title, frame)| format!("{title:>10} {frame}\n")).collect()
 }
 
 fn files_of(observed: &Observed) -> Vec<(&'static str, &[u8])> {

@@ -13,7 +13,7 @@ use strongroom_daemon_home::Home;
 use strongroom_explore::plan_source;
 
 use super::{file_failure, tree};
-use crate::commands::fault;
+use crate::commands::{fault, trace};
 use crate::error::CliError;
 
 pub(super) const VARIABLE: &str = "STRONGROOM_EXPLORE";
@@ -33,6 +33,7 @@ pub(crate) fn adopt(home: &Home, cluster: &str) -> Result<(), CliError> {
     let Some(folder) = env::var_os(VARIABLE).map(PathBuf::from).filter(|folder| folder.is_dir()) else {
         return Ok(());
     };
+    trace::record_aws_calls(home)?;
     let mut number = 1;
     while let Err(error) = File::create_new(folder.join(number.to_string())) {
         if error.kind() != ErrorKind::AlreadyExists {

@@ -1,5 +1,6 @@
 //! Puts the results of an exploration together, and chooses what to print.
 
+use std::collections::HashSet;
 use std::io;
 use std::path::Path;
 
@@ -7,10 +8,12 @@ use serde_json::json;
 use strongroom_explore::report::{self, BaselineReport, Counts, Finding, Layout, Report, count, duration};
 use strongroom_explore::{Judged, Plan, RunResult, Verdict, coverage, findings, hints};
 
-use super::exploration::Prepared;
+use super::agenda::Need;
+use super::exploration::Exploration;
+use super::out::stack_lines;
 use super::schedule::Results;
 use super::trial::Observed;
-use super::{Context, DEFAULT_KNOWN, Outcome};
+use super::{Context, DEFAULT_KNOWN, FOUND, INCOMPLETE, Outcome, diagnosis};
 use crate::commands::trace;
 use crate::commands::trace::plans::table;
 use crate::error::{CliError, ErrorCode};
@@ -22,16 +25,17 @@ const SHOWN_DIFFERENCES: usize = 20;
 const LAYOUT: Layout = |heading, text| beside(&io::stdout(), heading, text);
 
 /// Makes the report, and saves it with the files of its findings.
-pub(super) fn report(context: &Context, prepared: &Prepared, results: Results) -> Result<Report, CliError> {
+pub(super) fn report(this: &Exploration<'_>) -> Result<Report, CliError> {
+    let Exploration { context, agenda, results, .. } = this;
     let Results { runs: judged, examples, .. } = results;
     // A finding that a stop has left unconfirmed runs again.
     let is_settled =
         |judged: &Judged| judged.cause.is_none() || judged.confirmed || context.stop.reason().is_none();
     let is_settled = judged.values().all(is_settled);
-    let plans = prepared.plans[..prepared.required].iter().enumerate();
+    let plans = agenda.with(Need::Required);
     let left: Vec<Plan> =
         plans.filter(|(place, _)| !judged.contains_key(place)).map(|(_, plan)| plan.clone()).collect();
-    let judged: Vec<Judged> = judged.into_values().collect();
+    let judged: Vec<Judged> = judged.values().cloned().collect();
     let (runs, mut findings) = findings(&judged, &context.known, &context.command());
 
     context.out.remove_reports()?;
@@ -42,6 +46,9 @@ pub(super) fn report(context: &Context, prepared: &Prepared, results: Results) -
         let differences = [std::slice::from_ref(&finding.reason), &runs[first].detail.differences].concat();
         finding.files = context.out.save_finding(finding, &differences, observed)?;
     }
+    let reached = runs.iter().filter(|run| run.result != RunResult::NotReached);
+    let tried: HashSet<_> = reached.map(|run| run.plan.place).collect();
+    let calls = agenda.planned.calls + agenda.tests.iter().map(|test| test.calls).sum::<usize>();
     let mut counts = Counts {
         plans: runs.len() + left.len(),
         runs: runs.len(),
@@ -52,16 +59,13 @@ pub(super) fn report(context: &Context, prepared: &Prepared, results: Results) -
     };
     runs.iter().for_each(|run| *counts.results.entry(run.result).or_default() += 1);
     // Later baselines can show more that varies.
-    prepared
-        .subjects
-        .iter()
-        .flat_map(|subject| subject.baseline.read().notes())
-        .for_each(|note| context.note(&note));
+    this.subjects.iter().for_each(|subject| diagnosis::add_notes(context, subject));
     let out = &context.out.path;
     let named_out =
         if out == Path::new("explore.out") { String::new() } else { format!(" --out {}", quoted(out)) };
     let report = Report {
-        complete: left.is_empty() && is_settled,
+        complete: left.is_empty() && is_settled && agenda.tests_left() == 0,
+        server: context.arguments.server.clone(),
         command: context.command(),
         out: out.display().to_string(),
         replay: format!("strongroom explore{named_out} --replay"),
@@ -73,22 +77,24 @@ pub(super) fn report(context: &Context, prepared: &Prepared, results: Results) -
             .display()
             .to_string(),
         seconds: context.begun.elapsed().as_secs_f64(),
-        baseline: baseline(prepared),
+        baseline: baseline(this),
         hints: hints(&judged),
         notes: context.notes.lock().clone(),
-        advice: trace::advice_for(&prepared.whole().calls),
-        coverage: coverage(&prepared.whole().run.recording, &runs),
+        advice: trace::advice_for(&this.whole().calls),
+        coverage: coverage(&this.whole().run.recording, &runs),
         counts,
         findings,
         runs,
         left,
+        tests_left: agenda.tests_left(),
+        untried_calls: calls.saturating_sub(tried.len()),
     };
     context.out.save_report(&report)?;
     Ok(report)
 }
 
 /// Returns what to print about a report. Fails if no fault has happened, since an empty report would look like a good one.
-pub(super) fn outcome(context: &Context, report: &Report) -> Result<Outcome, CliError> {
+pub(super) fn outcome(context: &Context, mut report: Report) -> Result<Outcome, CliError> {
     if report.counts.plans > 0 && report.runs.iter().all(|run| run.result == RunResult::NotReached) {
         if report.runs.is_empty() {
             context.stop.check()?;
@@ -100,18 +106,26 @@ pub(super) fn outcome(context: &Context, report: &Report) -> Result<Outcome, Cli
         );
         return Err(CliError::new(ErrorCode::Explore, message));
     }
-    let output = Output::Both(json!(report), format!("\n{}", report::text(report, LAYOUT)));
-    Ok((output, report.counts.findings > 0))
+    let data = json!(report);
+    // The progress has shown them.
+    report.notes.clear();
+    let code = match report.counts.findings {
+        0 if context.arguments.require_complete && !report.complete => INCOMPLETE,
+        0 => 0,
+        _ => FOUND,
+    };
+    Ok((Output::Both(data, format!("\n{}", report::text(&report, LAYOUT))), code))
 }
 
 /// Returns what `--list` prints.
-pub(super) fn list(context: &Context, prepared: &Prepared, seconds: f64) -> Outcome {
-    let plans = &prepared.plans[..prepared.required];
-    let notes = context.notes.lock().clone();
-    let data = json!({ "baseline": baseline(prepared), "plans": plans, "expected_seconds": seconds, "notes": notes });
+pub(super) fn list(this: &Exploration<'_>, seconds: f64) -> Outcome {
+    let plans = &this.agenda.with(Need::Required).map(|(_, plan)| plan.clone()).collect::<Vec<_>>();
+    let notes = this.context.notes.lock().clone();
+    let data =
+        json!({ "baseline": baseline(this), "plans": plans, "expected_seconds": seconds, "notes": notes });
     // The empty line ends the progress.
     let text = table(say(""), plans).gap();
-    (text.say(format!("{}, about {}", count(plans.len(), "plan"), duration(seconds))).with(data), false)
+    (text.say(format!("{}, about {}", count(plans.len(), "plan"), duration(seconds))).with(data), 0)
 }
 
 /// Returns what `--replay` prints.
@@ -134,6 +148,7 @@ pub(super) fn replay(finding: &Finding, plan: &Plan, observed: &Observed, verdic
                 verdict.differences.iter().take(SHOWN_DIFFERENCES).map(|line| format!("{line}\n")).collect(),
             ),
         ),
+        ("Stack", Some(stack_lines(&verdict.stack, &verdict.crash_stack))),
         ("--check", check.map(|check| format!("{}{}", check.stdout, check.stderr))),
         (
             "The next run, without a fault",
@@ -153,19 +168,19 @@ pub(super) fn replay(finding: &Finding, plan: &Plan, observed: &Observed, verdic
     let reason = if verdict.reason.is_empty() { verdict.result.meaning() } else { &verdict.reason };
     text += &report::finding_lines(&finding.name, verdict.result, reason, &plan.name, LAYOUT);
     text += if is_same { "\nThe finding happened again.\n" } else { "\nThe finding didn't happen again.\n" };
-    (Output::Both(data, text), verdict.cause.is_some())
+    (Output::Both(data, text), if verdict.cause.is_some() { FOUND } else { 0 })
 }
 
-fn baseline(prepared: &Prepared) -> BaselineReport {
-    let run = &prepared.whole().run;
-    let printed = prepared
+fn baseline(this: &Exploration<'_>) -> BaselineReport {
+    let run = &this.whole().run;
+    let printed = this
         .subjects
         .iter()
         .map(|subject| (subject.test.clone().unwrap_or_default(), subject.baseline.read().printed.clone()));
     BaselineReport {
         seconds: run.ended.seconds,
         calls: run.recording.len(),
-        same_calls: prepared.has_same_calls(),
+        same_calls: this.has_same_calls(),
         printed: printed.collect(),
     }
 }

@@ -1,40 +1,48 @@
 //! Continues an exploration that was interrupted, or whose budget ended.
 
 use std::collections::{BTreeMap, HashMap};
+use std::ffi::OsStr;
 use std::{env, fs};
 
 use strongroom_explore::report::count;
 use strongroom_explore::{Judged, digest};
 
-use super::Context;
 use super::earlier::Earlier;
-use super::exploration::Prepared;
-use super::job::Job;
+use super::exploration::Exploration;
 use super::out::Started;
-use super::schedule::Schedule;
 use crate::error::CliError;
 
-/// Puts the runs that still hold into the schedule, and notes in the folder that this exploration has begun.
-pub(super) fn begin(
-    context: &Context,
-    prepared: &Prepared,
-    earlier: Option<&Earlier>,
-    schedule: &mut Schedule<'_>,
-    jobs: &mut [Job],
-) -> Result<Started, CliError> {
-    let out = &context.out;
-    let started = Started {
+/// Notes how the exploration was started. If it continues one with `--test`, it takes that one's plans.
+pub(super) fn recognize(this: &mut Exploration<'_>, earlier: Option<&Earlier>) {
+    this.started = Started {
         words: earlier.and_then(|earlier| earlier.words.clone()).unwrap_or_else(|| env::args_os().collect()),
-        directory: context.directory.clone().into(),
-        unfinished: earlier.is_none().then(|| fingerprint(context, prepared)),
+        directory: this.context.directory.clone().into(),
+        unfinished: earlier.is_none().then(|| fingerprint(this)),
+        agenda: None,
     };
-    let is_same = started.unfinished.is_some()
-        && out.started().is_some_and(|last| last.unfinished == started.unfinished);
-    let kept = if is_same { finished_runs(context, prepared) } else { BTreeMap::new() };
+    if let Some(agenda) =
+        continued(this).and_then(|last| last.agenda).filter(|_| !this.context.arguments.list)
+    {
+        this.agenda = this.started.agenda.insert(agenda).clone();
+    }
+}
+
+/// Returns the last exploration, if this one continues it.
+fn continued(this: &Exploration<'_>) -> Option<Started> {
+    this.context
+        .out
+        .started()
+        .filter(|last| last.unfinished.is_some() && last.unfinished == this.started.unfinished)
+}
+
+/// Takes the runs that still hold, and notes in the folder that this exploration has begun.
+pub(super) fn begin(this: &mut Exploration<'_>) -> Result<(), CliError> {
+    let (context, out) = (this.context, &this.context.out);
+    let kept = continued(this).map(|_| finished_runs(this)).unwrap_or_default();
     out.save_runs(kept.values())?;
-    out.save_started(&started)?;
+    out.save_started(&this.started)?;
     if kept.is_empty() {
-        return Ok(started);
+        return Ok(());
     }
     let (runs, out_path) = (count(kept.len(), "run"), out.path.display());
     context.note(&format!(
@@ -44,11 +52,14 @@ pub(super) fn begin(
     let mut examples = HashMap::new();
     for (place, judged) in &kept {
         if let Some(cause) = &judged.cause {
-            examples.entry(cause).or_insert(*place);
+            let example = examples.entry(cause).or_insert(*place);
+            if judged.severity > kept[example].severity {
+                *example = *place;
+            }
         }
     }
-    schedule.run(jobs, examples.values().copied())?;
-    let runs = &mut schedule.results().runs;
+    let ran = this.run_plans(&examples.values().copied().collect::<Vec<_>>());
+    let runs = &mut this.results.runs;
     if examples
         .iter()
         .any(|(cause, place)| runs.get(place).is_some_and(|judged| judged.cause.as_ref() != Some(cause)))
@@ -59,16 +70,16 @@ pub(super) fn begin(
         runs.extend(kept);
     }
     out.save_runs(runs.values().filter(|judged| is_final(judged)))?;
-    Ok(started)
+    ran
 }
 
 /// Returns the runs of the last exploration, by the places of their plans in this one.
-fn finished_runs(context: &Context, prepared: &Prepared) -> BTreeMap<usize, Judged> {
+fn finished_runs(this: &Exploration<'_>) -> BTreeMap<usize, Judged> {
     let places: HashMap<_, _> =
-        prepared.plans.iter().enumerate().map(|(place, plan)| ((&plan.name, &plan.text), place)).collect();
-    let placed = context.out.runs().into_iter().filter(is_final).filter_map(|mut judged| {
+        this.agenda.plans.iter().enumerate().map(|(place, plan)| ((&plan.name, &plan.text), place)).collect();
+    let placed = this.context.out.runs().into_iter().filter(is_final).filter_map(|mut judged| {
         let place = *places.get(&(&judged.run.plan.name, &judged.run.plan.text))?;
-        judged.run.plan = prepared.plans[place].clone();
+        judged.run.plan = this.agenda.plans[place].clone();
         Some((place, judged))
     });
     placed.collect()
@@ -79,17 +90,21 @@ fn is_final(judged: &Judged) -> bool {
 }
 
 /// Returns a hash of all that decides the results: the command and its files, the options, and the calls of the baselines.
-fn fingerprint(context: &Context, prepared: &Prepared) -> String {
-    let arguments = &context.arguments;
+fn fingerprint(this: &Exploration<'_>) -> String {
+    let (context, arguments) = (this.context, &this.context.arguments);
     // In place, the command changes the files that it names.
     let named = arguments.command.iter().take(if arguments.in_place { 1 } else { usize::MAX });
+    let of_server = arguments.server.iter().flat_map(|line| line.split_whitespace()).map(OsStr::new);
     let files = named
+        .map(OsStr::new)
+        .chain(of_server)
         .filter_map(|word| fs::metadata(context.directory.join(word)).ok())
         .filter(fs::Metadata::is_file);
     let files: Vec<_> = files.map(|file| (file.len(), file.modified().ok())).collect();
-    let calls: Vec<_> =
-        prepared.subjects.iter().map(|subject| subject.baseline.read().outline.clone()).collect();
-    let command = (&arguments.command, &context.directory, files, calls);
+    let calls: Vec<_> = this.subjects.iter().map(|subject| subject.baseline.read().outline.clone()).collect();
+    // The saved plans of tests fit only the same choice.
+    let tests = arguments.test.as_ref().map(|_| (&this.agenda.tests, &arguments.choice, arguments.shard));
+    let command = (&arguments.command, &context.directory, files, calls, tests);
     let runs = (
         &arguments.setup,
         &arguments.check,
@@ -97,6 +112,9 @@ fn fingerprint(context: &Context, prepared: &Prepared) -> String {
         &arguments.results,
         arguments.expect,
         arguments.timeout,
+        &arguments.server,
+        arguments.recovery,
+        arguments.no_stacks,
     );
     let cluster = (
         &arguments.new,

@@ -1,5 +1,6 @@
 //! Runs the plans in all jobs, and confirms each new finding with no other run beside it.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::thread;
 
@@ -19,6 +20,9 @@ const REPEATS: usize = 3;
 /// The most repetitions of a plan that goes wrong in another way each time.
 const MAX_REPEATS: usize = 6;
 
+/// Orders the runs of a finding: the worst first, then by the places of their plans.
+type Rank = (Reverse<usize>, usize);
+
 /// The runs of an exploration.
 pub(super) struct Schedule<'a> {
     context: &'a Context,
@@ -28,7 +32,7 @@ pub(super) struct Schedule<'a> {
     plans: &'a [Plan],
     /// Runs share it. A confirmation has it alone.
     machine: RwLock<()>,
-    results: Mutex<Results>,
+    results: Mutex<&'a mut Results>,
 }
 
 /// What has run so far.
@@ -36,8 +40,8 @@ pub(super) struct Schedule<'a> {
 pub(super) struct Results {
     /// The runs, by the places of their plans.
     pub(super) runs: BTreeMap<usize, Judged>,
-    /// For each cause, the earliest plan that has shown it twice, and its last run.
-    pub(super) examples: HashMap<String, (usize, Observed)>,
+    /// For each cause, the rank of the best example that has happened twice, and its last run.
+    pub(super) examples: HashMap<String, (Rank, Observed)>,
     waiting: VecDeque<usize>,
     /// The number of plans that wait or run.
     left: usize,
@@ -49,13 +53,9 @@ impl<'a> Schedule<'a> {
         template: &'a Template,
         subjects: &'a [Subject],
         plans: &'a [Plan],
+        results: &'a mut Results,
     ) -> Self {
-        Self { context, template, subjects, plans, machine: RwLock::new(()), results: Mutex::default() }
-    }
-
-    /// Returns what has run.
-    pub(super) fn results(&mut self) -> &mut Results {
-        self.results.get_mut()
+        Self { context, template, subjects, plans, machine: RwLock::new(()), results: Mutex::new(results) }
     }
 
     /// Runs plans until all are done or the exploration stops.
@@ -92,9 +92,13 @@ impl<'a> Schedule<'a> {
         Ok(())
     }
 
+    fn subject(&self, plan: &Plan) -> &Subject {
+        subject::of(self.subjects, plan).expect("a test has its baselines before its plans run")
+    }
+
     fn run_plan(&self, job: &mut Job, place: usize) -> Result<(), CliError> {
         let plan = &self.plans[place];
-        let subject = subject::of(self.subjects, plan);
+        let subject = self.subject(plan);
         let observed = {
             let _shared = self.machine.read();
             self.observe(job, subject, Some(plan), &plan.name)?
@@ -118,9 +122,13 @@ impl<'a> Schedule<'a> {
 
     /// Reports whether a run is no finding, or one that an earlier plan has confirmed.
     fn is_settled(&self, place: usize, verdict: &Verdict) -> bool {
-        // The earliest plan is the finding's example, whichever job is faster. So the report is the same with any number of jobs.
+        // The rank decides about the example, whichever job is faster. So the report is the same with any number of jobs.
         verdict.cause.as_ref().is_none_or(|cause| {
-            self.results.lock().examples.get(cause).is_some_and(|(first, _)| *first < place)
+            self.results
+                .lock()
+                .examples
+                .get(cause)
+                .is_some_and(|(first, _)| *first < (Reverse(verdict.severity()), place))
         })
     }
 
@@ -133,7 +141,7 @@ impl<'a> Schedule<'a> {
         mut verdict: Verdict,
     ) -> Result<Judged, CliError> {
         let plan = &self.plans[place];
-        let subject = subject::of(self.subjects, plan);
+        let subject = self.subject(plan);
         let what = format!("confirming {}", plan.name);
         let (mut repeats, mut agreed) = (0, 0);
         loop {
@@ -182,8 +190,9 @@ impl<'a> Schedule<'a> {
         if verdict.result == RunResult::Hang && self.context.arguments.timeout.is_none() {
             self.context.note("The expected time doesn't include runs that hang. A shorter --timeout makes them end sooner.");
         }
-        if earlier.is_none_or(|first| place < first) {
-            examples.insert(cause.clone(), (place, observed));
+        let rank = (Reverse(verdict.severity()), place);
+        if earlier.is_none_or(|first| rank < first) {
+            examples.insert(cause.clone(), (rank, observed));
         }
     }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use parking_lot::RwLock;
 use strongroom_explore::{Baseline, Expect, Plan, Verdict, judge};
+use strongroom_model::AwsService;
 
 use super::Context;
 use super::trial::{Again, Observed, Trial};
@@ -12,6 +13,8 @@ use crate::args;
 
 /// A run hangs after three times the baseline's time and this.
 const PATIENCE: Duration = Duration::from_secs(15);
+/// An SDK that the program has configured itself may pause for this long during its retries.
+const SDK_RETRIES: Duration = Duration::from_secs(45);
 /// A run's recording may have four times the baseline's bytes and these.
 const MORE_CALLS: u64 = 16 << 20;
 
@@ -33,13 +36,21 @@ impl Subject {
     /// Describes a run with this plan, or without a fault.
     pub(super) fn trial<'a>(&'a self, context: &Context, plan: Option<&'a Plan>) -> Trial<'a> {
         let baseline = self.baseline.read();
-        let limit = |seconds: f64| Duration::from_secs_f64(3.0 * seconds) + PATIENCE;
+        // In an outage, the SDK pauses for a second or two in each call.
+        let retries = match plan.and_then(|plan| AwsService::of(&plan.function)) {
+            Some(_) => SDK_RETRIES + Duration::from_secs(2 * self.first.run.recording.aws_calls() as u64),
+            None => Duration::ZERO,
+        };
         Trial {
             words: &self.words,
             plan,
-            time_limit: context.arguments.timeout.unwrap_or_else(|| limit(baseline.seconds)),
+            time_limit: context.arguments.timeout.unwrap_or_else(|| limit(baseline.seconds) + retries),
             check_limit: limit(self.first.check_seconds),
             recording_limit: 4 * self.first.calls.len() as u64 + MORE_CALLS,
+            server_times: baseline
+                .server
+                .as_ref()
+                .and_then(|server| Some((server.ready_after?, server.request_seconds))),
             again: match plan {
                 None => Again::Never,
                 Some(_) if baseline.refuses_second_run => Again::AfterFailure,
@@ -64,7 +75,12 @@ impl Subject {
     }
 }
 
-/// Returns the subject that a plan is for.
-pub(super) fn of<'a>(subjects: &'a [Subject], plan: &Plan) -> &'a Subject {
-    subjects.iter().find(|subject| subject.test == plan.test).expect("each plan's test has a baseline")
+/// Returns the time after which something hangs that usually takes so many seconds.
+pub(super) fn limit(seconds: f64) -> Duration {
+    Duration::from_secs_f64(3.0 * seconds) + PATIENCE
+}
+
+/// Returns the subject that a plan is for, if it has its baselines.
+pub(super) fn of<'a>(subjects: &'a [Subject], plan: &Plan) -> Option<&'a Subject> {
+    subjects.iter().find(|subject| subject.test == plan.test)
 }

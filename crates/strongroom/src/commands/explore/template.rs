@@ -4,11 +4,12 @@ use std::fs;
 use std::path::PathBuf;
 
 use strongroom_daemon_control::Status;
+use strongroom_explore::Object;
 
 use super::job::{self, Job};
 use super::stop::Stop;
 use super::supervisor::Request;
-use super::{Context, baselines, file_failure, tree, workdir};
+use super::{Context, diagnosis, file_failure, tree, trial, workdir};
 use crate::commands::{run, up};
 use crate::daemon;
 use crate::error::CliError;
@@ -21,6 +22,10 @@ pub(super) struct Template {
     work: Option<workdir::Template>,
     /// The bytes in the working directory.
     pub(super) size: u64,
+    /// The token objects and AWS resources.
+    pub(super) objects: Vec<Object>,
+    /// Whether `--check` succeeds before the command. Then it must also succeed after a failed one.
+    pub(super) passes_check: bool,
 }
 
 impl Template {
@@ -41,8 +46,10 @@ impl Template {
             job.set_environment(context, &described)?;
             let size = tree::size(&job.workdir.path);
             let ended = job.run(job.program(context, &job::shell(line), context.time_left() / 2, size))?;
-            baselines::check_setup(context, &ended)?;
+            diagnosis::check_setup(context, &ended)?;
         }
+        // `--setup` may have stopped all nodes.
+        let objects = trial::objects(context, job).unwrap_or_default();
         daemon::end(&job.home)?;
         job.ask::<()>(&Request::KillDaemon)?;
 
@@ -50,7 +57,13 @@ impl Template {
         fs::rename(job.home.path(), &home).map_err(file_failure("moved", job.home.path()))?;
         let work =
             (!arguments.in_place).then(|| job.workdir.save(job.folder.join("template-work"))).transpose()?;
-        Ok(Self { home, size: work.as_ref().map_or(0, workdir::Template::size), work })
+        Ok(Self {
+            home,
+            size: work.as_ref().map_or(0, workdir::Template::size),
+            work,
+            objects,
+            passes_check: false,
+        })
     }
 
     /// Makes a job's folder ready for a run.

@@ -1,13 +1,13 @@
 //! The copies of the working directory. A job copies it once, and after each run restores only what has changed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::symlink;
 use std::path::{Component, Path, PathBuf};
 use std::{fs, io};
 
-use strongroom_explore::FileState;
+use strongroom_explore::{FileState, State};
 
 use super::stop::Stop;
 use super::supervisor::{self, MAX_WRITTEN};
@@ -166,17 +166,17 @@ impl Workdir {
         self.compare().0
     }
 
-    /// Returns the entries that are new or have changed, and whether any were deleted.
-    fn compare(&self) -> (Listing, bool) {
+    /// Returns the entries that are new or have changed, and those that were deleted.
+    fn compare(&self) -> (Listing, Vec<&PathBuf>) {
         let mut present = tree::list_all(&self.path);
-        let has_deleted = self.clean.keys().any(|path| !present.contains_key(path));
+        let deleted = self.clean.keys().filter(|path| !present.contains_key(*path)).collect();
         present.retain(|path, stamp| self.clean.get(path) != Some(stamp));
-        (present, has_deleted)
+        (present, deleted)
     }
 
-    /// Returns the files that runs have written since the last restore, and whether anything has changed.
-    pub(super) fn written(&self) -> (BTreeMap<String, FileState>, bool) {
-        let (mut changed, has_deleted) = self.compare();
+    /// Returns what runs have done to the files since the last restore, and whether anything has changed.
+    pub(super) fn written(&self) -> (State, bool) {
+        let (mut changed, deleted) = self.compare();
         changed.retain(|path, _| !path.iter().any(|name| CACHES.iter().any(|cache| name == *cache)));
         let files = changed.iter().filter(|(_, stamp)| stamp.kind == Kind::File).map(|(path, stamp)| {
             (
@@ -184,7 +184,15 @@ impl Workdir {
                 FileState::new(stamp.size, content(&self.path.join(path)).as_deref()),
             )
         });
-        (files.collect(), has_deleted || !changed.is_empty())
+        let emptied = changed.iter().filter(|(_, stamp)| stamp.kind == Kind::File && stamp.size == 0);
+        let lost = emptied.map(|(path, _)| path).chain(deleted.iter().copied()).filter(|path| {
+            self.clean.get(*path).is_some_and(|stamp| stamp.kind == Kind::File && stamp.size > 0)
+        });
+        let lost_files = lost.map(|path| path.to_string_lossy().into_owned()).collect();
+        (
+            State { files: files.collect(), lost_files, ..State::default() },
+            !deleted.is_empty() || !changed.is_empty(),
+        )
     }
 }
 

@@ -94,17 +94,18 @@ pub(super) fn advice(summary: &Summary) -> Vec<Advice> {
 
 /// Returns the advice that suits a command under `explore`, as sentences for its report.
 pub(super) fn for_explore(summary: &Summary) -> Vec<String> {
-    let sentences = |advice: Advice| {
-        let place = if advice.code == "refused-by-cloudhsm" {
-            " The lines are those of baseline/calls.jsonl."
-        } else {
-            ""
-        };
-        format!("{}{place} {}", advice.finding, advice.instead)
-    };
+    let refused: u64 = summary.refused.values().map(|(_, calls)| calls).sum();
+    let refused = (refused > 0).then(|| {
+        format!(
+            "AWS CloudHSM would refuse {}. `strongroom trace summary` lists them for baseline/calls.jsonl.",
+            count(refused as usize, "call")
+        )
+    });
     // A command that does one thing has no habits.
     let is_apt = |advice: &Advice| summary.operations() > 1 || !advice.code.ends_with("per-operation");
-    advice(summary).into_iter().filter(is_apt).map(sentences).collect()
+    let habits =
+        advice(summary).into_iter().filter(|advice| advice.code != "refused-by-cloudhsm" && is_apt(advice));
+    habits.map(|advice| format!("{} {}", advice.finding, advice.instead)).chain(refused).collect()
 }
 
 #[cfg(test)]

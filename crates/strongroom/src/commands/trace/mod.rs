@@ -21,6 +21,8 @@ use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer};
 use summary::Summary;
 
+/// The variable that names the file of a recording.
+pub(super) const VARIABLE: &str = "STRONGROOM_TRACE";
 /// The size limit of a recording from which plans are made, in bytes.
 pub(super) const MAX_RECORDING: u64 = 128 << 20;
 
@@ -75,6 +77,15 @@ fn record(home: &Home, cluster: &str) -> Result<Output, CliError> {
         }
         from = Some(calls.next);
         thread::sleep(PAUSE);
+    }
+}
+
+/// Makes a new daemon append its AWS calls to the file in `STRONGROOM_TRACE`, if that is set. No library of
+/// Strongroom runs in an AWS client, which could do it.
+pub(super) fn record_aws_calls(home: &Home) -> Result<(), CliError> {
+    match std::env::var_os(VARIABLE).and_then(|file| std::path::absolute(file).ok()) {
+        Some(file) => Ok(call(home, ControlRequest::RecordAwsCalls { file })?),
+        None => Ok(()),
     }
 }
 

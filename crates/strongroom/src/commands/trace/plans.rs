@@ -83,14 +83,17 @@ pub(super) fn of_cluster(
 fn plans(bytes: &[u8], choice: &Choice, nodes: usize) -> Result<Output, CliError> {
     let recording = Recording::of_one_cluster(bytes);
     if !recording.has_targets() {
-        let message =
-            "the recording has no PKCS#11 call that can fail: record while the application uses the module";
+        let message = "the recording has no PKCS#11 call that can fail, and no AWS call: record while the application makes some";
         return Err(CliError::new(ErrorCode::Explore, message));
     }
     let mut selection: Selection = choice.selection();
-    // Tests run with each commit, and round 1 finds the most.
+    // Tests run with each commit, and round 1 finds the most. Existing tests assert what they expect of each
+    // failure of a PKCS#11 call, so `restart` is only added on request.
     if selection.failures.is_empty() {
-        selection.failures = FailureKind::ALL.into_iter().filter(|error| error.round() == 1).collect();
+        selection.failures = FailureKind::ALL
+            .into_iter()
+            .filter(|error| error.round() == 1 && *error != FailureKind::Restart)
+            .collect();
     }
     let calls = recording.len();
     let mut planner = Planner::new(&selection);

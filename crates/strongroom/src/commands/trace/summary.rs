@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Map, Value, json};
-use strongroom_model::{Handle, ObjectLocation};
+use strongroom_model::{AWS_OK, Handle, ObjectLocation};
 
 use super::advice::advice;
 use crate::output::Column::{Extra, Prose, Whole};
@@ -101,10 +101,11 @@ impl Summary {
         let function = self.functions.entry(line.function.clone()).or_default();
         function.calls += 1;
         function.micros += line.duration_us;
-        if line.result != "CKR_OK" {
+        if line.result != "CKR_OK" && line.result != AWS_OK {
             *function.errors.entry(line.result).or_default() += 1;
         }
-        self.processes.insert(line.process);
+        // AWS calls have no process.
+        self.processes.extend((line.process != 0).then_some(line.process));
         if OPERATIONS.contains(&line.function.as_str()) {
             self.threads.insert(line.thread);
         }

@@ -1,8 +1,9 @@
-//! Ends the descendants of this process.
+//! Finds, waits for and ends the descendants of this process.
 
 use std::fs;
 
-use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, waitpid};
+use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, wait, waitpid};
+use strongroom_explore::Exit;
 
 /// Kills all descendants but one child, waits for them, and returns the names of those that still ran.
 ///
@@ -26,6 +27,29 @@ pub(super) fn kill_all(spared: Option<Pid>) -> Vec<String> {
             names.extend(name);
         }
     }
+}
+
+/// Waits for the children that have ended, and returns how they did.
+pub(super) fn reap() -> Vec<(Pid, Exit)> {
+    let ended = std::iter::from_fn(|| wait(WaitOptions::NOHANG).ok().flatten());
+    let ended = ended.map(|(pid, status)| {
+        (
+            pid,
+            status
+                .terminating_signal()
+                .map_or_else(|| Exit::Code(status.exit_status().unwrap_or(1)), Exit::Signal),
+        )
+    });
+    ended.collect()
+}
+
+/// Returns the children that run, but one.
+pub(super) fn running(spared: Option<Pid>) -> Vec<Pid> {
+    children()
+        .into_iter()
+        .filter(|(pid, name)| name.is_some() && Some(*pid) != spared)
+        .map(|(pid, _)| pid)
+        .collect()
 }
 
 /// Returns the children, with the names of those that haven't ended.

@@ -4,7 +4,9 @@
 //! outlives `kill -9` of `explore`: when its standard input ends, it ends its children and deletes the folder.
 
 mod children;
+mod output;
 mod program;
+mod server;
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, BufRead, Write};
@@ -12,6 +14,7 @@ use std::net::SocketAddr;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::ChildStdin;
+use std::time::Duration;
 use std::{env, thread};
 
 use rustix::net::{Shutdown, shutdown};
@@ -25,6 +28,8 @@ use super::tree;
 use crate::daemon::{self, StartOptions};
 use crate::error::{CliError, ErrorCode};
 pub(super) use program::{MAX_WRITTEN, Program};
+use server::Server;
+pub(super) use server::ServerState;
 
 /// How the names of the temporary folders begin.
 pub(super) const PREFIX: &str = "sr-explore-";
@@ -40,6 +45,12 @@ pub(super) enum Request {
     StartDaemon { aws: Option<SocketAddr>, keeps_home: bool },
     /// Runs a program. The answer is its end.
     Run(Program),
+    /// Starts a server, which stays while other programs run.
+    StartServer(Program),
+    /// The answer is the server's state.
+    CheckServer,
+    /// Stops the server, which gets this time to end by itself. The answer is its end.
+    StopServer(Duration),
     /// Kills the daemon.
     KillDaemon,
 }
@@ -67,17 +78,19 @@ pub(crate) fn serve() {
         Err(failure) => return answer::<()>(Err(failure)),
     };
     answer(Ok(folder.as_os_str()));
-    let mut running = None;
+    let (mut running, mut server) = (None, None);
     for line in io::stdin().lock().lines().map_while(Result::ok) {
         let Ok(request) = serde_json::from_str(&line) else { break };
-        handle(&folder, request, &mut running);
+        handle(&folder, request, &mut running, &mut server);
     }
     children::kill_all(None);
     // Nobody is left to tell.
     let _ = tree::remove(&folder);
 }
 
-fn handle(folder: &Path, request: Request, running: &mut Option<RunningDaemon>) {
+fn handle(folder: &Path, request: Request, running: &mut Option<RunningDaemon>, server: &mut Option<Server>) {
+    let spared = running.as_ref().map(|daemon| daemon.pid);
+    let to_daemon = running.as_mut().and_then(|daemon| daemon.input.as_mut());
     match request {
         Request::StartDaemon { aws, keeps_home } => {
             let options = StartOptions { aws: aws.map(Some), ..StartOptions::default() };
@@ -87,13 +100,17 @@ fn handle(folder: &Path, request: Request, running: &mut Option<RunningDaemon>) 
                 status
             }));
         }
-        Request::Run(program) => {
-            let spared = running.as_ref().map(|daemon| daemon.pid);
-            answer(program.run(folder, spared, running.as_mut().and_then(|daemon| daemon.input.as_mut())));
+        Request::Run(program) => answer(program.run(folder, spared, to_daemon, server.as_mut())),
+        Request::StartServer(program) => {
+            answer(program.start(to_daemon).map(|started| *server = Some(Server::new(started))))
+        }
+        Request::CheckServer => answer(Ok(server.as_mut().map(|server| server.state(spared)))),
+        Request::StopServer(grace) => {
+            answer(Ok(server.take().map(|server| server.stop(folder, spared, grace))))
         }
         Request::KillDaemon => {
             children::kill_all(None);
-            *running = None;
+            (*running, *server) = (None, None);
             answer(Ok(()));
         }
     }

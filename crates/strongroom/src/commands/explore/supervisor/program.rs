@@ -1,31 +1,26 @@
-//! Runs a program within limits, and keeps the beginning and the end of its output.
+//! Runs a program within limits.
 
-use std::collections::VecDeque;
 use std::ffi::OsString;
-use std::fs::{self, File};
-use std::io::{self, Read, Write};
-use std::os::fd::{AsFd, OwnedFd};
+use std::fs;
+use std::io::{self, Write};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::io::{Errno, ioctl_fionbio};
-use rustix::process::{Pid, PidfdFlags, WaitOptions, pidfd_open, wait};
+use rustix::io::Errno;
+use rustix::process::{Pid, PidfdFlags, Signal, kill_process_group, pidfd_open};
 use serde::{Deserialize, Serialize};
 use strongroom_explore::{Ended, Exit, Limit};
 
 use super::children;
+use super::output::{self, Stream, read};
+use super::server::Server;
 use crate::commands::explore::tree;
 use crate::error::{CliError, ErrorCode};
 
 /// The most bytes that a run may print, and the most that it may write to files.
 pub(crate) const MAX_WRITTEN: u64 = 1 << 30;
-/// How many bytes of an output are kept at its beginning, and at its end.
-const KEPT: usize = 512 * 1024;
-/// How often the limits are checked and orphans are waited for.
-const TICK: Timespec = Timespec { tv_sec: 0, tv_nsec: 20_000_000 };
 /// How long processes such as `tee` get to write the rest of the output.
 const GRACE: Duration = Duration::from_millis(200);
 /// The shortest time between two measurements of the files.
@@ -45,24 +40,40 @@ pub(crate) struct Program {
     pub(crate) files: u64,
 }
 
-/// Standard output or standard error of a program.
-struct Stream {
-    /// `None` after its end.
-    pipe: Option<File>,
-    head: Vec<u8>,
-    tail: VecDeque<u8>,
-    total: u64,
-}
-
 impl Program {
-    /// Runs the program, and then ends every process but the daemon.
+    /// Runs the program, and then ends every process but the daemon and those of the server.
     pub(super) fn run(
         &self,
         folder: &Path,
         daemon: Option<Pid>,
         to_daemon: Option<&mut ChildStdin>,
+        mut server: Option<&mut Server>,
     ) -> Result<Ended, CliError> {
         let begun = Instant::now();
+        let (pid, mut streams) = self.start(to_daemon)?;
+        let exit = self.wait(pid, &mut streams, folder, server.as_deref_mut());
+        let seconds = begun.elapsed().as_secs_f64();
+        let ended = Instant::now();
+        while matches!(exit, Some(Exit::Code(_) | Exit::Signal(_)))
+            && streams.iter().any(Stream::is_open)
+            && ended.elapsed() < GRACE
+        {
+            read(&mut streams, None);
+        }
+        let survivors = match server {
+            None => children::kill_all(daemon),
+            Some(_) => {
+                // The group is usually empty by now.
+                let _ = kill_process_group(pid, Signal::KILL);
+                Vec::new()
+            }
+        };
+        let exit = exit.ok_or_else(|| CliError::new(ErrorCode::Explore, "a signal has stopped the run"))?;
+        Ok(output::ended(streams, folder, exit, seconds, survivors))
+    }
+
+    /// Starts the program, and tells the daemon to kill it if this process is killed.
+    pub(super) fn start(&self, to_daemon: Option<&mut ChildStdin>) -> Result<(Pid, [Stream; 2]), CliError> {
         let mut child = self.spawn().map_err(|error| {
             let hint =
                 "name a program in PATH, or a path such as ./run-tests; a shell line needs sh -c '...'";
@@ -75,27 +86,7 @@ impl Program {
             // The next request to the daemon tells if it has died.
             let _ = writeln!(input, "{}", child.id());
         }
-        let mut streams = [
-            Stream::new(child.stdout.take().map(OwnedFd::from)),
-            Stream::new(child.stderr.take().map(OwnedFd::from)),
-        ];
-        let exit = self.wait(Pid::from_child(&child), &mut streams, folder);
-        let seconds = begun.elapsed().as_secs_f64();
-        let ended = Instant::now();
-        while matches!(exit, Some(Exit::Code(_) | Exit::Signal(_)))
-            && streams.iter().any(Stream::is_open)
-            && ended.elapsed() < GRACE
-        {
-            read(&mut streams, None);
-        }
-        let survivors = children::kill_all(daemon);
-        streams.iter_mut().for_each(Stream::read);
-        let exit = exit.ok_or_else(|| CliError::new(ErrorCode::Explore, "a signal has stopped the run"))?;
-        let is_cut = streams[0].is_cut();
-        // Each job has another folder, which programs print.
-        let [stdout, stderr] =
-            streams.map(|stream| stream.text().replace(&*folder.to_string_lossy(), "$RUN"));
-        Ok(Ended { exit, seconds, stdout, stderr, is_cut, survivors })
+        Ok((Pid::from_child(&child), output::streams(&mut child)))
     }
 
     fn spawn(&self) -> io::Result<Child> {
@@ -119,7 +110,13 @@ impl Program {
     }
 
     /// Waits until the program ends or passes a limit. Returns `None` if `explore` has gone.
-    fn wait(&self, pid: Pid, streams: &mut [Stream; 2], folder: &Path) -> Option<Exit> {
+    fn wait(
+        &self,
+        pid: Pid,
+        streams: &mut [Stream; 2],
+        folder: &Path,
+        mut server: Option<&mut Server>,
+    ) -> Option<Exit> {
         let begun = Instant::now();
         let handle = pidfd_open(pid, PidfdFlags::empty()).ok();
         let mut measure_at = MEASURE_EVERY;
@@ -128,14 +125,12 @@ impl Program {
                 return None;
             }
             // Scripts wait until a server that they have stopped is gone, so orphans must not stay as zombies.
-            while let Ok(Some((ended, status))) = wait(WaitOptions::NOHANG) {
-                if ended == pid {
-                    return Some(
-                        status
-                            .terminating_signal()
-                            .map_or_else(|| Exit::Code(status.exit_status().unwrap_or(1)), Exit::Signal),
-                    );
-                }
+            let ended = children::reap();
+            if let Some(server) = &mut server {
+                server.attend(ended.iter().filter(|(ended, _)| *ended != pid));
+            }
+            if let Some((_, exit)) = ended.iter().find(|(ended, _)| *ended == pid) {
+                return Some(*exit);
             }
             let now = begun.elapsed();
             if now > self.time_limit {
@@ -161,66 +156,5 @@ impl Program {
                 measure_at = now + MEASURE_EVERY.max(20 * (begun.elapsed() - now));
             }
         }
-    }
-}
-
-/// Waits briefly for output or for the end of a process, and reads what there is. Returns false if `explore` has gone.
-fn read(streams: &mut [Stream; 2], process: Option<&OwnedFd>) -> bool {
-    let input = io::stdin();
-    let pipes = streams.iter().filter_map(|stream| stream.pipe.as_ref().map(File::as_fd));
-    let others = pipes.chain(process.map(OwnedFd::as_fd));
-    let mut watched: Vec<_> = std::iter::once(input.as_fd())
-        .chain(others)
-        .map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN))
-        .collect();
-    // After a signal, the caller comes back.
-    let _ = poll(&mut watched, Some(&TICK));
-    // `explore` sends nothing during a run, so this is the end of the input.
-    let has_gone = !watched[0].revents().is_empty();
-    streams.iter_mut().for_each(Stream::read);
-    !has_gone
-}
-
-impl Stream {
-    fn new(pipe: Option<OwnedFd>) -> Self {
-        let pipe = pipe.filter(|pipe| ioctl_fionbio(pipe, true).is_ok());
-        Self { pipe: pipe.map(File::from), head: Vec::new(), tail: VecDeque::new(), total: 0 }
-    }
-
-    const fn is_open(&self) -> bool {
-        self.pipe.is_some()
-    }
-
-    fn is_cut(&self) -> bool {
-        self.total > 2 * KEPT as u64
-    }
-
-    /// Reads what the pipe has, but not for so long that a limit is missed.
-    fn read(&mut self) {
-        let mut buffer = vec![0; 64 * 1024];
-        for _ in 0..16 {
-            let length = match self.pipe.as_mut().map(|pipe| pipe.read(&mut buffer)) {
-                Some(Ok(length @ 1..)) => length,
-                Some(Err(error))
-                    if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted) =>
-                {
-                    return;
-                }
-                _ => return self.pipe = None,
-            };
-            self.total += length as u64;
-            let (first, rest) = buffer[..length].split_at(length.min(KEPT - self.head.len()));
-            self.head.extend_from_slice(first);
-            self.tail.extend(rest);
-            self.tail.drain(..self.tail.len().saturating_sub(KEPT));
-        }
-    }
-
-    fn text(mut self) -> String {
-        if self.is_cut() {
-            self.head.extend(format!("\n[{} bytes are left out]\n", self.total - 2 * KEPT as u64).bytes());
-        }
-        self.head.extend(self.tail);
-        String::from_utf8_lossy(&self.head).into_owned()
     }
 }

@@ -1,30 +1,33 @@
 //! One run: a copy of the cluster and of the working directory, the plan, the command, the check, and the second run.
 
+mod server;
+mod test_results;
+
 use std::ffi::OsString;
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use strongroom_daemon_control::{
     ClusterStatus, ControlError, ControlRequest, FaultPlanCommand, NodeState, ObjectSummary, Status, call,
 };
 use strongroom_explore::{
-    Ended, Exit, Object, Observation, Plan, Recording, SecondRun, State, failed_tests, matches, plan_source,
+    Ended, Exit, Object, Observation, Plan, Recording, SecondRun, ServerRun, State, plan_source,
 };
 use strongroom_model::ObjectClass;
 
+use self::test_results::count_failed;
 use super::job::{self, Job};
-use super::supervisor::Request;
+use super::supervisor::{Program, Request};
 use super::template::Template;
-use super::{Context, file_failure, own_clusters, tree};
-use crate::commands::{fault, up};
+use super::{Context, file_failure, own_clusters, stacks, tree};
+use crate::commands::{fault, trace, up};
 use crate::daemon::{self, refused};
 use crate::error::{CliError, ErrorCode};
 use crate::secrets::Secrets;
 
-/// The longest file of test results that is read.
-const MAX_RESULTS: u64 = 64 << 20;
+/// The recording, in a job's folder.
+const RECORDING: &str = "calls.jsonl";
 
 /// The command line, the fault plan and the limits of one run.
 #[derive(Clone, Copy, Debug)]
@@ -38,6 +41,8 @@ pub(super) struct Trial<'a> {
     /// The most bytes in the recording.
     pub(super) recording_limit: u64,
     pub(super) again: Again,
+    /// The seconds that a server needs for its start and for a request, once a baseline has shown them.
+    pub(super) server_times: Option<(f64, f64)>,
 }
 
 /// When the command runs a second time. It never does if the first run has changed nothing, since that would be the baseline.
@@ -71,7 +76,7 @@ pub(super) fn observe(
     job: &mut Job,
     trial: Trial<'_>,
 ) -> Result<Observed, CliError> {
-    let observed = Run { context, template, job, trial }.observe();
+    let observed = Run { context, template, job, trial, variables: Vec::new(), fault_line: 0 }.observe();
     // After a stop the supervisor has deleted the folder, and the error tells only that.
     context.stop.check()?;
     let killed = job.ask::<()>(&Request::KillDaemon);
@@ -83,47 +88,92 @@ struct Run<'a> {
     template: &'a Template,
     job: &'a mut Job,
     trial: Trial<'a>,
+    /// The variables with which programs record their calls.
+    variables: Vec<(OsString, OsString)>,
+    /// The line of our fault in the plan.
+    fault_line: usize,
 }
 
 impl Run<'_> {
     fn observe(&mut self) -> Result<Observed, CliError> {
         let revision = self.start_cluster()?;
-        let fault_line = self.load_plan()?;
-        let begun = SystemTime::now();
-        let (ended, calls) = self.run_recorded()?;
-        let status = fault::send(&self.job.home, self.cluster(), FaultPlanCommand::Status)?;
-        let is_ours = status.source == Some(plan_source(0));
-        let has_happened =
-            is_ours && status.faults.iter().any(|fault| fault.line == fault_line && fault.happened > 0);
-        fault::send(&self.job.home, self.cluster(), FaultPlanCommand::Clear)?;
+        self.fault_line = self.load_plan()?;
+        self.prepare_recording()?;
+        match &self.context.arguments.server {
+            Some(line) => self.observe_server(line),
+            None => self.observe_command(revision),
+        }
+    }
 
+    /// Ends the plan, and collects what a command or a server has done. Also returns whether a file may have changed.
+    fn collect(
+        &mut self,
+        ended: Ended,
+        server: Option<ServerRun>,
+    ) -> Result<(Observed, ClusterStatus, bool), CliError> {
+        let path = self.job.folder.join(RECORDING);
+        let calls = fs::read(&path).map_err(file_failure("read", &path))?;
+        let mut recording = Recording::of_run(&calls);
+        let crashes = stacks::read(self.context, self.job, &mut recording);
+        let has_happened = self.has_happened()?;
+        fault::send(&self.job.home, self.cluster(), FaultPlanCommand::Clear)?;
         let (state, has_written) = self.state()?;
         let cluster = self.cluster_in(daemon::running_status(&self.job.home)?)?;
-        let has_changed_token = cluster.revision != revision;
         let running_nodes = cluster.nodes.iter().filter(|node| node.state == NodeState::Running).count();
-        let failed_tests = self
+        let (fault_line, (failed_tests, check, second)) = (self.fault_line, Default::default());
+        let run = Observation {
+            ended,
+            recording,
+            fault_line,
+            has_happened,
+            state,
+            failed_tests,
+            check,
+            second,
+            crashes,
+            server,
+        };
+        Ok((
+            Observed { run, calls, has_changed_token: false, running_nodes, check_seconds: 0.0 },
+            cluster,
+            has_written,
+        ))
+    }
+
+    fn observe_command(&mut self, revision: u64) -> Result<Observed, CliError> {
+        let begun = SystemTime::now();
+        let ended = self.job.run(self.recorded(self.trial.words, self.trial.time_limit))?;
+        let (mut observed, cluster, has_written) = self.collect(ended, None)?;
+        let run = &mut observed.run;
+        let has_changed_token = cluster.revision != revision || run.recording.changes_aws();
+        run.failed_tests = self
             .context
             .arguments
             .results
             .as_ref()
             .map(|files| count_failed(self.job.directory(self.context), files, begun));
         // The check comes first, since the second run may repair what is wrong.
-        let check = self.check(&ended)?;
-        let runs_again = match (self.trial.again, ended.is_success()) {
+        // The first rules decide about a run that hangs.
+        let has_ended = !matches!(run.ended.exit, Exit::Stopped(_));
+        let may_have_damaged = self.template.passes_check && has_ended && (has_changed_token || has_written);
+        run.check = self.check_if(run.ended.is_success() || may_have_damaged)?;
+        let runs_again = match (self.trial.again, run.ended.is_success()) {
             (Again::AfterSuccess, true) | (Again::AfterFailure | Again::AfterFailureOrNewKeys, false) => {
                 has_changed_token || has_written
             }
             (Again::AfterFailureOrNewKeys, true) => has_changed_token,
             _ => false,
         };
-        // The first rules decide about a run that hangs.
-        let has_ended = !matches!(ended.exit, Exit::Stopped(_));
-        let second = (runs_again && has_ended).then(|| self.run_again()).transpose()?;
-        let check_seconds = check.as_ref().map_or(0.0, |check| check.seconds);
-        let recording = Recording::of_run(&calls);
-        let run =
-            Observation { ended, recording, fault_line, has_happened, state, failed_tests, check, second };
-        Ok(Observed { run, calls, has_changed_token, running_nodes, check_seconds })
+        run.second = (runs_again && has_ended).then(|| self.run_again()).transpose()?;
+        let check_seconds = run.check.as_ref().map_or(0.0, |check| check.seconds);
+        Ok(Observed { has_changed_token, check_seconds, ..observed })
+    }
+
+    /// Reports whether the daemon says that our fault has happened.
+    fn has_happened(&self) -> Result<bool, CliError> {
+        let status = fault::send(&self.job.home, self.cluster(), FaultPlanCommand::Status)?;
+        Ok(status.source == Some(plan_source(0))
+            && status.faults.iter().any(|fault| fault.line == self.fault_line && fault.happened > 0))
     }
 
     fn cluster(&self) -> &str {
@@ -159,37 +209,49 @@ impl Run<'_> {
             plan => ("", plan.map(|plan| (plan.cluster, plan.text.as_str()))),
         };
         own_clusters::prepare(&self.job.folder.join("clusters"), nested)?;
-        let text = format!("{}{own}", self.context.faults).into_bytes();
-        fault::send(&self.job.home, self.cluster(), FaultPlanCommand::Load { source: plan_source(0), text })?;
+        self.load(own)?;
         Ok(if nested.is_some() { 1 } else { self.context.faults.lines().count() + 1 })
     }
 
-    /// Runs the command, and returns its end and its recording.
-    fn run_recorded(&mut self) -> Result<(Ended, Vec<u8>), CliError> {
-        let path = self.job.folder.join("calls.jsonl");
+    fn load(&self, own: &str) -> Result<(), CliError> {
+        let text = format!("{}{own}", self.context.faults).into_bytes();
+        fault::send(&self.job.home, self.cluster(), FaultPlanCommand::Load { source: plan_source(0), text })?;
+        Ok(())
+    }
+
+    fn prepare_recording(&mut self) -> Result<(), CliError> {
+        let path = self.job.folder.join(RECORDING);
         // The workers of a server may run as another user. Only root's folder lets them through.
         let created =
             File::create(&path).and_then(|file| file.set_permissions(Permissions::from_mode(0o622)));
         created.map_err(file_failure("written", &path))?;
-        let limit =
-            self.trial.time_limit + self.trial.plan.map_or(Duration::ZERO, |plan| plan.failure.delay());
-        let mut program = self.job.program(self.context, self.trial.words, limit, self.template.size);
-        program.environment.push((job::TRACE.into(), path.clone().into()));
-        program.environment.push((own_clusters::VARIABLE.into(), self.job.folder.join("clusters").into()));
-        program.recording = Some((path.clone().into(), self.trial.recording_limit));
-        let ended = self.job.run(program)?;
-        Ok((ended, fs::read(&path).map_err(file_failure("read", &path))?))
+        self.variables = stacks::prepare(self.context, self.job)?;
+        self.variables.push((trace::VARIABLE.into(), path.clone().into()));
+        self.variables.push((own_clusters::VARIABLE.into(), self.job.folder.join("clusters").into()));
+        if self.context.arguments.aws {
+            call::<()>(&self.job.home, ControlRequest::RecordAwsCalls { file: path })?;
+        }
+        Ok(())
+    }
+
+    /// Describes a program whose calls are recorded.
+    fn recorded(&self, words: &[OsString], limit: Duration) -> Program {
+        let limit = limit + self.trial.plan.map_or(Duration::ZERO, |plan| plan.failure.delay());
+        let mut program = self.job.program(self.context, words, limit, self.template.size);
+        program.environment.extend(self.variables.iter().cloned());
+        program.recording = Some((self.job.folder.join(RECORDING).into(), self.trial.recording_limit));
+        program
     }
 
     fn run_again(&mut self) -> Result<SecondRun, CliError> {
         let ended = self.run(self.trial.words, self.trial.time_limit)?;
         let (state, _) = self.state()?;
-        Ok(SecondRun { check: self.check(&ended)?, ended, state })
+        Ok(SecondRun { check: self.check_if(ended.is_success())?, ended, state })
     }
 
-    /// Runs `--check` if the command has succeeded.
-    fn check(&mut self, command: &Ended) -> Result<Option<Ended>, CliError> {
-        let line = self.context.arguments.check.as_ref().filter(|_| command.is_success());
+    /// Runs `--check`, if there is one and it's due.
+    fn check_if(&mut self, is_due: bool) -> Result<Option<Ended>, CliError> {
+        let line = self.context.arguments.check.as_ref().filter(|_| is_due);
         line.map(|line| self.run(&job::shell(line), self.trial.check_limit)).transpose()
     }
 
@@ -199,21 +261,34 @@ impl Run<'_> {
 
     /// Returns the objects and files, and whether any file may have changed.
     fn state(&self) -> Result<(State, bool), CliError> {
-        let request = ControlRequest::Objects { cluster: self.cluster().to_owned() };
-        let objects: Vec<ObjectSummary> =
-            call(&self.job.home, request).map_err(refused(ErrorCode::Cluster))?;
-        let objects = objects
-            .into_iter()
-            .map(|object| Object { class: noun(object.class), label: object.label })
-            .collect();
+        let (objects, earlier_objects) = (objects(self.context, self.job)?, self.template.objects.clone());
         // In place, the files of earlier runs are still there, so they can't be compared.
         let (files, has_written) = if self.context.arguments.in_place {
-            (State::default().files, true)
+            (State::default(), true)
         } else {
             self.job.workdir.written()
         };
-        Ok((State { objects, files }, has_written || !tree::list_all(&self.job.temporary()).is_empty()))
+        Ok((
+            State { objects, earlier_objects, ..files },
+            has_written || !tree::list_all(&self.job.temporary()).is_empty(),
+        ))
     }
+}
+
+/// Returns the token objects and the AWS resources of a job's daemon.
+pub(super) fn objects(context: &Context, job: &Job) -> Result<Vec<Object>, CliError> {
+    let request = ControlRequest::Objects { cluster: context.arguments.new.cluster.clone() };
+    let objects: Vec<ObjectSummary> = call(&job.home, request).map_err(refused(ErrorCode::Cluster))?;
+    let objects = objects.into_iter().map(|object| Object {
+        class: noun(object.class).to_owned(),
+        label: object.label,
+        is_aws: false,
+    });
+    let resources: Vec<(String, String)> =
+        if context.arguments.aws { call(&job.home, ControlRequest::AwsResources)? } else { Vec::new() };
+    Ok(objects
+        .chain(resources.into_iter().map(|(class, label)| Object { class, label, is_aws: true }))
+        .collect())
 }
 
 const fn noun(class: ObjectClass) -> &'static str {
@@ -225,36 +300,4 @@ const fn noun(class: ObjectClass) -> &'static str {
         ObjectClass::Data => "data object",
         _ => "token object",
     }
-}
-
-/// Counts the failed tests in the files that match a pattern and that this run has written.
-fn count_failed(directory: &Path, pattern: &str, begun: SystemTime) -> usize {
-    let mut paths = vec![directory.to_owned()];
-    for part in Path::new(pattern) {
-        let expand = |folder: &PathBuf| match part.to_str().filter(|part| part.contains('*')) {
-            None => vec![folder.join(part)],
-            Some(pattern) => {
-                let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-                entries
-                    .filter(|entry| matches(pattern, &entry.file_name().to_string_lossy()))
-                    .map(|entry| entry.path())
-                    .collect()
-            }
-        };
-        paths = paths.iter().flat_map(expand).collect();
-    }
-    // The clock of files is coarse.
-    let since = begun - Duration::from_millis(20);
-    let is_new = |path: &&PathBuf| {
-        fs::metadata(path).is_ok_and(|file| {
-            file.is_file() && file.len() <= MAX_RESULTS && file.modified().is_ok_and(|time| time >= since)
-        })
-    };
-    let texts = paths.iter().filter(is_new).filter_map(|path| fs::read(path).ok());
-    texts
-        .map(|bytes| {
-            strongroom_text::decode(&bytes)
-                .map_or_else(|_| failed_tests(&String::from_utf8_lossy(&bytes)), |text| failed_tests(&text))
-        })
-        .sum()
 }

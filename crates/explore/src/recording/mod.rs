@@ -1,15 +1,19 @@
 //! The calls of a run.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod call;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
 
 use serde::Deserialize;
-use serde_json::Value;
+use strongroom_model::AwsService;
 
-use crate::{Plan, functions};
+use self::call::Outline;
+pub(crate) use self::call::{Call, is_failure};
+use crate::Stack;
 
 /// The `source` of the plan in the run's own cluster.
 const SOURCE: &str = "explore";
-const DAY: f64 = 86_400.0;
 
 /// The calls of a run, in the order in which they ended.
 #[derive(Clone, Debug, Default)]
@@ -17,58 +21,6 @@ pub struct Recording {
     pub(crate) calls: Vec<Call>,
     /// The tests that a kit has named, each with the place of its first call.
     pub(crate) tests: Vec<(usize, String)>,
-}
-
-/// A line of a recording. `docs/harness.md` describes the members.
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Call {
-    time: String,
-    duration_us: u64,
-    pub(crate) process: u64,
-    thread: u64,
-    pub(crate) program: Option<String>,
-    pub(crate) function: String,
-    #[serde(default)]
-    pub(crate) arguments: Arguments,
-    pub(crate) result: String,
-    pub(crate) node: Option<u16>,
-    pub(crate) nth: Option<u64>,
-    pub(crate) process_number: Option<u64>,
-    pub(crate) session_number: Option<u64>,
-    pub(crate) mechanism: Option<String>,
-    pub(crate) key: Option<String>,
-    fault: Option<usize>,
-    plan: Option<String>,
-    /// The cluster, as [`Plan::cluster`] numbers it. `None` if no plan of ours can fail the call.
-    #[serde(skip)]
-    pub(crate) cluster: Option<u32>,
-    /// The line of the recording, from 1.
-    #[serde(skip)]
-    pub(crate) line: usize,
-}
-
-#[derive(Clone, Debug, Default, Deserialize)]
-pub(crate) struct Arguments {
-    pub(crate) session: Option<u64>,
-    template: Option<Template>,
-}
-
-/// What matters of a template.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(from = "BTreeMap<String, Value>")]
-struct Template {
-    class: Option<u64>,
-    /// The names of its attributes.
-    names: Vec<String>,
-}
-
-impl From<BTreeMap<String, Value>> for Template {
-    fn from(attributes: BTreeMap<String, Value>) -> Self {
-        Self {
-            class: attributes.get("CKA_CLASS").and_then(Value::as_u64),
-            names: attributes.into_keys().collect(),
-        }
-    }
 }
 
 #[derive(Deserialize)]
@@ -95,15 +47,73 @@ impl Recording {
 
     fn parse(text: &[u8], cluster: impl Fn(&Call) -> Option<u32>) -> Self {
         let mut recording = Self::default();
+        let mut first_attempts = HashMap::<_, Option<usize>>::new();
         for (at, line) in text.split(|byte| *byte == b'\n').enumerate() {
-            if let Ok(call) = serde_json::from_slice::<Call>(line) {
+            if let Ok(mut call) = serde_json::from_slice::<Call>(line) {
                 let cluster = call.nth.and_then(|_| cluster(&call));
-                recording.calls.push(Call { cluster, line: at + 1, ..call });
+                if call.attempt > 0 {
+                    let first = first_attempts.entry((cluster, call.function.clone(), call.nth)).or_default();
+                    match *first {
+                        Some(first) if call.attempt > 1 => {
+                            recording.calls[first].add_attempt(call);
+                            continue;
+                        }
+                        _ => *first = Some(recording.calls.len()),
+                    }
+                }
+                (call.cluster, call.line) = (cluster, at + 1);
+                recording.calls.push(call);
             } else if let Ok(TestLine { test }) = serde_json::from_slice(line) {
                 recording.tests.push((recording.calls.len(), test));
             }
         }
+        recording.mark_stale();
         recording
+    }
+
+    fn mark_stale(&mut self) {
+        let (mut created, mut called) = (HashSet::new(), HashSet::new());
+        for call in self.calls.iter_mut().filter(|call| call.attempt > 0 && call.is_ok()) {
+            let in_progress =
+                |earlier: &str| called.contains(earlier).then_some("RequestInProgressException");
+            call.if_stale = match call.function.as_str() {
+                "acm-pca:GetCertificate" => in_progress("acm-pca:IssueCertificate"),
+                "acm-pca:GetCertificateAuthorityCsr" => in_progress("acm-pca:CreateCertificateAuthority"),
+                _ => {
+                    call.key.as_ref().filter(|key| created.contains(*key)).map(|_| AwsService::KMS.not_found)
+                }
+            };
+            created.extend(call.created.clone());
+            called.insert(call.function.clone());
+        }
+    }
+
+    /// Gives each call the stack that its line names.
+    pub fn attach_stacks(&mut self, mut find: impl FnMut(&str) -> Option<Arc<Stack>>) {
+        self.calls.iter_mut().for_each(|call| call.frames = call.stack_name.as_deref().and_then(&mut find));
+    }
+
+    /// Returns the number of AWS calls.
+    pub fn aws_calls(&self) -> usize {
+        self.calls.iter().filter(|call| call.service().is_some()).count()
+    }
+
+    /// Reports whether an AWS call may have changed something.
+    pub fn changes_aws(&self) -> bool {
+        self.calls.iter().any(|call| call.service().is_some() && crate::functions::changes(&call.function))
+    }
+
+    /// Returns the calls of `Final` functions that only cancel an operation: it got no data, or they return
+    /// none. PKCS#11 2.40 has no other way to cancel.
+    pub(crate) fn cancellations(&self) -> BTreeSet<(String, Option<u64>)> {
+        let mut latest = HashMap::new();
+        let cancellations = self.counted().filter(|call| {
+            let before = latest.insert((call.process, call.arguments.session), call.function.clone());
+            call.function.strip_suffix("Final").is_some_and(|operation| {
+                call.arguments.returned_len == Some(0) || before == Some(format!("{operation}Init"))
+            })
+        });
+        cancellations.map(|call| (call.function.clone(), call.nth)).collect()
     }
 
     /// Returns the number of calls.
@@ -187,83 +197,4 @@ impl Recording {
         }
         processes.values().map(|(opened, closed)| opened.saturating_sub(closed.len())).sum()
     }
-}
-
-/// The function, mechanism and result of a call.
-pub(crate) type Outline<'a> = (&'a str, Option<&'a str>, &'a str);
-
-impl Call {
-    fn outline(&self) -> Outline<'_> {
-        (&self.function, self.mechanism.as_deref(), &self.result)
-    }
-
-    /// Reports whether a plan's fault happened to the call. `line` is the fault's line in the text that was loaded.
-    pub(crate) fn is_fault_of(&self, plan: &Plan, line: usize) -> bool {
-        self.fault == Some(line) && self.cluster == Some(plan.cluster)
-    }
-
-    pub(crate) fn is_ok(&self) -> bool {
-        self.result == "CKR_OK"
-    }
-
-    /// Reports whether the call failed.
-    pub(crate) fn has_failed(&self) -> bool {
-        is_failure(&self.result)
-    }
-
-    /// Returns the class of the objects that the call looks for or creates.
-    pub(crate) fn class(&self) -> Option<u64> {
-        // The template of this function has its results.
-        self.arguments.template.as_ref().filter(|_| self.function != "C_GetAttributeValue")?.class
-    }
-
-    /// Returns the names of the attributes that the call reads.
-    pub(crate) fn read_attributes(&self) -> &[String] {
-        let template = self.arguments.template.as_ref().filter(|_| self.function == "C_GetAttributeValue");
-        template.map_or(&[], |template| &template.names)
-    }
-
-    /// Returns what tells the call from others of its function: its attributes, its mechanism and its key.
-    pub(crate) fn subject(&self) -> String {
-        let attribute = Some(self.read_attributes().join(" ")).filter(|names| !names.is_empty());
-        let key = self.key.as_ref().map(|key| format!("\"{key}\""));
-        let uncounted =
-            (self.nth.is_none() && self.function != "C_Finalize").then(|| "(not counted)".to_owned());
-        [attribute, self.mechanism.clone(), key, uncounted]
-            .into_iter()
-            .flatten()
-            .collect::<Vec<_>>()
-            .join(" ")
-    }
-
-    /// Reports whether the call does cryptography with a key that exists.
-    pub(crate) fn uses_key(&self) -> bool {
-        self.key.is_some() && functions::uses_as_key(&self.function)
-    }
-
-    /// Returns the second of the day at which the call began.
-    fn begin(&self) -> f64 {
-        let clock = self.time.split_once('T').map_or("", |(_, clock)| clock.trim_end_matches('Z'));
-        clock.split(':').fold(0.0, |sum, part| sum * 60.0 + part.parse().unwrap_or(0.0))
-    }
-
-    /// Returns the seconds from this call's end to the beginning of another. They are negative if the other began earlier.
-    pub(crate) fn seconds_until(&self, other: &Self) -> f64 {
-        let seconds = other.begin() - self.begin() - self.duration_us as f64 / 1e6;
-        // Midnight can lie between them.
-        (seconds + DAY / 2.0).rem_euclid(DAY) - DAY / 2.0
-    }
-}
-
-/// Reports whether a return code tells of a failure. Programs expect some codes as answers.
-pub(crate) fn is_failure(code: &str) -> bool {
-    const ANSWERS: [&str; 6] = [
-        "CKR_OK",
-        "CKR_BUFFER_TOO_SMALL",
-        "CKR_USER_ALREADY_LOGGED_IN",
-        "CKR_CRYPTOKI_ALREADY_INITIALIZED",
-        "CKR_ATTRIBUTE_TYPE_INVALID",
-        "CKR_ATTRIBUTE_SENSITIVE",
-    ];
-    !ANSWERS.contains(&code)
 }

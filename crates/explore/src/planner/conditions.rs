@@ -1,0 +1,86 @@
+//! Chooses the conditions by which a plan names its call.
+
+use std::collections::{BTreeSet, HashMap};
+
+use crate::recording::{Call, Recording};
+
+/// A recording cuts longer labels, so a plan can't name them.
+const LONGEST_LABEL: usize = 60;
+
+/// The conditions by which plans name a call, beside its function.
+#[derive(Debug, Default)]
+pub(super) struct Conditions<'a> {
+    has_mechanism: bool,
+    has_session: bool,
+    /// The labels that all baselines have.
+    labels: BTreeSet<&'a str>,
+}
+
+impl<'a> Conditions<'a> {
+    /// Uses more conditions if the order of the calls can change, so that a plan still meets a call of the same kind.
+    pub(super) fn of(baselines: &'a [Recording]) -> Self {
+        let first = &baselines[0];
+        let has_threads = first.has_threads();
+        if !has_threads && baselines.iter().all(|other| other.outline() == first.outline()) {
+            return Self::default();
+        }
+        let labels = baselines.iter().map(|recording| {
+            let labels = recording.counted().filter_map(|call| call.key.as_deref());
+            labels.filter(|label| (1..LONGEST_LABEL).contains(&label.len())).collect::<BTreeSet<_>>()
+        });
+        Self {
+            has_mechanism: true,
+            // If sessions do other work each time, the named one may never make the call.
+            has_session: has_threads
+                && baselines.len() > 1
+                && baselines.iter().all(|other| other.sessions() == first.sessions()),
+            labels: labels.reduce(|all, more| &all & &more).unwrap_or_default(),
+        }
+    }
+
+    /// Returns the values of the conditions for a call: its process and session, its mechanism, and its key.
+    fn values<'c>(&self, call: &'c Call) -> (Option<(u64, u64)>, Option<&'c str>, Option<&'c str>) {
+        (
+            call.process_number.zip(call.session_number).filter(|_| self.has_session),
+            call.mechanism.as_deref().filter(|name| self.has_mechanism && name.starts_with("CKM_")),
+            call.key.as_deref().filter(|label| self.labels.contains(label)),
+        )
+    }
+
+    pub(super) fn lines(&self, call: &Call) -> String {
+        let (session, mechanism, key) = self.values(call);
+        let lines = [
+            session.map(|(process, session)| format!("process = {process}\nsession = {session}\n")),
+            mechanism.map(|mechanism| format!("mechanism = {}\n", toml::Value::from(mechanism))),
+            key.map(|key| format!("key = {}\n", toml::Value::from(key))),
+        ];
+        lines.into_iter().flatten().collect()
+    }
+}
+
+/// Returns two numbers for the place of each call: among the calls of its function, and among those that meet its conditions.
+pub(super) fn numbers(recording: &Recording, conditions: &Conditions<'_>) -> HashMap<usize, (usize, usize)> {
+    let mut calls: Vec<_> =
+        recording.calls.iter().enumerate().filter(|(_, call)| call.cluster.is_some()).collect();
+    // Plans count calls when they begin, and the recording has them when they end.
+    calls.sort_by_key(|(_, call)| call.nth);
+    let mut counts = HashMap::<_, usize>::new();
+    let mut numbers = HashMap::new();
+    for (at, call) in calls {
+        let (session, mechanism, key) = conditions.values(call);
+        // A fault with fewer conditions counts this call, too.
+        let subsets = (0..8).map(|bits| {
+            (
+                session.filter(|_| bits & 1 != 0),
+                mechanism.filter(|_| bits & 2 != 0),
+                key.filter(|_| bits & 4 != 0),
+            )
+        });
+        for values in subsets.collect::<BTreeSet<_>>() {
+            *counts.entry((call.cluster, &call.function, values)).or_default() += 1;
+        }
+        let count = |values| counts[&(call.cluster, &call.function, values)];
+        numbers.insert(at, (count((None, None, None)), count((session, mechanism, key))));
+    }
+    numbers
+}

@@ -1,0 +1,254 @@
+//! Makes the plans for the calls of a baseline, and sorts them.
+
+mod conditions;
+
+use std::collections::{HashMap, HashSet};
+
+use serde::{Deserialize, Serialize};
+
+use self::conditions::{Conditions, numbers};
+use crate::recording::{Call, Recording};
+use crate::{FailureKind, Plan, Selection, digest, functions};
+
+/// The most calls that get plans.
+pub const MAX_CALLS: usize = 10_000;
+/// The most calls that get spare plans.
+const MAX_SPARE_CALLS: usize = 2000;
+/// The number of calls that show whether the command looks at return codes.
+const CODE_PROBES: usize = 3;
+
+/// Collects the plans of one command, or of several tests.
+#[derive(Debug)]
+pub struct Planner<'a> {
+    selection: &'a Selection,
+    /// What has plans already.
+    pub planned: Planned,
+    plans: Vec<(Rank, Plan)>,
+    spare: Vec<(Rank, Plan)>,
+}
+
+/// What a planner has seen. An exploration that continues begins with it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Planned {
+    /// How many calls each group has, by its digest.
+    groups: HashMap<String, usize>,
+    /// How many calls of each function have plans.
+    turns: HashMap<String, usize>,
+    /// The functions that have a plan for a failure that only one call gets.
+    served: HashSet<(String, FailureKind)>,
+    /// The calls that show whether the command looks at return codes.
+    probes: HashSet<usize>,
+    /// The number of calls to which a chosen failure can happen.
+    pub calls: usize,
+    /// The number of those for which another call of their group stands.
+    spare_calls: usize,
+}
+
+/// A test of a suite.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Test {
+    /// Its name.
+    pub name: String,
+    /// The number of its calls of the chosen functions.
+    pub calls: usize,
+    /// Whether it makes a kind of call that no earlier test makes.
+    pub is_required: bool,
+}
+
+/// The plans, in the order in which they run.
+#[derive(Debug, Default)]
+pub struct Plans {
+    /// The plans that always run.
+    pub required: Vec<Plan>,
+    /// More plans with return codes. They only run if a code has changed a result.
+    pub optional: Vec<Plan>,
+    /// Plans for the other calls of each group. They get the rest of the budget.
+    pub spare: Vec<Plan>,
+    /// Whether calls got no plan, because there are more than [`MAX_CALLS`].
+    pub is_cut: bool,
+}
+
+/// Calls that a program probably handles with the same code. The first stands for the others.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Group {
+    program: Option<String>,
+    /// The function, and the place in the program that calls it.
+    site: String,
+    /// Whether it uses something new.
+    can_be_stale: bool,
+    mechanism: Option<String>,
+    class: Option<u64>,
+    /// The attributes that it reads.
+    attributes: Vec<String>,
+    result: String,
+    /// The function before it in its session.
+    before: Option<String>,
+}
+
+/// The round, the function's turn, its priority, and the place of the call. So a short budget covers all functions.
+type Rank = (u8, usize, u8, usize);
+
+impl<'a> Planner<'a> {
+    /// Begins with no plans.
+    pub fn new(selection: &'a Selection) -> Self {
+        Self { selection, planned: Planned::default(), plans: Vec::new(), spare: Vec::new() }
+    }
+
+    /// Returns the tests of a recording that call a chosen function, the required ones first.
+    pub fn tests(&self, recording: &Recording) -> Vec<Test> {
+        let (mut seen, mut places, mut tests) = (HashSet::new(), HashMap::new(), Vec::new());
+        for (at, _, group) in
+            groups(recording).filter(|(_, call, _)| self.selection.has_function(&call.function))
+        {
+            let begun = recording.tests.partition_point(|(first, _)| *first <= at);
+            let Some((_, name)) = recording.tests[..begun].last() else { continue };
+            let place = *places.entry(name).or_insert_with(|| {
+                tests.push(Test { name: name.clone(), calls: 0, is_required: self.selection.thorough });
+                tests.len() - 1
+            });
+            tests[place].calls += 1;
+            tests[place].is_required |= seen.insert(group);
+        }
+        tests.sort_by_key(|test| !test.is_required);
+        tests
+    }
+
+    /// Adds the plans for the calls of the first baseline. The others show what differs by itself. `nodes` run to
+    /// the end of a baseline.
+    pub fn add(&mut self, baselines: &[Recording], test: Option<&str>, nodes: usize) {
+        let Some(recording) = baselines.first() else { return };
+        let conditions = Conditions::of(baselines);
+        let numbers = numbers(recording, &conditions);
+        let mut later = HashMap::new();
+        groups(recording).for_each(|(.., group)| *later.entry(group).or_insert(0) += 1);
+        for (at, call, group) in groups(recording) {
+            if !self.selection.has_function(&call.function)
+                || self.failures().all(|failure| failure.actions(call, nodes).is_empty())
+            {
+                continue;
+            }
+            let members = self.planned.groups.entry(digest(&format!("{group:?}")));
+            let member = *members.and_modify(|member| *member += 1).or_default();
+            // For a server, the last call stands for its group: by then the server is known to work.
+            let later = *later.entry(group).and_modify(|later| *later -= 1).or_default();
+            let member = if self.selection.has_server { later } else { member };
+            let spare_turn = (member > 0 && !self.selection.thorough).then_some(member);
+            self.planned.calls += 1;
+            self.planned.spare_calls += usize::from(spare_turn.is_some());
+            if self.is_cut() || (spare_turn.is_some() && self.planned.spare_calls > MAX_SPARE_CALLS) {
+                continue;
+            }
+            let (of_function, nth) = numbers[&at];
+            let lines = format!(
+                "[[fault]]\nfunction = \"{}\"\n{}nth = {nth}\n",
+                call.function,
+                conditions.lines(call)
+            );
+            self.add_call(call, of_function, &lines, test, nodes, spare_turn);
+        }
+    }
+
+    fn failures(&self) -> impl Iterator<Item = FailureKind> + use<'a> {
+        let selection = self.selection;
+        FailureKind::ALL.into_iter().filter(|failure| selection.has_failure(*failure))
+    }
+
+    fn is_cut(&self) -> bool {
+        self.planned.calls - self.planned.spare_calls > MAX_CALLS
+    }
+
+    /// Adds the plans for a call. `lines` are the conditions of its faults. A call that isn't the first of its
+    /// group has a `spare_turn`.
+    fn add_call(
+        &mut self,
+        call: &Call,
+        number: usize,
+        lines: &str,
+        test: Option<&str>,
+        nodes: usize,
+        spare_turn: Option<usize>,
+    ) {
+        let cluster = call.cluster.unwrap_or_default();
+        let of_cluster = if cluster > 0 { format!(" of cluster {cluster}") } else { String::new() };
+        let of_test = test.map(|test| format!(" in {test}")).unwrap_or_default();
+        let name = format!("{} #{number}{of_cluster}{of_test}", call.function);
+        let turns = &mut self.planned.turns;
+        let turn = spare_turn.unwrap_or_else(|| {
+            *turns.entry(call.function.clone()).and_modify(|turn| *turn += 1).or_default()
+        });
+        for failure in self.failures() {
+            let actions = failure.actions(call, nodes);
+            let is_wanted = match spare_turn {
+                _ if actions.is_empty() => false,
+                Some(_) => failure.round() == 1 || self.selection.failures.contains(&failure),
+                None => {
+                    !failure.is_once_for_function()
+                        || self.planned.served.insert((call.function.clone(), failure))
+                        || self.selection.thorough
+                }
+            };
+            if !is_wanted {
+                continue;
+            }
+            for (code, action) in actions {
+                let plan = Plan {
+                    name: format!(
+                        "{name}: {failure}{}",
+                        code.map(|code| format!(" {code}")).unwrap_or_default()
+                    ),
+                    call: name.clone(),
+                    place: self.planned.calls - 1,
+                    function: call.function.clone(),
+                    mechanism: call.mechanism.clone(),
+                    key: call.key.clone(),
+                    caller: call.frames.as_ref().and_then(|stack| stack.caller()).cloned(),
+                    failure,
+                    code: code.map(str::to_owned),
+                    test: test.map(str::to_owned),
+                    cluster,
+                    text: format!("{lines}{action}\n"),
+                };
+                let plans = if spare_turn.is_some() { &mut self.spare } else { &mut self.plans };
+                plans.push(((failure.round(), turn, functions::priority(&call.function), plan.place), plan));
+            }
+        }
+    }
+
+    /// Returns the plans that were added since the last time.
+    pub fn finish(&mut self) -> Plans {
+        // The failures that mostly test the module come after the codes.
+        self.plans.sort_by_key(|(rank, plan)| (rank.0, plan.failure > FailureKind::Code, *rank));
+        let tries_all = self.selection.thorough || self.selection.failures.contains(&FailureKind::Code);
+        let probes = &mut self.planned.probes;
+        let (required, optional) = self.plans.drain(..).map(|(_, plan)| plan).partition(|plan| {
+            if plan.failure == FailureKind::Code && probes.len() < CODE_PROBES {
+                probes.insert(plan.place);
+            }
+            plan.failure != FailureKind::Code || tries_all || probes.contains(&plan.place)
+        });
+        self.spare.sort_by_key(|(rank, _)| *rank);
+        let spare = self.spare.drain(..).map(|(_, plan)| plan).collect();
+        Plans { required, optional, spare, is_cut: self.is_cut() }
+    }
+}
+
+/// Returns the calls that a plan can fail, with their places and groups.
+fn groups(recording: &Recording) -> impl Iterator<Item = (usize, &Call, Group)> {
+    // Threads take turns in another order each time, but the order in a session stays.
+    let mut latest = HashMap::new();
+    let counted = recording.calls.iter().enumerate().filter(|(_, call)| call.cluster.is_some());
+    counted.map(move |(at, call)| {
+        let before = latest.insert((call.process, call.arguments.session), &call.function);
+        let group = Group {
+            program: call.program.clone(),
+            site: call.site(),
+            can_be_stale: call.if_stale.is_some(),
+            mechanism: call.mechanism.clone(),
+            class: call.class(),
+            attributes: call.read_attributes().to_vec(),
+            result: call.result.clone(),
+            before: before.cloned(),
+        };
+        (at, call, group)
+    })
+}

@@ -1,0 +1,173 @@
+//! One call of a run.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::Deserialize;
+use serde_json::Value;
+use strongroom_model::{AWS_OK, AwsService};
+
+use crate::{Plan, Stack, functions};
+
+const DAY: f64 = 86_400.0;
+
+/// A line of a recording. `docs/harness.md` describes the members.
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct Call {
+    time: String,
+    duration_us: u64,
+    pub(crate) process: u64,
+    pub(super) thread: u64,
+    pub(crate) program: Option<String>,
+    pub(crate) function: String,
+    #[serde(default)]
+    pub(crate) arguments: Arguments,
+    pub(crate) result: String,
+    pub(crate) node: Option<u16>,
+    pub(crate) nth: Option<u64>,
+    pub(crate) process_number: Option<u64>,
+    pub(crate) session_number: Option<u64>,
+    pub(crate) mechanism: Option<String>,
+    pub(crate) key: Option<String>,
+    fault: Option<usize>,
+    pub(super) plan: Option<String>,
+    /// How many attempts the SDK has made at an AWS call. The result is that of the last.
+    #[serde(default)]
+    pub(crate) attempt: u32,
+    pub(super) created: Option<String>,
+    /// The name of the file with its stack.
+    #[serde(rename = "stack", alias = "invocation")]
+    pub(super) stack_name: Option<String>,
+    #[serde(skip)]
+    pub(crate) frames: Option<Arc<Stack>>,
+    /// The exception that AWS can answer, because the call needs something that this run has created.
+    #[serde(skip)]
+    pub(crate) if_stale: Option<&'static str>,
+    /// The cluster, as [`Plan::cluster`] numbers it. `None` if no plan of ours can fail the call.
+    #[serde(skip)]
+    pub(crate) cluster: Option<u32>,
+    /// The line of the recording, from 1.
+    #[serde(skip)]
+    pub(crate) line: usize,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+pub(crate) struct Arguments {
+    pub(crate) session: Option<u64>,
+    template: Option<Template>,
+    pub(super) returned_len: Option<u64>,
+}
+
+/// What matters of a template.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(from = "BTreeMap<String, Value>")]
+struct Template {
+    class: Option<u64>,
+    /// The names of its attributes.
+    names: Vec<String>,
+}
+
+impl From<BTreeMap<String, Value>> for Template {
+    fn from(attributes: BTreeMap<String, Value>) -> Self {
+        Self {
+            class: attributes.get("CKA_CLASS").and_then(Value::as_u64),
+            names: attributes.into_keys().collect(),
+        }
+    }
+}
+
+/// The function, mechanism and result of a call.
+pub(crate) type Outline<'a> = (&'a str, Option<&'a str>, &'a str);
+
+impl Call {
+    pub(super) fn add_attempt(&mut self, retry: Self) {
+        self.duration_us += (self.seconds_until(&retry) * 1e6) as u64 + retry.duration_us;
+        (self.attempt, self.result, self.created) = (retry.attempt, retry.result, retry.created);
+    }
+
+    /// Returns the API of an AWS call.
+    pub(crate) fn service(&self) -> Option<&'static AwsService> {
+        AwsService::of(&self.function)
+    }
+
+    /// Returns a text that is the same for the calls of one function from one place.
+    pub(crate) fn site(&self) -> String {
+        format!("{} {}", self.function, self.frames.as_deref().map(Stack::site).unwrap_or_default())
+    }
+
+    pub(super) fn outline(&self) -> Outline<'_> {
+        (&self.function, self.mechanism.as_deref(), &self.result)
+    }
+
+    /// Reports whether a plan's fault happened to the call. `line` is the fault's line in the text that was loaded.
+    pub(crate) fn is_fault_of(&self, plan: &Plan, line: usize) -> bool {
+        self.fault == Some(line) && self.cluster == Some(plan.cluster)
+    }
+
+    pub(crate) fn is_ok(&self) -> bool {
+        self.result == "CKR_OK" || self.result == AWS_OK
+    }
+
+    /// Reports whether the call failed.
+    pub(crate) fn has_failed(&self) -> bool {
+        is_failure(&self.result)
+    }
+
+    /// Returns the class of the objects that the call looks for or creates.
+    pub(crate) fn class(&self) -> Option<u64> {
+        // The template of this function has its results.
+        self.arguments.template.as_ref().filter(|_| self.function != "C_GetAttributeValue")?.class
+    }
+
+    /// Returns the names of the attributes that the call reads.
+    pub(crate) fn read_attributes(&self) -> &[String] {
+        let template = self.arguments.template.as_ref().filter(|_| self.function == "C_GetAttributeValue");
+        template.map_or(&[], |template| &template.names)
+    }
+
+    /// Returns what tells the call from others of its function: its attributes, its mechanism and its key.
+    pub(crate) fn subject(&self) -> String {
+        let attribute = Some(self.read_attributes().join(" ")).filter(|names| !names.is_empty());
+        let key = self.key.as_ref().map(|key| format!("\"{key}\""));
+        let uncounted =
+            (self.nth.is_none() && self.function != "C_Finalize").then(|| "(not counted)".to_owned());
+        let attempts = (self.attempt > 1).then(|| format!("({} attempts)", self.attempt));
+        [attribute, self.mechanism.clone(), key, uncounted, attempts]
+            .into_iter()
+            .flatten()
+            .collect::<Vec<_>>()
+            .join(" ")
+    }
+
+    /// Reports whether the call does cryptography with a key that exists.
+    pub(crate) fn uses_key(&self) -> bool {
+        self.key.is_some() && functions::uses_as_key(&self.function)
+    }
+
+    /// Returns the second of the day at which the call began.
+    fn begin(&self) -> f64 {
+        let clock = self.time.split_once('T').map_or("", |(_, clock)| clock.trim_end_matches('Z'));
+        clock.split(':').fold(0.0, |sum, part| sum * 60.0 + part.parse().unwrap_or(0.0))
+    }
+
+    /// Returns the seconds from this call's end to the beginning of another. They are negative if the other began earlier.
+    pub(crate) fn seconds_until(&self, other: &Self) -> f64 {
+        let seconds = other.begin() - self.begin() - self.duration_us as f64 / 1e6;
+        // Midnight can lie between them.
+        (seconds + DAY / 2.0).rem_euclid(DAY) - DAY / 2.0
+    }
+}
+
+/// Reports whether a return code tells of a failure. Programs expect some codes as answers.
+pub(crate) fn is_failure(code: &str) -> bool {
+    const ANSWERS: [&str; 7] = [
+        AWS_OK,
+        "CKR_OK",
+        "CKR_BUFFER_TOO_SMALL",
+        "CKR_USER_ALREADY_LOGGED_IN",
+        "CKR_CRYPTOKI_ALREADY_INITIALIZED",
+        "CKR_ATTRIBUTE_TYPE_INVALID",
+        "CKR_ATTRIBUTE_SENSITIVE",
+    ];
+    !ANSWERS.contains(&code)
+}

@@ -1,0 +1,96 @@
+//! What a sound program does in place of a finding.
+
+use strongroom_model::AwsService;
+
+use crate::{FailureKind, Plan, RunResult};
+
+/// The page that remedies link to.
+const PAGE: &str = "docs/surviving-hsm-failures.md";
+const PAGE_TEXT: &str = include_str!("../../../docs/surviving-hsm-failures.md");
+
+/// Returns two sentences, and the link to their section of the manual.
+pub(crate) fn remedy(result: RunResult, plan: &Plan) -> (&'static str, String) {
+    use FailureKind as Failure;
+    use RunResult::{Crash, Damage, Error, Hang, Lasting, Leftover, Silent, Storm, Stuck};
+    let is_aws = AwsService::of(&plan.function).is_some();
+    let (anchor, text) = match (result, plan.failure) {
+        (Damage, _) => (
+            "replace-results-atomically",
+            "Keep the earlier file or key until the new one is complete. Write to a temporary file, and rename \
+             it after the last call has succeeded.",
+        ),
+        (Crash, _) => (
+            "check-every-result",
+            "Check the result of this call before you use its output, which is undefined after an error. On \
+             the error path, release only what was created.",
+        ),
+        (Hang, _) => (
+            "set-a-timeout",
+            "Give each wait and each retry loop a deadline. Release locks and wake waiting threads on the \
+             error path, too.",
+        ),
+        (Storm, _) => (
+            "retry-with-backoff",
+            "Pause between attempts, and longer each time. Give up after a few, and report the error.",
+        ),
+        (Lasting | Leftover | Stuck | Error, Failure::Stale) => (
+            "wait-for-new-keys",
+            "AWS is eventually consistent, so retry for some seconds if something new isn't there yet. If you \
+             give up, delete what you have created.",
+        ),
+        (Leftover | Stuck, _) | (Silent | Error, Failure::LostReply) => (
+            "make-changes-idempotent",
+            "A failed change may have been carried out, so look for its result before you repeat it. Undo \
+             half-finished work, or let the next run complete it.",
+        ),
+        (Lasting | Error, Failure::Reinitialize) => (
+            "reconnect",
+            "If new sessions fail too, call C_Finalize and C_Initialize, log in, and search for the key again. \
+             If you can't, exit, so that a supervisor restarts the process.",
+        ),
+        (Lasting | Error, _) if is_aws => (
+            "retry-with-backoff",
+            "Treat throttling, server errors and even a denial as temporary. Don't cache the error: call \
+             again after a pause, or for the next request.",
+        ),
+        (Lasting | Error, _) => (
+            "reconnect",
+            "After an error, close the session, open a new one, log in, and search for the key again. Don't \
+             keep an error or an empty search result for later requests.",
+        ),
+        _ => (
+            "check-every-result",
+            "Check the result of this call, and don't take an error for an empty answer. Retry, or fail with \
+             a message and an exit code other than 0.",
+        ),
+    };
+    (text, format!("{PAGE}#{anchor}"))
+}
+
+/// Returns the Markdown of the section that a link names, for reports that are read without the manual.
+pub(crate) fn section(link: &str) -> Option<&'static str> {
+    let (_, anchor) = link.split_once('#')?;
+    let mut sections = PAGE_TEXT.split("\n## ").filter_map(|section| section.split_once('\n'));
+    sections.find(|(title, _)| title.to_lowercase().replace(' ', "-") == anchor).map(|(_, text)| text.trim())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_remedy_has_two_sentences_and_a_section() {
+        for (failure, function) in
+            FailureKind::ALL.into_iter().flat_map(|one| [(one, "C_Sign"), (one, "kms:Sign")])
+        {
+            let plan = serde_json::json!({
+                "name": "", "call": "", "place": 0, "function": function, "failure": failure, "cluster": 0, "plan": "",
+            });
+            let plan = serde_json::from_value(plan).expect("a plan");
+            for (text, link) in RunResult::ALL.map(|result| remedy(result, &plan)) {
+                assert_eq!(text.matches('.').count(), 2, "{text}");
+                assert!(section(&link).is_some(), "{link}");
+            }
+        }
+    }
+}

@@ -8,9 +8,11 @@ Start it on an idle machine, because it measures time. Names of programs, such a
 import contextlib
 import multiprocessing
 import os
+import re
 import subprocess
 import sys
 import time
+from collections import Counter
 from concurrent.futures import ProcessPoolExecutor
 
 from planted import PLANTED
@@ -20,7 +22,8 @@ from test_interruptions import expect_kills_to_leave_nothing
 from twelve import BY_NAME, build, expect_no_finding, replay
 
 CORES = len(os.sched_getaffinity(0))
-REPLAYS = 20
+# For the first finding with a symptom, and for each further place that has it.
+REPLAYS, FURTHER_REPLAYS = 20, 2
 KILLS = 30
 MAX_OVERHEAD = 0.3
 
@@ -44,17 +47,21 @@ def within_a_minute(box, program):
 
 
 def catalogue(box, program, variant, jobs):
-    """Returns the number of runs, and the findings."""
+    """Returns the number of runs, the findings, and the number of replays."""
     # Dozens of runs hang, and `within_a_minute` has tried the default limit.
     limit = ["--timeout", "6s"] if (program.result, variant) == ("hang", "mistaken") else []
     options = ["--quick", "--jobs", str(jobs), "--budget", "30m", *limit]
     report = box.explore(*options, *program.arguments(variant), code=(0, 2), limit=1900)
     assert report["complete"], report["counts"]
     (expect_no_finding if variant == "correct" else program.expect_mistake)(report)
-    if jobs > 1:
-        for finding in report["findings"]:
-            replay(box, finding, REPLAYS)
-    return report["counts"]["runs"], sorted((finding["result"], finding["id"]) for finding in report["findings"])
+    replays = Counter()
+    for finding in report["findings"] if jobs > 1 else []:
+        symptom = finding["result"], re.sub(r"\d+", "", finding["reason"])
+        times = FURTHER_REPLAYS if replays[symptom] else REPLAYS
+        replay(box, finding, times)
+        replays[symptom] += times
+    found = sorted((finding["result"], finding["id"]) for finding in report["findings"])
+    return report["counts"]["runs"], found, replays.total()
 
 
 def planted(box, program):
@@ -124,7 +131,7 @@ def print_table(programs, done):
         all_same &= same == "yes"
         runs = [f"{first[0]} + {second[0]}" for first, second in ((one, eight), corrected)]
         seconds = done[within_a_minute, program]
-        print(row(program.name, program.result, seconds, runs[0], found, found * REPLAYS, same, runs[1]))
+        print(row(program.name, program.result, seconds, runs[0], found, eight[2], same, runs[1]))
     return all_same
 
 

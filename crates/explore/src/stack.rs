@@ -101,7 +101,7 @@ impl Frame {
             || self.line.is_none()
             || function.starts_with("org.bouncycastle.")
             // The script that pip writes to start an installed program.
-            || (function == "<module>" && file.contains("/bin/"))
+            || file.rsplit_once("/bin/").is_some_and(|(_, name)| !name.contains(['.', '/']))
         {
             Owner::Library
         } else {

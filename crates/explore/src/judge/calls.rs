@@ -47,15 +47,13 @@ impl Case<'_> {
         let calls = &self.run.recording.calls[self.fault()?..];
         let mut failed = calls.iter().filter(|call| call.has_failed() && !functions::closes(&call.function));
         let found = match result {
+            RunResult::Storm => most_repeated(
+                calls.iter().filter(|call| call.nth.is_some() && !functions::closes(&call.function)),
+            ),
             _ if !self.plan.failure.lingers() => None,
             RunResult::Crash => failed.next_back(),
-            RunResult::Hang | RunResult::Storm | RunResult::Lasting => {
-                let mut sites = BTreeMap::new();
-                failed.for_each(|call| sites.entry(call.site()).or_insert((0, call)).0 += 1);
-                // The same call of a loop, wherever in it the fault began and the run ended.
-                let most = sites.values().map(|(count, _)| *count).max().unwrap_or(0);
-                sites.into_values().find(|(count, _)| 2 * count > most).map(|(_, call)| call)
-            }
+            RunResult::Lasting if self.plan.failure == FailureKind::Outage => None,
+            RunResult::Hang | RunResult::Lasting => most_repeated(failed.clone()).or_else(|| failed.next()),
             _ => failed.next(),
         };
         found.or(calls.first())
@@ -198,6 +196,15 @@ impl Case<'_> {
         let span = calls.first().zip(calls.last()).map_or(0.0, |(first, last)| first.seconds_until(last));
         span > (self.run.ended.seconds - self.baseline.seconds).max(self.baseline.seconds) / 2.0
     }
+}
+
+/// Returns a call of the loop that makes most of these calls, if there is one. It's from the same place
+/// wherever in the loop the fault began and the run ended.
+fn most_repeated<'a>(calls: impl Iterator<Item = &'a Call>) -> Option<&'a Call> {
+    let mut sites = BTreeMap::new();
+    calls.for_each(|call| sites.entry(call.site()).or_insert((0, call)).0 += 1);
+    let most = sites.values().map(|(count, _)| *count).max().filter(|most| *most >= LASTING)?;
+    sites.into_values().find(|(count, _)| 3 * count > 2 * most).map(|(_, call)| call)
 }
 
 /// Reports whether a call that didn't succeed has told the program what it wanted to know.

@@ -125,13 +125,14 @@ impl Case<'_> {
             site += self.plan.key.as_deref().unwrap_or_default();
         }
         // A program needs other code to recover from each of these.
-        if verdict.result == RunResult::Lasting && self.plan.failure.lingers() {
-            let failure = if self.plan.failure == FailureKind::Removed {
-                FailureKind::Restart
-            } else {
-                self.plan.failure
+        if verdict.result == RunResult::Lasting {
+            site += match self.plan.failure {
+                FailureKind::Restart | FailureKind::Removed => "sessions",
+                failure @ (FailureKind::Logout | FailureKind::Reinitialize | FailureKind::NoSessionKeys) => {
+                    failure.name()
+                }
+                _ => "",
             };
-            site += failure.name();
         }
         *cause += &format!(" at {}", digest(&(site + &verdict.crash_stack.site())));
         verdict.stack = culprit.and_then(|call| call.frames.as_deref()).cloned().unwrap_or_default();

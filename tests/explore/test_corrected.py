@@ -20,7 +20,9 @@ ALWAYS = {"ensure_key", "patient", "server"}
 class Corrected(Case):
     def survive(self, program):
         failures = ",".join(filter(None, [ROUND_1, MORE.get(program.name)]))
-        report = self.explore(*([] if FULL else ["--quick"]), "--failures", failures, *program.arguments("correct"))
+        # The others start slowly, and Java makes hundreds of similar calls.
+        quick = [] if FULL and program.source.endswith(".c") else ["--quick"]
+        report = self.explore(*quick, "--failures", failures, *program.arguments("correct"))
         expect_no_finding(report)
         tried = {(run["function"], run["failure"]) for run in report["runs"] if run["result"] != "not-reached"}
         self.assertIn((program.function, program.failure), tried, "the plan that shows the mistake must have run")

@@ -3,6 +3,10 @@
 # The file and the name of the test that runs them.
 PLAYED = {
     ("docs/clients.md", "ssh -I"): ("tests/clients/openssh.rs", "ssh_logs_in_with_keys_of_every_kind"),
+    ("docs/explore.md", "strongroom explore --setup ./setup --server"): (
+        "tests/explore/test_servers.py",
+        "test_outage_ends_and_the_recovery_time_is_reported",
+    ),
     ("docs/install.md", "/usr/lib/strongroom/cloudhsm-links add"): (
         "tests/packages/main.rs",
         "deb_installs_works_and_uninstalls",

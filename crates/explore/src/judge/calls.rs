@@ -7,7 +7,7 @@ use crate::baseline::Difference;
 use crate::catalogue::REMOVAL;
 use crate::recording::Call;
 use crate::report::count;
-use crate::{FailureKind, RunResult, functions};
+use crate::{Exit, FailureKind, Limit, RunResult, functions};
 
 /// From how many failed calls on a failure lasts.
 const LASTING: usize = 3;
@@ -51,12 +51,20 @@ impl Case<'_> {
                 calls.iter().filter(|call| call.nth.is_some() && !functions::closes(&call.function)),
             ),
             _ if !self.plan.failure.lingers() => None,
+            // Which calls of other threads fail before a deadlock is a race, and ids must not depend on it.
+            RunResult::Hang
+                if self.run.ended.exit == Exit::Stopped(Limit::Time) && !self.goes_on_calling() =>
+            {
+                None
+            }
             RunResult::Crash => failed.next_back(),
             RunResult::Lasting if self.plan.failure == FailureKind::Outage => None,
             RunResult::Hang | RunResult::Lasting => most_repeated(failed.clone()).or_else(|| failed.next()),
             _ => failed.next(),
         };
-        found.or(calls.first())
+        // In an outage, another thread's call can end before the one that the plan names.
+        let planned = || calls.iter().find(|call| self.is_fault(call) && call.function == self.plan.function);
+        found.or_else(planned).or(calls.first())
     }
 
     /// Returns the calls that began when the HSM worked again.

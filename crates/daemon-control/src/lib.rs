@@ -13,6 +13,7 @@ mod message;
 mod remote;
 mod response;
 mod server;
+mod status;
 mod trouble;
 
 pub use backup::{
@@ -25,10 +26,11 @@ pub use fault_plan::{
 };
 pub use machines::{Invited, StoreSettings};
 pub use message::{
-    AuditHead, ClusterCertificates, ClusterStatus, ControlRequest, ControlResponse, CreateCluster, Fault,
-    NodeState, NodeStatus, RENEWAL_PERIOD, Renewal, RequestError, ResetPassword, Status,
+    AuditHead, ClusterCertificates, ControlRequest, ControlResponse, CreateCluster, Fault, RENEWAL_PERIOD,
+    Renewal, RequestError, ResetPassword,
 };
 pub use remote::{FAULT_PORT, FaultConnection, FaultRequest};
 pub use response::FromResponse;
 pub use server::{ControlServer, Handler};
+pub use status::{ClusterStatus, NodeState, NodeStatus, Status};
 pub use trouble::{About, ClusterTroubles, Severity, Trouble};

@@ -1,20 +1,20 @@
 //! The messages of the control socket.
 
 use std::fmt;
-use std::net::{SocketAddr, SocketAddrV4};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 use strongroom_model::{Blob, CloudHsmOptions, HsmType, NodeId, Profile, Role, UserName};
 
 use super::backup::{
-    BackupCommand, BackupInfo, KeyCopies, Part, Restored, RestoredParts, RotatedKeys, UnservedCluster,
-    VerifiedBackup,
+    BackupCommand, BackupInfo, KeyCopies, Part, Restored, RestoredParts, RotatedKeys, VerifiedBackup,
 };
 use super::fault_plan::{
     FailedCall, FaultPlanCommand, FaultPlanStatus, MonitorStatus, ObjectSummary, RecordedCalls,
 };
 use super::machines::{Invited, StoreSettings};
+use super::status::{ClusterStatus, Status};
 use super::trouble::ClusterTroubles;
 
 pub use strongroom_cluster::{Certificates as ClusterCertificates, RENEWAL_PERIOD, Renewal};
@@ -370,78 +370,6 @@ pub enum ControlResponse {
     AwsResources(Vec<(String, String)>),
 }
 
-/// The status of a daemon.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Status {
-    /// Its process id.
-    pub pid: u32,
-    /// Its version.
-    pub version: String,
-    /// Its home directory.
-    pub home: PathBuf,
-    /// Its clusters, by name.
-    pub clusters: Vec<ClusterStatus>,
-    /// The address of the AWS API, if the daemon serves it.
-    pub aws: Option<SocketAddr>,
-    /// The address of etcd, if new clusters are there.
-    pub etcd: Option<String>,
-    /// The clusters that it can't serve, by name.
-    pub unserved: Vec<UnservedCluster>,
-}
-
-/// The status of a cluster.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct ClusterStatus {
-    /// Its name.
-    pub name: String,
-    /// The token's label.
-    pub label: String,
-    /// The token's serial number, 16 hex digits.
-    pub serial: String,
-    /// Its profile.
-    pub profile: Profile,
-    /// The HSM type, mode and quirks that it emulates under the profile `cloudhsm`.
-    pub cloudhsm_options: CloudHsmOptions,
-    /// Whether the token is initialized, which means that there is an officer.
-    pub initialized: bool,
-    /// The number of the last committed change.
-    pub revision: u64,
-    /// The number of token objects.
-    pub objects: u64,
-    /// Whether its state is in etcd, so that other machines can serve it.
-    pub is_shared: bool,
-    /// Its nodes, by number.
-    pub nodes: Vec<NodeStatus>,
-}
-
-/// The status of a node.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct NodeStatus {
-    /// Its number.
-    pub node: NodeId,
-    /// The path of its socket.
-    pub socket: PathBuf,
-    /// Its state.
-    pub state: NodeState,
-    /// Its faults. Each text continues a sentence that begins with "it": "is stopped", "delays answers by 50
-    /// ms".
-    pub faults: Vec<String>,
-    /// The revision of the last change that it has applied, or 0 while it's stopped.
-    pub revision: u64,
-    /// The number of open connections.
-    pub connections: u64,
-    /// The number of requests since its start.
-    pub requests: u64,
-    /// The number of users and policies that it has in an older version than the cluster. Under the profile
-    /// `cloudhsm` they don't catch up by themselves.
-    pub stale_records: u64,
-    /// Its TCP address, if it has one.
-    pub address: Option<SocketAddrV4>,
-    /// The host name of its machine, if another one serves it. Its connections, requests and faults are known
-    /// only there.
-    pub machine: Option<String>,
-}
-
 /// The end of an audit log that a daemon writes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditHead {
@@ -453,27 +381,6 @@ pub struct AuditHead {
     pub hsm: String,
     /// The sequence number and the hexadecimal hash of the last record; `None` if there is none.
     pub last: Option<(u64, String)>,
-}
-
-/// Whether a node serves clients.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum NodeState {
-    /// It runs and is connected to its cluster.
-    Running,
-    /// A fault has stopped it.
-    Stopped,
-    /// A fault has disconnected it from its cluster. Commands print this as `cut`.
-    Disconnected,
-}
-
-impl fmt::Display for NodeState {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Running => "running",
-            Self::Stopped => "stopped",
-            Self::Disconnected => "cut",
-        })
-    }
 }
 
 /// Why the daemon didn't carry out a request.

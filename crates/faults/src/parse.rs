@@ -74,9 +74,7 @@ impl Plan {
             text.problem(&error.span().unwrap_or_default(), error.message().replace('\n', ", "))
         })?;
         let table = parsed.get_ref();
-        let of_fault = |name: &str| {
-            CONDITIONS.iter().chain(&ACTIONS).chain([&LASTS, &ONWARDS, &BURST]).any(|known| *known == name)
-        };
+        let of_fault = |name: &str| fault_members().any(|known| known == name);
         if let Some((name, _)) = table.iter().find(|(name, _)| of_fault(name.get_ref())) {
             let message =
                 format!("`{}` belongs to a fault: write [[fault]] on the line above", name.get_ref());
@@ -99,11 +97,15 @@ impl Plan {
     }
 }
 
+fn fault_members() -> impl Iterator<Item = &'static str> {
+    CONDITIONS.into_iter().chain(ACTIONS).chain([LASTS, ONWARDS, BURST])
+}
+
 fn fault(text: &Text<'_>, entry: Found<'_, '_>) -> Result<Fault, InvalidPlan> {
     let DeValue::Table(table) = entry.get_ref() else {
         return Err(text.problem(&entry.span(), "a fault is a table"));
     };
-    let known: Vec<_> = CONDITIONS.into_iter().chain(ACTIONS).chain([LASTS, ONWARDS, BURST]).collect();
+    let known: Vec<_> = fault_members().collect();
     text.check_members(table, &known)?;
     let when = conditions(text, table)?;
     let delay = table.get("delay").map(|value| delay(text, value)).transpose()?;

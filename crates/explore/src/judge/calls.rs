@@ -167,15 +167,21 @@ impl Case<'_> {
             return None;
         }
         self.needed_results().into_iter().find_map(|(result, needed)| {
-            let obtains = |call: &&Call| call.nth.is_some() && call.is_ok() && functions::result_of(&call.function) == Some(result);
+            let obtains = |call: &&Call| {
+                call.nth.is_some() && call.is_ok() && functions::result_of(&call.function) == Some(result)
+            };
             let remaining = needed.saturating_sub(before.iter().filter(obtains).count());
             let rounds = self.baseline.loops.get(result)?.iter().filter_map(|function| {
-                let calls = self.after_fault(at).filter(|call| call.nth.is_some() && call.function == *function);
+                let calls =
+                    self.after_fault(at).filter(|call| call.nth.is_some() && call.function == *function);
                 Some(calls.count() / (self.baseline.successes.get(function)? / needed).max(1))
             });
             let goes_on = remaining > LASTING && 4 * rounds.max()? >= 3 * remaining;
             (goes_on && !after.iter().any(|call| obtains(&call))).then(|| {
-                let text = format!("the fault is over and it goes on, but {result} never succeeds again, instead of {remaining} times");
+                let text = format!(
+                    "the fault is over and it goes on, but {result} never succeeds again, \
+                     instead of {remaining} times"
+                );
                 Difference::new(text, "calls go on failing").uncertain_if(self.baseline.outline.is_none())
             })
         })

@@ -120,7 +120,9 @@ impl<'a> Planner<'a> {
         let conditions = Conditions::of(baselines);
         let numbers = numbers(recording, &conditions);
         let mut later = HashMap::new();
-        groups(recording).for_each(|(.., group)| *later.entry(group).or_insert(0) += 1);
+        if self.selection.has_server {
+            groups(recording).for_each(|(.., group)| *later.entry(group).or_insert(0) += 1);
+        }
         for (at, call, group) in groups(recording) {
             if !self.selection.has_function(&call.function)
                 || self.failures().all(|failure| failure.actions(call, nodes).is_empty())
@@ -130,8 +132,11 @@ impl<'a> Planner<'a> {
             let members = self.planned.groups.entry(digest(&format!("{group:?}")));
             let member = *members.and_modify(|member| *member += 1).or_default();
             // For a server, the last call stands for its group: by then the server is known to work.
-            let later = *later.entry(group).and_modify(|later| *later -= 1).or_default();
-            let member = if self.selection.has_server { later } else { member };
+            let member = if self.selection.has_server {
+                *later.entry(group).and_modify(|later| *later -= 1).or_default()
+            } else {
+                member
+            };
             let spare_turn = (member > 0 && !self.selection.thorough).then_some(member);
             self.planned.calls += 1;
             self.planned.spare_calls += usize::from(spare_turn.is_some());

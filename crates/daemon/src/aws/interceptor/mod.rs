@@ -56,6 +56,9 @@ impl Interceptor for AwsInterceptor {
             None => perform(Delivery::Sent),
         };
         self.list(call, &result, outcome.line, begun);
+        if file.is_none() && !recorder.is_on() {
+            return result;
+        }
 
         let mut line = json!({
             "time": recorded_time(time.as_micros() as u64),
@@ -73,10 +76,11 @@ impl Interceptor for AwsInterceptor {
             "fault": outcome.line,
         });
         line.as_object_mut().expect("it was written as an object").retain(|_, value| !value.is_null());
-        if let Some(Err(error)) = file.map(|file| trace_file::append(&file, line.to_string())) {
+        let line = line.to_string();
+        if let Some(Err(error)) = file.map(|file| trace_file::append(&file, line.clone())) {
             tracing::warn!("an AWS call can't be recorded: {error}");
         }
-        recorder.add_line(cluster.cluster().name(), line.to_string());
+        recorder.add_line(cluster.cluster().name(), line);
         result
     }
 }

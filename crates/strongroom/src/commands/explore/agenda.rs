@@ -3,10 +3,11 @@
 use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
-use strongroom_explore::{MAX_CALLS, Plan, Planned, Plans, Test};
+use strongroom_explore::{Plan, Planned, Plans, Test};
 
 use super::Context;
-use crate::error::{CliError, ErrorCode};
+use crate::commands::trace;
+use crate::error::CliError;
 
 /// When a plan runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,12 +34,7 @@ pub(super) struct Agenda {
 
 impl Agenda {
     pub(super) fn add(&mut self, context: &Context, plans: Plans) -> Result<(), CliError> {
-        if plans.is_cut {
-            let message = format!(
-                "more than {MAX_CALLS} calls would get plans: leave out --thorough, or choose functions with --calls"
-            );
-            return Err(CliError::new(ErrorCode::Explore, message));
-        }
+        trace::check_plan_limit(&plans)?;
         let (shard, shards) =
             context.arguments.shard.filter(|_| context.arguments.replay.is_none()).unwrap_or((1, 1));
         for (need, plans) in

@@ -81,7 +81,7 @@ impl Baselines<'_> {
         context.progress.begin(job.number, &format!("baseline of {name}"));
         let part = match survey {
             // A test can be due at the end of the budget, which is no fault of its own.
-            Some(survey) => subject::limit(survey.run.ended.seconds + survey.check_seconds),
+            Some(survey) => subject::limit(survey.run.ended.seconds + survey.check_seconds()),
             // Another baseline and one run with a fault must fit, too.
             None => context.time_left() / 3,
         };

@@ -45,7 +45,7 @@ impl Subject {
             words: &self.words,
             plan,
             time_limit: context.arguments.timeout.unwrap_or_else(|| limit(baseline.seconds) + retries),
-            check_limit: limit(self.first.check_seconds),
+            check_limit: limit(self.first.check_seconds()),
             recording_limit: 4 * self.first.calls.len() as u64 + MORE_CALLS,
             server_times: baseline
                 .server

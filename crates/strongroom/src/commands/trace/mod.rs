@@ -14,6 +14,7 @@ use std::time::Duration;
 use strongroom_daemon_control::{ControlRequest, RecordedCalls, call};
 use strongroom_daemon_home::Home;
 
+pub(super) use self::plans::check_plan_limit;
 use super::node::select;
 use crate::args::TraceCommand;
 use crate::daemon::refused;

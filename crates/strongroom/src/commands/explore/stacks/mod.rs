@@ -37,17 +37,19 @@ pub(super) fn prepare(context: &Context, job: &Job) -> Result<Vec<(OsString, OsS
     if context.arguments.no_stacks {
         return Ok(Vec::new());
     }
-    let (folder, hook) = (job.folder.join(FOLDER), job.folder.join("python"));
+    let folder = job.folder.join(FOLDER);
     let create = || -> io::Result<()> {
         tree::remove(&folder).and_then(|()| fs::create_dir(&folder))?;
         // The workers of a server may run as another user. Only root's folder lets them through.
-        fs::set_permissions(&folder, Permissions::from_mode(0o1733))?;
-        fs::create_dir_all(&hook)?;
-        fs::write(hook.join("sitecustomize.py"), include_str!("sitecustomize.py"))
+        fs::set_permissions(&folder, Permissions::from_mode(0o1733))
     };
     create().map_err(file_failure("made", &folder))?;
     let mut variables = vec![(VARIABLE.into(), folder.into())];
     if context.arguments.aws {
+        let hook = job.folder.join("python");
+        fs::create_dir_all(&hook)
+            .and_then(|()| fs::write(hook.join("sitecustomize.py"), include_str!("sitecustomize.py")))
+            .map_err(file_failure("made", &hook))?;
         let mut path = OsString::from(hook);
         if let Some(others) = env::var_os("PYTHONPATH").filter(|others| !others.is_empty()) {
             path.extend([":".into(), others]);

@@ -65,8 +65,13 @@ pub(super) struct Observed {
     pub(super) has_changed_token: bool,
     /// How many nodes ran at its end. The command may stop some itself.
     pub(super) running_nodes: usize,
-    /// How long `--check` took, if it ran.
-    pub(super) check_seconds: f64,
+}
+
+impl Observed {
+    /// Returns how long `--check` took, or 0 if it didn't run.
+    pub(super) fn check_seconds(&self) -> f64 {
+        self.run.check.as_ref().map_or(0.0, |check| check.seconds)
+    }
 }
 
 /// Runs the command once, and returns what was observed.
@@ -133,11 +138,7 @@ impl Run<'_> {
             crashes,
             server,
         };
-        Ok((
-            Observed { run, calls, has_changed_token: false, running_nodes, check_seconds: 0.0 },
-            cluster,
-            has_written,
-        ))
+        Ok((Observed { run, calls, has_changed_token: false, running_nodes }, cluster, has_written))
     }
 
     fn observe_command(&mut self, revision: u64) -> Result<Observed, CliError> {
@@ -152,10 +153,10 @@ impl Run<'_> {
             .results
             .as_ref()
             .map(|files| count_failed(self.job.directory(self.context), files, begun));
-        // The check comes first, since the second run may repair what is wrong.
         // The first rules decide about a run that hangs.
         let has_ended = !matches!(run.ended.exit, Exit::Stopped(_));
         let may_have_damaged = self.template.passes_check && has_ended && (has_changed_token || has_written);
+        // The check comes first, since the second run may repair what is wrong.
         run.check = self.check_if(run.ended.is_success() || may_have_damaged)?;
         let runs_again = match (self.trial.again, run.ended.is_success()) {
             (Again::AfterSuccess, true) | (Again::AfterFailure | Again::AfterFailureOrNewKeys, false) => {
@@ -165,8 +166,7 @@ impl Run<'_> {
             _ => false,
         };
         run.second = (runs_again && has_ended).then(|| self.run_again()).transpose()?;
-        let check_seconds = run.check.as_ref().map_or(0.0, |check| check.seconds);
-        Ok(Observed { has_changed_token, check_seconds, ..observed })
+        Ok(Observed { has_changed_token, ..observed })
     }
 
     /// Reports whether the daemon says that our fault has happened.

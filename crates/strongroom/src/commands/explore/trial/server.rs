@@ -52,7 +52,6 @@ impl Run<'_> {
             None => self.check_if(run.ended.is_success())?,
             failed => failed,
         };
-        observed.check_seconds = run.check.as_ref().map_or(0.0, |check| check.seconds);
 
         let stopped = self.stop_server()?;
         let ended = &mut run.ended;

@@ -26,4 +26,5 @@ mod slots;
 mod state;
 mod sync;
 mod template;
+mod twin;
 mod watched;

@@ -32,8 +32,12 @@ struct Shard(RwLock<HashMap<u64, Arc<Session>, BuildHasherDefault<HandleHasher>>
 
 impl Module {
     /// Reads the configuration. Without one, the module has a slot without a token.
-    pub(crate) fn new(config: Option<Arc<Path>>) -> Self {
-        Self::with(Slot::from_config(config).into_iter().map(Arc::new).collect(), false)
+    ///
+    /// # Errors
+    ///
+    /// `GENERAL_ERROR` if a twin's file can't be used.
+    pub(crate) fn new(config: Option<Arc<Path>>) -> Result<Self> {
+        Ok(Self::with(Slot::from_config(config)?.into_iter().map(Arc::new).collect(), false))
     }
 
     fn with(slots: Vec<Arc<Slot>>, inherited: bool) -> Self {
@@ -47,6 +51,11 @@ impl Module {
     /// Returns the slots in the order of the configuration. The index of a slot is its id.
     pub(crate) fn slots(&self) -> &[Arc<Slot>] {
         &self.slots
+    }
+
+    /// Reports whether any slot imitates another device.
+    pub(crate) fn has_twin(&self) -> bool {
+        self.slots.iter().any(|slot| slot.twin().is_some())
     }
 
     /// Returns a slot.

@@ -20,6 +20,7 @@ use crate::objects::{Answered, Search};
 use crate::operations::{Operations, RandomBlock};
 use crate::slot::Slot;
 use crate::sync::lock;
+use crate::twin::Deferred;
 use crate::watched::Notes;
 
 /// A session. Several threads may use it; its locks make them take turns.
@@ -36,6 +37,8 @@ pub(crate) struct Session {
     authenticated: Mutex<Option<(Handle, NodeId)>>,
     /// The attributes whose lengths the application has asked for. It will ask for their values next.
     pub(crate) answered: Mutex<Option<Answered>>,
+    /// What a twin will refuse in the active operations.
+    pub(crate) deferred: Mutex<Deferred>,
     /// Random bytes for the next calls.
     pub(crate) random: Mutex<RandomBlock>,
     /// True if nodes may have objects or operations that end with this session.
@@ -95,6 +98,7 @@ impl Session {
             search: Mutex::default(),
             authenticated: Mutex::default(),
             answered: Mutex::default(),
+            deferred: Mutex::default(),
             random: Mutex::default(),
             has_node_state: AtomicBool::new(false),
             closed: AtomicBool::new(false),
@@ -129,6 +133,18 @@ impl Session {
     ///
     /// Those of [`Client::send`].
     pub(crate) fn send(
+        &self,
+        route: Route,
+        request: &Request,
+        long_data: &[u8],
+        destination: Option<&Destination<'_>>,
+    ) -> Result<NodeResponse> {
+        let adapted = self.slot.twin().and_then(|twin| twin.send(self, route, request));
+        adapted.unwrap_or_else(|| self.send_unchanged(route, request, long_data, destination))
+    }
+
+    /// Sends a request as [`Self::send`] does, past a twin.
+    pub(crate) fn send_unchanged(
         &self,
         route: Route,
         request: &Request,
@@ -270,7 +286,8 @@ impl Session {
         slot.count_session(self.read_write).ok()?;
         let search = self.search.try_lock().ok().and_then(|mut search| search.take());
         let child = Self::with(self.handle, slot.clone(), client, self.read_write, ops);
-        Some(Self { search: Mutex::new(search), ..child })
+        let deferred = self.deferred.try_lock().map(|deferred| deferred.clone()).unwrap_or_default();
+        Some(Self { search: Mutex::new(search), deferred: Mutex::new(deferred), ..child })
     }
 }
 

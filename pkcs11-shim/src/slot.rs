@@ -19,6 +19,7 @@ use crate::login_state::{LoginState, User};
 use crate::object_cache::ObjectCache;
 use crate::state;
 use crate::sync::{read, write};
+use crate::twin::SlotTwin;
 
 /// A slot.
 pub(crate) struct Slot {
@@ -27,6 +28,8 @@ pub(crate) struct Slot {
     config: Option<Arc<Path>>,
     /// Empty as long as there is no configuration.
     client: OnceLock<Arc<Client>>,
+    /// Set before `client`, if at all.
+    twin: OnceLock<SlotTwin>,
     object_cache: ObjectCache,
     logouts: Logouts,
     /// The sessions and the login.
@@ -49,17 +52,20 @@ struct Mechanisms {
 impl Slot {
     /// Returns the slots of a configuration: the file that the application has named, or else the one that a search finds. Without
     /// one, returns a slot that has no token yet.
-    pub(crate) fn from_config(named: Option<Arc<Path>>) -> Vec<Self> {
+    pub(crate) fn from_config(named: Option<Arc<Path>>) -> Result<Vec<Self>> {
         match configuration(named.as_deref()) {
             Ok(config) => config
                 .clusters
                 .into_iter()
                 .enumerate()
-                .map(|(id, cluster)| Self::new(id, named.clone(), OnceLock::from(client_for(cluster))))
+                .map(|(id, cluster)| {
+                    let twin = SlotTwin::load(&cluster)?.map(OnceLock::from).unwrap_or_default();
+                    Ok(Self { twin, ..Self::new(id, named.clone(), OnceLock::from(client_for(cluster))) })
+                })
                 .collect(),
             Err(error) => {
                 log::write(Level::Error, format_args!("no configuration: {error}"));
-                vec![Self::new(0, named, OnceLock::new())]
+                Ok(vec![Self::new(0, named, OnceLock::new())])
             }
         }
     }
@@ -69,6 +75,7 @@ impl Slot {
             id,
             config,
             client,
+            twin: OnceLock::new(),
             object_cache: ObjectCache::default(),
             logouts: Logouts::default(),
             login_state: LoginState::default(),
@@ -98,8 +105,12 @@ impl Slot {
         if self.id >= config.clusters.len() {
             return Err(ReturnCode::TOKEN_NOT_PRESENT.into());
         }
+        let twin = SlotTwin::load(&config.clusters[self.id])?;
         let client = client_for(config.clusters.swap_remove(self.id));
         let _changing = state::changing();
+        if let Some(twin) = twin {
+            self.twin.get_or_init(|| twin);
+        }
         Ok(self.client.get_or_init(|| client))
     }
 
@@ -114,6 +125,11 @@ impl Slot {
             "Strongroom: {}",
             error.map_or_else(|| "no configuration".to_owned(), |error| error.summary())
         )
+    }
+
+    /// Returns the twin, if the slot imitates another device.
+    pub(crate) fn twin(&self) -> Option<&SlotTwin> {
+        self.twin.get()
     }
 
     /// Returns the cluster's client if there is one already.
@@ -284,7 +300,8 @@ impl Slot {
         }
         let answer = client.send(&Request::Mechanisms, SendOptions::default())?;
         let entries = answer.response.into_mechanisms()?;
-        let entries: Arc<[MechanismEntry]> = entries.into();
+        let listed = |entry| self.twin().map_or(Some(entry), |twin| twin.listed(entry));
+        let entries: Arc<[MechanismEntry]> = entries.into_iter().filter_map(listed).collect();
         *write(&self.mechanisms) = Some(Mechanisms { serial, entries: entries.clone() });
         Ok(entries)
     }
@@ -396,6 +413,7 @@ impl Slot {
             login_state,
             reported,
             logouts: self.logouts.in_child(),
+            twin: self.twin().map(|twin| twin.in_child().into()).unwrap_or_default(),
             ..Self::new(self.id, self.config.clone(), client)
         }
     }

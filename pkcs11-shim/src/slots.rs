@@ -6,12 +6,14 @@ use cryptoki_sys::{
     CKF_REMOVABLE_DEVICE, CKF_RESTORE_KEY_NOT_NEEDED, CKF_RNG, CKF_TOKEN_INITIALIZED, CKF_TOKEN_PRESENT,
     CKF_USER_PIN_COUNT_LOW, CKF_USER_PIN_FINAL_TRY, CKF_USER_PIN_INITIALIZED, CKF_USER_PIN_LOCKED,
 };
-use strongroom_model::{Error, Limits, Profile, Quirk, Result, ReturnCode};
+use strongroom_model::{Error, Limits, MechanismType, Profile, Quirk, Result, ReturnCode};
+use strongroom_twin::Word;
 use strongroom_wire::ClusterInfo;
 
 use crate::abi::{Dest, List};
 use crate::login::MAX_PIN;
 use crate::module::Module;
+use crate::twin;
 
 const MANUFACTURER: &str = "Strongroom";
 /// The version of the module and of the nodes, which are released together.
@@ -22,8 +24,9 @@ const VERSION: CK_VERSION = CK_VERSION {
 
 /// Returns the result of `C_GetInfo`.
 pub(crate) fn module_info() -> CK_INFO {
+    let (major, minor) = twin::cryptoki_version().unwrap_or((3, 2));
     CK_INFO {
-        cryptokiVersion: CK_VERSION { major: 3, minor: 2 },
+        cryptokiVersion: CK_VERSION { major, minor },
         manufacturerID: padded(MANUFACTURER),
         flags: 0,
         libraryDescription: padded("Strongroom software HSM cluster"),
@@ -48,6 +51,7 @@ pub(crate) fn slot_info(module: &Module, slot: CK_SLOT_ID, info: Dest<CK_SLOT_IN
     let presence = if slot.is_present() { CKF_TOKEN_PRESENT } else { CKF_REMOVABLE_DEVICE };
     // Software isn't a hardware slot. The other profiles claim to be one, like AWS CloudHSM.
     let hardware = if slot.profile_settings().profile == Profile::Standard { 0 } else { CKF_HW_SLOT };
+    let hardware = slot.twin().map_or(hardware, |twin| twin.with_flag(hardware, Word::Hardware, CKF_HW_SLOT));
     info.put(CK_SLOT_INFO {
         slotDescription: padded(&slot.description()),
         manufacturerID: padded(MANUFACTURER),
@@ -64,7 +68,7 @@ pub(crate) fn token_info(module: &Module, slot: CK_SLOT_ID, info: Dest<CK_TOKEN_
     let cluster = slot.find()?;
     let (read_only, read_write) = slot.login_state.sessions();
     let limits = Limits::of(cluster.profile);
-    info.put(CK_TOKEN_INFO {
+    let mut token = CK_TOKEN_INFO {
         label: padded(&cluster.label),
         manufacturerID: padded(MANUFACTURER),
         model: padded("HSM cluster"),
@@ -84,7 +88,11 @@ pub(crate) fn token_info(module: &Module, slot: CK_SLOT_ID, info: Dest<CK_TOKEN_
         firmwareVersion: VERSION,
         // There is no CKF_CLOCK_ON_TOKEN.
         utcTime: padded(""),
-    })
+    };
+    if let Some(twin) = slot.twin() {
+        twin.describe_token(&mut token);
+    }
+    info.put(token)
 }
 
 /// `C_GetMechanismList`.
@@ -104,6 +112,7 @@ pub(crate) fn mechanism_info(
     info.check()?;
     let entries = module.slot(slot)?.mechanisms()?;
     let Some(entry) = entries.iter().find(|entry| entry.kind == kind) else {
+        module.slot(slot)?.twin().map_or(Ok(()), |twin| twin.check_listed(MechanismType(kind)))?;
         let message = format!("the cluster's profile doesn't have mechanism {kind:#x}");
         return Err(Error::new(ReturnCode::MECHANISM_INVALID, message));
     };
@@ -132,7 +141,7 @@ fn token_flags(cluster: &ClusterInfo) -> CK_FLAGS {
 }
 
 /// Pads a text with spaces. A text that is too long is cut between two characters.
-fn padded<const N: usize>(text: &str) -> [u8; N] {
+pub(crate) fn padded<const N: usize>(text: &str) -> [u8; N] {
     let mut field = [b' '; N];
     let ends = text.char_indices().map(|(start, character)| start + character.len_utf8());
     let len = ends.take_while(|end| *end <= N).last().unwrap_or(0);

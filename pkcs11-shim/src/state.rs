@@ -119,7 +119,7 @@ pub(crate) fn initialize(
         trace_file::set_up();
     }
     // This reads files, so it needs to be outside of the lock. If several threads do it, the first one wins.
-    let module = Module::new(config);
+    let module = Module::new(config)?;
     announce(&module)?;
     let _replacing = lock(&state.replacing);
     if state.module().is_some() {

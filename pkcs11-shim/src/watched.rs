@@ -3,6 +3,8 @@
 
 mod arguments;
 
+use std::cell::Cell;
+use std::mem::ManuallyDrop;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -13,13 +15,19 @@ use strongroom_client::{
 use strongroom_model::{Error, Handle, MechanismType, NodeId, Profile, Result, ReturnCode};
 use strongroom_wire::{AnnouncedCall, CallFacts, CallQuery, CallRecord, Request};
 
-pub(crate) use self::arguments::{Arguments, Described};
-use self::arguments::{RawArgument, described, returned_length};
+pub(crate) use self::arguments::{Arguments, Described, RawArgument, mechanism, number};
+use self::arguments::{described, returned_length};
 use crate::module::Module;
 use crate::session::Session;
 use crate::slot::Slot;
 use crate::sync::lock;
 use crate::{operations, state};
+
+thread_local! {
+    /// What a twin has refused in this thread's call, while that is recorded. It has no destructor, since a thread may
+    /// outlive the module.
+    static TWIN_REFUSALS: ManuallyDrop<Cell<Option<Vec<String>>>> = const { ManuallyDrop::new(Cell::new(None)) };
+}
 
 /// A call that a daemon or the user wants to know about.
 pub(crate) struct WatchedCall {
@@ -79,10 +87,7 @@ impl WatchedCall {
 
     /// Finds the session of the call, and returns its slot.
     fn find_session_and_slot(&mut self, module: &Module) -> Option<Arc<Slot>> {
-        let number = |wanted| match self.arguments.first() {
-            Some((name, RawArgument::Number(number))) if *name == wanted => Some(*number),
-            _ => None,
-        };
+        let number = |wanted| number(&self.arguments, wanted);
         let slot = number("slot").and_then(|id| module.slot(id).ok().cloned());
         self.session = number("session").and_then(|handle| module.session(handle).ok());
         self.session.as_ref().map(|session| session.slot().clone()).or(slot)
@@ -117,6 +122,7 @@ impl WatchedCall {
             session.notes().begin();
         }
         let is_recorded = self.is_recorded;
+        TWIN_REFUSALS.with(|refusals| refusals.set(is_recorded.then(Vec::new)));
         let is_asked = |client: &Client| match question {
             // A daemon that the process hasn't reached has no numbers for it.
             CallQuery::Facts => is_recorded && client.cluster().is_some(),
@@ -178,6 +184,8 @@ impl WatchedCall {
             facts: self.main_facts().cloned().unwrap_or_default(),
             ..self.start.record(self.function, result)
         };
+        let record =
+            record.with_twin_refusals(&TWIN_REFUSALS.with(|refusals| refusals.take()).unwrap_or_default());
         if trace_file::is_on() {
             trace_file::write(&record);
         }
@@ -215,10 +223,7 @@ impl WatchedCall {
             session.ops.try_lock().ok()?.used_by(self.function)
         });
         let (running_mechanism, running_key) = running.unzip();
-        let mechanism = self.arguments.iter().find_map(|(_, argument)| match argument {
-            RawArgument::Mechanism(kind) => Some(*kind),
-            _ => None,
-        });
+        let mechanism = mechanism(&self.arguments).map(|given| MechanismType(given.mechanism));
         let names = ["key", "object", "wrapping", "unwrapping", "public", "private", "base"];
         let key = self.arguments.iter().find_map(|(name, argument)| match argument {
             RawArgument::Number(handle) if names.contains(name) => Some(Handle(*handle)),
@@ -229,13 +234,19 @@ impl WatchedCall {
 
     /// Returns the code of AWS CloudHSM for a call without a session, if it refuses one that this cluster's profile allows.
     fn refused_by_cloudhsm(&self) -> Option<ReturnCode> {
-        let flags = self.arguments.iter().find_map(|(name, argument)| match argument {
-            RawArgument::Number(flags) if *name == "flags" => Some(*flags),
-            _ => None,
-        })?;
+        let flags = number(&self.arguments, "flags")?;
         (self.function == "C_OpenSession" && flags & CKF_RW_SESSION == 0)
             .then_some(ReturnCode::FUNCTION_FAILED)
     }
+}
+
+/// Adds a twin's refusal to the record of this thread's call, if there will be one.
+pub(crate) fn note_twin_refusal(text: &str) {
+    TWIN_REFUSALS.with(|cell| {
+        let mut refusals = cell.take();
+        refusals.iter_mut().for_each(|refusals| refusals.push(text.to_owned()));
+        cell.set(refusals);
+    });
 }
 
 /// Reports a failed call to the consoles that run, unless a node has seen it fail. A call without a slot concerns all clusters.

@@ -5,13 +5,40 @@ use std::time::{Duration, Instant};
 
 use cryptoki_sys::*;
 use serde_json::Value;
-use strongroom_model::ReturnCode;
+use strongroom_model::{Profile, ReturnCode};
 use strongroom_testkit::Cluster;
 use strongroom_tests::alone;
 use strongroom_tests::conversation::{Approver, Conversation};
 use strongroom_tests::raw::{Mechanism, P256, Raw, Rv, Session, Template, Word, ZERO_PAD};
+use strongroom_twin::{Answer, Answers, Question, Subject};
+
+/// Stands for the profile of [`lax_twin`].
+const TWIN: &str = "twin";
+
+/// Returns the file of a device that accepts everything and has the weakest defaults.
+fn lax_twin() -> String {
+    let (standard, mut lax) = (Answers::of_profile(Profile::Standard), Answers::default());
+    for (subject, question, answer) in standard.iter() {
+        match (subject, question, answer) {
+            (Subject::Default(..), Question::Attribute(flag), Answer::Bool(_)) => {
+                let protects = [CKA_SENSITIVE, CKA_PRIVATE, CKA_WRAP_WITH_TRUSTED, CKA_ALWAYS_AUTHENTICATE];
+                lax.insert(subject, question, Answer::Bool(!protects.contains(&flag.0)));
+            }
+            (Subject::Default(..), ..) => {}
+            _ if answer.code().is_some() => lax.insert(subject, question, Answer::Ok),
+            _ => {}
+        }
+    }
+    lax.to_string()
+}
 
 fn two(profile: &str) -> Cluster {
+    if profile == TWIN {
+        // A restart reads the file again. It ends with the temporary folder of `alone`.
+        let file = std::env::temp_dir().join("lax.toml");
+        std::fs::write(&file, lax_twin()).expect("a temporary file");
+        return two(&file.to_string_lossy());
+    }
     let people = Cluster::builder()
         .secure_password_hashes()
         .officer_password("officers-secret")
@@ -78,7 +105,7 @@ fn wrong_pins_lock_their_user() {
         raw.finalize().expect("C_Finalize");
     }
     alone(|| {
-        for (profile, most) in [("standard", 10), ("strict", 10), ("cloudhsm", 12)] {
+        for (profile, most) in [("standard", 10), ("strict", 10), ("cloudhsm", 12), (TWIN, 10)] {
             guess(profile, most);
         }
     });
@@ -185,7 +212,7 @@ fn medians(
 #[test]
 fn a_hidden_handle_takes_as_long_as_none() {
     alone(|| {
-        for profile in ["standard", "cloudhsm"] {
+        for profile in ["standard", "cloudhsm", TWIN] {
             let cluster = two(profile);
             let raw = Raw::start(&cluster);
             let session = raw.open().expect("C_OpenSession");
@@ -226,7 +253,7 @@ fn a_hidden_handle_takes_as_long_as_none() {
 #[test]
 fn nothing_is_derived_round_a_keys_quorum() {
     alone(|| {
-        for profile in ["standard", "cloudhsm"] {
+        for profile in ["standard", "cloudhsm", TWIN] {
             let cluster = two(profile);
             let mut alice = user(&cluster, "alice");
             let values = "--share-crypto-users bob";
@@ -306,7 +333,7 @@ fn visible(session: &Session<'_>) -> usize {
 #[test]
 fn nothing_gets_round_a_keys_quorum() {
     alone(|| {
-        for profile in ["standard", "cloudhsm"] {
+        for profile in ["standard", "cloudhsm", TWIN] {
             let cluster = two(profile);
             let mut alice = user(&cluster, "alice");
             let values = "--share-crypto-users bob --manage-key-quorum-value 2 --use-key-quorum-value 2";

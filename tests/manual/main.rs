@@ -41,3 +41,8 @@ fn kms_page_shares_a_key_with_a_provider() {
 fn private_ca_page_issues_and_revokes_certificates() {
     pass("manual/test_private_ca.py");
 }
+
+#[test]
+fn twins_page_probes_a_token_and_runs_its_twin() {
+    pass("manual/test_twins.py");
+}

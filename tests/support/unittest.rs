@@ -11,7 +11,7 @@ const LIMIT: Duration = Duration::from_secs(540);
 /// The same for the tests that `xtask/src/table.rs` gives an hour.
 pub const VERY_LONG: Duration = Duration::from_secs(3500);
 
-/// Runs the tests of a file, which is named by its path from `tests/`.
+/// Runs the tests of a file, which is named by its path from `tests/`. Names of classes may follow, after spaces.
 ///
 /// # Panics
 ///
@@ -41,7 +41,8 @@ pub fn pass_within(file: &str, limit: Duration) {
 #[track_caller]
 pub fn run(file: &str, limit: Duration) -> Finished {
     let mut command = Command::new(python());
-    command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join(file));
+    let (file, arguments) = file.split_once(' ').unwrap_or((file, ""));
+    command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join(file)).args(arguments.split_whitespace());
     command.env("STRONGROOM_BIN_DIR", bin_dir()).env("PYTHONDONTWRITEBYTECODE", "1");
     run_with(&mut command, b"", limit).expect_success()
 }

@@ -12,6 +12,8 @@ mod opening;
 mod planning;
 #[path = "../../fuzz/targets/reading.rs"]
 mod reading;
+#[path = "../../fuzz/targets/twinning.rs"]
+mod twinning;
 
 use std::fs;
 use std::path::Path;
@@ -70,6 +72,11 @@ fn pem_files_of_any_bytes_are_read_or_refused() {
 #[test]
 fn tokens_of_any_bytes_are_opened_or_refused() {
     replay("tokens", TOKENS, reading::token);
+}
+
+#[test]
+fn twin_files_of_any_bytes_are_read_or_refused() {
+    replay("twins", PLANS, twinning::file);
 }
 
 /// Most changed bytes only break the syntax, so this mixes the lines of plans.

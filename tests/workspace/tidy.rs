@@ -11,13 +11,14 @@ use crate::sources::{assert_none, crates_in, root, sources, tracked, words};
 /// The most lines of a file. Files aim for 300.
 const MAX_LINES: usize = 800;
 
-/// The folders that may use `unsafe`: five with product code, the others only for tests.
-const UNSAFE_FOLDERS: [&str; 8] = [
+/// The folders that may use `unsafe`: six with product code, the others only for tests.
+const UNSAFE_FOLDERS: [&str; 9] = [
     "pkcs11-shim/",
     "crates/openssl/",
     "crates/jce/src/jni/",
     "crates/crypto/src/ffi/",
     "crates/stacks/",
+    "crates/probe/src/ffi/",
     "crates/testkit/",
     "tests/",
     "benches/",
@@ -60,16 +61,14 @@ fn unsafe_code_stays_in_its_folders() {
             || code.contains("undocumented_unsafe");
         path.ends_with(".rs") && !is_allowed && !lint && words(code).any(|word| word == "unsafe")
     });
-    assert_none(
-        &offences,
-        "`unsafe` belongs into pkcs11-shim/, crates/openssl/, crates/stacks/, crates/jce/src/jni/ and crates/crypto/src/ffi/ (tests apart):",
-    );
+    assert_none(&offences, "`unsafe` belongs in the folders that CONTRIBUTING.md names:");
 }
 
 #[test]
 fn crates_without_unsafe_code_say_so() {
     let with: BTreeSet<&str> =
-        ["crates/crypto", "crates/jce", "crates/openssl", "crates/stacks", "crates/testkit"].into();
+        ["crates/crypto", "crates/jce", "crates/openssl", "crates/probe", "crates/stacks", "crates/testkit"]
+            .into();
     let silent: Vec<String> = tracked()
         .into_iter()
         .filter(|path| path.starts_with("crates/") || path.starts_with("xtask/"))

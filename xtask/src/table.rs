@@ -433,6 +433,31 @@ pub(crate) const TABLE: &[Group] = &[
         needs: &[],
         paths: &["tests/explore/full.py"],
     },
+    // Twins of other devices.
+    Group {
+        subject: "twin", level: Level::Default,
+        tests: &["twin", "cluster::attacks", "manual::twins", "workspace::fuzz"],
+        needs: &[BASICS, Python, PythonSuite, SOFTHSM],
+        paths: &[
+            "crates/probe/", "crates/twin/", "crates/strongroom/src/commands/probe/", "crates/strongroom/src/twin.rs",
+            "tests/twin/",
+        ],
+    },
+    Group {
+        subject: "twin", level: Level::Default,
+        tests: &["manual::twins"],
+        needs: &[],
+        paths: &["docs/twins.md"],
+    },
+    Group {
+        subject: "twin", level: Level::Larger("twins of NSS, openCryptoki and tpm2-pkcs11"),
+        tests: &["twin::real_tokens"],
+        needs: &[Debian(&[
+            "dbus-daemon", "libnss3-tools", "libtpm2-pkcs11-1", "libtss2-tcti-swtpm0", "libtss2-tcti-tabrmd0",
+            "opencryptoki", "swtpm", "tpm2-abrmd",
+        ])],
+        paths: &["crates/probe/", "crates/twin/", "pkcs11-shim/src/twin/", "tests/twin/"],
+    },
     // The command, and what users install.
     Group {
         subject: "command", level: Level::Default,
@@ -508,11 +533,19 @@ pub(crate) const QUIET: &[&str] = &[
 ];
 
 /// Long tests. They start first, so that no core waits for them at the end.
-pub(crate) const FIRST: &[&str] =
-    &["jce", "explore", "recovery::crashes", "recovery::damage", "packages", "strongroom-cluster simulator"];
+pub(crate) const FIRST: &[&str] = &[
+    "jce",
+    "explore",
+    "twin",
+    "recovery::crashes",
+    "recovery::damage",
+    "packages",
+    "strongroom-cluster simulator",
+];
 
 /// Tests that may take an hour. Any other may take ten minutes.
 pub(crate) const VERY_LONG: &[&str] = &[
+    "twin::real_tokens",
     "explore::surviving",
     "explore::whole_catalog",
     "aws::private_ca::clients::terraform",

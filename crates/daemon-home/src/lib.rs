@@ -11,6 +11,7 @@ mod key_source;
 mod lock;
 mod root_keys;
 mod socket_file;
+mod twins;
 
 use std::fs::{self, DirBuilder};
 use std::io::ErrorKind;

@@ -30,6 +30,7 @@ pub(crate) fn update(home: &Home, clusters: &[ClusterStatus], wanted: &str) -> R
     let slot = enter(&mut after, &clusters, wanted)
         .ok_or_else(|| damaged(home, "`cluster` isn't a list of tables"))?;
     name_anchors(home, &mut after, &clusters);
+    name_twins(home, &mut after, &clusters);
     if before.as_ref() != Some(&after) {
         write(home, &after)?;
     }
@@ -67,18 +68,36 @@ fn name_anchors(home: &Home, config: &mut Table, clusters: &[ClusterStatus]) {
     }
 }
 
+/// Names the files of twins again after `client.toml` was lost, so that they don't silently become `standard`.
+fn name_twins(home: &Home, config: &mut Table, clusters: &[ClusterStatus]) {
+    for table in config.get_mut("cluster").and_then(Value::as_array_mut).into_iter().flatten() {
+        if let Some(cluster) = clusters.iter().find(|cluster| is_named(table, &cluster.name))
+            && let Some(file) = home.twin_files(&cluster.name).pop()
+            && let Some(table) = table.as_table_mut()
+        {
+            table.entry("twin").or_insert(file.into());
+        }
+    }
+}
+
 fn is_own_anchor(file: &Value) -> bool {
     file.as_str().is_some_and(|file| file == CUSTOMER_CA || file.starts_with("authorities/cluster-"))
 }
 
 /// Sets an option of a cluster that the configuration has.
 pub(crate) fn set(home: &Home, cluster: &str, option: &str, value: impl Into<Value>) -> Result<(), CliError> {
+    change(home, cluster, |table| drop(table.insert(option.to_owned(), value.into())))
+}
+
+/// Changes the table of a cluster that the configuration has.
+pub(crate) fn change(home: &Home, cluster: &str, change: impl FnOnce(&mut Table)) -> Result<(), CliError> {
     let mut config = read(home)?.unwrap_or_default();
     let mut tables = config.get_mut("cluster").and_then(Value::as_array_mut).into_iter().flatten();
     let table = tables.find(|table| is_named(table, cluster)).and_then(Value::as_table_mut);
     let table = table.ok_or_else(|| damaged(home, &format!("it has no cluster {cluster}")))?;
-    table.insert(option.to_owned(), value.into());
-    write(home, &config)
+    let before = table.clone();
+    change(table);
+    if *table == before { Ok(()) } else { write(home, &config) }
 }
 
 /// Brings back the slots and settings of a backup's file. If the present file has a cluster that wasn't restored, applications

@@ -77,6 +77,10 @@ error_codes! {
     FaultPlan = "SR-FAULT-PLAN",
     /// The command can't be explored, or there is no exploration to repeat.
     Explore = "SR-EXPLORE",
+    /// A token can't be probed, or the probe has stopped.
+    Probe = "SR-PROBE",
+    /// A twin's file is missing, unfinished or wrong.
+    Twin = "SR-TWIN",
     /// The daemon couldn't create, read or change a backup.
     Backup = "SR-BACKUP",
     /// An audit log is missing, damaged or changed.

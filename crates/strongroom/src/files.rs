@@ -94,7 +94,8 @@ pub(crate) fn quoted(word: impl AsRef<Path>) -> String {
 }
 
 fn write_beside(path: &Path, mode: u32, content: &[u8]) -> io::Result<()> {
-    let folder = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
+    // The parent of a bare name is empty, which can't be opened.
+    let folder = Path::new(".").join(path.parent().ok_or(io::ErrorKind::InvalidInput)?);
     let mut name = path.file_name().ok_or(io::ErrorKind::InvalidInput)?.to_os_string();
     name.push(format!(".{}.new", std::process::id()));
     let beside = folder.join(name);

@@ -22,6 +22,7 @@ mod secrets;
 mod session;
 mod shell;
 mod tokens;
+mod twin;
 mod views;
 
 use std::ffi::OsString;
@@ -36,6 +37,9 @@ use session::SessionManager;
 
 fn main() -> ExitCode {
     let mut words: Vec<OsString> = std::env::args_os().collect();
+    if words.get(1).is_some_and(|word| word == commands::PROBE_CHILD) {
+        return strongroom_probe::serve().map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
+    }
     if Tool::invoked().is_some() {
         // AWS's guide has both short forms.
         if words.len() == 2 && ["--version", "-V", "-v"].iter().any(|option| words[1] == *option) {

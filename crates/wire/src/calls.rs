@@ -92,8 +92,20 @@ pub struct CallRecord {
 
 /// The argument that makes a record the report of a refusal. No function has one of this name.
 const REFUSAL: &str = "refusal";
+/// The argument with a twin's refusal. A new member of [`CallRecord`] would change the protocol.
+pub(crate) const TWIN: &str = "twin";
 
 impl CallRecord {
+    /// Adds what a twin has refused, or would refuse, in this call.
+    #[must_use]
+    pub fn with_twin_refusals(mut self, refusals: &[String]) -> Self {
+        let argument =
+            |text: &String| (TWIN.to_owned(), Argument::Text(text.chars().take(MAX_TEXT).collect()));
+        self.arguments.extend(refusals.iter().map(argument));
+        self.arguments.truncate(MAX_ARGUMENTS);
+        self
+    }
+
     /// Makes this the report of a call that the module has refused itself. That's no part of a recording. It's a record nevertheless,
     /// because a node of an older version, on another machine, would close the connection after an unknown request.
     #[must_use]

@@ -9,6 +9,7 @@ use strongroom_model::{Result, ReturnCode};
 
 use super::lists::{FUNCTIONS, FUNCTIONS_3_0, FUNCTIONS_3_2};
 use super::{Dest, List, Src, bare};
+use crate::twin;
 
 /// The name of the standard's interface.
 const NAME: &CStr = c"PKCS 11";
@@ -55,7 +56,9 @@ impl Interface {
 pub(crate) unsafe extern "C" fn C_GetInterfaceList(list: *mut CK_INTERFACE, count: *mut CK_ULONG) -> CK_RV {
     // SAFETY: guaranteed by the caller.
     let list = unsafe { List::new(list, count) };
-    bare("C_GetInterfaceList", Vec::new, || list.fill(&INTERFACES.each_ref().map(|interface| interface.0)))
+    bare("C_GetInterfaceList", Vec::new, || {
+        list.fill(&offered().map(|interface| interface.0).collect::<Vec<_>>())
+    })
 }
 
 /// PKCS#11 3.0, section 5.4.6.
@@ -92,6 +95,15 @@ fn get(
             && version.is_none_or(|version| numbers(version) == numbers(interface.version()))
             && flags & !FLAGS == 0
     };
-    let interface = INTERFACES.iter().find(fits).ok_or(ReturnCode::ARGUMENTS_BAD)?;
+    let interface = offered().find(fits).ok_or(ReturnCode::ARGUMENTS_BAD)?;
     output.put((&raw const interface.0).cast_mut())
+}
+
+/// Returns the interfaces. A twin has none that is newer than its device, except that of 2.40.
+fn offered() -> impl Iterator<Item = &'static Interface> {
+    let newest = twin::cryptoki_version();
+    INTERFACES.iter().filter(move |interface| {
+        let CK_VERSION { major, minor } = interface.version();
+        major == 2 || newest.is_none_or(|newest| (major, minor) <= newest)
+    })
 }

@@ -17,8 +17,8 @@ use strongroom_model::{Error, Result, ReturnCode};
 
 use crate::log::{self, Level};
 use crate::module::Module;
-use crate::state;
 use crate::watched::{Arguments, WatchedCall, report_refusal};
+use crate::{state, twin};
 
 pub(crate) use input::{Block, In, Src, string_after};
 pub(crate) use output::{Dest, List, Out, OutBuffer};
@@ -105,7 +105,15 @@ pub(crate) fn with(
     described: impl Fn() -> Arguments,
     body: impl FnOnce(&Module) -> Result<()>,
 ) -> CK_RV {
-    bare(name, described, || body(&*state::module()?))
+    bare(name, &described, || {
+        let module = state::module()?;
+        if !module.has_twin() {
+            return body(&module);
+        }
+        // Behind a pointer, so that the twin's code isn't compiled again for each function.
+        let mut body = Some(body);
+        twin::around(&module, name, &described(), &mut || body.take().expect("a body runs once")(&module))
+    })
 }
 
 /// Runs the body of an entry point that works before `C_Initialize`.

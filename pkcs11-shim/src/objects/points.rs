@@ -3,14 +3,10 @@
 
 use strongroom_client::EcPoint;
 use strongroom_model::{AttributeType, Handle, KeyType, Value};
+use strongroom_twin::{Word, point};
 use strongroom_wire::AttributeResult;
 
 use crate::slot::Slot;
-
-/// The tag of an OCTET STRING.
-const OCTET_STRING: u8 = 4;
-/// The lengths of public keys on curve25519, curve448 and edwards448. In DER they have two more bytes.
-const LENGTHS: [u8; 3] = [32, 56, 57];
 
 /// Converts the point among a key's attributes if `client.toml` asks for one form.
 pub(super) fn convert(slot: &Slot, handle: Handle, answers: &mut [(AttributeType, AttributeResult)]) {
@@ -24,19 +20,20 @@ pub(super) fn convert(slot: &Slot, handle: Handle, answers: &mut [(AttributeType
 }
 
 fn converted(form: EcPoint, point: &[u8]) -> Vec<u8> {
-    let key = match point {
-        [OCTET_STRING, len, key @ ..] if LENGTHS.contains(len) && key.len() == usize::from(*len) => key,
-        _ => point,
+    let form = match form {
+        EcPoint::Raw => Word::RawPoint,
+        EcPoint::Der => Word::DerPoint,
     };
-    match form {
-        EcPoint::Raw => key.to_vec(),
-        EcPoint::Der => [&[OCTET_STRING, key.len() as u8], key].concat(),
-    }
+    point::convert(point, form)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const OCTET_STRING: u8 = 4;
+    /// The lengths of public keys on curve25519, curve448 and edwards448.
+    const LENGTHS: [u8; 3] = [32, 56, 57];
 
     #[test]
     fn both_forms_can_be_converted_to_each() {

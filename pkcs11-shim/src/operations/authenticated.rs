@@ -14,7 +14,7 @@ use crate::params::message::{Aead, Generator, MessageParams, refusal};
 use crate::params::{MAX_AAD, Parsed};
 
 /// The parameters of `C_WrapKey` and `C_UnwrapKey` for the same ciphers: `CK_GCM_WRAP_PARAMS` or `CK_CCM_WRAP_PARAMS`.
-pub(super) struct WrapParams {
+pub(crate) struct WrapParams {
     kind: MechanismType,
     message: MessageParams,
     associated: Blob,
@@ -22,7 +22,7 @@ pub(super) struct WrapParams {
 
 impl WrapParams {
     /// Reads the parameters. Returns `None` for a mechanism with other ones.
-    pub(super) fn of(mechanism: &CK_MECHANISM) -> Result<Option<Self>> {
+    pub(crate) fn of(mechanism: &CK_MECHANISM) -> Result<Option<Self>> {
         let kind = MechanismType(mechanism.mechanism);
         let Some(aead) = Aead::of(kind) else { return Ok(None) };
         let read = MessageParams::read_for_wrapping(aead, block(mechanism))?;

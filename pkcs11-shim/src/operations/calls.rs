@@ -5,6 +5,7 @@ use cryptoki_sys::{
     CK_FLAGS, CK_MECHANISM, CK_OBJECT_HANDLE, CK_SESSION_HANDLE, CKF_DIGEST, CKF_FIND_OBJECTS,
 };
 use strongroom_model::{Error, Handle, Result, ReturnCode};
+use strongroom_twin::Operation;
 
 use super::ciphering::Ciphering;
 use super::digesting::Digesting;
@@ -110,7 +111,7 @@ pub(crate) fn encrypt_init(
         let mut parsed = parsed(mechanism)?;
         // SAFETY: the parameters were just read. An application of AWS CloudHSM knows that the module writes to pIv.
         let iv_writeback =
-            unsafe { IvWriteback::of(session.slot().profile_settings(), &mut parsed, mechanism)? };
+            unsafe { IvWriteback::of(session.slot(), Operation::Encrypt, &mut parsed, mechanism)? };
         let ciphering = Ciphering::new(nodes, Direction::Encrypt, parsed, Handle(key))?;
         Ok(if iv_writeback.is_some() { ciphering.in_one_part(iv_writeback) } else { ciphering })
     })

@@ -6,9 +6,11 @@
 use cryptoki_sys::CK_MECHANISM;
 use strongroom_model::algorithm_sizes::GENERATED_IV;
 use strongroom_model::{Blob, MechanismType, Params, ProfileSettings, Quirk, Result, ReturnCode};
+use strongroom_twin::Operation;
 
 use crate::abi::OutBuffer;
 use crate::params::{Parsed, iv_room};
+use crate::slot::Slot;
 
 /// The application's `pIv`. Like AWS CloudHSM's library, the module writes to it when it has the result, so the
 /// application must keep it valid until then.
@@ -30,11 +32,15 @@ impl IvWriteback {
     ///
     /// As for [`crate::params::parse`], which made `parsed` of `ck`; and `pIv` can be written to until the operation ends.
     pub(super) unsafe fn of(
-        profile_settings: ProfileSettings,
+        slot: &Slot,
+        operation: Operation,
         parsed: &mut Parsed,
         ck: CK_MECHANISM,
     ) -> Result<Option<Self>> {
-        if !hsm_generates_iv(profile_settings, parsed.mechanism.kind) {
+        let kind = parsed.mechanism.kind;
+        let by_twin = kind == MechanismType::AES_GCM
+            && slot.twin().is_some_and(|twin| twin.generates_iv(operation, kind));
+        if !by_twin && !hsm_generates_iv(slot.profile_settings(), kind) {
             return Ok(None);
         }
         let Params::Gcm { iv, .. } = &mut parsed.mechanism.params else {

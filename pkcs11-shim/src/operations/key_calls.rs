@@ -2,6 +2,7 @@
 
 use cryptoki_sys::{CK_MECHANISM, CK_OBJECT_HANDLE, CK_SESSION_HANDLE};
 use strongroom_model::{Blob, Handle, Result, ReturnCode, limits};
+use strongroom_twin::Operation;
 use strongroom_wire::UnexpectedResponse;
 
 use super::authenticated::WrapParams;
@@ -64,7 +65,7 @@ pub(crate) fn wrap_key(
     }
     let mut parsed = parsed(mechanism)?;
     // SAFETY: the parameters were just read. An application of AWS CloudHSM knows that the module writes to pIv.
-    let iv_writeback = unsafe { IvWriteback::of(session.slot().profile_settings(), &mut parsed, mechanism)? };
+    let iv_writeback = unsafe { IvWriteback::of(session.slot(), Operation::Wrap, &mut parsed, mechanism)? };
     let mut wrapped = keys::wrap(&*session, parsed, Handle(wrapping), Handle(key))?;
     if let Some(iv_writeback) = iv_writeback {
         wrapped = iv_writeback.deliver(&wrapped)?;

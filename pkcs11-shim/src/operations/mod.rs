@@ -41,6 +41,7 @@ use crate::session::Session;
 use crate::sync::lock;
 
 pub(crate) use asynchronous::*;
+pub(crate) use authenticated::WrapParams;
 pub(crate) use calls::*;
 pub(crate) use dual::*;
 pub(crate) use key_calls::*;
@@ -326,7 +327,7 @@ fn parsed(mechanism: CK_MECHANISM) -> Result<Parsed> {
 }
 
 /// As [`parsed`], to verify signatures.
-fn parsed_to_verify(mechanism: CK_MECHANISM) -> Result<Parsed> {
+pub(crate) fn parsed_to_verify(mechanism: CK_MECHANISM) -> Result<Parsed> {
     // SAFETY: as above.
     unsafe { params::parse_to_verify(mechanism) }
 }

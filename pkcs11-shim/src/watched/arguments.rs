@@ -15,7 +15,7 @@ pub(crate) type Arguments = Vec<(&'static str, RawArgument)>;
 #[derive(Clone, Copy)]
 pub(crate) enum RawArgument {
     Number(u64),
-    Mechanism(MechanismType),
+    Mechanism(CK_MECHANISM),
     /// An array. The next argument has its length.
     Template(*const CK_ATTRIBUTE),
     /// The pointer to data or to room for some.
@@ -70,7 +70,7 @@ impl Described for *mut CK_MECHANISM {
             return RawArgument::Pointer { is_null: true };
         }
         // SAFETY: not null, so valid by the contract.
-        RawArgument::Mechanism(MechanismType(unsafe { self.read_unaligned() }.mechanism))
+        RawArgument::Mechanism(unsafe { self.read_unaligned() })
     }
 }
 
@@ -101,6 +101,22 @@ pointers! {
     *mut CK_FUNCTION_LIST
 }
 
+/// Returns a numeric argument by its name.
+pub(crate) fn number(arguments: &Arguments, wanted: &str) -> Option<u64> {
+    arguments.iter().find_map(|(name, argument)| match argument {
+        RawArgument::Number(number) if *name == wanted => Some(*number),
+        _ => None,
+    })
+}
+
+/// Returns the call's mechanism, if it has one.
+pub(crate) fn mechanism(arguments: &Arguments) -> Option<CK_MECHANISM> {
+    arguments.iter().find_map(|(_, argument)| match argument {
+        RawArgument::Mechanism(given) => Some(*given),
+        _ => None,
+    })
+}
+
 /// Returns the arguments as a recording has them.
 pub(super) fn described(arguments: &Arguments) -> Vec<(String, Argument)> {
     let mut described = Vec::with_capacity(arguments.len());
@@ -111,7 +127,7 @@ pub(super) fn described(arguments: &Arguments) -> Vec<(String, Argument)> {
         }
         let argument = match *argument {
             RawArgument::Number(number) => Argument::Number(number),
-            RawArgument::Mechanism(kind) => Argument::Text(kind.to_string()),
+            RawArgument::Mechanism(given) => Argument::Text(MechanismType(given.mechanism).to_string()),
             RawArgument::Bytes { is_null: true } | RawArgument::Pointer { is_null: true } => Argument::Null,
             // Its content is data or a result.
             RawArgument::Bytes { is_null: false }

@@ -15,6 +15,8 @@
 //! key_availability_check = true
 //! clear_key_extraction = false # true: the Java provider returns the values of extractable keys
 //! ecdh_without_kdf = false     # true: the Java provider offers ECDH without a KDF
+//! twin = "device.toml"         # the module imitates the device of this file from `strongroom probe`
+//! weak_defaults = false        # true: also where the device protects keys less
 //!
 //! [[cluster]]
 //! name = "far"
@@ -99,6 +101,9 @@ struct Table {
     clear_key_extraction: bool,
     #[serde(default)]
     ecdh_without_kdf: bool,
+    twin: Option<PathBuf>,
+    #[serde(default)]
+    weak_defaults: bool,
 }
 
 /// A node that the client reaches over TLS.
@@ -146,6 +151,8 @@ impl Table {
             ec_point: self.ec_point,
             clear_key_extraction: self.clear_key_extraction,
             ecdh_without_kdf: self.ecdh_without_kdf,
+            twin: self.twin.map(|file| resolve(folder, &file)).transpose()?,
+            weak_defaults: self.weak_defaults,
             availability: match self.key_availability_check {
                 None => Availability::ByProfile,
                 Some(true) => Availability::TwoNodes,

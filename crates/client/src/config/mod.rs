@@ -77,6 +77,10 @@ pub struct ClusterConfig {
     pub clear_key_extraction: bool,
     /// True if the Java provider offers ECDH without a KDF.
     pub ecdh_without_kdf: bool,
+    /// The file of the device that the module imitates.
+    pub twin: Option<PathBuf>,
+    /// True if the twin also applies the device's defaults that protect keys less.
+    pub weak_defaults: bool,
 }
 
 /// The policy for repeating a request.
@@ -133,6 +137,8 @@ impl ClusterConfig {
             tls: None,
             clear_key_extraction: false,
             ecdh_without_kdf: false,
+            twin: None,
+            weak_defaults: false,
         }
     }
 

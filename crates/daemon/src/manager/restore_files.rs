@@ -3,7 +3,7 @@
 use std::fs;
 
 use strongroom_daemon_control::RestoredParts;
-use strongroom_daemon_home::{HomeError, files};
+use strongroom_daemon_home::{Home, HomeError, files};
 use strongroom_formats::v2::Installation;
 use strongroom_model::Blob;
 
@@ -25,6 +25,13 @@ impl ClusterManager {
         done.client_config = installation.file(CLIENT_CONFIG).cloned();
         done.secrets = installation.file(SECRETS).cloned();
         done.aws = installation.aws_address.as_ref().and_then(|address| address.parse().ok());
+        for file in &installation.files {
+            let path = self.home.path().join(&file.name);
+            if let Some((cluster, name)) = Home::parse_twin_path(&file.name).filter(|_| !path.exists()) {
+                self.home.write_twin(cluster, name, &file.content)?;
+                done.files.push(path);
+            }
+        }
 
         let Some(config) = installation.file(CONFIG) else { return Ok(()) };
         let path = match fs::read(&self.config_file).map(Blob::from) {

@@ -4,8 +4,9 @@ use std::fs;
 use std::io::ErrorKind;
 use std::sync::Arc;
 
+use strongroom_client::{ClusterConfig, Config};
 use strongroom_daemon_control::{BackupInfo, BackupReason, Part};
-use strongroom_daemon_home::AwsApi;
+use strongroom_daemon_home::{AwsApi, Home};
 use strongroom_formats::v2::{Installation, NamedBytes};
 use strongroom_model::{is_managed_cluster, is_service_cluster};
 
@@ -19,9 +20,12 @@ pub(super) const SECRETS: &str = "secrets.json";
 impl ClusterManager {
     /// Returns the name of the cluster that commands use without `--cluster`.
     pub(crate) fn first_cluster(&self) -> String {
-        let config = strongroom_client::Config::from_file(&self.home.client_config()).ok();
-        let first = config.and_then(|config| config.clusters.into_iter().next());
-        first.map_or_else(|| "default".to_owned(), |cluster| cluster.name)
+        self.configured_clusters().next().map_or_else(|| "default".to_owned(), |cluster| cluster.name)
+    }
+
+    /// Returns the clusters of `client.toml`; none if it can't be read.
+    pub(crate) fn configured_clusters(&self) -> impl Iterator<Item = ClusterConfig> {
+        Config::from_file(&self.home.client_config()).into_iter().flat_map(|config| config.clusters)
     }
 
     /// Makes a backup of the installation on request. The caller holds `maintenance`.
@@ -94,7 +98,12 @@ impl ClusterManager {
             }
         }
         let paths = [self.config_file.clone(), self.home.client_config(), self.home.secrets()];
-        for (name, path) in [CONFIG, CLIENT_CONFIG, SECRETS].into_iter().zip(paths) {
+        let twins: Vec<_> = self.configured_clusters().filter_map(|cluster| cluster.twin).collect();
+        let twins = twins.iter().filter_map(|path| {
+            let name = path.strip_prefix(self.home.path()).ok()?.to_str()?;
+            Home::parse_twin_path(name).map(|_| (name, path.clone()))
+        });
+        for (name, path) in [CONFIG, CLIENT_CONFIG, SECRETS].into_iter().zip(paths).chain(twins) {
             match fs::read(&path) {
                 Ok(content) => {
                     installation.files.push(NamedBytes { name: name.to_owned(), content: content.into() })

@@ -12,7 +12,15 @@ pub(super) fn of(manager: &ClusterManager, troubles: &[ClusterTroubles]) -> Valu
     let (common, now) = (manager.common(), Moment::now());
     let epoch = common.clock.epoch();
     let (own, of_clusters): (Vec<_>, Vec<_>) = troubles.iter().partition(|troubles| troubles.is_of_daemon());
-    let clusters: Vec<_> = of_clusters.iter().map(|troubles| cluster(manager, troubles, now)).collect();
+    let mut clusters: Vec<_> = of_clusters.iter().map(|troubles| cluster(manager, troubles, now)).collect();
+    for configured in manager.configured_clusters() {
+        if let Some(file) = configured.twin.as_ref().and_then(|path| path.file_name())
+            && let Some(described) =
+                clusters.iter_mut().find(|described| described["name"] == configured.name)
+        {
+            described["twin"] = file.to_string_lossy().into();
+        }
+    }
     json!({
         "now": epoch.time(now),
         "started": epoch.time(Moment::default()),

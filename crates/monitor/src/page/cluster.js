@@ -28,8 +28,9 @@ export function chosenCluster() {
     const text = ["The daemon has no cluster ", h("bdi", null, view.cluster), ". Choose one above."];
     return overview.clusters.length > 0 && view.cluster && h("section.card", null, empty(text));
   }
-  const { name, profile, capacity, nodes = [] } = cluster;
-  const about = [`profile ${profile}`, counted(nodes.length, "node"), capacity && `capacity of ${capacity}`];
+  const { name, profile, twin, capacity, nodes = [] } = cluster;
+  const rules = twin ? `twin of ${twin}` : `profile ${profile}`;
+  const about = [rules, counted(nodes.length, "node"), capacity && `capacity of ${capacity}`];
   return h("section.cluster", { id: "cluster", key: name, "aria-labelledby": "cluster-name" },
     h("div.heading", null,
       h("h2", { id: "cluster-name" }, name),

@@ -27,6 +27,8 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("trace errors", "strongroom trace errors --last 20"),
     ("trace summary", "strongroom trace summary calls.jsonl"),
     ("trace plans", "strongroom trace plans calls.jsonl --failures error,logout"),
+    ("probe compare", "strongroom probe compare device.toml"),
+    ("probe compare", "strongroom probe compare device.toml cloudhsm --all"),
     ("console", "strongroom console"),
     ("console", "strongroom console --stop"),
     ("store move", "strongroom store move --to home"),

@@ -163,7 +163,7 @@ impl Choice {
 }
 
 /// Reads a time. A number without a unit has seconds.
-fn time(text: &str) -> Result<Duration, String> {
+pub(super) fn time(text: &str) -> Result<Duration, String> {
     let text = text.to_ascii_lowercase();
     let time =
         strongroom_faults::duration(&text).or_else(|| strongroom_faults::duration(&format!("{text}s")));

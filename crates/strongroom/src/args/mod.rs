@@ -24,6 +24,7 @@ mod machines;
 mod names;
 mod new_cluster;
 mod node;
+mod probe;
 mod quorum;
 mod root_keys;
 mod run;
@@ -62,8 +63,9 @@ pub(crate) use key_wrap::{Gcm, Oaep, Unwrap, UnwrapCommand, Wrap, WrapCommand};
 pub(crate) use login::{Interactive, Login, SecondFactor};
 pub(crate) use machines::{AcceptStore, Join, MoveStore, StoreCertificates, StoreCommand};
 pub(crate) use names::{HashName, MgfName};
-pub(crate) use new_cluster::{CryptoUser, NewCluster};
+pub(crate) use new_cluster::{CryptoUser, NewCluster, ProfileArg};
 pub(crate) use node::{ClusterArgs, NodeArgs, NodeCommand};
+pub(crate) use probe::{Probe, ProbeCommand};
 pub(crate) use quorum::{Purpose, QuorumCommand, Scope, SignToken, TokenSignCommand};
 pub(crate) use root_keys::RootKeysCommand;
 pub(crate) use run::Run;
@@ -149,7 +151,7 @@ pub(crate) enum Command {
     /// Start the daemon, create a cluster, and print how to use it
     ///
     /// Writes client.toml for the module, and prints the module's path, slot, token label, PINs and sockets. Running it
-    /// again changes nothing and prints the same.
+    /// again prints the same, and changes nothing but a twin's file.
     #[command(after_help = up::EXAMPLES)]
     Up(Up),
     /// Run a command, such as a test suite, with a temporary cluster
@@ -161,6 +163,12 @@ pub(crate) enum Command {
     /// reports what the command doesn't survive.
     #[command(after_help = explore::HELP)]
     Explore(Box<Explore>),
+    /// Question any HSM, to make a twin of it
+    ///
+    /// Writes what a PKCS#11 token offers, defaults and refuses to a file. With that file as --profile, a cluster behaves like
+    /// the token.
+    #[command(after_help = probe::HELP)]
+    Probe(Probe),
     /// Stop the daemon; its home directory keeps clusters and keys
     Down(HomeOption),
     /// Show the daemon and its clusters

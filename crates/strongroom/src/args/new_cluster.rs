@@ -1,6 +1,7 @@
 //! The options of a new cluster, for `up`, `run` and `explore`.
 
-use std::path::PathBuf;
+use std::fmt;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use clap::Args;
@@ -22,9 +23,12 @@ pub(crate) struct NewCluster {
     /// Number of nodes, 1 to 28 [default: 2]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=28))]
     pub(crate) nodes: Option<u16>,
-    /// standard, cloudhsm or strict [default: standard]
-    #[arg(long, value_name = "PROFILE", value_parser = parse::<Profile>)]
-    pub(crate) profile: Option<Profile>,
+    /// standard, cloudhsm, strict or a twin's file [default: standard]
+    #[arg(long, value_name = "PROFILE", value_parser = parse::<ProfileArg>)]
+    pub(crate) profile: Option<ProfileArg>,
+    /// Let a twin protect keys as little as its device
+    #[arg(long, requires = "profile")]
+    pub(crate) weak_defaults: bool,
     /// hsm1.medium or hsm2m.medium [default: hsm2m.medium]
     #[arg(long, value_name = "TYPE", value_parser = parse::<HsmType>, requires = "profile")]
     pub(crate) hsm_type: Option<HsmType>,
@@ -65,6 +69,18 @@ pub(crate) struct NewCluster {
 }
 
 impl NewCluster {
+    /// Returns the profile that the nodes get, if the options name one.
+    pub(crate) fn node_profile(&self) -> Option<Profile> {
+        self.profile.as_ref().map(|profile| match profile {
+            ProfileArg::BuiltIn(profile) => *profile,
+            ProfileArg::Twin(_) => Profile::Standard,
+        })
+    }
+
+    pub(crate) fn twin_file(&self) -> Option<&Path> {
+        if let Some(ProfileArg::Twin(path)) = &self.profile { Some(path) } else { None }
+    }
+
     /// Returns the cluster's options for the profile `cloudhsm`: those that are given, and the others as in `otherwise`.
     pub(crate) fn cloudhsm_options(&self, otherwise: CloudHsmOptions) -> CloudHsmOptions {
         let quirks =
@@ -73,6 +89,34 @@ impl NewCluster {
             hsm: self.hsm_type.unwrap_or(otherwise.hsm),
             mode: self.mode.unwrap_or(otherwise.mode),
             quirks,
+        }
+    }
+}
+
+/// A built-in profile, or the file of a twin.
+#[derive(Clone, Debug)]
+pub(crate) enum ProfileArg {
+    BuiltIn(Profile),
+    Twin(PathBuf),
+}
+
+impl FromStr for ProfileArg {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match text.parse() {
+            Ok(profile) => Ok(Self::BuiltIn(profile)),
+            Err(_) if text.contains(['/', '.']) || Path::new(text).is_file() => Ok(Self::Twin(text.into())),
+            Err(error) => Err(Error { message: format!("{}, or a twin's file", error.message), ..error }),
+        }
+    }
+}
+
+impl fmt::Display for ProfileArg {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::BuiltIn(profile) => profile.fmt(f),
+            Self::Twin(path) => path.display().fmt(f),
         }
     }
 }

@@ -60,7 +60,7 @@ fn rotate_masking_key(selector: &ClusterSelector) -> Result<Output, CliError> {
 }
 
 /// Deletes a cluster. Its table stays in `client.toml`, because the tables' positions are the slots, and its
-/// saved passwords stay for a restore.
+/// saved passwords and its twin stay for a restore.
 fn delete(home: &Home, name: &str, is_confirmed: bool) -> Result<Output, CliError> {
     let status: Status = call(home, ControlRequest::Status)?;
     if status.unserved.iter().any(|cluster| cluster.name == name) {

@@ -68,6 +68,7 @@ fn carry_out(sessions: &SessionManager, command: Command, printer: Printer) -> R
         Command::Up(_) => "up",
         Command::Run(_) => "run",
         Command::Explore(_) => "explore",
+        Command::Probe(_) => "probe",
         Command::Down(_) => "down",
         Command::Serve(_) => "serve",
         Command::Import(_) => "import",

@@ -20,6 +20,7 @@ mod machines;
 mod manuals;
 mod mtls;
 mod node;
+mod probe;
 mod quorum;
 mod root_keys;
 mod run;
@@ -34,6 +35,7 @@ mod user;
 use strongroom_daemon_home::{Home, default_home};
 
 pub(crate) use configure::Tool;
+pub(crate) use probe::CHILD_ARGUMENT as PROBE_CHILD;
 
 use crate::args::{Command, HomeOption};
 use crate::error::CliError;
@@ -50,6 +52,7 @@ pub(crate) fn run(sessions: &SessionManager, command: Command, printer: Printer)
         }
         Command::Explore(arguments) => Ok(explore::run(*arguments, printer)),
         Command::Run(arguments) => Ok(run::run(&arguments, printer)),
+        Command::Probe(arguments) => probe::run(&arguments),
         Command::Down(option) => down::run(&option),
         Command::Status(arguments) => status::run(&arguments, printer),
         Command::Serve(arguments) => serve::run(arguments),

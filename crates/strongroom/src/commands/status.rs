@@ -16,7 +16,7 @@ use super::node;
 use crate::error::{CliError, ErrorCode};
 use crate::files::quoted;
 use crate::output::{Output, Printer, Text};
-use crate::{args, daemon};
+use crate::{args, daemon, twin};
 
 /// Shows the daemon and its clusters. With `--check`, it's a failure if no daemon runs, or for a
 /// trouble that [fails the check](Trouble::fails_check).
@@ -29,15 +29,21 @@ pub(crate) fn run(arguments: &args::Status, printer: Printer) -> Result<Output, 
         return Err(CliError::new(ErrorCode::Cluster, cluster.problem.as_str()));
     }
     let troubles = status.as_ref().map(|status| troubles(&home, status)).unwrap_or_default();
+    let twins = twin::describe_all(&home);
     if arguments.check {
         check(&troubles)?;
+        for cluster in status.iter().flat_map(|status| &status.clusters) {
+            twins.get(&cluster.name).map(twin::load_described).transpose()?;
+        }
     }
     Ok(match status {
         Some(mut status) if printer.is_text() => {
             mark_disconnected(&mut status, &troubles);
-            text::describe(&status, &troubles, daemon::has_fast_password_hashes(&home)).alone()
+            text::describe(&status, &troubles, &twins, daemon::has_fast_password_hashes(&home)).alone()
         }
-        Some(status) => Text::new().with(json(&status, &troubles, daemon::has_fast_password_hashes(&home))),
+        Some(status) => {
+            Text::new().with(json(&status, &troubles, &twins, daemon::has_fast_password_hashes(&home)))
+        }
         None if arguments.check => {
             let message = format!("no daemon runs in {}: run `strongroom up`", home.path().display());
             return Err(CliError::new(ErrorCode::NoDaemon, message));
@@ -106,7 +112,7 @@ fn mark_disconnected(status: &mut Status, troubles: &[ClusterTroubles]) {
     }
 }
 
-fn json(status: &Status, troubles: &[ClusterTroubles], has_fast_hashes: bool) -> Value {
+fn json(status: &Status, troubles: &[ClusterTroubles], twins: &twin::Twins, has_fast_hashes: bool) -> Value {
     let troubles = each(troubles).map(|(cluster, Trouble { severity, text, cause, .. })| {
         json!({ "cluster": cluster, "severity": severity, "text": text, "cause": cause })
     });
@@ -121,6 +127,11 @@ fn json(status: &Status, troubles: &[ClusterTroubles], has_fast_hashes: bool) ->
         "troubles": troubles.collect::<Vec<_>>(),
         "unserved": status.unserved.iter().map(unserved).collect::<Vec<_>>(),
     });
+    for (at, cluster) in status.clusters.iter().enumerate() {
+        if let Some(twin) = twins.get(&cluster.name).cloned() {
+            described["clusters"][at]["twin"] = twin;
+        }
+    }
     if let Some(file) = aws_ca_bundle(status) {
         described["aws_ca_bundle"] = json!(file.to_string_lossy());
     }

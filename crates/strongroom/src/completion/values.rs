@@ -40,6 +40,8 @@ pub(super) fn of(place: &Place<'_>, option: &Arg, begun: &str) -> Offer {
         // These name something new.
         (["run" | "explore" | "import", ..], "cluster") | (["user", "create"], "username") => plain([]),
         (_, "cluster" | "source_cluster_id" | "destination_cluster_id") => ask(Wanted::Clusters),
+        (["probe", "compare"], _) => Offer::Files,
+        (_, "profile") if !fixed("", option).iter().any(|name| name.starts_with(begun)) => Offer::Files,
         (_, "node") => ask(Wanted::Nodes),
         (["backup", _], "id") => ask(Wanted::Backups),
         (["key", _], "username") | (_, "share_crypto_users") => ask(Wanted::Users(Some(Role::CryptoUser))),

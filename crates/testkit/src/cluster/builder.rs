@@ -37,7 +37,7 @@ impl Builder {
         self
     }
 
-    /// Sets the profile: `standard`, which is the default, `cloudhsm` or `strict`.
+    /// Sets the profile: `standard`, which is the default, `cloudhsm`, `strict`, or the path of a twin's file.
     pub fn profile(mut self, profile: &str) -> Self {
         self.profile = Some(profile.into());
         self

@@ -64,7 +64,7 @@ class Cluster:
         self,
         *,
         nodes: int | None = None,
-        profile: str | None = None,
+        profile: str | Path | None = None,
         users: Users = (),
         name: str | None = None,
         token_label: str | None = None,
@@ -74,7 +74,7 @@ class Cluster:
         """Checks the settings; `with` or `start` start the cluster.
 
         nodes: the number of nodes, 1 to 28; default: 2
-        profile: standard (default), cloudhsm or strict
+        profile: standard (default), cloudhsm, strict, or the path of a twin's file
         users: names of crypto users, or a dictionary of names and passwords; default: app
         name: the cluster's name; default: default
         token_label: the token's label, such as "My Token"; default: the name

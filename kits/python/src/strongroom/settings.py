@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
+from pathlib import Path
 from typing import Any, Union
 
 #: Names of crypto users, or their passwords by name.
@@ -12,7 +13,7 @@ Users = Union[Sequence[str], Mapping[str, str]]
 
 def arguments(
     nodes: int | None,
-    profile: str | None,
+    profile: str | Path | None,
     users: Users,
     name: str | None,
     client: Mapping[str, Any] | None,
@@ -24,7 +25,7 @@ def arguments(
     Raises TypeError for a value of a wrong type, because the message can then name the setting.
     """
     _check("nodes", nodes, int, "a number")
-    _check("profile", profile, str, "a string")
+    _check("profile", str(profile) if isinstance(profile, Path) else profile, str, "a string")
     _check("name", name, str, "a string")
     _check("token_label", token_label, str, "a string")
     rendered = [] if token_label is None else [f"--token-label={token_label}"]

@@ -8,7 +8,7 @@ type Group = (&'static str, &'static str);
 /// The commands of `strongroom --help`.
 pub(super) const COMMANDS: [Group; 6] = [
     ("Daemon and clusters", "up status console down serve node cluster"),
-    ("Tests of applications", "run explore fault trace"),
+    ("Tests of applications", "run explore fault trace probe"),
     ("Users and keys", "user key crypto quorum interactive login logout quit"),
     ("Operation", "backup root-keys clock audit configure import"),
     ("Several machines", "invite join store"),
@@ -24,7 +24,7 @@ pub(super) const COMMON: &str = "Common options";
 const LAST: [Group; 2] = [("Login", "login-username login-role"), (COMMON, "cluster json human home")];
 
 const NEW_CLUSTER: &[Group] = &[
-    ("Cluster", "cluster token-label nodes profile"),
+    ("Cluster", "cluster token-label nodes profile weak-defaults"),
     ("Users", "crypto-user officer-password password-reset uninitialized own-ca"),
     ("With --profile cloudhsm", "hsm-type mode quirk"),
     ("Access for applications", "listen aws aws-https openssl jce client"),
@@ -94,9 +94,13 @@ fn useless_in(path: &str) -> &'static [&'static str] {
     match path {
         "run" | "completions" | "manuals" | "quit" => &["json", "human", "home"],
         "serve" | "trace record" => &["json", "human"],
-        "explore" | "configure" | "configure add-cluster" | "configure remove-cluster" | "trace summary" => {
-            &["home"]
-        }
+        "explore"
+        | "configure"
+        | "configure add-cluster"
+        | "configure remove-cluster"
+        | "trace summary"
+        | "probe"
+        | "probe compare" => &["home"],
         _ => &[],
     }
 }

@@ -37,7 +37,7 @@ use strongroom_explore::Known;
 
 use super::fault::FaultPlanFile;
 use super::run::BY_SIGNAL;
-use crate::args::Explore;
+use crate::args::{Explore, ProfileArg};
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer};
 use crate::{files, module_path};
@@ -144,6 +144,9 @@ impl Context {
         };
         let faults =
             arguments.new.faults.take().map(|file| FaultPlanFile::read(&directory.join(file))).transpose()?;
+        if let Some(ProfileArg::Twin(file)) = &mut arguments.new.profile {
+            *file = directory.join(&file);
+        }
         let known = read_known(arguments.known.as_deref())?;
         let module = module_path::find()?;
         let mut out = Out::at(&arguments);

@@ -98,6 +98,7 @@ fn fingerprint(this: &Exploration<'_>) -> String {
     let files = named
         .map(OsStr::new)
         .chain(of_server)
+        .chain(arguments.new.twin_file().map(OsStr::new))
         .filter_map(|word| fs::metadata(context.directory.join(word)).ok())
         .filter(fs::Metadata::is_file);
     let files: Vec<_> = files.map(|file| (file.len(), file.modified().ok())).collect();

@@ -8,6 +8,7 @@ use strongroom_explore::report::{count, duration};
 use crate::commands::node;
 use crate::output::Column::{Label, Prose, Whole};
 use crate::output::{Row, Text, time};
+use crate::twin;
 
 /// The most clusters for which a terminal also shows the nodes of those without trouble.
 const FEW_CLUSTERS: usize = 2;
@@ -17,7 +18,12 @@ const FEW_NODES: usize = 8;
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
 /// Describes the daemon and its clusters.
-pub(super) fn describe(status: &Status, troubles: &[ClusterTroubles], has_fast_hashes: bool) -> Text {
+pub(super) fn describe(
+    status: &Status,
+    troubles: &[ClusterTroubles],
+    twins: &twin::Twins,
+    has_fast_hashes: bool,
+) -> Text {
     let troubled: Vec<_> = troubles.iter().filter(|cluster| !cluster.troubles.is_empty()).collect();
     let mut text = verdict(status, &troubled);
     if !troubled.is_empty() {
@@ -37,7 +43,7 @@ pub(super) fn describe(status: &Status, troubles: &[ClusterTroubles], has_fast_h
     let (mut follows_table, mut has_all) = (true, true);
     for cluster in clusters {
         let has_table = text.width().is_none() || is_long(cluster);
-        text = if has_table || follows_table { text.gap() } else { text }.say(summary(cluster));
+        text = if has_table || follows_table { text.gap() } else { text }.say(summary(cluster, twins));
         if has_table {
             text = node::table(text, cluster);
         }
@@ -72,12 +78,12 @@ fn verdict(status: &Status, troubled: &[&ClusterTroubles]) -> Text {
 }
 
 /// Returns a line about a cluster.
-fn summary(cluster: &ClusterStatus) -> String {
+fn summary(cluster: &ClusterStatus, twins: &twin::Twins) -> String {
     let up = cluster.nodes.iter().filter(|node| node.state == NodeState::Running).count();
     format!(
         "Cluster {} ({}{}): {up} of {} up, {}",
         cluster.name,
-        cluster.profile,
+        twins.get(&cluster.name).and_then(twin::title).unwrap_or_else(|| cluster.profile.to_string()),
         if cluster.initialized { "" } else { ", not initialized" },
         count(cluster.nodes.len(), "node"),
         count(cluster.objects as usize, "object"),

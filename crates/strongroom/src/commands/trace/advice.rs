@@ -89,6 +89,13 @@ pub(super) fn advice(summary: &Summary) -> Vec<Advice> {
             "Run the application with `--profile cloudhsm`, and correct what fails; docs/fidelity.md lists the differences.",
         );
     }
+    for (refusal, calls) in &summary.twin_refusals {
+        add(
+            "refused-by-twin",
+            format!("The twin's device refuses {}: {refusal}.", count(*calls, "call")),
+            "Avoid what these lines of the file name, unless the application expects the refusal.",
+        );
+    }
     all
 }
 
@@ -103,8 +110,9 @@ pub(super) fn for_explore(summary: &Summary) -> Vec<String> {
     });
     // A command that does one thing has no habits.
     let is_apt = |advice: &Advice| summary.operations() > 1 || !advice.code.ends_with("per-operation");
-    let habits =
-        advice(summary).into_iter().filter(|advice| advice.code != "refused-by-cloudhsm" && is_apt(advice));
+    let habits = advice(summary)
+        .into_iter()
+        .filter(|advice| !advice.code.starts_with("refused-by-") && is_apt(advice));
     habits.map(|advice| format!("{} {}", advice.finding, advice.instead)).chain(refused).collect()
 }
 

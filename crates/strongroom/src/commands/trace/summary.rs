@@ -23,6 +23,8 @@ struct Line {
     result: String,
     duration_us: u64,
     cloudhsm: Option<String>,
+    #[serde(default)]
+    twin: Vec<String>,
 }
 
 /// The calls of one function.
@@ -52,6 +54,8 @@ pub(super) struct Summary {
     pub(super) threads: BTreeSet<u64>,
     /// The first line and the number of calls of each kind that AWS CloudHSM would refuse.
     pub(super) refused: BTreeMap<Refused, (u64, u64)>,
+    /// How often a twin has noted each refusal.
+    pub(super) twin_refusals: BTreeMap<String, usize>,
     /// How often session keys were used, by their handles.
     pub(super) session_keys: BTreeMap<u64, u64>,
     /// True if the last line is incomplete. Its call doesn't count.
@@ -94,6 +98,9 @@ impl Summary {
         }
         let line: Line = serde_json::from_str(&text)
             .map_err(|error| format!("isn't from `strongroom trace record`: {error}"))?;
+        for refusal in line.twin {
+            *self.twin_refusals.entry(refusal).or_default() += 1;
+        }
         let is_null = |name: &str| line.arguments.get(name).is_some_and(Value::is_null);
         if OUTPUTS.into_iter().any(is_null) {
             return Ok(());

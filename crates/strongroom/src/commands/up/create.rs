@@ -10,6 +10,7 @@ use crate::daemon::refused;
 use crate::error::{CliError, ErrorCode};
 use crate::password::{self, blob};
 use crate::secrets::{ClusterSecrets, Secrets, UserSecret};
+use crate::twin;
 
 const DEFAULT_CRYPTO_USER: &str = "app";
 
@@ -21,7 +22,7 @@ pub(super) fn create(new: &NewCluster, home: &Home, secrets: &mut Secrets) -> Re
     let request = CreateCluster {
         name: new.cluster.clone(),
         nodes: new.nodes.unwrap_or(DEFAULT_NODES),
-        profile: new.profile.unwrap_or(Profile::Standard),
+        profile: new.node_profile().unwrap_or(Profile::Standard),
         cloudhsm_options: new.cloudhsm_options(CloudHsmOptions::default()),
         officer_password: users.officer.as_ref().map(|officer| blob(&officer.password)),
         crypto_users: users
@@ -49,7 +50,7 @@ pub(crate) fn request_cluster(
         None => ControlRequest::CreateCluster(cluster),
     };
     match call(home, request) {
-        Ok(()) => Ok(()),
+        Ok(()) => twin::forget(home, &name),
         Err(error) => {
             // After any other error the cluster may exist, and its passwords are needed.
             if matches!(error, ControlError::Refused(_)) {

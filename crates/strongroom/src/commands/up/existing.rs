@@ -5,11 +5,11 @@ use strongroom_daemon_home::Home;
 use strongroom_model::{Role, UserName};
 use zeroize::Zeroizing;
 
-use crate::args::NewCluster;
+use crate::args::{NewCluster, ProfileArg};
 use crate::error::{CliError, ErrorCode};
-use crate::password;
 use crate::secrets::{ClusterSecrets, Secrets, UserSecret};
 use crate::session::Session;
+use crate::{password, twin};
 
 fn refuse<T>(cluster: &str, what: &str) -> Result<T, CliError> {
     Err(CliError::new(
@@ -35,7 +35,14 @@ pub(super) fn check_same(
     if let Some(label) = new.token_label.as_ref().filter(|label| **label != cluster.label) {
         return refuse(&format!("its token's label is {:?}, not {label:?}", cluster.label));
     }
-    if let Some(profile) = new.profile.filter(|profile| *profile != cluster.profile) {
+    match (&new.profile, twin::describe_all(home).get(&cluster.name).and_then(twin::title)) {
+        (Some(ProfileArg::Twin(_)), None) if home.twin_files(&cluster.name).is_empty() => {
+            return refuse(&format!("it's no twin, but has the profile {}", cluster.profile));
+        }
+        (Some(ProfileArg::BuiltIn(_)), Some(title)) => return refuse(&format!("it's a {title}")),
+        _ => {}
+    }
+    if let Some(profile) = new.node_profile().filter(|profile| *profile != cluster.profile) {
         return refuse(&format!("its profile is {}, not {profile}", cluster.profile));
     }
     if new.cloudhsm_options(cluster.cloudhsm_options) != cluster.cloudhsm_options {

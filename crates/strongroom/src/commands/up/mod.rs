@@ -29,6 +29,7 @@ use crate::daemon::{self, Service, StartOptions, refused};
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer};
 use crate::secrets::{self, ClusterSecrets, Secrets};
+use crate::twin::{self, TwinFile};
 use crate::{client_config, module_path};
 
 const DEFAULT_NODES: u16 = 2;
@@ -157,6 +158,7 @@ pub(super) fn bring_up(
     daemon::check_served(&status, &new.cluster)?;
     // Checked before there is a cluster that needs it.
     let plan = new.faults.as_deref().map(FaultPlanFile::read).transpose()?;
+    let twin_file = TwinFile::of(new)?;
     let mut secrets = Secrets::load(home)?;
     if let Some(cluster) = find(&status, &new.cluster) {
         existing::check_same(new, home, cluster, secrets.of(&new.cluster))?;
@@ -170,10 +172,19 @@ pub(super) fn bring_up(
         own_clusters::adopt(home, &new.cluster)?;
         status = daemon::running_status(home)?;
     }
+    if let Some(file) = twin_file {
+        client_config::update(home, &status.clusters, &new.cluster)?;
+        file.install(home, new)?;
+    }
     if let Some(plan) = plan {
         plan.load(home, &new.cluster)?;
     }
-    activate(home, module, new, &secrets, status)
+    let mut described = activate(home, module, new, &secrets, status)?;
+    if let Some(mut twin) = twin::describe_all(home).remove(&new.cluster) {
+        twin["overridden"] = json!(twin::load_described(&twin)?.overridden());
+        described["twin"] = twin;
+    }
+    Ok(described)
 }
 
 /// Applies the options that end with the daemon to a cluster that exists, and describes how to use it.

@@ -5,6 +5,7 @@ use strongroom_explore::report::count;
 
 use crate::files::quoted;
 use crate::output::{Text, say};
+use crate::twin;
 
 /// Describes a cluster, from the JSON that `up` prints otherwise.
 pub(crate) fn describe(cluster: &Value) -> Text {
@@ -35,18 +36,21 @@ pub(crate) fn describe(cluster: &Value) -> Text {
     ]);
     let module = quoted(member("module"));
     let trial = trial(cluster);
-    say(format!(
-        "Cluster {} is running: {}, profile {}.",
-        member("cluster"),
-        count(nodes, "node"),
-        member("profile")
-    ))
-    .gap()
-    .fields(fields)
-    .gap()
-    .say("Try it:")
-    .copyable(format!("  export STRONGROOM_CONFIG={}", quoted(member("config"))))
-    .copyable(format!("  pkcs11-tool --module {module} {trial}"))
+    let rules = twin::title(&cluster["twin"]).unwrap_or_else(|| format!("profile {}", member("profile")));
+    let mut text =
+        say(format!("Cluster {} is running: {}, {rules}.", member("cluster"), count(nodes, "node")));
+    let overridden: Vec<_> =
+        cluster["twin"]["overridden"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+    if !overridden.is_empty() {
+        let overridden = overridden.join(", ");
+        text = text.say(format!("These answers would weaken keys, and need --weak-defaults: {overridden}."));
+    }
+    text.gap()
+        .fields(fields)
+        .gap()
+        .say("Try it:")
+        .copyable(format!("  export STRONGROOM_CONFIG={}", quoted(member("config"))))
+        .copyable(format!("  pkcs11-tool --module {module} {trial}"))
 }
 
 /// Adds the next step for a cluster that waits for a certificate from the user's CA.

@@ -40,7 +40,7 @@ public final class ClusterBuilder {
         return option("--nodes=" + nodes);
     }
 
-    /** Sets the profile: {@code standard}, which is the default, {@code cloudhsm} or {@code strict}. */
+    /** Sets the profile: {@code standard} (the default), {@code cloudhsm}, {@code strict}, or a twin's file. */
     public ClusterBuilder profile(String profile) {
         return option("--profile=" + profile);
     }

@@ -24,7 +24,7 @@ public @interface Strongroom {
     /** Returns the number of nodes, 1 to 28. */
     int nodes() default 2;
 
-    /** Returns the profile: {@code standard}, {@code cloudhsm} or {@code strict}. */
+    /** Returns the profile: {@code standard}, {@code cloudhsm}, {@code strict}, or the path of a twin's file. */
     String profile() default "standard";
 
     /** Returns the cluster's name. */

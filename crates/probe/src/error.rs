@@ -1,0 +1,67 @@
+//! Why a probe stops.
+
+use serde::{Deserialize, Serialize};
+use strongroom_model::ReturnCode;
+
+/// The reason why a probe can't begin or go on.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the variants")]
+pub enum ProbeError {
+    #[error("the module can't be loaded: {0}")]
+    Load(String),
+    #[error(
+        "the module is for another architecture than this command ({}); use a matching build of one of them",
+        std::env::consts::ARCH
+    )]
+    Architecture,
+    #[error("the library is no PKCS#11 module: it has no working C_GetFunctionList")]
+    NoModule,
+    #[error("{0} failed with {1}; check that another PKCS#11 tool works with this module")]
+    Call(String, ReturnCode),
+    #[error("the module has no initialized token; check its configuration")]
+    NoToken,
+    #[error("--token must name exactly one of the module's tokens, by its label or serial number: {0}")]
+    AmbiguousToken(String),
+    #[error(
+        "the token reports failed logins, and another one could lock the user; log in once with another tool first"
+    )]
+    FailedLogins,
+    #[error("C_Login failed with {0}, and the probe doesn't retry; check the PIN with another tool")]
+    Login(ReturnCode),
+    #[error("the unfinished file is from another model or firmware; name another --output")]
+    OtherDevice,
+    #[error("the token stores objects even if CKA_TOKEN is false; add --token-objects to allow that")]
+    StoresObjects,
+    #[error("the token creates no session object ({0}); if it has only token objects, add --token-objects")]
+    NoSessionObjects(ReturnCode),
+    #[error("the token creates no object ({0}); check that the user may create keys")]
+    NoObjects(ReturnCode),
+    #[error(
+        "the token has no space for another object (CKR_DEVICE_MEMORY); free some, or use an empty partition"
+    )]
+    NoSpace,
+    #[error("the token stopped working ({0})")]
+    Unhealthy(ReturnCode),
+    #[error("the token returned the handle of an existing object for a new one; use an empty partition")]
+    ForeignHandle,
+    #[error("the probe's object {0} can't be deleted ({1}); delete it with the device's own tools")]
+    Undeletable(String, ReturnCode),
+    #[error("the module crashed ({0})")]
+    Crash(String),
+    #[error("the module didn't return within the --timeout of {0} s")]
+    Timeout(u64),
+    #[error("{0} in {1}")]
+    During(Box<Self>, String),
+    #[error("{0}. The module printed: {1:?}")]
+    WithOutput(Box<Self>, String),
+    #[error("the probe was interrupted")]
+    Interrupted,
+    #[error("{0}")]
+    System(String),
+}
+
+impl ProbeError {
+    pub(crate) fn call(function: &str) -> impl Fn(ReturnCode) -> Self {
+        move |code| Self::Call(function.to_owned(), code)
+    }
+}

@@ -1,0 +1,107 @@
+//! One child process, as the supervisor sees it.
+
+use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
+use std::net::Shutdown;
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt;
+use std::process::{Child, Command};
+use std::sync::mpsc::{self, Receiver};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use crate::ProbeError;
+use crate::protocol::{Order, Report};
+
+/// How often a wait checks for an interruption, the timeout and the child's end.
+const POLL: Duration = Duration::from_millis(100);
+/// The most bytes of the module's output that a message repeats.
+const MAX_OUTPUT: u64 = 200;
+
+/// A running child. Dropping it kills the process.
+pub(crate) struct Process {
+    child: Child,
+    reports: BufReader<UnixStream>,
+    last_output: Receiver<String>,
+    timeout: Duration,
+}
+
+impl Process {
+    pub(crate) fn start(mut command: Command, order: &Order, pin: &[u8]) -> io::Result<Self> {
+        let (socket, childs_socket) = UnixStream::pair()?;
+        let (output, childs_output) = io::pipe()?;
+        socket.set_read_timeout(Some(POLL))?;
+        // In its own group, the child outlives a Ctrl-C and can delete its objects.
+        command
+            .process_group(0)
+            .stdin(OwnedFd::from(childs_socket))
+            .stdout(childs_output.try_clone()?)
+            .stderr(childs_output);
+        let child = command.spawn()?;
+        drop(command);
+        let (sender, last_output) = mpsc::channel();
+        thread::spawn(move || sender.send(last_line(BufReader::new(output))));
+        let mut process =
+            Self { child, reports: BufReader::new(socket), last_output, timeout: order.options.timeout };
+        let order = serde_json::to_vec(order)?;
+        for part in [&order.len().to_ne_bytes()[..], &order, pin] {
+            process.reports.get_mut().write_all(part)?;
+        }
+        Ok(process)
+    }
+
+    /// Waits for the next report. Once `must_stop` says so, it asks the child to clean up and end.
+    pub(crate) fn next(&mut self, must_stop: impl Fn() -> bool) -> Result<Report, ProbeError> {
+        let (began, mut line) = (Instant::now(), Vec::new());
+        let mut status = None;
+        while began.elapsed() < self.timeout {
+            if must_stop() {
+                // The child may have ended already.
+                let _ = self.reports.get_ref().shutdown(Shutdown::Write);
+            }
+            match self.reports.read_until(b'\n', &mut line) {
+                Ok(_) if line.ends_with(b"\n") => {
+                    return serde_json::from_slice(&line)
+                        .map_err(|_| ProbeError::Crash("it wrote to the probe's socket".to_owned()));
+                }
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+                _ => thread::sleep(POLL / 20),
+            }
+            // The status is from before the read, so no report is lost.
+            if let Some(status) = status {
+                return Err(ProbeError::Crash(format!("{status}")));
+            }
+            status = self.child.try_wait().ok().flatten();
+        }
+        Err(ProbeError::Timeout(self.timeout.as_secs()))
+    }
+
+    /// Ends the child, and returns the last line that the module has printed.
+    pub(crate) fn into_last_output(mut self) -> Option<String> {
+        self.kill();
+        self.last_output.recv_timeout(POLL * 10).ok().filter(|line| !line.is_empty())
+    }
+
+    fn kill(&mut self) {
+        // Both fail only if the child is gone.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        self.kill();
+    }
+}
+
+fn last_line(mut output: impl BufRead) -> String {
+    let (mut line, mut last) = (Vec::new(), String::new());
+    while output.by_ref().take(MAX_OUTPUT).read_until(b'\n', &mut line).is_ok_and(|length| length > 0) {
+        if !line.trim_ascii().is_empty() {
+            last = String::from_utf8_lossy(line.trim_ascii()).into_owned();
+        }
+        line.clear();
+    }
+    last
+}

@@ -1,0 +1,165 @@
+//! Questions about the token, its list of mechanisms, its sessions and its functions.
+
+use cryptoki_sys::{
+    CK_TOKEN_INFO, CKF_DUAL_CRYPTO_OPERATIONS, CKF_HW_SLOT, CKF_RNG, CKF_RW_SESSION, CKF_SERIAL_SESSION,
+};
+use strongroom_crypto::random;
+use strongroom_model::{AttributeType as A, Attributes, KeyType, ReturnCode};
+use strongroom_twin::Subject::Function;
+use strongroom_twin::{Answer, Kind, MechanismInfo, Origin, Question, Storage, Subject, Word};
+
+use crate::ffi::{FunctionCall, NEEDING_AN_OBJECT, NEEDING_AN_OPERATION, OPTIONAL, Rv, Session};
+use crate::prober::Prober;
+
+const MISSING: ReturnCode = ReturnCode::FUNCTION_NOT_SUPPORTED;
+const DIGEST: FunctionCall = ("C_DigestInit", |session| session.begin_digest());
+const RANDOM: FunctionCall = ("C_GenerateRandom", |session| session.generate_random());
+const SEARCH: FunctionCall = ("C_FindObjectsInit", |session| {
+    session.begin_search(&Attributes::new().with(A::LABEL, &b"strongroom-probe"[..]))
+});
+
+/// Returns the facts that tell kinds of devices apart. The label and the serial number stay out of the file.
+pub(crate) fn identity(info: &CK_TOKEN_INFO) -> [(Word, Answer); 3] {
+    [
+        (Word::Manufacturer, Answer::text(&info.manufacturerID)),
+        (Word::Model, Answer::text(&info.model)),
+        (Word::Firmware, Answer::Version(info.firmwareVersion.major, info.firmwareVersion.minor)),
+    ]
+}
+
+pub(super) fn ask(prober: &mut Prober<'_>) {
+    ask_facts(prober);
+    ask_mechanisms(prober);
+    ask_functions(prober);
+    let token = prober.token;
+    for (word, flags) in [
+        (Word::ReadOnly, CKF_SERIAL_SESSION),
+        (Word::NotSerial, CKF_RW_SESSION),
+        (Word::Callback, CKF_SERIAL_SESSION | CKF_RW_SESSION),
+    ] {
+        prober.ask(Function("C_OpenSession"), word, |prober| {
+            Some(Answer::of(&prober.call(|_| token.open_with(flags, word == Word::Callback))))
+        });
+    }
+}
+
+pub(super) fn ask_logged_out(prober: &mut Prober<'_>) {
+    let [aes, ec, rsa] =
+        [KeyType::Aes, KeyType::Ec, KeyType::Rsa].map(|key_type| Kind::key(key_type).generated()[0]);
+    let wanted = [
+        (Origin::Generate, aes),
+        (Origin::Create, aes),
+        (Origin::Create, ec),
+        (Origin::Create, rsa),
+        (Origin::Create, Kind::DATA),
+    ];
+    let mut recipes: Vec<_> =
+        wanted.into_iter().filter_map(|(origin, kind)| prober.recipe(origin, kind)).collect();
+    // Without a login, the probe might be unable to delete a stored object.
+    recipes.retain(|recipe| !prober.is_stored(recipe.template()));
+    if prober.during(Function("C_Logout"), Question::PLAIN, |prober| prober.log_out().ok()).is_none() {
+        return;
+    }
+    ask_call(prober, ("C_Logout", |session| session.logout()), Word::Twice, |_| Ok(()));
+    for call in [DIGEST, RANDOM, SEARCH] {
+        ask_call(prober, call, Word::LoggedOut, |_| Ok(()));
+    }
+    for recipe in recipes {
+        prober.ask(Subject::Template(Storage::Any, recipe.origin, recipe.kind), Word::LoggedOut, |prober| {
+            prober.try_recipe(&recipe.with(A::PRIVATE, false))
+        });
+    }
+}
+
+fn ask_facts(prober: &mut Prober<'_>) {
+    let token = prober.token;
+    if let Ok(info) = prober.call(|_| token.info()) {
+        let flag = |flag| Answer::Bool(info.flags & flag != 0);
+        let stated = [
+            (Word::MaxSessions, Answer::Number(info.ulMaxSessionCount)),
+            (Word::Rng, flag(CKF_RNG)),
+            (Word::DualOperations, flag(CKF_DUAL_CRYPTO_OPERATIONS)),
+        ];
+        for (word, fact) in identity(&info).into_iter().chain(stated) {
+            prober.ask(Subject::Token, word, |_| Some(fact));
+        }
+    }
+    prober.ask(Subject::Token, Word::Hardware, |_| {
+        Some(Answer::Bool(token.slot_info().ok()?.flags & CKF_HW_SLOT != 0))
+    });
+    prober.ask(Subject::Token, Word::Cryptoki, |_| {
+        let version = token.module().info().ok()?.cryptokiVersion;
+        Some(Answer::Version(version.major, version.minor))
+    });
+}
+
+fn ask_mechanisms(prober: &mut Prober<'_>) {
+    let token = prober.token;
+    prober.ask(Subject::Mechanisms, Word::Others, |prober| {
+        for mechanism in prober.call(|_| token.mechanisms()).ok()? {
+            prober.ask(Subject::Mechanisms, Question::Mechanism(mechanism), |prober| {
+                let Ok(info) = prober.call(|_| token.mechanism_info(mechanism)) else {
+                    return Some(Answer::Ok);
+                };
+                Some(Answer::Mechanism(Box::new(MechanismInfo {
+                    min_key: info.ulMinKeySize,
+                    max_key: info.ulMaxKeySize,
+                    flags: info.flags,
+                })))
+            });
+        }
+        Some(Answer::Refused(ReturnCode::MECHANISM_INVALID))
+    });
+}
+
+fn ask_functions(prober: &mut Prober<'_>) {
+    for (calls, mistake) in [
+        (NEEDING_AN_OPERATION, Some(Word::Idle)),
+        (NEEDING_AN_OBJECT, Some(Word::NoObject)),
+        (OPTIONAL, None),
+    ] {
+        for &(name, call) in calls {
+            let exists = prober.ask(Function(name), Word::Plain, |prober| {
+                Some(if prober.call_in_new_session(call) == Err(MISSING) {
+                    Answer::Refused(MISSING)
+                } else {
+                    Answer::Ok
+                })
+            });
+            if let Some(mistake) = mistake.filter(|_| exists) {
+                ask_call(prober, (name, call), mistake, |_| Ok(()));
+            }
+        }
+    }
+    // A call could count as a failed login.
+    prober.ask(Function("C_LoginUser"), Word::Plain, |prober| {
+        (!prober.token.module().has_login_user()).then_some(Answer::Refused(MISSING))
+    });
+    ask_call(prober, RANDOM, Word::Plain, |_| Ok(()));
+    // The seed is secret, in case a device relies on it.
+    ask_call(
+        prober,
+        ("C_SeedRandom", |session| session.seed_random(&mut random::blob(32))),
+        Word::Plain,
+        |_| Ok(()),
+    );
+    ask_call(prober, ("C_GetOperationState", |session| session.operation_state()), Word::Plain, DIGEST.1);
+    ask_call(prober, DIGEST, Word::Twice, DIGEST.1);
+    ask_call(prober, DIGEST, Word::DuringSearch, SEARCH.1);
+    ask_call(prober, SEARCH, Word::Twice, SEARCH.1);
+    ask_call(prober, SEARCH, Word::DuringDigest, DIGEST.1);
+}
+
+/// Asks about a call in a new session, after `prepare` has succeeded there.
+fn ask_call(
+    prober: &mut Prober<'_>,
+    (name, call): FunctionCall,
+    word: Word,
+    prepare: fn(&Session<'_>) -> Rv<()>,
+) {
+    prober.ask(Function(name), word, |prober| {
+        let result =
+            prober.call_in_new_session(|session| prepare(session).ok().map(|()| call(session)).transpose());
+        result.transpose().as_ref().map(Answer::of)
+    });
+}

@@ -1,0 +1,239 @@
+//! `strongroom probe`: tells the user what will happen, and saves the answers that `crates/probe` collects.
+
+mod compare;
+
+use std::io::{self, ErrorKind, Write};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::{env, fs};
+
+use serde_json::json;
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
+use signal_hook::flag;
+use strongroom_explore::report::count;
+use strongroom_probe::{Observer, Options, Outcome, ProbeError, Supervisor, TokenDescription, label_prefix};
+use strongroom_twin::{Answers, FileError};
+use zeroize::Zeroizing;
+
+use crate::args::{Probe, ProbeCommand};
+use crate::error::{CliError, ErrorCode};
+use crate::files::{self, quoted};
+use crate::output::{Output, Text, beside, say, visible};
+use crate::{password, prompt};
+
+/// The only argument of a child process. It's no part of the command line's grammar.
+pub(crate) const CHILD_ARGUMENT: &str = "--probe-child";
+const PIN_VARIABLE: &str = "STRONGROOM_PIN";
+const MODE: u32 = 0o644;
+
+struct Progress<'a> {
+    program: PathBuf,
+    output: &'a Path,
+    is_interrupted: Arc<AtomicBool>,
+}
+
+pub(crate) fn run(arguments: &Probe) -> Result<Output, CliError> {
+    match (&arguments.command, &arguments.module, &arguments.output) {
+        (Some(ProbeCommand::Compare { first, second, all }), ..) => compare::run([first, second], *all),
+        (None, Some(module), Some(output)) => probe(arguments, module, output),
+        _ => unreachable!("without a subcommand, both options are required"),
+    }
+}
+
+fn probe(arguments: &Probe, module: &Path, output: &Path) -> Result<Output, CliError> {
+    let options = Options {
+        // The loader would look for a bare name only in the system's directories.
+        module: if module.exists() { Path::new(".").join(module) } else { module.to_owned() }.into(),
+        token: arguments.token.clone(),
+        init_args: arguments.init_args.clone(),
+        token_objects: arguments.token_objects,
+        quick: arguments.quick,
+        timeout: arguments.timeout,
+    };
+    let earlier = unfinished(output)?;
+    let is_new = earlier.is_none();
+    let mut answers = earlier.unwrap_or_default();
+    let prefix = label_prefix(
+        *answers.unfinished.get_or_insert(u32::from_ne_bytes(strongroom_crypto::random::bytes())),
+    );
+    let progress =
+        Progress { program: env::current_exe().map_err(failure)?, output, is_interrupted: Arc::default() };
+    let mut supervisor = Supervisor::new(&options, answers.clone(), &progress);
+    let token = supervisor
+        .inspect()
+        .map_err(|error| failure(format!("{} can't be probed: {error}", module.display())))?;
+    announce(&options, &token, &prefix, answers.count());
+    if !arguments.yes
+        && !prompt::ask("Go on? (yes/no)").is_ok_and(|answer| ["y", "yes"].contains(&&*answer.to_lowercase()))
+    {
+        return Err(CliError::new(ErrorCode::Input, "nothing was done: answer yes, or add --yes"));
+    }
+    let pin = pin(&token)?;
+    // After a crash, only the file knows the labels of what is left.
+    save(output, &answers)?;
+    for signal in [SIGHUP, SIGINT, SIGTERM] {
+        // A second signal ends this process at once, and the child cleans up alone.
+        flag::register_conditional_default(signal, progress.is_interrupted.clone()).map_err(failure)?;
+        flag::register(signal, progress.is_interrupted.clone()).map_err(failure)?;
+    }
+    let (outcome, result) = supervisor.run(pin.as_bytes());
+    match result {
+        Err(error)
+            if is_new && outcome.answers.count() == 0 && outcome.objects_before == outcome.objects_after =>
+        {
+            // An empty file that stays is continued like any other.
+            let _ = fs::remove_file(output);
+            Err(failure(error))
+        }
+        result => save(output, &outcome.answers).and_then(|()| conclude(&outcome, result, output, &prefix)),
+    }
+}
+
+/// Reads the file of an interrupted probe. Any other file that exists is somebody's work.
+fn unfinished(output: &Path) -> Result<Option<Answers>, CliError> {
+    let problem = match Answers::read(output) {
+        Err(FileError::Io(error)) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        Ok(answers) if answers.unfinished.is_some() => return Ok(Some(answers)),
+        Ok(_) if fs::metadata(output).is_ok_and(|file| file.len() == 0) => {
+            return Ok(None);
+        }
+        Ok(_) => "it's finished".to_owned(),
+        Err(error) => error.to_string(),
+    };
+    let message = format!(
+        "{} exists and can't be continued ({problem}): delete it, or name another --output",
+        output.display()
+    );
+    Err(CliError::new(ErrorCode::FileExists, message))
+}
+
+fn announce(options: &Options, token: &TokenDescription, prefix: &str, known: usize) {
+    // Counted in recordings of the profile `standard`.
+    let (calls, objects, rsa, slow) = if options.quick {
+        ("21,000", "1,300", 80, "15 minutes")
+    } else {
+        ("36,000", "4,200", 140, "25 minutes; --quick shortens that")
+    };
+    let kinds = if options.token_objects { "session and token objects" } else { "session objects" };
+    tell("token", &format!("{:?}, {}", token.label, token.model));
+    tell(
+        "creates",
+        &format!(
+            "about {objects} {kinds}, a few at a time, with labels that begin with {prefix}. It deletes them again, and changes no other object."
+        ),
+    );
+    tell(
+        "calls",
+        &format!(
+            "about {calls}, of which many are refused. They may fill the device's audit log. Use an empty test partition."
+        ),
+    );
+    tell(
+        "time",
+        &format!(
+            "about a minute on a software token. It generates about {rsa} RSA key pairs: at 10 s each, that takes {slow}."
+        ),
+    );
+    if token.has_pin_pad {
+        tell("PIN", "The PIN pad asks at the start, at the end, and after each crash of the module.");
+    }
+    if known > 0 {
+        tell("continues", &format!("an unfinished file with {}", count(known, "answer")));
+    }
+}
+
+/// Returns the user's PIN, or an empty one if the token takes none.
+fn pin(token: &TokenDescription) -> Result<Zeroizing<String>, CliError> {
+    let given = env::var(PIN_VARIABLE).ok().map(Zeroizing::new).filter(|pin| !pin.is_empty());
+    let refuse = |message: String| Err(CliError::new(ErrorCode::Password, message));
+    let pin = match given {
+        Some(_) if token.has_pin_pad => {
+            return refuse(format!(
+                "the token has a PIN pad, and could count any other PIN as wrong: unset {PIN_VARIABLE}"
+            ));
+        }
+        Some(pin) => password::typed(&pin),
+        None if token.has_pin_pad || !token.needs_login => return Ok(Zeroizing::default()),
+        None => password::ask(&format!("User PIN (or set {PIN_VARIABLE})"))?,
+    };
+    if pin.is_empty() { refuse("the PIN is empty, so nothing was done".to_owned()) } else { Ok(pin) }
+}
+
+fn conclude(
+    outcome: &Outcome,
+    result: Result<(), ProbeError>,
+    output: &Path,
+    prefix: &str,
+) -> Result<Output, CliError> {
+    let Outcome { answers, unanswered, objects_before, objects_after } = outcome;
+    let (file, answered) = (quoted(output), count(answers.count(), "answer"));
+    let objects = match objects_before.zip(*objects_after) {
+        Some((before, after)) if before == after => {
+            format!("The token has {}, as before", count(after, "object"))
+        }
+        Some((before, after)) => format!(
+            "The token had {} before and has {after} now; unless another application did that, check it with the device's tools",
+            count(before, "object")
+        ),
+        None => format!("Objects whose labels or IDs begin with {prefix} may be left"),
+    };
+    if let Err(error) = result {
+        return Err(failure(format!(
+            "{error}. {objects}. The same command cleans up and continues {file}, which has {answered}"
+        )));
+    }
+    if objects_before != objects_after {
+        return Err(failure(format!("{file} is complete, but the number of objects has changed. {objects}")));
+    }
+    let mut text = say(format!("Wrote {answered} to {}. {objects}.", output.display()));
+    if !unanswered.is_empty() {
+        text = unanswered.iter().fold(text.gap().warn("These questions have no answer:"), Text::explain);
+    }
+    Ok(text
+        .gap()
+        .say("Next:")
+        .copyable(format!("  strongroom probe compare {file}\n  strongroom up --profile {file}"))
+        .with(json!({
+            "output": output.to_string_lossy(),
+            "answers": answers.count(),
+            "unanswered": unanswered,
+            "objects_before": objects_before,
+            "objects_after": objects_after,
+        })))
+}
+
+impl Observer for Progress<'_> {
+    fn child(&self) -> Command {
+        let mut command = Command::new(&self.program);
+        command.arg(CHILD_ARGUMENT).env_remove(PIN_VARIABLE);
+        command
+    }
+
+    fn must_stop(&self) -> bool {
+        self.is_interrupted.load(Ordering::Relaxed)
+    }
+
+    fn progress(&self, number: usize, total: usize, name: &str, answers: &Answers) {
+        tell(&format!("{number}/{total}"), name);
+        // Answers that can't be saved aren't worth more load on the device. The last attempt reports the error.
+        if save(self.output, answers).is_err() {
+            self.is_interrupted.store(true, Ordering::Relaxed);
+        }
+    }
+}
+
+fn save(output: &Path, answers: &Answers) -> Result<(), CliError> {
+    files::replace(output, MODE, answers.to_string().as_bytes())
+}
+
+fn tell(heading: &str, text: &str) {
+    // The result doesn't depend on it.
+    let _ =
+        io::stderr().write_all(beside(&io::stderr(), &format!("{heading:11}"), &visible(text)).as_bytes());
+}
+
+fn failure(error: impl ToString) -> CliError {
+    CliError::new(ErrorCode::Probe, error.to_string())
+}

@@ -1,0 +1,67 @@
+//! Finds the questions that two devices answer differently.
+
+use std::collections::BTreeSet;
+
+use strongroom_model::Profile;
+
+use crate::names::named;
+use crate::{Answer, Answers, Question, Subject};
+
+/// The result of [`compare`].
+#[derive(Debug, Default)]
+pub struct Comparison {
+    /// The number of questions that both devices answer.
+    pub compared: usize,
+    /// The differences, sorted by their kind.
+    pub differences: Vec<Difference>,
+}
+
+/// A question with two answers.
+#[derive(Debug)]
+pub struct Difference {
+    /// How they differ.
+    pub kind: DifferenceKind,
+    /// The question's subject.
+    pub subject: Subject,
+    /// The question.
+    pub question: Question,
+    /// The answers of the first and the second device.
+    pub answers: [Answer; 2],
+}
+
+named! {
+    /// The ways in which answers differ, the most important first.
+    DifferenceKind {
+        OnlyFirstRefuses = "only-first-refuses", OnlySecondRefuses = "only-second-refuses", Values = "values", Codes = "codes",
+    }
+}
+
+/// Compares two devices. Where a handwritten file is silent, it has the answers of `standard`, as its twin does.
+/// Where a probed file is silent, the question couldn't be asked, and isn't compared.
+pub fn compare(first: &Answers, second: &Answers) -> Comparison {
+    let standard = Answers::of_profile(Profile::Standard);
+    let questions: BTreeSet<_> =
+        first.iter().chain(second.iter()).map(|(subject, question, _)| (subject, question)).collect();
+    let mut comparison = Comparison::default();
+    for (subject, question) in questions {
+        let answers = [first, second].map(|file| {
+            let answer = |file: &Answers| match subject {
+                Subject::Mechanisms => file.effective(subject, question).cloned(),
+                _ => file.get(subject, question).cloned(),
+            };
+            answer(file).or_else(|| answer(&standard).filter(|_| !file.is_probed()))
+        });
+        let [Some(one), Some(other)] = answers else { continue };
+        comparison.compared += 1;
+        let kind = match (one.code(), other.code()) {
+            (Some(_), None) => DifferenceKind::OnlyFirstRefuses,
+            (None, Some(_)) => DifferenceKind::OnlySecondRefuses,
+            (None, None) if one != other => DifferenceKind::Values,
+            (one, other) if one != other => DifferenceKind::Codes,
+            _ => continue,
+        };
+        comparison.differences.push(Difference { kind, subject, question, answers: [one, other] });
+    }
+    comparison.differences.sort_by_key(|difference| difference.kind);
+    comparison
+}

@@ -1,0 +1,151 @@
+//! The kinds of objects, and the curves, that questions are about.
+
+use std::fmt;
+
+use strongroom_model::{KeyType, MechanismType, ObjectClass};
+
+use crate::names::named;
+
+const KEY_TYPES: [(KeyType, &str, MechanismType); 12] = [
+    (KeyType::Aes, "aes", MechanismType::AES_KEY_GEN),
+    (KeyType::Des3, "des3", MechanismType::DES3_KEY_GEN),
+    (KeyType::GenericSecret, "generic", MechanismType::GENERIC_SECRET_KEY_GEN),
+    (KeyType::Ec, "ec", MechanismType::EC_KEY_PAIR_GEN),
+    (KeyType::Rsa, "rsa", MechanismType::RSA_PKCS_KEY_PAIR_GEN),
+    (KeyType::EcEdwards, "ed", MechanismType::EC_EDWARDS_KEY_PAIR_GEN),
+    (KeyType::EcMontgomery, "montgomery", MechanismType::EC_MONTGOMERY_KEY_PAIR_GEN),
+    (KeyType::Dsa, "dsa", MechanismType::DSA_KEY_PAIR_GEN),
+    (KeyType::Dh, "dh", MechanismType::DH_PKCS_KEY_PAIR_GEN),
+    (KeyType::MlDsa, "ml-dsa", MechanismType::ML_DSA_KEY_PAIR_GEN),
+    (KeyType::MlKem, "ml-kem", MechanismType::ML_KEM_KEY_PAIR_GEN),
+    (KeyType::SlhDsa, "slh-dsa", MechanismType::SLH_DSA_KEY_PAIR_GEN),
+];
+
+/// A class of objects with its key type, such as `ec-private`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Kind {
+    /// `None` for certificates and data.
+    pub key_type: Option<KeyType>,
+    /// The class.
+    pub class: ObjectClass,
+}
+
+impl Kind {
+    /// Certificates.
+    pub const CERTIFICATE: Self = Self { key_type: None, class: ObjectClass::Certificate };
+    /// Data objects.
+    pub const DATA: Self = Self { key_type: None, class: ObjectClass::Data };
+
+    /// Returns the kind whose answers apply to an object.
+    pub fn new(class: ObjectClass, key_type: Option<KeyType>) -> Self {
+        let key_type = key_type.map(|key_type| match key_type {
+            KeyType::Hmac(_) => KeyType::GenericSecret,
+            other => other,
+        });
+        Self { key_type, class }
+    }
+
+    /// Returns the kind of a type's secret or private keys.
+    pub const fn key(key_type: KeyType) -> Self {
+        let class = if key_type.is_secret() { ObjectClass::SecretKey } else { ObjectClass::PrivateKey };
+        Self { key_type: Some(key_type), class }
+    }
+
+    /// Returns all kinds that have a name.
+    pub fn all() -> impl Iterator<Item = Self> {
+        let keys = KEY_TYPES.into_iter().flat_map(|(key_type, ..)| Self::key(key_type).generated());
+        let parameters =
+            [KeyType::Dsa, KeyType::Dh].map(|of| Self::new(ObjectClass::DomainParameters, Some(of)));
+        keys.chain(parameters).chain([Self::CERTIFICATE, Self::DATA])
+    }
+
+    /// Returns the kinds that are generated in one call with this one: the public and the private key, or itself.
+    pub fn generated(self) -> Vec<Self> {
+        let pair = [ObjectClass::PublicKey, ObjectClass::PrivateKey];
+        if pair.contains(&self.class) { pair.map(|class| Self { class, ..self }).into() } else { vec![self] }
+    }
+
+    /// Returns the usual mechanism that generates keys of this kind.
+    pub fn generator(self) -> Option<MechanismType> {
+        let row =
+            KEY_TYPES.iter().find(|(key_type, ..)| Some(*key_type) == self.key_type && self.class.is_key());
+        row.map(|(.., generator)| *generator)
+    }
+
+    /// Reports whether these objects have secret key material.
+    pub fn has_secret(self) -> bool {
+        matches!(self.class, ObjectClass::SecretKey | ObjectClass::PrivateKey)
+    }
+
+    pub(crate) fn parse(name: &str) -> Option<Self> {
+        let (key_type, class) = match name.rsplit_once('-') {
+            _ if name == "certificate" => return Some(Self::CERTIFICATE),
+            _ if name == "data" => return Some(Self::DATA),
+            Some((key_type, "public")) => (key_type, ObjectClass::PublicKey),
+            Some((key_type, "private")) => (key_type, ObjectClass::PrivateKey),
+            Some((key_type, "parameters")) => (key_type, ObjectClass::DomainParameters),
+            _ => (name, ObjectClass::SecretKey),
+        };
+        let (key_type, ..) = KEY_TYPES.into_iter().find(|(_, known, _)| *known == key_type)?;
+        (key_type.is_secret() == (class == ObjectClass::SecretKey)).then(|| Self::new(class, Some(key_type)))
+    }
+}
+
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let named = KEY_TYPES.iter().find(|(key_type, ..)| Some(*key_type) == self.key_type);
+        let key_type = named.map_or("other", |(_, name, _)| name);
+        match self.class {
+            ObjectClass::Certificate => f.write_str("certificate"),
+            ObjectClass::Data => f.write_str("data"),
+            ObjectClass::PublicKey => write!(f, "{key_type}-public"),
+            ObjectClass::PrivateKey => write!(f, "{key_type}-private"),
+            ObjectClass::DomainParameters => write!(f, "{key_type}-parameters"),
+            _ => f.write_str(key_type),
+        }
+    }
+}
+
+named! {
+    /// A value of `CKA_EC_PARAMS`. Devices often accept a curve by only one of its OID and its name.
+    Curve {
+        P256 = "p256", P384 = "p384", P521 = "p521", P224 = "p224", P192 = "p192", K256 = "k256",
+        Bp256 = "bp256", Bp384 = "bp384", Bp512 = "bp512",
+        Ed25519 = "ed25519", Edwards25519 = "edwards25519", Ed448 = "ed448", Edwards448 = "edwards448",
+        X25519 = "x25519", Curve25519 = "curve25519", X448 = "x448", Curve448 = "curve448",
+    }
+}
+
+impl Curve {
+    /// Returns the type of the curve's keys.
+    pub fn key_type(self) -> KeyType {
+        match self {
+            Self::Ed25519 | Self::Edwards25519 | Self::Ed448 | Self::Edwards448 => KeyType::EcEdwards,
+            Self::X25519 | Self::Curve25519 | Self::X448 | Self::Curve448 => KeyType::EcMontgomery,
+            _ => KeyType::Ec,
+        }
+    }
+
+    /// Returns the DER of the OID, or of the name (PKCS#11 3.2, section 6.3).
+    pub fn der(self) -> &'static [u8] {
+        match self {
+            Self::P192 => b"\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x01",
+            Self::P224 => b"\x06\x05\x2b\x81\x04\x00\x21",
+            Self::P256 => b"\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07",
+            Self::P384 => b"\x06\x05\x2b\x81\x04\x00\x22",
+            Self::P521 => b"\x06\x05\x2b\x81\x04\x00\x23",
+            Self::K256 => b"\x06\x05\x2b\x81\x04\x00\x0a",
+            Self::Bp256 => b"\x06\x09\x2b\x24\x03\x03\x02\x08\x01\x01\x07",
+            Self::Bp384 => b"\x06\x09\x2b\x24\x03\x03\x02\x08\x01\x01\x0b",
+            Self::Bp512 => b"\x06\x09\x2b\x24\x03\x03\x02\x08\x01\x01\x0d",
+            Self::Ed25519 => b"\x06\x03\x2b\x65\x70",
+            Self::Ed448 => b"\x06\x03\x2b\x65\x71",
+            Self::X25519 => b"\x06\x03\x2b\x65\x6e",
+            Self::X448 => b"\x06\x03\x2b\x65\x6f",
+            Self::Edwards25519 => b"\x13\x0cedwards25519",
+            Self::Edwards448 => b"\x13\x0aedwards448",
+            Self::Curve25519 => b"\x13\x0acurve25519",
+            Self::Curve448 => b"\x13\x08curve448",
+        }
+    }
+}

@@ -1,0 +1,29 @@
+"""docs/twins.md leads from a token to its twin."""
+
+import re
+
+from reader import Reader, main
+
+
+class Twins(Reader):
+    page = "docs/twins.md"
+
+    def follow(self):
+        self.save("softhsm2.conf", f"directories.tokendir = {self.folder}/tokens\n")
+        self.type("mkdir tokens && export SOFTHSM2_CONF=$PWD/softhsm2.conf")
+        self.type("softhsm2-util --init-token --free --label test --pin 1234 --so-pin 123456")
+        self.save("run-tests", 'pkcs11-tool --module "$PKCS11_MODULE" -l -p "$PKCS11_PIN" -k --key-type rsa:1024\n')
+        self.type("chmod +x run-tests")
+        self.placeholders["libvendor.so"] = "/usr/lib/softhsm/libsofthsm2.so --quick"
+        answers = [("yes/no", "yes"), ("User PIN", "1234")]
+        self.through("--output", "session objects", r"Wrote \d+ answers", "0 objects, as before", answers=answers)
+        self.through("probe compare", "Only device.toml refuses", "mechanisms:")
+        self.through("./run-tests", "Key pair generated")
+        self.save("device.toml", self.blocks("toml")[0])
+        self.type("strongroom run --profile device.toml ./run-tests", "CKR_KEY_SIZE_RANGE", ok=False)
+        self.through("STRONGROOM_TWIN", "Key pair generated")
+        self.through("trace summary", r"\s+".join(map(re.escape, self.blocks("text")[0].split())))
+
+
+if __name__ == "__main__":
+    main()

@@ -223,6 +223,9 @@ class Beginning(Case):
                     self.refused(at, *(["--timeout", "2s"] if do == "hang" else []), at=at, do=do)
                     self.assertEqual((self.count("fault"), self.count("created")), (1, 0))
 
+    def test_hanging_call_ends_the_probe_without_a_timeout_option(self):
+        self.refused("30 s in C_Initialize", at="C_Initialize", do="hang")
+
 
 class Logins(Case):
     def test_wrong_pin_is_sent_once(self):

@@ -17,7 +17,7 @@ use crate::ffi::{Module, Token};
 use crate::prober::Prober;
 use crate::protocol::{Order, Report, Task};
 use crate::questions::{self, Group};
-use crate::{ProbeError, TokenDescription};
+use crate::{ProbeError, TokenDescription, watchdog};
 
 /// Set when the supervisor has closed the socket, on purpose or by its death.
 static MUST_STOP: AtomicBool = AtomicBool::new(false);
@@ -48,6 +48,12 @@ pub fn serve() -> io::Result<()> {
         thread::sleep(timeout * 2);
         process::abort();
     });
+    let (alarm, limit, has_no_pin) =
+        (Channel(socket.try_clone()?), order.options.call_timeout, pin.is_empty());
+    thread::spawn(move || {
+        watchdog::wait_for_hang(limit, has_no_pin);
+        alarm.send(&Report::Hang);
+    });
     let channel = Channel(socket);
     match initialize(&channel, &order) {
         Ok(module) => {
@@ -77,7 +83,7 @@ impl Channel {
 
 fn initialize(channel: &Channel, order: &Order) -> Result<Module, ProbeError> {
     channel.step("loading");
-    let module = Module::load(&order.options.module)?;
+    let module = watchdog::watch("loading", || Module::load(&order.options.module))?;
     channel.step("C_Initialize");
     module.initialize(order.options.init_args.as_deref()).map_err(ProbeError::call("C_Initialize"))?;
     Ok(module)

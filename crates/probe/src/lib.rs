@@ -17,6 +17,7 @@ mod process;
 mod protocol;
 mod questions;
 mod supervisor;
+mod watchdog;
 
 pub use child::serve;
 pub use error::ProbeError;

@@ -23,6 +23,8 @@ pub struct Options {
     pub quick: bool,
     /// The time limit of one question.
     pub timeout: Duration,
+    /// The time limit of a call that neither generates a key nor waits for a PIN pad.
+    pub call_timeout: Duration,
 }
 
 /// What a token says before a login.
@@ -71,5 +73,7 @@ pub(crate) enum Report {
     Asking([String; 2]),
     /// A subject, a question and its answer.
     Answer([String; 3]),
+    /// A call has exceeded [`Options::call_timeout`].
+    Hang,
     End(Result<(), ProbeError>),
 }

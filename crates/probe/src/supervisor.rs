@@ -178,9 +178,10 @@ impl<'a> Supervisor<'a> {
                         parsed.ok_or_else(|| ProbeError::Crash("it damaged an answer".to_owned()))?;
                     self.outcome.answers.insert(subject, question, answer);
                 }
+                Report::Hang => return Err(ProbeError::Timeout(self.options.call_timeout.as_secs())),
                 Report::End(result) => {
                     // The child still cleans up and calls `C_Finalize`. How that ends changes nothing.
-                    while process.next(|| false).is_ok() {}
+                    while process.next(|| false).is_ok_and(|report| !matches!(report, Report::Hang)) {}
                     return result;
                 }
             }

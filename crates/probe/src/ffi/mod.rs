@@ -7,9 +7,11 @@
 macro_rules! call {
     ($module:expr, $function:ident($($argument:expr),*)) => {
         match $module.functions.$function {
-            // SAFETY: each caller in this folder passes pointers to live memory of the stated length. A module that breaks
-            // its side of the contract harms only the child process.
-            Some(function) => $crate::ffi::checked(unsafe { function($($argument),*) }),
+            Some(function) => $crate::watchdog::watch(stringify!($function), || {
+                // SAFETY: each caller in this folder passes pointers to live memory of the stated length. A module that
+                // breaks its side of the contract harms only the child process.
+                $crate::ffi::checked(unsafe { function($($argument),*) })
+            }),
             None => Err(strongroom_model::ReturnCode::FUNCTION_NOT_SUPPORTED),
         }
     };

@@ -81,7 +81,13 @@ impl fmt::Display for Group {
             Self::Token => f.write_str("token and functions"),
             Self::Operations(family) => f.write_str(family.name),
             Self::Templates(origin, kind) => write!(f, "{origin} {kind}"),
-            Self::Changes(_) => f.write_str("changes and copies"),
+            Self::Changes(class) => f.write_str(match class {
+                ObjectClass::SecretKey => "set and copy secret keys",
+                ObjectClass::PublicKey => "set and copy public keys",
+                ObjectClass::PrivateKey => "set and copy private keys",
+                ObjectClass::Certificate => "set and copy certificates",
+                _ => "set and copy data",
+            }),
             Self::LoggedOut => f.write_str("calls without a login"),
         }
     }

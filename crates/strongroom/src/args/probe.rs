@@ -39,9 +39,9 @@ pub(crate) struct Probe {
     /// Ask fewer questions, for slow devices
     #[arg(long)]
     pub(crate) quick: bool,
-    /// Time limit of one question
-    #[arg(long, value_name = "TIME", value_parser = time, default_value = "5m")]
-    pub(crate) timeout: Duration,
+    /// Time limit of one question [default: 30s for a call; 5m for key generation and PIN pads]
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    pub(crate) timeout: Option<Duration>,
     /// Text for pReserved of C_Initialize, as NSS needs it
     #[arg(long, value_name = "TEXT")]
     pub(crate) init_args: Option<String>,

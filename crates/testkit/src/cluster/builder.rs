@@ -43,6 +43,12 @@ impl Builder {
         self
     }
 
+    /// Lets a twin protect keys as little as its device, as `--weak-defaults` does.
+    pub fn weak_defaults(mut self) -> Self {
+        self.more.push("--weak-defaults".into());
+        self
+    }
+
     /// Adds an option of `strongroom up`, such as `--mode`, with its value.
     pub fn option(mut self, name: &str, value: &str) -> Self {
         self.more.extend([name.into(), value.into()]);

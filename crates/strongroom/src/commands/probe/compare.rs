@@ -12,7 +12,7 @@ use crate::output::{Output, Text, say};
 use crate::twin;
 
 /// Without `--all`, the most groups of each kind, and the most names in a list.
-const MAX_REFUSALS: usize = 24;
+const MAX_REFUSALS: usize = 50;
 const MAX_OTHERS: usize = 10;
 const MAX_NAMES: usize = 4;
 

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 use std::{env, fs};
 
 use serde_json::json;
@@ -27,6 +28,9 @@ use crate::{password, prompt};
 pub(crate) const CHILD_ARGUMENT: &str = "--probe-child";
 const PIN_VARIABLE: &str = "STRONGROOM_PIN";
 const MODE: u32 = 0o644;
+/// A smart card can take minutes for an RSA key pair.
+const QUESTION_TIMEOUT: Duration = Duration::from_secs(300);
+const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 struct Progress<'a> {
     program: PathBuf,
@@ -50,7 +54,8 @@ fn probe(arguments: &Probe, module: &Path, output: &Path) -> Result<Output, CliE
         init_args: arguments.init_args.clone(),
         token_objects: arguments.token_objects,
         quick: arguments.quick,
-        timeout: arguments.timeout,
+        timeout: arguments.timeout.unwrap_or(QUESTION_TIMEOUT),
+        call_timeout: arguments.timeout.unwrap_or(CALL_TIMEOUT),
     };
     let earlier = unfinished(output)?;
     let is_new = earlier.is_none();

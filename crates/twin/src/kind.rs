@@ -117,6 +117,17 @@ named! {
 }
 
 impl Curve {
+    /// Returns the curve with this name in a standard, in any case.
+    pub(crate) fn from_standard_name(name: &str) -> Option<Self> {
+        let name = name.to_ascii_lowercase().replace('-', "");
+        let other =
+            [("secp", "r1", "p"), ("prime", "v1", "p"), ("secp", "k1", "k"), ("brainpoolp", "r1", "bp")];
+        let shortened = other.into_iter().find_map(|(prefix, suffix, short)| {
+            Some(format!("{short}{}", name.strip_prefix(prefix)?.strip_suffix(suffix)?))
+        });
+        Self::parse(&shortened.unwrap_or(name))
+    }
+
     /// Returns the type of the curve's keys.
     pub fn key_type(self) -> KeyType {
         match self {

@@ -117,7 +117,8 @@ impl Question {
             _ => (text.parse().ok().map(Self::Size))
                 .or_else(|| Curve::parse(text).map(Self::Curve))
                 .or_else(|| names::attribute(text).map(Self::Attribute))
-                .or_else(|| names::mechanism(text).map(Self::Mechanism)),
+                .or_else(|| names::mechanism(text).map(Self::Mechanism))
+                .or_else(|| Curve::from_standard_name(text).map(Self::Curve)),
         }
     }
 

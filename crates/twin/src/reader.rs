@@ -121,7 +121,7 @@ impl<'t> Reader<'t> {
                 TokenKind::RightSquareBracket,
                 "] after a subject in quotes, as in [\"generate aes\"]",
             )?;
-            let subject = Subject::parse(&name).ok_or_else(|| unknown("subject", &name))?;
+            let subject = Subject::parse(&name).ok_or_else(|| unknown_subject(&name))?;
             while self.has_key() {
                 self.list(subject, &mut table)?;
             }
@@ -157,11 +157,11 @@ impl<'t> Reader<'t> {
     /// Reads an answer with its questions.
     fn list(&mut self, subject: Subject, table: &mut Vec<Entry>) -> Result<(), String> {
         let name = self.text("an answer")?;
-        let answer = Answer::parse(&name).ok_or_else(|| unknown("answer", &name))?;
+        let answer = parse_leniently(&name, Answer::parse).ok_or_else(|| unknown("answer", &name))?;
         self.expect(TokenKind::Equals, "= after an answer, which needs quotes if it has spaces")?;
         self.expect(TokenKind::LeftSquareBracket, "a list of questions, such as [\"TOKEN=false\"]")?;
         while self.peek_past_newlines() != TokenKind::RightSquareBracket {
-            let question = self.question()?;
+            let question = self.question(subject)?;
             if !subject.has(question) {
                 return Err(format!(
                     "\"{question}\" is no question about \"{subject}\"; docs/twins.md lists them"
@@ -179,13 +179,14 @@ impl<'t> Reader<'t> {
         Ok(())
     }
 
-    fn question(&mut self) -> Result<Question, String> {
+    fn question(&mut self, subject: Subject) -> Result<Question, String> {
         let raw = self.raw("a question or ]")?;
         match self.questions.entry(raw.as_str()) {
             Occupied(known) => Ok(*known.get()),
             Vacant(new) => {
                 let text = decode(raw)?;
-                Ok(*new.insert(Question::parse(&text).ok_or_else(|| unknown("question", &text))?))
+                let question = parse_leniently(&text, Question::parse);
+                Ok(*new.insert(question.ok_or_else(|| unknown_question(subject, &text))?))
             }
         }
     }
@@ -256,9 +257,15 @@ fn content(path: &Path) -> io::Result<Vec<u8>> {
 fn text(content: &[u8]) -> Result<Cow<'_, str>, FileError> {
     match std::str::from_utf8(content) {
         _ if content.len() > MAX_FILE => Err(FileError::TooLarge),
-        Ok(text) if !text.contains('\0') => Ok(text.into()),
-        _ => Ok(strongroom_text::decode(content).map_err(FileError::NotText)?.to_string().into()),
+        Ok(text) if text.is_ascii() && !text.contains('\0') => Ok(text.into()),
+        // Lines that were copied from a web page can have no-break spaces.
+        _ => Ok(strongroom_text::decode(content).map_err(FileError::NotText)?.replace('\u{a0}', " ").into()),
     }
+}
+
+/// Also accepts constants as tools print them, such as `sha256-rsa-pkcs`.
+fn parse_leniently<T>(text: &str, parse: fn(&str) -> Option<T>) -> Option<T> {
+    parse(text).or_else(|| parse(&text.to_ascii_uppercase().replace('-', "_")))
 }
 
 fn decode(raw: Raw<'_>) -> Result<Cow<'_, str>, String> {
@@ -270,6 +277,21 @@ fn decode(raw: Raw<'_>) -> Result<Cow<'_, str>, String> {
             "{} isn't a TOML string; put it in straight quotes, on one line",
             quoted(raw.as_str())
         )),
+    }
+}
+
+fn unknown_subject(text: &str) -> String {
+    match Subject::parse(&format!("{text}-private")) {
+        Some(_) => format!("the subject {} needs -public or -private at its end", quoted(text)),
+        None => unknown("subject", text),
+    }
+}
+
+fn unknown_question(subject: Subject, text: &str) -> String {
+    if subject == Subject::Mechanisms {
+        format!("unknown mechanism {}; correct its name, or remove it if Strongroom lacks it", quoted(text))
+    } else {
+        unknown("question", text)
     }
 }
 

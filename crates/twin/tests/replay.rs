@@ -77,6 +77,20 @@ fn imported_key_is_reported_as_local_only_with_weak_defaults() {
 }
 
 #[test]
+fn spellings_of_manuals_equal_those_of_the_probe() {
+    let read = |file: &str| Answers::from_bytes(file.as_bytes()).unwrap().to_string();
+    for (subject, copied, probed) in [
+        ("size generate ec", "ok = ['P-521', 'secp384r1', 'prime256v1']", "ok = ['p521', 'p384', 'p256']"),
+        ("size generate ec", "ok = ['secp256k1', 'brainpoolP256r1']", "ok = ['k256', 'bp256']"),
+        ("size generate ed", "ok = ['Ed25519']", "ok = ['ed25519']"),
+        ("mechanisms", "ok = ['SHA256-RSA-PKCS', 'ckm_aes_gcm']", "ok = ['SHA256_RSA_PKCS', 'AES_GCM']"),
+        ("generate aes", "\u{a0}key_size_range\u{a0}= ['token = false']", "KEY_SIZE_RANGE = ['TOKEN=false']"),
+    ] {
+        assert_eq!(read(&format!("['{subject}']\n{copied}")), read(&format!("['{subject}']\n{probed}")));
+    }
+}
+
+#[test]
 fn mistakes_name_their_line_and_cause() {
     for (file, expected) in [
         ("[generate aes]", "line 1: expected ] after a subject in quotes"),
@@ -85,6 +99,9 @@ fn mistakes_name_their_line_and_cause() {
         ("['generate aes']\ntrue = ['SIGN=true']", "line 2: \"true\" is no answer to"),
         ("['verify ECDSA']\n0x0 = ['damaged']", "line 2: unknown answer"),
         ("['set aes']\nok = ['ID']\nignored = [\n'ID']", "line 4: \"ID\" has another answer in line 2"),
+        ("['generate ec']", "line 1: the subject \"generate ec\" needs -public or -private"),
+        ("[mechanisms]\nok = ['CKM_SKIPJACK_ECB64']", "line 2: unknown mechanism"),
+        ("['size generate ec']\nok = ['secp224k1']", "line 2: unknown question"),
         ("['set aes']\nok = [\u{201c}ID\u{201d}]", "straight quotes"),
     ] {
         let message = file.parse::<Answers>().unwrap_err().to_string();

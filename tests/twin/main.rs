@@ -2,6 +2,9 @@
 
 mod profiles;
 
+use std::fs;
+
+use strongroom_testkit::Cluster;
 use strongroom_tests::unittest::{VERY_LONG, pass, pass_within};
 
 #[test]
@@ -27,4 +30,13 @@ fn interrupted_probe_cleans_up_and_continues() {
 #[test]
 fn handwritten_files_work_in_each_command() {
     pass("twin/test_twins.py");
+}
+
+#[test]
+fn testkit_starts_a_twin_with_weak_defaults() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, "['default generate aes']\nfalse = ['SENSITIVE']").unwrap();
+    let cluster = Cluster::builder().profile(&file.path().to_string_lossy()).weak_defaults().start();
+    let config = fs::read_to_string(cluster.config()).unwrap();
+    assert!(config.contains("twin = ") && config.contains("weak_defaults = true"), "{config}");
 }

@@ -39,7 +39,7 @@ pub(crate) struct Probe {
     /// Ask fewer questions, for slow devices
     #[arg(long)]
     pub(crate) quick: bool,
-    /// Time limit of one question [default: 30s for a call; 5m for key generation and PIN pads]
+    /// Time limit of one question [default: 5m; 30s for most calls]
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub(crate) timeout: Option<Duration>,
     /// Text for pReserved of C_Initialize, as NSS needs it

@@ -8,7 +8,6 @@
 
 mod abi;
 mod events;
-mod fork_detector;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
 mod handles;

@@ -24,9 +24,7 @@
 //! finds locked. It may then have to log in again.
 
 use std::cell::{Cell, UnsafeCell};
-use std::ffi::OsStr;
 use std::ops::Deref;
-use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicPtr, AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, Once, RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -35,9 +33,10 @@ use std::time::Duration;
 use cryptoki_sys::CK_C_INITIALIZE_ARGS;
 use strongroom_client::trace_file;
 use strongroom_model::{Error, Result, ReturnCode};
+use strongroom_os::application::path_from_bytes;
+use strongroom_os::fork::{self, ForkDetector};
 
 use crate::abi::{Src, string_after};
-use crate::fork_detector::ForkDetector;
 use crate::log;
 use crate::module::Module;
 use crate::sync::{lock, read, write};
@@ -148,9 +147,9 @@ pub(crate) fn finalize(reserved: bool) -> Result<()> {
 fn named_config(arguments: &CK_C_INITIALIZE_ARGS) -> Result<Option<Arc<Path>>> {
     // SAFETY: what an application passes there is a string, since nothing else has been in use.
     let text = unsafe { string_after(c"config=", arguments.pReserved.cast()) };
-    match text {
+    match text.as_deref().and_then(path_from_bytes) {
         _ if arguments.pReserved.is_null() => Ok(None),
-        Some(path) if path.starts_with(b"/") => Ok(Some(Path::new(OsStr::from_bytes(&path)).into())),
+        Some(path) if path.is_absolute() => Ok(Some(path.into())),
         _ => Err(Error::new(
             ReturnCode::ARGUMENTS_BAD,
             "pReserved must be NULL or `config=` with the absolute path of a configuration",
@@ -271,10 +270,8 @@ fn register_fork_handlers() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
         // SAFETY: the handlers are functions of this module, which is linked with `-z nodelete`.
-        let outcome =
-            unsafe { libc::pthread_atfork(Some(before_fork), Some(after_in_parent), Some(after_in_child)) };
-        if outcome != 0 {
-            log::write(log::Level::Warn, format_args!("can't register fork handlers: error {outcome}"));
+        if let Err(error) = unsafe { fork::register_handlers(before_fork, after_in_parent, after_in_child) } {
+            log::write(log::Level::Warn, format_args!("can't register fork handlers: {error}"));
         }
     });
 }

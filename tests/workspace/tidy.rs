@@ -11,12 +11,13 @@ use crate::sources::{assert_none, crates_in, root, sources, tracked, words};
 /// The most lines of a file. Files aim for 300.
 const MAX_LINES: usize = 800;
 
-/// The folders that may use `unsafe`: six with product code, the others only for tests.
-const UNSAFE_FOLDERS: [&str; 9] = [
+/// The folders that may use `unsafe`: seven with product code, the others only for tests.
+const UNSAFE_FOLDERS: [&str; 10] = [
     "pkcs11-shim/",
     "crates/openssl/",
     "crates/jce/src/jni/",
     "crates/crypto/src/ffi/",
+    "crates/os/",
     "crates/stacks/",
     "crates/probe/src/ffi/",
     "crates/testkit/",
@@ -66,9 +67,16 @@ fn unsafe_code_stays_in_its_folders() {
 
 #[test]
 fn crates_without_unsafe_code_say_so() {
-    let with: BTreeSet<&str> =
-        ["crates/crypto", "crates/jce", "crates/openssl", "crates/probe", "crates/stacks", "crates/testkit"]
-            .into();
+    let with: BTreeSet<&str> = [
+        "crates/crypto",
+        "crates/jce",
+        "crates/openssl",
+        "crates/os",
+        "crates/probe",
+        "crates/stacks",
+        "crates/testkit",
+    ]
+    .into();
     let silent: Vec<String> = tracked()
         .into_iter()
         .filter(|path| path.starts_with("crates/") || path.starts_with("xtask/"))

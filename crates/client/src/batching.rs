@@ -21,21 +21,18 @@
 //!   leader get a single thread's share.
 //! - A forked child has new queues ([`NodePool::in_child`](crate::node_pool::NodePool::in_child)).
 
-mod waker;
-
 use std::collections::VecDeque;
 use std::io;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use rustix::thread::sched_getcpu;
 use strongroom_model::{NodeId, wipe};
+use strongroom_os::waker::{GroupWaker, WaiterSet};
 use strongroom_wire::{Reply, append, renumber};
 
 use crate::resend::SendError;
 use crate::wait::count_down;
-use waker::{GroupWaker, WaiterSet};
 
 /// The number of queues. Cores whose numbers are that far apart share one.
 const QUEUES: usize = 64;
@@ -148,7 +145,7 @@ impl RequestBatcher {
         frame: impl FnOnce() -> io::Result<Vec<u8>>,
         send: impl FnOnce(&mut Batch<'_>) -> Result<Option<Reply>, SendError>,
     ) -> Result<Option<Reply>, SendError> {
-        let mut batch = match self.join(sched_getcpu(), only, frame) {
+        let mut batch = match self.join(strongroom_os::thread::core(), only, frame) {
             Joined::Leader(batch) => batch,
             Joined::Done(Outcome::SendAlone) => Batch::empty(),
             Joined::Done(Outcome::Answered(reply)) => return Ok(Some(reply)),

@@ -5,7 +5,7 @@ use strongroom_model::{Handle, MechanismType, NodeId, Profile, Result, ReturnCod
 use strongroom_wire::{AnnouncedCall, Argument, CallQuery, CallRecord, Request, Response};
 
 use crate::announce::Scope;
-use crate::call_start::{CallStart, thread_id};
+use crate::call_start::CallStart;
 use crate::choice::Route;
 use crate::client::Client;
 use crate::process_log::{self, Level};
@@ -71,7 +71,7 @@ impl Client {
         self.look_for_daemon();
         let (has_plan, is_recorded) = (self.has_plan(), self.wants_records() || trace_file::is_on());
         // The daemon keeps a fault for the next request of the session, and another thread mustn't take it.
-        let session = if has_plan { thread_id().into() } else { 0 };
+        let session = if has_plan { strongroom_os::thread::id().into() } else { 0 };
         let announced = (is_recorded || has_plan).then(|| {
             let call =
                 AnnouncedCall { function: function.to_owned(), mechanism, key, question: CallQuery::Verdict };

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant, SystemTime};
 
 use strongroom_model::ReturnCode;
+use strongroom_os::{application, thread};
 use strongroom_wire::{CallFacts, CallRecord};
 
 /// The moment at which a call began.
@@ -26,28 +27,17 @@ impl CallStart {
             time: micros(self.since_1970),
             duration: micros(self.instant.elapsed()),
             process: std::process::id(),
-            thread: thread_id(),
+            thread: thread::id(),
             function: function.to_owned(),
             arguments: Vec::new(),
             result,
             node: None,
             cloudhsm: None,
-            program: program(),
+            program: application::name(),
             mechanism: None,
             facts: CallFacts::default(),
         }
     }
-}
-
-/// Returns the kernel's number of this thread.
-pub(crate) fn thread_id() -> u32 {
-    u32::try_from(rustix::thread::gettid().as_raw_nonzero().get()).unwrap_or(0)
-}
-
-/// Returns the name of the program. It's read for each call, since forked children often take other names.
-fn program() -> Option<String> {
-    let name = std::fs::read("/proc/self/comm").ok()?;
-    Some(String::from_utf8_lossy(name.strip_suffix(b"\n").unwrap_or(&name)).into_owned())
 }
 
 fn micros(duration: Duration) -> u64 {

@@ -1,15 +1,13 @@
 //! The transport of a connection: a socket, TLS over a socket, or memory that client and node share.
 
+use std::fs::File;
 use std::io::{self, Read, Write};
-use std::net::IpAddr;
-use std::os::fd::OwnedFd;
+use std::net::{IpAddr, Shutdown};
 use std::time::{Duration, Instant};
 
-use rustix::io::Errno;
-use rustix::net::{RecvFlags, recv};
 use strongroom_model::Blob;
 use strongroom_tls::{ClientTls, HandshakeError, Session};
-use strongroom_wire::{Destination, SharedMemoryChannel, Stream, WakePolicy};
+use strongroom_wire::{Destination, SharedMemoryChannel, Stream, Transport, WakePolicy};
 
 use crate::descriptor::Guarded;
 
@@ -20,7 +18,7 @@ pub(crate) struct Channel {
     stream: Guarded<Stream>,
     tls: Option<Box<Session>>,
     /// The descriptor that came with the first message.
-    received_fd: Option<OwnedFd>,
+    received_fd: Option<File>,
     memory_channel: Option<Guarded<SharedMemoryChannel>>,
 }
 
@@ -73,8 +71,8 @@ impl Channel {
         if let Some(memory_channel) = &self.memory_channel {
             memory_channel.abandon();
         }
-        if self.tls.is_none() && self.stream.is_ours() {
-            let _ = rustix::net::shutdown(&*self.stream, rustix::net::Shutdown::Write);
+        if !self.is_tcp() && self.stream.is_ours() {
+            self.stream.shutdown(Shutdown::Write);
         }
     }
 
@@ -114,6 +112,11 @@ impl Channel {
         self.tls.is_some()
     }
 
+    /// Reports whether the connection uses TCP, with TLS or as a local one in portable mode.
+    pub(crate) fn is_tcp(&self) -> bool {
+        self.stream.transport() != Transport::Unix
+    }
+
     /// Reports whether the socket was closed, by the node or by the application.
     pub(crate) fn is_closed(&self) -> bool {
         !self.stream.is_ours() || self.stream.is_over()
@@ -122,7 +125,7 @@ impl Channel {
     /// Reports whether the node has closed a TCP connection. What the client writes then is lost. Writing to
     /// a closed Unix socket fails, so there this returns false.
     pub(crate) fn is_over(&self) -> bool {
-        self.tls.is_some() && self.stream.is_over()
+        self.is_tcp() && self.stream.is_over()
     }
 
     #[cfg(test)]
@@ -137,11 +140,7 @@ impl Channel {
             return memory_channel.try_read(ours(&self.stream), buffer);
         }
         match &mut self.tls {
-            None => match recv(&*self.stream, &mut *buffer, RecvFlags::DONTWAIT) {
-                Ok((_, read)) => Ok(Some(read)),
-                Err(Errno::AGAIN | Errno::INTR) => Ok(None),
-                Err(error) => Err(error.into()),
-            },
+            None => self.stream.try_read(buffer),
             Some(tls) => tls.try_read(&self.stream, buffer).map_err(rejected_by_node),
         }
     }
@@ -161,10 +160,10 @@ impl Channel {
                 if let Some(read) = tls.try_read(&self.stream, buffer).map_err(rejected_by_node)? {
                     return Ok(read);
                 }
-                Stream::wait_readable(&*self.stream, limit)?;
+                self.stream.wait_readable(limit)?;
             }
         }
-        Stream::wait_readable(&*self.stream, limit)?;
+        self.stream.wait_readable(limit)?;
         self.stream.read(buffer)
     }
 
@@ -247,7 +246,7 @@ impl Read for Until<'_> {
         if self.0.tls.is_some() {
             return self.0.read_within(Some(left), buffer);
         }
-        Stream::wait_readable(&*self.0.stream, Some(left))?;
+        self.0.stream.wait_readable(Some(left))?;
         let (read, received_fd) = self.0.stream.receive_with(buffer)?;
         self.0.received_fd = received_fd.or(self.0.received_fd.take());
         Ok(read)

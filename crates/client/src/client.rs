@@ -283,7 +283,5 @@ fn first_turn(instance: Option<InstanceId>) -> usize {
 
 fn random_id() -> Option<InstanceId> {
     let mut id = [0; 16];
-    let flags = rustix::rand::GetRandomFlags::empty();
-    let filled = rustix::io::retry_on_intr(|| rustix::rand::getrandom(&mut id, flags));
-    (filled == Ok(id.len())).then_some(InstanceId(id))
+    getrandom::fill(&mut id).ok().map(|()| InstanceId(id))
 }

@@ -141,8 +141,11 @@ impl Conn {
         in_flight: &InFlight<'_>,
         single: bool,
     ) -> Result<Reply, SendError> {
+        let is_tcp = self.channel.is_tcp();
         let mut answer = in_flight.answer(&mut self.channel, message.request);
         match self.frames.next(&mut answer, limits::MAX_FRAME) {
+            // A node says goodbye only after it has answered all requests that it carried out.
+            Ok(Some([])) if is_tcp => Err(closed_by_node()),
             Ok(Some(body)) => {
                 let reply = decode::<Numbered<Reply>>(body);
                 self.frames.wipe();
@@ -152,17 +155,13 @@ impl Conn {
                     Err(error) => Err(SendError::Fatal(malformed(self.node, &error))),
                 }
             }
-            // A node closes a TLS connection only after it has answered all requests that it carried out.
-            Ok(None) if self.channel.is_tls() => Err(SendError::NotSent(io::Error::new(
-                io::ErrorKind::ConnectionAborted,
-                "the node closed the connection",
-            ))),
+            Ok(None) if self.channel.is_tls() => Err(closed_by_node()),
             Ok(None) => Err(SendError::OutcomeUnknown(io::ErrorKind::UnexpectedEof.into())),
             // A Unix socket returns this error if the node closed it before it read all our bytes. So the
             // node never read the complete request, if there was only one. Over shared memory, it read none.
             Err(error)
                 if (single || self.channel.is_shared())
-                    && !self.channel.is_tls()
+                    && !is_tcp
                     && error.kind() == io::ErrorKind::ConnectionReset =>
             {
                 Err(SendError::NotSent(error))
@@ -244,6 +243,10 @@ impl Drop for Conn {
     fn drop(&mut self) {
         wipe(&mut self.out);
     }
+}
+
+fn closed_by_node() -> SendError {
+    SendError::NotSent(io::Error::new(io::ErrorKind::ConnectionAborted, "the node closed the connection"))
 }
 
 fn too_large(error: io::Error) -> SendError {

@@ -1,41 +1,40 @@
 //! Descriptors that the application may close or replace without telling the module.
 
 use std::ops::{Deref, DerefMut};
-use std::os::fd::AsFd;
 
-use rustix::fs::fstat;
+use strongroom_os::descriptor::{Identify, Identity};
 
 /// A descriptor, with the device and inode that it belongs to. Some daemons close all descriptors
 /// (`closefrom`) and open their own under the same numbers. The module must neither write to those nor close
 /// them.
 #[derive(Debug)]
-pub(crate) struct Guarded<T: AsFd> {
+pub(crate) struct Guarded<T: Identify> {
     inner: Option<T>,
-    identity: (u64, u64),
+    identity: Identity,
 }
 
-impl<T: AsFd> Guarded<T> {
+impl<T: Identify> Guarded<T> {
     /// Remembers what a new descriptor belongs to.
     pub(crate) fn new(inner: T) -> std::io::Result<Self> {
-        let identity = identity(&inner)?;
+        let identity = inner.identity()?;
         Ok(Self { inner: Some(inner), identity })
     }
 
     /// Reports whether the descriptor is still the one that the module opened. Takes one system call.
     pub(crate) fn is_ours(&self) -> bool {
-        self.inner.as_ref().is_some_and(|inner| identity(inner).is_ok_and(|now| now == self.identity))
+        self.inner.as_ref().is_some_and(|inner| inner.identity().is_ok_and(|now| now == self.identity))
     }
 }
 
 #[cfg(test)]
-impl<T: AsFd> Guarded<T> {
+impl<T: Identify> Guarded<T> {
     /// Acts as if the application had replaced the descriptor.
     pub(crate) fn simulate_replacement(&mut self) {
-        self.identity.1 = !self.identity.1;
+        self.identity = Identity::default();
     }
 }
 
-impl<T: AsFd> Deref for Guarded<T> {
+impl<T: Identify> Deref for Guarded<T> {
     type Target = T;
 
     fn deref(&self) -> &T {
@@ -43,13 +42,13 @@ impl<T: AsFd> Deref for Guarded<T> {
     }
 }
 
-impl<T: AsFd> DerefMut for Guarded<T> {
+impl<T: Identify> DerefMut for Guarded<T> {
     fn deref_mut(&mut self) -> &mut T {
         self.inner.as_mut().expect("taken out only when dropped")
     }
 }
 
-impl<T: AsFd> Drop for Guarded<T> {
+impl<T: Identify> Drop for Guarded<T> {
     fn drop(&mut self) {
         if !self.is_ours() {
             std::mem::forget(self.inner.take());
@@ -57,25 +56,30 @@ impl<T: AsFd> Drop for Guarded<T> {
     }
 }
 
-fn identity(fd: impl AsFd) -> std::io::Result<(u64, u64)> {
-    let stat = fstat(fd)?;
-    Ok((stat.st_dev, stat.st_ino))
-}
-
 #[cfg(test)]
 mod tests {
     use std::io::Read;
+    use std::os::fd::OwnedFd;
     use std::os::unix::net::UnixStream;
 
     use super::*;
+
+    /// A descriptor that a test can replace.
+    struct Descriptor(OwnedFd);
+
+    impl Identify for Descriptor {
+        fn identity(&self) -> std::io::Result<Identity> {
+            std::fs::File::from(self.0.try_clone()?).identity()
+        }
+    }
 
     #[test]
     fn a_descriptor_that_was_replaced_is_left_alone() {
         let (ours, _peer) = UnixStream::pair().unwrap();
         let (other, mut others_peer) = UnixStream::pair().unwrap();
-        let mut guarded = Guarded::new(std::os::fd::OwnedFd::from(ours)).unwrap();
+        let mut guarded = Guarded::new(Descriptor(ours.into())).unwrap();
         assert!(guarded.is_ours());
-        rustix::io::dup2(&other, &mut guarded).unwrap();
+        rustix::io::dup2(&other, &mut guarded.0).unwrap();
         assert!(!guarded.is_ours());
         drop(other);
         drop(guarded);
@@ -88,7 +92,7 @@ mod tests {
     #[test]
     fn a_descriptor_of_ours_is_closed() {
         let (ours, mut peer) = UnixStream::pair().unwrap();
-        drop(Guarded::new(ours).unwrap());
+        drop(Guarded::new(Descriptor(ours.into())).unwrap());
         assert_eq!(peer.read(&mut [0; 1]).unwrap(), 0);
     }
 }

@@ -2,18 +2,16 @@
 //!
 //! A daemon such as NGINX initialises the module as root. Then it becomes a user that can't enter the
 //! directories above the socket, or it changes its root directory. So the client keeps the socket's directory
-//! open from the first connection on, and connects to `/proc/self/fd/<number>/<file>` when the path fails.
+//! open from the first connection on, and connects through that when the path fails. Only Linux can.
 //! That also works for paths that are too long for a socket address.
 
 use std::io;
 use std::net::{IpAddr, ToSocketAddrs};
-use std::os::fd::{AsRawFd, OwnedFd};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use rustix::fs::{Mode, OFlags};
-use strongroom_wire::{Stream, apart_from_standard};
+use strongroom_os::socket::{Directory, Stream};
 
 use crate::config::Endpoint;
 use crate::descriptor::Guarded;
@@ -22,7 +20,7 @@ use crate::descriptor::Guarded;
 #[derive(Debug)]
 pub(crate) struct Address {
     endpoint: Endpoint,
-    directory: OnceLock<Arc<Guarded<OwnedFd>>>,
+    directory: OnceLock<Arc<Guarded<Directory>>>,
 }
 
 impl Address {
@@ -43,10 +41,10 @@ impl Address {
         &self.endpoint
     }
 
-    /// Connects within a time. For TCP, also returns the node's IP address: the connection then needs TLS.
-    pub(crate) fn connect(&self, within: Duration) -> io::Result<(Stream, Option<IpAddr>)> {
+    /// Connects within a time.
+    pub(crate) fn connect(&self, within: Duration) -> io::Result<Stream> {
         match &self.endpoint {
-            Endpoint::Unix(path) => self.connect_socket(path, within).map(|stream| (stream, None)),
+            Endpoint::Unix(path) => self.connect_socket(path, within),
             Endpoint::Tcp { host, port } => connect_tcp(host, *port, within),
         }
     }
@@ -57,6 +55,7 @@ impl Address {
                 self.open_directory(path);
                 Ok(stream)
             }
+            Err(error) if strongroom_os::is_portable() => Err(error),
             Err(error) => self.connect_despite(path, within, error),
         }
     }
@@ -83,14 +82,10 @@ impl Address {
     /// Opens the socket's directory, unless it's open.
     fn open_directory(&self, path: &Path) {
         let Some(parent) = path.parent() else { return };
-        if self.directory.get().is_none() {
-            let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
-            if let Ok(directory) = rustix::fs::open(parent, flags, Mode::empty())
-                && let Ok(directory) = apart_from_standard(directory)
-                && let Ok(directory) = Guarded::new(directory)
-            {
-                let _ = self.directory.set(Arc::new(directory));
-            }
+        if self.directory.get().is_none()
+            && let Ok(directory) = Directory::open(parent).and_then(Guarded::new)
+        {
+            let _ = self.directory.set(Arc::new(directory));
         }
     }
 
@@ -101,13 +96,12 @@ impl Address {
         if !directory.is_ours() {
             return Err(io::ErrorKind::PermissionDenied.into());
         }
-        let path = Path::new("/proc/self/fd").join(directory.as_raw_fd().to_string()).join(file);
-        Stream::connect_within(&path, within)
+        Stream::connect_within(&directory.path().join(file), within)
     }
 }
 
 /// Connects to a host. Tries each address that its name resolves to.
-fn connect_tcp(host: &str, port: u16, within: Duration) -> io::Result<(Stream, Option<IpAddr>)> {
+fn connect_tcp(host: &str, port: u16, within: Duration) -> io::Result<Stream> {
     let addresses = match host.parse::<IpAddr>() {
         Ok(ip) => vec![(ip, port).into()],
         Err(_) => (host, port).to_socket_addrs()?.collect(),
@@ -115,7 +109,7 @@ fn connect_tcp(host: &str, port: u16, within: Duration) -> io::Result<(Stream, O
     let mut last = io::Error::new(io::ErrorKind::NotFound, "the host name has no address");
     for address in addresses {
         match Stream::connect_tcp(address, within) {
-            Ok(stream) => return Ok((stream, Some(address.ip()))),
+            Ok(stream) => return Ok(stream),
             Err(error) => last = error,
         }
     }
@@ -126,7 +120,7 @@ fn denied() -> io::Error {
     let message = format!(
         "permission denied for user {}: the user needs access to every directory above the socket (chmod o+x) \
          and to the socket itself; if SELinux denies it, connect over TLS instead (docs/install.md)",
-        rustix::process::geteuid().as_raw()
+        strongroom_os::application::user()
     );
     io::Error::new(io::ErrorKind::PermissionDenied, message)
 }
@@ -201,11 +195,9 @@ mod tests {
         address.open_directory(&dir.path().join("node.sock"));
         connect_in_directory(&address).unwrap();
 
-        let folder = rustix::fs::open(dir.path(), OFlags::PATH, Mode::empty()).unwrap();
-        let mut folder = Guarded::new(folder).unwrap();
+        let mut folder = Guarded::new(Directory::open(dir.path()).unwrap()).unwrap();
         let elsewhere = tempfile::tempdir().unwrap();
-        let other = rustix::fs::open(elsewhere.path(), OFlags::PATH, Mode::empty()).unwrap();
-        rustix::io::dup2(&other, &mut folder).unwrap();
+        *folder = Directory::open(elsewhere.path()).unwrap();
         let address = at(&dir.path().join("node.sock"));
         address.directory.set(Arc::new(folder)).unwrap();
         let error = connect_in_directory(&address).unwrap_err();

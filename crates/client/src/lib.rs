@@ -49,7 +49,7 @@ pub use call_start::CallStart;
 pub use client::{Client, NodeResponse, Patience, Route, SendOptions};
 pub use config::{
     CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE, CLOUDHSM_JCE_FILE, CLOUDHSM_PROVIDER_FILE, CLOUDHSM_VARIABLE,
-    ClusterConfig, Config, ConfigError, EcPoint, Endpoint, Logging, Retry, Tls, TlsFiles, is_privileged,
+    ClusterConfig, Config, ConfigError, EcPoint, Endpoint, Logging, Retry, Tls, TlsFiles,
 };
 pub use crypto_user::{CallError, CryptoUser, KeyQuery, UserOptions};
 pub use json::to_json;

@@ -6,7 +6,6 @@
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use rustix::thread::sched_getcpu;
 use strongroom_model::NodeId;
 
 use crate::batching::RequestBatcher;
@@ -108,7 +107,7 @@ impl NodePool {
 
     /// Takes the connection that was last used on this core, or otherwise the one that was used last.
     pub(crate) fn take(&self) -> Option<Conn> {
-        let core = sched_getcpu();
+        let core = strongroom_os::thread::core();
         let mut idle = lock(&self.idle);
         let near = idle.iter().rposition(|conn| conn.core == core);
         near.or(idle.len().checked_sub(1)).map(|at| idle.remove(at))
@@ -119,7 +118,7 @@ impl NodePool {
         if conn.broken {
             return;
         }
-        conn.core = sched_getcpu();
+        conn.core = strongroom_os::thread::core();
         let mut idle = lock(&self.idle);
         if idle.len() < MAX_IDLE {
             idle.push(conn);

@@ -5,13 +5,14 @@
 use std::ffi::{OsStr, OsString};
 use std::fmt;
 use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Once, OnceLock};
 use std::time::SystemTime;
 
-use crate::config::{Logging, is_privileged};
+use strongroom_os::application::{is_privileged, private_file, write_to_standard_error};
+
+use crate::config::Logging;
 pub use crate::log::Level;
 
 impl Level {
@@ -100,21 +101,13 @@ pub fn write(level: Level, message: fmt::Arguments<'_>) {
     let _ = match FILE.get().cloned().flatten().or_else(configured) {
         // Opened for each message. Some daemons close all descriptors that they don't know, and open others
         // under the same numbers.
-        Some(path) => std::fs::OpenOptions::new()
+        Some(path) => private_file()
             .append(true)
             .create(true)
-            .mode(0o600)
             .open(path)
             .and_then(|mut file| file.write_all(line.as_bytes())),
         _ => write_to_standard_error(&line),
     };
-}
-
-/// Writes a line to standard error.
-fn write_to_standard_error(line: &str) -> std::io::Result<()> {
-    // Not through the standard library: after a fork, its lock may stay locked.
-    rustix::io::write(std::io::stderr(), line.as_bytes())?;
-    Ok(())
 }
 
 /// Tells the user on standard error, whatever the log's level is, what they must correct.

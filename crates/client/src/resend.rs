@@ -3,7 +3,6 @@
 use std::fmt::{self, Display};
 use std::io;
 
-use rustix::io::Errno;
 use strongroom_model::{Error, ReturnCode};
 use strongroom_wire::{CallQuery, Readiness, Reply, Request};
 
@@ -95,9 +94,7 @@ impl SendError {
 
     /// Reports whether no process listens at the node's socket, or the socket doesn't exist.
     pub(crate) fn shows_stopped_node(&self) -> bool {
-        let Self::NotSent(error) = self else { return false };
-        let code = error.raw_os_error().map(Errno::from_raw_os_error);
-        matches!(code, Some(Errno::NOENT | Errno::CONNREFUSED))
+        matches!(self, Self::NotSent(error) if strongroom_os::socket::is_absent(error))
     }
 
     /// Returns the failure of a request that was sent in one batch with the request that failed.

@@ -1,12 +1,11 @@
 //! The recording of one application: `STRONGROOM_TRACE` names a file, to which its library appends a line of
 //! JSON for each call.
 
-use std::fs::OpenOptions;
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Once, OnceLock};
 
+use strongroom_os::application::private_file;
 use strongroom_wire::{CallLine, CallRecord};
 
 use crate::process_log;
@@ -60,5 +59,5 @@ pub fn append(path: &Path, mut line: String) -> io::Result<()> {
     line.push('\n');
     // Opened for each line, as the log is, since some daemons close all descriptors that they don't know. One
     // write for the line, so that processes can share the file.
-    OpenOptions::new().append(true).create(true).mode(0o600).open(path)?.write_all(line.as_bytes())
+    private_file().append(true).create(true).open(path)?.write_all(line.as_bytes())
 }

@@ -8,13 +8,14 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use strongroom_wire::{HAS_PLAN, IS_RECORDED, WANTS_REFUSALS, WATCH_FILE, WatchPage};
+use strongroom_os::shared_memory::SharedWord;
+use strongroom_wire::{HAS_PLAN, IS_RECORDED, WANTS_REFUSALS, WATCH_FILE};
 
 use crate::client::Client;
 use crate::config::{ClusterConfig, Endpoint};
 
 /// The first daemon that this process uses, and its flags. They are apart, because each call reads the flags.
-static FIRST: OnceLock<Arc<WatchPage>> = OnceLock::new();
+static FIRST: OnceLock<Arc<SharedWord>> = OnceLock::new();
 static FIRST_FLAGS: OnceLock<&'static AtomicU32> = OnceLock::new();
 /// The number of other reasons to look at each call: another daemon, a daemon that is reached over TCP and
 /// said so, or a trace file.
@@ -38,7 +39,7 @@ pub fn watch_always() {
 /// What the daemon of one cluster wants to know.
 #[derive(Debug, Default)]
 pub(crate) struct Watch {
-    page: OnceLock<Arc<WatchPage>>,
+    page: OnceLock<Arc<SharedWord>>,
     /// The flags that an answer has set, since the client can't see the page.
     told: AtomicU32,
     /// The number of the plan that the client knows.
@@ -67,7 +68,7 @@ impl Watch {
     }
 
     pub(crate) fn flags(&self) -> u32 {
-        let shown = self.page.get().map_or(0, |page| page.flags().load(Ordering::Relaxed));
+        let shown = self.page.get().map_or(0, |page| page.get().load(Ordering::Relaxed));
         shown | self.told.load(Ordering::Relaxed)
     }
 
@@ -84,25 +85,16 @@ impl Watch {
     }
 }
 
-impl Drop for Watch {
-    fn drop(&mut self) {
-        // An application may have closed the descriptor, and have one of its own under that number.
-        if let Some(page) = self.page.take().filter(|page| !page.has_its_descriptor()) {
-            std::mem::forget(page);
-        }
-    }
-}
-
 /// Maps the page of a daemon. The first stays mapped as long as the process lives, because calls read it
 /// without a lock.
-fn open(path: &Path) -> Option<Arc<WatchPage>> {
-    let page = Arc::new(WatchPage::open(path).ok()?);
+fn open(path: &Path) -> Option<Arc<SharedWord>> {
+    let page = Arc::new(SharedWord::open(path).ok()?);
     let first = FIRST.get_or_init(|| Arc::clone(&page));
-    if first.id() != page.id() {
+    if first.file() != page.file() {
         watch_always();
         return Some(page);
     }
-    let _ = FIRST_FLAGS.set(first.flags());
+    let _ = FIRST_FLAGS.set(first.get());
     Some(Arc::clone(first))
 }
 

@@ -4,10 +4,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 use std::{fs, io};
 
-use rustix::io::Errno;
 use serde::Deserialize;
 use strongroom_daemon_home::{Home, HomeError, check_socket_path};
 use strongroom_model::limits;
+use strongroom_os::socket::is_absent;
 use strongroom_wire::{Frames, Stream, decode, encode};
 use zeroize::Zeroize;
 
@@ -165,9 +165,4 @@ pub(super) fn version(body: &[u8]) -> Option<u16> {
 
     // A version has one to three bytes in postcard's encoding.
     (1..=3).find_map(|len| decode::<Version>(body.get(..len)?).ok()).map(|Version(version)| version)
-}
-
-fn is_absent(error: &io::Error) -> bool {
-    let code = error.raw_os_error().map(Errno::from_raw_os_error);
-    matches!(code, Some(Errno::NOENT | Errno::CONNREFUSED | Errno::NOTDIR))
 }

@@ -117,12 +117,12 @@ impl Read for FaultConnection {
         loop {
             let left = self.deadline.checked_duration_since(Instant::now()).ok_or(io::ErrorKind::TimedOut)?;
             let Some(session) = &mut self.tls else {
-                Stream::wait_readable(&self.stream, Some(left))?;
+                self.stream.wait_readable(Some(left))?;
                 return self.stream.read(buffer);
             };
             match session.try_read(&self.stream, buffer)? {
                 Some(read) => return Ok(read),
-                None => Stream::wait_readable(&self.stream, Some(left))?,
+                None => self.stream.wait_readable(Some(left))?,
             }
         }
     }

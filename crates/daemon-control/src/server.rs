@@ -1,16 +1,15 @@
 //! The server of the control socket.
 
 use std::io;
-use std::os::unix::net::{UnixListener, UnixStream};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::Arc;
-use std::thread::{Builder, JoinHandle};
+use std::thread::Builder;
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
-use rustix::net::Shutdown;
-use strongroom_daemon_home::{Home, HomeError, SocketFile, check_private, check_socket_path};
+use strongroom_daemon_home::{Home, HomeError, check_private, check_socket_path};
+use strongroom_os::socket::{Access, Listener, Listening};
 use strongroom_wire::{Frames, Stream, decode};
 
 use super::client::{send, version};
@@ -31,9 +30,7 @@ pub trait Handler: Send + Sync {
 /// The control socket of a daemon. Dropping this closes it. Each request has its own thread, because removing
 /// a node can take half a minute.
 pub struct ControlServer {
-    listener: Arc<UnixListener>,
-    file: SocketFile,
-    thread: Option<JoinHandle<()>>,
+    listening: Option<Listening>,
     in_flight: Arc<InFlight>,
 }
 
@@ -53,27 +50,19 @@ impl ControlServer {
     pub fn start(home: &Home, handler: Arc<dyn Handler>) -> Result<Self, HomeError> {
         let path = home.control();
         check_socket_path(&path)?;
-        let (listener, file) = SocketFile::bind(&path, 0o600)?;
-        let listener = Arc::new(listener);
         let in_flight = Arc::default();
-        let (accepting, commands) = (Arc::clone(&listener), Arc::clone(&in_flight));
-        let at: Arc<Path> = Arc::from(path.as_path());
-        let thread = Builder::new()
-            .name("control".to_owned())
-            .spawn(move || accept(&accepting, &at, &handler, &commands))
-            .map_err(|error| HomeError::io("start a thread for", &path, error))?;
-        Ok(Self { listener, file, thread: Some(thread), in_flight })
+        let (at, commands) = (Arc::from(path.as_path()), Arc::clone(&in_flight));
+        let serve = move |client| take_in(client, &at, &handler, &commands);
+        let listening = Listener::local(&path, Access::Owner)
+            .and_then(|listener| listener.spawn("control".to_owned(), serve))
+            .map_err(|error| HomeError::io("listen at", &path, error))?;
+        Ok(Self { listening: Some(listening), in_flight })
     }
 }
 
 impl Drop for ControlServer {
     fn drop(&mut self) {
-        // Removed first, so that a client without a socket knows that no daemon runs.
-        self.file.remove();
-        let _ = rustix::net::shutdown(&*self.listener, Shutdown::Both);
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
-        }
+        self.listening = None;
         self.in_flight.wait(0, Some(TIMEOUT));
     }
 }
@@ -103,40 +92,39 @@ impl Drop for Command {
     }
 }
 
-fn accept(listener: &UnixListener, at: &Arc<Path>, handler: &Arc<dyn Handler>, in_flight: &Arc<InFlight>) {
-    loop {
-        in_flight.wait(MAX_COMMANDS - 1, None);
-        match listener.accept() {
-            Ok((socket, _)) => {
-                let (at, handler, command) = (Arc::clone(at), Arc::clone(handler), Command::begin(in_flight));
-                let started = Builder::new().name("command".to_owned()).spawn(move || {
-                    if let Err(error) = answer(socket, &at, &*handler) {
-                        tracing::info!("a connection to the control socket failed: {error}");
-                    }
-                    drop(command);
-                });
-                if let Err(error) = started {
-                    tracing::warn!("can't start a thread for a command: {error}");
-                }
-            }
-            // The listener was shut down.
-            Err(error) if error.kind() == io::ErrorKind::InvalidInput => return,
-            Err(error) => {
-                tracing::warn!("can't accept a connection to the control socket: {error}");
-                std::thread::sleep(Duration::from_millis(100));
-            }
+fn take_in(
+    client: io::Result<Stream>,
+    at: &Arc<Path>,
+    handler: &Arc<dyn Handler>,
+    in_flight: &Arc<InFlight>,
+) {
+    let stream = match client {
+        Ok(stream) => stream,
+        Err(error) => {
+            tracing::warn!("can't accept a connection to the control socket: {error}");
+            return std::thread::sleep(Duration::from_millis(100));
         }
+    };
+    let (at, handler, command) = (Arc::clone(at), Arc::clone(handler), Command::begin(in_flight));
+    let started = Builder::new().name("command".to_owned()).spawn(move || {
+        if let Err(error) = answer(stream, &at, &*handler) {
+            tracing::info!("a connection to the control socket failed: {error}");
+        }
+        drop(command);
+    });
+    if let Err(error) = started {
+        tracing::warn!("can't start a thread for a command: {error}");
     }
+    in_flight.wait(MAX_COMMANDS - 1, None);
 }
 
-fn answer(socket: UnixStream, at: &Path, handler: &dyn Handler) -> io::Result<()> {
-    socket.set_read_timeout(Some(TIMEOUT))?;
-    socket.set_write_timeout(Some(TIMEOUT))?;
-    let mut stream = Stream::new(socket);
+fn answer(mut stream: Stream, at: &Path, handler: &dyn Handler) -> io::Result<()> {
+    stream.set_read_timeout(Some(TIMEOUT))?;
+    stream.set_write_timeout(Some(TIMEOUT))?;
     let mut frames = Frames::new();
     let Some(body) = frames.next(&mut stream, MAX_REQUEST)? else { return Ok(()) };
     // With this mode only the daemon's user and root can connect. The daemon can't check the peer's
-    // credentials instead: a process outside of its container has the id 0, which rustix doesn't accept.
+    // credentials instead, because only Unix sockets have them.
     let result = if let Err(exposed @ HomeError::Exposed { .. }) = check_private(at, 0o077, 0o600) {
         Err(RequestError::Failed(exposed.to_string()))
     } else if version(body) == Some(VERSION) {

@@ -10,12 +10,11 @@ mod key_ring_file;
 mod key_source;
 mod lock;
 mod root_keys;
-mod socket_file;
 mod twins;
 
 use std::fs::{self, DirBuilder};
 use std::io::ErrorKind;
-use std::os::unix::fs::{DirBuilderExt, FileTypeExt, MetadataExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Access, access};
@@ -26,10 +25,7 @@ pub use error::HomeError;
 pub use key_ring::KeyRing;
 pub use key_source::{KeyCommand, KeyCommandError, KeySource};
 pub use root_keys::{KeyFile, KeyFileError, OtherKeysError, RootKeys};
-pub use socket_file::SocketFile;
 
-/// The longest path of a Unix socket on Linux: `sun_path` holds 108 bytes with the zero at the end (unix(7)).
-const MAX_SOCKET_PATH: usize = 107;
 /// The mode of the home directory. Other users can reach the sockets, but can't list the files.
 const HOME_MODE: u32 = 0o711;
 
@@ -272,10 +268,11 @@ impl Home {
     /// member no more. The caller holds the home.
     pub fn remove_sockets(&self) {
         let Ok(entries) = fs::read_dir(self.sockets()) else { return };
-        let sockets = entries.flatten().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_socket()));
-        for socket in sockets {
+        // By name, because another system leaves port files.
+        let is_socket = |path: &PathBuf| path.extension().is_some_and(|end| end == "sock" || end == "faults");
+        for socket in entries.flatten().map(|entry| entry.path()).filter(is_socket) {
             // One that's in the way is complained about when it's to be made.
-            let _ = fs::remove_file(socket.path());
+            let _ = fs::remove_file(socket);
         }
     }
 
@@ -335,8 +332,8 @@ impl Home {
 /// Refuses a socket's path that is too long for the system.
 pub fn check_socket_path(path: &Path) -> Result<(), HomeError> {
     let len = path.as_os_str().len();
-    if len > MAX_SOCKET_PATH {
-        return Err(HomeError::PathTooLong { path: path.to_owned(), len, max: MAX_SOCKET_PATH });
+    if let Some(max) = strongroom_os::socket::max_path_len().filter(|max| len > *max) {
+        return Err(HomeError::PathTooLong { path: path.to_owned(), len, max });
     }
     Ok(())
 }

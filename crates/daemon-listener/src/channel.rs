@@ -4,17 +4,16 @@ use std::cell::{OnceCell, RefCell};
 use std::io::{self, Write};
 use std::time::Duration;
 
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::io::{Errno, retry_on_intr};
-use rustix::net::{RecvFlags, recv};
 use strongroom_tls::Session;
-use strongroom_wire::{LONG, Request, Stream, fill_last_data};
+use strongroom_wire::{GOODBYE, LONG, Request, Stream, Transport, fill_last_data};
 
 use crate::conversation::WRITE_TIMEOUT;
 use crate::shared_memory::PooledChannel;
 
 /// How often the thread checks a connection that the client only keeps open.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// How long the node waits in portable mode for a client to read that the connection ends.
+const LINGER: Duration = Duration::from_millis(100);
 
 /// A client's connection, for the thread that serves it.
 #[derive(Debug)]
@@ -55,18 +54,17 @@ impl<'a> Channel<'a> {
         self.tls.is_some()
     }
 
+    /// Returns whether this is a Unix socket.
+    pub(crate) fn is_unix(&self) -> bool {
+        self.stream.transport() == Transport::Unix
+    }
+
     /// Reads without waiting. Returns `None` if there is nothing to read, and 0 at the end.
     pub(crate) fn try_read(&self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
         if let Some(memory_channel) = self.memory_channel.get() {
             return memory_channel.borrow_mut().try_read(|| Some(self.stream), buffer);
         }
-        let Some(tls) = &self.tls else {
-            return match recv(self.stream, &mut *buffer, RecvFlags::DONTWAIT) {
-                Ok((_, read)) => Ok(Some(read)),
-                Err(Errno::AGAIN | Errno::INTR) => Ok(None),
-                Err(error) => Err(error.into()),
-            };
-        };
+        let Some(tls) = &self.tls else { return self.stream.try_read(buffer) };
         match tls.borrow_mut().try_read(self.stream, buffer) {
             // Messages contain their length, so truncation is noticed without TLS's own end.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(Some(0)),
@@ -76,16 +74,16 @@ impl<'a> Channel<'a> {
 
     /// Reads, and waits as long as necessary.
     pub(crate) fn read(&self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.tls.is_some() || self.is_shared() {
-            loop {
-                if let Some(read) = self.try_read(buffer)? {
-                    return Ok(read);
-                }
-                self.wait(None)?;
-            }
+        // A plain socket has no buffer of its own, so reading it first would waste a system call.
+        if self.tls.is_none() && !self.is_shared() {
+            self.wait(None)?;
         }
-        self.wait(None)?;
-        Ok(retry_on_intr(|| recv(self.stream, &mut *buffer, RecvFlags::empty()))?.1)
+        loop {
+            if let Some(read) = self.try_read(buffer)? {
+                return Ok(read);
+            }
+            self.wait(None)?;
+        }
     }
 
     /// Waits until there may be something to read, or the client has closed the connection, or `limit` has
@@ -93,30 +91,24 @@ impl<'a> Channel<'a> {
     pub(crate) fn wait(&self, limit: Option<Duration>) -> io::Result<()> {
         match self.memory_channel.get() {
             Some(memory_channel) => memory_channel.borrow_mut().wait(|| Some(self.stream), limit),
-            None => Stream::wait_readable(self.stream, limit),
+            None => self.stream.wait_readable(limit),
         }
     }
 
     /// Returns whether the client sends nothing more: it has closed the connection, or given up its request.
     pub(crate) fn has_given_up(&self) -> bool {
-        self.sees(PollFlags::RDHUP, Duration::ZERO)
+        self.stream.has_ended_sending()
     }
 
     /// Waits until a client that has given up closes the connection, or `is_over` returns true. The client
     /// keeps the connection open for its session objects. Over TCP, a half-closed connection looks like a
     /// closed one, so this doesn't wait there.
     pub(crate) fn wait_for_close(&self, is_over: impl Fn() -> bool) {
-        while !self.is_remote() && self.has_given_up() && !is_over() {
-            if self.sees(PollFlags::empty(), POLL_INTERVAL) {
+        while self.is_unix() && self.has_given_up() && !is_over() {
+            if self.stream.wait_closed(POLL_INTERVAL) {
                 return;
             }
         }
-    }
-
-    /// Waits for an event. Returns whether it came in time; the connection's end always counts as one.
-    fn sees(&self, what: PollFlags, within: Duration) -> bool {
-        let within = Timespec::try_from(within).unwrap_or_default();
-        poll(&mut [PollFd::new(self.stream, what)], Some(&within)).is_ok_and(|seen| seen > 0)
     }
 
     pub(crate) fn write_all(&self, bytes: &[u8]) -> io::Result<()> {
@@ -172,11 +164,17 @@ impl<'a> Channel<'a> {
         memory_channel.borrow_mut().write_with_data(|| Some(self.stream), frame, data)
     }
 
-    /// Sends the end of a TLS connection. On a socket, closing it is enough.
+    /// Says that all requests that the node has carried out are answered. On a Unix socket, closing it is enough.
     pub(crate) fn finish(&self) {
-        if let Some(tls) = &self.tls {
-            // The client may have closed the connection.
-            let _ = tls.borrow_mut().close(self.stream);
+        // The client may have closed the connection.
+        let _ = match &self.tls {
+            Some(tls) => tls.borrow_mut().close(self.stream),
+            None if self.is_unix() => return,
+            None => self.write_all(&GOODBYE),
+        };
+        // Windows discards unread data when a connection is reset.
+        if strongroom_os::is_portable() {
+            self.stream.linger(LINGER);
         }
     }
 }

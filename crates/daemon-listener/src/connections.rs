@@ -1,12 +1,12 @@
 //! The open connections of a node.
 
 use std::collections::HashMap;
+use std::net::Shutdown;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
 use parking_lot::{Condvar, Mutex};
-use rustix::net::Shutdown;
 use strongroom_wire::Stream;
 
 /// A node's open connections.
@@ -88,7 +88,7 @@ impl Connections {
         let open = self.open.lock();
         self.closed.store(true, Ordering::Release);
         for entry in open.entries.values() {
-            let _ = rustix::net::shutdown(&entry.stream, how);
+            entry.stream.shutdown(how);
         }
     }
 

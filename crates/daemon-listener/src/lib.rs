@@ -21,20 +21,18 @@ mod tls;
 
 use std::io;
 use std::net::SocketAddrV4;
-use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::{Builder, JoinHandle, sleep};
+use std::thread::{Builder, sleep};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use rustix::net::Shutdown;
-use strongroom_daemon_home::{HomeError, SocketFile};
+use strongroom_daemon_home::HomeError;
 use strongroom_model::{Error, ReturnCode, is_service_cluster, limits};
 use strongroom_monitor::{Clock, Moment};
 use strongroom_node::Node;
-use strongroom_wire::Stream;
+use strongroom_os::socket::{self, Access, Listening, Stream};
 
 use crate::budget::Budget;
 use crate::busy_wait::Activity;
@@ -45,7 +43,7 @@ use crate::log_limiter::LogLimiter;
 use crate::peer::Peer;
 use crate::recorder::Recorder;
 use crate::shared_memory::SharedMemoryPool;
-use crate::tls::{Handshakes, TlsListener};
+use crate::tls::Handshakes;
 
 pub use clients::{Clients, Incident};
 pub use connections::Connections;
@@ -97,10 +95,9 @@ impl SharedState {
 /// A listening node. Dropping this stops it.
 pub struct Listener {
     context: Arc<ListenerContext>,
-    socket: Arc<UnixListener>,
-    file: SocketFile,
-    tls: Option<TlsListener>,
-    thread: Option<JoinHandle<()>>,
+    /// `None` once the node has stopped.
+    local: Option<Listening>,
+    tls: Option<Listening>,
 }
 
 /// The state that the listeners of a node share.
@@ -126,9 +123,7 @@ impl Listener {
         common: &Arc<SharedState>,
     ) -> Result<Self, HomeError> {
         // Only the daemon itself is a client of its services' clusters.
-        let mode = if is_service_cluster(cluster) { 0o600 } else { 0o666 };
-        let (socket, file) = SocketFile::bind(path, mode)?;
-        let socket = Arc::new(socket);
+        let access = if is_service_cluster(cluster) { Access::Owner } else { Access::Everybody };
         let context = Arc::new(ListenerContext {
             name: format!("{cluster}-{}", node.id().0),
             node: Arc::clone(node),
@@ -138,18 +133,16 @@ impl Listener {
             common: Arc::clone(common),
             refusals: LogLimiter::default(),
         });
-        let (accepting, with) = (Arc::clone(&socket), Arc::clone(&context));
-        let thread = Builder::new()
-            .name(context.name.clone())
-            .spawn(move || accept(&accepting, &with))
-            .map_err(|error| HomeError::io("start a thread for", path, error))?;
-        Ok(Self { context, socket, file, tls: None, thread: Some(thread) })
+        let local = socket::Listener::local(path, access)
+            .and_then(|listener| context.accept(listener, context.name.clone(), ListenerContext::take_in))
+            .map_err(|error| HomeError::io("listen at", path, error))?;
+        Ok(Self { context, local: Some(local), tls: None })
     }
 
     /// Starts listening for TLS, unless the node does already.
     pub fn start_tls(&mut self, address: SocketAddrV4, tls_policy: &Arc<TlsPolicy>) -> Result<(), HomeError> {
-        if self.tls.is_none() && self.thread.is_some() {
-            let started = TlsListener::start(address, &self.context, tls_policy);
+        if self.lacks_tls() {
+            let started = tls::listen(address, &self.context, tls_policy);
             let started = started
                 .map_err(|error| HomeError::io("listen at", Path::new(&address.to_string()), error))?;
             self.tls = Some(started);
@@ -159,7 +152,7 @@ impl Listener {
 
     /// Returns whether the node listens at its socket only.
     pub const fn lacks_tls(&self) -> bool {
-        self.tls.is_none() && self.thread.is_some()
+        self.tls.is_none() && self.local.is_some()
     }
 
     /// Returns the number of open connections.
@@ -183,13 +176,11 @@ impl Listener {
     }
 
     fn end(&mut self, end: impl Fn(&Connections)) {
-        let Some(thread) = self.thread.take() else { return };
+        let Some(local) = self.local.take() else { return };
         // Removed first, so that a client without a socket knows that the node doesn't run.
-        self.file.remove();
+        local.remove_file();
         self.tls = None;
         end(&self.context.connections);
-        let _ = rustix::net::shutdown(&*self.socket, Shutdown::Both);
-        let _ = thread.join();
     }
 
     /// Returns the connections, to wait for their end after [`Self::stop`].
@@ -204,24 +195,26 @@ impl Drop for Listener {
     }
 }
 
-fn accept(socket: &UnixListener, context: &Arc<ListenerContext>) {
-    loop {
-        match socket.accept() {
-            Ok((client, _)) => context.take_in(client),
-            // The listener was shut down.
-            Err(error) if error.kind() == io::ErrorKind::InvalidInput => return,
+impl ListenerContext {
+    /// Starts the thread of a listener.
+    pub(crate) fn accept(
+        self: &Arc<Self>,
+        listener: socket::Listener,
+        name: String,
+        take_in: impl Fn(&Arc<Self>, Stream) + Send + 'static,
+    ) -> io::Result<Listening> {
+        let context = Arc::clone(self);
+        listener.spawn(name, move |client| match client {
+            Ok(client) => take_in(&context, client),
             Err(error) => {
                 context.refuse(&format!("the system can't accept a connection: {error}"));
                 sleep(RECOVER);
             }
-        }
+        })
     }
-}
 
-impl ListenerContext {
-    fn take_in(self: &Arc<Self>, client: UnixStream) {
-        let stream = Stream::new(client);
-        let peer = Arc::new(Peer::of_unix(&stream));
+    fn take_in(self: &Arc<Self>, stream: Stream) {
+        let peer = Arc::new(Peer::of(&stream));
         let guard = match self.connections.admit(stream, limits::MAX_CONNECTIONS) {
             Ok(guard) => guard,
             Err(stream) => {

@@ -1,11 +1,11 @@
 //! The other end of a connection, so that an operator can find a client.
 
+use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::OnceLock;
-use std::{fmt, fs};
 
-use nix::sys::socket::{getsockopt, sockopt};
-use strongroom_wire::Stream;
+use strongroom_os::application::name_of;
+use strongroom_os::socket::{PeerProcess, Stream, Transport};
 
 /// A client, as the kernel knows it.
 #[derive(Debug)]
@@ -29,12 +29,12 @@ pub(crate) enum Source {
 }
 
 impl Peer {
-    pub(crate) fn of_unix(stream: &Stream) -> Self {
-        getsockopt(stream, sockopt::PeerCredentials).map_or(Self::Unknown, |credentials| Self::Unix {
-            pid: credentials.pid(),
-            uid: credentials.uid(),
-            program: OnceLock::new(),
-        })
+    pub(crate) fn of(stream: &Stream) -> Self {
+        match (stream.transport(), stream.peer_process()) {
+            (Transport::Tcp(address), _) => Self::Tcp(address),
+            (_, Some(PeerProcess { pid, uid })) => Self::Unix { pid, uid, program: OnceLock::new() },
+            (_, None) => Self::Unknown,
+        }
     }
 
     pub(crate) fn source(&self) -> Source {
@@ -48,7 +48,7 @@ impl Peer {
     /// Returns the name of the process; an empty one if it's unknown.
     fn program(&self) -> &str {
         let Self::Unix { pid, program, .. } = self else { return "" };
-        program.get_or_init(|| plain(&fs::read(format!("/proc/{pid}/comm")).unwrap_or_default()))
+        program.get_or_init(|| plain(&name_of(pid).unwrap_or_default()))
     }
 }
 

@@ -9,9 +9,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use strongroom_daemon_home::{Home, HomeError};
-use strongroom_wire::{
-    CallLine, CallRecord, HAS_PLAN, IS_RECORDED, NEXT_PLAN, WANTS_REFUSALS, WATCH_FILE, WatchPage,
-};
+use strongroom_os::shared_memory::SharedWord;
+use strongroom_wire::{CallLine, CallRecord, HAS_PLAN, IS_RECORDED, NEXT_PLAN, WANTS_REFUSALS, WATCH_FILE};
 
 /// The most bytes of calls that are kept.
 const MAX_BYTES: usize = 32 * 1024 * 1024;
@@ -23,7 +22,7 @@ const IDLE: Duration = Duration::from_secs(5);
 /// The latest calls of all clusters.
 #[derive(Debug, Default)]
 pub struct Recorder {
-    page: OnceLock<WatchPage>,
+    page: OnceLock<SharedWord>,
     calls: Mutex<Calls>,
 }
 
@@ -57,15 +56,15 @@ impl Recorder {
     /// Creates the page in which modules see what the daemon wants to know.
     pub fn publish(&self, home: &Home) -> Result<(), HomeError> {
         let path = home.sockets().join(WATCH_FILE);
-        let page = WatchPage::create(&path).map_err(|error| HomeError::io("create", &path, error))?;
-        page.flags().store(0, Ordering::Relaxed);
+        let page = SharedWord::create(&path).map_err(|error| HomeError::io("create", &path, error))?;
+        page.get().store(0, Ordering::Relaxed);
         let _ = self.page.set(page);
         Ok(())
     }
 
     /// Tells modules that there is a new plan.
     pub fn count_plan(&self) {
-        self.page().flags().fetch_add(NEXT_PLAN, Ordering::Relaxed);
+        self.page().get().fetch_add(NEXT_PLAN, Ordering::Relaxed);
     }
 
     /// Tells modules whether to announce calls.
@@ -83,19 +82,19 @@ impl Recorder {
     }
 
     fn has(&self, flag: u32) -> bool {
-        self.page.get().is_some_and(|page| page.flags().load(Ordering::Relaxed) & flag != 0)
+        self.page.get().is_some_and(|page| page.get().load(Ordering::Relaxed) & flag != 0)
     }
 
     fn set(&self, flag: u32, on: bool) {
         let page = self.page();
         if on {
-            page.flags().fetch_or(flag, Ordering::Relaxed);
+            page.get().fetch_or(flag, Ordering::Relaxed);
         } else {
-            page.flags().fetch_and(!flag, Ordering::Relaxed);
+            page.get().fetch_and(!flag, Ordering::Relaxed);
         }
     }
 
-    fn page(&self) -> &WatchPage {
+    fn page(&self) -> &SharedWord {
         self.page.get().expect("the daemon publishes the page at its start")
     }
 

@@ -2,7 +2,6 @@
 
 use std::io::{self, Read};
 use std::ops::{Deref, DerefMut};
-use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -90,7 +89,7 @@ impl PooledChannel {
         welcome: &[u8],
         mut answer: impl Read,
     ) -> io::Result<()> {
-        let sent = channel.stream().send_with(welcome, self.memory_channel.as_fd())?;
+        let sent = channel.stream().send_with(welcome, self.memory_channel.file())?;
         channel.write_all(&welcome[sent..])?;
         let mut takes = [0];
         answer.read_exact(&mut takes)?;
@@ -159,7 +158,7 @@ mod tests {
         let memory_pool = SharedMemoryPool::with_limits(2, 100_000 + SPARE);
         let connect = || {
             let node = memory_pool.make().unwrap();
-            let client = SharedMemoryChannel::open(node.as_fd().try_clone_to_owned().unwrap()).unwrap();
+            let client = SharedMemoryChannel::open(node.file().try_clone().unwrap()).unwrap();
             (node, client)
         };
         let ((mut one, first), (mut two, second)) = (connect(), connect());

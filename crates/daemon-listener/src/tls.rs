@@ -2,16 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{SocketAddrV4, TcpListener, TcpStream};
+use std::net::{Shutdown, SocketAddrV4};
 use std::sync::Arc;
-use std::thread::{Builder, JoinHandle, sleep};
+use std::thread::{Builder, sleep};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use rustix::net::{RecvFlags, Shutdown, recv};
 use strongroom_model::limits;
+use strongroom_os::socket::{Listener, Listening, Stream};
 use strongroom_tls::{HandshakeError, ServerTls, Session, TlsError};
-use strongroom_wire::Stream;
 
 use crate::channel::Channel;
 use crate::connections::ConnectionGuard;
@@ -56,12 +55,6 @@ pub enum AcceptError {
     Handshake(#[from] HandshakeError),
 }
 
-/// A listener for TLS. Dropping this stops it.
-pub(crate) struct TlsListener {
-    socket: Arc<TcpListener>,
-    thread: Option<JoinHandle<()>>,
-}
-
 /// The handshakes that aren't complete.
 #[derive(Debug, Default)]
 pub(crate) struct Handshakes(Mutex<Open>);
@@ -79,48 +72,19 @@ struct Handshake<'a> {
     number: u64,
 }
 
-impl TlsListener {
-    /// Starts listening.
-    pub(crate) fn start(
-        address: SocketAddrV4,
-        context: &Arc<ListenerContext>,
-        tls_policy: &Arc<TlsPolicy>,
-    ) -> io::Result<Self> {
-        let socket = Arc::new(TcpListener::bind(address)?);
-        let (accepting, context, tls_policy) =
-            (Arc::clone(&socket), Arc::clone(context), Arc::clone(tls_policy));
-        let name = format!("{}-tls", context.name);
-        let thread = Builder::new().name(name).spawn(move || accept(&accepting, &context, &tls_policy))?;
-        Ok(Self { socket, thread: Some(thread) })
-    }
+/// Starts listening.
+pub(crate) fn listen(
+    address: SocketAddrV4,
+    context: &Arc<ListenerContext>,
+    tls_policy: &Arc<TlsPolicy>,
+) -> io::Result<Listening> {
+    let ((listener, _), tls_policy) = (Listener::tcp(address)?, Arc::clone(tls_policy));
+    let name = format!("{}-tls", context.name);
+    context.accept(listener, name, move |context, client| take_in(client, context, &tls_policy))
 }
 
-impl Drop for TlsListener {
-    fn drop(&mut self) {
-        let _ = rustix::net::shutdown(&*self.socket, Shutdown::Both);
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
-        }
-    }
-}
-
-fn accept(socket: &TcpListener, context: &Arc<ListenerContext>, tls_policy: &Arc<TlsPolicy>) {
-    loop {
-        match socket.accept() {
-            Ok((client, address)) => take_in(client, Peer::Tcp(address), context, tls_policy),
-            // The listener was shut down.
-            Err(error) if error.kind() == io::ErrorKind::InvalidInput => return,
-            Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
-            Err(error) => {
-                context.refuse(&format!("the system can't accept a connection: {error}"));
-                sleep(RECOVER);
-            }
-        }
-    }
-}
-
-fn take_in(client: TcpStream, peer: Peer, context: &Arc<ListenerContext>, tls_policy: &Arc<TlsPolicy>) {
-    let Ok(stream) = Stream::of_tcp(client) else { return };
+fn take_in(stream: Stream, context: &Arc<ListenerContext>, tls_policy: &Arc<TlsPolicy>) {
+    let peer = Peer::of(&stream);
     let Ok(guard) = context.connections.admit(stream, limits::MAX_CONNECTIONS) else {
         return context.refuse_surplus(&peer);
     };
@@ -163,24 +127,11 @@ fn shake_hands(
         clients.note_refusal(peer, &format!("the client {why}"));
     }
     if done.is_err() {
-        linger(stream);
+        stream.linger(LINGER);
     }
     drop(under_way);
     done?;
     Ok(session)
-}
-
-/// Reads what a rejected client still sends. If a socket is closed with unread bytes, the system resets the
-/// connection, and the client may lose the reason for its rejection.
-fn linger(stream: &Stream) {
-    let _ = rustix::net::shutdown(stream, Shutdown::Write);
-    let mut waste = [0; 4096];
-    for _ in 0..16 {
-        let ready = Stream::wait_readable(stream, Some(LINGER)).is_ok();
-        if !ready || !recv(stream, &mut waste[..], RecvFlags::DONTWAIT).is_ok_and(|(_, read)| read > 0) {
-            return;
-        }
-    }
 }
 
 impl Handshakes {
@@ -190,7 +141,7 @@ impl Handshakes {
         if open.guards.len() >= limits::MAX_HANDSHAKES
             && let Some((_, oldest)) = open.guards.pop_first()
         {
-            let _ = rustix::net::shutdown(oldest.stream(), Shutdown::Both);
+            oldest.stream().shutdown(Shutdown::Both);
         }
         let number = open.next;
         open.next += 1;

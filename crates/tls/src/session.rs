@@ -4,10 +4,8 @@ use std::fmt;
 use std::io::{self, Read, Write};
 use std::time::{Duration, Instant};
 
-use rustix::io::{Errno, retry_on_intr};
-use rustix::net::{RecvFlags, SendFlags, recv, send};
 use rustls::{AlertDescription, CertificateError, Connection, Error};
-use strongroom_wire::Stream;
+use strongroom_os::socket::Stream;
 
 /// The TLS state of a connection. Dropping it sends nothing, so a forked child can drop an inherited one.
 pub struct Session(Connection);
@@ -44,7 +42,7 @@ impl Session {
             if left.is_zero() {
                 return Err(HandshakeError::Io(io::ErrorKind::TimedOut.into()));
             }
-            Stream::wait_readable(stream, Some(left)).map_err(HandshakeError::Io)?;
+            stream.wait_readable(Some(left)).map_err(HandshakeError::Io)?;
             match self.0.read_tls(&mut Ready(stream)) {
                 Ok(0) => return Err(HandshakeError::Io(io::ErrorKind::UnexpectedEof.into())),
                 Ok(_) => {}
@@ -148,17 +146,13 @@ struct Ready<'a>(&'a Stream);
 
 impl Read for Ready<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        match recv(self.0, &mut *buffer, RecvFlags::DONTWAIT) {
-            Ok((_, read)) => Ok(read),
-            Err(Errno::INTR) => Err(io::ErrorKind::WouldBlock.into()),
-            Err(error) => Err(error.into()),
-        }
+        self.0.try_read(buffer)?.ok_or_else(|| io::ErrorKind::WouldBlock.into())
     }
 }
 
 impl Write for Ready<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        Ok(retry_on_intr(|| send(self.0, bytes, SendFlags::NOSIGNAL))?)
+        self.0.write(bytes)
     }
 
     fn flush(&mut self) -> io::Result<()> {

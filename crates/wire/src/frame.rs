@@ -15,6 +15,9 @@ const HEADER: usize = 4;
 /// The first size of a buffer, enough for nearly every message.
 const INITIAL: usize = 16 * 1024;
 
+/// The empty frame with which a node ends a local connection over TCP.
+pub const GOODBYE: [u8; HEADER] = [0; HEADER];
+
 /// Appends the frame of a message to `out`.
 ///
 /// # Errors

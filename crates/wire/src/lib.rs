@@ -8,6 +8,9 @@
 //! A node keeps a client's session objects until the client's last connection is closed. After a timeout, a client
 //! closes only the sending half of a Unix socket. The node then drops the requests that it hasn't begun on, but keeps
 //! the session objects.
+//!
+//! A node that closes a connection over TCP first says that it has answered all requests that it carried out: by TLS's
+//! `close_notify`, or on a local connection by an empty frame, [`GOODBYE`].
 
 #![forbid(unsafe_code)]
 
@@ -26,7 +29,6 @@ mod request_properties;
 mod request_subject;
 mod response_content;
 mod shared_memory;
-mod stream;
 mod watch_page;
 
 pub use call_line::{CallLine, recorded_time};
@@ -34,7 +36,7 @@ pub use calls::{
     AnnouncedCall, Argument, CallFacts, CallQuery, CallRecord, CallVerdict, Judgement, MAX_ARGUMENTS,
     MAX_TEXT, TemplateValue,
 };
-pub use frame::{Frames, append, decode, encode, encode_before_data, encode_secret, renumber};
+pub use frame::{Frames, GOODBYE, append, decode, encode, encode_before_data, encode_secret, renumber};
 pub use long::{LONG, fill_last_data};
 pub use message::{
     Attach, Availability, ClusterInfo, Envelope, Hello, InstanceId, Member, Numbered, Rejection, Ticket,
@@ -56,6 +58,6 @@ pub use request_properties::{Properties, SessionState, Work};
 pub use request_subject::Subject;
 pub use response_content::UnexpectedResponse;
 pub use shared_memory::{CAPACITY, DATA_CAPACITY, Destination, SharedMemoryChannel, WakePolicy};
-pub use stream::{CONNECT_LIMIT, Stream, apart_from_standard};
+pub use strongroom_os::socket::{CONNECT_LIMIT, Stream, Transport};
 pub use vm_memory::VolatileSlice;
-pub use watch_page::{HAS_PLAN, IS_RECORDED, NEXT_PLAN, WANTS_REFUSALS, WATCH_FILE, WatchPage};
+pub use watch_page::{HAS_PLAN, IS_RECORDED, NEXT_PLAN, WANTS_REFUSALS, WATCH_FILE};

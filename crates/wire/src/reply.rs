@@ -32,7 +32,7 @@ pub enum Readiness {
     #[default]
     Ready,
     /// As `Ready`. The daemon also wants to know about calls of PKCS#11 functions, and the client, which uses TCP, can't see that
-    /// in the [`WatchPage`](crate::WatchPage).
+    /// in the [watch file](crate::WATCH_FILE).
     Watched,
     /// The node is disconnected from its cluster, so its data may be stale. It answered nevertheless.
     Stale,

@@ -1,7 +1,7 @@
 //! Shared memory of a client and a node: messages, wake-ups, the end of a connection, and malicious ends.
 
-use std::fs::File;
 use std::io::{self, Write};
+use std::net::Shutdown;
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
@@ -61,13 +61,13 @@ fn ends() -> (End, End) {
     let (one, other) = UnixStream::pair().unwrap();
     let node = SharedMemoryChannel::create().unwrap();
     let memory = Arc::new(map(&node).unwrap());
-    let client = SharedMemoryChannel::open(node.as_fd().try_clone_to_owned().unwrap()).unwrap();
+    let client = SharedMemoryChannel::open(node.file().try_clone().unwrap()).unwrap();
     let node = End { memory_channel: node, socket: Stream::new(one), memory: Arc::clone(&memory) };
     (node, End { memory_channel: client, socket: Stream::new(other), memory })
 }
 
 fn map(memory_channel: &SharedMemoryChannel) -> io::Result<MmapRegion> {
-    let file = File::from(memory_channel.as_fd().try_clone_to_owned()?);
+    let file = memory_channel.file().try_clone()?;
     let len = file.metadata()?.len() as usize;
     MmapRegion::from_file(FileOffset::new(file, 0), len).map_err(io::Error::other)
 }
@@ -210,7 +210,7 @@ fn more_data_than_the_node_allows_is_refused() {
 fn writing_to_the_descriptor_fails() {
     let (mut node, mut client) = ends();
     for end in [&node, &client] {
-        let mut file = File::from(end.memory_channel.as_fd().try_clone_to_owned().unwrap());
+        let mut file = end.memory_channel.file().try_clone().unwrap();
         assert_eq!(file.write(b"a warning").unwrap_err().kind(), io::ErrorKind::PermissionDenied);
         assert!(map(&end.memory_channel).is_err());
     }
@@ -368,7 +368,7 @@ fn shutting_the_socket_down_ends_reading() {
         let socket = node.socket.as_fd().try_clone_to_owned().unwrap();
         scope.spawn(move || {
             std::thread::sleep(LONG);
-            rustix::net::shutdown(&socket, rustix::net::Shutdown::Read).unwrap();
+            UnixStream::from(socket).shutdown(Shutdown::Read).unwrap();
         });
         assert_eq!(node.read(&mut [0; 9]).unwrap(), 0);
     });
@@ -444,7 +444,7 @@ fn a_malicious_client_harms_only_its_own_connection() {
 fn the_size_of_the_memory_cannot_change() {
     let (node, client) = ends();
     for end in [&node, &client] {
-        assert!(rustix::fs::ftruncate(&end.memory_channel, 0).is_err());
-        assert!(rustix::fs::ftruncate(&end.memory_channel, 1 << 30).is_err());
+        assert!(end.memory_channel.file().set_len(0).is_err());
+        assert!(end.memory_channel.file().set_len(1 << 30).is_err());
     }
 }

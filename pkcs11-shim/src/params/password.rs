@@ -2,6 +2,7 @@
 
 use cryptoki_sys::*;
 use strongroom_model::{Hash, Params, PasswordBased, Result, limits};
+use strongroom_os::application::read_if_readable;
 
 use super::derive::MAX_PIECE;
 use super::{Parameter, bytes};
@@ -74,16 +75,4 @@ impl Parameter {
             _ => Err(self.refusal("takes 1 to 4,000,000 iterations")),
         }
     }
-}
-
-/// Reads a number from an address that may be invalid. The kernel does that and returns an error instead of a signal.
-fn read_if_readable(address: u64) -> Option<u64> {
-    let mut number = 0u64;
-    let len = size_of_val(&number);
-    let local = libc::iovec { iov_base: (&raw mut number).cast(), iov_len: len };
-    let remote = libc::iovec { iov_base: address as *mut libc::c_void, iov_len: len };
-    // SAFETY: `number` has this length.
-    let read =
-        unsafe { libc::process_vm_readv(libc::getpid(), &raw const local, 1, &raw const remote, 1, 0) };
-    (usize::try_from(read) == Ok(len)).then_some(number)
 }

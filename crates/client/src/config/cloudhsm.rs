@@ -7,24 +7,14 @@
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
+use strongroom_os::client_places::CLOUDHSM_CERTIFICATES;
 use strongroom_wire::Availability;
 
 use super::tls::{Tls, TlsFiles, resolve};
 use super::{ClusterConfig, Config, Endpoint, Logging, PORT, Retry};
 
-/// The configuration file of AWS CloudHSM's PKCS#11 library.
-pub const CLOUDHSM_FILE: &str = "/opt/cloudhsm/etc/cloudhsm-pkcs11.cfg";
-/// The configuration file of AWS CloudHSM's OpenSSL engine.
-pub const CLOUDHSM_ENGINE_FILE: &str = "/opt/cloudhsm/etc/cloudhsm-dyn.cfg";
-/// The configuration file of AWS CloudHSM's OpenSSL provider.
-pub const CLOUDHSM_PROVIDER_FILE: &str = "/opt/cloudhsm/etc/cloudhsm-openssl-provider.cfg";
-/// The configuration file of AWS CloudHSM's JCE provider.
-pub const CLOUDHSM_JCE_FILE: &str = "/opt/cloudhsm/etc/cloudhsm-jce.cfg";
 /// The command that changes such a file, unless the user runs it under the name of a tool of AWS.
 pub(super) const CONFIGURE: &str = "strongroom configure";
-/// The certificates that come with AWS CloudHSM's client. Its tools write these paths even if the files don't
-/// exist.
-const BUNDLED: [&str; 2] = ["/opt/cloudhsm/etc/ssl-client.crt", "/opt/cloudhsm/etc/client.crt"];
 
 #[derive(Deserialize)]
 struct File {
@@ -163,7 +153,7 @@ fn pair(
 
 /// Reports whether the certificate comes with AWS CloudHSM's client, and that client isn't installed.
 fn is_bundled(certificate: &Path) -> bool {
-    BUNDLED.iter().any(|bundled| certificate == Path::new(bundled)) && !certificate.exists()
+    CLOUDHSM_CERTIFICATES.iter().any(|bundled| certificate == Path::new(bundled)) && !certificate.exists()
 }
 
 #[cfg(test)]

@@ -10,17 +10,19 @@ mod search;
 mod tls;
 
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
 use serde::Deserialize;
 use strongroom_wire::Availability;
 
-pub use cloudhsm::{CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE, CLOUDHSM_JCE_FILE, CLOUDHSM_PROVIDER_FILE};
 pub use error::ConfigError;
 pub use logging::Logging;
-pub use search::{CLOUDHSM_VARIABLE, is_privileged};
+pub use search::CLOUDHSM_VARIABLE;
+pub use strongroom_os::client_places::{
+    CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE, CLOUDHSM_JCE_FILE, CLOUDHSM_PROVIDER_FILE,
+};
 pub use tls::{Tls, TlsFiles};
 
 /// The name of the file in each directory that the client searches.
@@ -108,7 +110,7 @@ pub enum EcPoint {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Endpoint {
-    /// The absolute path of a Unix socket.
+    /// The absolute path of a local socket, or of its port file.
     Unix(PathBuf),
     /// A TCP address, for TLS.
     Tcp {
@@ -158,8 +160,9 @@ impl FromStr for Endpoint {
             ));
         };
         // A relative path would lead elsewhere for each application.
-        if !path.starts_with('/') || path.contains('\0') {
-            return Err(format!("{text:?}: the path of a node's socket must begin with /"));
+        if !Path::new(path).is_absolute() || path.contains('\0') {
+            let root = std::path::absolute("/").unwrap_or_default();
+            return Err(format!("{text:?}: the path of a node's socket must begin with {}", root.display()));
         }
         Ok(Self::Unix(PathBuf::from(path)))
     }

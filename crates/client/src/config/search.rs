@@ -4,6 +4,8 @@ use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use strongroom_os::client_places::{SYSTEM_FOLDERS, user_folders};
+
 use super::{CLOUDHSM_FILE, Config, ConfigError, FILE, client_toml, cloudhsm};
 use crate::process_log::variable;
 
@@ -17,7 +19,8 @@ impl Config {
     ///    exist.
     /// 2. Otherwise the first `client.toml` that exists in these directories: `strongroom` under
     ///    `$XDG_CONFIG_HOME` (or `~/.config`), under `$XDG_DATA_HOME` (or `~/.local/share`, where
-    ///    `strongroom up` writes it) and under `/etc`; `/var/lib/strongroom`.
+    ///    `strongroom up` writes it) and under `/etc`; `/var/lib/strongroom`. On Windows: under `%APPDATA%`
+    ///    and `%LOCALAPPDATA%`.
     /// 3. Otherwise `$CLOUDHSM_CONFIG_FILENAME`, or else [`CLOUDHSM_FILE`].
     ///
     /// A file whose name ends in `.cfg` or `.json` has AWS CloudHSM's format. A setuid or setgid program
@@ -56,8 +59,7 @@ impl Config {
         }
         let mut places: Vec<PathBuf> = own_files.iter().map(PathBuf::from).collect();
         places.extend(in_user_folders(&var));
-        places.push(Path::new("/etc/strongroom").join(FILE));
-        places.push(Path::new("/var/lib/strongroom").join(FILE));
+        places.extend(SYSTEM_FOLDERS.iter().map(|folder| Path::new(folder).join(FILE)));
         places.extend(named.is_none().then(|| PathBuf::from(CLOUDHSM_FILE)));
         match (Self::first_of(places), named) {
             (Err(ConfigError::NotFound { .. }), Some(file)) => Self::from_cloudhsm_file(&file),
@@ -169,13 +171,7 @@ fn in_home(var: &impl Fn(&str) -> Option<OsString>) -> Option<PathBuf> {
 
 /// Returns the files in the user's folders for configuration and data.
 fn in_user_folders(var: &impl Fn(&str) -> Option<OsString>) -> Vec<PathBuf> {
-    let home = path(var, "HOME");
-    let under = |name: &str, default: &str| {
-        let base = path(var, name).or_else(|| home.as_ref().map(|home| home.join(default)))?;
-        Some(base.join("strongroom").join(FILE))
-    };
-    let folders = [("XDG_CONFIG_HOME", ".config"), ("XDG_DATA_HOME", ".local/share")];
-    folders.into_iter().filter_map(|(name, default)| under(name, default)).collect()
+    user_folders(|name| path(var, name)).iter().map(|folder| folder.join(FILE)).collect()
 }
 
 /// Reports whether a file doesn't exist, or is in a directory that this user can't enter. A daemon that
@@ -186,13 +182,6 @@ fn is_absence(path: &Path, error: &io::Error) -> bool {
         io::ErrorKind::PermissionDenied => std::fs::metadata(path).is_err(),
         _ => false,
     }
-}
-
-/// Reports whether the process runs a setuid or setgid program. Such a program must ignore the environment,
-/// which its caller controls.
-pub fn is_privileged() -> bool {
-    use rustix::process::{getegid, geteuid, getgid, getuid};
-    getuid() != geteuid() || getgid() != getegid()
 }
 
 #[cfg(test)]

@@ -69,8 +69,8 @@ impl Conn {
             _ => out.clear(),
         }
         let body = match frames.next(&mut channel.until(end), limits::MAX_FRAME) {
+            Ok(None | Some([])) => return Err(rejection()),
             Ok(Some(body)) => body,
-            Ok(None) => return Err(rejection()),
             Err(error) if error.kind() == io::ErrorKind::TimedOut => return Err(no_answer()),
             Err(error) => return Err(closed_at_once(error)),
         };

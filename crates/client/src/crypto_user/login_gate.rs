@@ -6,7 +6,6 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use rustix::time::{ClockId, clock_gettime};
 use strongroom_model::{Error, Result, ReturnCode};
 
 const FREE: u64 = 0;
@@ -43,7 +42,7 @@ impl LoginGate {
     pub(super) fn attempt(&self, log_in: impl FnOnce() -> Result<()>) -> Result<()> {
         let word = self.word();
         let own = loop {
-            let now = clock_gettime(ClockId::Monotonic).tv_sec.unsigned_abs();
+            let now = strongroom_os::application::monotonic_seconds();
             let take = |until| (until <= now).then_some(now + ATTEMPT_TIMEOUT);
             match word.fetch_update(Ordering::AcqRel, Ordering::Acquire, take) {
                 Ok(_) => break now + ATTEMPT_TIMEOUT,

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use strongroom_model::limits;
-use strongroom_wire::{BASE_PROTOCOL, Hello, PROTOCOL, Reply};
+use strongroom_wire::{BASE_PROTOCOL, Hello, PROTOCOL, Reply, Transport};
 
 use super::PendingRequest;
 use crate::batching::Batch;
@@ -109,10 +109,11 @@ impl Client {
 
     /// Connects to a node. Over TCP, checks its certificate.
     fn dial(&self, node_pool: &NodePool, within: Duration) -> io::Result<Channel> {
-        match (node_pool.address.connect(within)?, &self.config.tls) {
-            ((stream, None), _) => Channel::plain(stream),
-            ((stream, Some(node)), Some(tls)) => Channel::secured(stream, tls.ready(), node, within),
-            ((_, Some(_)), None) => Err(io::Error::new(
+        let stream = node_pool.address.connect(within)?;
+        match (stream.transport(), &self.config.tls) {
+            (Transport::Unix | Transport::Loopback, _) => Channel::plain(stream),
+            (Transport::Tcp(node), Some(tls)) => Channel::secured(stream, tls.ready(), node.ip(), within),
+            (Transport::Tcp(_), None) => Err(io::Error::new(
                 io::ErrorKind::PermissionDenied,
                 "the configuration has no ca_file, so the client can't check the certificates of nodes that it reaches over TCP",
             )),

@@ -142,7 +142,7 @@ impl Conversation<'_> {
             hide_sockets(&mut welcome.cluster);
         }
         let memory_channel =
-            if hello.memory_channel && !self.channel.is_remote() { memory_pool.make() } else { None };
+            if hello.memory_channel && self.channel.is_unix() { memory_pool.make() } else { None };
         welcome.memory_channel = memory_channel.is_some();
         encode_welcome(&welcome, self.protocol, &mut self.out)?;
         if self.interceptor.faults.now().is_some() {

@@ -27,7 +27,8 @@ const HOSTS: std::ops::RangeInclusive<u8> = 10..=250;
 pub struct Network {
     /// Whether the nodes of all clusters have TCP addresses. Those of clusters from the AWS API always have.
     pub enabled: bool,
-    /// Addresses of this machine for nodes. If this is empty, each node gets its own in `127.0.0.0/8`.
+    /// Addresses of this machine for nodes. If this is empty, each node gets its own in `127.0.0.0/8`, or
+    /// in portable mode its own port of `127.0.0.1`.
     pub addresses: Vec<Ipv4Addr>,
     /// The port; 0 selects a free one, which the node keeps. If there are fewer addresses than nodes, the
     /// next ports are used too.
@@ -213,16 +214,16 @@ impl Addresses {
         cluster: &str,
         requested: Option<Ipv4Addr>,
     ) -> Result<SocketAddrV4, AddressError> {
+        // macOS has no other loopback address.
+        let shared = self.machine.get().or(strongroom_os::is_portable().then_some(&Ipv4Addr::LOCALHOST));
         match requested {
             // Nodes share the configured addresses, and that of the machine.
-            Some(requested)
-                if self.network.addresses.contains(&requested) || self.machine.get() == Some(&requested) =>
-            {
+            Some(requested) if self.network.addresses.contains(&requested) || shared == Some(&requested) => {
                 self.on_interfaces(given, &[requested])
             }
             Some(requested) => self.at(given, requested),
-            None if self.network.addresses.is_empty() => match self.machine.get() {
-                Some(machine) => self.on_interfaces(given, &[*machine]),
+            None if self.network.addresses.is_empty() => match shared {
+                Some(shared) => self.on_interfaces(given, &[*shared]),
                 None => self.on_loopback(given, cluster),
             },
             None => self.on_interfaces(given, &self.network.addresses),

@@ -2,19 +2,16 @@
 //! TLS at their addresses. It doesn't depend on a node, so it can start the last one again.
 
 use std::collections::BTreeSet;
-use std::net::{Ipv4Addr, TcpListener};
-use std::os::fd::OwnedFd;
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::path::Path;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use std::{io, thread};
 
-use rustix::io::Errno;
-use rustix::net::{Shutdown, SocketFlags, accept_with, shutdown};
 use strongroom_daemon_control::{ControlResponse, FaultConnection, FaultRequest, RequestError};
-use strongroom_daemon_home::SocketFile;
+use strongroom_daemon_home::HomeError;
 use strongroom_daemon_listener::TlsPolicy;
-use strongroom_wire::Stream;
+use strongroom_os::socket::{Access, Listener, Listening, Stream};
 
 use super::ClusterService;
 
@@ -26,8 +23,7 @@ pub(crate) type Handler = dyn Fn(FaultRequest) -> Result<ControlResponse, Reques
 
 /// The listeners of one cluster. Dropping this closes them.
 pub(super) struct FaultServer {
-    file: SocketFile,
-    listeners: Vec<Arc<OwnedFd>>,
+    listeners: Vec<Listening>,
 }
 
 impl ClusterService {
@@ -43,18 +39,19 @@ impl ClusterService {
             self.node_ids().into_iter().filter_map(|id| Some(*self.address(id)?.ip())).collect();
         let mut running = self.fault_server.lock();
         running.take();
-        let (listener, file) = SocketFile::bind(socket, 0o666).map_err(io::Error::other)?;
-        let mut server = FaultServer { file, listeners: Vec::new() };
+        let local = Listener::local(socket, Access::Everybody)
+            .map_err(|error| io::Error::other(HomeError::io("listen at", socket, error)))?;
+        let mut server = FaultServer { listeners: Vec::new() };
         for host in &hosts {
-            let listener = TcpListener::bind((*host, port)).map_err(|error| {
+            let listener;
+            (listener, port) = Listener::tcp(SocketAddrV4::new(*host, port)).map_err(|error| {
                 io::Error::other(format!(
                     "can't listen at {host}:{port} ({error}): choose another with --remote-faults=PORT"
                 ))
             })?;
-            port = listener.local_addr()?.port();
-            server.serve(name, listener.into(), Some(Arc::downgrade(&self.tls_policy)), handler)?;
+            server.serve(name, listener, Some(Arc::downgrade(&self.tls_policy)), handler)?;
         }
-        server.serve(name, listener.into(), None, handler)?;
+        server.serve(name, local, None, handler)?;
         *running = Some(server);
         tracing::warn!("all clients of cluster {name} can cause its faults");
         Ok((!hosts.is_empty()).then_some(port))
@@ -65,24 +62,14 @@ impl FaultServer {
     fn serve(
         &mut self,
         cluster: &str,
-        listener: OwnedFd,
+        listener: Listener,
         tls: Option<Weak<TlsPolicy>>,
         handler: &Arc<Handler>,
     ) -> io::Result<()> {
-        let listener = Arc::new(listener);
-        self.listeners.push(Arc::clone(&listener));
         let responder =
             Arc::new(Responder { cluster: cluster.to_owned(), tls, handler: Arc::clone(handler) });
-        thread::Builder::new().name("faults".to_owned()).spawn(move || responder.accept(&listener)).map(drop)
-    }
-}
-
-impl Drop for FaultServer {
-    fn drop(&mut self) {
-        self.file.remove();
-        for listener in &self.listeners {
-            let _ = shutdown(listener, Shutdown::Both);
-        }
+        self.listeners.push(listener.spawn("faults".to_owned(), move |client| responder.take_in(client))?);
+        Ok(())
     }
 }
 
@@ -95,34 +82,30 @@ struct Responder {
 }
 
 impl Responder {
-    fn accept(self: Arc<Self>, listener: &OwnedFd) {
-        loop {
-            match accept_with(listener, SocketFlags::CLOEXEC) {
-                Ok(_) if Arc::strong_count(&self) > MAX_CONNECTIONS => {}
-                Ok(socket) => {
-                    let responder = Arc::clone(&self);
-                    // Without a thread the connection closes, which the client reports.
-                    let _ = thread::Builder::new().name("fault".to_owned()).spawn(move || {
-                        if let Err(error) = responder.answer(socket) {
-                            tracing::debug!("a request for a fault failed: {error}");
-                        }
-                    });
-                }
-                // The listener was shut down.
-                Err(Errno::INVAL) => return,
-                Err(_) => thread::sleep(Duration::from_millis(100)),
+    fn take_in(self: &Arc<Self>, client: io::Result<Stream>) {
+        match client {
+            Ok(_) if Arc::strong_count(self) > MAX_CONNECTIONS => {}
+            Ok(stream) => {
+                let responder = Arc::clone(self);
+                // Without a thread the connection closes, which the client reports.
+                let _ = thread::Builder::new().name("fault".to_owned()).spawn(move || {
+                    if let Err(error) = responder.answer(stream) {
+                        tracing::debug!("a request for a fault failed: {error}");
+                    }
+                });
             }
+            Err(_) => thread::sleep(Duration::from_millis(100)),
         }
     }
 
-    fn answer(&self, socket: OwnedFd) -> io::Result<()> {
+    fn answer(&self, stream: Stream) -> io::Result<()> {
         let connection = match &self.tls {
             Some(policy) => {
                 let tls = policy.upgrade().ok_or(io::ErrorKind::NotConnected)?();
                 let session = tls.map_err(io::Error::other)?.session().map_err(io::Error::other)?;
-                FaultConnection::open(Stream::of_tcp(socket.into())?, Some(session))
+                FaultConnection::open(stream, Some(session))
             }
-            None => FaultConnection::open(Stream::new(socket.into()), None),
+            None => FaultConnection::open(stream, None),
         };
         connection?.answer(&self.cluster, &*self.handler)
     }

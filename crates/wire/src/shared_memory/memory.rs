@@ -1,17 +1,13 @@
-//! The layout of the shared memory: two buffers, each with its control words, then the data area; and sleeping on such a word.
+//! The layout of the shared memory: two buffers, each with its control words, then the data area.
 
 use std::fs::File;
 use std::io;
 use std::ops::Range;
-use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Duration;
 
-use rustix::event::Timespec;
-use rustix::fs::{MemfdFlags, SealFlags, fcntl_add_seals, ftruncate, memfd_create};
-use rustix::thread::futex;
 use strongroom_model::Blob;
+use strongroom_os::shared_memory;
 use vm_memory::{FileOffset, MmapRegion, VolatileMemory, VolatileSlice, WriteVolatile};
 
 /// The size of a buffer with its control words.
@@ -74,25 +70,18 @@ pub(super) struct Memory {
 impl Memory {
     /// Creates memory whose size can't change.
     pub(super) fn create() -> io::Result<Self> {
-        let file = memfd_create(c"strongroom", MemfdFlags::CLOEXEC | MemfdFlags::ALLOW_SEALING)?;
-        ftruncate(&file, SIZE as u64)?;
-        // If a client could shrink it, the daemon would be killed by SIGBUS at its next access.
-        fcntl_add_seals(&file, SealFlags::SHRINK | SealFlags::GROW)?;
-        Self::open(file)
-    }
-
-    /// Prevents writing through the descriptor, and further mappings for writing. An application may have closed a
-    /// descriptor with the same number and go on writing to it; it then gets an error.
-    pub(super) fn seal(&self) {
-        // Linux before 5.1 doesn't support that.
-        let _ = fcntl_add_seals(&self.file, SealFlags::FUTURE_WRITE | SealFlags::SEAL);
+        Self::open(shared_memory::create(SIZE)?)
     }
 
     /// Maps memory that the other end has created.
-    pub(super) fn open(file: OwnedFd) -> io::Result<Self> {
-        let file = Arc::new(File::from(file));
+    pub(super) fn open(file: File) -> io::Result<Self> {
+        let file = Arc::new(file);
         let region = MmapRegion::from_file(FileOffset::from_arc(Arc::clone(&file), 0), SIZE);
         Ok(Self { region: region.map_err(io::Error::other)?, file })
+    }
+
+    pub(super) fn file(&self) -> &File {
+        &self.file
     }
 
     pub(super) fn word(&self, of: BufferOffset, word: Word) -> &AtomicU32 {
@@ -170,24 +159,6 @@ impl Memory {
     fn slice(&self, at: usize, len: usize) -> io::Result<VolatileSlice<'_>> {
         self.region.get_slice(at, len).map_err(io::Error::other)
     }
-}
-
-impl AsFd for Memory {
-    fn as_fd(&self) -> BorrowedFd<'_> {
-        self.file.as_fd()
-    }
-}
-
-/// Sleeps until the thread is woken or `limit` passes. Returns at once if the word isn't `expected`, and may return
-/// too early.
-pub(super) fn sleep_on(word: &AtomicU32, expected: u32, limit: Duration) {
-    let limit = Timespec::try_from(limit).unwrap_or_default();
-    let _ = futex::wait(word, futex::Flags::empty(), expected, Some(&limit));
-}
-
-/// Wakes a thread that sleeps on the word.
-pub(super) fn wake(word: &AtomicU32) {
-    let _ = futex::wake(word, futex::Flags::empty(), 1);
 }
 
 #[cfg(test)]

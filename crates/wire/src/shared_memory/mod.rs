@@ -22,18 +22,18 @@ mod memory;
 mod wake_policy;
 mod writing;
 
+use std::fs::File;
 use std::io;
 use std::ops::Range;
-use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use rustix::io::Errno;
-use rustix::net::{RecvFlags, recv};
+use strongroom_os::descriptor::{Identify, Identity};
+use strongroom_os::shared_memory::{seal, sleep_on, wake};
 
 use data_area::DataArea;
 pub use data_area::Destination;
-use memory::{ANSWERS, BufferOffset, Memory, REQUESTS, Word, sleep_on, wake};
+use memory::{ANSWERS, BufferOffset, Memory, REQUESTS, Word};
 pub use memory::{CAPACITY, DATA_CAPACITY};
 pub use wake_policy::WakePolicy;
 
@@ -93,9 +93,9 @@ impl SharedMemoryChannel {
     /// # Errors
     ///
     /// Those of `mmap(2)`.
-    pub fn open(file: OwnedFd) -> io::Result<Self> {
+    pub fn open(file: File) -> io::Result<Self> {
         let memory = Memory::open(file)?;
-        memory.seal();
+        seal(memory.file());
         Ok(Self::at_end(memory, ANSWERS, REQUESTS))
     }
 
@@ -113,6 +113,11 @@ impl SharedMemoryChannel {
             write_timeout: None,
             closed: false,
         }
+    }
+
+    /// Returns the file of the memory.
+    pub fn file(&self) -> &File {
+        self.memory.file()
     }
 
     /// Sets how long the other end may take to read a message before writing fails with `WouldBlock`; `None`: without limit.
@@ -164,12 +169,8 @@ impl SharedMemoryChannel {
     fn read_from(&mut self, socket: Option<&Stream>, buffer: &mut [u8]) -> Option<usize> {
         let len = buffer.len().min(self.by_socket);
         let Some(socket) = socket else { return Some(0) };
-        let read = match recv(socket, &mut buffer[..len], RecvFlags::DONTWAIT) {
-            Ok((_, read)) => read,
-            Err(Errno::AGAIN | Errno::INTR) => return None,
-            // The end of the connection. The other end has read the last message, since this is its answer.
-            Err(_) => 0,
-        };
+        // An error is the end of the connection. The other end has read the last message, since this is its answer.
+        let read = socket.try_read(&mut buffer[..len]).unwrap_or(Some(0))?;
         self.by_socket -= read;
         Some(read)
     }
@@ -213,7 +214,7 @@ impl SharedMemoryChannel {
         limit: Option<Duration>,
     ) -> io::Result<()> {
         let readable = |left| match socket() {
-            Some(socket) => Stream::wait_readable(socket, left),
+            Some(socket) => socket.wait_readable(left),
             None => Ok(()),
         };
         if self.by_socket > 0 {
@@ -254,9 +255,9 @@ impl SharedMemoryChannel {
             return Ok(());
         };
         loop {
-            match recv(socket, &mut [0; 1][..], RecvFlags::DONTWAIT) {
-                Ok((_, 1)) => return Ok(()),
-                Err(Errno::AGAIN | Errno::INTR) => Stream::wait_readable(socket, limit)?,
+            match socket.try_read(&mut [0]) {
+                Ok(Some(1)) => return Ok(()),
+                Ok(None) => socket.wait_readable(limit)?,
                 // The writer has gone before it sent the byte. It then counts the message as not sent.
                 Ok(_) | Err(_) => {
                     self.closed = true;
@@ -297,8 +298,8 @@ impl Drop for SharedMemoryChannel {
     }
 }
 
-impl AsFd for SharedMemoryChannel {
-    fn as_fd(&self) -> BorrowedFd<'_> {
-        self.memory.as_fd()
+impl Identify for SharedMemoryChannel {
+    fn identity(&self) -> io::Result<Identity> {
+        self.file().identity()
     }
 }

@@ -4,7 +4,9 @@ use std::io::{self, Write};
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use super::memory::{CAPACITY, Word, sleep_on, wake};
+use strongroom_os::shared_memory::{sleep_on, wake};
+
+use super::memory::{CAPACITY, Word};
 use super::{AWAKE, BY_SOCKET, FUTEX_SLEEP, SLEEPS_ON_FUTEX, SLEEPS_ON_SOCKET, SharedMemoryChannel};
 use crate::Stream;
 

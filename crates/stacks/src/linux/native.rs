@@ -8,7 +8,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 use std::sync::OnceLock;
 
-use crate::MAX_FRAMES;
+use super::MAX_FRAMES;
 
 /// DWARF's number of the register with the frame pointer.
 const FRAME_POINTER: c_int = if cfg!(target_arch = "aarch64") { 29 } else { 6 };

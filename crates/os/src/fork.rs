@@ -1,21 +1,29 @@
-//! Detects that the process is a forked child.
+//! Detects that the process is a forked child, and runs code around a fork. Windows has no forks.
 
+#![allow(unsafe_code)]
+
+use std::io;
 use std::sync::atomic::{AtomicU8, Ordering};
 
 /// Detects that this process is a forked child of the one that created the detector.
 ///
 /// It has a page of memory that the kernel fills with zeros in children (`MADV_WIPEONFORK`, Linux 4.14). So a check
 /// costs a read instead of a system call, and works after any kind of fork. (A child of `vfork` shares the page, as
-/// it shares all memory.) On older kernels, and under emulators that ignore all advice, it compares process ids.
-pub(crate) struct ForkDetector {
+/// it shares all memory.) On older kernels, under emulators that ignore all advice, and in portable mode, it
+/// compares process ids.
+pub struct ForkDetector {
     mark: Option<&'static AtomicU8>,
-    pid: libc::c_long,
+    pid: u32,
 }
 
 impl ForkDetector {
     /// Creates the detector for this process. Its page is never unmapped.
-    pub(crate) fn new() -> Self {
-        let mark = wiped_page();
+    #[expect(clippy::new_without_default, reason = "each detector takes a page for good")]
+    pub fn new() -> Self {
+        #[cfg(target_os = "linux")]
+        let mark = if crate::is_portable() { None } else { wiped_page() };
+        #[cfg(not(target_os = "linux"))]
+        let mark: Option<&AtomicU8> = None;
         if let Some(mark) = mark {
             mark.store(1, Ordering::Relaxed);
         }
@@ -23,7 +31,8 @@ impl ForkDetector {
     }
 
     /// Reports whether this process is a forked child of the one that created the detector.
-    pub(crate) fn is_forked_child(&self) -> bool {
+    #[inline]
+    pub fn is_forked_child(&self) -> bool {
         match self.mark {
             Some(mark) => mark.load(Ordering::Relaxed) == 0,
             None => process_id() != self.pid,
@@ -31,7 +40,7 @@ impl ForkDetector {
     }
 
     /// Clears the mark in a child of `fork`, in case the system accepted the advice and didn't follow it.
-    pub(crate) fn note_fork(&self) {
+    pub fn note_fork(&self) {
         // An earlier fork handler may have called the module. Then this is already the child's own detector.
         if let Some(mark) = self.mark.filter(|_| process_id() != self.pid) {
             mark.store(0, Ordering::Relaxed);
@@ -39,13 +48,40 @@ impl ForkDetector {
     }
 }
 
+/// Registers functions that run before each fork, and after it in the parent and in the child.
+///
+/// # Errors
+///
+/// Those of `pthread_atfork(3)`.
+///
+/// # Safety
+///
+/// The library with the functions is never unloaded.
+pub unsafe fn register_handlers(before: Handler, in_parent: Handler, in_child: Handler) -> io::Result<()> {
+    #[cfg(unix)]
+    // SAFETY: the functions stay loaded, by the contract.
+    match unsafe { libc::pthread_atfork(Some(before), Some(in_parent), Some(in_child)) } {
+        0 => {}
+        error => return Err(io::Error::from_raw_os_error(error)),
+    }
+    let _ = (before, in_parent, in_child);
+    Ok(())
+}
+
+/// A function for [`register_handlers`].
+pub type Handler = extern "C" fn();
+
 /// Asks the kernel for the id of this process. A C library may cache it, and `clone` doesn't clear such a cache.
-fn process_id() -> libc::c_long {
+fn process_id() -> u32 {
+    #[cfg(target_os = "linux")]
     // SAFETY: this call has no arguments and no effect.
-    unsafe { libc::syscall(libc::SYS_getpid) }
+    return unsafe { libc::syscall(libc::SYS_getpid) } as u32;
+    #[cfg(not(target_os = "linux"))]
+    return std::process::id();
 }
 
 /// Maps a page that children see as zeros.
+#[cfg(target_os = "linux")]
 fn wiped_page() -> Option<&'static AtomicU8> {
     // The kernel rounds this up to a page.
     const LEN: usize = 1;
@@ -76,7 +112,7 @@ fn wiped_page() -> Option<&'static AtomicU8> {
     Some(unsafe { &*page.cast::<AtomicU8>() })
 }
 
-#[cfg(test)]
+#[cfg(all(test, unix))]
 mod tests {
     use super::*;
 

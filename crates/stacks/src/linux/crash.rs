@@ -11,7 +11,8 @@ use std::{mem, ptr};
 
 use libc::{SA_ONSTACK, SA_SIGINFO, SIG_DFL, SIG_IGN, sigaction, siginfo_t};
 
-use crate::{CRASH_PREFIX, FOLDER, java, native};
+use super::{FOLDER, java, native};
+use crate::CRASH_PREFIX;
 
 const SIGNALS: [c_int; 5] = [libc::SIGABRT, libc::SIGBUS, libc::SIGFPE, libc::SIGILL, libc::SIGSEGV];
 

@@ -6,7 +6,7 @@ use std::io::Write;
 use std::ptr::null_mut;
 use std::sync::OnceLock;
 
-use crate::{MAX_FRAMES, function};
+use super::{MAX_FRAMES, function};
 
 /// A `JavaVM *` or a `jvmtiEnv *`: a pointer to a pointer to a table of functions.
 type Interface = *const *const *const c_void;

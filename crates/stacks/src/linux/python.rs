@@ -5,7 +5,7 @@ use std::io::Write;
 use std::ptr;
 use std::sync::OnceLock;
 
-use crate::{MAX_FRAMES, function};
+use super::{MAX_FRAMES, function};
 
 type Object = *mut c_void;
 

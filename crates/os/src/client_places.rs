@@ -1,0 +1,44 @@
+//! Where libraries look for their configuration.
+
+use std::path::PathBuf;
+
+#[cfg(unix)]
+macro_rules! cloudhsm_file {
+    ($name:literal) => {
+        concat!("/opt/cloudhsm/etc/", $name)
+    };
+}
+
+#[cfg(windows)]
+macro_rules! cloudhsm_file {
+    ($name:literal) => {
+        concat!(r"C:\ProgramData\Amazon\CloudHSM\data\", $name)
+    };
+}
+
+/// The configuration file of AWS CloudHSM's PKCS#11 library.
+pub const CLOUDHSM_FILE: &str = cloudhsm_file!("cloudhsm-pkcs11.cfg");
+/// The configuration file of AWS CloudHSM's OpenSSL engine.
+pub const CLOUDHSM_ENGINE_FILE: &str = cloudhsm_file!("cloudhsm-dyn.cfg");
+/// The configuration file of AWS CloudHSM's OpenSSL provider.
+pub const CLOUDHSM_PROVIDER_FILE: &str = cloudhsm_file!("cloudhsm-openssl-provider.cfg");
+/// The configuration file of AWS CloudHSM's JCE provider.
+pub const CLOUDHSM_JCE_FILE: &str = cloudhsm_file!("cloudhsm-jce.cfg");
+/// The certificates that come with AWS CloudHSM's client.
+pub const CLOUDHSM_CERTIFICATES: [&str; 2] = [cloudhsm_file!("ssl-client.crt"), cloudhsm_file!("client.crt")];
+
+/// The folders of Strongroom for all users. Windows has none, because any user could create them there.
+pub const SYSTEM_FOLDERS: &[&str] =
+    if cfg!(windows) { &[] } else { &["/etc/strongroom", "/var/lib/strongroom"] };
+
+/// Returns the user's folders of Strongroom: that for configuration, and the default home directory. `variable`
+/// returns the path in an environment variable.
+pub fn user_folders(variable: impl Fn(&str) -> Option<PathBuf>) -> Vec<PathBuf> {
+    let under = |name, default| variable(name).or_else(|| Some(variable("HOME")?.join(default)));
+    let bases = if cfg!(windows) {
+        [variable("APPDATA"), variable("LOCALAPPDATA")]
+    } else {
+        [under("XDG_CONFIG_HOME", ".config"), under("XDG_DATA_HOME", ".local/share")]
+    };
+    bases.into_iter().flatten().map(|base| base.join("strongroom")).collect()
+}

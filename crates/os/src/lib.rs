@@ -1,0 +1,18 @@
+//! Everything that differs between operating systems. Functions are named for their purpose, not for a system call.
+//!
+//! Where Linux has a faster or more exact way, a function tries that first, unless [`is_portable`]. The rest of
+//! the function is what the other systems run.
+
+#![deny(unsafe_code)]
+
+pub mod application;
+pub mod client_places;
+pub mod descriptor;
+pub mod fork;
+mod mode;
+pub mod shared_memory;
+pub mod socket;
+pub mod thread;
+pub mod waker;
+
+pub use mode::{PORTABLE_VARIABLE, is_portable};

@@ -1,0 +1,139 @@
+//! Memory that processes share: the pages of a file on every system, and anonymous memory with futexes on Linux.
+
+use std::fs::{File, OpenOptions};
+use std::io;
+use std::path::Path;
+use std::sync::atomic::AtomicU32;
+use std::time::Duration;
+
+use memmap2::{MmapOptions, MmapRaw};
+#[cfg(target_os = "linux")]
+use rustix::{
+    fs::{MemfdFlags, SealFlags, fcntl_add_seals, ftruncate, memfd_create},
+    thread::futex,
+};
+
+use crate::descriptor::{Identify, Identity};
+
+/// The size of the file of a [`SharedWord`].
+const PAGE: usize = 4096;
+
+/// The first word of a file, which one process writes and others read without a system call.
+#[derive(Debug)]
+pub struct SharedWord {
+    page: MmapRaw,
+    file: Identity,
+}
+
+impl SharedWord {
+    /// Opens or creates the file, for the writer. Other users can read it.
+    ///
+    /// # Errors
+    ///
+    /// Those of `open(2)`, `ftruncate(2)` and `mmap(2)`.
+    pub fn create(path: &Path) -> io::Result<Self> {
+        let mut options = OpenOptions::new();
+        #[cfg(unix)]
+        std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o644);
+        // Never shorter than before, since readers may have it mapped.
+        let file = options.read(true).write(true).create(true).truncate(false).open(path)?;
+        if file.metadata()?.len() < PAGE as u64 {
+            file.set_len(PAGE as u64)?;
+        }
+        Ok(Self { page: MmapOptions::new().len(PAGE).map_raw(&file)?, file: file.identity()? })
+    }
+
+    /// Opens the file, for a reader, who must not write the word. It keeps no descriptor.
+    ///
+    /// # Errors
+    ///
+    /// Those of `open(2)` and `mmap(2)`; `InvalidData` if it's too short.
+    pub fn open(path: &Path) -> io::Result<Self> {
+        let file = File::open(path)?;
+        if file.metadata()?.len() < PAGE as u64 {
+            return Err(io::ErrorKind::InvalidData.into());
+        }
+        Ok(Self { page: MmapOptions::new().len(PAGE).map_raw_read_only(&file)?, file: file.identity()? })
+    }
+
+    /// Returns the word.
+    #[inline]
+    #[allow(unsafe_code)]
+    pub fn get(&self) -> &AtomicU32 {
+        // SAFETY: a page is aligned and lives as long as `self`, and all processes access the word atomically.
+        unsafe { &*self.page.as_ptr().cast() }
+    }
+
+    /// Identifies the file, whatever its path.
+    pub const fn file(&self) -> Identity {
+        self.file
+    }
+}
+
+/// Creates memory whose size can't change, to pass over a Unix socket.
+///
+/// # Errors
+///
+/// Those of `memfd_create(2)` and `ftruncate(2)`; `Unsupported` on other systems than Linux.
+pub fn create(size: usize) -> io::Result<File> {
+    #[cfg(target_os = "linux")]
+    {
+        let file = memfd_create(c"strongroom", MemfdFlags::CLOEXEC | MemfdFlags::ALLOW_SEALING)?;
+        ftruncate(&file, size as u64)?;
+        // If a client could shrink it, the daemon would be killed by SIGBUS at its next access.
+        fcntl_add_seals(&file, SealFlags::SHRINK | SealFlags::GROW)?;
+        Ok(file.into())
+    }
+    #[cfg(not(target_os = "linux"))]
+    {
+        let _ = size;
+        Err(io::ErrorKind::Unsupported.into())
+    }
+}
+
+/// Prevents writing through the descriptor of such memory, and further mappings for writing. An application may have
+/// closed a descriptor with the same number and go on writing to it; it then gets an error.
+pub fn seal(memory: &File) {
+    // Linux before 5.1 doesn't support that.
+    #[cfg(target_os = "linux")]
+    let _ = fcntl_add_seals(memory, SealFlags::FUTURE_WRITE | SealFlags::SEAL);
+    let _ = memory;
+}
+
+/// Sleeps until the thread is woken or `limit` passes. Returns at once if the word isn't `expected`, and may return
+/// too early.
+pub fn sleep_on(word: &AtomicU32, expected: u32, limit: Duration) {
+    #[cfg(target_os = "linux")]
+    let _ = futex::wait(word, futex::Flags::empty(), expected, Some(&limit.try_into().unwrap_or_default()));
+    let _ = (word, expected, limit);
+}
+
+/// Wakes a thread of any process that sleeps on the word.
+pub fn wake(word: &AtomicU32) {
+    #[cfg(target_os = "linux")]
+    let _ = futex::wake(word, futex::Flags::empty(), 1);
+    let _ = word;
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::Ordering;
+
+    use super::*;
+
+    #[test]
+    fn readers_see_the_word_also_after_the_writers_restart() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("watch");
+        assert!(SharedWord::open(&path).is_err());
+        let writer = SharedWord::create(&path).unwrap();
+        let reader = SharedWord::open(&path).unwrap();
+        assert_eq!((reader.get().load(Ordering::Relaxed), reader.file()), (0, writer.file()));
+        writer.get().store(1, Ordering::Relaxed);
+        assert_eq!(reader.get().load(Ordering::Relaxed), 1);
+        let restarted = SharedWord::create(&path).unwrap();
+        assert_eq!(restarted.get().fetch_add(1, Ordering::Relaxed), 1);
+        assert_eq!(reader.get().load(Ordering::Relaxed), 2);
+        assert_ne!(SharedWord::create(&dir.path().join("other")).unwrap().file(), reader.file());
+    }
+}

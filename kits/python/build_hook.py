@@ -1,4 +1,4 @@
-"""Puts the command, the PKCS#11 module and the OpenSSL library into the wheel.
+"""Puts the command, the PKCS#11 module and for Linux the OpenSSL library into the wheel.
 
 If STRONGROOM_BIN_DIR is set, they are taken from that folder as they are. Otherwise cargo builds them.
 """
@@ -10,13 +10,25 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
-COMMAND = "strongroom"
-MODULE = "libstrongroom_pkcs11.so"
+
+class System(NamedTuple):
+    """The files of a system's wheel."""
+
+    command: str
+    module: str
+    #: The wheel's platform tag; None if it depends on the files.
+    tag: str | None
+
+
+LINUX = System("strongroom", "libstrongroom_pkcs11.so", None)
+MACOS = System("strongroom", "libstrongroom_pkcs11.dylib", "macosx_13_0_arm64")
+WINDOWS = System("strongroom.exe", "strongroom_pkcs11.dll", "win_amd64")
 OPENSSL = "libstrongroom_openssl.so"
 
 #: Machines by their number in an ELF header, as platform tags call them.
@@ -26,20 +38,27 @@ MACHINES = {62: "x86_64", 183: "aarch64", 21: "ppc64le", 22: "s390x", 243: "risc
 class BinariesHook(BuildHookInterface[Any]):
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         ready = os.environ.get("STRONGROOM_BIN_DIR")
-        files = take(Path(ready)) if ready else build(self.root)
-        build_data["shared_scripts"][str(files[COMMAND])] = COMMAND
-        # The command looks for the module in ../lib.
-        build_data["shared_data"][str(files[MODULE])] = f"lib/{MODULE}"
+        system = {"darwin": MACOS, "win32": WINDOWS}.get(sys.platform, LINUX)
+        if ready:
+            system = next((one for one in (LINUX, MACOS, WINDOWS) if Path(ready, one.module).is_file()), system)
+        files = take(Path(ready), system) if ready else build(self.root, system)
+        build_data["shared_scripts"][str(files[system.command])] = system.command
+        if system == WINDOWS:
+            # The folder for data has no fixed place relative to that for scripts there.
+            build_data["shared_scripts"][str(files[system.module])] = system.module
+        else:
+            # The command looks for the module in ../lib.
+            build_data["shared_data"][str(files[system.module])] = f"lib/{system.module}"
         if OPENSSL in files:
             # A wheel has no links, so the file has the name that OpenSSL looks for.
             build_data["shared_data"][str(files[OPENSSL])] = "lib/strongroom/cloudhsm.so"
         build_data["pure_python"] = False
-        build_data["tag"] = f"py3-none-{platform([file.read_bytes() for file in files.values()])}"
+        build_data["tag"] = f"py3-none-{system.tag or platform([file.read_bytes() for file in files.values()])}"
 
 
-def take(folder: Path) -> dict[str, Path]:
+def take(folder: Path, system: System) -> dict[str, Path]:
     """Returns the paths of the files in a folder, by their names. The OpenSSL library is optional."""
-    files = {name: folder / name for name in (COMMAND, MODULE)}
+    files = {name: folder / name for name in (system.command, system.module)}
     missing = [name for name, file in files.items() if not file.is_file()]
     if missing:
         raise SystemExit(
@@ -51,14 +70,16 @@ def take(folder: Path) -> dict[str, Path]:
     return files
 
 
-def build(root: str) -> dict[str, Path]:
+def build(root: str, system: System) -> dict[str, Path]:
     """Builds the files with cargo, and returns their paths by their names."""
     if shutil.which("cargo") is None:
         raise SystemExit(
             "cargo, which builds Strongroom, isn't in PATH: install Rust, or set STRONGROOM_BIN_DIR to a folder with "
-            f"{COMMAND} and {MODULE}"
+            f"{system.command} and {system.module}"
         )
-    packages = ["--package=strongroom", "--package=strongroom-pkcs11", "--package=strongroom-openssl"]
+    packages = ["--package=strongroom", "--package=strongroom-pkcs11"]
+    if system == LINUX:
+        packages.append("--package=strongroom-openssl")
     command = ["cargo", "build", "--release", "--locked", *packages]
     # Nobody debugs these, and symbols make them seven times as large.
     smaller = ["--config=profile.release.debug=0", "--config=profile.release.strip=true"]
@@ -75,7 +96,7 @@ def build(root: str) -> dict[str, Path]:
     # Cargo's settings can change the folder, so its messages tell the paths.
     messages = [json.loads(line) for line in built.stdout.splitlines()]
     files = [Path(name) for message in messages for name in message.get("filenames", ())]
-    return {file.name: file for file in files if file.name in (COMMAND, MODULE, OPENSSL)}
+    return {file.name: file for file in files if file.name in (system.command, system.module, OPENSSL)}
 
 
 def platform(files: list[bytes]) -> str:

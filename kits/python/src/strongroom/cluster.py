@@ -193,7 +193,7 @@ class Cluster:
         if self._run is None:
             return self._last_log
         try:
-            return Path(self.home, "daemon.log").read_text(errors="replace")
+            return Path(self.home, "daemon.log").read_text(encoding="utf-8", errors="replace")
         except OSError:
             return ""
 

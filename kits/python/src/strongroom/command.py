@@ -13,6 +13,8 @@ from itertools import takewhile
 from pathlib import Path
 from typing import Any
 
+from strongroom.system import PROGRAM_SUFFIX
+
 NAME = "strongroom"
 
 #: Seconds that a command may take.
@@ -42,7 +44,7 @@ def find() -> str:
     """
     named = os.environ.get("STRONGROOM_BIN_DIR")
     if named:
-        path = Path(named, NAME)
+        path = Path(named, NAME + PROGRAM_SUFFIX)
         if path.is_file():
             return str(path.absolute())
         raise StrongroomError(

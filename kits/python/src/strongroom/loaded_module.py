@@ -6,10 +6,10 @@ until the process ends, PyKCS11 as long as there is a ``PyKCS11Lib``. So a secon
 
 from __future__ import annotations
 
-import ctypes
-import os
 from collections.abc import Iterator
 from contextlib import contextmanager
+
+from strongroom.system import loaded_library
 
 _OK = 0
 
@@ -24,9 +24,8 @@ def initialised_again(path: str) -> Iterator[None]:
     Does neither if this process hasn't loaded the module, or no client has initialised it. Clients notice nothing, but
     their sessions end.
     """
-    try:
-        module = ctypes.CDLL(path, mode=os.RTLD_NOLOAD | os.RTLD_NOW)
-    except OSError:
+    module = loaded_library(path)
+    if module is None:
         yield
         return
     was_initialised = module.C_Finalize(None) == _OK or path in _owed

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import os
-import selectors
 import subprocess
 import tempfile
 import time
 import weakref
 from typing import Any
 
-from strongroom import command
+from strongroom import command, system
 from strongroom.command import StrongroomError
 
 #: Seconds that a command may take to answer, and to end.
@@ -40,7 +39,7 @@ class Process:
                 stderr=self._errors,
                 bufsize=0,
                 # Ctrl-C ends the tests, which then end this process. Sent to both, it would end the cluster first.
-                start_new_session=True,
+                **system.OWN_GROUP,
             )
         except OSError as error:
             self._errors.close()
@@ -75,15 +74,13 @@ class Process:
         output = self._process.stdout.fileno()
         line = b""
         deadline = time.monotonic() + START_TIMEOUT
-        with selectors.DefaultSelector() as selector:
-            selector.register(output, selectors.EVENT_READ)
-            while not line.endswith(b"\n"):
-                if not selector.select(max(0.0, deadline - time.monotonic())):
-                    raise StrongroomError(f"`{self._shown}` gave no answer within {START_TIMEOUT:g} s")
-                more = os.read(output, 65536)
-                if not more:
-                    break
-                line += more
+        while not line.endswith(b"\n"):
+            if not system.wait_readable(output, max(0.0, deadline - time.monotonic())):
+                raise StrongroomError(f"`{self._shown}` gave no answer within {START_TIMEOUT:g} s")
+            more = os.read(output, 65536)
+            if not more:
+                break
+            line += more
         return line
 
     def _end(self) -> int:
@@ -131,4 +128,4 @@ def _release_in_child() -> None:
         run._release()
 
 
-os.register_at_fork(after_in_child=_release_in_child)
+system.after_fork(_release_in_child)

@@ -3,4 +3,5 @@
 mod fuzz;
 mod layers;
 mod sources;
+mod systems;
 mod tidy;

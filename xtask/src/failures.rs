@@ -25,7 +25,8 @@ pub(crate) fn summary(failed: &Outcome) -> String {
         std::mem::replace(&mut is_panic_message, is_panic) || is_panic || is_heading || ends_exception
     };
     let reasons = failed.output.lines().filter(is_reason).take(LINES);
-    reasons.fold(format!("  {}", failed.id), |all, line| format!("{all}\n      {line:.COLUMNS$}"))
+    let mode = if failed.portable { ", in portable mode" } else { "" };
+    reasons.fold(format!("  {}{mode}", failed.id), |all, line| format!("{all}\n      {line:.COLUMNS$}"))
 }
 
 /// Returns the ID of each test, and whether it failed at the full level.

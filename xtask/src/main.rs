@@ -11,6 +11,7 @@ mod lint;
 mod needs;
 mod nextest;
 mod packages;
+mod portable;
 mod quickstart;
 mod selection;
 mod step;

@@ -18,6 +18,8 @@ use crate::{conda, target};
 pub(crate) const END_TO_END: &str = "strongroom-tests";
 /// The variable that gives a test the counts and versions of the full level.
 const FULL: &str = "STRONGROOM_TEST_FULL";
+/// The variable that selects portable mode; see `crates/os/src/mode.rs`.
+const PORTABLE: &str = "STRONGROOM_TEST_PORTABLE";
 
 /// A compiled test.
 #[derive(Clone, Debug)]
@@ -49,6 +51,7 @@ pub(crate) struct Job {
 pub(crate) struct Outcome {
     pub(crate) id: String,
     pub(crate) full: bool,
+    pub(crate) portable: bool,
     pub(crate) passed: bool,
     pub(crate) seconds: f64,
     /// What it printed, if it failed.
@@ -90,16 +93,19 @@ impl Nextest {
     }
 
     /// Runs the jobs, and returns an outcome for each. One that nextest says nothing of has failed.
-    pub(crate) fn run(&self, jobs: &[Job]) -> Result<Vec<Outcome>, TaskError> {
-        announce("tests");
+    pub(crate) fn run(&self, jobs: &[Job], portable: bool) -> Result<Vec<Outcome>, TaskError> {
+        let (what, report) =
+            if portable { ("tests in portable mode", "portable.xml") } else { ("tests", "junit.xml") };
+        announce(what);
         let began = Instant::now();
         let mut run = self.command("run");
-        run.arg("--config-file").arg(self.write("nextest.toml", &configuration(jobs, &self.folder))?);
+        run.arg("--config-file").arg(self.write("nextest.toml", &configuration(jobs, &self.folder, report))?);
         if jobs.len() == 1 {
             run.args(["--success-output", "immediate"]);
         }
         run.args(["--message-format", "libtest-json"]).env("NEXTEST_EXPERIMENTAL_LIBTEST_JSON", "1");
         run.env("STRONGROOM_BIN_DIR", target().join("debug")).env_remove(FULL);
+        run.env_remove(PORTABLE).envs(portable.then_some((PORTABLE, "1")));
         let lost = |error| TaskError::new(format!("cargo-nextest can't be run: {error}"));
         let mut child = run.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().map_err(lost)?;
         let mut events = BTreeMap::new();
@@ -107,10 +113,11 @@ impl Nextest {
             events.extend(event(&line.map_err(lost)?).map(|outcome| (outcome.id.clone(), outcome)));
         }
         let status = child.wait().map_err(lost)?;
-        took("tests", began);
+        took(what, began);
         let outcome = |job: &Job| Outcome {
             id: job.test.id.clone(),
             full: job.full,
+            portable,
             ..events.remove(&job.test.id).unwrap_or_default()
         };
         let outcomes: Vec<_> = jobs.iter().map(outcome).collect();
@@ -160,7 +167,7 @@ fn event(line: &str) -> Option<Outcome> {
 }
 
 /// Returns nextest's configuration. For each setting, the first override that matches a test counts.
-fn configuration(jobs: &[Job], folder: &Path) -> String {
+fn configuration(jobs: &[Job], folder: &Path, report: &str) -> String {
     let listed =
         |patterns: &[&str]| filterset(jobs.iter().filter(|job| table::any_matches(patterns, &job.test.id)));
     // Most tests wait for much of their time.
@@ -179,7 +186,7 @@ default-filter = '{all}'
 test-threads = {threads}
 fail-fast = false
 slow-timeout = {{ period = "60s", terminate-after = 10 }}
-junit = {{ path = "junit.xml", store-success-output = true }}
+junit = {{ path = "{report}", store-success-output = true }}
 
 [[profile.default.scripts]]
 filter = '{full}'

@@ -69,7 +69,7 @@ pub(crate) const TABLE: &[Group] = &[
     // The workspace and its manual.
     Group {
         subject: "tidy", level: Level::Default,
-        tests: &["workspace::layers", "workspace::tidy"],
+        tests: &["workspace::layers", "workspace::systems", "workspace::tidy"],
         needs: &[],
         paths: &["benches/", "LICENSE", "rustfmt.toml", ".gitignore", "xtask/unlinted.txt"],
     },

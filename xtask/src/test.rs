@@ -8,7 +8,7 @@ use crate::nextest::{Job, Nextest, Outcome, Test};
 use crate::selection::Selection;
 use crate::step::{self, TaskError, announce, cargo, step};
 use crate::table::{self, Level, any_matches};
-use crate::{USAGE, changes, failures, lint};
+use crate::{USAGE, changes, failures, lint, portable};
 
 /// How many of the slowest tests are listed at the end.
 const SLOWEST: usize = 10;
@@ -97,7 +97,11 @@ fn run(plan: &Plan) -> Result<(), TaskError> {
             table::subjects().join(", ")
         )));
     }
-    let outcomes = nextest.run(&jobs)?;
+    let mut outcomes = nextest.run(&jobs, false)?;
+    let again: Vec<Job> = jobs.into_iter().filter(|job| portable::runs(&job.test.id)).collect();
+    if !again.is_empty() {
+        outcomes.extend(nextest.run(&again, true)?);
+    }
     failures::update(&tests, &outcomes)?;
     conclude(&plan.selection, outcomes)?;
     // A broken example must not hide what the tests find.
@@ -115,10 +119,13 @@ fn side_by_side<A: Send, B>(one: impl FnOnce() -> A + Send, other: impl FnOnce()
 fn list() -> Result<(Nextest, Vec<Test>), TaskError> {
     let nextest = Nextest::new()?;
     let tests = nextest.list()?;
-    if let Some(gone) =
-        table::patterns().find(|pattern| !tests.iter().any(|test| table::matches(pattern, &test.id)))
+    if let Some(gone) = table::patterns()
+        .chain(portable::patterns())
+        .find(|pattern| !tests.iter().any(|test| table::matches(pattern, &test.id)))
     {
-        return Err(TaskError::new(format!("no test is called {gone}, which xtask/src/table.rs lists")));
+        return Err(TaskError::new(format!(
+            "no test is called {gone}, which xtask/src/table.rs or portable.rs lists"
+        )));
     }
     let is_listed = |id: &str| table::TABLE.iter().any(|group| any_matches(group.tests, id));
     if let Some(new) = tests.iter().find(|test| test.is_end_to_end() && !is_listed(&test.id)) {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use ml_dsa::{ExpandedSigningKey, MlDsa44, MlDsa65, MlDsa87, MlDsaParams, SigningKey};
 use strongroom_model::algorithm_sizes::MU;
-use strongroom_model::{Attributes, Blob, Error, Hedge, Mechanism, Result, ReturnCode};
+use strongroom_model::{Attributes, Blob, Error, Hedge, Mechanism, Result, ReturnCode, ck};
 use zeroize::Zeroizing;
 
 use crate::family::{AlgorithmFamily, Job, Order, no_params};
@@ -27,9 +27,9 @@ impl ParameterSet for Dsa {
 
     fn number(self) -> u64 {
         match self {
-            Self::MlDsa44 => cryptoki_sys::CKP_ML_DSA_44,
-            Self::MlDsa65 => cryptoki_sys::CKP_ML_DSA_65,
-            Self::MlDsa87 => cryptoki_sys::CKP_ML_DSA_87,
+            Self::MlDsa44 => ck::CKP_ML_DSA_44,
+            Self::MlDsa65 => ck::CKP_ML_DSA_65,
+            Self::MlDsa87 => ck::CKP_ML_DSA_87,
         }
     }
 

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use strongroom_model::{Attributes, Blob, Error, Result, ReturnCode};
+use strongroom_model::{Attributes, Blob, Error, Result, ReturnCode, ck};
 use zeroize::Zeroizing;
 
 use crate::family::{AlgorithmFamily, Encapsulated, Job, Order, no_params};
@@ -17,9 +17,9 @@ impl ParameterSet for Kem {
 
     fn number(self) -> u64 {
         match self {
-            Self::MlKem512 => cryptoki_sys::CKP_ML_KEM_512,
-            Self::MlKem768 => cryptoki_sys::CKP_ML_KEM_768,
-            Self::MlKem1024 => cryptoki_sys::CKP_ML_KEM_1024,
+            Self::MlKem512 => ck::CKP_ML_KEM_512,
+            Self::MlKem768 => ck::CKP_ML_KEM_768,
+            Self::MlKem1024 => ck::CKP_ML_KEM_1024,
         }
     }
 

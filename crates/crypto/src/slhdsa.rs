@@ -8,7 +8,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use strongroom_model::{
-    AttributeType, Attributes, Blob, Error, Hedge, MechanismSpec, Result, ReturnCode, limits,
+    AttributeType, Attributes, Blob, Error, Hedge, MechanismSpec, Result, ReturnCode, ck, limits,
 };
 use strongroom_slhdsa::{Set, Signer, Verifier};
 
@@ -30,7 +30,7 @@ macro_rules! names {
 
             fn number(self) -> u64 {
                 match self {
-                    $(Self::$set => cryptoki_sys::$number,)*
+                    $(Self::$set => ck::$number,)*
                 }
             }
 

@@ -1,6 +1,6 @@
 //! The words that a plan may contain: functions, mechanisms and return codes; and the nearest one to a misspelt word.
 
-use strongroom_model::{AwsService, MECHANISMS, MechanismType, ReturnCode};
+use strongroom_model::{AwsService, MECHANISMS, MechanismType, ReturnCode, ck};
 
 use crate::exceptions::{AwsException, EXCEPTIONS};
 
@@ -22,7 +22,7 @@ macro_rules! names {
 strongroom_model::functions!(names);
 
 macro_rules! more_codes {
-    ($($name:ident)*) => { &[$((stringify!($name), ReturnCode(cryptoki_sys::$name))),*] };
+    ($($name:ident)*) => { &[$((stringify!($name), ReturnCode(ck::$name))),*] };
 }
 
 /// Codes of the standard that Strongroom itself never returns.

@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Deserializer, Serialize, de};
 
-use crate::{Blob, at_most, limits};
+use crate::{Blob, at_most, ck, limits};
 
 /// The type of an attribute (`CK_ATTRIBUTE_TYPE`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -31,7 +31,7 @@ pub enum Shape {
 macro_rules! attribute_types {
     ($($name:ident = $source:ident: $shape:ident;)*) => {
         impl AttributeType {
-            $(#[doc = concat!("`", stringify!($source), "`.")] pub const $name: Self = Self(cryptoki_sys::$source);)*
+            $(#[doc = concat!("`", stringify!($source), "`.")] pub const $name: Self = Self(ck::$source);)*
 
             /// All known attributes.
             pub const ALL: &'static [Self] = &[$(Self::$name,)*];
@@ -165,7 +165,7 @@ attribute_types! {
 impl AttributeType {
     /// The public key of either key of a pair, encoded as in `CKA_PUBLIC_KEY_INFO`. It isn't an attribute of PKCS#11: nodes return
     /// it under every profile, also where applications can't read `CKA_PUBLIC_KEY_INFO`.
-    pub const PUBLIC_HALF: Self = Self(cryptoki_sys::CKA_VENDOR_DEFINED | 0x5352_0001);
+    pub const PUBLIC_HALF: Self = Self(ck::CKA_VENDOR_DEFINED | 0x5352_0001);
 
     /// Returns whether the attribute can have secret key material. (`VALUE` has it in keys, not in certificates and data.)
     pub const fn is_key_material(self) -> bool {

@@ -4,6 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::ck;
+
 /// A PKCS#11 return value (`CK_RV`, PKCS#11 3.2 section 5.1).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ReturnCode(pub u64);
@@ -11,7 +13,7 @@ pub struct ReturnCode(pub u64);
 macro_rules! return_codes {
     ($($name:ident = $source:ident;)*) => {
         impl ReturnCode {
-            $(#[doc = concat!("`", stringify!($source), "`.")] pub const $name: Self = Self(cryptoki_sys::$source);)*
+            $(#[doc = concat!("`", stringify!($source), "`.")] pub const $name: Self = Self(ck::$source);)*
 
             /// Returns the codes that Strongroom uses.
             pub const fn all() -> &'static [Self] {

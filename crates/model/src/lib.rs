@@ -1,5 +1,5 @@
 //! The types that all crates of Strongroom share: attributes, mechanisms, objects, users, limits and errors. The crate does no I/O.
-//! The numbers of PKCS#11 come from the standard's headers (crate `cryptoki-sys`).
+//! The numbers of PKCS#11 come from the standard's headers (crate `cryptoki-sys`); [`ck`] has them as `u64`.
 
 #![forbid(unsafe_code)]
 
@@ -8,6 +8,7 @@ mod aws_functions;
 mod backup;
 mod blob;
 mod bounded;
+pub mod ck;
 mod cluster_names;
 mod error;
 mod functions;

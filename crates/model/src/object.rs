@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{AttributeType, Handle};
+use crate::{AttributeType, Handle, ck};
 
 /// The class of an object (`CK_OBJECT_CLASS`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -50,17 +50,17 @@ impl ObjectClass {
     /// Converts a `CKO_*`; `None` for unknown classes.
     pub const fn from_ck(class: u64) -> Option<Self> {
         match class {
-            cryptoki_sys::CKO_DATA => Some(Self::Data),
-            cryptoki_sys::CKO_CERTIFICATE => Some(Self::Certificate),
-            cryptoki_sys::CKO_PUBLIC_KEY => Some(Self::PublicKey),
-            cryptoki_sys::CKO_PRIVATE_KEY => Some(Self::PrivateKey),
-            cryptoki_sys::CKO_SECRET_KEY => Some(Self::SecretKey),
-            cryptoki_sys::CKO_DOMAIN_PARAMETERS => Some(Self::DomainParameters),
-            cryptoki_sys::CKO_TRUST => Some(Self::Trust),
-            cryptoki_sys::CKO_HW_FEATURE => Some(Self::HwFeature),
-            cryptoki_sys::CKO_MECHANISM => Some(Self::Mechanism),
-            cryptoki_sys::CKO_PROFILE => Some(Self::Profile),
-            cryptoki_sys::CKO_VALIDATION => Some(Self::Validation),
+            ck::CKO_DATA => Some(Self::Data),
+            ck::CKO_CERTIFICATE => Some(Self::Certificate),
+            ck::CKO_PUBLIC_KEY => Some(Self::PublicKey),
+            ck::CKO_PRIVATE_KEY => Some(Self::PrivateKey),
+            ck::CKO_SECRET_KEY => Some(Self::SecretKey),
+            ck::CKO_DOMAIN_PARAMETERS => Some(Self::DomainParameters),
+            ck::CKO_TRUST => Some(Self::Trust),
+            ck::CKO_HW_FEATURE => Some(Self::HwFeature),
+            ck::CKO_MECHANISM => Some(Self::Mechanism),
+            ck::CKO_PROFILE => Some(Self::Profile),
+            ck::CKO_VALIDATION => Some(Self::Validation),
             _ => None,
         }
     }
@@ -68,17 +68,17 @@ impl ObjectClass {
     /// Returns the class as `CKO_*`.
     pub const fn to_ck(self) -> u64 {
         match self {
-            Self::Data => cryptoki_sys::CKO_DATA,
-            Self::Certificate => cryptoki_sys::CKO_CERTIFICATE,
-            Self::PublicKey => cryptoki_sys::CKO_PUBLIC_KEY,
-            Self::PrivateKey => cryptoki_sys::CKO_PRIVATE_KEY,
-            Self::SecretKey => cryptoki_sys::CKO_SECRET_KEY,
-            Self::DomainParameters => cryptoki_sys::CKO_DOMAIN_PARAMETERS,
-            Self::Trust => cryptoki_sys::CKO_TRUST,
-            Self::HwFeature => cryptoki_sys::CKO_HW_FEATURE,
-            Self::Mechanism => cryptoki_sys::CKO_MECHANISM,
-            Self::Profile => cryptoki_sys::CKO_PROFILE,
-            Self::Validation => cryptoki_sys::CKO_VALIDATION,
+            Self::Data => ck::CKO_DATA,
+            Self::Certificate => ck::CKO_CERTIFICATE,
+            Self::PublicKey => ck::CKO_PUBLIC_KEY,
+            Self::PrivateKey => ck::CKO_PRIVATE_KEY,
+            Self::SecretKey => ck::CKO_SECRET_KEY,
+            Self::DomainParameters => ck::CKO_DOMAIN_PARAMETERS,
+            Self::Trust => ck::CKO_TRUST,
+            Self::HwFeature => ck::CKO_HW_FEATURE,
+            Self::Mechanism => ck::CKO_MECHANISM,
+            Self::Profile => ck::CKO_PROFILE,
+            Self::Validation => ck::CKO_VALIDATION,
         }
     }
 
@@ -149,28 +149,28 @@ impl KeyType {
     pub const fn from_ck(key_type: u64) -> Option<Self> {
         use crate::Hash;
         match key_type {
-            cryptoki_sys::CKK_RSA => Some(Self::Rsa),
-            cryptoki_sys::CKK_EC => Some(Self::Ec),
-            cryptoki_sys::CKK_GENERIC_SECRET => Some(Self::GenericSecret),
-            cryptoki_sys::CKK_AES => Some(Self::Aes),
-            cryptoki_sys::CKK_EC_EDWARDS => Some(Self::EcEdwards),
-            cryptoki_sys::CKK_EC_MONTGOMERY => Some(Self::EcMontgomery),
-            cryptoki_sys::CKK_ML_KEM => Some(Self::MlKem),
-            cryptoki_sys::CKK_ML_DSA => Some(Self::MlDsa),
-            cryptoki_sys::CKK_SLH_DSA => Some(Self::SlhDsa),
-            cryptoki_sys::CKK_HSS => Some(Self::Hss),
-            cryptoki_sys::CKK_XMSS => Some(Self::Xmss),
-            cryptoki_sys::CKK_XMSSMT => Some(Self::XmssMt),
-            cryptoki_sys::CKK_DSA => Some(Self::Dsa),
-            cryptoki_sys::CKK_DH => Some(Self::Dh),
-            cryptoki_sys::CKK_X9_42_DH => Some(Self::X942Dh),
-            cryptoki_sys::CKK_AES_XTS => Some(Self::AesXts),
-            cryptoki_sys::CKK_DES => Some(Self::Des),
-            cryptoki_sys::CKK_DES2 => Some(Self::Des2),
-            cryptoki_sys::CKK_DES3 => Some(Self::Des3),
-            cryptoki_sys::CKK_CHACHA20 => Some(Self::ChaCha20),
-            cryptoki_sys::CKK_POLY1305 => Some(Self::Poly1305),
-            cryptoki_sys::CKK_HKDF => Some(Self::Hkdf),
+            ck::CKK_RSA => Some(Self::Rsa),
+            ck::CKK_EC => Some(Self::Ec),
+            ck::CKK_GENERIC_SECRET => Some(Self::GenericSecret),
+            ck::CKK_AES => Some(Self::Aes),
+            ck::CKK_EC_EDWARDS => Some(Self::EcEdwards),
+            ck::CKK_EC_MONTGOMERY => Some(Self::EcMontgomery),
+            ck::CKK_ML_KEM => Some(Self::MlKem),
+            ck::CKK_ML_DSA => Some(Self::MlDsa),
+            ck::CKK_SLH_DSA => Some(Self::SlhDsa),
+            ck::CKK_HSS => Some(Self::Hss),
+            ck::CKK_XMSS => Some(Self::Xmss),
+            ck::CKK_XMSSMT => Some(Self::XmssMt),
+            ck::CKK_DSA => Some(Self::Dsa),
+            ck::CKK_DH => Some(Self::Dh),
+            ck::CKK_X9_42_DH => Some(Self::X942Dh),
+            ck::CKK_AES_XTS => Some(Self::AesXts),
+            ck::CKK_DES => Some(Self::Des),
+            ck::CKK_DES2 => Some(Self::Des2),
+            ck::CKK_DES3 => Some(Self::Des3),
+            ck::CKK_CHACHA20 => Some(Self::ChaCha20),
+            ck::CKK_POLY1305 => Some(Self::Poly1305),
+            ck::CKK_HKDF => Some(Self::Hkdf),
             _ => match Hash::from_hmac_key_type(key_type) {
                 Some(hash) => Some(Self::Hmac(hash)),
                 None => None,
@@ -181,28 +181,28 @@ impl KeyType {
     /// Returns the type as `CKK_*`.
     pub const fn to_ck(self) -> u64 {
         match self {
-            Self::Rsa => cryptoki_sys::CKK_RSA,
-            Self::Ec => cryptoki_sys::CKK_EC,
-            Self::GenericSecret => cryptoki_sys::CKK_GENERIC_SECRET,
-            Self::Aes => cryptoki_sys::CKK_AES,
-            Self::EcEdwards => cryptoki_sys::CKK_EC_EDWARDS,
-            Self::EcMontgomery => cryptoki_sys::CKK_EC_MONTGOMERY,
-            Self::MlKem => cryptoki_sys::CKK_ML_KEM,
-            Self::MlDsa => cryptoki_sys::CKK_ML_DSA,
-            Self::SlhDsa => cryptoki_sys::CKK_SLH_DSA,
-            Self::Hss => cryptoki_sys::CKK_HSS,
-            Self::Xmss => cryptoki_sys::CKK_XMSS,
-            Self::XmssMt => cryptoki_sys::CKK_XMSSMT,
-            Self::Dsa => cryptoki_sys::CKK_DSA,
-            Self::Dh => cryptoki_sys::CKK_DH,
-            Self::X942Dh => cryptoki_sys::CKK_X9_42_DH,
-            Self::AesXts => cryptoki_sys::CKK_AES_XTS,
-            Self::Des => cryptoki_sys::CKK_DES,
-            Self::Des2 => cryptoki_sys::CKK_DES2,
-            Self::Des3 => cryptoki_sys::CKK_DES3,
-            Self::ChaCha20 => cryptoki_sys::CKK_CHACHA20,
-            Self::Poly1305 => cryptoki_sys::CKK_POLY1305,
-            Self::Hkdf => cryptoki_sys::CKK_HKDF,
+            Self::Rsa => ck::CKK_RSA,
+            Self::Ec => ck::CKK_EC,
+            Self::GenericSecret => ck::CKK_GENERIC_SECRET,
+            Self::Aes => ck::CKK_AES,
+            Self::EcEdwards => ck::CKK_EC_EDWARDS,
+            Self::EcMontgomery => ck::CKK_EC_MONTGOMERY,
+            Self::MlKem => ck::CKK_ML_KEM,
+            Self::MlDsa => ck::CKK_ML_DSA,
+            Self::SlhDsa => ck::CKK_SLH_DSA,
+            Self::Hss => ck::CKK_HSS,
+            Self::Xmss => ck::CKK_XMSS,
+            Self::XmssMt => ck::CKK_XMSSMT,
+            Self::Dsa => ck::CKK_DSA,
+            Self::Dh => ck::CKK_DH,
+            Self::X942Dh => ck::CKK_X9_42_DH,
+            Self::AesXts => ck::CKK_AES_XTS,
+            Self::Des => ck::CKK_DES,
+            Self::Des2 => ck::CKK_DES2,
+            Self::Des3 => ck::CKK_DES3,
+            Self::ChaCha20 => ck::CKK_CHACHA20,
+            Self::Poly1305 => ck::CKK_POLY1305,
+            Self::Hkdf => ck::CKK_HKDF,
             Self::Hmac(hash) => hash.hmac_key_type(),
         }
     }

@@ -4,7 +4,7 @@
 //! are no validation objects, because Strongroom has no validation. Only searches that name their class find them, so that
 //! applications for older versions of PKCS#11 don't see them. AWS CloudHSM has none.
 
-use cryptoki_sys::{
+use strongroom_model::ck::{
     CKH_CLOCK, CKP_AUTHENTICATION_TOKEN, CKP_BASELINE_PROVIDER, CKP_EXTENDED_PROVIDER,
     CKP_PUBLIC_CERTIFICATES_TOKEN,
 };

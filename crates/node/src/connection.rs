@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::sync::Arc;
 
-use strongroom_model::{Error, MechanismType, ProfileSettings, Quirk, Result, ReturnCode};
+use strongroom_model::{Error, MechanismType, ProfileSettings, Quirk, Result, ReturnCode, ck};
 use strongroom_wire::{Attach, Envelope, Extras, Hello, MechanismEntry, Readiness, Reply, Request, Response};
 
 use crate::access::Caller;
@@ -365,7 +365,7 @@ fn mechanisms(profile_settings: ProfileSettings) -> Vec<MechanismEntry> {
     all_allowed(profile_settings)
         .map(|allowed| {
             let (min_key, max_key) = allowed.stated_sizes(profile_settings.profile);
-            let flags = allowed.purposes.0 | cryptoki_sys::CKF_HW | message_flags(profile_settings, &allowed);
+            let flags = allowed.purposes.0 | ck::CKF_HW | message_flags(profile_settings, &allowed);
             MechanismEntry { kind: allowed.spec.kind.0, min_key, max_key, flags }
         })
         .collect()
@@ -374,7 +374,7 @@ fn mechanisms(profile_settings: ProfileSettings) -> Vec<MechanismEntry> {
 /// Returns the flags for the message functions, such as `C_EncryptMessage`. A mechanism supports them for what it does to
 /// data, but encrypts messages only if it's authenticated.
 fn message_flags(profile_settings: ProfileSettings, allowed: &Allowed) -> u64 {
-    use cryptoki_sys::{
+    use strongroom_model::ck::{
         CKF_DECRYPT, CKF_ENCRYPT, CKF_MESSAGE_DECRYPT, CKF_MESSAGE_ENCRYPT, CKF_MESSAGE_SIGN,
         CKF_MESSAGE_VERIFY, CKF_MULTI_MESSAGE, CKF_SIGN, CKF_VERIFY,
     };

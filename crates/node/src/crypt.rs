@@ -1,7 +1,7 @@
 //! Signs, verifies, encrypts and decrypts, in one call or in parts.
 
 use strongroom_crypto::{self as crypto, Input, Stream};
-use strongroom_model::{AttributeType as A, Error, Result, ReturnCode};
+use strongroom_model::{AttributeType as A, Error, Result, ReturnCode, ck};
 use strongroom_wire::{Operation, Response, StreamKind};
 
 use crate::access::Caller;
@@ -12,7 +12,7 @@ impl Caller<'_> {
     pub(crate) fn sign(&self, operation: &Operation, digested: bool) -> Result<Response> {
         let Operation { key, mechanism, data } = operation;
         let key = self
-            .authorize(*key, A::SIGN, mechanism, cryptoki_sys::CKF_SIGN, KeyRole::Key)?
+            .authorize(*key, A::SIGN, mechanism, ck::CKF_SIGN, KeyRole::Key)?
             .with_data(counted_len(data, digested))?
             .key(self)?;
         Ok(Response::Bytes(crypto::sign(&key, mechanism, input(data, digested))?))
@@ -21,7 +21,7 @@ impl Caller<'_> {
     pub(crate) fn verify(&self, operation: &Operation, digested: bool, signature: &[u8]) -> Result<Response> {
         let Operation { key, mechanism, data } = operation;
         let key = self
-            .authorize(*key, A::VERIFY, mechanism, cryptoki_sys::CKF_VERIFY, KeyRole::Key)?
+            .authorize(*key, A::VERIFY, mechanism, ck::CKF_VERIFY, KeyRole::Key)?
             .with_data(counted_len(data, digested))?
             .key(self)?;
         crypto::verify(&key, mechanism, input(data, digested), signature)?;
@@ -30,14 +30,14 @@ impl Caller<'_> {
 
     pub(crate) fn sign_recover(&self, operation: &Operation) -> Result<Response> {
         let Operation { key, mechanism, data } = operation;
-        let purpose = cryptoki_sys::CKF_SIGN_RECOVER;
+        let purpose = ck::CKF_SIGN_RECOVER;
         let key = self.authorize(*key, A::SIGN_RECOVER, mechanism, purpose, KeyRole::Key)?.key(self)?;
         Ok(Response::Bytes(crypto::sign_recover(&key, mechanism, data)?))
     }
 
     pub(crate) fn verify_recover(&self, operation: &Operation) -> Result<Response> {
         let Operation { key, mechanism, data: signature } = operation;
-        let purpose = cryptoki_sys::CKF_VERIFY_RECOVER;
+        let purpose = ck::CKF_VERIFY_RECOVER;
         let key = self.authorize(*key, A::VERIFY_RECOVER, mechanism, purpose, KeyRole::Key)?.key(self)?;
         Ok(Response::Bytes(crypto::verify_recover(&key, mechanism, signature)?))
     }
@@ -45,7 +45,7 @@ impl Caller<'_> {
     pub(crate) fn encrypt(&self, operation: &Operation) -> Result<Response> {
         let Operation { key, mechanism, data } = operation;
         let key = self
-            .authorize(*key, A::ENCRYPT, mechanism, cryptoki_sys::CKF_ENCRYPT, KeyRole::Key)?
+            .authorize(*key, A::ENCRYPT, mechanism, ck::CKF_ENCRYPT, KeyRole::Key)?
             .with_data(data.len())?
             .key(self)?;
         Ok(Response::Bytes(crypto::encrypt(&key, mechanism, data)?))
@@ -54,7 +54,7 @@ impl Caller<'_> {
     pub(crate) fn decrypt(&self, operation: &Operation) -> Result<Response> {
         let Operation { key, mechanism, data } = operation;
         let key = self
-            .authorize(*key, A::DECRYPT, mechanism, cryptoki_sys::CKF_DECRYPT, KeyRole::Key)?
+            .authorize(*key, A::DECRYPT, mechanism, ck::CKF_DECRYPT, KeyRole::Key)?
             .with_data(data.len().saturating_sub(ciphertext_overhead(mechanism)))?
             .key(self)?;
         Ok(Response::Bytes(crypto::decrypt(&key, mechanism, data)?))
@@ -63,10 +63,10 @@ impl Caller<'_> {
     pub(crate) fn open(&self, kind: StreamKind, operation: &Operation) -> Result<Response> {
         let Operation { key: handle, mechanism, data } = operation;
         let (usage, purpose, crypto_kind) = match kind {
-            StreamKind::Encrypt => (A::ENCRYPT, cryptoki_sys::CKF_ENCRYPT, crypto::StreamKind::Encrypt),
-            StreamKind::Decrypt => (A::DECRYPT, cryptoki_sys::CKF_DECRYPT, crypto::StreamKind::Decrypt),
-            StreamKind::Sign => (A::SIGN, cryptoki_sys::CKF_SIGN, crypto::StreamKind::Sign),
-            StreamKind::Verify => (A::VERIFY, cryptoki_sys::CKF_VERIFY, crypto::StreamKind::Verify),
+            StreamKind::Encrypt => (A::ENCRYPT, ck::CKF_ENCRYPT, crypto::StreamKind::Encrypt),
+            StreamKind::Decrypt => (A::DECRYPT, ck::CKF_DECRYPT, crypto::StreamKind::Decrypt),
+            StreamKind::Sign => (A::SIGN, ck::CKF_SIGN, crypto::StreamKind::Sign),
+            StreamKind::Verify => (A::VERIFY, ck::CKF_VERIFY, crypto::StreamKind::Verify),
         };
         // Limits count only the data. A ciphertext also has a tag and the like, which can be in any part of it.
         let beside = match kind {

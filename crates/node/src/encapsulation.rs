@@ -3,7 +3,7 @@
 use strongroom_crypto::{self as crypto, Encapsulated};
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, Handle, KeyTerms, KeyType, Mechanism, ObjectClass, ObjectInfo,
-    Result,
+    Result, ck,
 };
 use strongroom_wire::Response;
 
@@ -20,8 +20,7 @@ impl Caller<'_> {
         public: Handle,
         template: Attributes,
     ) -> Result<Response> {
-        let usable =
-            self.authorize(public, A::ENCAPSULATE, mechanism, cryptoki_sys::CKF_ENCAPSULATE, KeyRole::Key)?;
+        let usable = self.authorize(public, A::ENCAPSULATE, mechanism, ck::CKF_ENCAPSULATE, KeyRole::Key)?;
         let base = usable.object_shared();
         let (key_type, template) = self.template_of(&base, A::ENCAPSULATE_TEMPLATE, template)?;
         let key = usable.key(self)?;
@@ -37,13 +36,8 @@ impl Caller<'_> {
         ciphertext: &[u8],
         template: Attributes,
     ) -> Result<Response> {
-        let usable = self.authorize(
-            private,
-            A::DECAPSULATE,
-            mechanism,
-            cryptoki_sys::CKF_DECAPSULATE,
-            KeyRole::Unwrapping,
-        )?;
+        let usable =
+            self.authorize(private, A::DECAPSULATE, mechanism, ck::CKF_DECAPSULATE, KeyRole::Unwrapping)?;
         let base = usable.object_shared();
         let (key_type, template) = self.template_of(&base, A::DECAPSULATE_TEMPLATE, template)?;
         // The new key has the quorum values of the private key, so that it can't be used without the same approvals.

@@ -3,7 +3,7 @@
 use strongroom_crypto::{self as crypto, Key};
 use strongroom_model::{
     Algorithm, AttributeType as A, Attributes, Error, KeyType, Mechanism, MechanismSpec, MechanismType,
-    ObjectClass, Quirk, Result, ReturnCode, Value,
+    ObjectClass, Quirk, Result, ReturnCode, Value, ck,
 };
 use strongroom_wire::Response;
 
@@ -15,7 +15,7 @@ use crate::rules::{self, Origin};
 
 impl Caller<'_> {
     pub(crate) fn generate_key(&self, mechanism: &Mechanism, mut template: Attributes) -> Result<Response> {
-        let spec = self.generator(mechanism, cryptoki_sys::CKF_GENERATE)?;
+        let spec = self.generator(mechanism, ck::CKF_GENERATE)?;
         if matches!(spec.algorithm, Algorithm::ParameterGen | Algorithm::SeededParameterGen) {
             return self.generate_parameters(spec, mechanism, &template);
         }
@@ -104,7 +104,7 @@ impl Caller<'_> {
         let is_for_edwards = mechanism.kind == MechanismType::EC_KEY_PAIR_GEN
             && public.bytes(A::EC_PARAMS).is_some_and(is_edwards);
         let mechanism = if is_for_edwards { &for_edwards } else { mechanism };
-        let spec = self.generator(mechanism, cryptoki_sys::CKF_GENERATE_KEY_PAIR)?;
+        let spec = self.generator(mechanism, ck::CKF_GENERATE_KEY_PAIR)?;
         let key_type = spec.key_type.ok_or(ReturnCode::MECHANISM_INVALID)?;
         let halves = [(ObjectClass::PublicKey, &public), (ObjectClass::PrivateKey, &private)];
         for (class, template) in halves {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use strongroom_crypto::Key;
 use strongroom_model::{
     AttributeType as A, Attributes, Error, Handle, Hash, KeyType, ObjectClass, Result, ReturnCode, Service,
-    limits,
+    ck, limits,
 };
 use strongroom_wire::{Found, Response};
 
@@ -278,7 +278,7 @@ pub(crate) fn complete(material: &mut Attributes, key: &Key) -> Result<()> {
 /// Sets the attributes that describe the origin of a key that wasn't generated here (PKCS#11 3.2 section 4.9).
 pub(crate) fn mark_foreign(attributes: &mut Attributes, class: ObjectClass) {
     attributes.set(A::LOCAL, false);
-    attributes.set(A::KEY_GEN_MECHANISM, cryptoki_sys::CK_UNAVAILABLE_INFORMATION);
+    attributes.set(A::KEY_GEN_MECHANISM, ck::CK_UNAVAILABLE_INFORMATION);
     if class != ObjectClass::PublicKey {
         attributes.set(A::ALWAYS_SENSITIVE, false);
         attributes.set(A::NEVER_EXTRACTABLE, false);

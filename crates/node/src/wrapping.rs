@@ -3,7 +3,7 @@
 use strongroom_crypto::{self as crypto, Key};
 use strongroom_model::{
     Algorithm, AttributeType as A, Attributes, Blob, Error, Handle, KeyType, Mechanism, MechanismSpec,
-    MechanismType, ObjectClass, Profile, Result, ReturnCode, Value,
+    MechanismType, ObjectClass, Profile, Result, ReturnCode, Value, ck,
 };
 use strongroom_wire::Response;
 
@@ -16,8 +16,7 @@ use crate::rules::{self, Origin};
 impl Caller<'_> {
     pub(crate) fn wrap(&self, mechanism: &Mechanism, wrapping: Handle, key: Handle) -> Result<Response> {
         let target = self.locate(key).map_err(|error| KeyRole::Key.absent(error))?;
-        let wrapper =
-            self.authorize(wrapping, A::WRAP, mechanism, cryptoki_sys::CKF_WRAP, KeyRole::Wrapping)?;
+        let wrapper = self.authorize(wrapping, A::WRAP, mechanism, ck::CKF_WRAP, KeyRole::Wrapping)?;
         self.must_manage(&target.object)?;
         self.must_be_available(key, &target)?;
         let target = target.object;
@@ -91,7 +90,7 @@ impl Caller<'_> {
         template: Attributes,
     ) -> Result<Response> {
         let unwrapper =
-            self.authorize(unwrapping, A::UNWRAP, mechanism, cryptoki_sys::CKF_UNWRAP, KeyRole::Unwrapping)?;
+            self.authorize(unwrapping, A::UNWRAP, mechanism, ck::CKF_UNWRAP, KeyRole::Unwrapping)?;
         let template = imposed(unwrapper.object(), A::UNWRAP_TEMPLATE, template)?;
         let template = if self.profile_settings.is_strict() {
             rules::keep_trust(unwrapper.object().is(A::TRUSTED), template)?

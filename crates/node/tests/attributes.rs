@@ -4,7 +4,7 @@ mod common;
 
 use strongroom_model::{
     AgreementKdf, AttributeType as A, Attributes, Handle, Hash, KeyType, Mechanism, MechanismType,
-    ObjectClass, Params, Profile, ReturnCode, Value,
+    ObjectClass, Params, Profile, ReturnCode, Value, ck,
 };
 use strongroom_wire::{AttributeResult, Request, Response};
 
@@ -31,7 +31,7 @@ fn a_pair_has_its_own_public_key_information() {
     let public = |curve: &[u8]| Attributes::new().with(A::EC_PARAMS, curve);
     let rsa = Attributes::new().with(A::MODULUS_BITS, 1024);
     let ed25519 = public(&[6, 3, 0x2b, 101, 112]);
-    let ml_dsa = Attributes::new().with(A::PARAMETER_SET, cryptoki_sys::CKP_ML_DSA_44);
+    let ml_dsa = Attributes::new().with(A::PARAMETER_SET, ck::CKP_ML_DSA_44);
     for (kind, template) in [
         (MechanismType::EC_KEY_PAIR_GEN, public(P256)),
         (MechanismType::RSA_PKCS_KEY_PAIR_GEN, rsa),
@@ -251,7 +251,7 @@ fn built_in_objects_are_readable_and_immutable() {
     let world = world(Profile::Standard);
     for mut client in [world.client(1), world.app(2), world.officer(3)] {
         for (class, attribute, value) in [
-            (ObjectClass::HwFeature, A::HW_FEATURE_TYPE, cryptoki_sys::CKH_CLOCK),
+            (ObjectClass::HwFeature, A::HW_FEATURE_TYPE, ck::CKH_CLOCK),
             (ObjectClass::Mechanism, A::MECHANISM_TYPE, MechanismType::ECDSA.0),
         ] {
             let template = Attributes::new().with(A::CLASS, class.to_ck()).with(attribute, value);

@@ -5,7 +5,7 @@ mod common;
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, CloudHsmOptions, HsmType, Kbkdf, KbkdfField, KeyType, Library,
     Mechanism, MechanismType as M, NumberFormat, ObjectClass, Params, Prf, Profile, ProfileSettings,
-    ReturnCode,
+    ReturnCode, ck,
 };
 use strongroom_wire::{AttributeResult, Extras, Request, Response};
 
@@ -26,7 +26,7 @@ fn new_aes() -> Attributes {
 fn ml_dsa_pair() -> Request {
     Request::GeneratePair {
         mechanism: Mechanism::plain(M::ML_DSA_KEY_PAIR_GEN),
-        public: Attributes::new().with(A::PARAMETER_SET, cryptoki_sys::CKP_ML_DSA_44),
+        public: Attributes::new().with(A::PARAMETER_SET, ck::CKP_ML_DSA_44),
         private: Attributes::new().with(A::SIGN, true).with(A::LABEL, &b"quantum"[..]),
     }
 }

@@ -5,7 +5,7 @@ mod common;
 
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, Error, Handle, Mechanism, MechanismType, Params, Profile,
-    ReturnCode, Service, Value,
+    ReturnCode, Service, Value, ck,
 };
 use strongroom_wire::{AttributeResult, Extras, Ownership, Request, Response, StreamKind};
 
@@ -141,8 +141,7 @@ fn only_requests_that_create_keys_accept_terms() {
     let wrapping = ann.aes(Attributes::new());
     let open = ann.aes(on_token().with(A::EXTRACTABLE, true));
     let wrapped = ann.bytes(wrap(wrapping, open));
-    let secret =
-        on_token().with(A::CLASS, cryptoki_sys::CKO_SECRET_KEY).with(A::KEY_TYPE, cryptoki_sys::CKK_AES);
+    let secret = on_token().with(A::CLASS, ck::CKO_SECRET_KEY).with(A::KEY_TYPE, ck::CKK_AES);
     let unwrap = Request::Unwrap {
         mechanism: Mechanism::plain(KWP),
         unwrapping: wrapping,
@@ -159,13 +158,12 @@ fn only_requests_that_create_keys_accept_terms() {
     assert!(ownership(&mut ann, public.handle).terms.is_empty());
     assert!(world.person("dan").ask(Request::Object { handle: public.handle }).is_ok());
 
-    let public_key =
-        on_token().with(A::CLASS, cryptoki_sys::CKO_PUBLIC_KEY).with(A::KEY_TYPE, cryptoki_sys::CKK_EC);
+    let public_key = on_token().with(A::CLASS, ck::CKO_PUBLIC_KEY).with(A::KEY_TYPE, ck::CKK_EC);
     let AttributeResult::Value(point) = ann.attribute(public.handle, A::EC_POINT) else { panic!() };
     let public_key = public_key.with(A::EC_PARAMS, P256).with(A::EC_POINT, point);
     let not_for_this = [
         Request::Create { template: public_key },
-        Request::Create { template: on_token().with(A::CLASS, cryptoki_sys::CKO_DATA) },
+        Request::Create { template: on_token().with(A::CLASS, ck::CKO_DATA) },
     ];
     for request in not_for_this {
         let message = "only secret and private keys can be shared or quorum-protected";
@@ -319,9 +317,7 @@ fn managing_a_quorum_protected_key_needs_approval_and_deleting_it_doesnt() {
     assert!(ann.ask_with(both, wrap(wrapping, key)).is_err());
     let itself = approve(&mut ann, key);
     assert!(ann.ask_with(itself, wrap(key, key)).is_ok());
-    let template = Attributes::new()
-        .with(A::CLASS, cryptoki_sys::CKO_SECRET_KEY)
-        .with(A::KEY_TYPE, cryptoki_sys::CKK_AES);
+    let template = Attributes::new().with(A::CLASS, ck::CKO_SECRET_KEY).with(A::KEY_TYPE, ck::CKK_AES);
     let unwrap =
         Request::Unwrap { mechanism: Mechanism::plain(KWP), unwrapping: wrapping, wrapped, template };
     unapproved(ann.ask(unwrap.clone()), UNAPPROVED_MANAGEMENT);
@@ -402,7 +398,7 @@ fn keys_derived_from_a_quorum_protected_key_are_protected_too() {
     let derive = |token| {
         let params = Params::Ecdh { kdf: None, shared: Blob::new(), public: public.clone() };
         let mechanism = Mechanism { kind: MechanismType::ECDH1_DERIVE, params };
-        let template = able(Attributes::new()).with(A::TOKEN, token).with(A::KEY_TYPE, cryptoki_sys::CKK_AES);
+        let template = able(Attributes::new()).with(A::TOKEN, token).with(A::KEY_TYPE, ck::CKK_AES);
         let template = template.with(A::SENSITIVE, false).with(A::EXTRACTABLE, true).with(A::VALUE_LEN, 32);
         Request::Derive { mechanism, base, template }
     };

@@ -3,7 +3,7 @@
 mod common;
 
 use strongroom_model::{
-    AttributeType as A, Attributes, Blob, Mechanism, MechanismType, Params, Profile, ReturnCode, Value,
+    AttributeType as A, Attributes, Blob, Mechanism, MechanismType, Params, Profile, ReturnCode, Value, ck,
 };
 use strongroom_wire::{AttributeResult, Request, Response, StreamKind};
 
@@ -205,7 +205,7 @@ fn both_sides_of_ecdh_derive_the_same() {
         };
         let params = Params::Ecdh { kdf: None, shared: Blob::new(), public: point };
         let template = Attributes::new()
-            .with(A::KEY_TYPE, cryptoki_sys::CKK_AES)
+            .with(A::KEY_TYPE, ck::CKK_AES)
             .with(A::VALUE_LEN, 32)
             .with(A::SENSITIVE, false)
             .with(A::EXTRACTABLE, true);
@@ -292,14 +292,14 @@ fn strict_unwraps_by_no_tag_that_can_be_found_by_trying() {
         mechanism: gcm(tag_bits),
         unwrapping,
         wrapped,
-        template: Attributes::new().with(A::CLASS, cryptoki_sys::CKO_SECRET_KEY).with(A::KEY_TYPE, key_type),
+        template: Attributes::new().with(A::CLASS, ck::CKO_SECRET_KEY).with(A::KEY_TYPE, key_type),
     };
     // The IV, and one byte of the key.
     let cut = &wrapped[..12 + 1];
     for tag in 0..=u8::MAX {
         let forged = Blob::from([cut, &[tag]].concat());
-        let refused = app.code(unwrap(8, forged, cryptoki_sys::CKK_GENERIC_SECRET));
+        let refused = app.code(unwrap(8, forged, ck::CKK_GENERIC_SECRET));
         assert_eq!(refused, ReturnCode::MECHANISM_PARAM_INVALID, "{tag}");
     }
-    assert_eq!(app.code(unwrap(128, wrapped, cryptoki_sys::CKK_AES)), ReturnCode::OK);
+    assert_eq!(app.code(unwrap(128, wrapped, ck::CKK_AES)), ReturnCode::OK);
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, CloudHsmOptions, HsmType, Limits, Mechanism, MechanismType, Mode,
-    ObjectClass, Params, Profile, ProfileSettings, Quirk, Result, ReturnCode, Role, limits,
+    ObjectClass, Params, Profile, ProfileSettings, Quirk, Result, ReturnCode, Role, ck, limits,
 };
 use strongroom_node::state::{Record, RecordKey, Revision};
 use strongroom_wire::{Login, Operation, Request, Response, StreamKind};
@@ -208,7 +208,7 @@ fn no_object_grows_beyond_what_it_may_have_at_first() {
     let half = vec![7; limits::MAX_OBJECT / 2];
     for token in [true, false] {
         let template = Attributes::new()
-            .with(A::CLASS, cryptoki_sys::CKO_DATA)
+            .with(A::CLASS, ck::CKO_DATA)
             .with(A::TOKEN, token)
             .with(A::VALUE, half.as_slice());
         let handle = app.object(Request::Create { template }).handle;
@@ -308,8 +308,8 @@ fn certificates_are_limited_under_cloudhsm() {
     let world = world_under(profile_settings);
     let mut app = world.app(1);
     let certificate = Attributes::new()
-        .with(A::CLASS, cryptoki_sys::CKO_CERTIFICATE)
-        .with(A::CERTIFICATE_TYPE, cryptoki_sys::CKC_X_509)
+        .with(A::CLASS, ck::CKO_CERTIFICATE)
+        .with(A::CERTIFICATE_TYPE, ck::CKC_X_509)
         .with(A::TOKEN, true)
         .with(A::SUBJECT, &[0x30, 0][..])
         .with(A::VALUE, &[0x30, 0][..]);

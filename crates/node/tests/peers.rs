@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use strongroom_model::{MECHANISMS, MechanismSpec, Profile, ProfileSettings};
+use strongroom_model::{MECHANISMS, MechanismSpec, Profile, ProfileSettings, ck};
 use strongroom_node::rules::allowed;
 
 const PEERS: [(&str, &str); 4] = [
@@ -16,14 +16,14 @@ const PAGE: &str = include_str!("../../../docs/mechanisms.md");
 
 /// The letters of the page, with the purposes of which a mechanism has one at least.
 const LETTERS: [(char, u64); 8] = [
-    ('G', cryptoki_sys::CKF_GENERATE | cryptoki_sys::CKF_GENERATE_KEY_PAIR),
-    ('S', cryptoki_sys::CKF_SIGN),
-    ('R', cryptoki_sys::CKF_SIGN_RECOVER),
-    ('D', cryptoki_sys::CKF_DIGEST),
-    ('E', cryptoki_sys::CKF_DECRYPT),
-    ('W', cryptoki_sys::CKF_UNWRAP),
-    ('V', cryptoki_sys::CKF_DERIVE),
-    ('K', cryptoki_sys::CKF_DECAPSULATE),
+    ('G', ck::CKF_GENERATE | ck::CKF_GENERATE_KEY_PAIR),
+    ('S', ck::CKF_SIGN),
+    ('R', ck::CKF_SIGN_RECOVER),
+    ('D', ck::CKF_DIGEST),
+    ('E', ck::CKF_DECRYPT),
+    ('W', ck::CKF_UNWRAP),
+    ('V', ck::CKF_DERIVE),
+    ('K', ck::CKF_DECAPSULATE),
 ];
 
 #[test]

@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 
 use strongroom_model::{
     CloudHsmOptions, HsmType, KeyType, MECHANISMS, MechanismType, Mode, ObjectClass, Profile,
-    ProfileSettings, Purposes, Quirk,
+    ProfileSettings, Purposes, Quirk, ck,
 };
 use strongroom_node::audit::{LogType, opcode};
 use strongroom_node::rules::{
@@ -305,17 +305,17 @@ const UNSUPPORTED: &[(&str, &str)] = &[
 
 fn uses(purposes: Purposes) -> String {
     const PAIRS: [(char, u64, u64); 5] = [
-        ('S', cryptoki_sys::CKF_SIGN, cryptoki_sys::CKF_VERIFY),
-        ('R', cryptoki_sys::CKF_SIGN_RECOVER, cryptoki_sys::CKF_VERIFY_RECOVER),
-        ('E', cryptoki_sys::CKF_DECRYPT, cryptoki_sys::CKF_ENCRYPT),
-        ('W', cryptoki_sys::CKF_UNWRAP, cryptoki_sys::CKF_WRAP),
-        ('K', cryptoki_sys::CKF_DECAPSULATE, cryptoki_sys::CKF_ENCAPSULATE),
+        ('S', ck::CKF_SIGN, ck::CKF_VERIFY),
+        ('R', ck::CKF_SIGN_RECOVER, ck::CKF_VERIFY_RECOVER),
+        ('E', ck::CKF_DECRYPT, ck::CKF_ENCRYPT),
+        ('W', ck::CKF_UNWRAP, ck::CKF_WRAP),
+        ('K', ck::CKF_DECAPSULATE, ck::CKF_ENCAPSULATE),
     ];
     const SINGLE: [(char, u64); 4] = [
-        ('G', cryptoki_sys::CKF_GENERATE),
-        ('G', cryptoki_sys::CKF_GENERATE_KEY_PAIR),
-        ('D', cryptoki_sys::CKF_DIGEST),
-        ('V', cryptoki_sys::CKF_DERIVE),
+        ('G', ck::CKF_GENERATE),
+        ('G', ck::CKF_GENERATE_KEY_PAIR),
+        ('D', ck::CKF_DIGEST),
+        ('V', ck::CKF_DERIVE),
     ];
     let single = SINGLE.into_iter().filter(|(_, flag)| purposes.contains(*flag)).map(|(letter, _)| letter);
     let pairs = PAIRS.into_iter().filter_map(|(letter, secret, public)| {

@@ -4,7 +4,7 @@ mod common;
 
 use strongroom_model::{
     AgreementKdf, AttributeType as A, Attributes, Blob, Handle, Hash, Mechanism, MechanismType, Params,
-    Profile, ReturnCode, Value,
+    Profile, ReturnCode, Value, ck,
 };
 use strongroom_wire::{AttributeResult, Request, Response};
 
@@ -19,7 +19,7 @@ fn aes(template: Attributes) -> Request {
 }
 
 fn secret() -> Attributes {
-    Attributes::new().with(A::CLASS, cryptoki_sys::CKO_SECRET_KEY).with(A::KEY_TYPE, cryptoki_sys::CKK_AES)
+    Attributes::new().with(A::CLASS, ck::CKO_SECRET_KEY).with(A::KEY_TYPE, ck::CKK_AES)
 }
 
 fn wrap(wrapping: Handle, key: Handle) -> Request {

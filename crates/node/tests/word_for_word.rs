@@ -4,7 +4,7 @@ mod common;
 
 use strongroom_model::{
     AttributeType as A, Attributes, KeyType, Mechanism, MechanismType, ObjectClass, Profile, ReturnCode,
-    Value,
+    Value, ck,
 };
 use strongroom_wire::{AttributeResult, Request, Response};
 
@@ -48,7 +48,7 @@ fn imported_key_is_extractable_by_default() {
         let wrapped = app.bytes(Request::Wrap { mechanism: kwp(), wrapping, key });
         let (public, private) = app.pair(
             Mechanism::plain(MechanismType::ML_KEM_KEY_PAIR_GEN),
-            Attributes::new().with(A::PARAMETER_SET, cryptoki_sys::CKP_ML_KEM_768).with(A::ENCAPSULATE, true),
+            Attributes::new().with(A::PARAMETER_SET, ck::CKP_ML_KEM_768).with(A::ENCAPSULATE, true),
             Attributes::new().with(A::DECAPSULATE, true),
         );
         let kem = || Mechanism::plain(MechanismType::ML_KEM);
@@ -87,7 +87,7 @@ fn imported_key_is_extractable_by_default() {
 fn an_officer_writes_certificates_that_are_trusted_from_the_start() {
     let certificate = Attributes::new()
         .with(A::CLASS, ObjectClass::Certificate.to_ck())
-        .with(A::CERTIFICATE_TYPE, cryptoki_sys::CKC_X_509)
+        .with(A::CERTIFICATE_TYPE, ck::CKC_X_509)
         .with(A::TOKEN, true)
         .with(A::PRIVATE, false)
         .with(A::TRUSTED, true)

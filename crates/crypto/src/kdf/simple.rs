@@ -1,7 +1,7 @@
 //! Derivations that concatenate, truncate, hash or encrypt (PKCS#11 3.2 sections 6.17, 6.21, 6.43).
 
 use strongroom_model::{
-    Algorithm, Blob, Error, Mechanism, MechanismSpec, MechanismType, Params, Result, ReturnCode, limits,
+    Algorithm, Blob, Error, Mechanism, MechanismSpec, MechanismType, Params, Result, ReturnCode, ck, limits,
 };
 
 use super::{check_len, leading, no_len, other, wrong_params};
@@ -67,12 +67,12 @@ pub(super) fn extract(base: &[u8], first: u64, wanted: &Wanted<'_>) -> Result<Bl
 /// `DATA_LEN_RANGE` if the data is shorter than the key (PKCS#11 3.2 section 6.17).
 pub(super) fn encrypt(job: &Job<'_>, len: Option<usize>) -> Result<Blob> {
     let (cbc, cipher) = match job.spec.kind.0 {
-        cryptoki_sys::CKM_AES_ECB_ENCRYPT_DATA => (false, cryptoki_sys::CKM_AES_ECB),
-        cryptoki_sys::CKM_AES_CBC_ENCRYPT_DATA => (true, cryptoki_sys::CKM_AES_CBC),
-        cryptoki_sys::CKM_DES_ECB_ENCRYPT_DATA => (false, cryptoki_sys::CKM_DES_ECB),
-        cryptoki_sys::CKM_DES_CBC_ENCRYPT_DATA => (true, cryptoki_sys::CKM_DES_CBC),
-        cryptoki_sys::CKM_DES3_ECB_ENCRYPT_DATA => (false, cryptoki_sys::CKM_DES3_ECB),
-        cryptoki_sys::CKM_DES3_CBC_ENCRYPT_DATA => (true, cryptoki_sys::CKM_DES3_CBC),
+        ck::CKM_AES_ECB_ENCRYPT_DATA => (false, ck::CKM_AES_ECB),
+        ck::CKM_AES_CBC_ENCRYPT_DATA => (true, ck::CKM_AES_CBC),
+        ck::CKM_DES_ECB_ENCRYPT_DATA => (false, ck::CKM_DES_ECB),
+        ck::CKM_DES_CBC_ENCRYPT_DATA => (true, ck::CKM_DES_CBC),
+        ck::CKM_DES3_ECB_ENCRYPT_DATA => (false, ck::CKM_DES3_ECB),
+        ck::CKM_DES3_CBC_ENCRYPT_DATA => (true, ck::CKM_DES3_CBC),
         _ => return Err(ReturnCode::MECHANISM_INVALID.into()),
     };
     let (params, data) = match job.params {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use strongroom_model::{
     AgreementKdf, ConnectionSizes, Hash, Hkdf, Ike, Kbkdf, KbkdfField, KeyType, Mechanism, MechanismType,
-    NumberFormat, PasswordBased, Prf, Randoms, Result, Salt, Tls, hex, unhex,
+    NumberFormat, PasswordBased, Prf, Randoms, Result, Salt, Tls, ck, hex, unhex,
 };
 
 use super::*;
@@ -114,8 +114,8 @@ fn pkcs12_answers_as_others_do() {
         iterations: 1,
     };
     for (name, expected) in [
-        (cryptoki_sys::CKM_PBE_SHA1_DES3_EDE_CBC, "8aaae6297b6cb04642ab5b077851284eb7128f1a2a7fbca3"),
-        (cryptoki_sys::CKM_PBE_SHA1_DES2_EDE_CBC, "8aaae6297b6cb04642ab5b077851284e"),
+        (ck::CKM_PBE_SHA1_DES3_EDE_CBC, "8aaae6297b6cb04642ab5b077851284eb7128f1a2a7fbca3"),
+        (ck::CKM_PBE_SHA1_DES2_EDE_CBC, "8aaae6297b6cb04642ab5b077851284e"),
     ] {
         let params = Params::PasswordBased(params.clone());
         let made = generate_key(&Mechanism { kind: MechanismType(name), params }, None).unwrap();

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Hash, Params};
-use crate::{Attributes, Blob, Handle, at_most, limits};
+use crate::{Attributes, Blob, Handle, at_most, ck, limits};
 
 /// A pseudo-random function of a derivation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -250,15 +250,15 @@ impl AgreementKdf {
     /// Converts a `CKD_*` of elliptic curves; `None` for `CKD_NULL`.
     pub fn from_ck(kdf: u64) -> Option<Self> {
         let sp800 = match kdf {
-            cryptoki_sys::CKD_SHA1_KDF_SP800 => Hash::Sha1,
-            cryptoki_sys::CKD_SHA224_KDF_SP800 => Hash::Sha224,
-            cryptoki_sys::CKD_SHA256_KDF_SP800 => Hash::Sha256,
-            cryptoki_sys::CKD_SHA384_KDF_SP800 => Hash::Sha384,
-            cryptoki_sys::CKD_SHA512_KDF_SP800 => Hash::Sha512,
-            cryptoki_sys::CKD_SHA3_224_KDF_SP800 => Hash::Sha3_224,
-            cryptoki_sys::CKD_SHA3_256_KDF_SP800 => Hash::Sha3_256,
-            cryptoki_sys::CKD_SHA3_384_KDF_SP800 => Hash::Sha3_384,
-            cryptoki_sys::CKD_SHA3_512_KDF_SP800 => Hash::Sha3_512,
+            ck::CKD_SHA1_KDF_SP800 => Hash::Sha1,
+            ck::CKD_SHA224_KDF_SP800 => Hash::Sha224,
+            ck::CKD_SHA256_KDF_SP800 => Hash::Sha256,
+            ck::CKD_SHA384_KDF_SP800 => Hash::Sha384,
+            ck::CKD_SHA512_KDF_SP800 => Hash::Sha512,
+            ck::CKD_SHA3_224_KDF_SP800 => Hash::Sha3_224,
+            ck::CKD_SHA3_256_KDF_SP800 => Hash::Sha3_256,
+            ck::CKD_SHA3_384_KDF_SP800 => Hash::Sha3_384,
+            ck::CKD_SHA3_512_KDF_SP800 => Hash::Sha3_512,
             _ => return Hash::from_kdf(kdf).map(Self::X963),
         };
         Some(Self::Sp800(sp800))

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Algorithm, MechanismType};
+use crate::ck;
 
 /// A hash function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -66,18 +67,18 @@ impl Hash {
     /// Returns the type of keys for this hash's HMAC, as `CKK_*`.
     pub const fn hmac_key_type(self) -> u64 {
         match self {
-            Self::Md5 => cryptoki_sys::CKK_MD5_HMAC,
-            Self::Sha1 => cryptoki_sys::CKK_SHA_1_HMAC,
-            Self::Sha224 => cryptoki_sys::CKK_SHA224_HMAC,
-            Self::Sha256 => cryptoki_sys::CKK_SHA256_HMAC,
-            Self::Sha384 => cryptoki_sys::CKK_SHA384_HMAC,
-            Self::Sha512 => cryptoki_sys::CKK_SHA512_HMAC,
-            Self::Sha512_224 => cryptoki_sys::CKK_SHA512_224_HMAC,
-            Self::Sha512_256 => cryptoki_sys::CKK_SHA512_256_HMAC,
-            Self::Sha3_224 => cryptoki_sys::CKK_SHA3_224_HMAC,
-            Self::Sha3_256 => cryptoki_sys::CKK_SHA3_256_HMAC,
-            Self::Sha3_384 => cryptoki_sys::CKK_SHA3_384_HMAC,
-            Self::Sha3_512 => cryptoki_sys::CKK_SHA3_512_HMAC,
+            Self::Md5 => ck::CKK_MD5_HMAC,
+            Self::Sha1 => ck::CKK_SHA_1_HMAC,
+            Self::Sha224 => ck::CKK_SHA224_HMAC,
+            Self::Sha256 => ck::CKK_SHA256_HMAC,
+            Self::Sha384 => ck::CKK_SHA384_HMAC,
+            Self::Sha512 => ck::CKK_SHA512_HMAC,
+            Self::Sha512_224 => ck::CKK_SHA512_224_HMAC,
+            Self::Sha512_256 => ck::CKK_SHA512_256_HMAC,
+            Self::Sha3_224 => ck::CKK_SHA3_224_HMAC,
+            Self::Sha3_256 => ck::CKK_SHA3_256_HMAC,
+            Self::Sha3_384 => ck::CKK_SHA3_384_HMAC,
+            Self::Sha3_512 => ck::CKK_SHA3_512_HMAC,
         }
     }
 
@@ -106,15 +107,15 @@ impl Hash {
     /// Returns the hash of a mask generation function such as `CKG_MGF1_SHA256`.
     pub fn from_mgf(mgf: u64) -> Option<Self> {
         match mgf {
-            cryptoki_sys::CKG_MGF1_SHA1 => Some(Self::Sha1),
-            cryptoki_sys::CKG_MGF1_SHA224 => Some(Self::Sha224),
-            cryptoki_sys::CKG_MGF1_SHA256 => Some(Self::Sha256),
-            cryptoki_sys::CKG_MGF1_SHA384 => Some(Self::Sha384),
-            cryptoki_sys::CKG_MGF1_SHA512 => Some(Self::Sha512),
-            cryptoki_sys::CKG_MGF1_SHA3_224 => Some(Self::Sha3_224),
-            cryptoki_sys::CKG_MGF1_SHA3_256 => Some(Self::Sha3_256),
-            cryptoki_sys::CKG_MGF1_SHA3_384 => Some(Self::Sha3_384),
-            cryptoki_sys::CKG_MGF1_SHA3_512 => Some(Self::Sha3_512),
+            ck::CKG_MGF1_SHA1 => Some(Self::Sha1),
+            ck::CKG_MGF1_SHA224 => Some(Self::Sha224),
+            ck::CKG_MGF1_SHA256 => Some(Self::Sha256),
+            ck::CKG_MGF1_SHA384 => Some(Self::Sha384),
+            ck::CKG_MGF1_SHA512 => Some(Self::Sha512),
+            ck::CKG_MGF1_SHA3_224 => Some(Self::Sha3_224),
+            ck::CKG_MGF1_SHA3_256 => Some(Self::Sha3_256),
+            ck::CKG_MGF1_SHA3_384 => Some(Self::Sha3_384),
+            ck::CKG_MGF1_SHA3_512 => Some(Self::Sha3_512),
             _ => None,
         }
     }
@@ -122,15 +123,15 @@ impl Hash {
     /// Returns the hash of a key derivation function such as `CKD_SHA256_KDF`; `None` for `CKD_NULL`.
     pub fn from_kdf(kdf: u64) -> Option<Self> {
         match kdf {
-            cryptoki_sys::CKD_SHA1_KDF => Some(Self::Sha1),
-            cryptoki_sys::CKD_SHA224_KDF => Some(Self::Sha224),
-            cryptoki_sys::CKD_SHA256_KDF => Some(Self::Sha256),
-            cryptoki_sys::CKD_SHA384_KDF => Some(Self::Sha384),
-            cryptoki_sys::CKD_SHA512_KDF => Some(Self::Sha512),
-            cryptoki_sys::CKD_SHA3_224_KDF => Some(Self::Sha3_224),
-            cryptoki_sys::CKD_SHA3_256_KDF => Some(Self::Sha3_256),
-            cryptoki_sys::CKD_SHA3_384_KDF => Some(Self::Sha3_384),
-            cryptoki_sys::CKD_SHA3_512_KDF => Some(Self::Sha3_512),
+            ck::CKD_SHA1_KDF => Some(Self::Sha1),
+            ck::CKD_SHA224_KDF => Some(Self::Sha224),
+            ck::CKD_SHA256_KDF => Some(Self::Sha256),
+            ck::CKD_SHA384_KDF => Some(Self::Sha384),
+            ck::CKD_SHA512_KDF => Some(Self::Sha512),
+            ck::CKD_SHA3_224_KDF => Some(Self::Sha3_224),
+            ck::CKD_SHA3_256_KDF => Some(Self::Sha3_256),
+            ck::CKD_SHA3_384_KDF => Some(Self::Sha3_384),
+            ck::CKD_SHA3_512_KDF => Some(Self::Sha3_512),
             _ => None,
         }
     }

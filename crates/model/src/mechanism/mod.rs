@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::KeyType;
+use crate::{KeyType, ck};
 
 mod algorithm;
 pub mod algorithm_sizes;
@@ -94,33 +94,33 @@ impl Mechanism {
 
 impl Purposes {
     /// `CKF_ENCRYPT`.
-    pub const ENCRYPT: u64 = cryptoki_sys::CKF_ENCRYPT;
+    pub const ENCRYPT: u64 = ck::CKF_ENCRYPT;
     /// `CKF_DECRYPT`.
-    pub const DECRYPT: u64 = cryptoki_sys::CKF_DECRYPT;
+    pub const DECRYPT: u64 = ck::CKF_DECRYPT;
     /// `CKF_DIGEST`.
-    pub const DIGEST: u64 = cryptoki_sys::CKF_DIGEST;
+    pub const DIGEST: u64 = ck::CKF_DIGEST;
     /// `CKF_SIGN`.
-    pub const SIGN: u64 = cryptoki_sys::CKF_SIGN;
+    pub const SIGN: u64 = ck::CKF_SIGN;
     /// `CKF_VERIFY`.
-    pub const VERIFY: u64 = cryptoki_sys::CKF_VERIFY;
+    pub const VERIFY: u64 = ck::CKF_VERIFY;
     /// `CKF_SIGN_RECOVER`.
-    pub const SIGN_RECOVER: u64 = cryptoki_sys::CKF_SIGN_RECOVER;
+    pub const SIGN_RECOVER: u64 = ck::CKF_SIGN_RECOVER;
     /// `CKF_VERIFY_RECOVER`.
-    pub const VERIFY_RECOVER: u64 = cryptoki_sys::CKF_VERIFY_RECOVER;
+    pub const VERIFY_RECOVER: u64 = ck::CKF_VERIFY_RECOVER;
     /// `CKF_GENERATE`.
-    pub const GENERATE: u64 = cryptoki_sys::CKF_GENERATE;
+    pub const GENERATE: u64 = ck::CKF_GENERATE;
     /// `CKF_GENERATE_KEY_PAIR`.
-    pub const GENERATE_PAIR: u64 = cryptoki_sys::CKF_GENERATE_KEY_PAIR;
+    pub const GENERATE_PAIR: u64 = ck::CKF_GENERATE_KEY_PAIR;
     /// `CKF_WRAP`.
-    pub const WRAP: u64 = cryptoki_sys::CKF_WRAP;
+    pub const WRAP: u64 = ck::CKF_WRAP;
     /// `CKF_UNWRAP`.
-    pub const UNWRAP: u64 = cryptoki_sys::CKF_UNWRAP;
+    pub const UNWRAP: u64 = ck::CKF_UNWRAP;
     /// `CKF_DERIVE`.
-    pub const DERIVE: u64 = cryptoki_sys::CKF_DERIVE;
+    pub const DERIVE: u64 = ck::CKF_DERIVE;
     /// `CKF_ENCAPSULATE`.
-    pub const ENCAPSULATE: u64 = cryptoki_sys::CKF_ENCAPSULATE;
+    pub const ENCAPSULATE: u64 = ck::CKF_ENCAPSULATE;
     /// `CKF_DECAPSULATE`.
-    pub const DECAPSULATE: u64 = cryptoki_sys::CKF_DECAPSULATE;
+    pub const DECAPSULATE: u64 = ck::CKF_DECAPSULATE;
 
     /// Returns whether all of `flags` (`CKF_*`) are among the purposes.
     pub const fn contains(self, flags: u64) -> bool {
@@ -158,7 +158,7 @@ mod tests {
     /// PKCS#11 3.2 section 6.3: over which fields, how curves are named, how points are written.
     #[test]
     fn mechanisms_with_curves_say_what_they_take() {
-        use cryptoki_sys::{CKF_EC_COMPRESS, CKF_EC_F_P, CKF_EC_OID, CKF_EC_UNCOMPRESS};
+        use crate::ck::{CKF_EC_COMPRESS, CKF_EC_F_P, CKF_EC_OID, CKF_EC_UNCOMPRESS};
 
         let of_curves = [KeyType::Ec, KeyType::EcEdwards, KeyType::EcMontgomery];
         for row in MECHANISMS {

@@ -3,7 +3,7 @@
 //! AWS's numbers and structures are in `cloudhsm_pkcs11_vendor_defs.h` of
 //! <https://github.com/aws-samples/aws-cloudhsm-pkcs11-examples>.
 
-pub(super) use cryptoki_sys::*;
+pub(super) use crate::ck::*;
 
 /// NIST SP 800-108 in counter mode, with CloudHSM's structures.
 pub(super) const CKM_CLOUDHSM_SP800_108_COUNTER_KDF: u64 = CKM_VENDOR_DEFINED | 1;

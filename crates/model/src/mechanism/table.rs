@@ -1,28 +1,22 @@
 //! The mechanism table. `algorithm.rs` has the family and the length of the result for the algorithm in each row.
 
 use super::{Algorithm, Hash, MechanismSpec, MechanismType, Purposes, numbers};
-use crate::KeyType;
+use crate::{KeyType, ck};
 
-const ENCRYPT: u64 = cryptoki_sys::CKF_ENCRYPT | cryptoki_sys::CKF_DECRYPT;
-const SIGN: u64 = cryptoki_sys::CKF_SIGN | cryptoki_sys::CKF_VERIFY;
-const RECOVER: u64 = cryptoki_sys::CKF_SIGN_RECOVER | cryptoki_sys::CKF_VERIFY_RECOVER;
-const VERIFY: u64 = cryptoki_sys::CKF_VERIFY;
-const WRAP: u64 = cryptoki_sys::CKF_WRAP | cryptoki_sys::CKF_UNWRAP;
-const DERIVE: u64 = cryptoki_sys::CKF_DERIVE;
-const GENERATE: u64 = cryptoki_sys::CKF_GENERATE;
-const PAIR: u64 = cryptoki_sys::CKF_GENERATE_KEY_PAIR;
-const ENCAPSULATE: u64 = cryptoki_sys::CKF_ENCAPSULATE | cryptoki_sys::CKF_DECAPSULATE;
-const DIGEST: u64 = cryptoki_sys::CKF_DIGEST;
-const EC: u64 = cryptoki_sys::CKF_EC_F_P
-    | cryptoki_sys::CKF_EC_OID
-    | cryptoki_sys::CKF_EC_CURVENAME
-    | cryptoki_sys::CKF_EC_UNCOMPRESS
-    | cryptoki_sys::CKF_EC_COMPRESS;
+const ENCRYPT: u64 = ck::CKF_ENCRYPT | ck::CKF_DECRYPT;
+const SIGN: u64 = ck::CKF_SIGN | ck::CKF_VERIFY;
+const RECOVER: u64 = ck::CKF_SIGN_RECOVER | ck::CKF_VERIFY_RECOVER;
+const VERIFY: u64 = ck::CKF_VERIFY;
+const WRAP: u64 = ck::CKF_WRAP | ck::CKF_UNWRAP;
+const DERIVE: u64 = ck::CKF_DERIVE;
+const GENERATE: u64 = ck::CKF_GENERATE;
+const PAIR: u64 = ck::CKF_GENERATE_KEY_PAIR;
+const ENCAPSULATE: u64 = ck::CKF_ENCAPSULATE | ck::CKF_DECAPSULATE;
+const DIGEST: u64 = ck::CKF_DIGEST;
+const EC: u64 =
+    ck::CKF_EC_F_P | ck::CKF_EC_OID | ck::CKF_EC_CURVENAME | ck::CKF_EC_UNCOMPRESS | ck::CKF_EC_COMPRESS;
 /// Of Edwards and Montgomery curves, whose points are always written as one coordinate (RFC 8032, RFC 7748).
-const NAMED: u64 = cryptoki_sys::CKF_EC_F_P
-    | cryptoki_sys::CKF_EC_OID
-    | cryptoki_sys::CKF_EC_CURVENAME
-    | cryptoki_sys::CKF_EC_COMPRESS;
+const NAMED: u64 = ck::CKF_EC_F_P | ck::CKF_EC_OID | ck::CKF_EC_CURVENAME | ck::CKF_EC_COMPRESS;
 
 macro_rules! mechanisms {
     ($($name:ident = $source:ident: $algorithm:ident, $hash:expr, $key:expr, $min:literal..=$max:literal, $flags:expr;)*) => {

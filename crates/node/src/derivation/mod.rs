@@ -7,7 +7,7 @@ use std::sync::Arc;
 use strongroom_crypto::{self as crypto, Key, Wanted};
 use strongroom_model::{
     Algorithm, AttributeType as A, Attributes, Blob, Error, Handle, KeyTerms, KeyType, Mechanism,
-    ObjectClass, Params, Result, ReturnCode, Value,
+    ObjectClass, Params, Result, ReturnCode, Value, ck,
 };
 use strongroom_wire::Response;
 
@@ -40,8 +40,7 @@ impl Caller<'_> {
         base: Handle,
         template: Attributes,
     ) -> Result<Response> {
-        let usable =
-            |handle| self.authorize(handle, A::DERIVE, mechanism, cryptoki_sys::CKF_DERIVE, KeyRole::Key);
+        let usable = |handle| self.authorize(handle, A::DERIVE, mechanism, ck::CKF_DERIVE, KeyRole::Key);
         let first = match self.data_as_key(base, mechanism)? {
             Some(data) => data,
             None => usable(base)?,
@@ -106,7 +105,7 @@ impl Caller<'_> {
         if located.object.class() != ObjectClass::Data {
             return Ok(None);
         }
-        let allowed = rules::check_mechanism(self.profile_settings, mechanism, cryptoki_sys::CKF_DERIVE)?;
+        let allowed = rules::check_mechanism(self.profile_settings, mechanism, ck::CKF_DERIVE)?;
         let value = located.object.attributes.bytes(A::VALUE).unwrap_or_default();
         if value.len() != params.hash.len() {
             let (needed, len) = (params.hash.len(), value.len());

@@ -1,6 +1,6 @@
 //! The attributes of certificates (PKCS#11 3.2 section 4.6) and of trust objects (section 4.7).
 
-use strongroom_model::{AttributeType as A, Attributes, Error, Result, ReturnCode};
+use strongroom_model::{AttributeType as A, Attributes, Error, Result, ReturnCode, ck};
 
 /// Attributes with one letter each for X.509 public-key, X.509 attribute and WTLS certificates: M if the template must have them,
 /// Y if it can, N if it can't. All certificates have the attributes that aren't here.
@@ -76,12 +76,12 @@ pub(super) fn check_trust(template: &Attributes) -> Result<()> {
     let given = trusts.into_iter().filter_map(|attribute| Some((attribute, template.ulong(attribute)?)));
     let mut empty = true;
     for (attribute, trust) in given {
-        if trust > u64::from(cryptoki_sys::CKT_TRUST_MUST_VERIFY_TRUST) {
+        if trust > ck::CKT_TRUST_MUST_VERIFY_TRUST {
             let message = format!("{attribute} can't have the value {trust}");
             return Err(Error::new(ReturnCode::ATTRIBUTE_VALUE_INVALID, message));
         }
-        let nothing = [cryptoki_sys::CKT_TRUST_UNKNOWN, cryptoki_sys::CKT_NOT_TRUSTED];
-        empty &= nothing.iter().any(|none| u64::from(*none) == trust);
+        let nothing = [ck::CKT_TRUST_UNKNOWN, ck::CKT_NOT_TRUSTED];
+        empty &= nothing.contains(&trust);
     }
     let wanted = [A::HASH_OF_CERTIFICATE, A::NAME_HASH_ALGORITHM];
     let none = |attribute: &A| {
@@ -96,9 +96,9 @@ pub(super) fn check_trust(template: &Attributes) -> Result<()> {
 fn column(template: &Attributes) -> Result<usize> {
     let kind = template.ulong(A::CERTIFICATE_TYPE).ok_or_else(|| missing(A::CERTIFICATE_TYPE))?;
     match kind {
-        cryptoki_sys::CKC_X_509 => Ok(0),
-        cryptoki_sys::CKC_X_509_ATTR_CERT => Ok(1),
-        cryptoki_sys::CKC_WTLS => Ok(2),
+        ck::CKC_X_509 => Ok(0),
+        ck::CKC_X_509_ATTR_CERT => Ok(1),
+        ck::CKC_WTLS => Ok(2),
         _ => {
             let message = format!("there are no certificates of type {kind:#x}");
             Err(Error::new(ReturnCode::ATTRIBUTE_VALUE_INVALID, message))

@@ -7,6 +7,7 @@
 use strongroom_model::{
     Error, Hash, HsmType, Kbkdf, KbkdfField, KeyType, Library, MECHANISMS, Mechanism, MechanismSpec,
     MechanismType, Mode, NumberFormat, Params, Profile, ProfileSettings, Purposes, Quirk, Result, ReturnCode,
+    ck,
 };
 
 use super::derived_attributes::is_reducing;
@@ -61,16 +62,16 @@ const USES: u64 = CIPHER
     | PAIR
     | Purposes::ENCAPSULATE
     | Purposes::DECAPSULATE
-    | cryptoki_sys::CKF_SIGN_RECOVER
-    | cryptoki_sys::CKF_VERIFY_RECOVER
-    | cryptoki_sys::CKF_MESSAGE_ENCRYPT
-    | cryptoki_sys::CKF_MESSAGE_DECRYPT
-    | cryptoki_sys::CKF_MESSAGE_SIGN
-    | cryptoki_sys::CKF_MESSAGE_VERIFY;
+    | ck::CKF_SIGN_RECOVER
+    | ck::CKF_VERIFY_RECOVER
+    | ck::CKF_MESSAGE_ENCRYPT
+    | ck::CKF_MESSAGE_DECRYPT
+    | ck::CKF_MESSAGE_SIGN
+    | ck::CKF_MESSAGE_VERIFY;
 
 #[rustfmt::skip]
 static CLOUDHSM: &[CloudHsmMechanism] = {
-    use cryptoki_sys::*;
+    use strongroom_model::ck::*;
     &[
         both(CKM_RSA_PKCS_KEY_PAIR_GEN, PAIR),
         both(CKM_RSA_X9_31_KEY_PAIR_GEN, PAIR),
@@ -145,7 +146,7 @@ static CLOUDHSM_JCE: &[CloudHsmMechanism] = &[
 /// A15c and A18).
 #[rustfmt::skip]
 static STRICT_WRAPS: &[u64] = {
-    use cryptoki_sys::*;
+    use strongroom_model::ck::*;
     &[
         CKM_AES_KEY_WRAP, CKM_AES_KEY_WRAP_PAD, CKM_AES_KEY_WRAP_KWP, CKM_AES_KEY_WRAP_PKCS7, CKM_AES_GCM, CKM_AES_CCM,
         CKM_CHACHA20_POLY1305, CKM_RSA_PKCS_OAEP, CKM_RSA_AES_KEY_WRAP, CKM_ECDH_AES_KEY_WRAP, CKM_ECDH_X_AES_KEY_WRAP,
@@ -213,11 +214,11 @@ pub(crate) fn check_mechanism(
         }
         // Two keys that are wrapped with the same vector reveal each other, if one of them is known (docs/attacks.md, A25).
         Params::Gcm { iv, .. }
-            if !iv.is_empty() && purpose == cryptoki_sys::CKF_WRAP && profile_settings.is_strict() =>
+            if !iv.is_empty() && purpose == ck::CKF_WRAP && profile_settings.is_strict() =>
         {
             "under the profile strict the node generates the initialisation vector for wrapping: leave it empty"
         }
-        Params::Ccm { .. } if purpose == cryptoki_sys::CKF_WRAP && profile_settings.is_strict() => {
+        Params::Ccm { .. } if purpose == ck::CKF_WRAP && profile_settings.is_strict() => {
             "under the profile strict CCM can't wrap: use GCM with an empty initialisation vector"
         }
         // A short tag can be guessed. An attacker could then unwrap the first byte of a key alone, find it out with a MAC, and

@@ -2,7 +2,7 @@
 
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, Handle, Mechanism, MechanismType, Params, Profile, ReturnCode,
-    Service, Value,
+    Service, Value, ck,
 };
 use strongroom_wire::{Envelope, Extras, Operation, Request, Response};
 
@@ -44,7 +44,7 @@ fn always_authenticate_key_allows_one_use_per_login() {
     assert_eq!(app.code(sign(MechanismType::RSA_PKCS, key)), ReturnCode::KEY_TYPE_INCONSISTENT);
     let params = Params::Ecdh { kdf: None, shared: Blob::new(), public: Blob::from([4; 65]) };
     let mechanism = Mechanism { kind: MechanismType::ECDH1_DERIVE, params };
-    let template = Attributes::new().with(A::KEY_TYPE, cryptoki_sys::CKK_AES).with(A::VALUE_LEN, 32);
+    let template = Attributes::new().with(A::KEY_TYPE, ck::CKK_AES).with(A::VALUE_LEN, 32);
     assert_eq!(app.code(Request::Derive { mechanism, base: key, template }), refused, "no such login exists");
     let elsewhere = Envelope { attach: None, session: 2, extras: None, request: use_it() };
     let elsewhere = app.connection.handle(elsewhere).result;

@@ -2,7 +2,7 @@
 
 use strongroom_model::{
     AgreementKdf, AttributeType as A, Attributes, Blob, Handle, Hash, KeyType, Mechanism, MechanismType,
-    ObjectClass, Params, ProfileSettings, ReturnCode, Value,
+    ObjectClass, Params, ProfileSettings, ReturnCode, Value, ck,
 };
 use strongroom_node::rules::Origin;
 use strongroom_wire::{AttributeResult, Request, Response};
@@ -125,7 +125,7 @@ pub(crate) fn ways() -> Vec<Way> {
     let way = |origin, class, key, base| Way { origin, class, key, base };
     let of = |class: ObjectClass| Attributes::new().with(A::CLASS, class.to_ck());
     let certificate = of(ObjectClass::Certificate)
-        .with(A::CERTIFICATE_TYPE, cryptoki_sys::CKC_X_509)
+        .with(A::CERTIFICATE_TYPE, ck::CKC_X_509)
         .with(A::SUBJECT, &[0x30, 0][..])
         .with(A::VALUE, &[0x30, 0][..]);
     let trust = of(ObjectClass::Trust).with(A::ISSUER, &[0x30, 0][..]).with(A::SERIAL_NUMBER, &[2, 1, 1][..]);

@@ -6,7 +6,7 @@ mod kit;
 
 use strongroom_model::{
     AttributeType as A, Attributes, CloudHsmOptions, Handle, HsmType, Mode, ObjectClass, Profile,
-    ProfileSettings, Quirk, Quirks, ReturnCode, Shape, Value,
+    ProfileSettings, Quirk, Quirks, ReturnCode, Shape, Value, ck,
 };
 use strongroom_node::rules::{
     Fallback, Motion, Origin, Supply, cell, conflicts, difference, exists, is_told, motion,
@@ -37,7 +37,7 @@ fn values(attribute: A) -> Vec<Value> {
         Shape::Ulong => vec![Value::Ulong(0)],
         Shape::Bytes => vec![Value::from(&b"x"[..])],
         Shape::Date => vec![Value::from(&b"20260101"[..])],
-        Shape::Mechanisms => vec![Value::Mechanisms(vec![cryptoki_sys::CKM_AES_GCM])],
+        Shape::Mechanisms => vec![Value::Mechanisms(vec![ck::CKM_AES_GCM])],
         Shape::Template => vec![Value::Template(Attributes::new().with(A::LABEL, &b"x"[..]))],
     }
 }

@@ -7,7 +7,7 @@ mod histories;
 
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, Error, Handle, Mechanism, MechanismType, Params, Profile,
-    ReturnCode, Role, Value,
+    ReturnCode, Role, Value, ck,
 };
 use strongroom_wire::{AttributeResult, Ownership, Request, Response, StreamKind};
 
@@ -119,12 +119,12 @@ fn key_created_with_shared_key_belongs_to_creator() {
     }
     let secret = ann.aes(on_token().with(A::EXTRACTABLE, true));
     let wrapped = ann.bytes(wrap(wrapping, secret));
-    let aes = on_token().with(A::KEY_TYPE, cryptoki_sys::CKK_AES);
+    let aes = on_token().with(A::KEY_TYPE, ck::CKK_AES);
     let unwrapped = ben.object(Request::Unwrap {
         mechanism: Mechanism::plain(KWP),
         unwrapping: wrapping,
         wrapped,
-        template: aes.clone().with(A::CLASS, cryptoki_sys::CKO_SECRET_KEY),
+        template: aes.clone().with(A::CLASS, ck::CKO_SECRET_KEY),
     });
     let mechanism = ecdh(&mut ann, public);
     let derived =
@@ -150,8 +150,8 @@ fn a_sharee_makes_no_key_of_the_shared_ones_bytes() {
         mechanism: Mechanism { kind, params },
         base,
         template: Attributes::new()
-            .with(A::CLASS, cryptoki_sys::CKO_SECRET_KEY)
-            .with(A::KEY_TYPE, cryptoki_sys::CKK_GENERIC_SECRET)
+            .with(A::CLASS, ck::CKO_SECRET_KEY)
+            .with(A::KEY_TYPE, ck::CKK_GENERIC_SECRET)
             .with(A::VALUE_LEN, 32),
     };
     let xor = || derive(MechanismType::XOR_BASE_AND_DATA, Params::Data(Blob::from([0; 32])));
@@ -226,7 +226,7 @@ fn sharing_takes_the_owner_a_token_key_and_another_crypto_user() {
     let mut ann = world.person("ann");
     let key = ann.aes(on_token());
     let session_key = ann.aes(Attributes::new());
-    let data = Attributes::new().with(A::CLASS, cryptoki_sys::CKO_DATA).with(A::TOKEN, true);
+    let data = Attributes::new().with(A::CLASS, ck::CKO_DATA).with(A::TOKEN, true);
     let data = ann.object(Request::Create { template: data.with(A::PRIVATE, true) }).handle;
     let refused = |client: &mut Client, request, code, text: &str| {
         let Error { code: actual, message, .. } = client.ask(request).unwrap_err();
@@ -275,7 +275,7 @@ fn an_officer_finds_keys_but_neither_material_nor_data() {
         let (mut ann, mut officer) = (world.person("ann"), world.officer(9));
         let readable = on_token().with(A::SENSITIVE, false).with(A::EXTRACTABLE, true);
         let key = ann.aes(readable.with(A::LABEL, b"k".as_slice()));
-        let data = on_token().with(A::CLASS, cryptoki_sys::CKO_DATA).with(A::PRIVATE, true);
+        let data = on_token().with(A::CLASS, ck::CKO_DATA).with(A::PRIVATE, true);
         let create = Request::Create { template: data.with(A::VALUE, b"diary".as_slice()) };
         if profile == Profile::CloudHsm {
             // CloudHSM has no data objects.

@@ -1,7 +1,7 @@
 //! Names of hashes and parameter sets, as cloudhsm-cli has them.
 
 use clap::ValueEnum;
-use strongroom_model::Hash;
+use strongroom_model::{Hash, ck};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum HashName {
@@ -39,9 +39,9 @@ impl MlDsaName {
     /// As `CKP_*`.
     pub(crate) const fn number(self) -> u64 {
         match self {
-            Self::MlDsa44 => cryptoki_sys::CKP_ML_DSA_44,
-            Self::MlDsa65 => cryptoki_sys::CKP_ML_DSA_65,
-            Self::MlDsa87 => cryptoki_sys::CKP_ML_DSA_87,
+            Self::MlDsa44 => ck::CKP_ML_DSA_44,
+            Self::MlDsa65 => ck::CKP_ML_DSA_65,
+            Self::MlDsa87 => ck::CKP_ML_DSA_87,
         }
     }
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::Value;
 use strongroom_crypto::{ApproverKey, Input, Key, from_pkcs8};
-use strongroom_model::{Blob, Mechanism, MechanismType, ObjectClass, Role, UserName};
+use strongroom_model::{Blob, Mechanism, MechanismType, ObjectClass, Role, UserName, ck};
 
 use super::encoding::{to_base64, to_json};
 use super::subject::{PART, Subject};
@@ -33,7 +33,7 @@ impl SigningKey {
 
     /// Returns the signature for a SHA-256 digest, in base64.
     pub(super) fn sign(&self, digest: &[u8]) -> Result<String, CliError> {
-        let mechanism = Mechanism::plain(MechanismType(cryptoki_sys::CKM_SHA256_RSA_PKCS));
+        let mechanism = Mechanism::plain(MechanismType(ck::CKM_SHA256_RSA_PKCS));
         Ok(to_base64(&strongroom_crypto::sign(&self.0, &mechanism, Input::Digest(digest))?))
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use strongroom_crypto::x509::{CertificateOrder, Issuer, Usage};
 use strongroom_crypto::{KeyPair, generate_pair, generate_parameters, generate_secret, random};
 use strongroom_model::{
-    AttributeType as A, Attributes, Blob, KeyType, Mechanism, MechanismType, ObjectClass, Value, unhex,
+    AttributeType as A, Attributes, Blob, KeyType, Mechanism, MechanismType, ObjectClass, Value, ck, unhex,
     without_leading_zeros,
 };
 use strongroom_twin::{Curve, Kind, Measure, Origin, Question, Word, point};
@@ -96,7 +96,7 @@ impl Material {
             _ if is_des => none,
             (_, ObjectClass::SecretKey) => none.with(A::VALUE_LEN, length),
             (_, ObjectClass::Certificate) => none
-                .with(A::CERTIFICATE_TYPE, cryptoki_sys::CKC_X_509)
+                .with(A::CERTIFICATE_TYPE, ck::CKC_X_509)
                 .with(A::SUBJECT, self.sample(A::SUBJECT, kind))
                 .with(A::VALUE, self.certificate()?),
             (Origin::Create, ObjectClass::PublicKey | ObjectClass::PrivateKey) => {

@@ -8,6 +8,8 @@ use cryptoki_sys::*;
 use strongroom_model::{AgreementKdf, Attributes, Hash, Mechanism, MechanismType, Params, Value};
 use strongroom_twin::digest_mechanism;
 
+use super::narrow;
+
 /// A mechanism as the probe sends it.
 #[derive(Clone)]
 pub(crate) struct Parameters {
@@ -41,15 +43,18 @@ impl Arena {
         for (attribute, value) in template.iter() {
             let (pointer, length) = match value {
                 Value::Bool(value) => self.structure(u8::from(*value)),
-                Value::Ulong(value) => self.structure(*value),
+                Value::Ulong(value) => self.structure(narrow(*value)),
                 Value::Bytes(bytes) => (self.bytes(bytes).cast(), bytes.len()),
-                Value::Mechanisms(all) => (self.array(all.clone()).cast(), size_of_val(&all[..])),
+                Value::Mechanisms(all) => (
+                    self.array(all.iter().copied().map(narrow).collect()).cast(),
+                    all.len() * size_of::<CK_ULONG>(),
+                ),
                 Value::Template(inner) => {
                     (self.template(inner).cast(), inner.len() * size_of::<CK_ATTRIBUTE>())
                 }
             };
             attributes.push(CK_ATTRIBUTE {
-                type_: attribute.0,
+                type_: narrow(attribute.0),
                 pValue: pointer,
                 ulValueLen: length as CK_ULONG,
             });
@@ -64,7 +69,7 @@ impl Arena {
     pub(super) fn mechanism(&mut self, parameters: &Parameters) -> *mut CK_MECHANISM {
         let (pointer, length) = self.parameter(parameters);
         self.array(vec![CK_MECHANISM {
-            mechanism: parameters.mechanism.kind.0,
+            mechanism: narrow(parameters.mechanism.kind.0),
             pParameter: pointer,
             ulParameterLen: length as CK_ULONG,
         }])
@@ -111,15 +116,15 @@ impl Arena {
                 })
             }
             Params::Pss { hash, mgf, salt } => self.structure(CK_RSA_PKCS_PSS_PARAMS {
-                hashAlg: digest_mechanism(*hash).0,
+                hashAlg: narrow(digest_mechanism(*hash).0),
                 mgf: number(*mgf, Hash::from_mgf),
-                sLen: (*salt).into(),
+                sLen: narrow((*salt).into()),
             }),
             Params::Oaep { hash, mgf, label } => {
                 let (label, length) = self.optional(label);
                 let source = if *omits_source { 0 } else { CKZ_DATA_SPECIFIED };
                 self.structure(CK_RSA_PKCS_OAEP_PARAMS {
-                    hashAlg: digest_mechanism(*hash).0,
+                    hashAlg: narrow(digest_mechanism(*hash).0),
                     mgf: number(*mgf, Hash::from_mgf),
                     source,
                     pSourceData: label.cast(),
@@ -176,5 +181,6 @@ impl Arena {
 fn number<T: PartialEq + Copy>(value: T, decode: fn(u64) -> Option<T>) -> CK_ULONG {
     (0..32)
         .find(|number| decode(*number) == Some(value))
+        .map(narrow)
         .expect("the questions use only the standard's values")
 }

@@ -19,6 +19,7 @@ macro_rules! call {
 
 mod functions;
 mod memory;
+mod numbers;
 mod session;
 
 use std::ffi::{OsStr, c_void};
@@ -32,6 +33,8 @@ use strongroom_model::{MechanismType, ReturnCode};
 
 pub(crate) use self::functions::{FunctionCall, NEEDING_AN_OBJECT, NEEDING_AN_OPERATION, OPTIONAL};
 pub(crate) use self::memory::Parameters;
+use self::numbers::narrow;
+pub(crate) use self::numbers::{widen, widen_value};
 pub(crate) use self::session::{Creation, Input, Session};
 use crate::ProbeError;
 
@@ -100,7 +103,8 @@ impl Module {
     }
 
     pub(crate) fn has_login_user(&self) -> bool {
-        self.functions.C_LoginUser.is_some()
+        // The braces copy the field, since the structure is packed on Windows.
+        { self.functions.C_LoginUser }.is_some()
     }
 }
 
@@ -119,11 +123,11 @@ impl<'m> Token<'m> {
 
     pub(crate) fn mechanisms(self) -> Rv<Vec<MechanismType>> {
         let all = list(|all, count| call!(self.module, C_GetMechanismList(self.slot, all, count)))?;
-        Ok(all.into_iter().map(MechanismType).collect())
+        Ok(all.into_iter().map(widen).map(MechanismType).collect())
     }
 
     pub(crate) fn mechanism_info(self, mechanism: MechanismType) -> Rv<CK_MECHANISM_INFO> {
-        filled(|info| call!(self.module, C_GetMechanismInfo(self.slot, mechanism.0, info)))
+        filled(|info| call!(self.module, C_GetMechanismInfo(self.slot, narrow(mechanism.0), info)))
     }
 
     /// Opens a read-write session.
@@ -179,7 +183,7 @@ fn architecture(path: &OsStr) -> Option<[u8; 4]> {
 }
 
 fn checked(code: CK_RV) -> Rv<()> {
-    if code == CKR_OK { Ok(()) } else { Err(ReturnCode(code)) }
+    if code == CKR_OK { Ok(()) } else { Err(ReturnCode(widen(code))) }
 }
 
 /// Returns the value that a call writes.

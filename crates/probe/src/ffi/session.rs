@@ -11,7 +11,7 @@ use strongroom_model::{AttributeType, Attributes, MechanismType, ReturnCode, Sha
 use strongroom_twin::Operation;
 
 use super::memory::Arena;
-use super::{Module, Parameters, Rv, filled, written};
+use super::{Module, Parameters, Rv, filled, narrow, widen, widen_value, written};
 
 /// The room for an output beyond the length of its input. The longest signatures of SLH-DSA fit.
 const ROOM: usize = 50_000;
@@ -56,7 +56,7 @@ impl Session<'_> {
 
     pub(crate) fn is_logged_in(&self) -> Rv<bool> {
         let info = filled(|info| call!(self.module, C_GetSessionInfo(self.handle, info)))?;
-        Ok([CKS_RO_USER_FUNCTIONS, CKS_RW_USER_FUNCTIONS].contains(&info.state))
+        Ok([CKS_RO_USER_FUNCTIONS, CKS_RW_USER_FUNCTIONS].contains(&{ info.state }))
     }
 
     pub(crate) fn logout(&self) -> Rv<()> {
@@ -72,7 +72,7 @@ impl Session<'_> {
         match (creation, templates.get(1)) {
             (Creation::Create, _) => call!(module, C_CreateObject(*session, template, count, new)),
             (Creation::Copy(source), _) => {
-                call!(module, C_CopyObject(*session, *source, template, count, new))
+                call!(module, C_CopyObject(*session, narrow(*source), template, count, new))
             }
             (Creation::Generate(with), None) => {
                 call!(module, C_GenerateKey(*session, arena.mechanism(with), template, count, new))
@@ -86,44 +86,56 @@ impl Session<'_> {
                 )
             }
             (Creation::Derive(with, key), _) => {
-                call!(module, C_DeriveKey(*session, arena.mechanism(with), *key, template, count, new))
+                call!(
+                    module,
+                    C_DeriveKey(*session, arena.mechanism(with), narrow(*key), template, count, new)
+                )
             }
             (Creation::Unwrap(with, key, data), _) => {
                 let (with, start) = (arena.mechanism(with), arena.bytes(data));
-                call!(module, C_UnwrapKey(*session, with, *key, start, length(data), template, count, new))
+                call!(
+                    module,
+                    C_UnwrapKey(*session, with, narrow(*key), start, length(data), template, count, new)
+                )
             }
             (Creation::Decapsulate(with, key, data), _) => {
                 let (with, start) = (arena.mechanism(with), arena.bytes(data));
                 call!(
                     module,
-                    C_DecapsulateKey(*session, with, *key, template, count, start, length(data), new)
+                    C_DecapsulateKey(*session, with, narrow(*key), template, count, start, length(data), new)
                 )
             }
             (Creation::Encapsulate(with, key), _) => {
                 let with = arena.mechanism(with);
                 written(ROOM, |out, room| {
-                    call!(module, C_EncapsulateKey(*session, with, *key, template, count, out, room, new))
+                    call!(
+                        module,
+                        C_EncapsulateKey(*session, with, narrow(*key), template, count, out, room, new)
+                    )
                 })
                 .map(|output| ciphertext = output)
             }
         }?;
-        Ok(([first, second][..templates.len()].to_vec(), ciphertext))
+        Ok(([first, second].map(widen)[..templates.len()].to_vec(), ciphertext))
     }
 
     pub(crate) fn destroy(&self, object: u64) -> Rv<()> {
-        match call!(self.module, C_DestroyObject(self.handle, object)) {
+        match call!(self.module, C_DestroyObject(self.handle, narrow(object))) {
             // Some devices delete both halves of a pair at once.
             Err(ReturnCode::OBJECT_HANDLE_INVALID) => Ok(()),
             result => result,
         }
     }
 
-    /// Reads an attribute. Of a nested template, only the length is real.
+    /// Reads an attribute. A number has 64 bits on every system. Of a nested template, only the length is real.
     pub(crate) fn get(&self, object: u64, attribute: AttributeType) -> Rv<Vec<u8>> {
         let read = |start: *mut u8, room: usize| {
-            let mut entry =
-                CK_ATTRIBUTE { type_: attribute.0, pValue: start.cast(), ulValueLen: room as CK_ULONG };
-            call!(self.module, C_GetAttributeValue(self.handle, object, &raw mut entry, 1))?;
+            let mut entry = CK_ATTRIBUTE {
+                type_: narrow(attribute.0),
+                pValue: start.cast(),
+                ulValueLen: room as CK_ULONG,
+            };
+            call!(self.module, C_GetAttributeValue(self.handle, narrow(object), &raw mut entry, 1))?;
             if entry.ulValueLen == CK_UNAVAILABLE_INFORMATION {
                 Err(ReturnCode::ATTRIBUTE_TYPE_INVALID)
             } else {
@@ -135,14 +147,22 @@ impl Session<'_> {
             let length = read(value.as_mut_ptr(), value.len())?;
             value.truncate(length);
         }
-        Ok(value)
+        Ok(match (attribute.shape(), value[..].try_into().map(CK_ULONG::from_ne_bytes)) {
+            (Some(Shape::Ulong), Ok(number)) => widen_value(number).to_ne_bytes().to_vec(),
+            _ => value,
+        })
     }
 
     pub(crate) fn set(&self, object: u64, template: &Attributes) -> Rv<()> {
         let mut arena = Arena::default();
         call!(
             self.module,
-            C_SetAttributeValue(self.handle, object, arena.template(template), template.len() as CK_ULONG)
+            C_SetAttributeValue(
+                self.handle,
+                narrow(object),
+                arena.template(template),
+                template.len() as CK_ULONG
+            )
         )
     }
 
@@ -156,7 +176,9 @@ impl Session<'_> {
         let result = loop {
             match written(BATCH, |handles, count| {
                 call!(self.module, C_FindObjects(self.handle, handles, BATCH as CK_ULONG, count))
-            }) {
+            })
+            .map(|batch| batch.into_iter().map(widen).collect::<Vec<_>>())
+            {
                 Ok(batch) if batch.iter().any(|handle| !found.contains(handle)) => found.extend(batch),
                 last => break last.map(|_| found),
             }
@@ -185,7 +207,7 @@ impl Session<'_> {
         let mut arena = Arena::default();
         let mechanism = arena.mechanism(parameters);
         let wrapped = written(ROOM, |out, room| {
-            call!(self.module, C_WrapKey(self.handle, mechanism, key, target, out, room))
+            call!(self.module, C_WrapKey(self.handle, mechanism, narrow(key), narrow(target), out, room))
         })?;
         arena.read_iv(parameters);
         Ok(wrapped)
@@ -200,7 +222,7 @@ impl Session<'_> {
         input: Option<&Input<'_>>,
     ) -> Rv<Rv<Vec<u8>>> {
         let (module, session, mut arena) = (self.module, self.handle, Arena::default());
-        let mechanism = arena.mechanism(parameters);
+        let (mechanism, key) = (arena.mechanism(parameters), narrow(key));
         match operation {
             Operation::Digest => call!(module, C_DigestInit(session, mechanism)),
             Operation::Sign => call!(module, C_SignInit(session, mechanism, key)),

@@ -8,7 +8,9 @@ use strongroom_model::{AttributeType as A, Attributes, KeyType, ReturnCode};
 use strongroom_twin::Subject::Function;
 use strongroom_twin::{Answer, Kind, MechanismInfo, Origin, Question, Storage, Subject, Word};
 
-use crate::ffi::{FunctionCall, NEEDING_AN_OBJECT, NEEDING_AN_OPERATION, OPTIONAL, Rv, Session};
+use crate::ffi::{
+    FunctionCall, NEEDING_AN_OBJECT, NEEDING_AN_OPERATION, OPTIONAL, Rv, Session, widen, widen_value,
+};
 use crate::prober::Prober;
 
 const MISSING: ReturnCode = ReturnCode::FUNCTION_NOT_SUPPORTED;
@@ -76,7 +78,7 @@ fn ask_facts(prober: &mut Prober<'_>) {
     if let Ok(info) = prober.call(|_| token.info()) {
         let flag = |flag| Answer::Bool(info.flags & flag != 0);
         let stated = [
-            (Word::MaxSessions, Answer::Number(info.ulMaxSessionCount)),
+            (Word::MaxSessions, Answer::Number(widen_value(info.ulMaxSessionCount))),
             (Word::Rng, flag(CKF_RNG)),
             (Word::DualOperations, flag(CKF_DUAL_CRYPTO_OPERATIONS)),
         ];
@@ -102,9 +104,9 @@ fn ask_mechanisms(prober: &mut Prober<'_>) {
                     return Some(Answer::Ok);
                 };
                 Some(Answer::Mechanism(Box::new(MechanismInfo {
-                    min_key: info.ulMinKeySize,
-                    max_key: info.ulMaxKeySize,
-                    flags: info.flags,
+                    min_key: widen_value(info.ulMinKeySize),
+                    max_key: widen_value(info.ulMaxKeySize),
+                    flags: widen(info.flags),
                 })))
             });
         }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use cryptoki_sys::CK_SLOT_ID;
 use strongroom_model::{Error, Result, ReturnCode};
 
-use crate::abi::Dest;
+use crate::abi::{Dest, narrow};
 use crate::module::Module;
 use crate::slot::Slot;
 use crate::state;
@@ -34,7 +34,7 @@ pub(crate) fn wait(module: &Module, blocks: bool, output: Dest<CK_SLOT_ID>, rese
     output.check()?;
     loop {
         if let Some(slot) = module.slots().iter().find(|slot| slot.reported.update(slot)) {
-            return output.put(slot.id() as CK_SLOT_ID);
+            return output.put(narrow(slot.id())?);
         }
         // AWS CloudHSM's library doesn't have the function. A slot without a cluster may still get one of another profile.
         let lacking = |slot: &Arc<Slot>| slot.reject_if_missing_in_cloudhsm("C_WaitForSlotEvent").err();

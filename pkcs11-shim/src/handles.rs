@@ -1,10 +1,16 @@
 //! The handles that the application has. They are those of the cluster until the user logs out. From then on, private objects get
 //! handles with a mark, and each further logout changes the mark. So handles from before a logout stay invalid after the next login
 //! (PKCS#11 3.2, section 5.6).
+//!
+//! These handles have 64 bits. Where the application's have 32, [`HandleTable`] translates them at the entry points.
+
+mod table;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use strongroom_model::{Handle, ObjectInfo, ObjectLocation};
+
+pub(crate) use self::table::{HandleTable, is_unknown};
 
 /// The number of logouts.
 #[derive(Default)]

@@ -8,7 +8,8 @@
 
 mod abi;
 mod events;
-#[cfg(any(test, fuzzing))]
+// Its layouts assume that numbers and pointers have the same size.
+#[cfg(all(any(test, fuzzing), not(windows)))]
 pub mod fuzzing;
 mod handles;
 mod log;

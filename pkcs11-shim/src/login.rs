@@ -344,7 +344,7 @@ mod tests {
         );
         let long = vec![b'x'; MAX_PIN + 1];
         // SAFETY: the bytes are there.
-        let long = unsafe { In::new(long.as_ptr(), long.len() as u64) };
+        let long = unsafe { In::new(long.as_ptr(), crate::abi::ulong(long.len())) };
         assert_eq!(
             Pin::read(&long, ReturnCode::PIN_LEN_RANGE).err().map(|error| error.code),
             Some(ReturnCode::PIN_LEN_RANGE)

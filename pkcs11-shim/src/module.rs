@@ -9,7 +9,7 @@ use std::sync::{Arc, RwLock};
 use cryptoki_sys::{CK_FLAGS, CK_SESSION_HANDLE, CK_SLOT_ID};
 use strongroom_model::{Error, Result, ReturnCode};
 
-use crate::abi::Dest;
+use crate::abi::{Dest, IS_NARROW, length, narrow, widen};
 use crate::session::Session;
 use crate::slot::Slot;
 use crate::sync::{HandleHasher, read, write};
@@ -64,7 +64,7 @@ impl Module {
     ///
     /// `SLOT_ID_INVALID`.
     pub(crate) fn slot(&self, id: CK_SLOT_ID) -> Result<&Arc<Slot>> {
-        usize::try_from(id).ok().and_then(|id| self.slots.get(id)).ok_or_else(|| {
+        self.slots.get(length(id)).ok_or_else(|| {
             let message =
                 format!("there is no slot {id}; slots are numbered from 0 in the order of the configuration");
             Error::new(ReturnCode::SLOT_ID_INVALID, message)
@@ -77,6 +77,7 @@ impl Module {
     ///
     /// `SESSION_HANDLE_INVALID`.
     pub(crate) fn session(&self, handle: CK_SESSION_HANDLE) -> Result<Arc<Session>> {
+        let handle = widen(handle);
         read(&self.shard(handle).0).get(&handle).cloned().ok_or_else(|| no_session(handle))
     }
 
@@ -90,18 +91,19 @@ impl Module {
         output: Dest<CK_SESSION_HANDLE>,
     ) -> Result<()> {
         output.check()?;
-        let handle = next_handle();
+        let handle = self.unused_handle(next_number);
         let session = Arc::new(Session::open(self.slot(slot)?, flags, has_callback, handle)?);
         {
             let _changing = state::changing();
             session.slot().count_session(session.is_read_write())?;
             write(&self.shard(handle).0).insert(handle, session);
         }
-        output.put(handle)
+        output.put(narrow(handle)?)
     }
 
     /// `C_CloseSession`.
     pub(crate) fn close_session(&self, handle: CK_SESSION_HANDLE) -> Result<()> {
+        let handle = widen(handle);
         let removed = {
             let _changing = state::changing();
             write(&self.shard(handle).0).remove(&handle)
@@ -167,6 +169,18 @@ impl Module {
         child
     }
 
+    /// Returns a handle for a new session. Handles of 32 bits wrap around, since an application that opens a session
+    /// for each request can use them up within days.
+    fn unused_handle(&self, mut next_number: impl FnMut() -> u64) -> u64 {
+        loop {
+            let number = next_number();
+            let handle = if IS_NARROW { number & u64::from(u32::MAX) } else { number };
+            if handle == number || (handle != 0 && !read(&self.shard(handle).0).contains_key(&handle)) {
+                return handle;
+            }
+        }
+    }
+
     fn shard(&self, handle: u64) -> &Shard {
         &self.sessions[(handle % SHARDS as u64) as usize]
     }
@@ -188,8 +202,8 @@ fn no_session(handle: u64) -> Error {
     Error::new(ReturnCode::SESSION_HANDLE_INVALID, format!("there is no session {handle:#x}"))
 }
 
-/// Returns a new session handle. The first two billion are below 2^32, since some applications store them in 32 bits.
-fn next_handle() -> u64 {
+/// Returns the number of a new session. The first two billion are below 2^32, since some applications store them in 32 bits.
+fn next_number() -> u64 {
     static NEXT: AtomicU64 = AtomicU64::new(0);
     if NEXT.load(Ordering::Relaxed) == 0 {
         // If another thread was faster, its start value is as good.
@@ -201,4 +215,16 @@ fn next_handle() -> u64 {
 /// Returns a start value from 1 to 2^31. It's different in each process, so that a handle from another process is invalid.
 fn random_start() -> u64 {
     (RandomState::new().hash_one(std::process::id()) >> 33) + 1
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn session_handles_of_32_bits_wrap_around_and_skip_zero() {
+        let (module, mut numbers) = (Module::with(Vec::new(), false), 0xffff_ffff..);
+        let handles = [(); 2].map(|()| module.unused_handle(|| numbers.next().unwrap()));
+        assert_eq!(handles, [0xffff_ffff, if IS_NARROW { 1 } else { 1 << 32 }]);
+    }
 }

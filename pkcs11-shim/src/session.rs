@@ -14,7 +14,7 @@ use strongroom_model::{
 };
 use strongroom_wire::{Destination, Request, Response};
 
-use crate::abi::Dest;
+use crate::abi::{Dest, narrow};
 use crate::module::Module;
 use crate::objects::{Answered, Search};
 use crate::operations::{Operations, RandomBlock};
@@ -162,14 +162,17 @@ impl Session {
             ..SendOptions::default()
         };
         let request = &*self.slot.for_cluster(request)?;
-        let result = self.client.send(request, options);
+        let mut result = self.client.send(request, options);
         if self.notes.are_taken() {
             self.note_request(request, options, &result);
+        }
+        // This comes before the clean-up, so that a session that was closed meanwhile leaves no handles behind.
+        for object in result.iter_mut().flat_map(|answer| answer.response.objects_mut()) {
+            self.slot.for_application(object, request.leaves_session_state().then_some(self.handle));
         }
         self.clean_up_if_closed(request, result.as_ref().ok().map(|answer| &answer.response))?;
         let mut answer = result?;
         for object in answer.response.objects_mut() {
-            self.slot.for_application(object);
             self.slot.remember(object.clone());
         }
         Ok(answer)
@@ -224,7 +227,7 @@ impl Session {
             return Ok(());
         }
         self.client.close_session(self.handle);
-        self.slot.forget_session_objects();
+        self.slot.forget_session_objects(self.handle);
         if response.is_some_and(|response| response.objects().any(|object| object.token)) {
             return Ok(());
         }
@@ -254,7 +257,7 @@ impl Session {
     }
 
     /// Returns the result of `C_GetSessionInfo`.
-    pub(crate) fn info(&self) -> CK_SESSION_INFO {
+    pub(crate) fn info(&self) -> Result<CK_SESSION_INFO> {
         let state = match (self.client.identity(), self.read_write) {
             (None, false) => CKS_RO_PUBLIC_SESSION,
             (None, true) => CKS_RW_PUBLIC_SESSION,
@@ -262,12 +265,12 @@ impl Session {
             (Some(Role::CryptoUser), true) => CKS_RW_USER_FUNCTIONS,
             (Some(Role::Admin | Role::UnactivatedAdmin | Role::Appliance), _) => CKS_RW_SO_FUNCTIONS,
         };
-        CK_SESSION_INFO {
-            slotID: self.slot.id() as u64,
+        Ok(CK_SESSION_INFO {
+            slotID: narrow(self.slot.id())?,
             state,
             flags: CKF_SERIAL_SESSION | if self.read_write { CKF_RW_SESSION } else { 0 },
             ulDeviceError: 0,
-        }
+        })
     }
 
     /// Closes the session on the nodes that have its objects or operations. Call this after removing it from the table.
@@ -275,7 +278,7 @@ impl Session {
         self.closed.store(true, Ordering::SeqCst);
         if self.has_node_state.load(Ordering::SeqCst) {
             self.client.close_session(self.handle);
-            self.slot.forget_session_objects();
+            self.slot.forget_session_objects(self.handle);
         }
     }
 

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, RwLock};
 
+use cryptoki_sys::CK_OBJECT_HANDLE;
 use strongroom_client::{Client, ClusterConfig, Config, ConfigError, Route, SendOptions};
 use strongroom_model::{
     Error, Handle, Limits, ObjectInfo, ObjectLocation, Profile, ProfileSettings, Quirk, Result, ReturnCode,
@@ -12,8 +13,9 @@ use strongroom_model::{
 };
 use strongroom_wire::{ClusterInfo, MechanismEntry, Request, Response, UnexpectedResponse};
 
+use crate::abi::{narrow, widen};
 use crate::events::ReportedPresence;
-use crate::handles::{Logouts, Marked};
+use crate::handles::{HandleTable, Logouts, Marked};
 use crate::log::{self, Level};
 use crate::login_state::{LoginState, User};
 use crate::object_cache::ObjectCache;
@@ -32,6 +34,8 @@ pub(crate) struct Slot {
     twin: OnceLock<SlotTwin>,
     object_cache: ObjectCache,
     logouts: Logouts,
+    /// Present if the application gets handles of 32 bits.
+    handles: Option<HandleTable>,
     /// The sessions and the login.
     pub(crate) login_state: LoginState,
     /// Held while a thread logs in or out, also during the request. A forked child gets a new one.
@@ -78,6 +82,7 @@ impl Slot {
             twin: OnceLock::new(),
             object_cache: ObjectCache::default(),
             logouts: Logouts::default(),
+            handles: HandleTable::if_needed(),
             login_state: LoginState::default(),
             login_lock: Mutex::default(),
             reported: ReportedPresence::default(),
@@ -190,7 +195,7 @@ impl Slot {
         }
         let revision = self.client()?.revision();
         let mut info = self.ask_for(self.cluster_handle(handle)?)?;
-        self.for_application(&mut info);
+        self.logouts.mark(&mut info);
         // Stored under the revision from before the request, since the key may have changed in the meantime.
         as_key(self.object_cache.insert(info, revision))
     }
@@ -245,9 +250,31 @@ impl Slot {
         }
     }
 
-    /// Replaces the handle from a node by the one that the application gets.
-    pub(crate) fn for_application(&self, info: &mut ObjectInfo) {
+    /// Marks the handle from a node, and prepares it for [`Self::handle_of`]. `creator` is the session that has just
+    /// created the object.
+    pub(crate) fn for_application(&self, info: &mut ObjectInfo, creator: Option<u64>) {
+        let unmarked = info.handle;
         self.logouts.mark(info);
+        if let Some(handles) = &self.handles {
+            let ends_with_login = info.private && (!info.token || info.handle != unmarked);
+            handles.insert(info.handle, creator.filter(|_| !info.token), ends_with_login);
+        }
+    }
+
+    /// Returns the object that the application means by a handle.
+    #[inline]
+    pub(crate) fn object(&self, handle: CK_OBJECT_HANDLE) -> Handle {
+        let handle = widen(handle);
+        self.handles.as_ref().map_or(Handle(handle), |handles| handles.object(handle))
+    }
+
+    /// Returns the handle that the application gets for an object.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`HandleTable::number`].
+    pub(crate) fn handle_of(&self, object: Handle) -> Result<CK_OBJECT_HANDLE> {
+        narrow(self.handles.as_ref().map_or(Ok(object.0), |handles| handles.number(object))?)
     }
 
     fn is_public(&self, handle: Handle) -> Result<bool> {
@@ -274,6 +301,14 @@ impl Slot {
     pub(crate) fn forget(&self, handle: Handle) {
         self.object_cache.remove(handle);
         self.edition.fetch_add(1, Ordering::AcqRel);
+    }
+
+    /// Removes a deleted object from the cache and from the table of handles.
+    pub(crate) fn forget_destroyed(&self, handle: Handle) {
+        self.forget(handle);
+        if let Some(handles) = &self.handles {
+            handles.remove(handle);
+        }
     }
 
     /// Returns numbers that change if this process knows that objects may have changed.
@@ -372,12 +407,18 @@ impl Slot {
         if ends && self.profile_settings().profile == Profile::Standard {
             self.logouts.count();
         }
+        if ends && let Some(handles) = &self.handles {
+            handles.end_login();
+        }
         self.login_state.set_user(user);
         self.forget_all();
     }
 
-    /// Removes the session objects from the cache, since some ended with their session.
-    pub(crate) fn forget_session_objects(&self) {
+    /// Removes the session objects from the cache, since some ended with this session, and these from the table of handles.
+    pub(crate) fn forget_session_objects(&self, session: u64) {
+        if let Some(handles) = &self.handles {
+            handles.end_session(session);
+        }
         self.object_cache.retain(|handle| handle.location() == ObjectLocation::Cluster);
         self.edition.fetch_add(1, Ordering::AcqRel);
     }
@@ -413,6 +454,7 @@ impl Slot {
             login_state,
             reported,
             logouts: self.logouts.in_child(),
+            handles: self.handles.as_ref().map(HandleTable::in_child),
             twin: self.twin().map(|twin| twin.in_child().into()).unwrap_or_default(),
             ..Self::new(self.id, self.config.clone(), client)
         }

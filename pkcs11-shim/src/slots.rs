@@ -10,7 +10,7 @@ use strongroom_model::{Error, Limits, MechanismType, Profile, Quirk, Result, Ret
 use strongroom_twin::Word;
 use strongroom_wire::ClusterInfo;
 
-use crate::abi::{Dest, List};
+use crate::abi::{Dest, List, narrow, narrow_limit, widen};
 use crate::login::MAX_PIN;
 use crate::module::Module;
 use crate::twin;
@@ -38,7 +38,7 @@ pub(crate) fn module_info() -> CK_INFO {
 pub(crate) fn list(module: &Module, present: bool, list: List<CK_SLOT_ID>) -> Result<()> {
     list.check()?;
     let slots = module.slots().iter().filter(|slot| !present || slot.is_present());
-    let ids: Vec<_> = slots.map(|slot| slot.id() as CK_SLOT_ID).collect();
+    let ids = slots.map(|slot| narrow(slot.id())).collect::<Result<Vec<_>>>()?;
     list.fill(&ids)
 }
 
@@ -74,12 +74,12 @@ pub(crate) fn token_info(module: &Module, slot: CK_SLOT_ID, info: Dest<CK_TOKEN_
         model: padded("HSM cluster"),
         serialNumber: padded(&cluster.serial),
         flags: token_flags(&cluster),
-        ulMaxSessionCount: limits.sessions as u64,
-        ulSessionCount: (read_only + read_write) as u64,
-        ulMaxRwSessionCount: limits.sessions as u64,
-        ulRwSessionCount: read_write as u64,
-        ulMaxPinLen: MAX_PIN as u64,
-        ulMinPinLen: cluster.min_password.into(),
+        ulMaxSessionCount: narrow(limits.sessions)?,
+        ulSessionCount: narrow(read_only + read_write)?,
+        ulMaxRwSessionCount: narrow(limits.sessions)?,
+        ulRwSessionCount: narrow(read_write)?,
+        ulMaxPinLen: narrow(MAX_PIN)?,
+        ulMinPinLen: narrow(cluster.min_password)?,
         ulTotalPublicMemory: CK_UNAVAILABLE_INFORMATION,
         ulFreePublicMemory: CK_UNAVAILABLE_INFORMATION,
         ulTotalPrivateMemory: CK_UNAVAILABLE_INFORMATION,
@@ -98,7 +98,8 @@ pub(crate) fn token_info(module: &Module, slot: CK_SLOT_ID, info: Dest<CK_TOKEN_
 /// `C_GetMechanismList`.
 pub(crate) fn mechanisms(module: &Module, slot: CK_SLOT_ID, list: List<CK_MECHANISM_TYPE>) -> Result<()> {
     list.check()?;
-    let kinds: Vec<_> = module.slot(slot)?.mechanisms()?.iter().map(|entry| entry.kind).collect();
+    let entries = module.slot(slot)?.mechanisms()?;
+    let kinds = entries.iter().map(|entry| narrow(entry.kind)).collect::<Result<Vec<_>>>()?;
     list.fill(&kinds)
 }
 
@@ -110,16 +111,16 @@ pub(crate) fn mechanism_info(
     info: Dest<CK_MECHANISM_INFO>,
 ) -> Result<()> {
     info.check()?;
-    let entries = module.slot(slot)?.mechanisms()?;
+    let (entries, kind) = (module.slot(slot)?.mechanisms()?, widen(kind));
     let Some(entry) = entries.iter().find(|entry| entry.kind == kind) else {
         module.slot(slot)?.twin().map_or(Ok(()), |twin| twin.check_listed(MechanismType(kind)))?;
         let message = format!("the cluster's profile doesn't have mechanism {kind:#x}");
         return Err(Error::new(ReturnCode::MECHANISM_INVALID, message));
     };
     info.put(CK_MECHANISM_INFO {
-        ulMinKeySize: entry.min_key,
-        ulMaxKeySize: entry.max_key,
-        flags: entry.flags,
+        ulMinKeySize: narrow_limit(entry.min_key),
+        ulMaxKeySize: narrow_limit(entry.max_key),
+        flags: narrow(entry.flags)?,
     })
 }
 

@@ -158,11 +158,12 @@ fn named_config(arguments: &CK_C_INITIALIZE_ARGS) -> Result<Option<Arc<Path>>> {
 }
 
 fn check(arguments: &CK_C_INITIALIZE_ARGS) -> Result<()> {
+    // The braces copy the fields, since the structure is packed on Windows.
     let callbacks = [
-        arguments.CreateMutex.is_some(),
-        arguments.DestroyMutex.is_some(),
-        arguments.LockMutex.is_some(),
-        arguments.UnlockMutex.is_some(),
+        { arguments.CreateMutex }.is_some(),
+        { arguments.DestroyMutex }.is_some(),
+        { arguments.LockMutex }.is_some(),
+        { arguments.UnlockMutex }.is_some(),
     ];
     if callbacks.contains(&true) && callbacks.contains(&false) {
         return Err(Error::new(

@@ -17,6 +17,7 @@ use strongroom_wire::{AnnouncedCall, CallFacts, CallQuery, CallRecord, Request};
 
 pub(crate) use self::arguments::{Arguments, Described, RawArgument, mechanism, number};
 use self::arguments::{described, returned_length};
+use crate::abi::{narrow, widen};
 use crate::module::Module;
 use crate::session::Session;
 use crate::slot::Slot;
@@ -73,7 +74,7 @@ impl WatchedCall {
             None => self.announce_to(module.slots(), Scope::Module, question),
         };
         if let Some(slot) = slot.filter(|_| self.has_restarted) {
-            module.close_all_sessions(slot.id() as u64)?;
+            module.close_all_sessions(narrow(slot.id())?)?;
         }
         result.inspect_err(|error| {
             self.leave_removed_token(error.code);
@@ -161,7 +162,7 @@ impl WatchedCall {
         if code == ReturnCode::DEVICE_REMOVED
             && let (Some(session), Ok(module)) = (&self.session, state::module())
         {
-            let _ = module.close_all_sessions(session.slot().id() as u64);
+            let _ = narrow(session.slot().id()).and_then(|id| module.close_all_sessions(id));
         }
     }
 
@@ -223,10 +224,13 @@ impl WatchedCall {
             session.ops.try_lock().ok()?.used_by(self.function)
         });
         let (running_mechanism, running_key) = running.unzip();
-        let mechanism = mechanism(&self.arguments).map(|given| MechanismType(given.mechanism));
+        let mechanism = mechanism(&self.arguments).map(|given| MechanismType(widen(given.mechanism)));
         let names = ["key", "object", "wrapping", "unwrapping", "public", "private", "base"];
         let key = self.arguments.iter().find_map(|(name, argument)| match argument {
-            RawArgument::Number(handle) if names.contains(name) => Some(Handle(*handle)),
+            RawArgument::Number(handle) if names.contains(name) => Some(match &self.session {
+                Some(session) => session.slot().object(*handle),
+                None => Handle(widen(*handle)),
+            }),
             _ => None,
         });
         (running_mechanism.or(mechanism), running_key.flatten().or(key))

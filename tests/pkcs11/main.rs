@@ -7,6 +7,7 @@ mod fork;
 mod functions;
 mod key_limits;
 mod mechanisms;
+mod narrow_handles;
 mod profile_at_init;
 mod profiles;
 mod quantum;

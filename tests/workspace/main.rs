@@ -2,6 +2,7 @@
 
 mod fuzz;
 mod layers;
+mod numbers;
 mod sources;
 mod systems;
 mod tidy;

@@ -69,7 +69,7 @@ pub(crate) const TABLE: &[Group] = &[
     // The workspace and its manual.
     Group {
         subject: "tidy", level: Level::Default,
-        tests: &["workspace::layers", "workspace::systems", "workspace::tidy"],
+        tests: &["workspace::layers", "workspace::numbers", "workspace::systems", "workspace::tidy"],
         needs: &[],
         paths: &["benches/", "LICENSE", "rustfmt.toml", ".gitignore", "xtask/unlinted.txt"],
     },
@@ -98,7 +98,7 @@ pub(crate) const TABLE: &[Group] = &[
             "pkcs11::bad_input", "pkcs11::drawn_iv", "pkcs11::exit", "pkcs11::fork", "pkcs11::functions",
             "pkcs11::key_limits", "pkcs11::mechanisms", "pkcs11::profile_at_init", "pkcs11::profiles",
             "pkcs11::quantum", "pkcs11::shared_memory", "pkcs11::threads", "pkcs11::unique_ids",
-            "pkcs11::vendor_limits", "pkcs11::vendor_templates", "pkcs11::wycheproof",
+            "pkcs11::narrow_handles", "pkcs11::vendor_limits", "pkcs11::vendor_templates", "pkcs11::wycheproof",
         ],
         needs: &[BASICS, Python, SOFTHSM, Debian(&["valgrind"])],
         paths: &["crates/slhdsa/"],

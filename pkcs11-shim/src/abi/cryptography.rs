@@ -1,7 +1,6 @@
 //! The entry points of PKCS#11 2.40 that encrypt, decrypt, digest, sign and verify.
 
 use cryptoki_sys::*;
-use strongroom_model::Handle;
 use strongroom_wire::StreamKind;
 
 use super::{In, Out, Src, entry_points};
@@ -68,7 +67,7 @@ entry_points! {
     /// PKCS#11 2.40, section 5.10.
     beyond(session) fn C_DigestKey(session: CK_SESSION_HANDLE, key: CK_OBJECT_HANDLE)
         |m| run_step(m, session, Operations::digest, |digesting, nodes| {
-            digesting.key(nodes, Handle(key))
+            digesting.key(nodes, nodes.object(key))
         });
     /// PKCS#11 2.40, section 5.10.
     with fn C_DigestFinal(session: CK_SESSION_HANDLE, digest: *mut CK_BYTE, digest_len: *mut CK_ULONG)
@@ -79,7 +78,7 @@ entry_points! {
     /// PKCS#11 2.40, section 5.11.
     with fn C_SignInit(session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, key: CK_OBJECT_HANDLE)
         |m| run_init(m, session, Operations::sign, Src::new(mechanism), |nodes, parsed| {
-            Signing::new(nodes, StreamKind::Sign, parsed, Handle(key))
+            Signing::new(nodes, StreamKind::Sign, parsed, nodes.object(key))
         });
     /// PKCS#11 2.40, section 5.11.
     with fn C_Sign(
@@ -102,7 +101,7 @@ entry_points! {
     beyond(session) fn C_SignRecoverInit(
         session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, key: CK_OBJECT_HANDLE,
     ) |m| run_init(m, session, Operations::sign_recover, Src::new(mechanism), |nodes, parsed| {
-        Recovering::new(nodes, Purpose::SignRecover, parsed, Handle(key))
+        Recovering::new(nodes, Purpose::SignRecover, parsed, nodes.object(key))
     });
     /// PKCS#11 2.40, section 5.11.
     beyond(session) fn C_SignRecover(
@@ -115,7 +114,7 @@ entry_points! {
     /// PKCS#11 2.40, section 5.12.
     with fn C_VerifyInit(session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, key: CK_OBJECT_HANDLE)
         |m| run_verify_init(m, session, Operations::verify, Src::new(mechanism), |nodes, parsed| {
-            Signing::new(nodes, StreamKind::Verify, parsed, Handle(key))
+            Signing::new(nodes, StreamKind::Verify, parsed, nodes.object(key))
         });
     /// PKCS#11 2.40, section 5.12.
     with fn C_Verify(
@@ -137,7 +136,7 @@ entry_points! {
     beyond(session) fn C_VerifyRecoverInit(
         session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, key: CK_OBJECT_HANDLE,
     ) |m| run_verify_init(m, session, Operations::verify_recover, Src::new(mechanism), |nodes, parsed| {
-        Recovering::new(nodes, Purpose::VerifyRecover, parsed, Handle(key))
+        Recovering::new(nodes, Purpose::VerifyRecover, parsed, nodes.object(key))
     });
     /// PKCS#11 2.40, section 5.12.
     beyond(session) fn C_VerifyRecover(

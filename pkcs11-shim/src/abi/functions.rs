@@ -60,7 +60,7 @@ entry_points! {
     early fn C_CloseAllSessions(slot: CK_SLOT_ID) |m| m.close_all_sessions(slot);
     /// PKCS#11 2.40, section 5.6.
     with fn C_GetSessionInfo(session: CK_SESSION_HANDLE, info: *mut CK_SESSION_INFO)
-        |m| Dest::new(info).put(m.session(session)?.info());
+        |m| Dest::new(info).put(m.session(session)?.info()?);
     /// PKCS#11 2.40, section 5.6.
     beyond(session) fn C_GetOperationState(session: CK_SESSION_HANDLE, state: *mut CK_BYTE, len: *mut CK_ULONG)
         |m| operations::get_state(m, session, Out::new(state, len));

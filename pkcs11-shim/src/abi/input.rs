@@ -9,14 +9,23 @@ use std::marker::PhantomData;
 use cryptoki_sys::{CK_BYTE, CK_ULONG};
 use strongroom_model::{Error, Result, ReturnCode};
 
-/// The size of the address space: no buffer can be larger.
-pub(super) const ABSURD: CK_ULONG = 1 << 47;
+use super::{IS_NARROW, length};
+
+/// The lowest length that no buffer has: the size of the address space. In 32 bits, it's the lowest number that a
+/// negative `int` turns into.
+pub(super) const ABSURD: usize = 1 << if IS_NARROW { 31 } else { 47 };
+/// The message for such a length.
+pub(super) const TOO_LONG: &str = if IS_NARROW {
+    "a length is negative, or 2 GiB or more"
+} else {
+    "a length is larger than the address space"
+};
 
 /// Bytes from the application.
 #[derive(Clone, Copy)]
 pub(crate) struct In<'a> {
     start: *const CK_BYTE,
-    len: CK_ULONG,
+    len: usize,
     life: PhantomData<&'a [u8]>,
 }
 
@@ -26,13 +35,13 @@ impl<'a> In<'a> {
     /// # Safety
     ///
     /// If `start` isn't null, `len` bytes there are readable and unchanged during `'a`.
-    pub(crate) const unsafe fn new(start: *const CK_BYTE, len: CK_ULONG) -> Self {
-        Self { start, len, life: PhantomData }
+    pub(crate) unsafe fn new(start: *const CK_BYTE, len: CK_ULONG) -> Self {
+        Self { start, len: length(len), life: PhantomData }
     }
 
     /// Wraps the module's own bytes.
     pub(crate) const fn of(bytes: &'a [u8]) -> Self {
-        Self { start: bytes.as_ptr(), len: bytes.len() as CK_ULONG, life: PhantomData }
+        Self { start: bytes.as_ptr(), len: bytes.len(), life: PhantomData }
     }
 
     /// Returns the bytes; none for a null pointer with length 0.
@@ -45,10 +54,10 @@ impl<'a> In<'a> {
             (_, 0) => Ok(&[]),
             (false, len) if len < ABSURD => {
                 // SAFETY: guaranteed by the constructor's caller; the length is below isize::MAX.
-                Ok(unsafe { std::slice::from_raw_parts(self.start, len as usize) })
+                Ok(unsafe { std::slice::from_raw_parts(self.start, len) })
             }
             (true, _) => Err(bad("a pointer is NULL, but its length isn't 0")),
-            (false, _) => Err(bad("a length is larger than the address space")),
+            (false, _) => Err(bad(TOO_LONG)),
         }
     }
 
@@ -58,7 +67,7 @@ impl<'a> In<'a> {
     ///
     /// Those of [`Self::bytes`], and `ARGUMENTS_BAD` for more than `limit`.
     pub(crate) fn at_most(&self, limit: usize) -> Result<&'a [u8]> {
-        if self.len > limit as CK_ULONG {
+        if self.len > limit {
             return Err(bad(format!("{} bytes where at most {limit} are allowed", self.len)));
         }
         self.bytes()
@@ -160,7 +169,7 @@ impl Block {
     ///
     /// Any bytes must be a valid `T`, as for structures of integers and pointers.
     pub(crate) unsafe fn structure<T: Copy>(self) -> Option<T> {
-        let fits = !self.start.is_null() && self.len == size_of::<T>() as CK_ULONG;
+        let fits = !self.start.is_null() && length(self.len) == size_of::<T>();
         // SAFETY: the constructor's caller guarantees that many bytes.
         fits.then(|| unsafe { self.start.cast::<T>().read_unaligned() })
     }
@@ -183,7 +192,11 @@ mod tests {
             assert_eq!(In::new(std::ptr::null(), 0).bytes().unwrap(), b"");
             assert_eq!(code(In::new(std::ptr::null(), 1)), ReturnCode::ARGUMENTS_BAD);
             assert_eq!(code(In::new(b"x".as_ptr(), CK_ULONG::MAX)), ReturnCode::ARGUMENTS_BAD);
-            assert_eq!(code(In::new(b"x".as_ptr(), 1 << 62)), ReturnCode::ARGUMENTS_BAD);
+            assert_eq!(code(In::new(b"x".as_ptr(), 1 << (CK_ULONG::BITS - 1))), ReturnCode::ARGUMENTS_BAD);
+            assert_eq!(
+                code(In::new(b"x".as_ptr(), crate::abi::narrow_limit(1 << 62))),
+                ReturnCode::ARGUMENTS_BAD
+            );
             assert_eq!(In::new(b"xy".as_ptr(), 2).at_most(2).unwrap(), b"xy");
             assert!(In::new(b"xy".as_ptr(), 2).at_most(1).is_err());
         }

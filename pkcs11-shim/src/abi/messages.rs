@@ -3,7 +3,6 @@
 use std::ffi::c_void;
 
 use cryptoki_sys::*;
-use strongroom_model::Handle;
 use strongroom_wire::StreamKind;
 
 use super::{Block, In, Out, Src, entry_points};
@@ -17,7 +16,7 @@ entry_points! {
     beyond(session) fn C_MessageEncryptInit(
         session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, key: CK_OBJECT_HANDLE,
     ) |m| run_unparsed_init(m, session, Operations::message_encrypt, Src::new(mechanism), |nodes, mechanism| {
-        Messages::new(nodes, Direction::Encrypt, mechanism, Handle(key))
+        Messages::new(nodes, Direction::Encrypt, mechanism, nodes.object(key))
     });
     /// PKCS#11 3.2, section 5.9.
     beyond(session) fn C_EncryptMessage(
@@ -50,7 +49,7 @@ entry_points! {
     beyond(session) fn C_MessageDecryptInit(
         session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, key: CK_OBJECT_HANDLE,
     ) |m| run_unparsed_init(m, session, Operations::message_decrypt, Src::new(mechanism), |nodes, mechanism| {
-        Messages::new(nodes, Direction::Decrypt, mechanism, Handle(key))
+        Messages::new(nodes, Direction::Decrypt, mechanism, nodes.object(key))
     });
     /// PKCS#11 3.2, section 5.11.
     beyond(session) fn C_DecryptMessage(
@@ -83,7 +82,7 @@ entry_points! {
     beyond(session) fn C_MessageSignInit(
         session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, key: CK_OBJECT_HANDLE,
     ) |m| run_init(m, session, Operations::message_sign, Src::new(mechanism), |nodes, parsed| {
-        Signers::new(nodes, StreamKind::Sign, parsed, Handle(key))
+        Signers::new(nodes, StreamKind::Sign, parsed, nodes.object(key))
     });
     /// PKCS#11 3.2, section 5.14.
     beyond(session) fn C_SignMessage(
@@ -114,7 +113,7 @@ entry_points! {
     beyond(session) fn C_MessageVerifyInit(
         session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, key: CK_OBJECT_HANDLE,
     ) |m| run_init(m, session, Operations::message_verify, Src::new(mechanism), |nodes, parsed| {
-        Signers::new(nodes, StreamKind::Verify, parsed, Handle(key))
+        Signers::new(nodes, StreamKind::Verify, parsed, nodes.object(key))
     });
     /// PKCS#11 3.2, section 5.16.
     beyond(session) fn C_VerifyMessage(

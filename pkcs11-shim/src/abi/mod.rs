@@ -7,6 +7,7 @@ mod interfaces;
 mod lists;
 mod messages;
 mod newer;
+mod numbers;
 mod output;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -15,12 +16,16 @@ use std::time::Instant;
 use cryptoki_sys::{CK_RV, CK_SESSION_HANDLE};
 use strongroom_model::{Error, Result, ReturnCode};
 
+use self::numbers::narrow_code;
 use crate::log::{self, Level};
 use crate::module::Module;
 use crate::watched::{Arguments, WatchedCall, report_refusal};
 use crate::{state, twin};
 
 pub(crate) use input::{Block, In, Src, string_after};
+#[cfg(test)]
+pub(crate) use numbers::ulong;
+pub(crate) use numbers::{IS_NARROW, length, narrow, narrow_limit, narrow_value, widen, widen_value};
 pub(crate) use output::{Dest, List, Out, OutBuffer};
 
 /// Defines entry points. The first word selects the checks before the body runs:
@@ -96,7 +101,7 @@ pub(crate) fn initializing(
             .inspect_err(|_| call.note_refused_initialization())
     });
     observe(|| call.end(code));
-    code.0
+    narrow_code(code)
 }
 
 /// Runs the body of an entry point that works after `C_Initialize`.
@@ -124,14 +129,14 @@ pub(crate) fn bare(
 ) -> CK_RV {
     let report = |error: &Error| observe(|| report_refusal(name, &described, error));
     if !strongroom_client::is_watched() {
-        return run(name, || body().inspect_err(report)).0;
+        return narrow_code(run(name, || body().inspect_err(report)));
     }
     let mut call = WatchedCall::new(name, described());
     let code = run(name, || call.announce().and_then(|()| body().inspect_err(report)));
     observe(|| call.end(code));
     // What a recording has asked was no part of the call.
     strongroom_client::take_request_failure();
-    code.0
+    narrow_code(code)
 }
 
 /// Runs something that only observes a call. A panic in it is in the log, and doesn't change the call's result.

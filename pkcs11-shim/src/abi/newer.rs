@@ -1,7 +1,6 @@
 //! The other entry points that PKCS#11 3.0 and 3.2 added.
 
 use cryptoki_sys::*;
-use strongroom_model::Handle;
 
 use super::{Dest, In, Out, Src, entry_points};
 use crate::operations::{self, Operations, SignatureVerifier, run_step, run_verify_init};
@@ -27,7 +26,7 @@ entry_points! {
         session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, key: CK_OBJECT_HANDLE, signature: *mut CK_BYTE,
         signature_len: CK_ULONG,
     ) |m| run_verify_init(m, session, Operations::verify_signature, Src::new(mechanism), |nodes, parsed| {
-        SignatureVerifier::new(nodes, parsed, Handle(key), In::new(signature, signature_len))
+        SignatureVerifier::new(nodes, parsed, nodes.object(key), In::new(signature, signature_len))
     });
     /// PKCS#11 3.2, section 5.15.
     beyond(session) fn C_VerifySignature(session: CK_SESSION_HANDLE, data: *mut CK_BYTE, data_len: CK_ULONG)

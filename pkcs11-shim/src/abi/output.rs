@@ -5,7 +5,8 @@ use cryptoki_sys::{CK_BYTE, CK_ULONG};
 use strongroom_model::{Blob, Result, ReturnCode};
 use strongroom_wire::{DATA_CAPACITY, Destination, VolatileSlice};
 
-use super::input::{In, bad};
+use super::input::{ABSURD, In, TOO_LONG, bad};
+use super::{length, narrow};
 
 /// An output buffer and its length. The application may first ask for the length and then pass a buffer (PKCS#11 3.2,
 /// section 5.2).
@@ -63,13 +64,14 @@ impl Out {
     /// `BUFFER_TOO_SMALL`, after setting the length; `ARGUMENTS_BAD` if the pointer to the length is null.
     pub(crate) fn size(&self, needed: usize) -> Result<bool> {
         let (size, result) = match self.capacity()? {
-            Some(capacity) if capacity >= needed as CK_ULONG => return Ok(true),
+            Some(capacity) if length(capacity) >= needed => return Ok(true),
             Some(_) => (needed, Err(ReturnCode::BUFFER_TOO_SMALL.into())),
             // PyKCS11 passes a null pointer again after a length of 0, and would never stop.
             None => (needed.max(1), Ok(false)),
         };
+        let size = narrow(size)?;
         // SAFETY: capacity() has checked that it isn't null.
-        unsafe { self.len.write_unaligned(size as CK_ULONG) };
+        unsafe { self.len.write_unaligned(size) };
         result
     }
 
@@ -82,7 +84,7 @@ impl Out {
     pub(crate) fn destination(&self, input: &[u8]) -> Result<Option<Destination<'_>>> {
         let Some(capacity) = self.capacity()? else { return Ok(None) };
         // An application may state more than any buffer can have.
-        let len = usize::try_from(capacity).unwrap_or(usize::MAX).min(DATA_CAPACITY);
+        let len = length(capacity).min(DATA_CAPACITY);
         let (start, input) = (self.start.addr(), input.as_ptr_range());
         if start < input.end.addr() && input.start.addr() < start.saturating_add(len) {
             return Ok(None);
@@ -95,8 +97,10 @@ impl Out {
     pub(crate) fn accept(&self, destination: &Destination<'_>) -> bool {
         let is_filled = destination.filled() > 0 && !self.is_absent();
         if is_filled {
+            let filled =
+                narrow(destination.filled()).expect("a destination is at most as long as its buffer");
             // SAFETY: not null, so guaranteed by the constructor's caller.
-            unsafe { self.len.write_unaligned(destination.filled() as CK_ULONG) };
+            unsafe { self.len.write_unaligned(filled) };
         }
         is_filled
     }
@@ -108,11 +112,12 @@ impl Out {
     /// Those of [`Self::size`].
     pub(crate) fn fill(&self, bytes: &[u8]) -> Result<()> {
         if self.size(bytes.len())? {
+            let len = narrow(bytes.len())?;
             // SAFETY: size() has checked that neither pointer is null and that the bytes fit. copy() allows
             // overlapping memory.
             unsafe {
                 std::ptr::copy(bytes.as_ptr(), self.start, bytes.len());
-                self.len.write_unaligned(bytes.len() as CK_ULONG);
+                self.len.write_unaligned(len);
             }
         }
         Ok(())
@@ -197,10 +202,7 @@ impl OutBuffer {
         if self.start.is_null() && self.len > 0 {
             return Err(bad("the pointer to a buffer is NULL, but its length isn't 0"));
         }
-        usize::try_from(self.len)
-            .ok()
-            .filter(|_| self.len < super::input::ABSURD)
-            .ok_or_else(|| bad("a length is larger than the address space"))
+        Some(length(self.len)).filter(|len| *len < ABSURD).ok_or_else(|| bad(TOO_LONG))
     }
 
     /// Copies the content.
@@ -268,11 +270,12 @@ impl<T: Copy> List<T> {
         self.check()?;
         // SAFETY: not null, so guaranteed by the constructor's caller.
         let room = unsafe { self.count.read_unaligned() };
+        let count = narrow(items.len())?;
         // SAFETY: as above.
-        unsafe { self.count.write_unaligned(items.len() as CK_ULONG) };
+        unsafe { self.count.write_unaligned(count) };
         if self.items.is_null() {
             Ok(())
-        } else if room < items.len() as CK_ULONG {
+        } else if room < count {
             Err(ReturnCode::BUFFER_TOO_SMALL.into())
         } else {
             self.items.put_all(items)

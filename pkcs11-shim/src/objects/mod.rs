@@ -11,7 +11,8 @@ use strongroom_model::{
 };
 use strongroom_wire::{Request, Response, UnexpectedResponse};
 
-use crate::abi::Dest;
+use crate::abi::{Dest, narrow};
+use crate::handles::is_unknown;
 use crate::module::Module;
 use crate::session::Session;
 use crate::template::Template;
@@ -30,7 +31,7 @@ pub(crate) fn create(
     object.check()?;
     let template = template.attributes()?;
     session.check_can_create(&template)?;
-    put_object(session.call(Route::Any, &Request::Create { template }), &object)
+    put_object(&session, session.call(Route::Any, &Request::Create { template }), &object)
 }
 
 /// `C_CopyObject`.
@@ -43,23 +44,23 @@ pub(crate) fn copy(
 ) -> Result<()> {
     let session = module.session(session)?;
     object.check()?;
-    let handle = existing(source)?;
+    let handle = existing(&session, source)?;
     let mut template = template.attributes()?;
     // Set explicitly, so that the client sends the request to the node with the session's other objects.
     if !template.contains(AttributeType::TOKEN) {
-        template.set(AttributeType::TOKEN, handle.location() == ObjectLocation::Cluster);
+        template.set(AttributeType::TOKEN, is_token_object(handle));
     }
     session.check_can_create(&template)?;
-    put_object(session.call(Route::Of(handle), &Request::Copy { handle, template }), &object)
+    put_object(&session, session.call(Route::Of(handle), &Request::Copy { handle, template }), &object)
 }
 
 /// `C_DestroyObject`.
 pub(crate) fn destroy(module: &Module, session: CK_SESSION_HANDLE, object: CK_OBJECT_HANDLE) -> Result<()> {
     let session = module.session(session)?;
-    let handle = existing(object)?;
-    session.check_can_change(handle.location() == ObjectLocation::Cluster)?;
+    let handle = existing(&session, object)?;
+    session.check_can_change(is_token_object(handle))?;
     ask(&session, handle, &Request::Destroy { handle })?;
-    session.slot().forget(handle);
+    session.slot().forget_destroyed(handle);
     Ok(())
 }
 
@@ -72,9 +73,9 @@ pub(crate) fn size(
 ) -> Result<()> {
     let session = module.session(session)?;
     size.check()?;
-    let handle = existing(object)?;
+    let handle = existing(&session, object)?;
     let bytes = ask(&session, handle, &Request::ObjectSize { handle })?.into_size()?;
-    size.put(bytes)
+    size.put(narrow(bytes)?)
 }
 
 /// `C_SetAttributeValue`.
@@ -85,10 +86,10 @@ pub(crate) fn set_attributes(
     template: Template<'_>,
 ) -> Result<()> {
     let session = module.session(session)?;
-    let handle = existing(object)?;
+    let handle = existing(&session, object)?;
     check_can_set_attributes(&session, handle)?;
     let template = template.attributes()?;
-    session.check_can_change(handle.location() == ObjectLocation::Cluster)?;
+    session.check_can_change(is_token_object(handle))?;
     session.check_can_create(&template)?;
     session.slot().forget(handle);
     ask(&session, handle, &Request::SetAttributes { handle, template })?;
@@ -110,10 +111,15 @@ fn check_can_set_attributes(session: &Session, handle: Handle) -> Result<()> {
     }
 }
 
+/// Reports whether a handle is that of a token object. One that the table doesn't have was probably a session object's.
+fn is_token_object(handle: Handle) -> bool {
+    handle.location() == ObjectLocation::Cluster && !is_unknown(handle)
+}
+
 /// Writes the handle of a new object.
-fn put_object(result: Result<Response>, object: &Dest<CK_OBJECT_HANDLE>) -> Result<()> {
+fn put_object(session: &Session, result: Result<Response>, object: &Dest<CK_OBJECT_HANDLE>) -> Result<()> {
     let info = result.map_err(object_error)?.into_object()?;
-    object.put(info.handle.0)
+    object.put(session.slot().handle_of(info.handle)?)
 }
 
 /// Sends a request about an object.
@@ -129,10 +135,10 @@ fn object_error(error: Error) -> Error {
     }
 }
 
-/// Checks that a handle isn't 0.
-fn existing(handle: CK_OBJECT_HANDLE) -> Result<Handle> {
+/// Returns the object that the application means by a handle, which must not be 0.
+fn existing(session: &Session, handle: CK_OBJECT_HANDLE) -> Result<Handle> {
     if handle == 0 {
         return Err(Error::new(ReturnCode::OBJECT_HANDLE_INVALID, "0 isn't a valid object handle"));
     }
-    Ok(Handle(handle))
+    Ok(session.slot().object(handle))
 }

@@ -29,7 +29,7 @@ pub(crate) fn get_attributes(
     query: AttributeQuery,
 ) -> Result<()> {
     let session = module.session(session)?;
-    let handle = existing(object)?;
+    let handle = existing(&session, object)?;
     let mut types = query.types()?;
     types.sort_unstable();
     types.dedup();

@@ -6,7 +6,7 @@ use cryptoki_sys::{CK_OBJECT_HANDLE, CK_SESSION_HANDLE, CK_ULONG};
 use strongroom_client::{Patience, SendOptions};
 use strongroom_model::{Error, Handle, Profile, Result, ReturnCode};
 
-use crate::abi::Dest;
+use crate::abi::{Dest, length, narrow};
 use crate::module::Module;
 use crate::session::Session;
 use crate::sync::lock;
@@ -55,12 +55,12 @@ pub(crate) fn find(
     }
     let mut search = lock(&session.search);
     let search = search.as_mut().ok_or_else(no_search)?;
-    let room = usize::try_from(room).unwrap_or(usize::MAX);
+    let room = length(room);
     if counts {
         while search.found.len() < room && search.rest.has_more() {
             search.ask(&session)?;
         }
-        return count.put(search.found.len().min(room) as CK_ULONG);
+        return count.put(narrow(search.found.len().min(room))?);
     }
     let mut batch: Vec<CK_OBJECT_HANDLE> = Vec::new();
     while batch.len() < room && (!search.found.is_empty() || search.rest.has_more()) {
@@ -68,12 +68,14 @@ pub(crate) fn find(
             search.ask(&session)?;
         }
         let taken = search.found.len().min(room - batch.len());
-        batch.extend(search.found.drain(..taken).map(|handle| handle.0));
+        for object in search.found.drain(..taken) {
+            batch.push(session.slot().handle_of(object)?);
+        }
     }
     if !batch.is_empty() {
         objects.put_all(&batch)?;
     }
-    count.put(batch.len() as CK_ULONG)
+    count.put(narrow(batch.len())?)
 }
 
 /// `C_FindObjectsFinal`.
@@ -93,7 +95,7 @@ impl Search {
                 SendOptions { route, session: session.handle(), patience, ..SendOptions::default() };
             session.client().send(request, options).map(|answer| answer.response)
         })?;
-        objects.iter_mut().for_each(|object| session.slot().for_application(object));
+        objects.iter_mut().for_each(|object| session.slot().for_application(object, None));
         self.found.extend(objects.iter().map(|object| object.handle));
         for object in objects.into_iter().take(REMEMBERED) {
             session.slot().remember(object);

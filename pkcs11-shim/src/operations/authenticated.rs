@@ -9,7 +9,7 @@ use strongroom_model::{
 use super::messages::{aead, seal};
 use super::nonces::Nonces;
 use super::{Nodes, keys};
-use crate::abi::{Block, In, Out};
+use crate::abi::{Block, In, Out, widen};
 use crate::params::message::{Aead, Generator, MessageParams, refusal};
 use crate::params::{MAX_AAD, Parsed};
 
@@ -23,7 +23,7 @@ pub(crate) struct WrapParams {
 impl WrapParams {
     /// Reads the parameters. Returns `None` for a mechanism with other ones.
     pub(crate) fn of(mechanism: &CK_MECHANISM) -> Result<Option<Self>> {
-        let kind = MechanismType(mechanism.mechanism);
+        let kind = MechanismType(widen(mechanism.mechanism));
         let Some(aead) = Aead::of(kind) else { return Ok(None) };
         let read = MessageParams::read_for_wrapping(aead, block(mechanism))?;
         Ok(read.map(|(message, associated)| Self { kind, message, associated }))

@@ -1,10 +1,8 @@
 //! The calls that begin, continue and end the operations of a session. Each one finds the session and locks its
 //! operations. The entry point names the operation and the step.
 
-use cryptoki_sys::{
-    CK_FLAGS, CK_MECHANISM, CK_OBJECT_HANDLE, CK_SESSION_HANDLE, CKF_DIGEST, CKF_FIND_OBJECTS,
-};
-use strongroom_model::{Error, Handle, Result, ReturnCode};
+use cryptoki_sys::{CK_FLAGS, CK_MECHANISM, CK_OBJECT_HANDLE, CK_SESSION_HANDLE, CKF_FIND_OBJECTS};
+use strongroom_model::{Error, Result, ReturnCode, ck};
 use strongroom_twin::Operation;
 
 use super::ciphering::Ciphering;
@@ -112,7 +110,7 @@ pub(crate) fn encrypt_init(
         // SAFETY: the parameters were just read. An application of AWS CloudHSM knows that the module writes to pIv.
         let iv_writeback =
             unsafe { IvWriteback::of(session.slot(), Operation::Encrypt, &mut parsed, mechanism)? };
-        let ciphering = Ciphering::new(nodes, Direction::Encrypt, parsed, Handle(key))?;
+        let ciphering = Ciphering::new(nodes, Direction::Encrypt, parsed, nodes.object(key))?;
         Ok(if iv_writeback.is_some() { ciphering.in_one_part(iv_writeback) } else { ciphering })
     })
 }
@@ -128,7 +126,7 @@ pub(crate) fn decrypt_init(
     let nodes: &dyn Nodes = &*session;
     begin(&mut lock(&session.ops).decrypt, nodes, mechanism, |parsed| {
         let in_one_part = hsm_generates_iv(session.slot().profile_settings(), parsed.mechanism.kind);
-        let ciphering = Ciphering::new(nodes, Direction::Decrypt, parsed, Handle(key))?;
+        let ciphering = Ciphering::new(nodes, Direction::Decrypt, parsed, nodes.object(key))?;
         Ok(if in_one_part { ciphering.in_one_part(None) } else { ciphering })
     })
 }
@@ -140,7 +138,7 @@ pub(crate) fn digest_init(
     mechanism: Src<CK_MECHANISM>,
 ) -> Result<()> {
     run_init(module, session, Operations::digest, mechanism, |nodes, parsed| {
-        if nodes.lacks(parsed.mechanism.kind, CKF_DIGEST) {
+        if nodes.lacks(parsed.mechanism.kind, ck::CKF_DIGEST) {
             let message = format!("the cluster's profile doesn't have {}", parsed.mechanism.kind);
             return Err(Error::new(ReturnCode::MECHANISM_INVALID, message));
         }

@@ -12,7 +12,7 @@ use super::keyed::Keyed;
 use super::lengths::{Cipher, Direction};
 use super::stream::{CHUNK, Stream, bytes, split};
 use super::{After, Nodes, Route, Running};
-use crate::abi::{In, Out};
+use crate::abi::{In, Out, length};
 use crate::params::Parsed;
 
 /// The most bytes that the module collects from several parts. It sends a longer message to a node in parts, or
@@ -97,7 +97,7 @@ impl Ciphering {
         } else {
             self.run(nodes, data)?
         };
-        if out.capacity()?.is_some_and(|room| room < result.len() as u64) {
+        if out.capacity()?.is_some_and(|room| length(room) < result.len()) {
             self.state = State::Done { of: Some(Blob::from(data)), result };
             return self.deliver(out);
         }

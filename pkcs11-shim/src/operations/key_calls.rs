@@ -1,7 +1,7 @@
 //! The functions behind the entry points that create keys from mechanisms, and wrap, unwrap and derive them.
 
 use cryptoki_sys::{CK_MECHANISM, CK_OBJECT_HANDLE, CK_SESSION_HANDLE};
-use strongroom_model::{Blob, Handle, Result, ReturnCode, limits};
+use strongroom_model::{Blob, Result, ReturnCode, limits};
 use strongroom_twin::Operation;
 use strongroom_wire::UnexpectedResponse;
 
@@ -9,9 +9,10 @@ use super::authenticated::WrapParams;
 use super::hsm_iv::IvWriteback;
 use super::keys::CreatedKeys;
 use super::{authenticated, keys, parsed, parsed_with_outputs};
-use crate::abi::{Dest, In, Out, Src};
+use crate::abi::{Dest, In, Out, Src, narrow};
 use crate::module::Module;
 use crate::params::ParamOutputs;
+use crate::slot::Slot;
 use crate::template::Template;
 
 /// `C_GenerateKey`.
@@ -23,9 +24,10 @@ pub(crate) fn generate_key(
     key: Dest<CK_OBJECT_HANDLE>,
 ) -> Result<()> {
     let session = module.session(session)?;
+    let slot = session.slot();
     key.check()?;
     let (mechanism, outputs) = parsed_with_outputs(mechanism.demand()?)?;
-    put_keys(&key, &outputs, keys::generate(&*session, mechanism, template.attributes()?)?)
+    put_keys(slot, &key, &outputs, keys::generate(&*session, mechanism, template.attributes()?)?)
 }
 
 /// `C_GenerateKeyPair`.
@@ -39,13 +41,14 @@ pub(crate) fn generate_key_pair(
     private_key: Dest<CK_OBJECT_HANDLE>,
 ) -> Result<()> {
     let session = module.session(session)?;
+    let slot = session.slot();
     public_key.check()?;
     private_key.check()?;
     let mechanism = parsed(mechanism.demand()?)?;
     let (public, private) =
         keys::generate_pair(&*session, mechanism, public.attributes()?, private.attributes()?)?;
-    public_key.put(public.0)?;
-    private_key.put(private.0)
+    public_key.put(slot.handle_of(public)?)?;
+    private_key.put(slot.handle_of(private)?)
 }
 
 /// `C_WrapKey`.
@@ -58,15 +61,16 @@ pub(crate) fn wrap_key(
     out: Out,
 ) -> Result<()> {
     let session = module.session(session)?;
+    let slot = session.slot();
     out.capacity()?;
     let mechanism = mechanism.demand()?;
     if let Some(params) = WrapParams::of(&mechanism)? {
-        return params.wrap(&*session, (Handle(wrapping), Handle(key)), &out);
+        return params.wrap(&*session, (slot.object(wrapping), slot.object(key)), &out);
     }
     let mut parsed = parsed(mechanism)?;
     // SAFETY: the parameters were just read. An application of AWS CloudHSM knows that the module writes to pIv.
-    let iv_writeback = unsafe { IvWriteback::of(session.slot(), Operation::Wrap, &mut parsed, mechanism)? };
-    let mut wrapped = keys::wrap(&*session, parsed, Handle(wrapping), Handle(key))?;
+    let iv_writeback = unsafe { IvWriteback::of(slot, Operation::Wrap, &mut parsed, mechanism)? };
+    let mut wrapped = keys::wrap(&*session, parsed, slot.object(wrapping), slot.object(key))?;
     if let Some(iv_writeback) = iv_writeback {
         wrapped = iv_writeback.deliver(&wrapped)?;
     }
@@ -84,6 +88,7 @@ pub(crate) fn unwrap_key(
     key: Dest<CK_OBJECT_HANDLE>,
 ) -> Result<()> {
     let session = module.session(session)?;
+    let slot = session.slot();
     key.check()?;
     let mechanism = mechanism.demand()?;
     let mechanism = match WrapParams::of(&mechanism)? {
@@ -94,8 +99,9 @@ pub(crate) fn unwrap_key(
     if wrapped.len() > limits::MAX_OBJECT {
         return Err(ReturnCode::WRAPPED_KEY_LEN_RANGE.into());
     }
-    let (unwrapping, wrapped) = (Handle(unwrapping), Blob::from(wrapped));
-    key.put(keys::unwrap(&*session, mechanism, unwrapping, wrapped, template.attributes()?)?.0)
+    let (unwrapping, wrapped) = (slot.object(unwrapping), Blob::from(wrapped));
+    let created = keys::unwrap(&*session, mechanism, unwrapping, wrapped, template.attributes()?)?;
+    key.put(slot.handle_of(created)?)
 }
 
 /// `C_DeriveKey`. If it fails, the outputs in the parameters are set to the values that the standard has for that.
@@ -108,14 +114,19 @@ pub(crate) fn derive_key(
     key: Dest<CK_OBJECT_HANDLE>,
 ) -> Result<()> {
     let session = module.session(session)?;
-    let (mechanism, outputs) = parsed_with_outputs(mechanism.demand()?)?;
+    let slot = session.slot();
+    let (mut mechanism, outputs) = parsed_with_outputs(mechanism.demand()?)?;
+    // Only the parameters of derivations contain handles.
+    for other in mechanism.mechanism.params.keys_mut() {
+        *other = slot.object(narrow(other.0)?);
+    }
     if outputs.gives_key() {
         key.check()?;
     }
     let derived = template
         .attributes()
-        .and_then(|template| keys::derive(&*session, mechanism, Handle(base), template))
-        .and_then(|created| put_keys(&key, &outputs, created));
+        .and_then(|template| keys::derive(&*session, mechanism, slot.object(base), template))
+        .and_then(|created| put_keys(slot, &key, &outputs, created));
     if derived.is_err() {
         outputs.invalidate()?;
     }
@@ -124,14 +135,20 @@ pub(crate) fn derive_key(
 
 /// Returns the created keys to the application: the first in the function's output argument, the others in the
 /// outputs of the parameters.
-fn put_keys(key: &Dest<CK_OBJECT_HANDLE>, outputs: &ParamOutputs, created: CreatedKeys) -> Result<()> {
-    match created.keys.split_first() {
+fn put_keys(
+    slot: &Slot,
+    key: &Dest<CK_OBJECT_HANDLE>,
+    outputs: &ParamOutputs,
+    created: CreatedKeys,
+) -> Result<()> {
+    let handles = created.keys.iter().map(|key| slot.handle_of(*key)).collect::<Result<Vec<_>>>()?;
+    match handles.split_first() {
         Some((first, further)) if outputs.gives_key() => {
             outputs.fill(further, &created.written)?;
-            key.put(first.0)
+            key.put(*first)
         }
         None if outputs.gives_key() => Err(UnexpectedResponse.into()),
-        _ => outputs.fill(&created.keys, &created.written),
+        _ => outputs.fill(&handles, &created.written),
     }
 }
 
@@ -145,7 +162,8 @@ pub(crate) fn wrap_authenticated(
     out: Out,
 ) -> Result<()> {
     let session = module.session(session)?;
-    let keys = (Handle(wrapping), Handle(key));
+    let slot = session.slot();
+    let keys = (slot.object(wrapping), slot.object(key));
     authenticated::wrap(&*session, mechanism.demand()?, keys, associated, &out)
 }
 
@@ -160,10 +178,12 @@ pub(crate) fn unwrap_authenticated(
     key: Dest<CK_OBJECT_HANDLE>,
 ) -> Result<()> {
     let session = module.session(session)?;
+    let slot = session.slot();
     key.check()?;
     let (mechanism, template) = (mechanism.demand()?, template.attributes()?);
-    let unwrapping = Handle(unwrapping);
-    key.put(authenticated::unwrap(&*session, mechanism, unwrapping, wrapped_and_associated, template)?.0)
+    let unwrapping = slot.object(unwrapping);
+    let created = authenticated::unwrap(&*session, mechanism, unwrapping, wrapped_and_associated, template)?;
+    key.put(slot.handle_of(created)?)
 }
 
 /// `C_EncapsulateKey`.
@@ -177,11 +197,14 @@ pub(crate) fn encapsulate(
     key: Dest<CK_OBJECT_HANDLE>,
 ) -> Result<()> {
     let session = module.session(session)?;
+    let slot = session.slot();
     if !ciphertext.is_query()? {
         key.check()?;
     }
     let mechanism = parsed(mechanism.demand()?)?;
-    keys::encapsulate(&*session, mechanism, Handle(public), template.attributes()?, &ciphertext, &key)
+    let created =
+        keys::encapsulate(&*session, mechanism, slot.object(public), template.attributes()?, &ciphertext)?;
+    created.map_or(Ok(()), |created| key.put(slot.handle_of(created)?))
 }
 
 /// `C_DecapsulateKey`.
@@ -195,8 +218,10 @@ pub(crate) fn decapsulate(
     key: Dest<CK_OBJECT_HANDLE>,
 ) -> Result<()> {
     let session = module.session(session)?;
+    let slot = session.slot();
     key.check()?;
     let mechanism = parsed(mechanism.demand()?)?;
-    let (private, ciphertext) = (Handle(private), Blob::from(ciphertext.at_most(limits::MAX_OBJECT)?));
-    key.put(keys::decapsulate(&*session, mechanism, private, ciphertext, template.attributes()?)?.0)
+    let (private, ciphertext) = (slot.object(private), Blob::from(ciphertext.at_most(limits::MAX_OBJECT)?));
+    let created = keys::decapsulate(&*session, mechanism, private, ciphertext, template.attributes()?)?;
+    key.put(slot.handle_of(created)?)
 }

@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use cryptoki_sys::{
-    CK_FLAGS, CKF_DECRYPT, CKF_ENCRYPT, CKF_SIGN, CKF_SIGN_RECOVER, CKF_VERIFY, CKF_VERIFY_RECOVER,
+use strongroom_model::ck::{
+    CKF_DECRYPT, CKF_ENCRYPT, CKF_SIGN, CKF_SIGN_RECOVER, CKF_VERIFY, CKF_VERIFY_RECOVER,
 };
 use strongroom_model::{
     AttributeType, Blob, Error, Handle, Mechanism, MechanismSpec, MechanismType, ObjectClass, ObjectInfo,
@@ -137,7 +137,7 @@ fn check_use(purpose: Purpose, spec: &MechanismSpec, key: &ObjectInfo) -> Result
 
 impl Purpose {
     /// Returns the mechanism's flag, the key's attribute, and the verb for messages.
-    const fn row(self) -> (CK_FLAGS, AttributeType, &'static str) {
+    const fn row(self) -> (u64, AttributeType, &'static str) {
         match self {
             Self::Encrypt => (CKF_ENCRYPT, AttributeType::ENCRYPT, "encrypt"),
             Self::Decrypt => (CKF_DECRYPT, AttributeType::DECRYPT, "decrypt"),

@@ -1,9 +1,9 @@
 //! Generates, wraps, unwraps and derives keys. The node checks the request; this module checks what only it knows,
 //! the session.
 
-use cryptoki_sys::{
-    CK_OBJECT_HANDLE, CKF_DECAPSULATE, CKF_DERIVE, CKF_ENCAPSULATE, CKF_GENERATE, CKF_GENERATE_KEY_PAIR,
-    CKF_UNWRAP, CKF_WRAP, CKP_ML_KEM_512, CKP_ML_KEM_768, CKP_ML_KEM_1024,
+use strongroom_model::ck::{
+    CKF_DECAPSULATE, CKF_DERIVE, CKF_ENCAPSULATE, CKF_GENERATE, CKF_GENERATE_KEY_PAIR, CKF_UNWRAP, CKF_WRAP,
+    CKP_ML_KEM_512, CKP_ML_KEM_768, CKP_ML_KEM_1024,
 };
 use strongroom_model::{
     AttributeType, Attributes, Blob, Error, Handle, KeyType, Mechanism, ObjectInfo, ObjectLocation, Params,
@@ -13,7 +13,7 @@ use strongroom_wire::{Request, Response, UnexpectedResponse};
 
 use super::stream::bytes;
 use super::{Nodes, Route};
-use crate::abi::{Dest, Out};
+use crate::abi::Out;
 use crate::params::Parsed;
 
 /// The result of generating or deriving keys.
@@ -99,15 +99,15 @@ fn created_keys(response: Response) -> Result<CreatedKeys> {
     }
 }
 
-/// `C_EncapsulateKey`. The public key determines the ciphertext's length, so a query for the length creates no key.
+/// `C_EncapsulateKey`. The public key determines the ciphertext's length, so a query for the length creates no key, and
+/// returns `None`.
 pub(super) fn encapsulate(
     nodes: &dyn Nodes,
     parsed: Parsed,
     public: Handle,
     template: Attributes,
     out: &Out,
-    key: &Dest<CK_OBJECT_HANDLE>,
-) -> Result<()> {
+) -> Result<Option<Handle>> {
     let mechanism = supporting(parsed, CKF_ENCAPSULATE, "encapsulate")?;
     let may = |key: &ObjectInfo| key.usage.allows(AttributeType::ENCAPSULATE);
     let mut known = nodes.key(public)?;
@@ -123,13 +123,13 @@ pub(super) fn encapsulate(
         ));
     }
     if !out.size(len)? {
-        return Ok(());
+        return Ok(None);
     }
     let request = Request::Encapsulate { mechanism, public, template: template.clone() };
     let (object, ciphertext) = nodes.make(&[&template], &[public], &request)?.into_encapsulated()?;
 
     out.fill(&ciphertext)?;
-    key.put(object.handle.0)
+    Ok(Some(object.handle))
 }
 
 /// Returns the ciphertext's length for a public key (FIPS 203, table 3).

@@ -1,7 +1,7 @@
 //! Encryption and decryption of several messages with one key: PKCS#11 3.2, sections 5.9 and 5.11. Each message has
 //! its own nonce, associated data and tag.
 
-use cryptoki_sys::CK_MECHANISM;
+use cryptoki_sys::{CK_MECHANISM, CK_MECHANISM_TYPE};
 use strongroom_model::{
     Algorithm, Blob, Error, Handle, Mechanism, MechanismType, Params, Result, ReturnCode,
 };
@@ -11,7 +11,7 @@ use super::keyed::Keyed;
 use super::lengths::Direction;
 use super::nonces::Nonces;
 use super::{After, Nodes, Running};
-use crate::abi::{Block, In, Out};
+use crate::abi::{Block, In, Out, widen};
 use crate::params::message::{Aead, MessageParams, refusal};
 use crate::params::{MAX_AAD, Parsed};
 
@@ -239,8 +239,8 @@ impl Running for Current {
 }
 
 /// Returns the mechanism and its cipher if it has parameters for each message.
-pub(super) fn aead(mechanism: u64) -> Result<(MechanismType, Aead)> {
-    let kind = MechanismType(mechanism);
+pub(super) fn aead(mechanism: CK_MECHANISM_TYPE) -> Result<(MechanismType, Aead)> {
+    let kind = MechanismType(widen(mechanism));
     Aead::of(kind).map(|aead| (kind, aead)).ok_or_else(|| {
         Error::new(ReturnCode::MECHANISM_INVALID, format!("{kind} has no parameters for each message"))
     })

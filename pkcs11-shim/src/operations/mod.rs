@@ -30,12 +30,12 @@ mod verify_signature;
 
 use std::sync::Arc;
 
-use cryptoki_sys::{CK_FLAGS, CK_MECHANISM};
+use cryptoki_sys::{CK_FLAGS, CK_MECHANISM, CK_OBJECT_HANDLE};
 use strongroom_client::{NodeResponse, Route};
 use strongroom_model::{Attributes, Handle, MechanismType, ObjectInfo, Profile, Quirk, Result, ReturnCode};
 use strongroom_wire::{Destination, MechanismEntry, Request, Response};
 
-use crate::abi::Src;
+use crate::abi::{Src, widen};
 use crate::params::{self, ParamOutputs, Parsed};
 use crate::session::Session;
 use crate::sync::lock;
@@ -167,6 +167,11 @@ impl Operations {
 
 /// The cluster, as operations use it. [`Session`] implements this, at the end of the file; tests have a substitute.
 pub(crate) trait Nodes {
+    /// Returns the object that the application means by a handle.
+    fn object(&self, handle: CK_OBJECT_HANDLE) -> Handle {
+        Handle(widen(handle))
+    }
+
     /// Returns a key's information, from the cache if it's there.
     ///
     /// # Errors
@@ -179,7 +184,7 @@ pub(crate) trait Nodes {
 
     /// Reports whether the cluster's profile is known to exclude a mechanism for this purpose. A node would reject it
     /// only when it's used.
-    fn lacks(&self, _mechanism: MechanismType, _purpose: CK_FLAGS) -> bool {
+    fn lacks(&self, _mechanism: MechanismType, _purpose: u64) -> bool {
         false
     }
 
@@ -341,6 +346,10 @@ fn parsed_with_outputs(mechanism: CK_MECHANISM) -> Result<(Parsed, ParamOutputs)
 }
 
 impl Nodes for Session {
+    fn object(&self, handle: CK_OBJECT_HANDLE) -> Handle {
+        self.slot().object(handle)
+    }
+
     fn key(&self, handle: Handle) -> Result<Arc<ObjectInfo>> {
         self.slot().key_info(handle)
     }
@@ -349,7 +358,7 @@ impl Nodes for Session {
         self.slot().key_info_anew(handle)
     }
 
-    fn lacks(&self, mechanism: MechanismType, purpose: CK_FLAGS) -> bool {
+    fn lacks(&self, mechanism: MechanismType, purpose: u64) -> bool {
         // `standard` has all mechanisms of this module, so there's no need to ask.
         if self.slot().profile_settings().profile == Profile::Standard {
             return false;

@@ -108,7 +108,7 @@ mod tests {
 
     fn room(buffer: &mut [u8]) -> OutBuffer {
         // SAFETY: the tests use it only while the buffer exists.
-        unsafe { OutBuffer::new(buffer.as_mut_ptr(), buffer.len() as u64) }
+        unsafe { OutBuffer::new(buffer.as_mut_ptr(), crate::abi::ulong(buffer.len())) }
     }
 
     fn block(begun: Instant) -> RandomBlock {

@@ -6,7 +6,7 @@ use cryptoki_sys::*;
 use strongroom_model::{AgreementKdf, Blob, Handle, Hash, Hkdf, MechanismType, Params, Prf, Result, Salt};
 
 use super::{MAX_LABEL, Parameter, bytes};
-use crate::abi::Src;
+use crate::abi::{Src, length, widen};
 
 /// The most bytes in one input of a derivation.
 pub(super) const MAX_PIECE: usize = 64 * 1024;
@@ -31,7 +31,7 @@ impl Parameter {
             CKF_HKDF_SALT_NULL => Salt::None,
             // SAFETY: see the type.
             CKF_HKDF_SALT_DATA => Salt::Data(unsafe { bytes(ck.pSalt, ck.ulSaltLen, MAX_PIECE)? }),
-            CKF_HKDF_SALT_KEY => Salt::Key(Handle(ck.hSaltKey)),
+            CKF_HKDF_SALT_KEY => Salt::Key(Handle(widen(ck.hSaltKey))),
             _ => return Err(self.refusal("takes a salt that is absent, data or a key")),
         };
         // SAFETY: see the type.
@@ -48,7 +48,7 @@ impl Parameter {
     }
 
     /// `CK_AES_CBC_ENCRYPT_DATA_PARAMS`, `CK_DES_CBC_ENCRYPT_DATA_PARAMS`, or `CK_KEY_DERIVATION_STRING_DATA` for ECB.
-    pub(super) unsafe fn encrypt_data(self, kind: u64) -> Result<Params> {
+    pub(super) unsafe fn encrypt_data(self, kind: CK_MECHANISM_TYPE) -> Result<Params> {
         let (iv, data, len) = match kind {
             CKM_AES_CBC_ENCRYPT_DATA => {
                 // SAFETY: see the type.
@@ -71,13 +71,13 @@ impl Parameter {
     /// `CK_EXTRACT_PARAMS`.
     pub(super) unsafe fn position(self) -> Result<Params> {
         // SAFETY: see the type.
-        unsafe { self.structure::<CK_EXTRACT_PARAMS>().map(Params::Position) }
+        unsafe { self.structure::<CK_EXTRACT_PARAMS>().map(widen).map(Params::Position) }
     }
 
     /// The handle of another key.
     pub(super) unsafe fn other_key(self) -> Result<Params> {
         // SAFETY: see the type.
-        unsafe { self.structure::<CK_OBJECT_HANDLE>().map(|handle| Params::Key(Handle(handle))) }
+        unsafe { self.structure::<CK_OBJECT_HANDLE>().map(|handle| Params::Key(Handle(widen(handle)))) }
     }
 
     /// The other side's public value.
@@ -99,7 +99,7 @@ impl Parameter {
             CKD_SHA1_KDF_ASN1 => Some(AgreementKdf::X942Asn1),
             CKD_SHA1_KDF_CONCATENATE => Some(AgreementKdf::X963(Hash::Sha1)),
             kdf => Some(
-                AgreementKdf::from_ck(kdf)
+                AgreementKdf::from_ck(widen(kdf))
                     .ok_or_else(|| self.refusal("takes a key derivation function that is supported"))?,
             ),
         };
@@ -130,36 +130,42 @@ impl Parameter {
     }
 
     /// Copies an array of structures.
-    pub(super) unsafe fn array<T: Copy>(self, start: *const T, count: u64, limit: usize) -> Result<Vec<T>> {
-        if count > limit as u64 || (start.is_null() && count > 0) {
+    pub(super) unsafe fn array<T: Copy>(
+        self,
+        start: *const T,
+        count: CK_ULONG,
+        limit: usize,
+    ) -> Result<Vec<T>> {
+        let count = length(count);
+        if count > limit || (start.is_null() && count > 0) {
             return Err(self.refusal(&format!("takes a list of at most {limit} structures, not NULL")));
         }
         debug_assert!(size_of::<T>() > 0, "only structures are listed");
-        let at = |index: u64| {
+        let at = |index: usize| {
             // SAFETY: `count` structures are readable, see the type.
-            let item = unsafe { Src::new(start.wrapping_add(index as usize)) };
+            let item = unsafe { Src::new(start.wrapping_add(index)) };
             item.get().ok_or_else(|| self.refusal("takes a list, not NULL"))
         };
         (0..count).map(at).collect()
     }
 
     /// Returns the hash of a digest mechanism.
-    pub(super) fn hash(self, kind: u64) -> Result<Hash> {
-        Hash::from_mechanism(MechanismType(kind))
+    pub(super) fn hash(self, kind: CK_MECHANISM_TYPE) -> Result<Hash> {
+        Hash::from_mechanism(MechanismType(widen(kind)))
             .ok_or_else(|| self.refusal("takes a hash that is supported"))
     }
 
     /// Returns the hash of an HMAC. The standard has the digest mechanism here; Java's provider passes the HMAC mechanism.
-    fn hash_of_prf(self, kind: u64) -> Result<Hash> {
-        Hash::from_hmac(MechanismType(kind)).map_or_else(|| self.hash(kind), Ok)
+    fn hash_of_prf(self, kind: CK_MECHANISM_TYPE) -> Result<Hash> {
+        Hash::from_hmac(MechanismType(widen(kind))).map_or_else(|| self.hash(kind), Ok)
     }
 
     /// Returns the pseudorandom function of a MAC mechanism.
-    pub(super) fn prf(self, kind: u64) -> Result<Prf> {
+    pub(super) fn prf(self, kind: CK_MECHANISM_TYPE) -> Result<Prf> {
         if kind == CKM_AES_CMAC {
             return Ok(Prf::Cmac);
         }
-        let hmac = Hash::from_hmac(MechanismType(kind));
+        let hmac = Hash::from_hmac(MechanismType(widen(kind)));
         hmac.map(Prf::Hmac).ok_or_else(|| self.refusal("takes an HMAC or AES-CMAC as its PRF"))
     }
 }

@@ -1,12 +1,14 @@
 //! Parameters of elliptic curve mechanisms (PKCS#11 3.2, section 6.3).
 
 use cryptoki_sys::{
-    CK_ECDH_AES_KEY_WRAP_PARAMS, CK_ECDH1_DERIVE_PARAMS, CK_EDDSA_PARAMS, CK_FALSE, CK_TRUE, CKD_NULL,
+    CK_ECDH_AES_KEY_WRAP_PARAMS, CK_ECDH1_DERIVE_PARAMS, CK_EDDSA_PARAMS, CK_FALSE, CK_TRUE, CK_ULONG,
+    CKD_NULL,
 };
 use strongroom_model::algorithm_sizes::MAX_CONTEXT;
 use strongroom_model::{AgreementKdf, Params, Result};
 
 use super::{MAX_LABEL, Parameter, bytes};
+use crate::abi::widen;
 
 /// The most bytes in a public point. P-521 needs 136, in a DER OCTET STRING.
 const MAX_POINT: usize = 1024;
@@ -37,7 +39,7 @@ impl Parameter {
     pub(super) unsafe fn ecdh(self) -> Result<Params> {
         // SAFETY: see the type.
         let ck: CK_ECDH1_DERIVE_PARAMS = unsafe { self.structure()? };
-        let kdf = AgreementKdf::from_ck(ck.kdf);
+        let kdf = AgreementKdf::from_ck(widen(ck.kdf));
         if kdf.is_none() && ck.kdf != CKD_NULL {
             return Err(self.refusal("takes a key derivation function that is supported"));
         }
@@ -61,7 +63,7 @@ impl Parameter {
     pub(super) unsafe fn ecdh_aes_wrap(self) -> Result<Params> {
         // SAFETY: see the type.
         let ck: CK_ECDH_AES_KEY_WRAP_PARAMS = unsafe { self.structure()? };
-        let kdf = AgreementKdf::from_ck(ck.kdf);
+        let kdf = AgreementKdf::from_ck(widen(ck.kdf));
         if kdf.is_none() && ck.kdf != CKD_NULL {
             return Err(self.refusal("takes a key derivation function that is supported"));
         }
@@ -74,7 +76,7 @@ impl Parameter {
     }
 
     /// Converts the length of an AES key to bytes.
-    pub(super) fn aes_key_len(self, bits: u64) -> Result<u8> {
+    pub(super) fn aes_key_len(self, bits: CK_ULONG) -> Result<u8> {
         match bits {
             128 => Ok(16),
             192 => Ok(24),

@@ -5,14 +5,15 @@ use strongroom_model::{Blob, Handle, Ike, Params, Result};
 
 use super::derive::MAX_PIECE;
 use super::{Parameter, bytes};
+use crate::abi::widen;
 
 /// # Safety
 ///
 /// As for all of [`Parameter`].
 impl Parameter {
     /// PKCS#11 3.2, section 6.64.
-    pub(super) unsafe fn ike(self, kind: u64) -> Result<Params> {
-        let optional = |there: CK_BBOOL, handle| (there != CK_FALSE).then_some(Handle(handle));
+    pub(super) unsafe fn ike(self, kind: CK_MECHANISM_TYPE) -> Result<Params> {
+        let optional = |there: CK_BBOOL, handle| (there != CK_FALSE).then_some(Handle(widen(handle)));
         // SAFETY: see the type.
         let params = unsafe {
             match kind {
@@ -40,7 +41,7 @@ impl Parameter {
                     let ck: CK_IKE1_PRF_DERIVE_PARAMS = self.structure()?;
                     Ike::Ike1Prf {
                         prf: self.prf(ck.prfMechanism)?,
-                        gxy: Handle(ck.hKeygxy),
+                        gxy: Handle(widen(ck.hKeygxy)),
                         previous: optional(ck.bHasPrevKey, ck.hPrevKey),
                         cookies: joined(
                             &bytes(ck.pCKYi, ck.ulCKYiLen, MAX_PIECE)?,

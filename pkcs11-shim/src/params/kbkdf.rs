@@ -8,10 +8,11 @@ use strongroom_model::{Attributes, Blob, Handle, Kbkdf, KbkdfField, NumberFormat
 
 use super::derive::MAX_PIECE;
 use super::{Parameter, bytes};
+use crate::abi::widen;
 use crate::template::Template;
 
 /// AWS CloudHSM's version of `CK_SP800_108_KDF_PARAMS`, without further keys.
-#[repr(C)]
+#[repr(C, packed)]
 #[derive(Clone, Copy)]
 struct VendorKdfParams {
     prf: CK_ULONG,
@@ -20,7 +21,7 @@ struct VendorKdfParams {
 }
 
 /// AWS CloudHSM's version of `CK_SP800_108_DKM_LENGTH_FORMAT`. The length is always big-endian.
-#[repr(C)]
+#[repr(C, packed)]
 #[derive(Clone, Copy)]
 struct VendorLengthFormat {
     method: CK_ULONG,
@@ -30,14 +31,16 @@ struct VendorLengthFormat {
 /// AWS CloudHSM's types of input fields. The derivation uses the first three in the given order. It always arranges
 /// the others as counter, label, zero byte, context and length.
 mod vendor {
-    pub(super) const ITERATION_VARIABLE: u64 = 1;
-    pub(super) const DKM_LENGTH: u64 = 2;
-    pub(super) const BYTE_ARRAY: u64 = 3;
-    pub(super) const COUNTER_FORMAT: u64 = 4;
-    pub(super) const PRF_LABEL: u64 = 5;
-    pub(super) const PRF_CONTEXT: u64 = 6;
-    pub(super) const DKM_FORMAT: u64 = 7;
-    pub(super) const SP800_108_BYTE_ARRAY: u64 = 8;
+    use cryptoki_sys::CK_ULONG;
+
+    pub(super) const ITERATION_VARIABLE: CK_ULONG = 1;
+    pub(super) const DKM_LENGTH: CK_ULONG = 2;
+    pub(super) const BYTE_ARRAY: CK_ULONG = 3;
+    pub(super) const COUNTER_FORMAT: CK_ULONG = 4;
+    pub(super) const PRF_LABEL: CK_ULONG = 5;
+    pub(super) const PRF_CONTEXT: CK_ULONG = 6;
+    pub(super) const DKM_FORMAT: CK_ULONG = 7;
+    pub(super) const SP800_108_BYTE_ARRAY: CK_ULONG = 8;
 }
 
 /// # Safety
@@ -79,10 +82,10 @@ impl Parameter {
     unsafe fn kbkdf_of(
         self,
         counter_mode: bool,
-        prf: u64,
-        (fields, count): (*const CK_PRF_DATA_PARAM, u64),
+        prf: CK_ULONG,
+        (fields, count): (*const CK_PRF_DATA_PARAM, CK_ULONG),
         iv: Blob,
-        (further, further_count): (*const CK_DERIVED_KEY, u64),
+        (further, further_count): (*const CK_DERIVED_KEY, CK_ULONG),
     ) -> Result<Params> {
         // SAFETY: see the type.
         let (fields, further) = unsafe {
@@ -126,7 +129,7 @@ impl Parameter {
             }
             CK_SP800_108_KEY_HANDLE => {
                 // SAFETY: see the type.
-                KbkdfField::Key(Handle(unsafe { value.structure::<CK_OBJECT_HANDLE>()? }))
+                KbkdfField::Key(Handle(widen(unsafe { value.structure::<CK_OBJECT_HANDLE>()? })))
             }
             _ => return Err(self.refusal("takes data of the types of its mode")),
         })
@@ -187,7 +190,7 @@ impl Parameter {
         Ok(Params::Kbkdf(Kbkdf { prf: self.prf(ck.prf)?, fields, iv: Blob::new(), further: Vec::new() }))
     }
 
-    fn format(self, little_endian: CK_BBOOL, bits: u64) -> Result<NumberFormat> {
+    fn format(self, little_endian: CK_BBOOL, bits: CK_ULONG) -> Result<NumberFormat> {
         match u8::try_from(bits) {
             Ok(bits @ 8..=64) if bits.is_multiple_of(8) => {
                 Ok(NumberFormat { little_endian: little_endian != CK_FALSE, bits })
@@ -196,7 +199,7 @@ impl Parameter {
         }
     }
 
-    fn of_segments(self, method: u64) -> Result<bool> {
+    fn of_segments(self, method: CK_ULONG) -> Result<bool> {
         match method {
             CK_SP800_108_DKM_LENGTH_SUM_OF_KEYS => Ok(false),
             CK_SP800_108_DKM_LENGTH_SUM_OF_SEGMENTS => Ok(true),

@@ -3,14 +3,17 @@
 
 use cryptoki_sys::{
     CK_CCM_MESSAGE_PARAMS, CK_CCM_WRAP_PARAMS, CK_GCM_MESSAGE_PARAMS, CK_GCM_WRAP_PARAMS,
-    CK_GENERATOR_FUNCTION, CK_SALSA20_CHACHA20_POLY1305_MSG_PARAMS, CKG_GENERATE, CKG_GENERATE_COUNTER,
-    CKG_GENERATE_COUNTER_XOR, CKG_GENERATE_RANDOM, CKG_NO_GENERATE,
+    CK_GENERATOR_FUNCTION, CK_SALSA20_CHACHA20_POLY1305_MSG_PARAMS, CK_ULONG, CKG_GENERATE,
+    CKG_GENERATE_COUNTER, CKG_GENERATE_COUNTER_XOR, CKG_GENERATE_RANDOM, CKG_NO_GENERATE,
 };
 use strongroom_model::algorithm_sizes::MAX_IV;
 use strongroom_model::{Blob, Error, MechanismType, Params, Result, ReturnCode};
 
 use super::MAX_AAD;
-use crate::abi::{Block, In, OutBuffer};
+use crate::abi::{Block, IS_NARROW, In, OutBuffer, length, widen};
+
+/// The highest number that counts as a generator function. A higher one is a pointer, or in 32 bits its lower half.
+const MAX_GENERATOR: u64 = if IS_NARROW { 0xffff } else { 0xffff_ffff };
 
 /// An authenticated cipher with parameters for each message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,7 +80,7 @@ impl MessageParams {
                 // SAFETY: integers and pointers.
                 let ck: CK_GCM_MESSAGE_PARAMS = unsafe { structure(block)? };
                 // CK_GCM_PARAMS has the same size, a pointer here, and a length instead of the pointer to the tag.
-                if u32::try_from(ck.ivGenerator).is_err() {
+                if widen(ck.ivGenerator) > MAX_GENERATOR {
                     return Err(refusal("takes CK_GCM_MESSAGE_PARAMS, not CK_GCM_PARAMS"));
                 }
                 // SAFETY: guaranteed by the caller that created the block.
@@ -94,7 +97,7 @@ impl MessageParams {
                     (OutBuffer::new(ck.pNonce, ck.ulNonceLen), OutBuffer::new(ck.pMAC, ck.ulMACLen))
                 };
                 let nonce = (nonce, ck.ulNonceFixedBits, ck.nonceGenerator);
-                Self::ccm(nonce, ck.ulMACLen, Some(tag), ck.ulDataLen)
+                Self::ccm(nonce, ck.ulMACLen, Some(tag), widen(ck.ulDataLen))
             }
             Aead::ChaCha20Poly1305 => Self::chacha20_poly1305(block),
         }
@@ -138,8 +141,8 @@ impl MessageParams {
 
     /// Creates the parameters of AES-GCM. Without a buffer for the tag, the tag is part of the result.
     fn gcm(
-        (nonce, fixed_bits, generator): (OutBuffer, u64, CK_GENERATOR_FUNCTION),
-        tag_bits: u64,
+        (nonce, fixed_bits, generator): (OutBuffer, CK_ULONG, CK_GENERATOR_FUNCTION),
+        tag_bits: CK_ULONG,
         tag: Option<OutBuffer>,
     ) -> Result<Self> {
         if !(8..=128).contains(&tag_bits) || !tag_bits.is_multiple_of(8) {
@@ -148,15 +151,15 @@ impl MessageParams {
         if !(1..=MAX_IV).contains(&nonce.len().unwrap_or(0)) {
             return Err(refusal("takes an initialisation vector of 1 to 1,024 bytes"));
         }
-        let (tag, tag_len) = (tag.unwrap_or(OutBuffer::NONE), tag_bits as usize / 8);
-        let generator = Generator::of(generator);
+        let (tag, tag_len) = (tag.unwrap_or(OutBuffer::NONE), length(tag_bits) / 8);
+        let (fixed_bits, generator) = (widen(fixed_bits), Generator::of(generator));
         Self { aead: Aead::Gcm, nonce, fixed_bits, generator, tag, tag_len, announced_len: 0 }.checked()
     }
 
     /// Creates the parameters of AES-CCM. Without a buffer for the MAC, the MAC is part of the result.
     fn ccm(
-        (nonce, fixed_bits, generator): (OutBuffer, u64, CK_GENERATOR_FUNCTION),
-        mac_len: u64,
+        (nonce, fixed_bits, generator): (OutBuffer, CK_ULONG, CK_GENERATOR_FUNCTION),
+        mac_len: CK_ULONG,
         tag: Option<OutBuffer>,
         announced_len: u64,
     ) -> Result<Self> {
@@ -166,8 +169,8 @@ impl MessageParams {
         if !(7..=13).contains(&nonce.len().unwrap_or(0)) {
             return Err(refusal("takes a nonce of 7 to 13 bytes"));
         }
-        let (tag, tag_len) = (tag.unwrap_or(OutBuffer::NONE), mac_len as usize);
-        let generator = Generator::of(generator);
+        let (tag, tag_len) = (tag.unwrap_or(OutBuffer::NONE), length(mac_len));
+        let (fixed_bits, generator) = (widen(fixed_bits), Generator::of(generator));
         Self { aead: Aead::Ccm, nonce, fixed_bits, generator, tag, tag_len, announced_len }.checked()
     }
 

@@ -2,6 +2,11 @@
 //!
 //! A mechanism's [`Algorithm`] in the mechanism table decides which structure it has. This module copies everything,
 //! since applications free their parameters after the `Init` function.
+//!
+//! The standard's structures are packed on Windows. Those that this module declares itself are packed on every system:
+//! elsewhere their fields have the same size, so there is no padding anyway.
+//!
+//! A [`Handle`](strongroom_model::Handle) in the result is the application's number, until `C_DeriveKey` looks it up.
 
 mod derive;
 mod ec;
@@ -19,12 +24,12 @@ mod tls;
 
 use std::mem::size_of;
 
-use cryptoki_sys::CK_MECHANISM;
+use cryptoki_sys::{CK_MECHANISM, CK_ULONG};
 use strongroom_model::{
     Algorithm, Blob, Error, Mechanism, MechanismSpec, MechanismType, Params, Result, ReturnCode,
 };
 
-use crate::abi::{In, Src};
+use crate::abi::{In, Src, length, widen};
 
 pub(crate) use outputs::ParamOutputs;
 pub(crate) use symmetric::iv_room;
@@ -76,7 +81,7 @@ pub(crate) unsafe fn parse_to_verify(ck: CK_MECHANISM) -> Result<Parsed> {
 ///
 /// As for [`parse`].
 unsafe fn parse_for(ck: CK_MECHANISM, verifies: bool) -> Result<Parsed> {
-    let kind = MechanismType(ck.mechanism);
+    let kind = MechanismType(widen(ck.mechanism));
     let spec = kind.spec().ok_or(ReturnCode::MECHANISM_INVALID)?;
     let parameter = Parameter { verifies, ..Parameter::of(ck) };
     // SAFETY: readable, as the caller guarantees.
@@ -113,9 +118,9 @@ unsafe fn parse_for(ck: CK_MECHANISM, verifies: bool) -> Result<Parsed> {
                 parameter.string_data()?
             }
             Algorithm::ExtractBits => parameter.position()?,
-            Algorithm::EncryptData => parameter.encrypt_data(kind.0)?,
+            Algorithm::EncryptData => parameter.encrypt_data(ck.mechanism)?,
             Algorithm::Ike2PrfPlus | Algorithm::IkePrf | Algorithm::Ike1Prf | Algorithm::Ike1Extended => {
-                parameter.ike(kind.0)?
+                parameter.ike(ck.mechanism)?
             }
             Algorithm::TlsPreMasterGen
             | Algorithm::Ssl3Master
@@ -151,7 +156,7 @@ unsafe fn parse_for(ck: CK_MECHANISM, verifies: bool) -> Result<Parsed> {
 #[derive(Clone, Copy)]
 struct Parameter {
     pointer: *const u8,
-    len: u64,
+    len: CK_ULONG,
     /// True to verify signatures.
     verifies: bool,
 }
@@ -166,8 +171,12 @@ impl Parameter {
         if self.len == 0 { Ok(Params::None) } else { Err(self.refusal("takes no parameters")) }
     }
 
+    fn has_size_of<T>(self) -> bool {
+        length(self.len) == size_of::<T>()
+    }
+
     unsafe fn structure<T: Copy>(self) -> Result<T> {
-        if self.len != size_of::<T>() as u64 {
+        if !self.has_size_of::<T>() {
             return Err(self.refusal("takes a structure of another length"));
         }
         // SAFETY: `len` bytes are readable, which is the size of `T`. `T` has only integers and pointers.
@@ -188,7 +197,7 @@ impl Parameter {
 /// # Safety
 ///
 /// `pointer` is NULL or points to `len` readable bytes.
-unsafe fn bytes(pointer: *const u8, len: u64, limit: usize) -> Result<Blob> {
+unsafe fn bytes(pointer: *const u8, len: CK_ULONG, limit: usize) -> Result<Blob> {
     // SAFETY: readable, as the caller guarantees; copied before this function returns.
     let bytes = unsafe { In::new(pointer, len) };
     match bytes.at_most(limit) {

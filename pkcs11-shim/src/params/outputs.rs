@@ -1,7 +1,7 @@
 //! Outputs in mechanism parameters: versions, initialisation vectors, handles of further keys, and data.
 
 use cryptoki_sys::*;
-use strongroom_model::{Algorithm, Error, Handle, KeyType, Result, ReturnCode};
+use strongroom_model::{Algorithm, Error, KeyType, Result, ReturnCode};
 
 use super::{Parameter, Parsed};
 use crate::abi::{Dest, Out, Src};
@@ -39,7 +39,7 @@ impl ParamOutputs {
             Ok(match parsed.spec.algorithm {
                 // AWS CloudHSM's structure has no further keys.
                 Algorithm::KbkdfCounter | Algorithm::KbkdfDoublePipeline
-                    if parameter.len == size_of::<CK_SP800_108_KDF_PARAMS>() as u64 =>
+                    if parameter.has_size_of::<CK_SP800_108_KDF_PARAMS>() =>
                 {
                     let ck: CK_SP800_108_KDF_PARAMS = parameter.structure()?;
                     further(parameter, ck.pAdditionalDerivedKeys, ck.ulAdditionalDerivedKeys)?
@@ -118,11 +118,11 @@ impl ParamOutputs {
     }
 
     /// Writes the outputs. `keys` are the keys without the one for the function's own output.
-    pub(crate) fn fill(&self, keys: &[Handle], written: &[u8]) -> Result<()> {
+    pub(crate) fn fill(&self, keys: &[CK_OBJECT_HANDLE], written: &[u8]) -> Result<()> {
         match self {
             Self::Usual => Ok(()),
             Self::Further(outputs) => {
-                outputs.iter().zip(keys).try_for_each(|(output, handle)| output.put(handle.0))
+                outputs.iter().zip(keys).try_for_each(|(output, handle)| output.put(*handle))
             }
             Self::Version(version) if version.is_null() => Ok(()),
             Self::Version(version) => match written {
@@ -132,7 +132,7 @@ impl ParamOutputs {
             Self::Iv(iv) if iv.is_null() => Ok(()),
             Self::Iv(iv) => iv.put_all(written),
             Self::Connection { out, ivs, macs, keys: ciphers } => {
-                let mut handles = keys.iter().map(|handle| handle.0);
+                let mut handles = keys.iter().copied();
                 let mut next = |there: bool| if there { handles.next().unwrap_or(0) } else { 0 };
                 let [client_mac, server_mac] = [next(*macs), next(*macs)];
                 let [client_key, server_key] = [next(*ciphers), next(*ciphers)];
@@ -159,7 +159,11 @@ impl ParamOutputs {
     }
 }
 
-unsafe fn further(parameter: Parameter, keys: *const CK_DERIVED_KEY, count: u64) -> Result<ParamOutputs> {
+unsafe fn further(
+    parameter: Parameter,
+    keys: *const CK_DERIVED_KEY,
+    count: CK_ULONG,
+) -> Result<ParamOutputs> {
     // SAFETY: guaranteed by the caller of `of`.
     let keys = unsafe { parameter.array(keys, count, strongroom_model::limits::MAX_FURTHER_KEYS)? };
     if keys.iter().any(|key| key.phKey.is_null()) {
@@ -172,7 +176,7 @@ unsafe fn further(parameter: Parameter, keys: *const CK_DERIVED_KEY, count: u64)
 unsafe fn connection(
     parameter: Parameter,
     out: *mut CK_SSL3_KEY_MAT_OUT,
-    [mac, key, iv]: [u64; 3],
+    [mac, key, iv]: [CK_ULONG; 3],
 ) -> Result<ParamOutputs> {
     // SAFETY: guaranteed by the caller of `of`.
     let given = unsafe { Src::new(out.cast_const()).get() };

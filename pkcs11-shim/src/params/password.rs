@@ -6,19 +6,20 @@ use strongroom_os::application::read_if_readable;
 
 use super::derive::MAX_PIECE;
 use super::{Parameter, bytes};
+use crate::abi::{IS_NARROW, Src, narrow_limit, widen};
 
 /// The longest password in bytes. A larger number is a pointer to the length, since Linux maps no memory below this address.
-const MAX_PASSWORD: u64 = 65_535;
+const MAX_PASSWORD: CK_ULONG = 65_535;
 
 /// # Safety
 ///
 /// As for all of [`Parameter`].
 impl Parameter {
-    /// PKCS#11 3.2, section 6.37. Older versions have `CK_PKCS5_PBKD2_PARAMS`, which NSS uses. It has the same size,
-    /// but a pointer to the password's length instead of the length.
+    /// PKCS#11 3.2, section 6.37. Older versions have `CK_PKCS5_PBKD2_PARAMS`, which NSS uses. It has a pointer to
+    /// the password's length instead of the length. Only with a `CK_ULONG` of 32 bits does its size tell it apart.
     pub(super) unsafe fn pbkdf2(self) -> Result<Params> {
         // SAFETY: see the type.
-        let ck: CK_PKCS5_PBKD2_PARAMS2 = unsafe { self.structure()? };
+        let ck = unsafe { self.pbkdf2_structure()? };
         let hash = match ck.prf {
             CKP_PKCS5_PBKD2_HMAC_SHA1 => Hash::Sha1,
             CKP_PKCS5_PBKD2_HMAC_SHA224 => Hash::Sha224,
@@ -32,9 +33,11 @@ impl Parameter {
         if ck.saltSource != CKZ_SALT_SPECIFIED {
             return Err(self.refusal("takes a salt of source CKZ_SALT_SPECIFIED"));
         }
-        let password_len = match ck.ulPasswordLen {
+        let given_len = ck.ulPasswordLen;
+        let password_len = match given_len {
             len @ 0..=MAX_PASSWORD => len,
-            address => read_if_readable(address).unwrap_or(address),
+            len if IS_NARROW => len,
+            address => read_if_readable(widen(address)).map_or(address, narrow_limit),
         };
         // SAFETY: see the type.
         unsafe {
@@ -44,6 +47,29 @@ impl Parameter {
                 (ck.pSaltSourceData.cast(), ck.ulSaltSourceDataLen),
                 ck.iterations,
             )
+        }
+    }
+
+    unsafe fn pbkdf2_structure(self) -> Result<CK_PKCS5_PBKD2_PARAMS2> {
+        // SAFETY: see the type.
+        unsafe {
+            if self.has_size_of::<CK_PKCS5_PBKD2_PARAMS2>() {
+                return self.structure();
+            }
+            let old: CK_PKCS5_PBKD2_PARAMS = self.structure()?;
+            let password_len = Src::new(old.ulPasswordLen.cast_const()).get();
+            Ok(CK_PKCS5_PBKD2_PARAMS2 {
+                saltSource: old.saltSource,
+                pSaltSourceData: old.pSaltSourceData,
+                ulSaltSourceDataLen: old.ulSaltSourceDataLen,
+                iterations: old.iterations,
+                prf: old.prf,
+                pPrfData: old.pPrfData,
+                ulPrfDataLen: old.ulPrfDataLen,
+                pPassword: old.pPassword,
+                ulPasswordLen: password_len
+                    .ok_or_else(|| self.refusal("takes a pointer to the password's length, not NULL"))?,
+            })
         }
     }
 
@@ -60,15 +86,15 @@ impl Parameter {
     unsafe fn password(
         self,
         hash: Hash,
-        password: (*const u8, u64),
-        salt: (*const u8, u64),
-        iterations: u64,
+        password: (*const u8, CK_ULONG),
+        salt: (*const u8, CK_ULONG),
+        iterations: CK_ULONG,
     ) -> Result<Params> {
         // SAFETY: see the type.
         let (password, salt) = unsafe {
             (bytes(password.0, password.1, MAX_PASSWORD as usize)?, bytes(salt.0, salt.1, MAX_PIECE)?)
         };
-        match u32::try_from(iterations) {
+        match u32::try_from(widen(iterations)) {
             Ok(iterations @ 1..=limits::MAX_PBE_ITERATIONS) => {
                 Ok(Params::PasswordBased(PasswordBased { hash, password, salt, iterations }))
             }

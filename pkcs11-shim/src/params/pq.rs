@@ -8,6 +8,7 @@ use strongroom_model::algorithm_sizes::MAX_CONTEXT;
 use strongroom_model::{Hash, Hedge, MechanismType, Params, Result, SignContext};
 
 use super::{Parameter, bytes};
+use crate::abi::widen;
 
 /// # Safety
 ///
@@ -31,7 +32,7 @@ impl Parameter {
         // SAFETY: see the type.
         let ck: CK_HASH_SIGN_ADDITIONAL_CONTEXT = unsafe { self.structure()? };
         let hedge = self.hedge(ck.hedgeVariant)?;
-        let hash = Hash::from_mechanism(MechanismType(ck.hash));
+        let hash = Hash::from_mechanism(MechanismType(widen(ck.hash)));
         if hash.is_none() {
             return Err(self.refusal("takes a hash that is supported"));
         }

@@ -8,6 +8,7 @@ use cryptoki_sys::{
 use strongroom_model::{Hash, MechanismType, Params, Result};
 
 use super::{MAX_LABEL, Parameter, bytes};
+use crate::abi::{narrow, widen};
 
 /// The most bytes in the salt of a PSS signature. A modulus of 8192 bits allows fewer.
 const MAX_SALT: u64 = 1024;
@@ -20,25 +21,26 @@ impl Parameter {
     pub(super) unsafe fn pss(self, of_mechanism: Option<Hash>) -> Result<Params> {
         // SAFETY: see the type.
         let ck: CK_RSA_PKCS_PSS_PARAMS = unsafe { self.structure()? };
-        let hash = Hash::from_mechanism(MechanismType(ck.hashAlg));
-        let (Some(hash), Some(mgf)) = (hash, Hash::from_mgf(ck.mgf)) else {
+        let hash = Hash::from_mechanism(MechanismType(widen(ck.hashAlg)));
+        let (Some(hash), Some(mgf)) = (hash, Hash::from_mgf(widen(ck.mgf))) else {
             return Err(self.refusal("takes a hash and a mask generation function that are supported"));
         };
         if of_mechanism.is_some_and(|fixed| fixed != hash) {
             return Err(self.refusal("takes the hash in its name"));
         }
-        if ck.sLen > MAX_SALT {
+        let salt = widen(ck.sLen);
+        if salt > MAX_SALT {
             return Err(self.refusal("takes a salt no longer than the modulus"));
         }
-        Ok(Params::Pss { hash, mgf, salt: ck.sLen as u32 })
+        Ok(Params::Pss { hash, mgf, salt: salt as u32 })
     }
 
     /// PKCS#11 3.2, section 6.1. Source 0 means that there is no label.
     pub(super) unsafe fn oaep(self) -> Result<Params> {
         // SAFETY: see the type.
         let ck: CK_RSA_PKCS_OAEP_PARAMS = unsafe { self.structure()? };
-        let hash = Hash::from_mechanism(MechanismType(ck.hashAlg));
-        let (Some(hash), Some(mgf)) = (hash, Hash::from_mgf(ck.mgf)) else {
+        let hash = Hash::from_mechanism(MechanismType(widen(ck.hashAlg)));
+        let (Some(hash), Some(mgf)) = (hash, Hash::from_mgf(widen(ck.mgf))) else {
             return Err(self.refusal("takes a hash and a mask generation function that are supported"));
         };
         if ck.source != CKZ_DATA_SPECIFIED && (ck.source != 0 || ck.ulSourceDataLen != 0) {
@@ -54,7 +56,7 @@ impl Parameter {
         // SAFETY: see the type.
         let ck: CK_RSA_AES_KEY_WRAP_PARAMS = unsafe { self.structure()? };
         let key_len = self.aes_key_len(ck.ulAESKeyBits)?;
-        let len = size_of::<CK_RSA_PKCS_OAEP_PARAMS>() as u64;
+        let len = narrow(size_of::<CK_RSA_PKCS_OAEP_PARAMS>())?;
         let inner = Self { pointer: ck.pOAEPParams.cast(), len, ..self };
         // SAFETY: NULL, or a pointer to the structure of the standard.
         match unsafe { inner.oaep()? } {

@@ -1,26 +1,24 @@
 //! Parameters of symmetric ciphers and MACs.
 
-use std::mem::size_of;
-
 use cryptoki_sys::{
-    CK_AES_CTR_PARAMS, CK_CCM_PARAMS, CK_CHACHA20_PARAMS, CK_GCM_PARAMS, CK_MECHANISM,
-    CK_SALSA20_CHACHA20_POLY1305_PARAMS,
+    CK_AES_CTR_PARAMS, CK_CCM_PARAMS, CK_CHACHA20_PARAMS, CK_GCM_PARAMS, CK_MAC_GENERAL_PARAMS, CK_MECHANISM,
+    CK_SALSA20_CHACHA20_POLY1305_PARAMS, CK_ULONG,
 };
 use strongroom_model::algorithm_sizes::{AES_BLOCK, DES_BLOCK, MAX_IV};
 use strongroom_model::{Algorithm, Blob, MechanismSpec, MechanismType, Params, Result};
 
 use super::{MAX_AAD, Parameter, bytes};
-use crate::abi::OutBuffer;
+use crate::abi::{OutBuffer, length, narrow, widen};
 
 /// `CK_GCM_PARAMS` of PKCS#11 2.30, without `ulIvBits`. SunPKCS11 tries it first.
-#[repr(C)]
+#[repr(C, packed)]
 #[derive(Clone, Copy)]
 struct GcmParamsWithoutIvBits {
     iv: *const u8,
-    iv_len: u64,
+    iv_len: CK_ULONG,
     aad: *const u8,
-    aad_len: u64,
-    tag_bits: u64,
+    aad_len: CK_ULONG,
+    tag_bits: CK_ULONG,
 }
 
 /// Returns the application's buffer for the initialisation vector of AES-GCM.
@@ -85,7 +83,7 @@ impl Parameter {
     }
 
     unsafe fn iv(self, len: usize) -> Result<Blob> {
-        if self.len != len as u64 {
+        if length(self.len) != len {
             return Err(self.refusal("takes an initialisation vector of another length"));
         }
         // SAFETY: see the type.
@@ -103,8 +101,8 @@ impl Parameter {
     /// `CK_MAC_GENERAL_PARAMS`, a number: PKCS#11 3.2, section 6.9. Any data would match a MAC of length 0.
     unsafe fn mac_len(self, spec: &MechanismSpec) -> Result<Params> {
         // SAFETY: see the type.
-        let len: u64 = unsafe { self.structure()? };
-        match u32::try_from(len) {
+        let len: CK_MAC_GENERAL_PARAMS = unsafe { self.structure()? };
+        match u32::try_from(widen(len)) {
             Ok(len) if len > 0 && spec.mac_len(&Params::None).is_some_and(|full| len as usize <= full) => {
                 Ok(Params::MacLen(len))
             }
@@ -149,7 +147,7 @@ impl Parameter {
     unsafe fn gcm_structure(self) -> Result<GcmParamsWithoutIvBits> {
         // SAFETY: see the type.
         unsafe {
-            if self.len == size_of::<GcmParamsWithoutIvBits>() as u64 {
+            if self.has_size_of::<GcmParamsWithoutIvBits>() {
                 return self.structure();
             }
             let ck: CK_GCM_PARAMS = self.structure()?;
@@ -163,7 +161,7 @@ impl Parameter {
         }
     }
 
-    fn tag_bits(self, bits: u64, least: u8) -> Result<u8> {
+    fn tag_bits(self, bits: CK_ULONG, least: u8) -> Result<u8> {
         u8::try_from(bits)
             .ok()
             .filter(|bits| (least..=128).contains(bits) && bits.is_multiple_of(8))
@@ -182,7 +180,7 @@ impl Parameter {
         }
         let mac_len = u8::try_from(ck.ulMACLen).ok().filter(|len| (4..=16).contains(len) && len % 2 == 0);
         let mac_len = mac_len.ok_or_else(|| self.refusal("takes a MAC of 4 to 16 bytes, in steps of 2"))?;
-        Ok(Params::Ccm { data_len: ck.ulDataLen, nonce, aad, mac_len })
+        Ok(Params::Ccm { data_len: widen(ck.ulDataLen), nonce, aad, mac_len })
     }
 
     /// PKCS#11 3.2, section 6.58. The counter is little-endian, as in ChaCha20.
@@ -203,8 +201,8 @@ impl Parameter {
         // SAFETY: see the type.
         let (counter, nonce) = unsafe {
             (
-                bytes(ck.pBlockCounter, counter_len as u64, counter_len)?,
-                bytes(ck.pNonce, nonce_len as u64, nonce_len)?,
+                bytes(ck.pBlockCounter, narrow(counter_len)?, counter_len)?,
+                bytes(ck.pNonce, narrow(nonce_len)?, nonce_len)?,
             )
         };
         let counter = counter.iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte));
@@ -222,7 +220,7 @@ impl Parameter {
         };
         // SAFETY: see the type.
         let (nonce, aad) = unsafe {
-            (bytes(ck.pNonce, nonce_len as u64, nonce_len)?, bytes(ck.pAAD, ck.ulAADLen, MAX_AAD)?)
+            (bytes(ck.pNonce, narrow(nonce_len)?, nonce_len)?, bytes(ck.pAAD, ck.ulAADLen, MAX_AAD)?)
         };
         Ok(Params::ChaCha20Poly1305 { nonce, aad })
     }

@@ -8,14 +8,14 @@ use strongroom_model::{Hash, MECHANISMS};
 
 use super::message::{Aead, MessageParams};
 use super::*;
-use crate::abi::Block;
+use crate::abi::{Block, IS_NARROW, narrow_limit, ulong};
 
 /// Parses a mechanism whose parameter is the first `len` bytes of `parameter`, at an odd address.
 fn parse_with<T: Copy>(kind: MechanismType, parameter: &T, len: usize) -> Result<Params> {
     assert!(len <= size_of::<T>());
     let mut memory = vec![0xa5_u8; size_of::<T>() + 2];
     let odd = memory.as_mut_ptr().wrapping_add(1 - memory.as_ptr() as usize % 2);
-    let ck = CK_MECHANISM { mechanism: kind.0, pParameter: odd.cast(), ulParameterLen: len as u64 };
+    let ck = CK_MECHANISM { mechanism: ulong(kind.0), pParameter: odd.cast(), ulParameterLen: ulong(len) };
     // SAFETY: the parameter fits into `memory`, which outlives the call.
     unsafe {
         odd.cast::<T>().write_unaligned(*parameter);
@@ -27,7 +27,7 @@ fn whole<T: Copy>(kind: MechanismType, parameter: &T) -> Result<Params> {
     parse_with(kind, parameter, size_of::<T>())
 }
 
-fn bare(kind: u64, pointer: *mut c_void, len: u64) -> Result<Parsed> {
+fn bare(kind: CK_MECHANISM_TYPE, pointer: *mut c_void, len: CK_ULONG) -> Result<Parsed> {
     let ck = CK_MECHANISM { mechanism: kind, pParameter: pointer, ulParameterLen: len };
     // SAFETY: the tests pass pointers that are NULL, or lengths that are refused before reading.
     unsafe { parse(ck) }
@@ -40,10 +40,10 @@ fn refused(result: Result<Params>) -> bool {
 fn gcm(iv: &mut [u8], aad: &mut [u8]) -> CK_GCM_PARAMS {
     CK_GCM_PARAMS {
         pIv: iv.as_mut_ptr(),
-        ulIvLen: iv.len() as u64,
+        ulIvLen: ulong(iv.len()),
         ulIvBits: 0,
         pAAD: aad.as_mut_ptr(),
-        ulAADLen: aad.len() as u64,
+        ulAADLen: ulong(aad.len()),
         ulTagBits: 128,
     }
 }
@@ -56,8 +56,8 @@ fn a_mechanism_that_is_not_in_the_table_is_invalid() {
 #[test]
 fn every_mechanism_refuses_null_with_a_length_and_absurd_lengths() {
     for row in MECHANISMS.iter().filter(|row| row.algorithm != Algorithm::Digest) {
-        for len in [1, 4, 8, 16, 24, 40, 48, u64::MAX] {
-            let refusal = bare(row.kind.0, null_mut(), len).unwrap_err();
+        for len in [1, 4, 8, 16, 24, 40, 48, CK_ULONG::MAX] {
+            let refusal = bare(ulong(row.kind.0), null_mut(), len).unwrap_err();
             assert_eq!(refusal.code, ReturnCode::MECHANISM_PARAM_INVALID, "{} with {len}", row.name);
         }
     }
@@ -67,7 +67,7 @@ fn every_mechanism_refuses_null_with_a_length_and_absurd_lengths() {
 fn mechanisms_without_parameters_tolerate_a_pointer_to_nothing() {
     let mut junk = 7_u64;
     for kind in [MechanismType::ECDSA, MechanismType::RSA_PKCS, MechanismType::AES_ECB] {
-        let parsed = bare(kind.0, (&raw mut junk).cast(), 0).unwrap();
+        let parsed = bare(ulong(kind.0), (&raw mut junk).cast(), 0).unwrap();
         assert_eq!(parsed.mechanism, Mechanism::plain(kind));
         assert_eq!(parsed.spec.kind, kind);
         assert!(refused(whole(kind, &junk)));
@@ -78,7 +78,7 @@ fn mechanisms_without_parameters_tolerate_a_pointer_to_nothing() {
 fn digests_pass_over_what_was_never_set() {
     let mut junk = 7_u64;
     for (pointer, len) in
-        [(null_mut(), 1 << 31), ((&raw mut junk).cast(), 8), (0x80 as *mut c_void, u64::MAX)]
+        [(null_mut(), 1 << 31), ((&raw mut junk).cast(), 8), (0x80 as *mut c_void, CK_ULONG::MAX)]
     {
         let parsed = bare(CKM_SHA_1, pointer, len).unwrap();
         assert_eq!(parsed.mechanism, Mechanism::plain(MechanismType::SHA_1));
@@ -107,7 +107,7 @@ fn ctr_counts_1_to_128_bits() {
         Params::Ctr { bits: 128, block: [3; 16] }
     );
     assert!(whole(MechanismType::AES_CTR, &params(1)).is_ok());
-    for bits in [0, 129, 256 + 64, u64::MAX] {
+    for bits in [0, 129, 256 + 64, CK_ULONG::MAX] {
         assert!(refused(whole(MechanismType::AES_CTR, &params(bits))), "{bits}");
     }
     assert!(refused(parse_with(MechanismType::AES_CTR, &params(64), 16)));
@@ -118,12 +118,16 @@ fn gcm_takes_both_layouts() {
     let (mut iv, mut aad) = ([1_u8; 12], [2_u8; 5]);
     let long = gcm(&mut iv, &mut aad);
     // Without `ulIvBits`.
-    let short = [long.pIv as u64, long.ulIvLen, long.pAAD as u64, long.ulAADLen, long.ulTagBits];
+    #[repr(C, packed)]
+    #[derive(Clone, Copy)]
+    struct Short(*mut u8, CK_ULONG, *mut u8, CK_ULONG, CK_ULONG);
+    let short = Short(long.pIv, long.ulIvLen, long.pAAD, long.ulAADLen, long.ulTagBits);
     let wanted = Params::Gcm { iv: Blob::from([1; 12]), aad: Blob::from([2; 5]), tag_bits: 128 };
-    assert_eq!((size_of_val(&short), size_of_val(&long)), (40, 48));
+    let (short_len, long_len) = if IS_NARROW { (28, 32) } else { (40, 48) };
+    assert_eq!((size_of_val(&short), size_of_val(&long)), (short_len, long_len));
     assert_eq!(whole(MechanismType::AES_GCM, &long).unwrap(), wanted);
     assert_eq!(whole(MechanismType::AES_GCM, &short).unwrap(), wanted);
-    for len in [0, 1, 8, 24, 39, 41, 47] {
+    for len in [0, 1, 8, 24, short_len - 1, short_len + 1, long_len - 1] {
         assert!(refused(parse_with(MechanismType::AES_GCM, &long, len)), "{len}");
     }
 }
@@ -135,10 +139,10 @@ fn gcm_refuses_lengths_that_cannot_be() {
     let bad = [
         CK_GCM_PARAMS { ulIvLen: 0, ..good },
         CK_GCM_PARAMS { ulIvLen: 1025, ..good },
-        CK_GCM_PARAMS { ulIvLen: u64::MAX, ..good },
+        CK_GCM_PARAMS { ulIvLen: CK_ULONG::MAX, ..good },
         CK_GCM_PARAMS { pIv: null_mut(), ..good },
         CK_GCM_PARAMS { pAAD: null_mut(), ..good },
-        CK_GCM_PARAMS { ulAADLen: u64::MAX, ..good },
+        CK_GCM_PARAMS { ulAADLen: CK_ULONG::MAX, ..good },
         CK_GCM_PARAMS { ulTagBits: 0, ..good },
         CK_GCM_PARAMS { ulTagBits: 12, ..good },
         CK_GCM_PARAMS { ulTagBits: 136, ..good },
@@ -162,7 +166,7 @@ fn pss_takes_known_hashes_and_the_one_in_the_name() {
         CK_RSA_PKCS_PSS_PARAMS { hashAlg: 0, ..good },
         CK_RSA_PKCS_PSS_PARAMS { hashAlg: CKM_SHA256_HMAC, ..good },
         CK_RSA_PKCS_PSS_PARAMS { mgf: 0, ..good },
-        CK_RSA_PKCS_PSS_PARAMS { sLen: u64::MAX, ..good },
+        CK_RSA_PKCS_PSS_PARAMS { sLen: CK_ULONG::MAX, ..good },
     ];
     for params in bad {
         assert!(refused(whole(MechanismType::RSA_PKCS_PSS, &params)), "{params:?}");
@@ -191,7 +195,7 @@ fn oaep_takes_a_label_or_none() {
         CK_RSA_PKCS_OAEP_PARAMS { source: 0, ..good },
         CK_RSA_PKCS_OAEP_PARAMS { source: 2, ..good },
         CK_RSA_PKCS_OAEP_PARAMS { pSourceData: null_mut(), ..good },
-        CK_RSA_PKCS_OAEP_PARAMS { ulSourceDataLen: u64::MAX, ..good },
+        CK_RSA_PKCS_OAEP_PARAMS { ulSourceDataLen: CK_ULONG::MAX, ..good },
     ];
     for params in bad {
         assert!(refused(oaep(&params)), "{params:?}");
@@ -224,7 +228,7 @@ fn ecdh_takes_shared_data_only_with_a_kdf() {
         CK_ECDH1_DERIVE_PARAMS { kdf: 0, ..good },
         CK_ECDH1_DERIVE_PARAMS { pPublicData: null_mut(), ..good },
         CK_ECDH1_DERIVE_PARAMS { ulPublicDataLen: 0, ..good },
-        CK_ECDH1_DERIVE_PARAMS { ulPublicDataLen: u64::MAX, ..good },
+        CK_ECDH1_DERIVE_PARAMS { ulPublicDataLen: CK_ULONG::MAX, ..good },
         CK_ECDH1_DERIVE_PARAMS { pSharedData: null_mut(), ..good },
     ];
     for params in bad {
@@ -245,7 +249,7 @@ fn eddsa_takes_a_flag_and_a_context_or_nothing() {
         CK_EDDSA_PARAMS { phFlag: 2, ..good },
         CK_EDDSA_PARAMS { ulContextDataLen: 256, ..good },
         CK_EDDSA_PARAMS { pContextData: null_mut(), ..good },
-        CK_EDDSA_PARAMS { ulContextDataLen: u64::MAX, ..good },
+        CK_EDDSA_PARAMS { ulContextDataLen: CK_ULONG::MAX, ..good },
     ] {
         assert!(refused(eddsa(&bad)));
     }
@@ -268,7 +272,7 @@ fn asymmetric_key_wrap_requires_aes_key_length() {
     let mut other = CK_RSA_PKCS_OAEP_PARAMS { mgf: 77, ..oaep };
     for bad in [
         CK_RSA_AES_KEY_WRAP_PARAMS { ulAESKeyBits: 0, ..good },
-        CK_RSA_AES_KEY_WRAP_PARAMS { ulAESKeyBits: u64::MAX, ..good },
+        CK_RSA_AES_KEY_WRAP_PARAMS { ulAESKeyBits: CK_ULONG::MAX, ..good },
         CK_RSA_AES_KEY_WRAP_PARAMS { pOAEPParams: null_mut(), ..good },
         CK_RSA_AES_KEY_WRAP_PARAMS { pOAEPParams: &raw mut other, ..good },
     ] {
@@ -299,7 +303,7 @@ fn asymmetric_key_wrap_requires_aes_key_length() {
 #[test]
 fn the_length_of_a_password_may_be_behind_a_pointer() {
     let (mut password, mut salt) = (*b"secret", *b"salt");
-    let length = password.len() as u64;
+    let length = ulong(password.len());
     let mut given = |len| {
         let parameter = CK_PKCS5_PBKD2_PARAMS2 {
             saltSource: CKZ_SALT_SPECIFIED,
@@ -314,8 +318,19 @@ fn the_length_of_a_password_may_be_behind_a_pointer() {
         };
         whole(MechanismType::PKCS5_PBKD2, &parameter)
     };
-    assert_eq!(given(length).unwrap(), given(&raw const length as u64).unwrap());
-    for nowhere in [65_536, 1 << 40, u64::MAX - 7, u64::MAX] {
+    let older = CK_PKCS5_PBKD2_PARAMS {
+        saltSource: CKZ_SALT_SPECIFIED,
+        pSaltSourceData: b"salt".as_ptr().cast_mut().cast(),
+        ulSaltSourceDataLen: 4,
+        iterations: 1000,
+        prf: CKP_PKCS5_PBKD2_HMAC_SHA256,
+        pPrfData: null_mut(),
+        ulPrfDataLen: 0,
+        pPassword: b"secret".as_ptr().cast_mut(),
+        ulPasswordLen: (&raw const length).cast_mut(),
+    };
+    assert_eq!(given(length).unwrap(), whole(MechanismType::PKCS5_PBKD2, &older).unwrap());
+    for nowhere in [65_536, narrow_limit(1 << 40), CK_ULONG::MAX - 7, CK_ULONG::MAX] {
         assert!(refused(given(nowhere)), "{nowhere:#x}");
     }
 }
@@ -328,7 +343,7 @@ fn verify_skips_ignored_parameters() {
     let ck = CK_MECHANISM {
         mechanism: CKM_ML_DSA,
         pParameter: (&raw const params).cast_mut().cast(),
-        ulParameterLen: size_of_val(&params) as u64,
+        ulParameterLen: ulong(size_of_val(&params)),
     };
     // SAFETY: the parameters outlive the call.
     assert!(unsafe { parse_to_verify(ck) }.is_ok());
@@ -348,7 +363,7 @@ fn decrypt_skips_ignored_parameters() {
     };
     let read = |params: &CK_GCM_MESSAGE_PARAMS| {
         // SAFETY: the parameters and their buffers live as long as the result.
-        let block = unsafe { Block::new((&raw const *params).cast(), size_of_val(params) as u64) };
+        let block = unsafe { Block::new((&raw const *params).cast(), ulong(size_of_val(params))) };
         MessageParams::read(Aead::Gcm, block).expect("parameters")
     };
     assert!(read(&good).check_generator().is_ok());
@@ -369,7 +384,20 @@ fn decrypt_skips_ignored_parameters() {
         ulTagBits: 128,
     };
     // SAFETY: as above.
-    let block = unsafe { Block::new((&raw const other).cast(), size_of_val(&other) as u64) };
+    let block = unsafe { Block::new((&raw const other).cast(), ulong(size_of_val(&other))) };
     let refusal = MessageParams::read(Aead::Gcm, block).map(drop).unwrap_err();
     assert_eq!(refusal.code, ReturnCode::MECHANISM_PARAM_INVALID);
+}
+
+#[test]
+fn numbers_and_handles_as_parameters_have_the_width_of_ck_ulong() {
+    let (number, other_width): (CK_ULONG, _) = (12, if IS_NARROW { 8 } else { 4 });
+    for (kind, wanted) in [
+        (MechanismType::SHA256_HMAC_GENERAL, Params::MacLen(12)),
+        (MechanismType::EXTRACT_KEY_FROM_KEY, Params::Position(12)),
+        (MechanismType::CONCATENATE_BASE_AND_KEY, Params::Key(strongroom_model::Handle(12))),
+    ] {
+        assert_eq!(whole(kind, &number).unwrap(), wanted);
+        assert!(refused(parse_with(kind, &[number, 0], other_width)), "{kind}");
+    }
 }

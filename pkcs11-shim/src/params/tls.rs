@@ -7,11 +7,11 @@ use strongroom_model::{
 
 use super::derive::MAX_PIECE;
 use super::{Parameter, bytes};
-use crate::abi::Src;
+use crate::abi::{Src, widen};
 
 /// `ulServerOrClient`.
-const SERVER: u64 = 1;
-const CLIENT: u64 = 2;
+const SERVER: CK_ULONG = 1;
+const CLIENT: CK_ULONG = 2;
 
 /// # Safety
 ///
@@ -105,7 +105,7 @@ impl Parameter {
         if ck.bIsExport != CK_FALSE {
             return Err(self.refusal("doesn't derive keys of 40 bits for export"));
         }
-        let whole = |bits: u64| {
+        let whole = |bits: CK_ULONG| {
             if bits.is_multiple_of(8) {
                 // 0 means that there is none.
                 if bits == 0 { Ok(0) } else { self.small(bits / 8) }
@@ -123,12 +123,12 @@ impl Parameter {
     }
 
     /// Returns the hash of TLS 1.2's PRF, or `None` for the PRF of TLS 1.0 and 1.1.
-    fn prf_hash(self, kind: u64) -> Result<Option<Hash>> {
+    fn prf_hash(self, kind: CK_MECHANISM_TYPE) -> Result<Option<Hash>> {
         if kind == CKM_TLS_PRF { Ok(None) } else { self.hash(kind).map(Some) }
     }
 
-    fn small(self, len: u64) -> Result<u32> {
-        match u32::try_from(len) {
+    fn small(self, len: CK_ULONG) -> Result<u32> {
+        match u32::try_from(widen(len)) {
             Ok(len) if len > 0 && len as usize <= limits::MAX_SECRET => Ok(len),
             _ => Err(self.refusal("returns 1 to 4,096 bytes")),
         }

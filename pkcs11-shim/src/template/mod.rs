@@ -9,7 +9,7 @@ use strongroom_model::{
     AttributeType, Attributes, Blob, Error, ObjectClass, Result, ReturnCode, Shape, Value, limits,
 };
 
-use crate::abi::In;
+use crate::abi::{In, length, narrow, widen, widen_value};
 
 pub(crate) use query::AttributeQuery;
 
@@ -30,7 +30,7 @@ pub(crate) struct Template<'a> {
 struct Entry<'a> {
     kind: AttributeType,
     value: In<'a>,
-    len: CK_ULONG,
+    len: usize,
 }
 
 /// The reason why a value can't be read.
@@ -121,12 +121,12 @@ impl<'a> Template<'a> {
     fn entries(&self) -> Result<impl Iterator<Item = Entry<'a>> + use<'a>> {
         check_array(self.start, self.count)?;
         let start = self.start;
-        Ok((0..self.count as usize).map(move |at| {
+        Ok((0..length(self.count)).map(move |at| {
             // SAFETY: the constructor's caller guarantees `count` attributes and their values.
             unsafe {
                 let CK_ATTRIBUTE { type_, pValue, ulValueLen } = start.wrapping_add(at).read_unaligned();
                 let value = In::new(pValue.cast_const().cast(), ulValueLen);
-                Entry { kind: AttributeType(type_), value, len: ulValueLen }
+                Entry { kind: AttributeType(widen(type_)), value, len: length(ulValueLen) }
             }
         }))
     }
@@ -142,7 +142,7 @@ fn check_array(start: *const CK_ATTRIBUTE, count: CK_ULONG) -> Result<()> {
     if start.is_null() && count > 0 {
         return bad("the pointer to the template is NULL, but its length isn't 0".to_owned());
     }
-    if count > limits::MAX_TEMPLATE as CK_ULONG {
+    if length(count) > limits::MAX_TEMPLATE {
         return bad(format!("{count} attributes where at most {} are allowed", limits::MAX_TEMPLATE));
     }
     Ok(())
@@ -151,14 +151,14 @@ fn check_array(start: *const CK_ATTRIBUTE, count: CK_ULONG) -> Result<()> {
 impl<'a> Entry<'a> {
     fn read(&self, depth: usize, room: &mut usize) -> std::result::Result<Value, Unreadable> {
         let shape = self.kind.shape().ok_or(Unreadable::Type)?;
-        if self.len > limits::MAX_ATTRIBUTE as CK_ULONG {
+        if self.len > limits::MAX_ATTRIBUTE {
             return Err(Unreadable::Value(format!(
                 "has {} bytes; {} are allowed",
                 self.len,
                 limits::MAX_ATTRIBUTE
             )));
         }
-        let Some(left) = room.checked_sub(self.len as usize) else {
+        let Some(left) = room.checked_sub(self.len) else {
             let message = format!("the template has more than {} bytes", limits::MAX_OBJECT);
             return Err(Unreadable::Nested(Error::new(ReturnCode::ATTRIBUTE_VALUE_INVALID, message)));
         };
@@ -170,8 +170,8 @@ impl<'a> Entry<'a> {
                 _ => Err(wrong_length(bytes, "1 byte, CK_BBOOL")),
             },
             Shape::Ulong => match <[u8; ULONG]>::try_from(bytes) {
-                Ok(bytes) => Ok(Value::Ulong(CK_ULONG::from_ne_bytes(bytes))),
-                Err(_) => Err(wrong_length(bytes, "8 bytes, CK_ULONG")),
+                Ok(bytes) => Ok(Value::Ulong(widen_value(CK_ULONG::from_ne_bytes(bytes)))),
+                Err(_) => Err(wrong_length(bytes, &format!("{ULONG} bytes, CK_ULONG"))),
             },
             Shape::Bytes => Ok(Value::Bytes(Blob::from(bytes))),
             Shape::Date => match bytes.len() {
@@ -180,7 +180,7 @@ impl<'a> Entry<'a> {
             },
             Shape::Mechanisms => match bytes.as_chunks::<ULONG>() {
                 (mechanisms, []) => Ok(Value::Mechanisms(
-                    mechanisms.iter().map(|bytes| CK_ULONG::from_ne_bytes(*bytes)).collect(),
+                    mechanisms.iter().map(|bytes| widen(CK_ULONG::from_ne_bytes(*bytes))).collect(),
                 )),
                 _ => Err(wrong_length(bytes, "a number of CK_MECHANISM_TYPEs")),
             },
@@ -201,8 +201,9 @@ impl<'a> Entry<'a> {
         if !bytes.len().is_multiple_of(ENTRY) {
             return Err(wrong_length(bytes, "a number of CK_ATTRIBUTEs"));
         }
+        let count = narrow(bytes.len() / ENTRY).map_err(Unreadable::Arguments)?;
         // SAFETY: the application guarantees nested templates, too.
-        let template = unsafe { Template::new(bytes.as_ptr().cast(), (bytes.len() / ENTRY) as CK_ULONG) };
+        let template = unsafe { Template::new(bytes.as_ptr().cast(), count) };
         template.read(depth, room).map(Value::Template).map_err(Unreadable::Nested)
     }
 }

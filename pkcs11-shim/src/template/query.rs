@@ -4,7 +4,8 @@ use cryptoki_sys::{CK_ATTRIBUTE, CK_ULONG, CK_UNAVAILABLE_INFORMATION};
 use strongroom_model::{AttributeType, Attributes, Result, ReturnCode, Value};
 use strongroom_wire::AttributeResult;
 
-use super::{ENTRY, ULONG, check_array};
+use super::{ENTRY, check_array};
+use crate::abi::{length, narrow, narrow_value, widen};
 
 /// The attributes that the application asks for.
 pub(crate) struct AttributeQuery {
@@ -39,7 +40,7 @@ impl AttributeQuery {
     /// `ARGUMENTS_BAD` for a null pointer or an impossible count.
     pub(crate) fn types(&self) -> Result<Vec<AttributeType>> {
         check_array(self.start, self.count)?;
-        Ok(self.slots().map(|slot| AttributeType(slot.read().type_)).collect())
+        Ok(self.slots().map(|slot| AttributeType(widen(slot.read().type_))).collect())
     }
 
     /// Reports whether the application asks only for the length of a value. It may then ask for the value next.
@@ -56,7 +57,7 @@ impl AttributeQuery {
     pub(crate) fn answer(&self, answer_to: impl Fn(AttributeType) -> Option<AttributeResult>) -> Result<()> {
         let mut worst = AttributeStatus::Good;
         for slot in self.slots() {
-            let outcome = match answer_to(AttributeType(slot.read().type_)) {
+            let outcome = match answer_to(AttributeType(widen(slot.read().type_))) {
                 Some(AttributeResult::Value(value)) => slot.put(&value),
                 Some(AttributeResult::Sensitive) => slot.refuse(AttributeStatus::Sensitive),
                 Some(AttributeResult::Invalid) | None => slot.refuse(AttributeStatus::Invalid),
@@ -73,7 +74,7 @@ impl AttributeQuery {
 
     fn slots(&self) -> impl Iterator<Item = AttributeSlot> + use<> {
         let (start, count) = (self.start, if self.start.is_null() { 0 } else { self.count });
-        (0..count as usize).map(move |at| AttributeSlot(start.wrapping_add(at)))
+        (0..length(count)).map(move |at| AttributeSlot(start.wrapping_add(at)))
     }
 }
 
@@ -100,15 +101,22 @@ impl AttributeSlot {
         outcome
     }
 
+    /// Writes a value. An application with a wider `CK_ULONG` may have stored a number that doesn't fit. The attribute
+    /// is then unavailable, since any other number would be a wrong one.
     fn put(&self, value: &Value) -> AttributeStatus {
         match value {
             Value::Bool(value) => self.put_bytes(&[u8::from(*value)]),
-            Value::Ulong(value) => self.put_bytes(&value.to_ne_bytes()),
+            Value::Ulong(value) => match narrow_value(*value) {
+                Some(value) => self.put_bytes(&value.to_ne_bytes()),
+                None => self.refuse(AttributeStatus::Invalid),
+            },
             Value::Bytes(bytes) => self.put_bytes(bytes),
             Value::Mechanisms(kinds) => {
-                let bytes: Vec<u8> = kinds.iter().flat_map(|kind| kind.to_ne_bytes()).collect();
-                debug_assert_eq!(bytes.len(), kinds.len() * ULONG);
-                self.put_bytes(&bytes)
+                let kinds = kinds.iter().map(|kind| narrow(*kind).map(CK_ULONG::to_ne_bytes));
+                match kinds.collect::<Result<Vec<_>>>() {
+                    Ok(kinds) => self.put_bytes(kinds.as_flattened()),
+                    Err(_) => self.refuse(AttributeStatus::Invalid),
+                }
             }
             Value::Template(attributes) => self.put_template(attributes),
         }
@@ -116,14 +124,15 @@ impl AttributeSlot {
 
     fn put_bytes(&self, bytes: &[u8]) -> AttributeStatus {
         let CK_ATTRIBUTE { pValue, ulValueLen, .. } = self.read();
+        let Ok(len) = narrow(bytes.len()) else { return self.refuse(AttributeStatus::Invalid) };
         if !pValue.is_null() {
-            if ulValueLen < bytes.len() as CK_ULONG {
+            if ulValueLen < len {
                 return self.refuse(AttributeStatus::TooSmall);
             }
             // SAFETY: ulValueLen bytes are writable, see the type.
             unsafe { std::ptr::copy(bytes.as_ptr(), pValue.cast::<u8>(), bytes.len()) };
         }
-        self.set_len(bytes.len() as CK_ULONG);
+        self.set_len(len);
         AttributeStatus::Good
     }
 
@@ -132,18 +141,19 @@ impl AttributeSlot {
     /// about it.
     fn put_template(&self, attributes: &Attributes) -> AttributeStatus {
         let CK_ATTRIBUTE { pValue, ulValueLen, .. } = self.read();
-        let size = (attributes.len() * ENTRY) as CK_ULONG;
+        let Ok(size) = narrow(attributes.len() * ENTRY) else { return self.refuse(AttributeStatus::Invalid) };
         let mut worst = AttributeStatus::Good;
         if !pValue.is_null() {
             if ulValueLen < size {
                 return self.refuse(AttributeStatus::TooSmall);
             }
             for (at, (kind, value)) in attributes.iter().enumerate() {
+                let Ok(kind) = narrow(kind.0) else { return self.refuse(AttributeStatus::Invalid) };
                 let slot = AttributeSlot(pValue.cast::<CK_ATTRIBUTE>().wrapping_add(at));
                 let given = slot.read();
-                slot.write(CK_ATTRIBUTE { type_: kind.0, ..given });
+                slot.write(CK_ATTRIBUTE { type_: kind, ..given });
                 // Otherwise the application's buffer may have any bytes, and no attributes with valid pointers.
-                let unexpected = matches!(value, Value::Template(_)) && given.type_ != kind.0;
+                let unexpected = matches!(value, Value::Template(_)) && given.type_ != kind;
                 let outcome = if unexpected && !given.pValue.is_null() {
                     slot.refuse(AttributeStatus::TooSmall)
                 } else {

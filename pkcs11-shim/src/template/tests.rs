@@ -6,26 +6,23 @@ use cryptoki_sys::{
 use strongroom_wire::AttributeResult;
 
 use super::*;
+use crate::abi::{IS_NARROW, ulong};
 
 fn entry(kind: CK_ULONG, value: &[u8]) -> CK_ATTRIBUTE {
-    CK_ATTRIBUTE {
-        type_: kind,
-        pValue: value.as_ptr().cast_mut().cast(),
-        ulValueLen: value.len() as CK_ULONG,
-    }
+    CK_ATTRIBUTE { type_: kind, pValue: value.as_ptr().cast_mut().cast(), ulValueLen: ulong(value.len()) }
 }
 
 fn nested(kind: CK_ULONG, inner: &[CK_ATTRIBUTE]) -> CK_ATTRIBUTE {
     CK_ATTRIBUTE {
         type_: kind,
         pValue: inner.as_ptr().cast_mut().cast(),
-        ulValueLen: size_of_val(inner) as CK_ULONG,
+        ulValueLen: ulong(size_of_val(inner)),
     }
 }
 
 fn template(entries: &[CK_ATTRIBUTE]) -> Template<'_> {
     // SAFETY: the tests' entries point to live memory, or to none, or lie in ways that must be noticed first.
-    unsafe { Template::new(entries.as_ptr(), entries.len() as CK_ULONG) }
+    unsafe { Template::new(entries.as_ptr(), ulong(entries.len())) }
 }
 
 fn code(entries: &[CK_ATTRIBUTE]) -> ReturnCode {
@@ -46,7 +43,7 @@ fn attributes_are_read_at_any_address() {
     // SAFETY: three entries were copied there.
     let misaligned = unsafe { Template::new(room.as_ptr().wrapping_add(1).cast(), 3) };
     let attributes = misaligned.attributes().unwrap();
-    assert_eq!(attributes.ulong(AttributeType::CLASS), Some(CKO_SECRET_KEY));
+    assert_eq!(attributes.ulong(AttributeType::CLASS), Some(widen(CKO_SECRET_KEY)));
     assert_eq!(attributes.bool(AttributeType::TOKEN), Some(true));
     assert_eq!(attributes.bytes(AttributeType::LABEL), Some(b"x".as_slice()));
 }
@@ -63,13 +60,16 @@ fn wrong_lengths_are_refused() {
     assert_eq!(code(&[lying(CKA_LABEL, std::ptr::null(), 3)]), ReturnCode::ARGUMENTS_BAD);
     assert_eq!(code(&[entry(CKA_TOKEN, &value[..2])]), ReturnCode::ATTRIBUTE_VALUE_INVALID);
     assert_eq!(code(&[entry(CKA_TOKEN, &[])]), ReturnCode::ATTRIBUTE_VALUE_INVALID);
-    assert_eq!(code(&[entry(CKA_CLASS, &value[..4])]), ReturnCode::ATTRIBUTE_VALUE_INVALID);
-    assert_eq!(code(&[entry(AttributeType::START_DATE.0, &value[..7])]), ReturnCode::ATTRIBUTE_VALUE_INVALID);
+    assert_eq!(code(&[entry(CKA_CLASS, &value[..ULONG / 2])]), ReturnCode::ATTRIBUTE_VALUE_INVALID);
     assert_eq!(
-        code(&[entry(AttributeType::ALLOWED_MECHANISMS.0, &value[..9])]),
+        code(&[entry(ulong(AttributeType::START_DATE.0), &value[..7])]),
         ReturnCode::ATTRIBUTE_VALUE_INVALID
     );
-    assert_eq!(code(&[entry(CKA_WRAP_TEMPLATE, &value)]), ReturnCode::ATTRIBUTE_VALUE_INVALID);
+    assert_eq!(
+        code(&[entry(ulong(AttributeType::ALLOWED_MECHANISMS.0), &value[..9])]),
+        ReturnCode::ATTRIBUTE_VALUE_INVALID
+    );
+    assert_eq!(code(&[entry(CKA_WRAP_TEMPLATE, &value[..ENTRY - 8])]), ReturnCode::ATTRIBUTE_VALUE_INVALID);
     assert_eq!(code(&[entry(0x8000_1234, b"x")]), ReturnCode::ATTRIBUTE_TYPE_INVALID);
     assert_eq!(code(&[entry(CKA_TOKEN, &[1]), entry(CKA_TOKEN, &[0])]), ReturnCode::TEMPLATE_INCONSISTENT);
     for count in [1, CK_ULONG::MAX] {
@@ -101,13 +101,13 @@ fn templates_nest_only_so_deep() {
     // One that contains itself.
     innermost[0].type_ = CKA_WRAP_TEMPLATE;
     innermost[0].pValue = innermost.as_mut_ptr().cast();
-    innermost[0].ulValueLen = ENTRY as CK_ULONG;
+    innermost[0].ulValueLen = ulong(ENTRY);
     assert_eq!(code(&innermost), ReturnCode::TEMPLATE_INCONSISTENT);
 }
 
 #[test]
 fn a_search_for_the_unknown_finds_nothing() {
-    let class = 0xce53_4353_u64.to_ne_bytes();
+    let class = CK_ULONG::to_ne_bytes(0xce53_4353);
     assert_eq!(template(&[entry(CKA_CLASS, &class)]).wanted().unwrap(), None);
     assert_eq!(template(&[entry(0xce53_4363, &class)]).wanted().unwrap(), None);
     assert_eq!(template(&[entry(CKA_TOKEN, &class)]).wanted().unwrap(), None);
@@ -125,7 +125,7 @@ fn answers_fill_what_they_can() {
         entry(CKA_LABEL, &short),
         nested(CKA_LABEL, &[]),
         entry(CKA_TOKEN, &token),
-        entry(AttributeType::VALUE.0, &[]),
+        entry(ulong(AttributeType::VALUE.0), &[]),
         entry(0x8000_1234, &[]),
     ];
     entries[0].pValue = label.as_mut_ptr().cast();
@@ -160,7 +160,7 @@ fn nested_answers_come_in_three_steps() {
     let mut outer = nested(CKA_WRAP_TEMPLATE, &[]);
     outer.pValue = std::ptr::null_mut();
     ask(&mut outer).unwrap();
-    assert_eq!(outer.ulValueLen, 2 * ENTRY as CK_ULONG);
+    assert_eq!({ outer.ulValueLen }, 2 * ulong(ENTRY));
 
     let none = CK_ATTRIBUTE { type_: 0, pValue: std::ptr::null_mut(), ulValueLen: 0 };
     let mut inner = [none; 2];
@@ -175,7 +175,7 @@ fn nested_answers_come_in_three_steps() {
     outer.pValue = inner.as_mut_ptr().cast();
     ask(&mut outer).unwrap();
     assert_eq!((token, &label), ([1], b"abc"));
-    outer.ulValueLen = ENTRY as CK_ULONG;
+    outer.ulValueLen = ulong(ENTRY);
     assert_eq!(ask(&mut outer).unwrap_err().code, ReturnCode::BUFFER_TOO_SMALL);
 }
 
@@ -203,9 +203,37 @@ fn nested_templates_are_filled_in_only_if_the_application_expects_them() {
     (label.pValue, label.ulValueLen) = (text.as_mut_ptr().cast(), 3);
     let mut last = [label];
     middle[0] = nested(CKA_WRAP_TEMPLATE, &[]);
-    (middle[0].pValue, middle[0].ulValueLen) = (last.as_mut_ptr().cast(), ENTRY as CK_ULONG);
+    (middle[0].pValue, middle[0].ulValueLen) = (last.as_mut_ptr().cast(), ulong(ENTRY));
     outer = nested(CKA_WRAP_TEMPLATE, &[]);
-    (outer.pValue, outer.ulValueLen) = (middle.as_mut_ptr().cast(), ENTRY as CK_ULONG);
+    (outer.pValue, outer.ulValueLen) = (middle.as_mut_ptr().cast(), ulong(ENTRY));
     ask(&mut outer).unwrap();
     assert_eq!(&text, b"abc");
+}
+
+/// Returns the length that the application gets for a value, and what the module reads from those bytes again.
+fn round_trip(kind: AttributeType, value: &Value) -> Result<(usize, Value)> {
+    let mut room = [0_u8; 32];
+    let mut entries =
+        [CK_ATTRIBUTE { type_: ulong(kind.0), pValue: room.as_mut_ptr().cast(), ulValueLen: 32 }];
+    // SAFETY: the entry points to as many bytes as it says.
+    let query = unsafe { AttributeQuery::new(entries.as_mut_ptr(), 1) };
+    query.answer(|_| Some(AttributeResult::Value(value.clone())))?;
+    Ok((length(entries[0].ulValueLen), template(&entries).attributes()?.remove(kind).unwrap()))
+}
+
+#[test]
+fn numbers_have_the_width_of_ck_ulong_and_are_never_truncated() {
+    for (kind, value, count, fits) in [
+        (AttributeType::VALUE_LEN, Value::Ulong(32), 1, true),
+        (AttributeType::KEY_GEN_MECHANISM, Value::Ulong(u64::MAX), 1, true),
+        (AttributeType::ALLOWED_MECHANISMS, Value::Mechanisms(vec![1, 0x8000_1087, 3]), 3, true),
+        (AttributeType::VALUE_LEN, Value::Ulong(1 << 32 | 32), 1, !IS_NARROW),
+        (AttributeType::ALLOWED_MECHANISMS, Value::Mechanisms(vec![1, 1 << 32 | 3]), 2, !IS_NARROW),
+    ] {
+        let result = round_trip(kind, &value).map_err(|error| error.code);
+        assert_eq!(
+            result,
+            if fits { Ok((count * ULONG, value)) } else { Err(ReturnCode::ATTRIBUTE_TYPE_INVALID) }
+        );
+    }
 }

@@ -1,11 +1,11 @@
 //! Checks a call's function, mechanism and data before its body runs.
 
 use cryptoki_sys::{CK_MECHANISM, CK_RSA_PKCS_OAEP_PARAMS, CKF_RW_SESSION};
-use strongroom_model::{Handle, MechanismType, Result};
+use strongroom_model::{MechanismType, Result};
 use strongroom_twin::{Operation, Refusal, Subject, Word};
 
 use super::SlotTwin;
-use crate::abi::Block;
+use crate::abi::{Block, widen};
 use crate::module::Module;
 use crate::operations::{WrapParams, end_after_failure, parsed_to_verify};
 use crate::session::Session;
@@ -72,7 +72,7 @@ impl Call<'_> {
         body: impl FnOnce() -> Result<()>,
     ) -> Result<()> {
         let Some(mechanism) = mechanism(self.arguments) else { return body() };
-        let (twin, kind) = (&self.twin.twin, MechanismType(mechanism.mechanism));
+        let (twin, kind) = (&self.twin.twin, MechanismType(widen(mechanism.mechanism)));
         let subject = Subject::Use(operation, kind);
         let mut refusals = Vec::from_iter(twin.check_mechanism(operation, kind));
         // The functions of PKCS#11 3.x for messages have other structures.
@@ -87,7 +87,7 @@ impl Call<'_> {
             refusals.extend(twin.refusal(subject, Word::NoSource).filter(|_| omits_source(mechanism)));
         }
         refusals.extend(twin.check_key(subject, || {
-            Some((*self.slot.key_info(Handle(number(self.arguments, "key")?)).ok()?).clone())
+            Some((*self.slot.key_info(self.slot.object(number(self.arguments, "key")?)).ok()?).clone())
         }));
         if stage == Stage::Init && operation != Operation::Digest && self.is_in(Word::DuringSearch) {
             // A digest needs no key, so the probe asks about it on behalf of all operations.
@@ -123,9 +123,8 @@ impl Call<'_> {
             .map(|(_, refusal)| refusal)
             .collect();
         refusals.extend(match stage {
-            Stage::Whole => {
-                number(self.arguments, "data_len").and_then(|length| twin.check_length(subject, length))
-            }
+            Stage::Whole => number(self.arguments, "data_len")
+                .and_then(|length| twin.check_length(subject, widen(length))),
             Stage::Update => twin.refusal(subject, Word::MultiPart),
             _ => None,
         });
@@ -199,6 +198,6 @@ fn omits_source(mechanism: CK_MECHANISM) -> bool {
     let parameters = || unsafe {
         Block::new(mechanism.pParameter, mechanism.ulParameterLen).structure::<CK_RSA_PKCS_OAEP_PARAMS>()
     };
-    mechanism.mechanism == MechanismType::RSA_PKCS_OAEP.0
+    widen(mechanism.mechanism) == MechanismType::RSA_PKCS_OAEP.0
         && parameters().is_some_and(|parameters| parameters.source == 0)
 }

@@ -16,6 +16,7 @@ use strongroom_twin::{Answer, Answers, Operation, Provenance, Question, Refusal,
 use strongroom_wire::MechanismEntry;
 
 pub(crate) use self::calls::{Deferred, around};
+use crate::abi::narrow_limit;
 use crate::log::{self, Level};
 use crate::slots::padded;
 use crate::{state, watched};
@@ -105,6 +106,7 @@ impl SlotTwin {
             info.firmwareVersion = CK_VERSION { major, minor };
         }
         if let Some(&Answer::Number(most)) = self.fact(Word::MaxSessions) {
+            let most = narrow_limit(most);
             (info.ulMaxSessionCount, info.ulMaxRwSessionCount) = (most, most);
         }
         info.flags = self.with_flag(info.flags, Word::Rng, CKF_RNG);

@@ -6,6 +6,7 @@ use cryptoki_sys::*;
 use strongroom_model::{AttributeType, MechanismType, Value};
 use strongroom_wire::{Argument, MAX_TEXT, TemplateValue};
 
+use crate::abi::widen;
 use crate::template::Template;
 
 /// The arguments of a call, by the names in its definition.
@@ -14,7 +15,7 @@ pub(crate) type Arguments = Vec<(&'static str, RawArgument)>;
 /// An argument of a call.
 #[derive(Clone, Copy)]
 pub(crate) enum RawArgument {
-    Number(u64),
+    Number(CK_ULONG),
     Mechanism(CK_MECHANISM),
     /// An array. The next argument has its length.
     Template(*const CK_ATTRIBUTE),
@@ -23,7 +24,7 @@ pub(crate) enum RawArgument {
         is_null: bool,
     },
     /// Room for a length or a handle. It isn't NULL.
-    Output(*const u64),
+    Output(*const CK_ULONG),
     /// Another pointer.
     Pointer {
         is_null: bool,
@@ -40,7 +41,7 @@ pub(crate) trait Described {
     unsafe fn describe(self) -> RawArgument;
 }
 
-impl Described for u64 {
+impl Described for CK_ULONG {
     unsafe fn describe(self) -> RawArgument {
         RawArgument::Number(self)
     }
@@ -80,7 +81,7 @@ impl Described for *mut u8 {
     }
 }
 
-impl Described for *mut u64 {
+impl Described for *mut CK_ULONG {
     unsafe fn describe(self) -> RawArgument {
         if self.is_null() { RawArgument::Pointer { is_null: true } } else { RawArgument::Output(self) }
     }
@@ -102,7 +103,7 @@ pointers! {
 }
 
 /// Returns a numeric argument by its name.
-pub(crate) fn number(arguments: &Arguments, wanted: &str) -> Option<u64> {
+pub(crate) fn number(arguments: &Arguments, wanted: &str) -> Option<CK_ULONG> {
     arguments.iter().find_map(|(name, argument)| match argument {
         RawArgument::Number(number) if *name == wanted => Some(*number),
         _ => None,
@@ -126,8 +127,10 @@ pub(super) fn described(arguments: &Arguments) -> Vec<(String, Argument)> {
             continue;
         }
         let argument = match *argument {
-            RawArgument::Number(number) => Argument::Number(number),
-            RawArgument::Mechanism(given) => Argument::Text(MechanismType(given.mechanism).to_string()),
+            RawArgument::Number(number) => Argument::Number(widen(number)),
+            RawArgument::Mechanism(given) => {
+                Argument::Text(MechanismType(widen(given.mechanism)).to_string())
+            }
             RawArgument::Bytes { is_null: true } | RawArgument::Pointer { is_null: true } => Argument::Null,
             // Its content is data or a result.
             RawArgument::Bytes { is_null: false }
@@ -154,11 +157,11 @@ pub(super) unsafe fn returned_length(arguments: &Arguments) -> Option<(String, A
         return None;
     };
     // SAFETY: the pointer is valid and its target is initialized, by the contract.
-    Some(("returned_len".to_owned(), Argument::Number(unsafe { length.read_unaligned() })))
+    Some(("returned_len".to_owned(), Argument::Number(widen(unsafe { length.read_unaligned() }))))
 }
 
 /// Describes a template. Only attributes that describe the object have their values.
-fn template(start: *const CK_ATTRIBUTE, count: u64) -> Argument {
+fn template(start: *const CK_ATTRIBUTE, count: CK_ULONG) -> Argument {
     // SAFETY: the application has passed the pointer with its length.
     let Ok(attributes) = unsafe { Template::new(start, count) }.attributes() else { return Argument::Null };
     let value = |kind: AttributeType, value: &Value| match value {

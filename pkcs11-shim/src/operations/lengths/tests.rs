@@ -77,10 +77,10 @@ fn every_mechanism_has_an_output_length() {
             Some(kind @ (KeyType::MlDsa | KeyType::SlhDsa)) => key(kind, 1),
             _ => key(KeyType::Rsa, 2048),
         };
-        if row.purposes.contains(cryptoki_sys::CKF_ENCRYPT) {
+        if row.purposes.contains(strongroom_model::ck::CKF_ENCRYPT) {
             assert!(Cipher::of(&mechanism, row.algorithm, &key).is_ok(), "{}", row.name);
         }
-        if row.purposes.contains(cryptoki_sys::CKF_SIGN) {
+        if row.purposes.contains(strongroom_model::ck::CKF_SIGN) {
             let mac = row.mac_len(&mechanism.params);
             assert!(mac.is_some() || signature(row.algorithm, &key).is_ok(), "{}", row.name);
         }

@@ -1,7 +1,7 @@
 //! Calls that fail, and the state of the operation after that.
 
 use cryptoki_sys::{CK_MECHANISM, CKM_SHA256};
-use strongroom_model::{AttributeType, Attributes, Handle, Hash, MechanismType, Params, Value};
+use strongroom_model::{AttributeType, Attributes, Handle, Hash, MechanismType, Params, Value, ck};
 use strongroom_wire::StreamKind;
 
 use super::super::ciphering::Ciphering;
@@ -131,7 +131,7 @@ fn a_key_for_one_hmac_serves_no_other() {
     let world = World::new();
     let template = Attributes::new()
         .with(AttributeType::VALUE_LEN, 32)
-        .with(AttributeType::KEY_TYPE, cryptoki_sys::CKK_SHA256_HMAC);
+        .with(AttributeType::KEY_TYPE, ck::CKK_SHA256_HMAC);
     let key = world.make(MechanismType::GENERIC_SECRET_KEY_GEN, template);
     let sign = |kind| init(&world, StreamKind::Sign, plain(kind), key);
     assert_eq!(sign(MechanismType::SHA256_HMAC), ReturnCode::OK);
@@ -302,8 +302,8 @@ fn a_child_goes_on_with_what_no_node_has_begun() {
 fn digests_take_readable_secret_keys_only() {
     let world = World::new();
     let readable = Attributes::new()
-        .with(AttributeType::CLASS, cryptoki_sys::CKO_SECRET_KEY)
-        .with(AttributeType::KEY_TYPE, cryptoki_sys::CKK_GENERIC_SECRET)
+        .with(AttributeType::CLASS, ck::CKO_SECRET_KEY)
+        .with(AttributeType::KEY_TYPE, ck::CKK_GENERIC_SECRET)
         .with(AttributeType::SENSITIVE, false)
         .with(AttributeType::EXTRACTABLE, true)
         .with(AttributeType::VALUE, b"abc".as_slice());

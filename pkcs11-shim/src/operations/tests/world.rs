@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
+use cryptoki_sys::CK_ULONG;
 use strongroom_cluster::{Cluster, CreateOptions};
 use strongroom_crypto::password::HashCost;
 use strongroom_crypto::seal::SealingKey;
@@ -15,7 +16,7 @@ use strongroom_store::MemoryStore;
 use strongroom_wire::{Destination, Envelope, Hello, InstanceId, Login, Request, Response};
 
 use super::super::{NodeResponse, Nodes, Route};
-use crate::abi::{In, Out};
+use crate::abi::{In, Out, ulong};
 use crate::params::Parsed;
 use crate::sync::lock;
 
@@ -196,13 +197,13 @@ pub(super) fn plain(kind: MechanismType) -> Parsed {
 
 pub(super) fn input(bytes: &[u8]) -> In<'_> {
     // SAFETY: the bytes are borrowed for as long.
-    unsafe { In::new(bytes.as_ptr(), bytes.len() as u64) }
+    unsafe { In::new(bytes.as_ptr(), ulong(bytes.len())) }
 }
 
 /// An application's output buffer. Without bytes it asks for the length.
 pub(super) struct Buffer {
     bytes: Option<Vec<u8>>,
-    len: u64,
+    len: CK_ULONG,
 }
 
 impl Buffer {
@@ -211,7 +212,7 @@ impl Buffer {
     }
 
     pub(super) fn of(len: usize) -> Self {
-        Self { bytes: Some(vec![0xee; len]), len: len as u64 }
+        Self { bytes: Some(vec![0xee; len]), len: ulong(len) }
     }
 
     /// Returns the arguments for one call.

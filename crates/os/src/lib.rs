@@ -8,11 +8,20 @@
 pub mod application;
 pub mod client_places;
 pub mod descriptor;
+pub mod files;
 pub mod fork;
 mod mode;
+pub mod places;
+pub mod process;
 pub mod shared_memory;
 pub mod socket;
+pub mod terminal;
 pub mod thread;
 pub mod waker;
+#[cfg(windows)]
+mod windows;
 
 pub use mode::{PORTABLE_VARIABLE, is_portable};
+
+/// Whether this is Linux, which some features need. That includes portable mode.
+pub const IS_LINUX: bool = cfg!(target_os = "linux");

@@ -1,0 +1,73 @@
+//! Where the daemon and the command keep their files, and where they find others.
+
+#[cfg(unix)]
+mod unix;
+#[cfg(windows)]
+mod windows;
+
+use std::env;
+use std::env::consts::{DLL_PREFIX, DLL_SUFFIX, EXE_SUFFIX};
+use std::path::{Path, PathBuf};
+
+#[cfg(unix)]
+use self::unix as system;
+#[cfg(windows)]
+use self::windows as system;
+
+/// The variable that names the folder for temporary files.
+pub const TEMPORARY_VARIABLE: &str = system::TEMPORARY_VARIABLE;
+
+/// Returns the home directory for which nobody has chosen a place: `/var/lib/strongroom` for root, else `strongroom` in
+/// `$XDG_DATA_HOME` or `~/.local/share`. On Windows it's `strongroom` in `%LOCALAPPDATA%`.
+pub fn default_home() -> PathBuf {
+    system::data_folder().join("strongroom")
+}
+
+/// Returns the folder for the user's history of commands: `strongroom` in `$XDG_STATE_HOME` or `~/.local/state`. On
+/// Windows it's `strongroom-state` in `%LOCALAPPDATA%`.
+pub fn state_folder() -> Option<PathBuf> {
+    system::state_folder()
+}
+
+/// Returns the folder of the logs that AWS CloudHSM's configuration files name.
+pub fn cloudhsm_logs() -> PathBuf {
+    system::cloudhsm_logs()
+}
+
+/// Returns the configuration files that SoftHSM tries, in its order, and the one that it names if none exists.
+pub fn softhsm_configs() -> (Vec<PathBuf>, PathBuf) {
+    system::softhsm_configs()
+}
+
+/// Returns the name of a shared library's file: `libNAME.so`, `libNAME.dylib` or `NAME.dll`.
+pub fn library_file(name: &str) -> String {
+    format!("{DLL_PREFIX}{name}{DLL_SUFFIX}")
+}
+
+/// Returns the name by which a program is called: that of its file, on Windows in lower case and without `.exe`.
+pub fn program_name(path: &Path) -> Option<String> {
+    let name = path.file_name()?.to_str()?;
+    let name = if cfg!(windows) { name.to_ascii_lowercase() } else { name.to_owned() };
+    Some(name.strip_suffix(EXE_SUFFIX).unwrap_or(&name).to_owned())
+}
+
+fn variable(name: &str) -> Option<PathBuf> {
+    env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn program_name_has_no_folder_and_no_suffix() {
+        let file = format!("bin/configure-jce{EXE_SUFFIX}");
+        assert_eq!(program_name(Path::new(&file)).unwrap(), "configure-jce");
+        assert_eq!(program_name(Path::new("configure-jce.old")).unwrap(), "configure-jce.old");
+    }
+
+    #[test]
+    fn history_is_outside_the_home_directory() {
+        assert!(state_folder().is_none_or(|state| !state.starts_with(default_home())));
+    }
+}

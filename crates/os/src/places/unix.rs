@@ -1,0 +1,32 @@
+//! Places on Linux and macOS. The usual folder of macOS, `~/Library/Application Support`, would leave too little of
+//! the length that a socket's path can have.
+
+use std::env;
+use std::path::{Path, PathBuf};
+
+use super::variable;
+
+pub(super) const TEMPORARY_VARIABLE: &str = "TMPDIR";
+const SYSTEM_DATA: &str = "/var/lib";
+/// The system's files in softhsm2.conf(5).
+const SOFTHSM_CONFIGS: [&str; 2] = ["/etc/softhsm/softhsm2.conf", "/etc/softhsm2.conf"];
+
+pub(super) fn data_folder() -> PathBuf {
+    let own = variable("XDG_DATA_HOME").or_else(|| Some(variable("HOME")?.join(".local/share")));
+    own.filter(|_| !rustix::process::geteuid().is_root()).unwrap_or_else(|| SYSTEM_DATA.into())
+}
+
+pub(super) fn state_folder() -> Option<PathBuf> {
+    let state =
+        variable("XDG_STATE_HOME").or_else(|| Some(Path::new(&env::var_os("HOME")?).join(".local/state")));
+    Some(state?.join("strongroom"))
+}
+
+pub(super) fn cloudhsm_logs() -> PathBuf {
+    "/opt/cloudhsm/run".into()
+}
+
+pub(super) fn softhsm_configs() -> (Vec<PathBuf>, PathBuf) {
+    let of_user = variable("HOME").map(|home| home.join(".config/softhsm2/softhsm2.conf"));
+    (of_user.into_iter().chain(SOFTHSM_CONFIGS.map(PathBuf::from)).collect(), SOFTHSM_CONFIGS[0].into())
+}

@@ -1,0 +1,102 @@
+use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
+use std::process::{Command, Stdio};
+use std::time::Instant;
+use std::{env, thread};
+
+use super::*;
+
+/// Tells a child, which is this program, what to do.
+const ROLE: &str = "OS_TEST_ROLE";
+const LIMIT: Duration = Duration::from_secs(60);
+
+fn with_role<'a>(command: &'a mut Command, role: &str) -> &'a mut Command {
+    command.args(["--exact", "process::tests::child_plays_its_role", "--nocapture"]).env(ROLE, role)
+}
+
+fn child(role: &str) -> Command {
+    let mut command = Command::new(env::current_exe().unwrap());
+    with_role(&mut command, role).stdout(Stdio::piped());
+    command
+}
+
+#[test]
+fn child_plays_its_role() {
+    match env::var(ROLE).as_deref() {
+        Ok("sleep") => thread::sleep(2 * LIMIT),
+        Ok("exit") => std::process::exit(7),
+        Ok("parent") => {
+            let mut sleeper = child("sleep").stdout(Stdio::inherit()).spawn().unwrap();
+            writeln!(io::stdout(), "\nstarted").unwrap();
+            sleeper.wait().unwrap();
+        }
+        Ok("echo") => {
+            let (channel, mut text) = (ParentChannel::open().unwrap(), Vec::new());
+            (&channel).read_to_end(&mut text).unwrap();
+            (&channel).write_all(&text.to_ascii_uppercase()).unwrap();
+        }
+        _ => {}
+    }
+}
+
+#[test]
+fn process_lives_until_it_is_terminated() {
+    let mut sleeper = child("sleep").spawn().unwrap();
+    let process = Process::open(sleeper.id()).unwrap();
+    assert!(exists(sleeper.id()) && !process.wait_at_most(Duration::from_millis(10)));
+    process.terminate().unwrap();
+    assert!(!sleeper.wait().unwrap().success());
+    assert!(process.wait_at_most(LIMIT) && !exists(sleeper.id()));
+}
+
+#[test]
+fn ids_of_process_groups_are_refused() {
+    for id in [0, u32::MAX] {
+        assert!(Process::open(id).is_err() && !exists(id), "{id}");
+    }
+}
+
+#[test]
+fn killed_group_takes_its_grandchildren_along() {
+    let mut group = Group::spawn(&mut child("parent")).unwrap();
+    let mut output = BufReader::new(group.child.stdout.take().unwrap());
+    assert!(output.by_ref().lines().any(|line| line.unwrap() == "started"));
+    let began = Instant::now();
+    group.kill().unwrap();
+    group.child.wait().unwrap();
+    // The pipe ends with the last process that has it.
+    output.read_to_end(&mut Vec::new()).unwrap();
+    assert!(began.elapsed() < LIMIT);
+}
+
+#[test]
+fn open_pipe_is_read_without_waiting() {
+    let mut sleeper = child("sleep").spawn().unwrap();
+    let mut output = read_without_waiting(sleeper.stdout.take().unwrap()).unwrap();
+    let error = output.read_to_end(&mut Vec::new()).unwrap_err();
+    sleeper.kill().unwrap();
+    sleeper.wait().unwrap();
+    assert_eq!(error.kind(), ErrorKind::WouldBlock);
+    output.read_to_end(&mut Vec::new()).unwrap();
+}
+
+#[test]
+fn child_answers_after_its_input_has_ended() {
+    let (mut echo, mut channel) = ChildChannel::spawn(child("echo"), Duration::from_millis(20)).unwrap();
+    channel.write_all(b"hello").unwrap();
+    let mut answer = Vec::new();
+    assert_eq!(channel.read_to_end(&mut answer).unwrap_err().kind(), ErrorKind::WouldBlock);
+    channel.close_writing();
+    assert!(echo.wait().unwrap().success());
+    while channel.read_to_end(&mut answer).is_err_and(|error| error.kind() == ErrorKind::WouldBlock) {}
+    assert_eq!(answer, b"HELLO");
+}
+
+#[test]
+fn foreground_command_reports_its_exit_code() {
+    let program = env::current_exe().unwrap();
+    let command =
+        Foreground::spawn(program.as_os_str(), |command| with_role(command, "exit").stdout(Stdio::null()));
+    assert_eq!(command.unwrap().wait().unwrap(), 7);
+    let missing = Foreground::spawn("no-such-program".as_ref(), |command| command);
+    assert_eq!(missing.unwrap_err().kind(), ErrorKind::NotFound);
+}

@@ -1,0 +1,78 @@
+//! What only Linux can do: handles of processes, locked memory, and a user for each thread.
+
+use std::os::fd::OwnedFd;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::time::Duration;
+use std::{fs, io, thread};
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::{Errno, retry_on_intr};
+use rustix::mm::{MlockAllFlags, mlockall};
+use rustix::process::{
+    Gid, Pid, PidfdFlags, Resource, Rlimit, Signal, Uid, geteuid, getrlimit, pidfd_open, pidfd_send_signal,
+    setrlimit,
+};
+use rustix::thread::{set_thread_gid, set_thread_groups, set_thread_res_uid};
+
+use crate::process::LockMemoryError;
+
+#[derive(Debug)]
+pub(in crate::process) struct Handle(OwnedFd);
+
+impl Handle {
+    /// Returns `None` if there are no handles.
+    pub(super) fn open(pid: Pid) -> io::Result<Option<Self>> {
+        if crate::is_portable() {
+            return Ok(None);
+        }
+        match pidfd_open(pid, PidfdFlags::empty()) {
+            // Linux has them since 5.3. Amazon Linux 2 and RHEL 8 have older kernels.
+            Err(Errno::NOSYS) => Ok(None),
+            opened => Ok(Some(Self(opened?))),
+        }
+    }
+
+    pub(super) fn send(&self, signal: Signal) -> io::Result<()> {
+        Ok(pidfd_send_signal(&self.0, signal)?)
+    }
+
+    pub(super) fn wait_at_most(&self, limit: Duration) -> bool {
+        let (mut watched, limit) = ([PollFd::new(&self.0, PollFlags::IN)], Timespec::try_from(limit).ok());
+        retry_on_intr(|| poll(&mut watched, limit.as_ref())).is_ok_and(|ready| ready > 0)
+    }
+}
+
+pub(super) fn lock_memory() -> Result<(), LockMemoryError> {
+    let unlimited = Rlimit { current: None, maximum: None };
+    if getrlimit(Resource::Memlock).current.is_some() && setrlimit(Resource::Memlock, unlimited).is_err() {
+        return Err(LockMemoryError::Limited);
+    }
+    // Pages are locked at their first use. Otherwise each thread's stack would take its full size at once.
+    mlockall(MlockAllFlags::CURRENT | MlockAllFlags::FUTURE | MlockAllFlags::ONFAULT)
+        .map_err(|error| LockMemoryError::Refused(error.into()))
+}
+
+pub(in crate::process) fn act_as_owner_of(
+    folder: &Path,
+    may_return: impl FnOnce() -> bool,
+) -> io::Result<()> {
+    let Some(owner) = fs::metadata(folder).ok().filter(|owner| owner.uid() != 0 && geteuid().is_root())
+    else {
+        return Ok(());
+    };
+    let user = Uid::from_raw(owner.uid());
+    // Programs that this process runs don't inherit the saved id.
+    let saved = if may_return() { Uid::ROOT } else { user };
+    set_thread_groups(&[])?;
+    set_thread_gid(Gid::from_raw(owner.gid()))?;
+    Ok(set_thread_res_uid(user, user, saved)?)
+}
+
+pub(in crate::process) fn as_root<T: Send>(work: impl FnOnce() -> T + Send) -> io::Result<T> {
+    let as_root = || {
+        set_thread_res_uid(Uid::ROOT, Uid::ROOT, Uid::ROOT)?;
+        set_thread_gid(Gid::ROOT).map(|()| work())
+    };
+    Ok(thread::scope(|scope| scope.spawn(as_root).join().expect("the work doesn't panic"))?)
+}

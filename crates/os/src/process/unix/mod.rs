@@ -1,0 +1,142 @@
+//! Processes on Linux and macOS.
+
+mod children;
+#[cfg(target_os = "linux")]
+pub(super) mod linux;
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+use std::{io, thread};
+
+use rustix::fs::Mode;
+use rustix::io::Errno;
+use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process, setrlimit, test_kill_process};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
+use signal_hook::flag;
+use signal_hook::iterator::Signals;
+
+pub(super) use self::children::{
+    ChildChannel, Foreground, Members, ParentChannel, read_without_waiting, spawn_daemon,
+};
+use super::{LockMemoryError, StopSignal};
+
+pub(super) const KILL_COMMAND: &str = "kill -9";
+const STOP_SIGNALS: [i32; 3] = [SIGHUP, SIGINT, SIGTERM];
+/// How long a wait lasts for a process of which only the id is known.
+const MOMENT: Duration = Duration::from_millis(20);
+/// `OPEN_MAX` of macOS, which refuses a higher limit although it reports none (setrlimit(2), COMPATIBILITY).
+const MAX_OPEN_FILES: u64 = 10240;
+
+#[derive(Debug)]
+pub(super) enum Process {
+    #[cfg(target_os = "linux")]
+    Handle(linux::Handle),
+    Id(Pid),
+}
+
+impl Process {
+    pub(super) fn open(id: u32) -> io::Result<Self> {
+        let pid = to_pid(id).ok_or(Errno::SRCH)?;
+        #[cfg(target_os = "linux")]
+        if let Some(handle) = linux::Handle::open(pid)? {
+            return Ok(Self::Handle(handle));
+        }
+        if exists(id) { Ok(Self::Id(pid)) } else { Err(Errno::SRCH.into()) }
+    }
+
+    pub(super) fn terminate(&self) -> io::Result<()> {
+        self.send(Signal::TERM)
+    }
+
+    pub(super) fn kill(&self) -> io::Result<()> {
+        self.send(Signal::KILL)
+    }
+
+    pub(super) fn wait_at_most(&self, limit: Duration) -> bool {
+        match self {
+            #[cfg(target_os = "linux")]
+            Self::Handle(handle) => handle.wait_at_most(limit),
+            Self::Id(pid) => {
+                thread::sleep(limit.min(MOMENT));
+                test_kill_process(*pid) == Err(Errno::SRCH)
+            }
+        }
+    }
+
+    fn send(&self, signal: Signal) -> io::Result<()> {
+        match self {
+            #[cfg(target_os = "linux")]
+            Self::Handle(handle) => handle.send(signal),
+            Self::Id(pid) => Ok(kill_process(*pid, signal)?),
+        }
+    }
+}
+
+pub(super) fn exists(id: u32) -> bool {
+    to_pid(id).is_some_and(|pid| test_kill_process(pid) != Err(Errno::SRCH))
+}
+
+/// Returns `None` for the numbers that `kill` takes for groups of processes.
+fn to_pid(id: u32) -> Option<Pid> {
+    i32::try_from(id).ok().and_then(Pid::from_raw)
+}
+
+pub(super) fn on_stop_signals(mut handle: impl FnMut(StopSignal) + Send + 'static) -> io::Result<()> {
+    let mut signals = Signals::new(STOP_SIGNALS)?;
+    thread::Builder::new().name("signals".to_owned()).spawn(move || {
+        signals.forever().for_each(|number| handle(StopSignal { number, is_hangup: number == SIGHUP }));
+    })?;
+    Ok(())
+}
+
+pub(super) fn flag_first_stop_signal(is_set: &Arc<AtomicBool>) -> io::Result<()> {
+    for signal in STOP_SIGNALS {
+        flag::register_conditional_default(signal, Arc::clone(is_set))?;
+        flag::register(signal, Arc::clone(is_set))?;
+    }
+    Ok(())
+}
+
+pub(super) fn keep_new_files_private() {
+    rustix::process::umask(Mode::RWXG | Mode::RWXO);
+}
+
+pub(super) fn disable_core_dumps() -> io::Result<()> {
+    Ok(setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) })?)
+}
+
+pub(super) fn refuse_debuggers() -> io::Result<()> {
+    #[cfg(target_os = "linux")]
+    if !crate::is_portable() {
+        rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable)?;
+    }
+    Ok(())
+}
+
+pub(super) fn lock_memory() -> Result<(), LockMemoryError> {
+    #[cfg(target_os = "linux")]
+    if !crate::is_portable() {
+        return linux::lock_memory();
+    }
+    Err(LockMemoryError::Unsupported)
+}
+
+pub(super) fn raise_limit_of_open_files() -> Result<(), (Option<u64>, io::Error)> {
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    let raise = |current| setrlimit(Resource::Nofile, Rlimit { current, maximum });
+    let raised = raise(maximum).or_else(|error| match current {
+        Some(current) if crate::is_portable() && current < MAX_OPEN_FILES => raise(Some(MAX_OPEN_FILES)),
+        _ => Err(error),
+    });
+    raised.map_err(|error| (current, error.into()))
+}
+
+pub(super) fn leave_terminal() {
+    // This fails only for the leader of a process group, as in a service, which has no terminal.
+    let _ = rustix::process::setsid();
+}
+
+pub(super) fn host_name() -> String {
+    rustix::system::uname().nodename().to_string_lossy().into_owned()
+}

@@ -6,6 +6,7 @@ use std::{fs, io};
 use strongroom_daemon_home::{Home, HomeError, make_directory};
 use strongroom_model::NodeId;
 use strongroom_node::audit::opcode;
+use strongroom_os::files::{remove_tree, rename};
 
 use super::chain::ChainKey;
 use super::files::{contents, numbers, path};
@@ -24,7 +25,7 @@ pub(super) fn retire(home: &Home, cluster: &str, node: NodeId, key: &ChainKey) -
     let name =
         names.find(|name| !home.audit_of_node(name, node).exists()).expect("a directory has fewer entries");
     make_directory(&home.audit_of(&name), 0o700)?;
-    fs::rename(&dir, home.audit_of_node(&name, node)).map_err(|error| HomeError::io("move", &dir, error))
+    rename(&dir, &home.audit_of_node(&name, node)).map_err(|error| HomeError::io("move", &dir, error))
 }
 
 /// Returns the last authentic record of a stream, if the stream has ended.
@@ -38,11 +39,11 @@ pub(super) fn last_record(dir: &Path, key: &ChainKey) -> Option<Record> {
 /// Takes a stream away in one step, so that a crash leaves no rest that looks like tampering.
 pub(super) fn remove(dir: &Path) -> io::Result<()> {
     let expired = dir.with_file_name(EXPIRED);
-    fs::rename(dir, &expired).and_then(|()| fs::remove_dir_all(&expired))
+    rename(dir, &expired).and_then(|()| remove_tree(&expired))
 }
 
 /// Deletes what an interrupted [`remove`] has left in a cluster's directory, and that if it's empty.
 pub(super) fn tidy(dir: &Path) {
-    let _ = fs::remove_dir_all(dir.join(EXPIRED));
+    let _ = remove_tree(&dir.join(EXPIRED));
     let _ = fs::remove_dir(dir);
 }

@@ -15,6 +15,7 @@ use strongroom_daemon_home::{Home, HomeError, make_directory};
 use strongroom_model::NodeId;
 use strongroom_node::Node;
 use strongroom_node::audit::{AuditSink, Beginning, OwnerAction};
+use strongroom_os::files::{open_folder, remove_tree};
 
 use super::chain::ChainKey;
 use super::settler::Settler;
@@ -57,7 +58,7 @@ type Open = Mutex<BTreeMap<(String, NodeId), Arc<FileSink>>>;
 impl Logs {
     /// Starts the thread that writes the streams' heads.
     pub fn new(home: &Home, root: &SealingKey) -> Result<Self, HomeError> {
-        let opened = File::open(home.path()).map_err(|error| HomeError::io("open", home.path(), error))?;
+        let opened = open_folder(home.path()).map_err(|error| HomeError::io("open", home.path(), error))?;
         let opened_home = Arc::new((home.path().to_owned(), opened));
         let (open, settler): (Arc<Open>, Arc<Settler>) = Default::default();
         let run = {
@@ -142,7 +143,7 @@ impl Logs {
             return;
         }
         let dir = self.home.audit_of(cluster);
-        if let Err(error) = std::fs::remove_dir_all(&dir)
+        if let Err(error) = remove_tree(&dir)
             && error.kind() != std::io::ErrorKind::NotFound
         {
             tracing::warn!("{} can't be removed: {error}", dir.display());

@@ -4,19 +4,19 @@ mod damage;
 mod end;
 mod expiry;
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, Write};
-use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
-use rustix::fs::{FallocateFlags, fallocate};
-use rustix::io::Errno;
 use strongroom_daemon_home::{HomeError, make_directory};
 use strongroom_model::{Error, Result, ReturnCode};
 use strongroom_node::audit::{AuditSink, Event};
+use strongroom_os::files::{
+    IfExists, PRIVATE, create, is_full, reserve, set_mode, status_of, truncate, write_at,
+};
 
 use self::damage::set_aside;
 use self::end::End;
@@ -129,12 +129,12 @@ impl FileSink {
         let file = open(&path, true).map_err(|error| io("open", &path, error))?;
         let len = if damage.is_some() || last.is_none() { 0 } else { end.len };
         // What a killed daemon hadn't finished was never acknowledged.
-        file.set_len(len).map_err(|error| io("shorten", &path, error))?;
+        truncate(&file, len).map_err(|error| io("shorten", &path, error))?;
         if damage.is_some() && head_line.is_some() {
             set_aside(&head_path).map_err(|error| io("rename", &head_path, error))?;
         }
         let state = State {
-            inode: file.metadata().map_err(|error| io("look at", &path, error))?.ino(),
+            inode: status_of(&file).map_err(|error| io("look at", &path, error))?.identity.inode,
             path: path.clone(),
             failure: None,
             file,
@@ -274,7 +274,7 @@ impl FileSink {
 
     fn write_head(&self, state: &mut State) -> io::Result<()> {
         let head = Head { hsm: self.hsm.clone(), sequence: state.next.checked_sub(1), hash: state.previous };
-        state.head.write_all_at(&self.key.seal_head(&head), 0)?;
+        write_at(&state.head, &self.key.seal_head(&head), 0)?;
         state.behind = 0;
         Ok(())
     }
@@ -294,9 +294,10 @@ impl FileSink {
         let file = open(&path, true)?;
         // The old one gives back what it was promised and didn't need. One that was changed is evidence.
         if state.torn || state.file.metadata()?.len() == state.len {
-            state.file.set_len(state.len)?;
+            truncate(&state.file, state.len)?;
         }
-        (state.inode, state.file, state.path, state.torn) = (file.metadata()?.ino(), file, path, false);
+        (state.inode, state.file, state.path, state.torn) =
+            (status_of(&file)?.identity.inode, file, path, false);
         (state.number, state.len, state.reserved) = (number, 0, 0);
         Ok(())
     }
@@ -374,7 +375,7 @@ impl State {
     /// Appends complete lines with one `write`.
     fn append(&mut self, lines: &[u8]) -> io::Result<()> {
         if self.torn {
-            self.file.set_len(self.len)?;
+            truncate(&self.file, self.len)?;
             self.torn = false;
         }
         let written = self.file.write(lines);
@@ -382,7 +383,7 @@ impl State {
             self.len += lines.len() as u64;
             return Ok(());
         }
-        self.torn = self.file.set_len(self.len).is_err();
+        self.torn = truncate(&self.file, self.len).is_err();
         Err(written.err().unwrap_or_else(|| io::ErrorKind::StorageFull.into()))
     }
 
@@ -395,28 +396,15 @@ impl State {
         if self.has_margin() {
             return Ok(());
         }
-        match fallocate(&self.file, FallocateFlags::KEEP_SIZE, self.len, 2 * MARGIN) {
-            Ok(()) => self.reserved = self.len + 2 * MARGIN,
-            // File systems that can't promise: what's full is then found too late to refuse, but not to tell.
-            Err(Errno::OPNOTSUPP | Errno::NOSYS) => self.reserved = u64::MAX,
-            Err(error) => return Err(error.into()),
-        }
+        let is_promised = reserve(&self.file, &self.path, self.len, 2 * MARGIN)?;
+        // File systems that can't promise: what's full is then found too late to refuse, but not to tell.
+        self.reserved = if is_promised { self.len + 2 * MARGIN } else { u64::MAX };
         Ok(())
     }
 }
 
-fn is_full(error: &io::Error) -> bool {
-    matches!(
-        error.kind(),
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::FileTooLarge
-    )
-}
-
 fn open(path: &Path, append: bool) -> io::Result<File> {
-    let file =
-        OpenOptions::new().write(true).append(append).create(true).truncate(false).mode(0o600).open(path)?;
-    let mut permissions = file.metadata()?.permissions();
-    std::os::unix::fs::PermissionsExt::set_mode(&mut permissions, 0o600);
-    fs::set_permissions(path, permissions)?;
+    let file = create(path, PRIVATE, if append { IfExists::Append } else { IfExists::Keep })?;
+    set_mode(path, PRIVATE)?;
     Ok(file)
 }

@@ -1,15 +1,13 @@
 //! Finds damaged images before somebody needs them.
 
 use std::collections::BTreeSet;
-use std::fs;
-use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, Instant};
 
-use rustix::io::Errno;
 use strongroom_cluster::ClusterError;
 use strongroom_daemon_control::{BackupInfo, BackupState, Part};
 use strongroom_daemon_home::files::FileError;
 use strongroom_model::SECONDS_PER_DAY;
+use strongroom_os::files::{self, Stamp};
 
 use super::{BackupError, Backups};
 
@@ -21,13 +19,10 @@ const ROUND: Duration = Duration::from_millis(20);
 /// The last check of an image.
 pub(super) struct Check {
     at: Instant,
-    file: Option<FileStamp>,
+    file: Option<Stamp>,
     /// What is wrong with the image.
     damage: Option<String>,
 }
-
-/// The size of a file, and the time of its last change.
-type FileStamp = (u64, i64, i64);
 
 impl Backups {
     /// Checks some images that have changed, or weren't checked for a day, the newest first. In a bucket it
@@ -123,9 +118,8 @@ impl Backups {
         outcome
     }
 
-    fn stamp(&self, id: &str) -> Option<FileStamp> {
-        let file = fs::metadata(self.catalogue.images().path(id)).ok()?;
-        Some((file.len(), file.ctime(), file.ctime_nsec()))
+    fn stamp(&self, id: &str) -> Option<Stamp> {
+        files::stamp(&self.catalogue.images().path(id)).ok()
     }
 }
 
@@ -135,7 +129,7 @@ fn is_damage(error: &BackupError) -> bool {
         BackupError::Image(_) | BackupError::NoImage { .. } => true,
         BackupError::Bucket(error) => error.is_not_found(),
         BackupError::File(FileError::Read { error, .. }) => {
-            matches!(Errno::from_io_error(error), None | Some(Errno::IO | Errno::ACCESS))
+            error.raw_os_error().is_none() || files::is_device_error(error) || files::is_access_denied(error)
         }
         _ => false,
     }

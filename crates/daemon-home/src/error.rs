@@ -4,6 +4,8 @@ use std::error::Error;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use strongroom_os::files::{User, command_to_restrict, describe_mode};
+
 use super::key_source::KeyCommandError;
 use super::root_keys::KeyFileError;
 
@@ -20,7 +22,8 @@ pub enum HomeError {
         problem: Box<dyn Error + Send + Sync>,
     },
     /// Other users can read or write a private file.
-    #[error("other users can read or write {}, which protects keys (its mode is {mode:o}): run `chmod {wanted:o} {}`", path.display(), path.display())]
+    #[error("other users can read or write {}, which protects keys ({}): run `{}`",
+        path.display(), describe_mode(*mode), command_to_restrict(&[path], *wanted))]
     Exposed {
         /// The file or directory.
         path: PathBuf,
@@ -36,20 +39,20 @@ pub enum HomeError {
         path: PathBuf,
     },
     /// The home directory belongs to another user.
-    #[error("{} belongs to the user with id {owner}: run strongroom as that user, or choose another directory with --home", path.display())]
+    #[error("{} belongs to {owner}: run strongroom as that user, or choose another directory with --home", path.display())]
     NotOurs {
         /// The file or directory.
         path: PathBuf,
-        /// The id of its owner.
-        owner: u32,
+        /// Its owner.
+        owner: User,
     },
     /// The directory is another user's, but this one can create a folder in it.
-    #[error("{0} belongs to the user with id {owner}, and other users can read or write it: use a folder inside it, with `--home {0}/strongroom`", path.display())]
+    #[error("{0} belongs to {owner}, and other users can read or write it: use a folder inside it, with `--home {0}/strongroom`", path.display())]
     SharedVolume {
         /// The directory.
         path: PathBuf,
-        /// The id of its owner.
-        owner: u32,
+        /// Its owner.
+        owner: User,
     },
     /// Another daemon serves this home directory.
     #[error("another daemon serves {} ({}): stop it with `strongroom down --home {}`, or choose another directory with --home",

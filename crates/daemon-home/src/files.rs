@@ -1,12 +1,11 @@
 //! Writes files so that they are complete or don't exist, also after a power failure.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs;
 use std::io::{self, Write};
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-/// The mode of private files.
-pub const PRIVATE: u32 = 0o600;
+pub use strongroom_os::files::PRIVATE;
+use strongroom_os::files::{self, IfExists, flush_parent};
 
 /// Why a file can't be used.
 #[derive(Debug, thiserror::Error)]
@@ -47,31 +46,19 @@ pub enum FileError {
 
 /// Creates or replaces a file.
 pub fn replace(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
-    let draft = path.with_extension("new");
-    write_draft(&draft, content, mode).and_then(|()| fs::rename(&draft, path)).inspect_err(|_| {
-        // On a full disk the draft would take space that other files need.
-        let _ = fs::remove_file(&draft);
-    })?;
-    sync_folder(path)
-}
-
-fn write_draft(draft: &Path, content: &[u8], mode: u32) -> io::Result<()> {
-    let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(draft)?;
-    // The umask limits the mode given above.
-    file.set_permissions(fs::Permissions::from_mode(mode))?;
-    file.write_all(content)?;
-    file.sync_all()
+    files::replace(path, &path.with_extension("new"), content, mode)
 }
 
 /// Creates a file. Fails if it exists.
 pub fn write_new(path: &Path, content: &[u8]) -> Result<(), FileError> {
     let write = || {
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(PRIVATE).open(path)?;
+        let mut file = files::create(path, PRIVATE, IfExists::Fail)?;
         let written = file.write_all(content).and_then(|()| file.sync_all());
+        drop(file);
         if written.is_err() {
             let _ = fs::remove_file(path);
         }
-        written.and_then(|()| sync_folder(path))
+        written.and_then(|()| flush_parent(path))
     };
     write().map_err(|error| FileError::Create { path: path.to_owned(), error })
 }
@@ -80,25 +67,19 @@ pub fn write_new(path: &Path, content: &[u8]) -> Result<(), FileError> {
 pub fn remove(path: &Path) -> io::Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => sync_folder(path),
+        _ => flush_parent(path),
     }
 }
 
 /// Renames a file or directory so that the change survives a power failure.
 pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
-    fs::rename(from, to)?;
-    sync_folder(to).and_then(|()| sync_folder(from))
+    files::rename(from, to)?;
+    flush_parent(to).and_then(|()| flush_parent(from))
 }
 
 /// Returns the bytes that are free on the file system of a path.
 pub fn free_space(path: &Path) -> io::Result<u64> {
-    let disk = rustix::fs::statvfs(path)?;
-    Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
-}
-
-fn sync_folder(path: &Path) -> io::Result<()> {
-    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    File::open(folder)?.sync_all()
+    files::space(path).map(|space| space.free)
 }
 
 #[cfg(test)]

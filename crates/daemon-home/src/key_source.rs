@@ -2,16 +2,15 @@
 
 use std::fs::File;
 use std::io::{self, Read};
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 use std::{env, fmt, thread};
 
-use rustix::process::{Pid, Signal, kill_process_group};
 use serde::Deserialize;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::Blob;
+use strongroom_os::process::{Group, read_without_waiting};
 
 use crate::root_keys::problem;
 use crate::{Home, HomeError, KeyFileError, RootKeys};
@@ -115,34 +114,29 @@ impl KeyCommand {
 
     fn run(&self) -> Result<RootKeys, KeyCommandError> {
         let mut command = Command::new(self.program());
+        command.args(self.command.iter().skip(1)).stdin(Stdio::null()).stdout(Stdio::piped());
         // A group of its own lets a timeout kill the children of a shell, too.
-        command
-            .args(self.command.iter().skip(1))
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .process_group(0);
-        let mut child = command.spawn()?;
-        let status = self.wait(&mut child)?;
+        let mut group = Group::spawn(&mut command)?;
+        let status = self.wait(&mut group)?;
         if !status.success() {
             return Err(KeyCommandError::Failed(status));
         }
-        let output = child.stdout.take().expect("the output is a pipe");
+        let output = group.child.stdout.take().expect("the output is a pipe");
         // An agent that the command has started may keep the pipe open.
-        rustix::io::ioctl_fionbio(&output, true).map_err(io::Error::from)?;
-        parse(&read_secret(output)?).ok_or(KeyCommandError::Output)
+        parse(&read_secret(read_without_waiting(output)?)?).ok_or(KeyCommandError::Output)
     }
 
     /// Waits for the end of the command. Valid output fits into the pipe, so nobody needs to read meanwhile.
-    fn wait(&self, child: &mut Child) -> Result<ExitStatus, KeyCommandError> {
+    fn wait(&self, group: &mut Group) -> Result<ExitStatus, KeyCommandError> {
         let deadline = Instant::now() + Duration::from_secs(self.timeout_seconds.into());
         while Instant::now() < deadline {
-            if let Some(status) = child.try_wait()? {
+            if let Some(status) = group.child.try_wait()? {
                 return Ok(status);
             }
             thread::sleep(POLL_INTERVAL);
         }
-        if kill_process_group(Pid::from_child(child), Signal::KILL).is_ok() {
-            child.wait()?;
+        if group.kill().is_ok() {
+            group.child.wait()?;
         }
         Err(KeyCommandError::Timeout(self.timeout_seconds))
     }

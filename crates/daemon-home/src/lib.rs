@@ -12,14 +12,14 @@ mod lock;
 mod root_keys;
 mod twins;
 
-use std::fs::{self, DirBuilder};
+use std::fs;
 use std::io::ErrorKind;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{Access, access};
 use serde::{Deserialize, Serialize};
 use strongroom_model::{CA_CLUSTER, KMS_CLUSTER, NodeId, is_managed_cluster};
+use strongroom_os::files::{Access, access, create_folder, is_writable, set_mode};
+use strongroom_os::places;
 
 pub use error::HomeError;
 pub use key_ring::KeyRing;
@@ -76,20 +76,10 @@ impl AwsApi {
     }
 }
 
-/// Returns the default home directory: `$STRONGROOM_HOME`, else `/var/lib/strongroom` for root, else
-/// `strongroom` under `$XDG_DATA_HOME` or `~/.local/share`.
+/// Returns the default home directory: `$STRONGROOM_HOME`, else the [system's place](places::default_home).
 pub fn default_home() -> PathBuf {
-    let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-    if let Some(home) = variable("STRONGROOM_HOME") {
-        return home;
-    }
-    if rustix::process::geteuid().is_root() {
-        return PathBuf::from("/var/lib/strongroom");
-    }
-    let data = variable("XDG_DATA_HOME")
-        .or_else(|| variable("HOME").map(|home| home.join(".local/share")))
-        .unwrap_or_else(|| PathBuf::from("/var/lib"));
-    data.join("strongroom")
+    let named = std::env::var_os("STRONGROOM_HOME").filter(|value| !value.is_empty());
+    named.map_or_else(places::default_home, PathBuf::from)
 }
 
 impl Home {
@@ -299,7 +289,7 @@ impl Home {
             // Kubernetes makes such volumes. Only the owner could change the mode.
             Err(HomeError::Exposed { path, mode, .. }) => {
                 return Err(match check_private(&path, 0, HOME_MODE) {
-                    Err(HomeError::NotOurs { path, owner }) if access(&path, Access::WRITE_OK).is_ok() => {
+                    Err(HomeError::NotOurs { path, owner }) if is_writable(&path) => {
                         HomeError::SharedVolume { path, owner }
                     }
                     Err(error) => error,
@@ -340,13 +330,11 @@ pub fn check_socket_path(path: &Path) -> Result<(), HomeError> {
 
 /// Refuses a file or directory that has one of the mode bits `forbidden`, or isn't ours.
 pub fn check_private(path: &Path, forbidden: u32, wanted: u32) -> Result<(), HomeError> {
-    let metadata = fs::metadata(path).map_err(|error| HomeError::io("look at", path, error))?;
-    let mode = metadata.mode() & 0o7777;
+    let Access { owner, mode } = access(path).map_err(|error| HomeError::io("look at", path, error))?;
     if mode & forbidden != 0 {
         return Err(HomeError::Exposed { path: path.to_owned(), mode, wanted });
     }
-    let owner = metadata.uid();
-    if owner != rustix::process::geteuid().as_raw() {
+    if !owner.is_current() {
         return Err(HomeError::NotOurs { path: path.to_owned(), owner });
     }
     Ok(())
@@ -354,10 +342,9 @@ pub fn check_private(path: &Path, forbidden: u32, wanted: u32) -> Result<(), Hom
 
 /// Makes a directory unless it's there; one that's there keeps its mode, which its owner may have chosen.
 pub fn make_directory(path: &Path, mode: u32) -> Result<(), HomeError> {
-    match DirBuilder::new().mode(mode).create(path) {
+    match create_folder(path, mode) {
         // The mode given above is cut by the umask.
-        Ok(()) => fs::set_permissions(path, fs::Permissions::from_mode(mode))
-            .map_err(|error| HomeError::io("set the mode of", path, error)),
+        Ok(()) => set_mode(path, mode).map_err(|error| HomeError::io("set the mode of", path, error)),
         Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
         Err(error) => Err(HomeError::io("make", path, error)),
     }
@@ -373,7 +360,7 @@ mod tests {
         let home = Home::new(dir.path().join("deep/home"));
         home.prepare().unwrap();
         home.prepare().unwrap();
-        let mode = |path: &Path| fs::metadata(path).unwrap().mode() & 0o7777;
+        let mode = |path: &Path| access(path).unwrap().mode;
         assert_eq!(mode(home.path()), 0o711);
         assert_eq!(mode(&home.clusters()), 0o700);
         assert_eq!(mode(&home.sockets()), 0o711);
@@ -383,7 +370,7 @@ mod tests {
     fn readable_home_is_refused_with_chmod_advice() {
         for mode in [0o755, 0o733, 0o744, 0o750] {
             let dir = tempfile::tempdir().unwrap();
-            fs::set_permissions(dir.path(), fs::Permissions::from_mode(mode)).unwrap();
+            set_mode(dir.path(), mode).unwrap();
             let error = Home::new(dir.path()).prepare().unwrap_err().to_string();
             let cure = format!("chmod 711 {}", dir.path().display());
             assert!(error.contains(&cure), "{error}");
@@ -393,7 +380,7 @@ mod tests {
     #[test]
     fn foreign_directory_is_refused_and_unchanged() {
         let dir = tempfile::tempdir().unwrap();
-        fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o1777)).unwrap();
+        set_mode(dir.path(), 0o1777).unwrap();
         let file = dir.path().join("file");
         fs::write(&file, "something").unwrap();
         for path in [dir.path(), &file] {

@@ -1,37 +1,23 @@
 //! The lock of a home directory: one daemon serves it at a time.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::File;
 use std::io::{ErrorKind, Read, Seek, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 
-use rustix::fs::{FlockOperation, major, minor};
+use strongroom_os::files::{self, IfExists, PRIVATE};
 
 use crate::{Home, HomeError};
-
-/// The locks that processes hold (proc_locks(5)). It shows only processes that have a number here.
-const LOCKS: &str = "/proc/locks";
 
 impl Home {
     /// Returns whether a daemon has locked the home directory, in any container.
     pub fn is_taken(&self) -> bool {
-        File::open(self.lock()).is_ok_and(|file| {
-            let free = rustix::fs::flock(&file, FlockOperation::NonBlockingLockShared);
-            free == Err(rustix::io::Errno::WOULDBLOCK)
-        })
+        files::is_locked(&self.lock())
     }
 
-    /// Returns the process id of the daemon that has locked the home directory. The system knows it, also if
+    /// Returns the process id of the daemon that has locked the home directory. It's known even if
     /// the daemon's socket is missing. Returns `None` if there is no such daemon, or if it has no process id
     /// here, as in another container.
     pub fn holder(&self) -> Option<u32> {
-        let lock = fs::metadata(self.lock()).ok()?;
-        let device = format!("{:02x}:{:02x}", major(lock.dev()), minor(lock.dev()));
-        let file = format!("{device}:{}", lock.ino());
-        let locks = fs::read_to_string(LOCKS).ok()?;
-        locks.lines().find_map(|line| match line.split_ascii_whitespace().collect::<Vec<_>>()[..] {
-            [_, "FLOCK", _, "WRITE", pid, locked, ..] if locked == file => pid.parse().ok(),
-            _ => None,
-        })
+        files::lock_holder(&self.lock())
     }
 
     /// Locks the home directory for this process, until the file is closed.
@@ -41,18 +27,9 @@ impl Home {
     /// [`HomeError::Busy`] if another daemon has locked it.
     pub fn take(&self) -> Result<File, HomeError> {
         let path = self.lock();
-        let mut file = OpenOptions::new()
-            .read(true)
-            .write(true)
-            .create(true)
-            .truncate(false)
-            .mode(0o600)
-            .open(&path)
+        let mut file = files::create_readable(&path, PRIVATE, IfExists::Keep)
             .map_err(|error| HomeError::io("open", &path, error))?;
-        if let Err(error) = rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive) {
-            if error != rustix::io::Errno::WOULDBLOCK {
-                return Err(HomeError::io("lock", &path, error));
-            }
+        if !files::try_lock(&file).map_err(|error| HomeError::io("lock", &path, error))? {
             let mut pid = String::new();
             // The holder may just be writing it; the message does without, then.
             let _ = file.read_to_string(&mut pid);
@@ -70,8 +47,8 @@ impl Home {
     /// Returns whether the home directory is still the one that was locked. If somebody deletes it, another
     /// daemon can create a new one at the same path.
     pub fn is_still(&self, locked: &File) -> bool {
-        match (fs::metadata(self.lock()), locked.metadata()) {
-            (Ok(present), Ok(own)) => (present.dev(), present.ino()) == (own.dev(), own.ino()),
+        match (files::status(&self.lock()), files::status_of(locked)) {
+            (Ok(present), Ok(own)) => present.identity == own.identity,
             (Err(error), _) if error.kind() == ErrorKind::NotFound => self.path().exists(),
             // The disk may have a problem that passes.
             _ => true,
@@ -103,7 +80,7 @@ mod tests {
         home.prepare().unwrap();
         let held = home.take().unwrap();
         assert!(home.is_still(&held));
-        fs::remove_dir_all(home.path()).unwrap();
+        std::fs::remove_dir_all(home.path()).unwrap();
         assert!(!home.is_still(&held));
         home.prepare().unwrap();
         let second = home.take().unwrap();

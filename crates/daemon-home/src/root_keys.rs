@@ -3,11 +3,11 @@
 
 use std::fs;
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::Blob;
+use strongroom_os::files::{User, access, command_to_restrict, command_to_take, describe_mode};
 
 use crate::{Home, HomeError, files};
 
@@ -41,17 +41,17 @@ pub enum KeyFileError {
         protected: PathBuf,
     },
     /// Another user owns the file.
-    #[error("it belongs to the user with id {owner}, and the daemon runs as {own}: run `{command}`")]
+    #[error("it belongs to {owner}, and the daemon runs as {}: run `{command}`", own.name())]
     OtherOwner {
-        /// The user ID of the file's owner.
-        owner: u32,
-        /// The user ID of the daemon.
-        own: u32,
+        /// The file's owner.
+        owner: User,
+        /// The daemon's user.
+        own: User,
         /// The command that corrects it.
         command: String,
     },
     /// Other users have access to the file.
-    #[error("other users can read or write it (its mode is {mode:o}): run `{command}`")]
+    #[error("other users can read or write it ({}): run `{command}`", describe_mode(*mode))]
     Exposed {
         /// The file's mode.
         mode: u32,
@@ -204,15 +204,14 @@ fn load_or_make(home: &Home, path: PathBuf, protected: &[PathBuf]) -> Result<Sea
 
 /// Reads a key. Returns `None` if there is no file.
 pub(crate) fn load(home: &Home, path: &Path) -> Result<Option<SealingKey>, HomeError> {
-    let own = rustix::process::geteuid().as_raw();
-    match fs::metadata(path) {
-        Ok(found) if found.uid() != own => {
-            let command = make_private(home, Some(own));
-            return Err(problem(path, KeyFileError::OtherOwner { owner: found.uid(), own, command }));
+    match access(path) {
+        Ok(found) if !found.owner.is_current() => {
+            let (owner, command) = (found.owner, command_to_take(&key_files(home)));
+            return Err(problem(path, KeyFileError::OtherOwner { owner, own: User::current(), command }));
         }
-        Ok(found) if found.mode() & 0o077 != 0 => {
-            let command = make_private(home, None);
-            return Err(problem(path, KeyFileError::Exposed { mode: found.mode() & 0o7777, command }));
+        Ok(found) if !found.is_private() => {
+            let command = command_to_restrict(&key_files(home), files::PRIVATE);
+            return Err(problem(path, KeyFileError::Exposed { mode: found.mode, command }));
         }
         _ => {}
     }
@@ -226,13 +225,9 @@ pub(crate) fn load(home: &Home, path: &Path) -> Result<Option<SealingKey>, HomeE
     }
 }
 
-/// Returns the command that gives both key files to the daemon alone. Somebody who has copied one has copied
-/// the other, too.
-fn make_private(home: &Home, owner: Option<u32>) -> String {
-    let files = [home.root_key(), home.maker_key()].into_iter().filter(|path| path.exists());
-    let files: String = files.map(|path| format!(" {}", path.display())).collect();
-    let chown = owner.map(|owner| format!("chown {owner}{files} && ")).unwrap_or_default();
-    format!("{chown}chmod 600{files}")
+/// Returns the key files that exist. Somebody who has copied one has copied the other, too, so advice is for both.
+fn key_files(home: &Home) -> Vec<PathBuf> {
+    [home.root_key(), home.maker_key()].into_iter().filter(|path| path.exists()).collect()
 }
 
 pub(crate) fn problem(path: &Path, problem: KeyFileError) -> HomeError {
@@ -298,7 +293,7 @@ mod tests {
             return;
         }
         let refusal = RootKeys::load(&home).err().expect("the key was used").to_string();
-        let own = rustix::process::geteuid().as_raw();
+        let own = User::current().name();
         assert!(refusal.contains(&format!("`chown {own} {}", home.root_key().display())), "{refusal}");
     }
 }

@@ -18,6 +18,11 @@ pub enum ConnectError {
         "this build of strongroom can't use etcd: install a package, or compile it with `--features etcd`"
     )]
     NotCompiled,
+    #[cfg(not(feature = "etcd"))]
+    #[error(
+        "clusters in etcd need Linux: run their daemons there, and connect this machine's applications over TLS"
+    )]
+    NeedsLinux,
     #[cfg(feature = "etcd")]
     #[error("a certificate for etcd and its private key belong together: name both")]
     HalfCertificate,
@@ -105,17 +110,22 @@ fn address(settings: &StoreSettings) -> Result<strongroom_etcd::EtcdAddress, Con
 
 #[cfg(not(feature = "etcd"))]
 pub(super) fn connect(_: &StoreSettings) -> Result<Arc<dyn EtcdClient>, ConnectError> {
-    Err(ConnectError::NotCompiled)
+    Err(unavailable())
 }
 
 #[cfg(not(feature = "etcd"))]
 pub(super) fn prefix(_: &StoreSettings) -> Result<String, ConnectError> {
-    Err(ConnectError::NotCompiled)
+    Err(unavailable())
 }
 
 #[cfg(not(feature = "etcd"))]
 pub(super) fn member(_: &StoreSettings) -> Option<String> {
     None
+}
+
+#[cfg(not(feature = "etcd"))]
+fn unavailable() -> ConnectError {
+    if strongroom_os::IS_LINUX { ConnectError::NotCompiled } else { ConnectError::NeedsLinux }
 }
 
 fn id_from(text: &str) -> Option<DaemonId> {

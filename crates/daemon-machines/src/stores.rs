@@ -15,7 +15,6 @@
 
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
-use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -24,6 +23,7 @@ use strongroom_crypto::seal::SealingKey;
 use strongroom_daemon_control::StoreSettings;
 use strongroom_daemon_home as home;
 use strongroom_daemon_home::Home;
+use strongroom_os::process::host_name;
 use strongroom_store::etcd::{
     AcknowledgedFile, DaemonId, EtcdClient, EtcdParts, EtcdRecord, EtcdStore, KeyCipher, Memo, Operation,
     Transaction, TxnResponse,
@@ -155,7 +155,7 @@ impl SharedStores {
             prefix,
             cipher: Arc::<RecordKeyCipher>::clone(&self.cipher),
             daemon: self.daemon,
-            machine: machine_name(),
+            machine: host_name(),
             place: self.place(),
             memo: Box::new(memo),
         })
@@ -204,14 +204,10 @@ impl SharedStores {
     /// Identifies the machine and the home directory. The daemon has locked that, so no other has the same.
     fn place(&self) -> Vec<u8> {
         let machine = fs::read_to_string("/etc/machine-id").unwrap_or_default();
-        let lock = fs::metadata(self.home.lock()).map(|lock| (lock.dev(), lock.ino())).unwrap_or_default();
-        format!("{} {}:{}", machine.trim(), lock.0, lock.1).into_bytes()
+        let lock =
+            strongroom_os::files::status(&self.home.lock()).map(|lock| lock.identity).unwrap_or_default();
+        format!("{} {}:{}", machine.trim(), lock.device, lock.inode).into_bytes()
     }
-}
-
-/// Returns the host name.
-fn machine_name() -> String {
-    rustix::system::uname().nodename().to_string_lossy().into_owned()
 }
 
 /// Returns the address by which this machine reaches etcd, unless that is on its loopback interface. Other

@@ -4,9 +4,8 @@ use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::FlockOperation;
-use rustix::io::Errno;
 use strongroom_model::Blob;
+use strongroom_os::files::try_lock_records_shared;
 
 use crate::TokenError;
 
@@ -21,11 +20,8 @@ pub(crate) fn open(path: &Path) -> Result<File, TokenError> {
         return Err(TokenError::damaged(path)("it isn't a file".to_owned()));
     }
     let file = File::open(path).map_err(TokenError::io(path))?;
-    match rustix::fs::fcntl_lock(&file, FlockOperation::NonBlockingLockShared) {
-        Ok(()) => Ok(file),
-        Err(Errno::ACCESS | Errno::AGAIN) => Err(TokenError::InUse(path.to_owned())),
-        Err(error) => Err(TokenError::io(path)(error.into())),
-    }
+    let is_free = try_lock_records_shared(&file).map_err(TokenError::io(path))?;
+    if is_free { Ok(file) } else { Err(TokenError::InUse(path.to_owned())) }
 }
 
 /// Opens a file as [`open`] does, if it exists.

@@ -5,10 +5,10 @@
 //! incomplete. The file has two slots, which are written in turn: a crash can damage only one.
 
 use std::fs::{File, OpenOptions};
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use sha2::{Digest, Sha256};
+use strongroom_os::files::{self, IfExists, PRIVATE};
 
 use crate::disk::sync_dir;
 use crate::fingerprint::{Hash, State};
@@ -70,19 +70,12 @@ impl CommitMarker {
     pub(crate) fn create(path: &Path, state: &State) -> Result<Self, StoreError> {
         let failed = |error| StoreError::io("create", path, error);
         let fresh = path.with_extension("witness.new");
-        let file = OpenOptions::new()
-            .read(true)
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .mode(0o600)
-            .open(&fresh)
-            .map_err(failed)?;
-        file.write_all_at(&[0; 2 * SLOT], 0).map_err(failed)?;
+        let file = files::create(&fresh, PRIVATE, IfExists::Truncate).map_err(failed)?;
+        files::write_at(&file, &[0; 2 * SLOT], 0).map_err(failed)?;
         let newest = Mark::of(state);
-        file.write_all_at(&newest.encode(), newest.offset()).map_err(failed)?;
+        files::write_at(&file, &newest.encode(), newest.offset()).map_err(failed)?;
         file.sync_all().map_err(failed)?;
-        std::fs::rename(&fresh, path).map_err(failed)?;
+        files::rename(&fresh, path).map_err(failed)?;
         if let Some(parent) = path.parent() {
             sync_dir(parent)?;
         }
@@ -158,8 +151,7 @@ impl CommitMarker {
     }
 
     fn write(&mut self, mark: Mark) -> Result<(), StoreError> {
-        self.file
-            .write_all_at(&mark.encode(), mark.offset())
+        files::write_at(&self.file, &mark.encode(), mark.offset())
             .and_then(|()| self.file.sync_data())
             .map_err(|error| StoreError::io("flush", &self.path, error))?;
         self.newest = mark;
@@ -245,7 +237,7 @@ mod tests {
             for (slot, expected) in [(commits % 2, commits - 1), (1 - commits % 2, commits)] {
                 let (_, states) = marker(&path, commits);
                 let file = OpenOptions::new().write(true).open(&path).unwrap();
-                file.write_all_at(&[1], (slot * SLOT + 30) as u64).unwrap();
+                files::write_at(&file, &[1], (slot * SLOT + 30) as u64).unwrap();
                 assert_eq!(CommitMarker::open(&path).unwrap().unwrap().revision(), states[expected].revision);
             }
         }

@@ -8,9 +8,10 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use sled::{Batch, Db};
+use strongroom_os::files::is_full;
 
 use crate::StoreError;
-use crate::disk::{self, is_full};
+use crate::disk;
 use crate::fingerprint::{State, Sum, hash_record};
 use crate::layout::{STATE_KEY, part_count, split_entry_key};
 

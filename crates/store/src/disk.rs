@@ -1,19 +1,16 @@
 //! Operations on the file system that sled doesn't do.
 
-use std::fs::{DirBuilder, File, TryLockError};
+use std::fs::{File, TryLockError};
 use std::io;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
-use rustix::fs::{Advice, fadvise, statvfs};
+use strongroom_os::files::{self, PRIVATE_FOLDER};
 
 use crate::StoreError;
 
 /// The space that stays free on the disk, in bytes. sled needs some in the background, because it writes segments of
 /// 512 KiB and moves pages out of old ones.
 pub(crate) const RESERVE: u64 = 8 * 1024 * 1024;
-/// The number of files that stay free, on file systems that limit it.
-const RESERVE_FILES: u64 = 16;
 /// The space that a commit may need, as a multiple of its size: sled also writes the pages around its records.
 const AMPLIFICATION: u64 = 4;
 
@@ -27,7 +24,7 @@ pub(crate) fn create_dir(dir: &Path) -> Result<(), StoreError> {
         _ => Path::new("."),
     };
     create_dir(parent)?;
-    match DirBuilder::new().mode(0o700).create(dir) {
+    match files::create_folder(dir, PRIVATE_FOLDER) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
             return Err(StoreError::io("create", dir, error));
         }
@@ -38,7 +35,7 @@ pub(crate) fn create_dir(dir: &Path) -> Result<(), StoreError> {
 
 /// Flushes a directory, so that its entries survive a power cut.
 pub(crate) fn sync_dir(dir: &Path) -> Result<(), StoreError> {
-    File::open(dir).and_then(|file| file.sync_all()).map_err(|error| StoreError::io("flush", dir, error))
+    files::flush_folder(dir).map_err(|error| StoreError::io("flush", dir, error))
 }
 
 /// Locks the store until the returned file is closed.
@@ -110,7 +107,7 @@ pub(crate) fn settle(path: &Path) -> Result<(), StoreError> {
         Err(error) => return Err(StoreError::io("open", path, error)),
     };
     file.sync_all()
-        .and_then(|()| Ok(fadvise(&file, 0, None, Advice::DontNeed)?))
+        .and_then(|()| files::drop_cached_pages(&file))
         .map_err(|error| StoreError::io("flush", path, error))
 }
 
@@ -129,17 +126,6 @@ pub(crate) fn full(dir: &Path) -> StoreError {
 
 /// Returns the free space for this user, in bytes; 0 if no file can be created.
 pub(crate) fn free_space(dir: &Path) -> Result<u64, StoreError> {
-    let stat =
-        statvfs(dir).map_err(|error| StoreError::io("ask for the free space of", dir, error.into()))?;
-    // File systems without a fixed number of files say 0 of 0.
-    let files = stat.f_files == 0 || stat.f_favail >= RESERVE_FILES;
-    Ok(if files { stat.f_bavail.saturating_mul(stat.f_frsize) } else { 0 })
-}
-
-/// Returns whether the disk or a quota is full.
-pub(crate) fn is_full(error: &io::Error) -> bool {
-    matches!(
-        error.kind(),
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::FileTooLarge
-    )
+    let space = files::space(dir).map_err(|error| StoreError::io("ask for the free space of", dir, error))?;
+    Ok(space.free_for_new_files())
 }

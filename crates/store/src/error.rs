@@ -145,7 +145,7 @@ impl StoreError {
     }
 
     pub(crate) fn io(operation: &'static str, file: &Path, error: io::Error) -> Self {
-        if disk::is_full(&error) {
+        if strongroom_os::files::is_full(&error) {
             return disk::full(file);
         }
         Self::Io { operation, file: file.to_owned(), error: Arc::new(error) }

@@ -4,13 +4,11 @@
 //! after damage it erases records that could be saved. So a copy is opened first, and the files themselves
 //! only when the copy has passed all checks. A kill at any moment leaves nothing to undo.
 
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, File};
 use std::io;
-use std::os::fd::AsRawFd;
-use std::os::unix::fs::{DirBuilderExt, symlink};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{MemfdFlags, memfd_create};
+use strongroom_os::files::{self, PRIVATE_FOLDER};
 
 use crate::database::Database;
 use crate::fingerprint::State;
@@ -46,7 +44,7 @@ impl<T: Default> Trial<T> {
         }
         let inside = dir.join("trial");
         // A killed process may have left it. If it stays, creating it reports the error.
-        let _ = fs::remove_dir_all(&inside);
+        let _ = files::remove_tree(&inside);
         let attempt = |snapshots: &[String]| match Self::read(dir, &inside, snapshots, collect) {
             Err(full @ StoreError::Full { .. }) => {
                 let name = format!("strongroom-trial-{:032x}", rand::random::<u128>());
@@ -104,7 +102,7 @@ impl<T: Default> Trial<T> {
 
 impl Scratch {
     fn create(dir: &Path) -> io::Result<Self> {
-        DirBuilder::new().mode(0o700).create(dir)?;
+        files::create_folder(dir, PRIVATE_FOLDER)?;
         let scratch = Self { dir: dir.to_owned(), memory: None };
         fs::create_dir(dir.join("blobs"))?;
         Ok(scratch)
@@ -113,12 +111,8 @@ impl Scratch {
     /// Copies the data file. In memory, the copy needs neither disk space nor time for flushes.
     fn copy_data(&mut self, data: &Path, in_memory: bool) -> io::Result<()> {
         let copy = self.dir.join("db");
-        if in_memory && let Ok(memory) = memfd_create("strongroom-trial", MemfdFlags::CLOEXEC) {
-            let path = format!("/proc/self/fd/{}", memory.as_raw_fd());
-            // A sandbox may lack /proc.
-            if File::options().write(true).open(&path).is_ok() && symlink(&path, &copy).is_ok() {
-                return io::copy(&mut File::open(data)?, self.memory.insert(memory.into())).map(drop);
-            }
+        if in_memory && let Some(memory) = files::create_in_memory("strongroom-trial", &copy) {
+            return io::copy(&mut File::open(data)?, self.memory.insert(memory)).map(drop);
         }
         fs::copy(data, copy).map(drop)
     }
@@ -126,7 +120,7 @@ impl Scratch {
 
 impl Drop for Scratch {
     fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.dir);
+        let _ = files::remove_tree(&self.dir);
         // This frees the memory even if a thread of sled still has the file open.
         if let Some(memory) = &self.memory {
             let _ = memory.set_len(0);

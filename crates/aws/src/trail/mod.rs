@@ -10,15 +10,15 @@ mod retention;
 #[cfg(test)]
 mod tests;
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, BufRead, BufReader, Seek, Write};
-use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use serde_json::Value;
+use strongroom_os::files::{self, IfExists, PRIVATE, Status};
 
 use crate::{Clock, Timestamp};
 
@@ -120,11 +120,12 @@ impl Trail {
         self.follow_file(state);
         let (mut file, mut size) = state.open.take().map_or_else(|| self.open(state), Ok)?;
         if size > 0 && size + line.len() as u64 > state.retention.file_size() {
+            drop(file);
             state.retention.rotate(&self.path)?;
             (file, size) = self.open(state)?;
         }
         // If a part of the line stays nevertheless, the next opening removes it.
-        file.write_all(line).inspect_err(|_| drop(file.set_len(size)))?;
+        file.write_all(line).inspect_err(|_| drop(files::truncate(&file, size)))?;
         state.open = Some((file, size + line.len() as u64));
         Ok(())
     }
@@ -132,23 +133,22 @@ impl Trail {
     /// Closes the file if somebody has moved, removed or changed it.
     fn follow_file(&self, state: &mut State) {
         let Some((file, size)) = state.open.take() else { return };
-        let Ok(own) = file.metadata() else { return };
-        let is_same =
-            |named: fs::Metadata| (named.dev(), named.ino(), named.len()) == (own.dev(), own.ino(), size);
-        if fs::metadata(&self.path).is_ok_and(is_same) {
+        let Ok(own) = files::status_of(&file) else { return };
+        let is_same = |named: Status| (named.identity, named.len) == (own.identity, size);
+        if files::status(&self.path).is_ok_and(is_same) {
             state.open = Some((file, size));
-        } else if own.nlink() == 0 {
+        } else if own.is_deleted {
             self.lose(state, count_lines(file).unwrap_or(1), "was removed");
         }
     }
 
     /// Opens the file, and removes the incomplete line that a crash may have left at its end.
     fn open(&self, state: &mut State) -> io::Result<(File, u64)> {
-        let file = File::options().create(true).read(true).append(true).mode(0o600).open(&self.path)?;
+        let file = files::create_readable(&self.path, PRIVATE, IfExists::Append)?;
         let size = file.metadata()?.len();
         let whole = end_of_last_line(&file, size)?;
         if whole < size {
-            file.set_len(whole)?;
+            files::truncate(&file, whole)?;
             self.lose(state, 1, "ended with an incomplete record");
         }
         Ok((file, whole))
@@ -176,7 +176,7 @@ fn end_of_last_line(file: &File, mut end: u64) -> io::Result<u64> {
     while end > 0 {
         let start = end.saturating_sub(buffer.len() as u64);
         let part = &mut buffer[..(end - start) as usize];
-        file.read_exact_at(part, start)?;
+        files::read_at(file, part, start)?;
         if let Some(at) = part.iter().rposition(|byte| *byte == b'\n') {
             return Ok(start + at as u64 + 1);
         }

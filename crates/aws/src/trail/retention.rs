@@ -6,6 +6,7 @@ use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
+use strongroom_os::files::rename;
 
 use crate::{DAY, Timestamp};
 
@@ -45,9 +46,9 @@ impl Retention {
     /// A crash leaves only a gap in the numbers.
     pub(super) fn rotate(self, path: &Path) -> io::Result<()> {
         for number in numbers(path)?.into_iter().rev() {
-            fs::rename(numbered(path, number), numbered(path, number + 1))?;
+            rename(&numbered(path, number), &numbered(path, number + 1))?;
         }
-        fs::rename(path, numbered(path, 1))?;
+        rename(path, &numbered(path, 1))?;
         let mut size = self.file_size();
         for older in numbers(path)?.into_iter().map(|number| numbered(path, number)) {
             size += fs::metadata(&older)?.len();

@@ -1,13 +1,13 @@
 //! Notices that somebody has changed the files of an open stream, and continues in new ones.
 
-use std::fs::{self, DirBuilder, File};
+use std::fs;
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 
 use strongroom_daemon_home::files::{PRIVATE, replace};
 use strongroom_node::audit::{AuditSink, Event, log_damaged};
+use strongroom_os::files::{PRIVATE_FOLDER, create_folders, is_at, rename, status};
 
 use super::{FileSink, State, open};
 use crate::files::HEAD;
@@ -51,7 +51,7 @@ impl FileSink {
     pub(super) fn leave_damaged_file(&self, state: &mut State) -> io::Result<()> {
         let Some(change) = self.change(state) else { return Ok(()) };
         let what = format!("{} was {change} while the node ran", state.path.display());
-        DirBuilder::new().recursive(true).mode(0o700).create(&self.dir)?;
+        create_folders(&self.dir, PRIVATE_FOLDER)?;
         self.turn(state)?;
         self.is_ready.store(false, Ordering::Relaxed);
         state.pending.insert(0, ((self.clock)(), Description::of(&self.report_damage(what))));
@@ -72,13 +72,13 @@ impl FileSink {
 
     /// Returns what was done to the open file. This costs one system call for each group of records.
     fn change(&self, state: &State) -> Option<&'static str> {
-        let change = match fs::metadata(&state.path) {
+        let change = match status(&state.path) {
             Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
                 "removed"
             }
-            Ok(found) if found.ino() != state.inode => "replaced",
-            Ok(found) if found.len() < state.len => "truncated",
-            Ok(found) if found.len() > state.len && !state.torn => "extended",
+            Ok(found) if found.identity.inode != state.inode => "replaced",
+            Ok(found) if found.len < state.len => "truncated",
+            Ok(found) if found.len > state.len && !state.torn => "extended",
             _ => return None,
         };
         self.has_home().then_some(change)
@@ -92,11 +92,5 @@ impl FileSink {
 /// Renames a file to `NAME.found-N`, which keeps it as evidence.
 pub(super) fn set_aside(path: &Path) -> io::Result<()> {
     let mut places = (1..u32::MAX).map(|number| path.with_extension(format!("found-{number}")));
-    fs::rename(path, places.find(|place| !place.exists()).ok_or(io::ErrorKind::AlreadyExists)?)
-}
-
-/// Returns whether a path leads to an open file.
-fn is_at(file: &File, path: &Path) -> bool {
-    let id = |metadata: fs::Metadata| (metadata.dev(), metadata.ino());
-    fs::metadata(path).is_ok_and(|found| file.metadata().is_ok_and(|own| id(own) == id(found)))
+    rename(path, &places.find(|place| !place.exists()).ok_or(io::ErrorKind::AlreadyExists)?)
 }

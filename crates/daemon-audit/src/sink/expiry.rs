@@ -4,6 +4,8 @@ use std::fs::{self, File};
 use std::io;
 use std::sync::atomic::Ordering;
 
+use strongroom_os::files::flush_folder;
+
 use super::FileSink;
 use crate::line::Description;
 use crate::{Record, files, retention};
@@ -39,9 +41,10 @@ impl FileSink {
             state.pending.push(((self.clock)(), declaration));
             self.flush(&mut state)?;
             self.write_head(&mut state)?;
-            [state.file.try_clone()?, state.head.try_clone()?, File::open(&self.dir)?]
+            [state.file.try_clone()?, state.head.try_clone()?]
         };
         written.iter().try_for_each(File::sync_all)?;
+        flush_folder(&self.dir)?;
         let mut expired = numbers.iter().take_while(|number| **number <= last_file);
         expired.try_for_each(|number| fs::remove_file(files::path(&self.dir, *number)))
     }

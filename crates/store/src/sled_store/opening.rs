@@ -5,6 +5,8 @@ use std::io::{BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
+use strongroom_os::files;
+
 use super::{Entry, Index, Inner, SledStore};
 use crate::commit_marker::CommitMarker;
 use crate::database::Database;
@@ -97,7 +99,7 @@ impl SledStore {
         // Later commits may lie behind a damaged place, and the next opening erases them.
         let mut copies = (1..u32::MAX).map(|number| dir.join(format!("db.before-accept-{number}")));
         let copy = copies.find(|copy| !copy.exists()).expect("a directory has fewer files");
-        if let Err(error) = fs::copy(&data, &copy).and_then(|_| File::open(&copy)?.sync_all()) {
+        if let Err(error) = fs::copy(&data, &copy).and_then(|_| files::flush_file(&copy)) {
             let _ = fs::remove_file(&copy);
             return Err(StoreError::io("copy", &data, error));
         }
@@ -109,7 +111,7 @@ impl SledStore {
 
 /// Locks a store, and reads a copy of it. Returns its canonical path, the lock, and what the copy contained.
 fn examine(dir: &Path) -> Result<(PathBuf, File, Trial<Index>), StoreError> {
-    let dir = dir.canonicalize().map_err(|error| StoreError::io("open", dir, error))?;
+    let dir = files::canonical(dir).map_err(|error| StoreError::io("open", dir, error))?;
     let lock = disk::lock(&dir)?;
     Database::wait_until_closed(&dir)?;
     disk::settle(&dir.join("db"))?;

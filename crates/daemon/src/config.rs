@@ -1,12 +1,12 @@
 //! The daemon's configuration file.
 
 use std::io;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 use strongroom_daemon_backups::{BackupPolicy, RetentionError};
 use strongroom_daemon_home::{HomeError, KeyCommand};
+use strongroom_os::files::{self, PRIVATE};
 use strongroom_text::NotText;
 
 use crate::ServeError;
@@ -112,12 +112,11 @@ impl Config {
 
 /// Checks that no other user can read a file with secrets.
 fn check_is_private(file: &Path) -> Result<(), HomeError> {
-    let found = std::fs::metadata(file).map_err(|error| HomeError::io("read", file, error))?;
-    let mode = found.permissions().mode() & 0o777;
-    if mode & 0o077 == 0 {
+    let found = files::access(file).map_err(|error| HomeError::io("read", file, error))?;
+    if found.is_private() {
         return Ok(());
     }
-    Err(HomeError::Exposed { path: file.to_owned(), mode, wanted: 0o600 })
+    Err(HomeError::Exposed { path: file.to_owned(), mode: found.mode & 0o777, wanted: PRIVATE })
 }
 
 #[cfg(test)]
@@ -181,7 +180,7 @@ mod tests {
             std::fs::write(file.path(), text).unwrap();
             let config = Config::read(file.path()).unwrap();
             assert!(!format!("{config:?}").contains("very secret"));
-            std::fs::set_permissions(file.path(), std::fs::Permissions::from_mode(0o640)).unwrap();
+            files::set_mode(file.path(), 0o640).unwrap();
             assert!(matches!(
                 Config::read(file.path()),
                 Err(ServeError::Home(HomeError::Exposed { wanted: 0o600, .. }))

@@ -1,13 +1,13 @@
 //! Sets up logging.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use strongroom_daemon_home::{Home, HomeError};
+use strongroom_os::files::{self, IfExists, PRIVATE};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::ParseError;
 
@@ -108,7 +108,7 @@ impl Write for LogFile {
 }
 
 fn append_to(path: &Path) -> io::Result<File> {
-    OpenOptions::new().append(true).create(true).mode(0o600).open(path)
+    files::create(path, PRIVATE, IfExists::Append)
 }
 
 /// Logs every panic with its place, even if the daemon recovers from it.

@@ -1,56 +1,36 @@
 //! Prepares the daemon's process: keeps secrets in memory, and raises the limit of open files.
 
-use rustix::fs::Mode;
-use rustix::mm::{MlockAllFlags, mlockall};
-use rustix::process::{
-    DumpableBehavior, Resource, Rlimit, getrlimit, set_dumpable_behavior, setrlimit, umask,
-};
+use strongroom_os::process::{self, LockMemoryError};
 
 /// Prepares the process. If the system refuses something, logs it and continues.
 pub(crate) fn prepare() {
-    // New files are private unless the daemon sets another mode.
-    umask(Mode::RWXG | Mode::RWXO);
-    no_core_dumps();
-    lock_memory();
-    raise(Resource::Nofile);
-}
-
-fn no_core_dumps() {
-    let none = Rlimit { current: Some(0), maximum: Some(0) };
-    if let Err(error) = setrlimit(Resource::Core, none) {
+    process::keep_new_files_private();
+    if let Err(error) = process::disable_core_dumps() {
         tracing::warn!(
             "core dumps can't be disabled ({error}): run `ulimit -c 0` before you start the daemon"
         );
     }
-    if let Err(error) = set_dumpable_behavior(DumpableBehavior::NotDumpable) {
+    if let Err(error) = process::refuse_debuggers() {
         tracing::warn!("the daemon can't be protected from debuggers of the same user ({error})");
     }
-}
-
-/// Locks memory, so that keys aren't swapped out. Does so only without a limit, because beyond it the system
-/// refuses memory.
-fn lock_memory() {
-    let unlimited = Rlimit { current: None, maximum: None };
-    let allowed =
-        getrlimit(Resource::Memlock).current.is_none() || setrlimit(Resource::Memlock, unlimited).is_ok();
-    // Pages are locked at their first use. Otherwise each thread's stack would take its full size at once.
-    let flags = MlockAllFlags::CURRENT | MlockAllFlags::FUTURE | MlockAllFlags::ONFAULT;
-    if !allowed {
-        tracing::info!(
-            "memory isn't locked, so keys could be swapped to disk: run `ulimit -l unlimited` before you start the daemon, or disable swap"
-        );
-    } else if let Err(error) = mlockall(flags) {
-        tracing::info!(
-            "memory isn't locked ({error}), so keys could be swapped to disk: disable swap, or allow CAP_IPC_LOCK"
-        );
+    lock_memory();
+    if let Err((limit, error)) = process::raise_limit_of_open_files() {
+        tracing::info!("the limit of open files can't be raised from {limit:?}: {error}");
     }
 }
 
-/// Raises a limit as far as possible without privileges.
-fn raise(resource: Resource) {
-    let limit = getrlimit(resource);
-    let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
-    if let Err(error) = setrlimit(resource, raised) {
-        tracing::info!("the limit of open files can't be raised from {:?}: {error}", limit.current);
+/// Locks memory, so that keys aren't swapped out.
+fn lock_memory() {
+    match process::lock_memory() {
+        Ok(()) => {}
+        Err(LockMemoryError::Unsupported) => tracing::info!(
+            "this system can't lock memory, so keys could be swapped to disk: encrypt the disk, or disable swap"
+        ),
+        Err(LockMemoryError::Limited) => tracing::info!(
+            "memory isn't locked, so keys could be swapped to disk: run `ulimit -l unlimited` before you start the daemon, or disable swap"
+        ),
+        Err(LockMemoryError::Refused(error)) => tracing::info!(
+            "memory isn't locked ({error}), so keys could be swapped to disk: disable swap, or allow CAP_IPC_LOCK"
+        ),
     }
 }

@@ -1,17 +1,16 @@
 //! The daemon from start to end.
 
-use std::fs;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 use std::time::Duration;
 
-use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
-use signal_hook::iterator::Signals;
 use strongroom_crypto::password::HashCost;
 use strongroom_daemon_control::ControlServer;
 use strongroom_daemon_home::{Home, HomeError, KeySource, default_home};
+use strongroom_os::files::remove_tree;
+use strongroom_os::process::on_stop_signals;
 
 use crate::aws::Aws;
 use crate::config::{Config, ConfigError};
@@ -138,7 +137,7 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     tracing::info!("stopped");
     if options.is_temporary {
         // The process that started this one deletes it, too, if both live.
-        let _ = fs::remove_dir_all(home.path());
+        let _ = remove_tree(home.path());
     }
     Ok(())
 }
@@ -168,19 +167,15 @@ fn configure(options: &ServeOptions) -> Result<(Home, Config), ServeError> {
 }
 
 fn watch_signals(end: Sender<()>, log: Option<LogFile>) -> std::io::Result<()> {
-    let mut signals = Signals::new([SIGTERM, SIGINT, SIGHUP])?;
-    std::thread::Builder::new().name("signals".to_owned()).spawn(move || {
-        for signal in signals.forever() {
-            if let (SIGHUP, Some(log)) = (signal, &log) {
-                log.reopen();
-                tracing::info!("reopened the log");
-                continue;
-            }
-            tracing::info!("got signal {signal}");
-            let _ = end.send(());
+    on_stop_signals(move |signal| {
+        if let Some(log) = log.as_ref().filter(|_| signal.is_hangup) {
+            log.reopen();
+            tracing::info!("reopened the log");
+            return;
         }
-    })?;
-    Ok(())
+        tracing::info!("got signal {signal}");
+        let _ = end.send(());
+    })
 }
 
 /// Stops the daemon when its home directory has been deleted: nothing that it accepts would last, and it

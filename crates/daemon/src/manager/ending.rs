@@ -3,9 +3,10 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use strongroom_daemon_home::{Home, HomeError};
+use strongroom_os::files::{flush_folder, remove_tree};
 
 /// The extension of the file that marks a cluster as removed.
 const MARK: &str = "removing";
@@ -13,20 +14,20 @@ const MARK: &str = "removing";
 /// Marks a cluster as removed. From then on no start opens it.
 pub(super) fn mark(home: &Home, name: &str) -> io::Result<()> {
     File::create(mark_of(home, name))?.sync_all()?;
-    sync(&home.clusters())
+    flush_folder(&home.clusters())
 }
 
 /// Removes the mark.
 pub(super) fn unmark(home: &Home, name: &str) -> io::Result<()> {
     fs::remove_file(mark_of(home, name))?;
-    sync(&home.clusters())
+    flush_folder(&home.clusters())
 }
 
 /// Deletes a cluster's files, and then its mark. The audit logs stay.
 pub(super) fn remove(home: &Home, name: &str) -> io::Result<()> {
     gone(fs::remove_file(home.commit_marker(name)))?;
-    gone(fs::remove_dir_all(home.cluster(name)))?;
-    sync(&home.clusters())?;
+    gone(remove_tree(&home.cluster(name)))?;
+    flush_folder(&home.clusters())?;
     unmark(home, name)
 }
 
@@ -57,10 +58,6 @@ fn mark_of(home: &Home, name: &str) -> PathBuf {
 
 fn gone(result: io::Result<()>) -> io::Result<()> {
     result.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
-}
-
-fn sync(dir: &Path) -> io::Result<()> {
-    File::open(dir)?.sync_all()
 }
 
 #[cfg(test)]

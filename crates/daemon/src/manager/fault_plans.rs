@@ -1,6 +1,5 @@
 //! Loads and clears plans, limits the capacity of nodes, and carries out events.
 
-use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::{fs, io};
@@ -13,6 +12,7 @@ use strongroom_daemon_listener::RunningPlan;
 use strongroom_faults::{Capacity, DueEvent, Event, InvalidPlan, Inventory, Nodes, Plan};
 use strongroom_model::HsmType;
 use strongroom_monitor::{Mark, MarkKind, Moment};
+use strongroom_os::files::{read_at, write_at};
 
 use crate::cluster::fault_server::Handler;
 use crate::cluster::{ClusterService, ServiceError};
@@ -250,8 +250,8 @@ impl ClusterManager {
             let file = fs::OpenOptions::new().read(true).write(true).open(&newest)?;
             let middle = file.metadata()?.len() / 2;
             let mut byte = [0];
-            file.read_exact_at(&mut byte, middle)?;
-            file.write_all_at(&[!byte[0]], middle)
+            read_at(&file, &mut byte, middle)?;
+            write_at(&file, &[!byte[0]], middle)
         };
         damage().map_err(|error| FileError::Change { path: newest, error }.into())
     }

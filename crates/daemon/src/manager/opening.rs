@@ -2,7 +2,6 @@
 //! others from being served.
 
 use std::fs;
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
@@ -161,7 +160,9 @@ fn place(path: &Path, error: &ClusterError) -> String {
         // The commit marker is beside the directory, so this compares bytes and not components.
         ClusterError::Store(
             StoreError::Io { file, .. } | StoreError::Damaged { file, .. } | StoreError::Behind { file, .. },
-        ) if file.as_os_str().as_bytes().starts_with(path.as_os_str().as_bytes()) => String::new(),
+        ) if file.as_os_str().as_encoded_bytes().starts_with(path.as_os_str().as_encoded_bytes()) => {
+            String::new()
+        }
         _ => format!("{}: ", path.display()),
     }
 }

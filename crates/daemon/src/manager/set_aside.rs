@@ -1,14 +1,13 @@
 //! Keeps what a restore replaces. Files are moved away, never deleted.
 
-use std::fs::{self, DirBuilder};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use strongroom_cluster::SystemClock;
 use strongroom_daemon_home::files::FileError;
 use strongroom_daemon_home::{AwsApi, Home, KeyRing, files};
 use strongroom_node::Clock;
+use strongroom_os::files::{PRIVATE_FOLDER, create_folder, create_folders, remove_tree, rename};
 
 /// Files that were moved out of the way. Their folder has the layout of a home directory, with the root keys
 /// that they need, unless those are kept elsewhere.
@@ -23,7 +22,7 @@ pub(super) struct SetAside {
 impl SetAside {
     /// Creates the folder, in `replaced/` in the home directory.
     pub(super) fn begin(home: &Home, keys: &KeyRing) -> io::Result<Self> {
-        let create = |path: &Path| DirBuilder::new().mode(0o700).create(path);
+        let create = |path: &Path| create_folder(path, PRIVATE_FOLDER);
         let all = home.replaced();
         create(&all)
             .or_else(|error| if error.kind() == ErrorKind::AlreadyExists { Ok(()) } else { Err(error) })?;
@@ -46,7 +45,7 @@ impl SetAside {
         };
         let target = self.folder.path().join(&place);
         let parent = target.parent().expect("the target is in the folder");
-        DirBuilder::new().mode(0o700).recursive(true).create(parent)?;
+        create_folders(parent, PRIVATE_FOLDER)?;
         match files::rename(&path, &target) {
             Ok(()) => self.moved.push(place),
             Err(error) if error.kind() == ErrorKind::NotFound => {}
@@ -90,13 +89,13 @@ impl SetAside {
     pub(super) fn undo(self) {
         for place in self.moved.iter().rev() {
             let (from, to) = (self.folder.path().join(place), self.home.path().join(place));
-            if let Err(error) = fs::rename(&from, &to) {
+            if let Err(error) = rename(&from, &to) {
                 tracing::error!("{} can't be moved back to {}: {error}", from.display(), to.display());
                 return;
             }
         }
         if !self.is_kept {
-            let _ = fs::remove_dir_all(self.folder.path());
+            let _ = remove_tree(self.folder.path());
         }
     }
 

@@ -3,13 +3,13 @@
 use std::fmt;
 use std::sync::Arc;
 
-use rustix::io::Errno;
 use strongroom_cluster::ClusterError;
 use strongroom_daemon_backups::Backups;
 use strongroom_daemon_control::Part;
 use strongroom_daemon_home::HomeError;
 use strongroom_daemon_machines::MachinesError;
 use strongroom_model::ReturnCode;
+use strongroom_os::files::is_device_error;
 use strongroom_store::{StoreError, StoreErrorKind};
 
 use super::opening::OpenError;
@@ -48,9 +48,7 @@ impl Unserved {
     pub(crate) fn store(part: Part, error: &StoreError, backups: &Arc<Backups>) -> Self {
         let remedy = match (error.kind(), error) {
             // A bad sector doesn't pass.
-            (_, StoreError::Io { error, .. }) if Errno::from_io_error(error) == Some(Errno::IO) => {
-                Remedy::Restore
-            }
+            (_, StoreError::Io { error, .. }) if is_device_error(error) => Remedy::Restore,
             (StoreErrorKind::Temporary, _) => Remedy::Retry,
             (StoreErrorKind::Marker, _) => Remedy::Accept,
             (_, StoreError::Behind { have, .. }) if *have > backed_up_revision(&part, backups) => {

@@ -7,8 +7,6 @@ use strongroom_daemon_control::{About, Severity, Trouble};
 const MIB: u64 = 1024 * 1024;
 /// A store refuses changes unless 8 MiB stay free after them.
 const FULL: u64 = 9 * MIB;
-/// It also refuses them if fewer files than this can be created.
-const FEW_FILES: u64 = 16;
 
 /// The size of a file system, and what the daemon's user can still write to it, in bytes.
 #[derive(Clone, Copy, Debug)]
@@ -19,13 +17,8 @@ pub(super) struct Space {
 
 impl Space {
     pub(super) fn of(path: &Path) -> Option<Self> {
-        let stat = rustix::fs::statvfs(path).ok()?;
-        // File systems without a fixed number of files say 0 of 0.
-        let blocks = if stat.f_files == 0 || stat.f_favail >= FEW_FILES { stat.f_bavail } else { 0 };
-        Some(Self {
-            size: stat.f_blocks.saturating_mul(stat.f_frsize),
-            free: blocks.saturating_mul(stat.f_frsize),
-        })
+        let space = strongroom_os::files::space(path).ok()?;
+        Some(Self { size: space.size, free: space.free_for_new_files() })
     }
 
     pub(super) fn trouble(self, path: &Path) -> Option<Trouble> {

@@ -2,6 +2,7 @@
 //! `bundled` does the same for other builds.
 
 use std::env;
+use std::env::consts::{DLL_PREFIX, DLL_SUFFIX};
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -9,7 +10,7 @@ fn main() {
     println!("cargo::rustc-check-cfg=cfg(bundled_module)");
     println!("cargo::rerun-if-changed=build.rs");
     let manifest = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it"));
-    let is_checkout_of_cargo = manifest.to_string_lossy().contains("/git/checkouts/");
+    let is_checkout_of_cargo = manifest.to_string_lossy().replace('\\', "/").contains("/git/checkouts/");
     if !is_checkout_of_cargo && env::var_os("CARGO_FEATURE_BUNDLED").is_none() {
         return;
     }
@@ -33,6 +34,7 @@ fn main() {
     let status = build.status().expect("cargo can be run");
     assert!(status.success(), "the PKCS#11 module can't be built: {status}");
     println!("cargo::rustc-cfg=bundled_module");
+    println!("cargo::rustc-env=BUNDLED_FILE={DLL_PREFIX}strongroom_pkcs11{DLL_SUFFIX}");
     for source in ["pkcs11-shim", "crates", "Cargo.lock"] {
         println!("cargo::rerun-if-changed={}", workspace.join(source).display());
     }

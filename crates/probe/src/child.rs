@@ -1,8 +1,7 @@
 //! A child process: loads the module, finds the token, logs in once, and does its task.
 
 use std::io::{self, Read, Write};
-use std::os::fd::AsFd;
-use std::os::unix::net::UnixStream;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::{process, thread};
 
@@ -11,6 +10,7 @@ use cryptoki_sys::{
     CKF_USER_PIN_COUNT_LOW, CKF_USER_PIN_FINAL_TRY, CKF_USER_PIN_LOCKED,
 };
 use strongroom_model::{Blob, ReturnCode};
+use strongroom_os::process::ParentChannel;
 use strongroom_twin::{Answers, Subject};
 
 use crate::ffi::{Module, Token};
@@ -19,42 +19,43 @@ use crate::protocol::{Order, Report, Task};
 use crate::questions::{self, Group};
 use crate::{ProbeError, TokenDescription, watchdog};
 
-/// Set when the supervisor has closed the socket, on purpose or by its death.
+/// Set when the supervisor has closed the channel, on purpose or by its death.
 static MUST_STOP: AtomicBool = AtomicBool::new(false);
 
-/// The child's end of the socket.
-pub(crate) struct Channel(UnixStream);
+/// The child's end of the channel.
+pub(crate) struct Channel(Arc<ParentChannel>);
 
 /// Does the task that the supervisor sends on standard input.
 ///
 /// # Errors
 ///
-/// If standard input isn't a supervisor's socket.
+/// If standard input isn't a supervisor's channel.
 pub fn serve() -> io::Result<()> {
-    let mut socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
+    let parent = Arc::new(ParentChannel::open()?);
+    let mut input = &*parent;
     let mut length = [0; size_of::<usize>()];
-    socket.read_exact(&mut length)?;
+    input.read_exact(&mut length)?;
     let order: Order =
-        serde_json::from_reader(io::BufReader::new((&socket).take(usize::from_ne_bytes(length) as u64)))?;
+        serde_json::from_reader(io::BufReader::new(input.take(usize::from_ne_bytes(length) as u64)))?;
     let mut pin = Blob::zeroed(order.pin_length);
-    socket.read_exact(&mut pin)?;
+    input.read_exact(&mut pin)?;
 
-    let (mut watched, timeout) = (socket.try_clone()?, order.options.timeout);
+    let (watched, timeout) = (Arc::clone(&parent), order.options.timeout);
     thread::spawn(move || {
         // An error also means that the supervisor is gone.
-        let _ = io::copy(&mut watched, &mut io::sink());
+        let _ = io::copy(&mut &*watched, &mut io::sink());
         MUST_STOP.store(true, Ordering::Relaxed);
         // Nobody else may be left to end a child whose module hangs.
         thread::sleep(timeout * 2);
         process::abort();
     });
     let (alarm, limit, has_no_pin) =
-        (Channel(socket.try_clone()?), order.options.call_timeout, pin.is_empty());
+        (Channel(Arc::clone(&parent)), order.options.call_timeout, pin.is_empty());
     thread::spawn(move || {
         watchdog::wait_for_hang(limit, has_no_pin);
         alarm.send(&Report::Hang);
     });
-    let channel = Channel(socket);
+    let channel = Channel(parent);
     match initialize(&channel, &order) {
         Ok(module) => {
             channel.send(&Report::End(work(&channel, &module, order, pin)));
@@ -69,7 +70,7 @@ impl Channel {
     pub(crate) fn send(&self, report: &Report) {
         let line = serde_json::to_string(report).expect("reports have only texts and numbers") + "\n";
         // Without a supervisor, `MUST_STOP` ends the work.
-        let _ = (&self.0).write_all(line.as_bytes());
+        let _ = (&*self.0).write_all(line.as_bytes());
     }
 
     pub(crate) fn step(&self, name: &str) {

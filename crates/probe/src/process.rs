@@ -1,14 +1,12 @@
 //! One child process, as the supervisor sees it.
 
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
-use std::net::Shutdown;
-use std::os::fd::OwnedFd;
-use std::os::unix::net::UnixStream;
-use std::os::unix::process::CommandExt;
 use std::process::{Child, Command};
 use std::sync::mpsc::{self, Receiver};
 use std::thread;
 use std::time::{Duration, Instant};
+
+use strongroom_os::process::ChildChannel;
 
 use crate::ProbeError;
 use crate::protocol::{Order, Report};
@@ -21,28 +19,21 @@ const MAX_OUTPUT: u64 = 200;
 /// A running child. Dropping it kills the process.
 pub(crate) struct Process {
     child: Child,
-    reports: BufReader<UnixStream>,
+    reports: BufReader<ChildChannel>,
     last_output: Receiver<String>,
     timeout: Duration,
 }
 
 impl Process {
     pub(crate) fn start(mut command: Command, order: &Order, pin: &[u8]) -> io::Result<Self> {
-        let (socket, childs_socket) = UnixStream::pair()?;
         let (output, childs_output) = io::pipe()?;
-        socket.set_read_timeout(Some(POLL))?;
-        // In its own group, the child outlives a Ctrl-C and can delete its objects.
-        command
-            .process_group(0)
-            .stdin(OwnedFd::from(childs_socket))
-            .stdout(childs_output.try_clone()?)
-            .stderr(childs_output);
-        let child = command.spawn()?;
-        drop(command);
+        command.stdout(childs_output.try_clone()?).stderr(childs_output);
+        // The child outlives a Ctrl-C, so it can delete its objects.
+        let (child, channel) = ChildChannel::spawn(command, POLL)?;
         let (sender, last_output) = mpsc::channel();
         thread::spawn(move || sender.send(last_line(BufReader::new(output))));
         let mut process =
-            Self { child, reports: BufReader::new(socket), last_output, timeout: order.options.timeout };
+            Self { child, reports: BufReader::new(channel), last_output, timeout: order.options.timeout };
         let order = serde_json::to_vec(order)?;
         for part in [&order.len().to_ne_bytes()[..], &order, pin] {
             process.reports.get_mut().write_all(part)?;
@@ -56,8 +47,7 @@ impl Process {
         let mut status = None;
         while began.elapsed() < self.timeout {
             if must_stop() {
-                // The child may have ended already.
-                let _ = self.reports.get_ref().shutdown(Shutdown::Write);
+                self.reports.get_mut().close_writing();
             }
             match self.reports.read_until(b'\n', &mut line) {
                 Ok(_) if line.ends_with(b"\n") => {

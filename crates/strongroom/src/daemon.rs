@@ -3,15 +3,12 @@
 mod service;
 mod start;
 
-use std::os::fd::OwnedFd;
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::io::Errno;
-use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
 use strongroom_daemon_control::{ControlError, ControlRequest, Status, call};
 use strongroom_daemon_home::Home;
+use strongroom_os::process::{Process, command_to_kill};
 
 pub(crate) use self::service::{OPTIONS, Service};
 pub(crate) use self::start::{
@@ -22,7 +19,7 @@ use crate::error::{CliError, ErrorCode};
 /// The time limit for stopping.
 const END_LIMIT: Duration = Duration::from_secs(30);
 /// The time between two checks of the home directory's lock.
-const POLL_INTERVAL: Timespec = Timespec { tv_sec: 1, tv_nsec: 0 };
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Turns an error of the control socket into a failure. `code` is for what the daemon refuses to do.
 pub(crate) fn refused(code: ErrorCode) -> impl FnOnce(ControlError) -> CliError {
@@ -89,7 +86,7 @@ pub(crate) fn end(home: &Home) -> Result<bool, CliError> {
         return end_holder(home);
     };
     // A handle of the process, because another process can get its number.
-    let process = open(status.pid)?;
+    let process = Process::open(status.pid);
     match call(home, ControlRequest::Shutdown) {
         Ok(()) => {}
         // Another command has stopped it.
@@ -116,39 +113,19 @@ fn end_holder(home: &Home) -> Result<bool, CliError> {
         // It may just have ended.
         return if home.is_taken() { Err(unreachable("it has no process id here")) } else { Ok(false) };
     };
-    let process = match open(pid)? {
-        // Linux has handles of processes since 5.3. Amazon Linux 2 and RHEL 8 have older kernels.
-        Err(Errno::NOSYS) => None,
-        opened => Some(opened.map_err(|error| unreachable(&error.to_string()))?),
-    };
+    let process = Process::open(pid).map_err(|error| unreachable(&error.to_string()))?;
     // Until the handle was opened, another process could get the number.
     if home.holder() == Some(pid) {
-        let sent = match &process {
-            Some(process) => pidfd_send_signal(process, Signal::TERM),
-            None => kill_process(process_id(pid)?, Signal::TERM),
-        };
-        sent.map_err(|error| unreachable(&error.to_string()))?;
+        process.terminate().map_err(|error| unreachable(&error.to_string()))?;
     }
-    wait_for_end(home, pid, process)
-}
-
-fn open(pid: u32) -> Result<rustix::io::Result<OwnedFd>, CliError> {
-    Ok(pidfd_open(process_id(pid)?, PidfdFlags::empty()))
-}
-
-fn process_id(pid: u32) -> Result<Pid, CliError> {
-    i32::try_from(pid).ok().and_then(Pid::from_raw).ok_or_else(|| ControlError::UnexpectedResponse.into())
+    wait_for_end(home, pid, Some(process))
 }
 
 /// Waits until a daemon has ended. `process` is `None` if it has no process id here.
-fn wait_for_end(home: &Home, pid: u32, process: Option<OwnedFd>) -> Result<bool, CliError> {
+fn wait_for_end(home: &Home, pid: u32, process: Option<Process>) -> Result<bool, CliError> {
     let started = Instant::now();
     while started.elapsed() < END_LIMIT {
-        let ended = process.as_ref().is_some_and(|process| {
-            let mut watched = [PollFd::new(process, PollFlags::IN)];
-            let ended = rustix::io::retry_on_intr(|| poll(&mut watched, Some(&POLL_INTERVAL)));
-            ended.is_ok_and(|ready| ready > 0)
-        });
+        let ended = process.as_ref().is_some_and(|process| process.wait_at_most(POLL_INTERVAL));
         // If the daemon runs in a container, the number belongs to another process here, or to none.
         if ended || !home.is_taken() {
             return Ok(true);
@@ -160,9 +137,10 @@ fn wait_for_end(home: &Home, pid: u32, process: Option<OwnedFd>) -> Result<bool,
     Err(CliError::new(
         ErrorCode::Daemon,
         format!(
-            "the daemon (process {pid}) didn't stop within {} seconds: run `kill -9 {pid}`, which loses no \
+            "the daemon (process {pid}) didn't stop within {} seconds: run `{}`, which loses no \
              acknowledged change",
-            END_LIMIT.as_secs()
+            END_LIMIT.as_secs(),
+            command_to_kill(pid)
         ),
     ))
 }

@@ -1,11 +1,11 @@
 //! Reads and writes whole files.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read, Write};
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::fs::{self, File};
+use std::io::{self, Read};
 use std::path::Path;
 
 use strongroom_model::Blob;
+use strongroom_os::terminal;
 use zeroize::Zeroizing;
 
 use crate::error::{CliError, ErrorCode};
@@ -85,34 +85,13 @@ pub(crate) fn read_text(path: &Path) -> Result<Zeroizing<String>, CliError> {
 
 /// Returns a path or another word as a shell needs it.
 pub(crate) fn quoted(word: impl AsRef<Path>) -> String {
-    let path = word.as_ref().display().to_string();
-    let is_plain = |character: char| character.is_alphanumeric() || "/._-+=@%:,".contains(character);
-    match path.chars().all(is_plain) {
-        true => path,
-        false => format!("'{}'", path.replace('\'', r"'\''")),
-    }
+    terminal::quoted(&word.as_ref().display().to_string())
 }
 
 fn write_beside(path: &Path, mode: u32, content: &[u8]) -> io::Result<()> {
-    // The parent of a bare name is empty, which can't be opened.
-    let folder = Path::new(".").join(path.parent().ok_or(io::ErrorKind::InvalidInput)?);
     let mut name = path.file_name().ok_or(io::ErrorKind::InvalidInput)?.to_os_string();
     name.push(format!(".{}.new", std::process::id()));
-    let beside = folder.join(name);
-    let outcome =
-        OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&beside).and_then(
-            |mut file| {
-                file.set_permissions(fs::Permissions::from_mode(mode))?;
-                file.write_all(content)?;
-                file.sync_all()?;
-                fs::rename(&beside, path)?;
-                File::open(folder)?.sync_all()
-            },
-        );
-    if outcome.is_err() {
-        let _ = fs::remove_file(&beside);
-    }
-    outcome
+    strongroom_os::files::replace(path, &path.with_file_name(name), content, mode)
 }
 
 #[cfg(test)]

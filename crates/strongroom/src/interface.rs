@@ -31,11 +31,12 @@ const CONFIGURATION: [(&str, &str); 12] = [
 ];
 
 /// Crates that read environment variables.
-const READERS: [&str; 7] = [
+const READERS: [&str; 8] = [
     "crates/client",
     "crates/daemon",
     "crates/daemon-backups",
     "crates/daemon-home",
+    "crates/os",
     "crates/strongroom",
     "crates/testkit",
     "pkcs11-shim",
@@ -63,6 +64,8 @@ fn environment_variables_are_as_released() {
         let plain = |name: &&str| {
             name.bytes().all(|byte| byte.is_ascii_uppercase() || byte == b'_' || byte.is_ascii_digit())
         };
+        // Portable mode is for Strongroom's own tests.
+        let names = names.filter(|name| *name != strongroom_os::PORTABLE_VARIABLE);
         found.extend(names.filter(plain).map(|name| format!("environment: {name}")));
     }
     check("environment:", &found);

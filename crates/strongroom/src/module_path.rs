@@ -4,9 +4,12 @@ use std::env;
 use std::env::consts::ARCH;
 use std::path::{Path, PathBuf};
 
+use strongroom_os::files::canonical;
+use strongroom_os::{IS_LINUX, places};
+
 use crate::error::{CliError, ErrorCode};
 
-const FILE: &str = "libstrongroom_pkcs11.so";
+const MODULE_NAME: &str = "strongroom_pkcs11";
 const OPENSSL_LIBRARY: &str = "libstrongroom_openssl.so";
 /// Where packages have that library, from the folder of this program.
 const PACKAGED_OPENSSL_LIBRARY: &str = "../lib/strongroom/cloudhsm.so";
@@ -16,24 +19,24 @@ const PACKAGED_OPENSSL_LIBRARY: &str = "../lib/strongroom/cloudhsm.so";
 pub(crate) fn find() -> Result<PathBuf, CliError> {
     if let Some(named) = env::var_os("STRONGROOM_MODULE") {
         let named = PathBuf::from(named);
-        return named.canonicalize().map_err(|error| {
+        return canonical(&named).map_err(|error| {
             CliError::new(
                 ErrorCode::Module,
                 format!("STRONGROOM_MODULE names {}, which can't be used: {error}", named.display()),
             )
         });
     }
-    let folder = own_folder()?;
+    let (folder, file) = (own_folder()?, places::library_file(MODULE_NAME));
     let lib = folder.join("../lib");
     #[cfg(bundled_module)]
-    bundled::install(&lib)?;
+    bundled::install(&lib, &file)?;
     let debian = lib.join(format!("{ARCH}-linux-gnu/pkcs11"));
-    let paths = [&folder, &lib, &debian, &folder.join("../lib64/pkcs11")].map(|place| place.join(FILE));
+    let paths = [&folder, &lib, &debian, &folder.join("../lib64/pkcs11")].map(|place| place.join(&file));
     first_file(&paths).ok_or_else(|| {
         CliError::new(
             ErrorCode::Module,
             format!(
-                "the PKCS#11 module {FILE} is neither in {0} nor in {0}/../lib: install Strongroom again, or set \
+                "the PKCS#11 module {file} is neither in {0} nor in {0}/../lib: install Strongroom again, or set \
                  STRONGROOM_MODULE to the module's path. In a checkout, `cargo build --release` makes it",
                 folder.display()
             ),
@@ -43,6 +46,10 @@ pub(crate) fn find() -> Result<PathBuf, CliError> {
 
 /// Returns the absolute path of the OpenSSL engine and provider: beside this program, or where packages have it.
 pub(crate) fn find_openssl_library() -> Result<PathBuf, CliError> {
+    if !IS_LINUX {
+        let message = "the OpenSSL engine and provider need Linux: use the PKCS#11 module with OpenSSL's pkcs11-provider";
+        return Err(CliError::new(ErrorCode::Module, message));
+    }
     let folder = own_folder()?;
     let paths = [folder.join(OPENSSL_LIBRARY), folder.join(PACKAGED_OPENSSL_LIBRARY)];
     first_file(&paths).ok_or_else(|| {
@@ -66,7 +73,7 @@ fn own_folder() -> Result<PathBuf, CliError> {
 }
 
 fn first_file(paths: &[PathBuf]) -> Option<PathBuf> {
-    paths.iter().find_map(|path| path.canonicalize().ok().filter(|path| path.is_file()))
+    paths.iter().find_map(|path| canonical(path).ok().filter(|path| path.is_file()))
 }
 
 /// The module inside this program. `build.rs` says when that is so.
@@ -75,16 +82,15 @@ mod bundled {
     use std::fs;
     use std::path::Path;
 
-    use super::FILE;
     use crate::error::{CliError, ErrorCode};
     use crate::files;
 
     /// `build.rs` builds it there.
-    const MODULE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/module/release/libstrongroom_pkcs11.so"));
+    const MODULE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/module/release/", env!("BUNDLED_FILE")));
 
     /// Writes the module into a folder, unless the same one is there. An application can go on with the one that it has loaded.
-    pub(super) fn install(folder: &Path) -> Result<(), CliError> {
-        let path = folder.join(FILE);
+    pub(super) fn install(folder: &Path, file: &str) -> Result<(), CliError> {
+        let path = folder.join(file);
         if fs::read(&path).is_ok_and(|present| present == MODULE) {
             return Ok(());
         }

@@ -1,12 +1,11 @@
 //! Generates, reads and asks for passwords.
 
 use std::cell::RefCell;
-use std::fs::OpenOptions;
 use std::io::{self, IsTerminal, Read, Write};
 
-use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcsetattr};
 use strongroom_crypto::{password, random};
 use strongroom_model::Blob;
+use strongroom_os::terminal::SecretInput;
 use zeroize::Zeroizing;
 
 use crate::error::{CliError, ErrorCode};
@@ -96,19 +95,12 @@ pub(crate) fn generate() -> Zeroizing<String> {
 /// Asks for a password at the terminal, without echo.
 pub(crate) fn ask(what: &str) -> Result<Zeroizing<String>, CliError> {
     let no_terminal = |_| CliError::new(ErrorCode::Input, format!("{what}: there is no terminal to ask at"));
-    let mut terminal = OpenOptions::new().read(true).write(true).open("/dev/tty").map_err(no_terminal)?;
-    let before = tcgetattr(&terminal).map_err(|error| no_terminal(error.into()))?;
-    let mut silent = before.clone();
-    // Ctrl-C must not send a signal, which would end the command while the terminal has no echo.
-    silent.local_modes.remove(LocalModes::ECHO | LocalModes::ICANON | LocalModes::ISIG | LocalModes::IEXTEN);
-    silent.special_codes[SpecialCodeIndex::VMIN] = 1;
-    silent.special_codes[SpecialCodeIndex::VTIME] = 0;
-    tcsetattr(&terminal, OptionalActions::Flush, &silent).map_err(|error| no_terminal(error.into()))?;
-    let asked = write!(terminal, "{what}: ").and_then(|()| read_typed(&mut &terminal));
+    let mut terminal = SecretInput::open().map_err(no_terminal)?;
+    let asked = write!(terminal, "{what}: ").and_then(|()| read_typed(&mut terminal));
     // The terminal needs its echo back even after an error.
-    let restored = tcsetattr(&terminal, OptionalActions::Flush, &before);
+    let restored = terminal.restore();
     let _ = writeln!(terminal);
-    restored.map_err(|error| no_terminal(error.into()))?;
+    restored.map_err(no_terminal)?;
     asked.map_err(|error| CliError::new(ErrorCode::Input, format!("{what} can't be read: {error}")))
 }
 

@@ -1,27 +1,25 @@
 //! `secrets.json`: the passwords of users that `up` created. Only the owner of the home directory can read it.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 
 use serde::{Deserialize, Serialize};
 use strongroom_daemon_home::Home;
 use strongroom_model::{Role, UserName};
+use strongroom_os::files::{IfExists, PRIVATE, access, command_to_restrict, create, give_to_owner_of};
 use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
 use crate::error::{CliError, ErrorCode};
 use crate::files;
 
-const MODE: u32 = 0o600;
-
 /// Locks the secrets of a home directory until the file is closed.
 pub(crate) fn lock(home: &Home) -> Result<File, CliError> {
     let path = home.path().join("up.lock");
-    let file = File::options().write(true).create(true).truncate(false).mode(0o600).open(&path);
+    let file = create(&path, PRIVATE, IfExists::Keep);
     let locked = file.and_then(|file| {
         give_to_owner(home, &file)?;
-        file.lock().map(|()| file)
+        strongroom_os::files::lock(&file).map(|()| file)
     });
     locked.map_err(|error| {
         CliError::new(ErrorCode::File, format!("{} can't be locked: {error}", path.display()))
@@ -30,11 +28,7 @@ pub(crate) fn lock(home: &Home) -> Result<File, CliError> {
 
 /// Gives a file in the home directory to the owner of that. Root may have created it, and the daemon may run as another user.
 pub(crate) fn give_to_owner(home: &Home, file: &File) -> io::Result<()> {
-    let (home, own) = (fs::metadata(home.path())?, file.metadata()?);
-    if own.uid() == home.uid() || !rustix::process::geteuid().is_root() {
-        return Ok(());
-    }
-    fchown(file, Some(home.uid()), Some(home.gid()))
+    give_to_owner_of(home.path(), file)
 }
 
 /// The secrets of all clusters in a home directory, by name.
@@ -79,12 +73,11 @@ impl Secrets {
     pub(crate) fn load(home: &Home) -> Result<Self, CliError> {
         let path = home.secrets();
         let Some(content) = files::read(&path)?.map(Zeroizing::new) else { return Ok(Self::default()) };
-        let mode = fs::metadata(&path).map(|metadata| metadata.permissions().mode() & 0o777);
-        if mode.is_ok_and(|mode| mode & 0o077 != 0) {
-            let path = path.display();
+        if access(&path).is_ok_and(|found| !found.is_private()) {
+            let command = command_to_restrict(&[&path], PRIVATE);
             return Err(CliError::new(
                 ErrorCode::Secrets,
-                format!("other users can read the passwords in {path}: run `chmod 600 {path}`"),
+                format!("other users can read the passwords in {}: run `{command}`", path.display()),
             ));
         }
         let damaged = |why: String| {
@@ -145,7 +138,7 @@ impl Secrets {
             CliError::new(ErrorCode::Internal, format!("the passwords can't be encoded: {error}"))
         })?;
         content.push(b'\n');
-        let outcome = files::replace(&home.secrets(), MODE, &content);
+        let outcome = files::replace(&home.secrets(), PRIVATE, &content);
         content.zeroize();
         outcome?;
         let owned = File::open(home.secrets()).and_then(|file| give_to_owner(home, &file));

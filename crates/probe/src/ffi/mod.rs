@@ -61,7 +61,7 @@ impl Module {
     pub(crate) fn load(path: &OsStr) -> Result<Self, ProbeError> {
         // The loader says that such a file doesn't exist.
         if architecture(path)
-            .zip(architecture("/proc/self/exe".as_ref()))
+            .zip(std::env::current_exe().ok().and_then(|own| architecture(own.as_os_str())))
             .is_some_and(|(its, own)| its != own)
         {
             return Err(ProbeError::Architecture);

@@ -6,7 +6,6 @@ mod transfer;
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -16,6 +15,7 @@ use strongroom_daemon_control::{
     BackupCommand as Ask, BackupInfo, ControlError, ControlRequest, KeyCopies, VerifiedBackup, call,
 };
 use strongroom_daemon_home::{Home, KeyRing, RootKeys};
+use strongroom_os::files::{self, IfExists, PRIVATE};
 
 use self::text::{deleted, table};
 use self::transfer::{Given, Staged};
@@ -127,14 +127,12 @@ fn one(home: &Home, ask: Ask) -> Result<BackupInfo, CliError> {
 
 /// Writes the image of a backup to a new file.
 fn export(home: &Home, id: &str, to: &Path) -> Result<Output, CliError> {
-    let mut target = File::options().write(true).create_new(true).mode(0o600).open(to).map_err(|error| {
-        match error.kind() {
-            ErrorKind::AlreadyExists => CliError::new(
-                ErrorCode::FileExists,
-                format!("{} exists: choose another name, or delete it", to.display()),
-            ),
-            _ => unusable(to, "written", &error),
-        }
+    let mut target = files::create(to, PRIVATE, IfExists::Fail).map_err(|error| match error.kind() {
+        ErrorKind::AlreadyExists => CliError::new(
+            ErrorCode::FileExists,
+            format!("{} exists: choose another name, or delete it", to.display()),
+        ),
+        _ => unusable(to, "written", &error),
     })?;
     let mut write = || {
         let _alone = lock(home)?;

@@ -10,6 +10,7 @@ mod configure;
 mod console;
 mod crypto;
 mod down;
+#[cfg_attr(not(target_os = "linux"), path = "explore/without_linux.rs")]
 mod explore;
 mod fault;
 mod import;

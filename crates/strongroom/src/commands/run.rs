@@ -6,27 +6,19 @@ pub(super) mod openssl;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::fs::Permissions;
 use std::io::{self, ErrorKind, Write};
-use std::os::fd::OwnedFd;
-use std::os::unix::fs::PermissionsExt;
-use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
+use std::process::Child;
 use std::time::{Duration, Instant};
 use std::{env, fs, thread};
 
-use rustix::io::Errno;
-use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use serde_json::{Value, json};
-use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2};
-use signal_hook::iterator::SignalsInfo;
-use signal_hook::iterator::exfiltrator::WithOrigin;
-use signal_hook::low_level::siginfo::Cause;
 use strongroom_client::Config;
 use strongroom_daemon_control::{ControlRequest, call};
 use strongroom_daemon_home::Home;
-use tempfile::TempDir;
+use strongroom_os::files::{create_folder, remove_tree};
+use strongroom_os::places::TEMPORARY_VARIABLE;
+use strongroom_os::process::Foreground;
 
 use super::{console, fault, trace, up};
 use crate::daemon::StartOptions;
@@ -40,11 +32,7 @@ use aws_client::AwsClient;
 const NO_CLUSTER: u8 = 125;
 const NOT_EXECUTABLE: u8 = 126;
 const NOT_FOUND: u8 = 127;
-/// A shell adds this to the number of the signal that ended a command.
-pub(super) const BY_SIGNAL: u8 = 128;
 
-/// The signals that the command gets, too.
-const FORWARDED: [i32; 6] = [SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2];
 /// The longest path of a folder for temporary home directories: a socket in one has at most 107 bytes, of which the rest needs 61.
 const LONGEST_FOLDER: usize = 46;
 /// How long the daemon may take to stop before it's killed.
@@ -73,7 +61,7 @@ fn complain(message: &str, code: u8) -> u8 {
 struct TemporaryCluster {
     daemon: Child,
     /// Deleted after the end of the daemon, which may have been killed.
-    directory: TempDir,
+    directory: TemporaryFolder,
     /// What `up` would print.
     described: Value,
     environment: BTreeMap<&'static str, String>,
@@ -85,15 +73,12 @@ impl TemporaryCluster {
         let folder = folder();
         let failed = |error| {
             let message = format!(
-                "no folder can be made in {}: {error}; set TMPDIR to a folder that you can write to",
+                "no folder can be made in {}: {error}; set {TEMPORARY_VARIABLE} to a folder that you can write to",
                 folder.display()
             );
             CliError::new(ErrorCode::File, message)
         };
-        // Programs of other users may pass through to the sockets.
-        let mode = Permissions::from_mode(0o711);
-        let made = tempfile::Builder::new().prefix("strongroom-").permissions(mode).tempdir_in(&folder);
-        let directory = made.map_err(failed)?;
+        let directory = TemporaryFolder::create_in(&folder).map_err(failed)?;
         let home = Home::new(directory.path());
         if !arguments.secure_password_hashes {
             daemon::configure_fast_password_hashes(&home)?;
@@ -140,36 +125,21 @@ impl TemporaryCluster {
     /// Runs a program and returns its exit code.
     fn run(mut self, program: &OsString, arguments: &[OsString]) -> u8 {
         // Until now, a signal has ended this process, and the daemon with it.
-        let signals = SignalsInfo::<WithOrigin>::new(FORWARDED);
-        let mut spawned = Command::new(program).args(arguments).envs(&self.environment).spawn();
-        if spawned.as_ref().is_err_and(|error| error.raw_os_error() == Some(Errno::NOEXEC.raw_os_error())) {
-            // A script without `#!`, which is for a shell (POSIX.1-2024, "execvp").
-            spawned = Command::new("/bin/sh").arg(program).args(arguments).envs(&self.environment).spawn();
-        }
-        let mut child = match spawned {
-            Ok(child) => child,
-            Err(error) => {
-                let code = if error.kind() == ErrorKind::NotFound { NOT_FOUND } else { NOT_EXECUTABLE };
-                return complain(&format!("{} can't be run: {error}", program.display()), code);
-            }
-        };
+        let child =
+            match Foreground::spawn(program, |command| command.args(arguments).envs(&self.environment)) {
+                Ok(child) => child,
+                Err(error) => {
+                    let code = if error.kind() == ErrorKind::NotFound { NOT_FOUND } else { NOT_EXECUTABLE };
+                    return complain(&format!("{} can't be run: {error}", program.display()), code);
+                }
+            };
         // If this process is killed, the daemon ends the command.
         let input = self.daemon.stdin.as_mut().expect("a temporary daemon reads from a pipe");
         // The daemon may have been killed, and the command goes on.
         let _ = writeln!(input, "{}", child.id());
-        let handle = pidfd_open(Pid::from_child(&child), PidfdFlags::empty());
-        if let (Ok(signals), Ok(handle)) = (signals, handle) {
-            thread::spawn(move || forward(signals, &handle));
-        }
         let ended = child.wait();
         self.report_missed_faults();
-        match ended {
-            Ok(status) => status.code().map_or_else(
-                || BY_SIGNAL + status.signal().and_then(|signal| u8::try_from(signal).ok()).unwrap_or(0),
-                |code| u8::try_from(code).unwrap_or(u8::MAX),
-            ),
-            Err(error) => complain(&format!("{} is lost: {error}", program.display()), NO_CLUSTER),
-        }
+        ended.unwrap_or_else(|error| complain(&format!("{} is lost: {error}", program.display()), NO_CLUSTER))
     }
 
     /// Says how to use the cluster, and keeps it until standard input ends.
@@ -210,6 +180,30 @@ impl Drop for TemporaryCluster {
             }
             thread::sleep(Duration::from_millis(1));
         }
+    }
+}
+
+/// A home directory with a random name. Dropping this deletes it.
+struct TemporaryFolder(PathBuf);
+
+impl TemporaryFolder {
+    fn create_in(parent: &Path) -> io::Result<Self> {
+        // Programs of other users may pass through to the sockets.
+        let create = |path: &Path| create_folder(path, 0o711);
+        let made =
+            tempfile::Builder::new().prefix("strongroom-").disable_cleanup(true).make_in(parent, create)?;
+        Ok(Self(made.path().to_owned()))
+    }
+
+    fn path(&self) -> &Path {
+        &self.0
+    }
+}
+
+impl Drop for TemporaryFolder {
+    fn drop(&mut self) {
+        // The daemon has usually deleted it.
+        let _ = remove_tree(&self.0);
     }
 }
 
@@ -286,17 +280,4 @@ pub(super) fn implicit_login(described: &Value) -> Vec<(&'static str, String)> {
     pin.map_or_else(Vec::new, |(user, password)| {
         vec![("HSM_USER", user.to_owned()), ("HSM_PASSWORD", password.to_owned())]
     })
-}
-
-/// Sends signals on to the command, except those that a terminal has sent to both.
-fn forward(mut signals: SignalsInfo<WithOrigin>, command: &OwnedFd) {
-    for origin in signals.forever() {
-        if matches!(origin.cause, Cause::Kernel) {
-            continue;
-        }
-        if let Some(signal) = Signal::from_named_raw(origin.signal) {
-            // The command may have ended.
-            let _ = pidfd_send_signal(command, signal);
-        }
-    }
 }

@@ -14,9 +14,7 @@ use crate::output::Output;
 /// Runs the daemon until it's stopped.
 pub(crate) fn run(arguments: Serve) -> Result<Output, CliError> {
     if arguments.background {
-        // The daemon must outlive its terminal. The call fails only for the leader of a process group, as in a service,
-        // which has no terminal.
-        let _ = rustix::process::setsid();
+        strongroom_os::process::leave_terminal();
     }
     if arguments.background && env::var_os(daemon::OPTIONS).is_some() {
         // Whoever reads the service's journal must find the log. Standard error may be closed.

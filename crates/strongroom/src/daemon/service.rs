@@ -1,17 +1,15 @@
 //! The packages' service of systemd. It runs the daemon of the packaged home directory, so that upgrades and removals find it.
 
 use std::ffi::OsString;
-use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{SystemTime, UNIX_EPOCH};
-use std::{env, thread};
+use std::{env, fs};
 
-use rustix::process::{Gid, Uid};
-use rustix::thread::{set_thread_gid, set_thread_res_uid};
 use strongroom_daemon_home::Home;
+use strongroom_os::files::{self, IfExists, PRIVATE};
+use strongroom_os::{is_portable, process};
 
 use crate::error::{CliError, ErrorCode};
 
@@ -38,7 +36,7 @@ impl Service {
             (Ok(given), Ok(packaged)) => given == packaged,
             _ => home.path() == Path::new(HOME),
         };
-        is_packaged && Path::new(SYSTEMD).is_dir() && Path::new(UNIT).is_file()
+        !is_portable() && is_packaged && Path::new(SYSTEMD).is_dir() && Path::new(UNIT).is_file()
     }
 
     /// Returns the service of a home directory, or `None` if it has none. Fails unless root runs this command.
@@ -77,13 +75,7 @@ impl Service {
         }
         let settings = settings(options, env::vars_os().filter_map(as_text));
         as_root(|| {
-            let mut file = OpenOptions::new();
-            file.write(true)
-                .create(true)
-                .truncate(true)
-                .mode(0o600)
-                .open(SETTINGS)?
-                .write_all(settings.as_bytes())
+            files::create(Path::new(SETTINGS), PRIVATE, IfExists::Truncate)?.write_all(settings.as_bytes())
         })?
         .map_err(|error| CliError::new(ErrorCode::File, format!("{SETTINGS} can't be written: {error}")))?;
         // `start` would wait for the end of the pause that follows a crash.
@@ -188,11 +180,7 @@ fn run(program: &str, words: &[&str]) -> Result<String, CliError> {
 
 /// Does something as root in another thread. This thread goes on to act as the owner of the home directory.
 fn as_root<T: Send>(work: impl FnOnce() -> T + Send) -> Result<T, CliError> {
-    let as_root = || {
-        set_thread_res_uid(Uid::ROOT, Uid::ROOT, Uid::ROOT)?;
-        set_thread_gid(Gid::ROOT).map(|()| work())
-    };
-    thread::scope(|scope| scope.spawn(as_root).join().expect("the work doesn't panic")).map_err(|_| {
+    process::as_root(work).map_err(|_| {
         let message = format!(
             "the service strongroom runs the daemon of {HOME}, and only root may start it: run this command with sudo"
         );

@@ -1,20 +1,19 @@
 //! Starts the daemon: as the packages' service, or as a child of this process.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::net::SocketAddr;
-use std::os::unix::fs::OpenOptionsExt;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant, SystemTime};
 use std::{env, thread};
 
-use rustix::io::Errno;
-use rustix::process::test_kill_process;
 use serde_json::Value;
 use strongroom_daemon_control::Status;
 use strongroom_daemon_home::Home;
+use strongroom_os::files::{self, IfExists, PRIVATE};
+use strongroom_os::process;
 
-use super::{Service, end_with_service, process_id, status};
+use super::{Service, end_with_service, status};
 use crate::error::{CliError, ErrorCode};
 
 /// The time limit for starting: the daemon first loads all clusters of the home directory.
@@ -83,7 +82,7 @@ pub(crate) fn launch_for<T>(
 pub(crate) fn configure_fast_password_hashes(home: &Home) -> Result<(), CliError> {
     home.prepare().map_err(CliError::from)?;
     let path = home.config();
-    let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path);
+    let file = files::create(&path, PRIVATE, IfExists::Fail);
     file.and_then(|mut file| file.write_all(b"insecure_fast_password_hashes = true\n")).map_err(|error| {
         CliError::new(ErrorCode::File, format!("{} can't be written: {error}", path.display()))
     })
@@ -101,7 +100,7 @@ pub(crate) fn launch(
     let failed = |error| {
         CliError::new(ErrorCode::File, format!("the log {} can't be opened: {error}", path.display()))
     };
-    let log = OpenOptions::new().append(true).create(true).mode(0o600).open(&path).map_err(failed)?;
+    let log = files::create(&path, PRIVATE, IfExists::Append).map_err(failed)?;
     // A second file handle, because the daemon's writes move the position of the first.
     let mut new_lines = File::open(&path).map_err(failed)?;
     new_lines.seek(SeekFrom::End(0)).map_err(failed)?;
@@ -128,9 +127,9 @@ fn start_service(service: &Service, home: &Home, options: StartOptions) -> Resul
         Waited::Died(_) => {}
     }
     let since = SystemTime::now();
-    let pid = service.start(&options.arguments())?.map(process_id).transpose()?;
+    let pid = service.start(&options.arguments())?;
     // Not `is_taken`, whose short lock could keep the daemon from taking the home directory.
-    let has_died = || pid.is_none_or(|pid| test_kill_process(pid) == Err(Errno::SRCH));
+    let has_died = || pid.is_none_or(|pid| !process::exists(pid));
     let error = match wait(home, || has_died().then(String::new))? {
         Waited::Serves(status) => return Ok(status),
         Waited::Died(_) => why_it_died(&Service::journal(since), JOURNAL, "in the service strongroom"),
@@ -180,7 +179,8 @@ fn spawn(home: &Home, options: StartOptions, is_temporary: bool, log: &File) -> 
     let outputs = log.try_clone().and_then(|out| Ok((out, log.try_clone()?)));
     let program = env::current_exe();
     let spawned = outputs.and_then(|(out, err)| {
-        Command::new(program?)
+        let mut command = Command::new(program?);
+        command
             .args(["serve", "--home"])
             .arg(home.path())
             .args(options.arguments())
@@ -189,8 +189,8 @@ fn spawn(home: &Home, options: StartOptions, is_temporary: bool, log: &File) -> 
             .current_dir("/")
             .stdin(if is_temporary { Stdio::piped() } else { Stdio::null() })
             .stdout(out)
-            .stderr(err)
-            .spawn()
+            .stderr(err);
+        process::spawn_daemon(&mut command)
     });
     spawned.map_err(|error| CliError::new(ErrorCode::Daemon, format!("the daemon can't be started: {error}")))
 }

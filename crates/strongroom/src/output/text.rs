@@ -1,11 +1,10 @@
 //! Text for people: sentences, names with values, and tables, which fit the terminal.
 
 use std::env;
-use std::io::{self, IsTerminal};
-use std::os::fd::AsFd;
+use std::io;
 
-use rustix::termios::tcgetwinsize;
 use serde_json::Value;
+use strongroom_os::terminal::{self, Stream};
 use unicode_width::UnicodeWidthStr;
 
 use super::{Output, visible};
@@ -29,15 +28,15 @@ pub(super) struct Screen {
 
 impl Screen {
     /// Describes standard output or standard error.
-    pub(super) fn of(stream: &(impl AsFd + IsTerminal)) -> Self {
+    pub(super) fn of(stream: &impl Stream) -> Self {
         if !stream.is_terminal() {
             return Self { width: None, has_colour: false };
         }
-        let told = tcgetwinsize(stream).ok().map(|size| usize::from(size.ws_col));
+        let told = terminal::width(stream);
         let named = env::var("COLUMNS").ok().and_then(|columns| columns.parse().ok());
         let width = told.into_iter().chain(named).find(|width| *width > 0).unwrap_or(USUAL_WIDTH);
-        let has_colour = env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
-            && env::var_os("TERM").is_some_and(|name| name != "dumb");
+        let has_colour =
+            env::var_os("NO_COLOR").is_none_or(|value| value.is_empty()) && terminal::enable_colors(stream);
         Self { width: Some(width), has_colour }
     }
 }
@@ -164,7 +163,7 @@ impl Text {
 }
 
 /// Returns the lines of an escaped text beside its heading, so that they fit the terminal of a stream.
-pub(crate) fn beside(stream: &(impl AsFd + IsTerminal), heading: &str, text: &str) -> String {
+pub(crate) fn beside(stream: &impl Stream, heading: &str, text: &str) -> String {
     Text::on(Screen::of(stream)).beside(heading, text, false).lines
 }
 

@@ -1,11 +1,10 @@
 //! The history of interactive mode.
 
-use std::env;
-use std::fs::{self, DirBuilder};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
+use strongroom_os::files::{self, IfExists, PRIVATE, PRIVATE_FOLDER};
+use strongroom_os::places;
 use zeroize::Zeroizing;
 
 /// The maximum number of lines.
@@ -29,16 +28,13 @@ pub(super) fn may_keep(words: &[Zeroizing<String>]) -> bool {
 
 /// Creates the history file, which only its owner can read. Returns `None` if that fails.
 pub(super) fn file() -> Option<PathBuf> {
-    let state = env::var_os("XDG_STATE_HOME").filter(|folder| !folder.is_empty()).map(PathBuf::from);
-    let state = state.or_else(|| Some(Path::new(&env::var_os("HOME")?).join(".local/state")))?;
-    let folder = state.join("strongroom");
-    prepare(&folder).ok()
+    prepare(&places::state_folder()?).ok()
 }
 
 fn prepare(folder: &Path) -> io::Result<PathBuf> {
-    DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
+    files::create_folders(folder, PRIVATE_FOLDER)?;
     let file = folder.join("history");
-    fs::OpenOptions::new().append(true).create(true).mode(0o600).open(&file)?;
+    files::create(&file, PRIVATE, IfExists::Append)?;
     Ok(file)
 }
 
@@ -68,9 +64,8 @@ mod tests {
 
     #[test]
     fn the_file_is_its_owners() {
-        use std::os::unix::fs::PermissionsExt;
         let folder = tempfile::tempdir().unwrap();
         let file = prepare(&folder.path().join("a/b")).unwrap();
-        assert_eq!(fs::metadata(file).unwrap().permissions().mode() & 0o777, 0o600);
+        assert_eq!(files::access(&file).unwrap().mode, 0o600);
     }
 }

@@ -1,13 +1,12 @@
 //! Base64, and files that are written only once.
 
-use std::fs::OpenOptions;
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use base64ct::{Base64, Encoding};
 use serde_json::Value;
 use strongroom_model::Blob;
+use strongroom_os::files::{IfExists, create};
 
 use crate::error::{CliError, ErrorCode};
 use crate::input::without_mark;
@@ -49,11 +48,7 @@ pub(super) fn to_json(file: &impl serde::Serialize) -> Result<Vec<u8>, CliError>
 
 /// Creates a file. Never overwrites one, because it could have signatures or a key.
 pub(crate) fn write_new(path: &Path, mode: u32, content: &[u8]) -> Result<(), CliError> {
-    let written = OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(mode)
-        .open(path)
+    let written = create(path, mode, IfExists::Fail)
         .and_then(|mut file| file.write_all(content).and_then(|()| file.sync_all()));
     written.map_err(|error| match error.kind() {
         io::ErrorKind::AlreadyExists => CliError::new(

@@ -86,7 +86,7 @@ impl TokenFile {
         let failed =
             |error: io::Error| CliError::new(ErrorCode::File, format!("{shown} can't be signed: {error}"));
         let mut locked = File::options().write(true).open(path).map_err(failed)?;
-        locked.lock().map_err(failed)?;
+        strongroom_os::files::lock(&locked).map_err(failed)?;
         let mut token = Self::read(path)?;
         let signed = match (&mut token.content, approver) {
             (Content::Approval(file, data, role), Some(approver)) => {

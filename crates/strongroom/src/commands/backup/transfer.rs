@@ -2,11 +2,11 @@
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Seek};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 
 use strongroom_daemon_control::{BackupSource, KeyCopies};
 use strongroom_daemon_home::Home;
+use strongroom_os::files::{IfExists, PRIVATE, create};
 
 use super::unusable;
 use crate::args::BackupImage;
@@ -63,7 +63,7 @@ impl Staged {
     }
 
     fn fill(&self, home: &Home, from: &mut File) -> io::Result<()> {
-        let mut file = File::options().write(true).create_new(true).mode(0o600).open(&self.0)?;
+        let mut file = create(&self.0, PRIVATE, IfExists::Fail)?;
         from.rewind()?;
         io::copy(from, &mut file)?;
         secrets::give_to_owner(home, &file)

@@ -1,11 +1,10 @@
 //! The file that `configure` changes.
 
-use std::fs::{self, Permissions};
-use std::io;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use strongroom_client::{Config, ConfigError};
+use strongroom_os::files::set_mode;
 
 use super::{Document, Tool, absolute};
 use crate::error::{CliError, ErrorCode};
@@ -95,5 +94,5 @@ impl Target {
 fn create_for_all(folder: &Path) -> io::Result<()> {
     let absent: Vec<&Path> = folder.ancestors().take_while(|folder| !folder.exists()).collect();
     fs::create_dir_all(folder)?;
-    absent.into_iter().try_for_each(|folder| fs::set_permissions(folder, Permissions::from_mode(FOLDER_MODE)))
+    absent.into_iter().try_for_each(|folder| set_mode(folder, FOLDER_MODE))
 }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use strongroom_client::{
     CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE, CLOUDHSM_JCE_FILE, CLOUDHSM_PROVIDER_FILE, CLOUDHSM_VARIABLE,
 };
+use strongroom_os::places;
 
 const TOOLS: [Tool; 4] = [
     Tool { name: "configure-dyn", usual_file: CLOUDHSM_ENGINE_FILE },
@@ -15,8 +16,6 @@ const TOOLS: [Tool; 4] = [
 ];
 /// The certificate that AWS's packages name in their files, and that its guide has people put beside them.
 const CA: &str = "customerCA.crt";
-/// The folder of the logs in AWS's files.
-const LOGS: &str = "/opt/cloudhsm/run";
 
 /// One of AWS's tools.
 #[derive(Clone, Copy, Debug)]
@@ -29,7 +28,7 @@ impl Tool {
     /// Returns the tool under whose name this program was started.
     pub(crate) fn invoked() -> Option<Self> {
         let program = PathBuf::from(env::args_os().next()?);
-        let name = program.file_name()?;
+        let name = places::program_name(&program)?;
         TOOLS.into_iter().find(|tool| name == tool.name)
     }
 
@@ -51,6 +50,8 @@ impl Tool {
 
     /// Returns the log file for a configuration that asks for one and names none.
     pub(super) fn default_log(self) -> PathBuf {
-        Path::new(LOGS).join(Path::new(self.usual_file).file_name().unwrap_or_default()).with_extension("log")
+        places::cloudhsm_logs()
+            .join(Path::new(self.usual_file).file_name().unwrap_or_default())
+            .with_extension("log")
     }
 }

@@ -34,9 +34,9 @@ use parking_lot::Mutex;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 use strongroom_explore::Known;
+use strongroom_os::process::BY_SIGNAL;
 
 use super::fault::FaultPlanFile;
-use super::run::BY_SIGNAL;
 use crate::args::{Explore, ProfileArg};
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer};

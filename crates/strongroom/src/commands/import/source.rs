@@ -4,6 +4,7 @@ use std::env;
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
+use strongroom_os::places;
 use strongroom_softhsm::{Object, Token, TokenError, Tokens, read};
 use zeroize::Zeroizing;
 
@@ -13,8 +14,6 @@ use crate::{files, password};
 
 /// The option of `softhsm2.conf` that names the directory of the tokens.
 const TOKENDIR: &str = "directories.tokendir";
-/// The configuration for all users, on Debian and on other systems.
-const SYSTEM_CONFIGS: [&str; 2] = ["/etc/softhsm/softhsm2.conf", "/etc/softhsm2.conf"];
 /// The longest name of a cluster, in characters.
 const MAX_NAME: usize = 32;
 
@@ -146,12 +145,9 @@ fn folder(arguments: &ImportSoftHsm) -> Result<PathBuf, CliError> {
 
 /// Returns the configuration that SoftHSM reads; see softhsm2.conf(5).
 fn default_config() -> PathBuf {
-    let variable = |name: &str| env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-    let of_user = variable("HOME").map(|home| home.join(".config/softhsm2/softhsm2.conf"));
-    let of_system = SYSTEM_CONFIGS.map(PathBuf::from);
-    variable("SOFTHSM2_CONF")
-        .or_else(|| of_user.into_iter().chain(of_system).find(|path| path.exists()))
-        .unwrap_or_else(|| SYSTEM_CONFIGS[0].into())
+    let (tried, usual) = places::softhsm_configs();
+    let named = env::var_os("SOFTHSM2_CONF").filter(|value| !value.is_empty()).map(PathBuf::from);
+    named.or_else(|| tried.into_iter().find(|path| path.exists())).unwrap_or(usual)
 }
 
 /// Returns the directory in a configuration of SoftHSM. The last line with this option counts, and `#` starts a comment.

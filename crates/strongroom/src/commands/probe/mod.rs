@@ -11,9 +11,8 @@ use std::time::Duration;
 use std::{env, fs};
 
 use serde_json::json;
-use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
-use signal_hook::flag;
 use strongroom_explore::report::count;
+use strongroom_os::process::flag_first_stop_signal;
 use strongroom_probe::{Observer, Options, Outcome, ProbeError, Supervisor, TokenDescription, label_prefix};
 use strongroom_twin::{Answers, FileError};
 use zeroize::Zeroizing;
@@ -78,11 +77,8 @@ fn probe(arguments: &Probe, module: &Path, output: &Path) -> Result<Output, CliE
     let pin = pin(&token)?;
     // After a crash, only the file knows the labels of what is left.
     save(output, &answers)?;
-    for signal in [SIGHUP, SIGINT, SIGTERM] {
-        // A second signal ends this process at once, and the child cleans up alone.
-        flag::register_conditional_default(signal, progress.is_interrupted.clone()).map_err(failure)?;
-        flag::register(signal, progress.is_interrupted.clone()).map_err(failure)?;
-    }
+    // A second signal ends this process at once, and the child cleans up alone.
+    flag_first_stop_signal(&progress.is_interrupted).map_err(failure)?;
     let (outcome, result) = supervisor.run(pin.as_bytes());
     match result {
         Err(error)

@@ -1,12 +1,11 @@
 //! `--aws-https`: the daemon's setting, and the file that its clients trust.
 
-use std::fs::OpenOptions;
 use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 use strongroom_daemon_home::Home;
+use strongroom_os::files::{self, IfExists, PRIVATE};
 
 use super::not_written;
 use crate::error::{CliError, ErrorCode};
@@ -15,7 +14,7 @@ use crate::error::{CliError, ErrorCode};
 pub(super) fn configure(home: &Home) -> Result<(), CliError> {
     home.prepare().map_err(CliError::from)?;
     let path = home.config();
-    let file = OpenOptions::new().append(true).create(true).mode(0o600).open(&path);
+    let file = files::create(&path, PRIVATE, IfExists::Append);
     file.and_then(|mut file| file.write_all(b"[aws]\nlisten = \"127.0.0.1:0\"\nhttps = true\n"))
         .map_err(|error| not_written(&path, &error))
 }

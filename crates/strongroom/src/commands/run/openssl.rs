@@ -1,13 +1,12 @@
 //! The variables by which programs find the OpenSSL engine and provider `cloudhsm`, without an installation.
 
 use std::ffi::OsStr;
-use std::fs::{self, Permissions};
-use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::{env, io};
+use std::{env, fs, io};
 
 use serde_json::Value;
+use strongroom_os::files::{create_link, set_mode};
 
 use crate::error::{CliError, ErrorCode};
 use crate::module_path;
@@ -39,12 +38,12 @@ pub(crate) fn environment(within: &Path, described: &Value) -> Result<Vec<(&'sta
 fn fill(folder: &Path, library: &Path, usual: Option<&Path>) -> io::Result<()> {
     fs::create_dir(folder)?;
     // Programs of other users load from it, whatever the umask is.
-    fs::set_permissions(folder, Permissions::from_mode(0o755))?;
-    symlink(library, folder.join(NAME))?;
+    set_mode(folder, 0o755)?;
+    create_link(library, &folder.join(NAME))?;
     let others = usual.and_then(|usual| fs::read_dir(usual).ok()).into_iter().flatten().flatten();
     others
         .filter(|other| other.file_name() != OsStr::new(NAME))
-        .try_for_each(|other| symlink(other.path(), folder.join(other.file_name())))
+        .try_for_each(|other| create_link(&other.path(), &folder.join(other.file_name())))
 }
 
 /// Returns the folder that OpenSSL would use without ours: that of the variable, else that of the `openssl` in `PATH`.

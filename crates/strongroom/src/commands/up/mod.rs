@@ -5,20 +5,16 @@ mod existing;
 pub(super) mod text;
 
 use std::net::SocketAddr;
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::sync::mpsc;
 use std::time::Duration;
-use std::{fs, thread};
 
-use rustix::process::{Gid, Uid, geteuid};
-use rustix::thread::{set_thread_gid, set_thread_groups, set_thread_res_uid};
 use serde_json::{Value, json};
-use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
-use signal_hook::iterator::Signals;
 use strongroom_daemon_control::{ClusterStatus, ControlError, ControlRequest, FAULT_PORT, Status, call};
 use strongroom_daemon_home::Home;
 use strongroom_daemon_machines::use_etcd;
 use strongroom_model::Role;
+use strongroom_os::process;
 
 use self::create::create;
 pub(super) use self::create::request_cluster;
@@ -33,7 +29,7 @@ use crate::twin::{self, TwinFile};
 use crate::{client_config, module_path};
 
 const DEFAULT_NODES: u16 = 2;
-/// How often `--foreground` looks for signals and the daemon's end.
+/// How often `--foreground` looks for the daemon's end.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Starts the daemon and creates a cluster. Changes nothing that exists.
@@ -117,31 +113,21 @@ fn use_store(arguments: &args::Up, home: &Home) -> Result<(), CliError> {
 
 /// Waits until the daemon ends, and ends it at a signal.
 fn stay(home: &Home) -> Result<Output, CliError> {
-    let mut signals = Signals::new([SIGHUP, SIGINT, SIGTERM])
+    let (sender, signals) = mpsc::channel();
+    process::on_stop_signals(move |signal| _ = sender.send(signal))
         .map_err(|error| CliError::new(ErrorCode::Internal, format!("signals can't be watched: {error}")))?;
     while home.is_taken() {
-        if signals.pending().next().is_some() {
+        if signals.recv_timeout(PAUSE).is_ok() {
             daemon::end(home)?;
         }
-        thread::sleep(PAUSE);
     }
     Ok(Output::Nothing)
 }
 
 /// Makes root act as the owner of the home directory. The packages have a user for it, who must own all files in it.
 pub(super) fn act_as_owner(home: &Home) -> Result<(), CliError> {
-    let Some(owner) = fs::metadata(home.path()).ok().filter(|owner| owner.uid() != 0 && geteuid().is_root())
-    else {
-        return Ok(());
-    };
-    let user = Uid::from_raw(owner.uid());
-    // Only root may start the service. Programs that this process runs don't inherit the saved id.
-    let saved = if Service::is_installed_for(home) { Uid::ROOT } else { user };
-    // This process has no other thread yet.
-    let acts = set_thread_groups(&[])
-        .and_then(|()| set_thread_gid(Gid::from_raw(owner.gid())))
-        .and_then(|()| set_thread_res_uid(user, user, saved));
-    acts.map_err(|error| {
+    // Only root may start the service. This process has no other thread yet.
+    process::act_as_owner_of(home.path(), || Service::is_installed_for(home)).map_err(|error| {
         let message = format!("root can't act as the owner of {}: {error}", home.path().display());
         CliError::new(ErrorCode::Home, message)
     })

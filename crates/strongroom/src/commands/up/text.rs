@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 use strongroom_explore::report::count;
+use strongroom_os::terminal::command_to_export;
 
 use crate::files::quoted;
 use crate::output::{Text, say};
@@ -49,7 +50,7 @@ pub(crate) fn describe(cluster: &Value) -> Text {
         .fields(fields)
         .gap()
         .say("Try it:")
-        .copyable(format!("  export STRONGROOM_CONFIG={}", quoted(member("config"))))
+        .copyable(format!("  {}", command_to_export("STRONGROOM_CONFIG", member("config"))))
         .copyable(format!("  pkcs11-tool --module {module} {trial}"))
 }
 

@@ -1,0 +1,28 @@
+//! `strongroom explore` on other systems than Linux, which lack its subreaper and its process descriptors.
+
+use crate::args::Explore;
+use crate::error::{CliError, ErrorCode};
+use crate::output::{Output, Printer};
+
+/// Says that the command needs Linux.
+pub(crate) fn run(_: Explore, printer: Printer) -> Output {
+    let message = "`strongroom explore` needs Linux: run it there, for example in WSL or a container";
+    printer.print(Err(CliError::new(ErrorCode::Usage, message)));
+    Output::Exit(1)
+}
+
+pub(super) mod supervisor {
+    /// Ends at once, because no exploration has started this process.
+    pub(crate) fn serve() {}
+}
+
+pub(super) mod own_clusters {
+    use strongroom_daemon_home::Home;
+
+    use crate::error::CliError;
+
+    /// Does nothing, because no cluster belongs to an exploration.
+    pub(crate) fn adopt(_: &Home, _: &str) -> Result<(), CliError> {
+        Ok(())
+    }
+}

@@ -27,6 +27,12 @@ pub enum ManagerError {
     /// A cluster with this name exists. It wasn't changed.
     #[error("a cluster with this name exists already")]
     Exists,
+    /// The name differs only in case from that of this cluster, and the system's file names ignore case.
+    #[error("cluster {0} exists, and this system's file names ignore case: choose another name")]
+    SimilarName(String),
+    /// No folder can have this name.
+    #[error("{0} is the name of a device on this system: choose another name for the cluster")]
+    DeviceName(String),
     /// No cluster has this name.
     #[error(
         "there is no cluster {name}; the clusters are: {}",

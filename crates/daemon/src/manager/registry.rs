@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use strongroom_daemon_control::UnservedCluster;
+use strongroom_os::places::{is_device_name, is_same_name};
 
 use super::ManagerError;
 use super::unserved::Unserved;
@@ -137,7 +138,12 @@ impl Registry {
         }
         let unserved = match list.entries.get(name) {
             Some(Entry::Unserved(problem)) => Some(Arc::clone(problem)),
-            _ => None,
+            _ if is_device_name(name) => return Err(ManagerError::DeviceName(name.to_owned())),
+            // Both would have the same files, which a failed creation deletes.
+            _ => match list.entries.keys().find(|other| *other != name && is_same_name(other, name)) {
+                Some(other) => return Err(ManagerError::SimilarName(other.clone())),
+                None => None,
+            },
         };
         list.entries.insert(name.to_owned(), Entry::Creating(unserved.clone()));
         Ok(NameReservation { clusters: self, name, unserved })

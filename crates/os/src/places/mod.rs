@@ -51,6 +51,19 @@ pub fn program_name(path: &Path) -> Option<String> {
     Some(name.strip_suffix(EXE_SUFFIX).unwrap_or(&name).to_owned())
 }
 
+/// Returns whether two names in ASCII can mean the same file. Windows and macOS usually ignore case.
+pub fn is_same_name(one: &str, other: &str) -> bool {
+    if crate::is_portable() { one.eq_ignore_ascii_case(other) } else { one == other }
+}
+
+/// Returns whether a name without a dot means a device in every folder, as `nul` and `com1` do on Windows.
+pub fn is_device_name(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    let is_port =
+        matches!(name.as_bytes(), [b'c', b'o', b'm', b'1'..=b'9'] | [b'l', b'p', b't', b'1'..=b'9']);
+    cfg!(windows) && (is_port || ["aux", "con", "nul", "prn"].contains(&name.as_str()))
+}
+
 fn variable(name: &str) -> Option<PathBuf> {
     env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from)
 }
@@ -64,6 +77,20 @@ mod tests {
         let file = format!("bin/configure-jce{EXE_SUFFIX}");
         assert_eq!(program_name(Path::new(&file)).unwrap(), "configure-jce");
         assert_eq!(program_name(Path::new("configure-jce.old")).unwrap(), "configure-jce.old");
+    }
+
+    #[test]
+    fn only_windows_has_names_of_devices() {
+        assert_eq!(
+            ["NUL", "com1", "com10", "console"].map(is_device_name),
+            [cfg!(windows), cfg!(windows), false, false]
+        );
+    }
+
+    #[test]
+    fn only_linux_distinguishes_names_by_case() {
+        assert_eq!(is_same_name("test", "Test"), crate::is_portable());
+        assert!(is_same_name("test", "test") && !is_same_name("test", "tests"));
     }
 
     #[test]

@@ -135,8 +135,8 @@ impl Logs {
         }
     }
 
-    /// Closes the logs of a cluster that was removed before it served. If they are new, deletes them, so that
-    /// a later cluster of the same name doesn't continue them.
+    /// Closes the logs of a cluster that was removed. If they are new because it never served, deletes them,
+    /// so that a later cluster of the same name doesn't continue them.
     pub fn forget(&self, cluster: &str, are_new: bool) {
         self.open.lock().retain(|(of, _), _| of != cluster);
         if !are_new {

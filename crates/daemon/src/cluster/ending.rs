@@ -67,6 +67,9 @@ impl ClusterService {
             }
             self.addresses.free(self.cluster.name(), id);
         }
+        // The logs of stopped nodes are still open, and Windows moves no folder with an open file.
+        self.logs.settle();
+        self.logs.forget(self.cluster.name(), false);
         Ok(())
     }
 

@@ -7,6 +7,7 @@ use rustyline::completion::{Completer, FilenameCompleter, Pair};
 use rustyline::highlight::Highlighter;
 use rustyline::hint::Hinter;
 use rustyline::validate::Validator;
+use strongroom_os::terminal::{self, BACKSLASH_QUOTES};
 
 use super::grammar::Grammar;
 use crate::completion::{self, Line, Offer, Word};
@@ -42,7 +43,9 @@ impl Completer for Assistant {
                 }
             };
         let pair = |Word { text, .. }| {
-            Some(Pair { replacement: Line::default().quoted(&text)? + end, display: text })
+            let quoted =
+                if BACKSLASH_QUOTES { Line::default().quoted(&text)? } else { terminal::quoted(&text) };
+            Some(Pair { replacement: quoted + end, display: text })
         };
         Ok((start, words.into_iter().filter_map(pair).collect()))
     }

@@ -1,11 +1,12 @@
 //! Splits a line into words.
 
+use strongroom_os::terminal::BACKSLASH_QUOTES;
 use zeroize::Zeroizing;
 
 use crate::error::{CliError, ErrorCode};
 
 /// Splits a line as a shell does, but expands nothing. White space separates words, unless it's in `'...'` or `"..."`. Outside
-/// of `'...'`, a `\` quotes the next character.
+/// of `'...'`, a `\` quotes the next character, except on Windows, where paths have it.
 ///
 /// The words are wiped when they are dropped, because one may be a password.
 pub(crate) fn split(line: &str) -> Result<Vec<Zeroizing<String>>, CliError> {
@@ -31,7 +32,9 @@ pub(crate) fn split(line: &str) -> Result<Vec<Zeroizing<String>>, CliError> {
                 loop {
                     match characters.next() {
                         Some('"') => break,
-                        Some('\\') => word.push(characters.next().ok_or_else(|| unclosed('"'))?),
+                        Some('\\') if BACKSLASH_QUOTES => {
+                            word.push(characters.next().ok_or_else(|| unclosed('"'))?)
+                        }
                         Some(inner) => word.push(inner),
                         None => return Err(unclosed('"')),
                     }
@@ -39,7 +42,8 @@ pub(crate) fn split(line: &str) -> Result<Vec<Zeroizing<String>>, CliError> {
             }
             _ => {
                 let word = word.get_or_insert_with(|| Zeroizing::new(String::with_capacity(line.len())));
-                let plain = if character == '\\' { characters.next() } else { Some(character) };
+                let plain =
+                    if BACKSLASH_QUOTES && character == '\\' { characters.next() } else { Some(character) };
                 word.push(plain.ok_or_else(|| {
                     CliError::new(ErrorCode::Usage, "the line ends with \\, which needs a character after it")
                 })?);

@@ -24,7 +24,7 @@ mod session;
 
 use std::ffi::{OsStr, c_void};
 use std::fs::File;
-use std::io::Read;
+use std::io::{Read, Seek, SeekFrom};
 use std::ptr::{self, null_mut};
 
 use cryptoki_sys::*;
@@ -175,11 +175,18 @@ unsafe fn function_list(library: &Library) -> Option<(*const u8, usize)> {
     }
 }
 
-/// Returns the word size, the byte order and the machine in the header of an ELF file.
+/// Returns the word size, the byte order and the machine in the header of an ELF file, or the machine in that of a PE file.
 fn architecture(path: &OsStr) -> Option<[u8; 4]> {
-    let mut header = [0; 20];
-    File::open(path).ok()?.read_exact(&mut header).ok()?;
-    header.starts_with(b"\x7fELF").then(|| [4, 5, 18, 19].map(|at| header[at]))
+    let (mut file, mut header) = (File::open(path).ok()?, [0; 64]);
+    file.read_exact(&mut header[..20]).ok()?;
+    if !header.starts_with(b"MZ") {
+        return header.starts_with(b"\x7fELF").then(|| [4, 5, 18, 19].map(|at| header[at]));
+    }
+    // The header of MS-DOS ends with the offset of the real one.
+    file.read_exact(&mut header[20..]).ok()?;
+    file.seek(SeekFrom::Start(u32::from_le_bytes(*header.last_chunk()?).into())).ok()?;
+    file.read_exact(&mut header[..6]).ok()?;
+    header.starts_with(b"PE\0\0").then_some([b'P', b'E', header[4], header[5]])
 }
 
 fn checked(code: CK_RV) -> Rv<()> {

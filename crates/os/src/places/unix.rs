@@ -1,5 +1,4 @@
-//! Places on Linux and macOS. The usual folder of macOS, `~/Library/Application Support`, would leave too little of
-//! the length that a socket's path can have.
+//! Places on Linux and macOS.
 
 use std::env;
 use std::path::{Path, PathBuf};

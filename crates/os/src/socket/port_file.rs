@@ -16,7 +16,7 @@ use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
 use super::{Stream, Transport};
-use crate::application::private_file;
+use crate::files::{self, IfExists, PRIVATE};
 
 /// The beginning of the file. The port follows in two bytes, big-endian, and then the two secrets.
 const MAGIC: &[u8] = b"strongroom port 1\n";
@@ -45,8 +45,8 @@ impl PortFile {
         unfinished.as_mut_os_string().push(".new");
         // A file that is there already may have other permissions.
         let _ = fs::remove_file(&unfinished);
-        private_file().write(true).create_new(true).open(&unfinished)?.write_all(&*content)?;
-        fs::rename(&unfinished, path)?;
+        files::create(&unfinished, PRIVATE, IfExists::Fail)?.write_all(&*content)?;
+        files::rename(&unfinished, path)?;
         Ok(Self(content))
     }
 

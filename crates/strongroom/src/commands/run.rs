@@ -224,7 +224,9 @@ pub(super) fn configure(
 /// The folder for home directories: that for temporary files, unless sockets below it would have too long paths.
 fn folder() -> PathBuf {
     let usual = env::temp_dir();
-    if usual.as_os_str().len() > LONGEST_FOLDER { PathBuf::from("/tmp") } else { usual }
+    let is_too_long =
+        strongroom_os::socket::max_path_len().is_some() && usual.as_os_str().len() > LONGEST_FOLDER;
+    if is_too_long { PathBuf::from("/tmp") } else { usual }
 }
 
 /// Returns the variables by which `strongroom` and common clients find the cluster.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use strongroom_crypto::password::HashCost;
 use strongroom_daemon_control::ControlServer;
 use strongroom_daemon_home::{Home, HomeError, KeySource, default_home};
-use strongroom_os::files::remove_tree;
+use strongroom_os::files::remove_tree_in_use;
 use strongroom_os::process::on_stop_signals;
 
 use crate::aws::Aws;
@@ -137,7 +137,7 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     tracing::info!("stopped");
     if options.is_temporary {
         // The process that started this one deletes it, too, if both live.
-        let _ = remove_tree(home.path());
+        let _ = remove_tree_in_use(home.path());
     }
     Ok(())
 }

@@ -152,6 +152,12 @@ pub fn remove_tree(path: &Path) -> io::Result<()> {
     system::remove_tree(path)
 }
 
+/// Deletes a folder of which this process has files open until it ends. Without the POSIX semantics that NTFS has since
+/// Windows 10, the files go with the process, and empty folders stay.
+pub fn remove_tree_in_use(path: &Path) -> io::Result<()> {
+    system::remove_tree_in_use(path)
+}
+
 /// Opens a folder, for [`status_of`] and [`is_at`].
 pub fn open_folder(path: &Path) -> io::Result<File> {
     system::open_folder(path)

@@ -57,6 +57,8 @@ pub(super) fn remove_tree(path: &Path) -> io::Result<()> {
     fs::remove_dir_all(path)
 }
 
+pub(super) use remove_tree as remove_tree_in_use;
+
 pub(super) fn open_folder(path: &Path) -> io::Result<File> {
     File::open(path)
 }

@@ -100,16 +100,20 @@ pub(super) fn rename(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 pub(super) fn remove_tree(path: &Path) -> io::Result<()> {
-    patiently(|| fs::remove_dir_all(path).inspect_err(|_| remove_what_is_closed(path)))
+    patiently(|| remove_tree_in_use(path))
+}
+
+pub(super) fn remove_tree_in_use(path: &Path) -> io::Result<()> {
+    fs::remove_dir_all(path).inspect_err(|_| remove_entries(path))
 }
 
 /// Deletes as much as possible, so that one open file doesn't keep all others, which may be keys.
-fn remove_what_is_closed(folder: &Path) {
+fn remove_entries(folder: &Path) {
     if !fs::symlink_metadata(folder).is_ok_and(|found| found.is_dir()) {
         return;
     }
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
-        remove_what_is_closed(&entry.path());
+        remove_entries(&entry.path());
         // The caller reports what stays.
         let _ = fs::remove_file(entry.path()).or_else(|_| fs::remove_dir(entry.path()));
     }
@@ -225,7 +229,11 @@ pub(super) fn space(path: &Path) -> io::Result<Space> {
 }
 
 pub(super) fn canonical(path: &Path) -> io::Result<PathBuf> {
-    let verbatim = fs::canonicalize(path)?;
+    let verbatim = match fs::canonicalize(path) {
+        // Some RAM disks and virtual drives don't know the final paths of their files, nor does Wine if they are long.
+        Err(_) if path.exists() => return std::path::absolute(path),
+        found => found?,
+    };
     let plain = verbatim.to_str().filter(|text| text.len() < LONG_PATH).and_then(|text| {
         let share = text.strip_prefix(r"\\?\UNC\").map(|rest| format!(r"\\{rest}"));
         share.or_else(|| text.strip_prefix(r"\\?\").map(str::to_owned))

@@ -1,14 +1,22 @@
 //! Puts the PKCS#11 module into the command when `cargo install --git` builds it, because that installs programs only. The feature
-//! `bundled` does the same for other builds.
+//! `bundled` does the same for other builds. Also sets the size of the stack for Windows.
 
 use std::env;
 use std::env::consts::{DLL_PREFIX, DLL_SUFFIX};
 use std::path::PathBuf;
 use std::process::Command;
 
+/// The stack of the main thread in bytes, as on Linux. Windows would give it 1 or 2 MiB.
+const STACK: usize = 8 * 1024 * 1024;
+
 fn main() {
     println!("cargo::rustc-check-cfg=cfg(bundled_module)");
     println!("cargo::rerun-if-changed=build.rs");
+    match env::var("TARGET").expect("cargo sets it").split_once("-windows-") {
+        Some((_, "msvc")) => println!("cargo::rustc-link-arg-bins=/STACK:{STACK}"),
+        Some(_) => println!("cargo::rustc-link-arg-bins=-Wl,--stack,{STACK}"),
+        None => {}
+    }
     let manifest = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it"));
     let is_checkout_of_cargo = manifest.to_string_lossy().replace('\\', "/").contains("/git/checkouts/");
     if !is_checkout_of_cargo && env::var_os("CARGO_FEATURE_BUNDLED").is_none() {

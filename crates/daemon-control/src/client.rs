@@ -55,8 +55,8 @@ pub enum ControlError {
     #[error(transparent)]
     PathTooLong(HomeError),
     /// The daemon doesn't answer.
-    #[error("the daemon of {} ({}) hasn't answered within {} seconds: end it with `kill -9`, which loses no acknowledged change, and start it again",
-        home.display(), who.as_deref().unwrap_or("process id unknown"), timeout.as_secs())]
+    #[error("the daemon of {} ({}) hasn't answered within {} seconds: end it with `{}`, which loses no acknowledged change, and start it again",
+        home.display(), who.as_deref().unwrap_or("process id unknown"), timeout.as_secs(), strongroom_os::process::KILL_COMMAND)]
     Timeout {
         /// The home directory.
         home: PathBuf,

@@ -8,7 +8,7 @@ use std::{io, thread};
 
 use strongroom_daemon_control::{ControlError, ControlRequest, Status, call};
 use strongroom_daemon_home::Home;
-use strongroom_os::process::{Process, command_to_kill};
+use strongroom_os::process::{KILL_COMMAND, Process};
 
 pub(crate) use self::service::{OPTIONS, Service};
 pub(crate) use self::start::{
@@ -137,10 +137,9 @@ fn wait_for_end(home: &Home, pid: u32, process: Option<Process>) -> Result<bool,
     Err(CliError::new(
         ErrorCode::Daemon,
         format!(
-            "the daemon (process {pid}) didn't stop within {} seconds: run `{}`, which loses no \
+            "the daemon (process {pid}) didn't stop within {} seconds: run `{KILL_COMMAND} {pid}`, which loses no \
              acknowledged change",
-            END_LIMIT.as_secs(),
-            command_to_kill(pid)
+            END_LIMIT.as_secs()
         ),
     ))
 }

@@ -1,6 +1,8 @@
 //! The `strongroom` command, which starts and stops clusters, runs the daemon, and manages users and keys.
 
 #![forbid(unsafe_code)]
+// Only Linux has `explore`, which is the only user of some functions.
+#![cfg_attr(not(target_os = "linux"), allow(dead_code, unused_imports))]
 
 mod args;
 mod attributes;

@@ -26,6 +26,9 @@ use self::unix as system;
 #[cfg(windows)]
 use self::windows as system;
 
+/// The command that kills a process, whose id follows.
+pub const KILL_COMMAND: &str = system::KILL_COMMAND;
+
 /// Another process. On Windows and since Linux 5.3 this is a handle, which never refers to a later process with the same
 /// id. Elsewhere it's only the id, so use it soon after the process was known to live.
 #[derive(Debug)]
@@ -72,11 +75,6 @@ impl fmt::Display for StopSignal {
 /// Returns whether a process has this id.
 pub fn exists(id: u32) -> bool {
     system::exists(id)
-}
-
-/// Returns the command line that kills a process.
-pub fn command_to_kill(id: u32) -> String {
-    format!("{} {id}", system::KILL_COMMAND)
 }
 
 /// Calls `handle` in another thread for each [`StopSignal`], which then no longer ends this process.

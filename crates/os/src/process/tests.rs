@@ -29,6 +29,11 @@ fn child_plays_its_role() {
             writeln!(io::stdout(), "\nstarted").unwrap();
             sleeper.wait().unwrap();
         }
+        Ok("starter") => {
+            let mut command = child("sleep");
+            command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+            writeln!(io::stdout(), "\n{}", spawn_daemon(&mut command).unwrap().id()).unwrap();
+        }
         Ok("echo") => {
             let (channel, mut text) = (ParentChannel::open().unwrap(), Vec::new());
             (&channel).read_to_end(&mut text).unwrap();
@@ -66,6 +71,14 @@ fn killed_group_takes_its_grandchildren_along() {
     // The pipe ends with the last process that has it.
     output.read_to_end(&mut Vec::new()).unwrap();
     assert!(began.elapsed() < LIMIT);
+}
+
+#[test]
+fn daemon_does_not_keep_the_output_of_its_starter_open() {
+    let began = Instant::now();
+    let output = String::from_utf8(child("starter").output().unwrap().stdout).unwrap();
+    assert!(began.elapsed() < LIMIT);
+    Process::open(output.lines().find_map(|line| line.parse().ok()).unwrap()).unwrap().kill().unwrap();
 }
 
 #[test]

@@ -15,6 +15,9 @@ use self::windows as system;
 /// Whether a backslash in a command line quotes the next character. On Windows it separates the parts of a path.
 pub const BACKSLASH_QUOTES: bool = cfg!(unix);
 
+/// The keys that end the input of a terminal.
+pub const END_OF_INPUT: &str = if cfg!(windows) { "Ctrl-Z and Enter" } else { "Ctrl-D" };
+
 /// Standard output or standard error.
 pub trait Stream: IsTerminal + system::Stream {}
 

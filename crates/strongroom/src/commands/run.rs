@@ -19,6 +19,7 @@ use strongroom_daemon_home::Home;
 use strongroom_os::files::{create_folder, remove_tree};
 use strongroom_os::places::TEMPORARY_VARIABLE;
 use strongroom_os::process::Foreground;
+use strongroom_os::terminal::END_OF_INPUT;
 
 use super::{console, fault, trace, up};
 use crate::daemon::StartOptions;
@@ -148,7 +149,8 @@ impl TemporaryCluster {
         // The test kits hold clusters. They show why calls failed, and need all PINs in the JSON.
         call::<()>(&home, ControlRequest::ReportRefusals)?;
         let shown = up::without_unseen_pins(&home, self.described.clone())?;
-        let text = up::text::describe(&shown).gap().say("Ctrl-D or Ctrl-C removes the cluster.");
+        let text =
+            up::text::describe(&shown).gap().say(format!("{END_OF_INPUT} or Ctrl-C removes the cluster."));
         self.described["environment"] = json!(self.environment);
         if !printer.print(Ok(text.with(self.described.clone()))) {
             return Ok(1);

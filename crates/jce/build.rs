@@ -2,6 +2,10 @@
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
+    // Windows doesn't call a DLL after it's unloaded.
+    if std::env::var_os("CARGO_CFG_WINDOWS").is_some() {
+        return;
+    }
     // Java closes a library when it collects its class loader. Threads that have used the library call it
     // once more when they end.
     println!("cargo::rustc-cdylib-link-arg=-Wl,-z,nodelete");

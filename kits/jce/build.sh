@@ -1,11 +1,15 @@
 #!/bin/sh
 # Usage: build.sh OUTDIR VERSION [LIBRARY...]. Makes OUTDIR/strongroom-jce-VERSION.jar with Debian's package
-# openjdk-17-jdk-headless. A LIBRARY is the libstrongroom_jce.so of one processor; the default is that of
-# `cargo build --release`. The same sources and libraries always make the same bytes.
+# openjdk-17-jdk-headless. A LIBRARY is the libstrongroom_jce.so of one processor, or strongroom_jce.dll; the default
+# is that of `cargo build --release`. The same sources and libraries always make the same bytes.
 set -eu
 fail() {
     echo "build.sh: $1" >&2
     exit 1
+}
+# Prints bytes of the library in hexadecimal: bytes_at OFFSET COUNT.
+bytes_at() {
+    od -An -j"$1" -N"$2" -tx1 "$library" | tr -d ' '
 }
 [ $# -ge 2 ] || fail "usage: build.sh OUTDIR VERSION [LIBRARY...]"
 here=$(cd "$(dirname "$0")" && pwd)
@@ -20,14 +24,21 @@ content=$work/content
 
 for library; do
     [ -f "$library" ] || fail "$library doesn't exist: run \`cargo build --release\` first"
-    # The field e_machine of the ELF header.
-    case $(od -An -j18 -N2 -tx1 "$library" | tr -d ' ') in
-    3e00) processor=x86_64 ;;
-    b700) processor=aarch64 ;;
-    *) fail "$library is no Linux library for x86-64 or aarch64" ;;
-    esac
-    mkdir -p "$content/META-INF/native/linux-$processor"
-    cp "$library" "$content/META-INF/native/linux-$processor/libstrongroom_jce.so"
+    if [ "$(bytes_at 0 2)" = 4d5a ]; then
+        # The signature and the field Machine of the PE header, whose offset is at 60.
+        [ "$(bytes_at "$(od -An -j60 -N4 -tu4 --endian=little "$library" | tr -d ' ')" 6)" = 504500006486 ] ||
+            fail "$library is no Windows library for x86-64"
+        place=windows-x86_64/strongroom_jce.dll
+    else
+        # The field e_machine of the ELF header.
+        case $(bytes_at 18 2) in
+        3e00) place=linux-x86_64/libstrongroom_jce.so ;;
+        b700) place=linux-aarch64/libstrongroom_jce.so ;;
+        *) fail "$library is no Linux library for x86-64 or aarch64" ;;
+        esac
+    fi
+    mkdir -p "$content/META-INF/native/${place%/*}"
+    cp "$library" "$content/META-INF/native/$place"
 done
 
 cd "$here"

@@ -2,18 +2,12 @@ package com.amazonaws.cloudhsm.jce.internal;
 
 import com.amazonaws.cloudhsm.jce.jni.exception.InternalException;
 import java.io.IOException;
-import java.io.InputStream;
-import java.nio.file.FileAlreadyExistsException;
-import java.nio.file.Files;
 import java.nio.file.InvalidPathException;
-import java.nio.file.Path;
 import java.nio.file.Paths;
-import java.nio.file.attribute.PosixFilePermissions;
 import java.util.Locale;
 
 /** The native library in the jar, whose source is {@code crates/jce}. */
 final class Native {
-    private static final String LIBRARY = "libstrongroom_jce.so";
     private static boolean isLoaded;
 
     private Native() {}
@@ -26,15 +20,19 @@ final class Native {
         if (isLoaded) {
             return;
         }
-        String resource = resource();
+        boolean isWindows = System.getProperty("os.name", "").startsWith("Windows");
+        String resource = resource(isWindows);
         String temporary = System.getProperty("java.io.tmpdir");
-        // Hardened systems mount the temporary folder with noexec.
-        String[] folders = {temporary, System.getenv("XDG_RUNTIME_DIR"), System.getProperty("user.home")};
+        // Hardened systems mount the temporary folder with noexec. On Windows, the user's folders have the user's
+        // name, and a path with letters outside of the system's code page may not be loadable.
+        String[] folders = isWindows
+                ? new String[] {temporary, System.getenv("ProgramData")}
+                : new String[] {temporary, System.getenv("XDG_RUNTIME_DIR"), System.getProperty("user.home")};
         String firstCause = null;
         for (String folder : folders) {
             try {
                 if (folder != null && !folder.isEmpty()) {
-                    loadFrom(resource, Paths.get(folder).toAbsolutePath());
+                    LibraryCopy.load(resource, Paths.get(folder).toAbsolutePath(), isWindows);
                     isLoaded = true;
                     return;
                 }
@@ -46,47 +44,27 @@ final class Native {
             throw new InternalException("this system's C library is too old for the provider (" + firstCause
                     + "): use a system with glibc 2.17 or later, and the jar of Strongroom's packages");
         }
+        String advice = isWindows ? "whose path is short and in ASCII" : "that isn't mounted with noexec";
         throw new InternalException("the provider can't load its native library from " + temporary + " (" + firstCause
-                + "): set -Djava.io.tmpdir to a folder that you can write to and that isn't mounted with noexec");
+                + "): set -Djava.io.tmpdir to a folder that you can write to and " + advice);
     }
 
     /** Returns the name of this platform's library in the jar. */
-    private static String resource() {
+    private static String resource(boolean isWindows) {
         String system = System.getProperty("os.name", "");
         String processor = System.getProperty("os.arch", "").replace("amd64", "x86_64").replace("arm64", "aarch64");
-        String resource = "/META-INF/native/" + system.toLowerCase(Locale.ROOT) + "-" + processor + "/" + LIBRARY;
+        if (isWindows && processor.equals("x86")) {
+            throw new InternalException("this Java has 32 bits, and the provider's native library has 64: "
+                    + "run the program with a Java of 64 bits");
+        }
+        String resource = "/META-INF/native/" + (isWindows
+                ? "windows-" + processor + "/strongroom_jce.dll"
+                : system.toLowerCase(Locale.ROOT) + "-" + processor + "/libstrongroom_jce.so");
         if (Native.class.getResource(resource) == null) {
             throw new InternalException("this jar has no native library for " + system + " on " + processor
-                    + ": run the program on Linux with x86_64 or aarch64, with the jar of that machine's package");
+                    + ": run the program on Linux with x86_64 or aarch64, or on Windows with x86_64, with the jar of "
+                    + "that machine's package");
         }
         return resource;
-    }
-
-    /** Loads a copy of the library. Each class loader needs a copy of its own. */
-    private static void loadFrom(String resource, Path parent) throws IOException {
-        Path folder = newFolder(parent);
-        Path file = folder.resolve(LIBRARY);
-        try (InputStream content = Native.class.getResourceAsStream(resource)) {
-            Files.copy(content, file);
-            System.load(file.toString());
-        } finally {
-            Files.deleteIfExists(file);
-            Files.delete(folder);
-        }
-    }
-
-    /** Creates a private folder. {@code createTempDirectory} needs providers, and Java may be loading just those. */
-    private static Path newFolder(Path parent) throws IOException {
-        for (int attempt = 1; ; attempt++) {
-            try {
-                return Files.createDirectory(
-                        parent.resolve("strongroom-jce-" + Long.toHexString(System.nanoTime())),
-                        PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rwx------")));
-            } catch (FileAlreadyExistsException e) {
-                if (attempt == 100) {
-                    throw e;
-                }
-            }
-        }
     }
 }

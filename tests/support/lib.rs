@@ -22,6 +22,7 @@ pub mod pkcs11_tool;
 pub mod process;
 pub mod programs;
 pub mod raw;
+pub mod suites;
 pub mod unittest;
 pub mod workbench;
 

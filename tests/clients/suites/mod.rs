@@ -1,19 +1,11 @@
 //! The tests that other projects ship with their PKCS#11 clients. `xtask/src/suites.rs` fetches them; none of them is in this
-//! repository. Each list has the tests that fail, with the reason.
+//! repository. The list here and that in `tests/support/suites.rs` have the tests that fail, with the reason.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use strongroom_testkit::{Cluster, Finished, python, run_with};
-
-/// Tests that fail, and why.
-type Exceptions = [(&'static str, &'static str)];
-
-/// Tests of python-pkcs11.
-const PYTHON_PKCS11: &Exceptions = &[
-    ("tests.test_aes.AESTests.test_derive_using_cbc_encrypt_8_NEGATIVE_256_BIT_SHORT_DATA", TOO_SHORT),
-    ("tests.test_aes.AESTests.test_derive_using_ecb_encrypt_4_NEGATIVE_256_BIT_SHORT_IV", TOO_SHORT),
-];
+use strongroom_testkit::{Cluster, python, run_with};
+use strongroom_tests::suites::{Exceptions, judge, judge_python_pkcs11};
 
 /// Tests of the crate cryptoki.
 const CRYPTOKI: &Exceptions = &[
@@ -37,8 +29,6 @@ const CRYPTOKI: &Exceptions = &[
 /// It waits for ever, for the same reason as `get_slot_event`.
 const ENDLESS: &str = "wait_for_slot_event";
 
-const TOO_SHORT: &str =
-    "data that are too short for the key give CKR_KEY_SIZE_RANGE, and the test wants another code";
 const ONE_PART: &str =
     "the test wants C_SignUpdate to end the operation with CKR_OPERATION_NOT_INITIALIZED, as in kryoptic";
 const NOT_EXTRACTABLE: &str = "the base key's template has no CKA_EXTRACTABLE. The standard leaves the default to the token (section \
@@ -63,14 +53,7 @@ fn python_pkcs11() {
     command.env("PKCS11_MODULE", cluster.module()).env("PKCS11_TOKEN_LABEL", cluster.token_label());
     command.env("PKCS11_TOKEN_PIN", cluster.pin()).env("PKCS11_TOKEN_SO_PIN", cluster.officer_pin());
     command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/suites/suite.py"));
-    let said = run_with(&mut command, b"", LIMIT);
-    let stdout = said.stdout();
-    let outcomes = stdout.lines().filter_map(|line| {
-        let mut words = line.split(' ');
-        let outcome = words.next().filter(|word| ["ok", "failed"].contains(word))?;
-        Some((words.next()?, outcome == "ok"))
-    });
-    judge(&said, outcomes, PYTHON_PKCS11, 140);
+    judge_python_pkcs11(&run_with(&mut command, b"", LIMIT));
 }
 
 #[test]
@@ -105,23 +88,6 @@ fn outcomes_of_cargo(stdout: &str) -> impl Iterator<Item = (&str, bool)> {
         let (name, outcome) = line.strip_prefix("test ")?.split_once(" ... ")?;
         Some((name, outcome == "ok")).filter(|_| !outcome.starts_with("ignored"))
     })
-}
-
-/// Checks that the exceptions fail, and nothing else.
-#[track_caller]
-fn judge<'a>(
-    said: &Finished,
-    outcomes: impl Iterator<Item = (&'a str, bool)>,
-    exceptions: &Exceptions,
-    fewest: usize,
-) {
-    let (passed, mut failed): (Vec<_>, Vec<_>) = outcomes.partition(|(_, passed)| *passed);
-    failed.retain(|(name, _)| !exceptions.iter().any(|(exception, _)| exception == name));
-    assert!(failed.is_empty(), "{failed:?}\n{}", said.report());
-    assert!(passed.len() >= fewest, "{}", said.report());
-    for (name, _) in exceptions {
-        assert!(!passed.contains(&(name, true)), "{name} passes now; delete its exception");
-    }
 }
 
 /// The folder of a suite.

@@ -1,8 +1,8 @@
-//! Programs from conda-forge: the test runner, MongoDB, and the versions of OpenSSL, Java and Terraform that
-//! Debian lacks.
+//! Programs from conda-forge: the test runner, MongoDB, the versions of OpenSSL, Java and Terraform that
+//! Debian lacks, and Java and Python for Windows.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::packages::{fill_once, install_python_in};
@@ -12,11 +12,11 @@ use crate::target;
 /// The client of conda-forge, from PyPI.
 pub(crate) const RATTLER: &str = "py-rattler==0.30.0";
 
-/// A release of a package. The system provides the libraries that it needs, except for MongoDB's.
+/// A release of a package. The system provides the libraries that it needs, except for MongoDB's and those for Windows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Package {
     name: &'static str,
-    release: &'static str,
+    pub(crate) release: &'static str,
     /// Its folder in the target directory.
     folder: &'static str,
     /// The file that tests use.
@@ -65,7 +65,14 @@ pub(crate) const MONGODB: Package =
     Package { name: "mongodb", release: "8.3.7", folder: "mongodb", program: "bin/mongod" };
 
 /// Large files and folders of JDKs and MongoDB that no test reads.
-const UNUSED: [&str; 4] = ["src.zip", "lib/jvm/lib/src.zip", "lib/jvm/jmods", "bin/mongos"];
+const UNUSED: [&str; 6] = [
+    "src.zip",
+    "lib/jvm/lib/src.zip",
+    "lib/jvm/jmods",
+    "Library/lib/jvm/lib/src.zip",
+    "Library/lib/jvm/jmods",
+    "bin/mongos",
+];
 
 const fn openssl(folder: &'static str, release: &'static str) -> Package {
     Package { name: "openssl", release, folder, program: "bin/openssl" }
@@ -89,11 +96,7 @@ impl Package {
         }
         // Conda writes the folder's path into the programs, so a checkout that was moved needs them again.
         fill_once(&folder, &format!("{} {} {}", self.name, self.release, folder.display()), |folder| {
-            let client = target().join("rattler");
-            install_python_in(&client, &[RATTLER])?;
-            let mut python = Command::new(client.join("bin/python3"));
-            python.args(["xtask/install_from_conda.py", self.name, self.release]).arg(folder);
-            step(&format!("install {} {}", self.name, self.release), &mut python)?;
+            install(folder, self.name, self.release, self.program.ends_with(".exe").then_some("win-64"))?;
             for path in UNUSED.map(|path| folder.join(path)) {
                 // Each release has only some of them.
                 let _ = fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path));
@@ -101,4 +104,18 @@ impl Package {
             Ok(())
         })
     }
+}
+
+/// Installs a release of a package in an empty folder, for this machine or for a platform such as `win-64`.
+pub(crate) fn install(
+    folder: impl AsRef<Path>,
+    name: &str,
+    release: &str,
+    platform: Option<&str>,
+) -> Result<(), TaskError> {
+    let client = target().join("rattler");
+    install_python_in(&client, &[RATTLER])?;
+    let mut python = Command::new(client.join("bin/python3"));
+    python.args(["xtask/install_from_conda.py", name, release]).arg(folder.as_ref()).args(platform);
+    step(&format!("install {name} {release}"), &mut python)
 }

@@ -1,4 +1,4 @@
-//! Chores of the workspace: `cargo xtask` with `quickstart`, `test`, `check`, `lint`, `tools`, `dist` or `try`.
+//! Chores of the workspace: `cargo xtask` with `quickstart`, `test`, `check`, `lint`, `tools`, `dist`, `try` or `windows`.
 
 #![forbid(unsafe_code)]
 
@@ -13,11 +13,13 @@ mod nextest;
 mod packages;
 mod portable;
 mod quickstart;
+mod rust_target;
 mod selection;
 mod step;
 mod suites;
 mod table;
 mod test;
+mod windows;
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -35,9 +37,10 @@ cargo xtask check [--since COMMIT]    only what the changed files can affect, an
 cargo xtask lint                      only check Python files and shell scripts
 cargo xtask tools [--full]            only install what the tests need
 cargo xtask dist [--target NAME]      make the packages that users install, in target/dist
-                                      (for this machine's processor, or for x86_64, aarch64 or all)
+                                      (for this machine's processor, or for x86_64, aarch64, all for both, or windows)
 cargo xtask dist --binaries DIR       the same of the binaries in DIR, instead of new ones for old systems
 cargo xtask try                       install each package of target/dist in a clean system, and time the first signature
+cargo xtask windows COMMAND ...       run a command of cargo, such as `build` or `clippy`, for Windows
 ";
 
 fn main() -> ExitCode {
@@ -59,6 +62,7 @@ fn main() -> ExitCode {
             ["tools", "--full"] => test::tools(true),
             ["dist", options @ ..] => dist::run(options),
             ["try"] => dist::try_packages(),
+            ["windows", subcommand, rest @ ..] => windows::run(subcommand, rest),
             _ => Err(TaskError::new(USAGE)),
         });
     match outcome {

@@ -48,19 +48,24 @@ const SLIM: &str = r#"--customize-hook=cd "$1"/usr/share && rm -rf doc/* locale/
 const PYTHON: &[&str] = &[
     "aws-encryption-sdk==4.0.7",
     "boto3==1.44.5",
-    "cryptography==50.0.2",
+    CRYPTOGRAPHY,
     "dynamodb-encryption-sdk==3.3.0",
-    "PyKCS11==1.5.20",
+    PYKCS11,
     "pymongo==4.20.3",
     "pymongocrypt==1.21.4",
     PYTHON_PKCS11,
 ];
 
+const CRYPTOGRAPHY: &str = "cryptography==50.0.2";
+const PYKCS11: &str = "PyKCS11==1.5.20";
 /// The client whose own tests run, too.
 pub(crate) const PYTHON_PKCS11: &str = "python-pkcs11==0.10.1";
 
 /// What the tests use from npm. The second is C++, built when it's installed.
 const NODE: &[(&str, &str)] = &[("graphene-pk11", "2.3.6"), ("pkcs11js", "2.1.7")];
+
+/// The file in which [`fill_once`] notes what a folder has.
+const SOURCE: &str = "source";
 
 /// The authorities that this machine trusts.
 const AUTHORITIES: &str = "/etc/ssl/certs/ca-certificates.crt";
@@ -198,14 +203,19 @@ pub(crate) fn fill_once(
     source: &str,
     fill: impl FnOnce(&Path) -> Result<(), TaskError>,
 ) -> Result<(), TaskError> {
-    let mark = folder.join("source");
-    if fs::read_to_string(&mark).is_ok_and(|filled| filled == source) {
+    if is_filled(folder, source) {
         return Ok(());
     }
     let _ = fs::remove_dir_all(folder);
     create_folder(folder)?;
     fill(folder)?;
+    let mark = folder.join(SOURCE);
     fs::write(&mark, source).map_err(|error| cannot("write", &mark, &error))
+}
+
+/// Returns whether [`fill_once`] has filled a folder from this source.
+pub(crate) fn is_filled(folder: &Path, source: &str) -> bool {
+    fs::read_to_string(folder.join(SOURCE)).is_ok_and(|filled| filled == source)
 }
 
 /// Makes a Python environment with these packages, unless it's there.

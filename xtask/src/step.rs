@@ -71,6 +71,11 @@ pub(crate) fn cargo(arguments: &[&str]) -> Command {
     command
 }
 
+/// The compiler that cargo uses.
+pub(crate) fn rustc() -> Command {
+    Command::new(std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()))
+}
+
 /// `cargo run` describes this package to us. `ring` has itself compiled anew, with all that depends on it, when that description
 /// differs from the last build's, and `cargo build` passes none.
 pub(crate) fn without_package_variables(mut command: Command) -> Command {

@@ -9,7 +9,7 @@ use super::processor::Processor;
 use super::stage::Stage;
 use super::{python_folder, write};
 use crate::step::{TaskError, cannot, cargo, output, step};
-use crate::{packages, target};
+use crate::{packages, rust_target, target};
 
 /// The names of the files.
 pub(super) const COMMAND: &str = "strongroom";
@@ -47,7 +47,7 @@ impl Binaries {
     /// Builds them for old systems. Zig has the old C library's symbols, and compiles C for any processor.
     pub(super) fn build(processor: Processor) -> Result<Self, TaskError> {
         packages::install(packages::ETCD)?;
-        add_rust_target(&processor.triple())?;
+        rust_target::add(&processor.triple())?;
         let mut path = OsString::from(python_folder().join("bin"));
         path.push(":");
         path.push(env::var_os("PATH").unwrap_or_default());
@@ -93,23 +93,8 @@ impl Binaries {
     }
 }
 
-/// Installs Rust's standard library for a target, unless the compiler has it.
-fn add_rust_target(triple: &str) -> Result<(), TaskError> {
-    let mut rustc = Command::new(env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()));
-    if Path::new(output(rustc.args(["--print", "target-libdir", "--target", triple]))?.trim()).is_dir() {
-        return Ok(());
-    }
-    let mut rustup = Command::new("rustup");
-    step(&format!("install Rust for {triple}"), rustup.args(["target", "add", triple])).map_err(|error| {
-        TaskError::new(format!(
-            "{error}\nRust has no standard library for {triple}: install it in the way that you installed Rust, or set RUSTC to a \
-             compiler that has it"
-        ))
-    })
-}
-
 /// Another linker makes cargo compile everything anew, so these builds have a folder of their own.
-fn build_folder() -> PathBuf {
+pub(super) fn build_folder() -> PathBuf {
     target().join("dist-build")
 }
 

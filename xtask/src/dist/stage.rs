@@ -10,7 +10,7 @@ use super::{Dist, copy, files, python_folder, read, write};
 use crate::step::{TaskError, cannot, create_folder, output, step};
 
 /// The Java provider in other packages. Its name has no version, so that links to it outlast an upgrade.
-const JAR: &str = "strongroom-jce.jar";
+pub(super) const JAR: &str = "strongroom-jce.jar";
 
 /// The folder with the files that go into one processor's packages.
 pub(super) struct Stage<'a> {

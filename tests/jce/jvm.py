@@ -78,6 +78,10 @@ def class_path(*entries):
 class Cluster(Daemon):
     """A daemon, and Java programs that use it."""
 
+    def class_path(self, *entries):
+        """Returns the class path of the compiler and of programs."""
+        return class_path(*entries)
+
     def environment(self, **changes):
         """Returns an environment in which the provider finds the cluster, and logs in implicitly.
 
@@ -92,13 +96,14 @@ class Cluster(Daemon):
         classes.mkdir()
         # The manifests of Debian's jars name files that don't exist, hence -path.
         options = ["--release", release, "-Xlint:all,-path", "-Werror", "-encoding", "UTF-8", "-proc:none"]
-        self.run(*JDK17.tool("javac"), *options, "-cp", class_path(*path), "-d", classes, *sources, limit=3 * LIMIT)
+        options += ["-cp", self.class_path(*path), "-d", classes]
+        self.run(*JDK17.tool("javac"), *options, *sources, limit=3 * LIMIT)
         return classes
 
     def java_line(self, *arguments, path=(), jdk=JDK17):
         """Returns a command. `arguments` are options, the class and its arguments; `path` comes before the jar."""
         temporary = f"-Djava.io.tmpdir={self.root}"
-        return [jdk.program(), *jdk.options, "-ea", temporary, "-cp", class_path(*path), *arguments]
+        return [jdk.program(), *jdk.options, "-ea", temporary, "-cp", self.class_path(*path), *arguments]
 
     def java(self, *arguments, path=(), jdk=JDK17, env=None, **options):
         """Runs the command of `java_line`, with the options of `run`. The default for `env` is `environment()`."""

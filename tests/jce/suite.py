@@ -25,6 +25,8 @@ class Case(jvm.Case):
     """Tests that share a cluster, and the classes of a folder."""
 
     folder = None
+    # Further options of JUnit's launcher.
+    selection = ()
 
     @classmethod
     def setUpClass(cls):
@@ -64,7 +66,7 @@ class Case(jvm.Case):
 
     def junit(self, *options, jdk=JDK17, **variables):
         """Runs the folder's tests. `options` are for the JVM, `variables` for `environment`."""
-        arguments = ["org.junit.platform.console.ConsoleLauncher", "--scan-class-path", self.path[0]]
+        arguments = ["org.junit.platform.console.ConsoleLauncher", "--scan-class-path", self.path[0], *self.selection]
         arguments += ["--disable-banner", "--details=summary", "--disable-ansi-colors", "--fail-if-no-tests"]
         env = self.cluster.environment(SEED=os.environ.get("SEED"), **variables)
         ended = self.java(*CHEAP_FILES, *options, *arguments, jdk=jdk, env=env, ok=None)

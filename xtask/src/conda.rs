@@ -64,6 +64,16 @@ pub(crate) const TERRAFORM: &[Package] = &[
 pub(crate) const MONGODB: Package =
     Package { name: "mongodb", release: "8.3.7", folder: "mongodb", program: "bin/mongod" };
 
+/// To change the release, check first that `SecureRandom` works with it in the tests' prefix.
+pub(crate) const WINDOWS_JDK: Package = Package {
+    name: "openjdk",
+    release: "17.0.18",
+    folder: "windows/java",
+    program: "Library/lib/jvm/bin/java.exe",
+};
+pub(crate) const WINDOWS_PYTHON: Package =
+    Package { name: "python", release: "3.12.14", folder: "windows/python", program: "python.exe" };
+
 /// Large files and folders of JDKs and MongoDB that no test reads.
 const UNUSED: [&str; 6] = [
     "src.zip",

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::step::TaskError;
-use crate::{conda, dist, lint, packages, suites, target};
+use crate::{conda, dist, lint, packages, suites, target, windows};
 
 /// What every run needs: the compilers of C and of etcd's protocol, and Python for the client of conda-forge.
 const BUILD: [&[&str]; 2] = [&["gcc", "libc6-dev", "python3-venv"], packages::ETCD];
@@ -33,6 +33,10 @@ pub(crate) enum Need {
     Jar,
     /// All packages, of this build.
     Packages,
+    /// Wine, with Java and Python for Windows.
+    Wine,
+    /// The zip file for Windows, of a build in the tests' profile that Clippy has checked.
+    WindowsPackage,
     /// ruff, mypy and shellcheck.
     Linters,
 }
@@ -45,6 +49,8 @@ impl Need {
             Self::System => &["mmdebstrap"],
             Self::Jar => &["openjdk-17-jdk-headless"],
             Self::Packages => dist::TOOLS,
+            Self::Wine => &["wine", "wine64"],
+            Self::WindowsPackage => dist::WINDOWS_TOOLS,
             Self::Linters => lint::TOOLS,
             _ => &[],
         }
@@ -62,6 +68,8 @@ impl Need {
             Self::RustSuite => suites::install_rust(),
             Self::System => packages::make_system(),
             Self::Packages => dist::install_packers(),
+            Self::Wine => windows::install_clients(),
+            Self::WindowsPackage => windows::toolchain::install(),
             Self::Linters => lint::install(),
             Self::Debian(_) | Self::Jar => Ok(()),
         }
@@ -88,6 +96,9 @@ pub(crate) fn install(needs: &BTreeSet<Need>) -> Result<(), TaskError> {
 
 /// Makes the packages that are needed, of the last build.
 pub(crate) fn pack(needs: &BTreeSet<Need>) -> Result<(), TaskError> {
+    if needs.contains(&Need::WindowsPackage) {
+        dist::only_windows(&windows::build()?, &windows::folder())?;
+    }
     let binaries = target().join("debug");
     if needs.contains(&Need::Packages) {
         dist::of_binaries(&binaries)

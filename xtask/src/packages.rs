@@ -56,6 +56,9 @@ const PYTHON: &[&str] = &[
     PYTHON_PKCS11,
 ];
 
+/// What the tests under Wine use from PyPI.
+pub(crate) const PYTHON_FOR_WINDOWS: &[&str] = &[CRYPTOGRAPHY, PYKCS11, PYTHON_PKCS11];
+
 const CRYPTOGRAPHY: &str = "cryptography==50.0.2";
 const PYKCS11: &str = "PyKCS11==1.5.20";
 /// The client whose own tests run, too.

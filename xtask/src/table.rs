@@ -501,6 +501,16 @@ pub(crate) const TABLE: &[Group] = &[
             "xtask/src/dist/",
         ],
     },
+    // Other systems.
+    Group {
+        subject: "windows", level: Level::Full("the module and the Java provider for Windows, under Wine"),
+        tests: &["windows"],
+        needs: &[BASICS, Python, PythonSuite, WindowsPackage, Wine, Debian(&["junit5", "libbcpkix-java"])],
+        paths: &[
+            "crates/jce/", "crates/os/", "kits/jce/", "pkcs11-shim/", "tests/support/wine.py", "tests/windows/",
+            "xtask/src/dist/windows.rs", "xtask/src/windows/",
+        ],
+    },
 ];
 
 /// Tests that measure time or fill all cores. They run one by one, after the others.
@@ -540,6 +550,7 @@ pub(crate) const FIRST: &[&str] = &[
     "recovery::crashes",
     "recovery::damage",
     "packages",
+    "windows",
     "strongroom-cluster simulator",
 ];
 

@@ -3,6 +3,8 @@ import static com.amazonaws.cloudhsm.jce.provider.attributes.KeyAttribute.TOKEN;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.BufferedReader;
+import java.io.FileDescriptor;
+import java.io.FileInputStream;
 import java.io.InputStreamReader;
 import java.security.KeyPair;
 import javax.crypto.SecretKey;
@@ -16,7 +18,8 @@ final class Steps {
 
     public static void main(String[] arguments) throws Exception {
         Steps steps = new Steps();
-        BufferedReader input = new BufferedReader(new InputStreamReader(System.in, UTF_8));
+        // System.in asks how many bytes are waiting, which a program for Windows can't ask of a pipe from Linux.
+        BufferedReader input = new BufferedReader(new InputStreamReader(new FileInputStream(FileDescriptor.in), UTF_8));
         for (String step; (step = input.readLine()) != null; ) {
             try {
                 steps.run(step);

@@ -12,6 +12,7 @@ import java.util.Set;
 import java.util.TreeSet;
 import javax.crypto.SecretKey;
 import javax.crypto.SecretKeyFactory;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** The maps of attributes, and the attributes of new keys. */
@@ -61,6 +62,7 @@ class AttributeTest extends Base {
     }
 
     @Test
+    @Tag(Admin.COMMAND)
     void newKeysHaveTheDefaultsOfCloudHsm() throws Exception {
         String label = label();
         Object[] permanent = {LABEL, label, TOKEN, true};
@@ -96,6 +98,7 @@ class AttributeTest extends Base {
     }
 
     @Test
+    @Tag(Admin.COMMAND)
     void newKeysAreSessionKeys() throws Exception {
         String label = label();
         hsm.generate("DESede", LABEL, label);

@@ -12,6 +12,7 @@ import java.security.spec.InvalidKeySpecException;
 import javax.crypto.AEADBadTagException;
 import javax.crypto.Cipher;
 import javax.crypto.spec.GCMParameterSpec;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.function.Executable;
 
@@ -21,6 +22,7 @@ class ExceptionTest extends Base {
     private static final String RSA = "RSA/ECB/PKCS1Padding";
 
     @Test
+    @Tag(Admin.COMMAND)
     void forbiddenUseIsAKeyUsageExceptionOnRequest() throws Exception {
         Key key = hsm.generateEc(SIGN, false).getPrivate();
         assertForbidden("SIGN is false", () -> hsm.sign("SHA256withECDSA", key, bytes(1)));

@@ -17,6 +17,7 @@ import java.util.*;
 import javax.crypto.SecretKey;
 import org.bouncycastle.util.encoders.Hex;
 import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
@@ -84,6 +85,7 @@ class KeyStoreTest extends Base {
     }
 
     @Test
+    @Tag(Admin.COMMAND)
     void aKeyOfTheCommandIsFoundByItsLabelAndItsReference() throws Exception {
         String made = Admin.run("key", "generate-symmetric", "aes", "--label", label, "--key-length-bytes", "16");
         long reference = Long.decode(Admin.all("\"key-reference\":\"(\\w+)", made).get(0));

@@ -19,6 +19,7 @@ import javax.crypto.spec.GCMParameterSpec;
 import javax.crypto.spec.IvParameterSpec;
 import javax.crypto.spec.OAEPParameterSpec;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -129,6 +130,7 @@ class WrappingTest extends Base {
     }
 
     @Test
+    @Tag(Admin.COMMAND)
     void anUnwrappedKeyHasTheDefaultsOrTheAttributesOfInit() throws Exception {
         byte[] withParity = KeyGenerator.getInstance("DESede", "SunJCE").generateKey().getEncoded();
         byte[] sealed = Software.kwp(ENCRYPT_MODE, value, withParity);

@@ -18,6 +18,8 @@ import java.util.regex.Pattern;
 /** The daemon of the test, as its commands and metrics show it. The system properties come from suite.py. */
 final class Admin {
     static final Path FOLDER = Paths.get(System.getProperty("test.folder"));
+    /** The tag of the tests in services/ that run `strongroom`. Java under Wine can't wait for a program for Linux. */
+    static final String COMMAND = "command";
 
     private Admin() {}
 

@@ -64,7 +64,9 @@ final class Software {
     /** Returns the JDK's provider of a service, if there is one. */
     static Provider of(String type, String algorithm) {
         for (Provider provider : Security.getProviders()) {
-            if (!(provider instanceof CloudHsmProvider) && provider.getService(type, algorithm) != null) {
+            // Only Windows has SunMSCAPI, and the same providers judge on each system.
+            boolean isJudge = !(provider instanceof CloudHsmProvider) && !provider.getName().equals("SunMSCAPI");
+            if (isJudge && provider.getService(type, algorithm) != null) {
                 return provider;
             }
         }

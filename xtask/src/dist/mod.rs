@@ -76,6 +76,11 @@ pub(crate) fn only_java_provider(binaries: &Path) -> Result<(), TaskError> {
     java_provider(&[binaries.join(JCE)], &target().join("dist"), &version()?).map(drop)
 }
 
+/// Makes only the zip file for Windows in a folder, of the binaries in another.
+pub(crate) fn only_windows(binaries: &Path, folder: &Path) -> Result<(), TaskError> {
+    pack_only_windows(&WindowsBinaries::of(binaries)?, folder)
+}
+
 /// Installs each package in `target/dist` in a clean system, and prints its size and the time to the first signature.
 pub(crate) fn try_packages() -> Result<(), TaskError> {
     packages::install(&["crun", "iproute2", "mmdebstrap", "podman", "qemu-user-static"])?;

@@ -3,10 +3,13 @@
 pub(crate) mod toolchain;
 
 use std::path::PathBuf;
+use std::process::Command;
 
+use crate::compile::{test_programs, with_lints};
+use crate::packages::{self, PYTHON_FOR_WINDOWS, fill_once};
 use crate::step::{TaskError, step};
-use crate::target;
-use toolchain::cargo_for_windows;
+use crate::{conda, target};
+use toolchain::{TRIPLE, cargo_for_windows};
 
 /// The options of cargo that name the packages for Windows.
 pub(crate) const PACKAGES: &[&str] = &["--package", "strongroom-pkcs11", "--package", "strongroom-jce"];
@@ -15,6 +18,30 @@ pub(crate) const PACKAGES: &[&str] = &["--package", "strongroom-pkcs11", "--pack
 pub(crate) fn run(subcommand: &str, arguments: &[&str]) -> Result<(), TaskError> {
     toolchain::install()?;
     step(&format!("cargo {subcommand} for Windows"), cargo_for_windows(subcommand)?.args(arguments))
+}
+
+/// Compiles and lints the packages for the tests, and returns the folder of the binaries. Warnings fail it.
+pub(crate) fn build() -> Result<PathBuf, TaskError> {
+    let mut build = cargo_for_windows("build")?;
+    test_programs("build and lint for Windows", with_lints(build.args(PACKAGES)))?;
+    Ok(target().join(TRIPLE).join("debug"))
+}
+
+/// Installs Java and Python for Windows, and the latter's packages in the folder `site`.
+pub(crate) fn install_clients() -> Result<(), TaskError> {
+    conda::WINDOWS_JDK.install()?;
+    conda::WINDOWS_PYTHON.install()?;
+    packages::install_python()?;
+    let (version, wanted) = (conda::WINDOWS_PYTHON.release, PYTHON_FOR_WINDOWS.join(" "));
+    fill_once(&folder().join("site"), &format!("{version} {wanted}"), |site| {
+        let mut pip = Command::new(packages::python());
+        pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--only-binary=:all:"]);
+        pip.args(["--no-compile", "--platform", "win_amd64", "--python-version", version]);
+        step(
+            &format!("pip install {wanted} for Windows"),
+            pip.arg("--target").arg(site).args(PYTHON_FOR_WINDOWS),
+        )
+    })
 }
 
 /// Returns the folder with the tools, the clients, and the package under test.

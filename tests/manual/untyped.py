@@ -22,6 +22,7 @@ EXEMPT = {
     ("docs/install.md", "pip install git+"): "It downloads the repository, and builds it.",
     ("docs/install.md", "docker "): "It needs Docker's daemon. tests/packages/main.rs starts the image without that.",
     ("docs/java.md", "mvn install:"): "Maven downloads its plugins.",
+    ("docs/ksp.md", ""): "It needs Windows. tests/windows/ksp registers, stores credentials and imports under Wine.",
     ("docs/performance.md", "cargo "): "It needs a release build, and an idle machine for minutes.",
     ("docs/python.md", "python3 -m venv"): "It only prepares the download in the next line.",
     ("docs/python.md", "pip install"): "It downloads packages. kits/python/check.sh installs the kit.",

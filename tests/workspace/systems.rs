@@ -24,6 +24,8 @@ const NAMES: [&str; 15] = [
 /// The other code that may use them.
 const EXCEPTIONS: &[&str] = &[
     "crates/os/",
+    // Only Windows calls this.
+    "crates/ksp/src/abi/",
     // These run only on Linux.
     "crates/openssl/",
     "crates/stacks/",

@@ -12,10 +12,11 @@ use crate::sources::{assert_none, crates_in, root, sources, tracked, words};
 const MAX_LINES: usize = 800;
 
 /// The folders that may use `unsafe`: seven with product code, the others only for tests.
-const UNSAFE_FOLDERS: [&str; 10] = [
+const UNSAFE_FOLDERS: [&str; 11] = [
     "pkcs11-shim/",
     "crates/openssl/",
     "crates/jce/src/jni/",
+    "crates/ksp/src/abi/",
     "crates/crypto/src/ffi/",
     "crates/os/",
     "crates/stacks/",
@@ -70,6 +71,7 @@ fn crates_without_unsafe_code_say_so() {
     let with: BTreeSet<&str> = [
         "crates/crypto",
         "crates/jce",
+        "crates/ksp",
         "crates/openssl",
         "crates/os",
         "crates/probe",

@@ -48,8 +48,8 @@ pub use call::Call;
 pub use call_start::CallStart;
 pub use client::{Client, NodeResponse, Patience, Route, SendOptions};
 pub use config::{
-    CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE, CLOUDHSM_JCE_FILE, CLOUDHSM_PROVIDER_FILE, CLOUDHSM_VARIABLE,
-    ClusterConfig, Config, ConfigError, EcPoint, Endpoint, Logging, Retry, Tls, TlsFiles,
+    CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE, CLOUDHSM_JCE_FILE, CLOUDHSM_KSP_FILE, CLOUDHSM_PROVIDER_FILE,
+    CLOUDHSM_VARIABLE, ClusterConfig, Config, ConfigError, EcPoint, Endpoint, Logging, Retry, Tls, TlsFiles,
 };
 pub use crypto_user::{CallError, CryptoUser, KeyQuery, UserOptions};
 pub use json::to_json;

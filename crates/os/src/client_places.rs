@@ -24,6 +24,8 @@ pub const CLOUDHSM_ENGINE_FILE: &str = cloudhsm_file!("cloudhsm-dyn.cfg");
 pub const CLOUDHSM_PROVIDER_FILE: &str = cloudhsm_file!("cloudhsm-openssl-provider.cfg");
 /// The configuration file of AWS CloudHSM's JCE provider.
 pub const CLOUDHSM_JCE_FILE: &str = cloudhsm_file!("cloudhsm-jce.cfg");
+/// The configuration file of AWS CloudHSM's key storage provider.
+pub const CLOUDHSM_KSP_FILE: &str = cloudhsm_file!("cloudhsm-ksp.cfg");
 /// The certificates that come with AWS CloudHSM's client.
 pub const CLOUDHSM_CERTIFICATES: [&str; 2] = [cloudhsm_file!("ssl-client.crt"), cloudhsm_file!("client.crt")];
 
@@ -41,4 +43,10 @@ pub fn user_folders(variable: impl Fn(&str) -> Option<PathBuf>) -> Vec<PathBuf> 
         [under("XDG_CONFIG_HOME", ".config"), under("XDG_DATA_HOME", ".local/share")]
     };
     bases.into_iter().flatten().map(|base| base.join("strongroom")).collect()
+}
+
+/// Returns `System32`, from which Windows loads key storage providers. Other systems have no such folder.
+pub fn key_storage_folder() -> Option<PathBuf> {
+    let root = || std::env::var_os("SystemRoot").map_or_else(|| r"C:\Windows".into(), PathBuf::from);
+    cfg!(windows).then(|| root().join("System32"))
 }

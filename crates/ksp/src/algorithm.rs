@@ -1,0 +1,169 @@
+//! The algorithms of keys.
+
+use strongroom_model::{AttributeType as A, Attributes, Mechanism, MechanismType};
+use strongroom_reference_pem::{PublicKey, der};
+
+use crate::error::{KspError, Result};
+
+/// `NCRYPT_SIGNATURE_OPERATION`, the only operation of the provider.
+pub const SIGNATURE_OPERATION: u32 = 0x10;
+/// The operations from `NCRYPT_CIPHER_OPERATION` to `NCRYPT_KEY_DERIVATION_OPERATION`.
+const ALL_OPERATIONS: u32 = 0x7f;
+const OBJECT_IDENTIFIER: u8 = 0x06;
+const PUBLIC_EXPONENT: &[u8] = &[1, 0, 1];
+
+/// The algorithm of a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Algorithm {
+    /// RSA.
+    Rsa,
+    /// ECDSA on a curve.
+    Ecdsa(&'static Curve),
+}
+
+/// A curve of NIST.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Curve {
+    name: &'static str,
+    bits: u32,
+    /// The object identifier, without tag and length.
+    oid: &'static [u8],
+    /// The beginning of an `ECCPUBLICBLOB`.
+    pub(crate) magic: &'static [u8; 4],
+}
+
+const P256: Curve =
+    Curve { name: "ECDSA_P256", bits: 256, oid: &[0x2a, 0x86, 0x48, 0xce, 0x3d, 3, 1, 7], magic: b"ECS1" };
+const P384: Curve = Curve { name: "ECDSA_P384", bits: 384, oid: &[0x2b, 0x81, 4, 0, 0x22], magic: b"ECS3" };
+const P521: Curve = Curve { name: "ECDSA_P521", bits: 521, oid: &[0x2b, 0x81, 4, 0, 0x23], magic: b"ECS5" };
+
+/// The lengths of new keys, in bits.
+#[derive(Clone, Copy)]
+pub(crate) struct Lengths {
+    /// The least length, which is also the default.
+    pub(crate) min: u32,
+    pub(crate) max: u32,
+    pub(crate) increment: u32,
+}
+
+impl Algorithm {
+    const ALL: [Self; 4] = [Self::Rsa, Self::Ecdsa(&P256), Self::Ecdsa(&P384), Self::Ecdsa(&P521)];
+
+    /// Returns the algorithm with this identifier, or [`KspError::NotSupported`].
+    pub fn named(name: &str) -> Result<Self> {
+        Self::ALL.into_iter().find(|algorithm| algorithm.name() == name).ok_or(KspError::NotSupported)
+    }
+
+    /// Returns the algorithms that have one of these operations. Zero selects all algorithms.
+    pub fn with_operations(operations: u32) -> Result<&'static [Self]> {
+        match operations {
+            _ if operations & !ALL_OPERATIONS != 0 => Err(KspError::InvalidParameter),
+            _ if operations == 0 || operations & SIGNATURE_OPERATION != 0 => Ok(&Self::ALL),
+            _ => Err(KspError::NotSupported),
+        }
+    }
+
+    /// Returns the algorithm of a key and its length in bits, if the provider has that algorithm.
+    pub(crate) fn of(key: PublicKey<'_>) -> Option<(Self, u32)> {
+        match key {
+            PublicKey::Rsa { modulus, .. } => {
+                Some((Self::Rsa, u32::try_from(modulus.len() * 8).ok()? - modulus.first()?.leading_zeros()))
+            }
+            PublicKey::Ec { curve, .. } => Self::ALL.into_iter().find_map(|algorithm| match algorithm {
+                Self::Ecdsa(known) if known.oid == curve => Some((algorithm, known.bits)),
+                _ => None,
+            }),
+            PublicKey::Bytes { .. } => None,
+        }
+    }
+
+    /// Returns the identifier in CNG.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Rsa => "RSA",
+            Self::Ecdsa(curve) => curve.name,
+        }
+    }
+
+    /// Returns `NCRYPT_ASYMMETRIC_ENCRYPTION_INTERFACE` or `NCRYPT_SIGNATURE_INTERFACE`.
+    pub const fn class(self) -> u32 {
+        match self {
+            Self::Rsa => 3,
+            Self::Ecdsa(_) => 5,
+        }
+    }
+
+    pub(crate) const fn group(self) -> &'static str {
+        match self {
+            Self::Rsa => "RSA",
+            Self::Ecdsa(_) => "ECDSA",
+        }
+    }
+
+    pub(crate) const fn lengths(self) -> Lengths {
+        match self {
+            Self::Rsa => Lengths { min: 2048, max: 4096, increment: 1024 },
+            Self::Ecdsa(curve) => Lengths { min: curve.bits, max: curve.bits, increment: 0 },
+        }
+    }
+
+    /// Returns the bytes of a signature by a key of this length.
+    pub(crate) const fn signature_len(self, bits: u32) -> u32 {
+        match self {
+            Self::Rsa => bits.div_ceil(8),
+            Self::Ecdsa(_) => 2 * bits.div_ceil(8),
+        }
+    }
+
+    /// Returns the mechanism that generates a key pair, and what the public key's template must have.
+    pub(crate) fn generation(self, bits: u32) -> (Mechanism, Attributes) {
+        match self {
+            Self::Rsa => (
+                Mechanism::plain(MechanismType::RSA_PKCS_KEY_PAIR_GEN),
+                Attributes::new()
+                    .with(A::MODULUS_BITS, u64::from(bits))
+                    .with(A::PUBLIC_EXPONENT, PUBLIC_EXPONENT),
+            ),
+            Self::Ecdsa(curve) => {
+                (Mechanism::plain(MechanismType::EC_KEY_PAIR_GEN), with_curve(Attributes::new(), curve.oid))
+            }
+        }
+    }
+}
+
+impl Lengths {
+    pub(crate) fn contains(self, bits: u32) -> bool {
+        (self.min..=self.max).contains(&bits) && (bits - self.min).is_multiple_of(self.increment)
+    }
+}
+
+/// Adds the curve with this object identifier to a template.
+pub(crate) fn with_curve(template: Attributes, oid: &[u8]) -> Attributes {
+    template.with(A::EC_PARAMS, der::element(OBJECT_IDENTIFIER, oid))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn new_keys_have_only_the_lengths_of_cloudhsm() {
+        let lengths = |name| {
+            let lengths = Algorithm::named(name).unwrap().lengths();
+            (0..10_000).filter(|bits| lengths.contains(*bits)).collect::<Vec<_>>()
+        };
+        assert_eq!(lengths("RSA"), [2048, 3072, 4096]);
+        assert_eq!(lengths("ECDSA_P521"), [521]);
+        assert_eq!(Algorithm::named("ECDH_P256"), Err(KspError::NotSupported));
+    }
+
+    #[test]
+    fn public_key_gives_algorithm_and_length() {
+        let rsa = PublicKey::Rsa { modulus: &[0x7f; 256], exponent: PUBLIC_EXPONENT };
+        assert_eq!(Algorithm::of(rsa), Some((Algorithm::Rsa, 2047)));
+        let ec = |curve| Algorithm::of(PublicKey::Ec { curve, point: &[] });
+        assert_eq!(ec(P384.oid), Some((Algorithm::Ecdsa(&P384), 384)));
+        let secp256k1 = &[0x2b, 0x81, 4, 0, 0x0a];
+        assert_eq!(ec(secp256k1), None);
+    }
+}

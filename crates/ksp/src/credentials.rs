@@ -1,0 +1,109 @@
+//! Finds the crypto user's name and password.
+
+use strongroom_client::pin::split_pin;
+use strongroom_model::{Blob, ReturnCode, Role};
+use strongroom_text::Encoding;
+use strongroom_wire::Login;
+
+use crate::error::{KspError, Result};
+
+/// The variable and the generic credential of AWS's Client SDK 5, and then those of Client SDK 3.
+const NAMES: [(&str, &str); 2] = [("CLOUDHSM_PIN", "CLOUDHSM_PIN"), ("n3fips_password", "cloudhsm_client")];
+
+/// A generic credential of the Credential Manager.
+pub struct GenericCredential {
+    /// The user's name.
+    pub user: String,
+    /// The password in UTF-16, as the Credential Manager and `cmdkey` store it.
+    pub password: Blob,
+}
+
+/// The credentials of a crypto user.
+#[derive(Debug)]
+pub struct Credentials {
+    pub(crate) login: Login,
+    /// The place that has them, for messages.
+    pub(crate) source: String,
+}
+
+impl Credentials {
+    /// Returns the first credentials that exist. The functions look up a variable and a generic credential.
+    pub fn find(
+        variable: impl Fn(&str) -> Option<Blob>,
+        stored: impl Fn(&str) -> Option<GenericCredential>,
+    ) -> Result<Self> {
+        for (variable_name, target) in NAMES {
+            if let Some(pin) = variable(variable_name) {
+                return Self::new(format!("the variable {variable_name}"), from_pin(&pin));
+            }
+            if let Some(credential) = stored(target) {
+                return Self::new(format!("the generic credential {target}"), from_stored(&credential));
+            }
+        }
+        Err(KspError::Fail(
+            "there are no credentials: set CLOUDHSM_PIN to user:password of a crypto user, or run \
+             `cmdkey /generic:CLOUDHSM_PIN /user:USER /pass`"
+                .to_owned(),
+        ))
+    }
+
+    fn new(source: String, login: std::result::Result<Login, String>) -> Result<Self> {
+        let login = login.map_err(|why| KspError::Fail(format!("{source} is wrong: {why}")))?;
+        Ok(Self { login, source })
+    }
+}
+
+fn from_pin(pin: &[u8]) -> std::result::Result<Login, String> {
+    let (user, password) = split_pin(pin, ReturnCode::PIN_INCORRECT).map_err(|error| error.message)?;
+    Ok(Login { role: Role::CryptoUser, user, password })
+}
+
+fn from_stored(credential: &GenericCredential) -> std::result::Result<Login, String> {
+    let user = credential.user.parse().map_err(|_| "it needs the name of a crypto user")?;
+    let password = Encoding::Utf16Le.decode(&credential.password);
+    let password = password.map_err(|_| "its password isn't in UTF-16, as `cmdkey` stores it")?;
+    Ok(Login { role: Role::CryptoUser, user: Some(user), password: password.as_bytes().into() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn find(variables: &[&str], targets: &[&str]) -> Result<Credentials> {
+        let password = || Blob::from(*b"\xe4\0:\0b\0");
+        Credentials::find(
+            |name| variables.contains(&name).then(|| Blob::from("app:ä:b".as_bytes())),
+            |name| {
+                targets
+                    .contains(&name)
+                    .then(|| GenericCredential { user: "app".into(), password: password() })
+            },
+        )
+    }
+
+    #[test]
+    fn sdk_5_comes_before_sdk_3_and_a_variable_before_a_credential() {
+        let (variables, targets) = (["CLOUDHSM_PIN", "n3fips_password"], ["CLOUDHSM_PIN", "cloudhsm_client"]);
+        for (found, source) in [
+            (find(&variables, &targets), "the variable CLOUDHSM_PIN"),
+            (find(&variables[1..], &targets), "the generic credential CLOUDHSM_PIN"),
+            (find(&variables[1..], &targets[1..]), "the variable n3fips_password"),
+            (find(&[], &targets[1..]), "the generic credential cloudhsm_client"),
+        ] {
+            let found = found.unwrap();
+            assert_eq!(found.source, source);
+            assert_eq!(found.login.user, Some("app".parse().unwrap()));
+            assert_eq!(found.login.password.as_slice(), "ä:b".as_bytes());
+        }
+        assert!(find(&[], &[]).is_err());
+    }
+
+    #[test]
+    fn malformed_credential_is_named_without_its_content() {
+        for (user, password) in [("", &b"s\0e\0"[..]), ("app", b"secrets")] {
+            let stored = |_: &str| Some(GenericCredential { user: user.into(), password: password.into() });
+            let said = Credentials::find(|_| None, stored).unwrap_err().to_string();
+            assert!(said.contains("credential CLOUDHSM_PIN is wrong") && !said.contains("secrets"), "{said}");
+        }
+    }
+}

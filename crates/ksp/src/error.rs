@@ -1,0 +1,103 @@
+//! The errors of the provider, with their codes in Windows.
+
+use std::fmt;
+
+use strongroom_client::CallError;
+use strongroom_model::ReturnCode;
+
+/// A result with a [`KspError`].
+pub type Result<T> = std::result::Result<T, KspError>;
+
+/// Why a function failed. Each variant is the `NTE_` code of the same name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum KspError {
+    /// The value of a property has the wrong length.
+    BadData,
+    /// The function doesn't take one of the flags.
+    BadFlags,
+    /// No key has the name, or several have it.
+    BadKeyset,
+    /// The key isn't finalized yet, or can't change any more.
+    BadKeyState,
+    /// The signature is wrong.
+    BadSignature,
+    /// The result doesn't fit into the caller's buffer.
+    BufferTooSmall,
+    /// A key has the name already.
+    Exists,
+    /// The configuration, the login or the cluster has failed. The text says why, since the code can't.
+    Fail(String),
+    /// The provider has panicked.
+    InternalError,
+    /// The provider didn't return this handle, or it was freed.
+    InvalidHandle,
+    /// A pointer is null, or an argument is out of range.
+    InvalidParameter,
+    /// The enumeration has ended.
+    NoMoreItems,
+    /// The property has no value.
+    NotFound,
+    /// The provider lacks the function, the algorithm, the property or the type of blob.
+    NotSupported,
+}
+
+impl KspError {
+    /// Returns the `SECURITY_STATUS`.
+    pub const fn code(&self) -> u32 {
+        self.code_and_name().0
+    }
+
+    const fn code_and_name(&self) -> (u32, &'static str) {
+        match self {
+            Self::BadData => (0x8009_0005, "NTE_BAD_DATA"),
+            Self::BadFlags => (0x8009_0009, "NTE_BAD_FLAGS"),
+            Self::BadKeyset => (0x8009_0016, "NTE_BAD_KEYSET"),
+            Self::BadKeyState => (0x8009_000b, "NTE_BAD_KEY_STATE"),
+            Self::BadSignature => (0x8009_0006, "NTE_BAD_SIGNATURE"),
+            Self::BufferTooSmall => (0x8009_0028, "NTE_BUFFER_TOO_SMALL"),
+            Self::Exists => (0x8009_000f, "NTE_EXISTS"),
+            Self::Fail(_) => (0x8009_0020, "NTE_FAIL"),
+            Self::InternalError => (0x8009_002d, "NTE_INTERNAL_ERROR"),
+            Self::InvalidHandle => (0x8009_0026, "NTE_INVALID_HANDLE"),
+            Self::InvalidParameter => (0x8009_0027, "NTE_INVALID_PARAMETER"),
+            Self::NoMoreItems => (0x8009_002a, "NTE_NO_MORE_ITEMS"),
+            Self::NotFound => (0x8009_0011, "NTE_NOT_FOUND"),
+            Self::NotSupported => (0x8009_0029, "NTE_NOT_SUPPORTED"),
+        }
+    }
+}
+
+impl fmt::Display for KspError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.code_and_name().1)?;
+        if let Self::Fail(why) = self { write!(f, ": {why}") } else { Ok(()) }
+    }
+}
+
+impl std::error::Error for KspError {}
+
+impl From<CallError> for KspError {
+    fn from(error: CallError) -> Self {
+        let error = strongroom_model::Error::from(error);
+        match error.code {
+            ReturnCode::SIGNATURE_INVALID | ReturnCode::SIGNATURE_LEN_RANGE => Self::BadSignature,
+            _ if error.is_missing_object() => Self::BadKeyset,
+            _ => Self::Fail(error.to_string()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_of_the_cluster_become_codes_of_windows() {
+        let of = |code: ReturnCode| KspError::from(CallError::Request(code.into()));
+        assert_eq!(of(ReturnCode::SIGNATURE_INVALID), KspError::BadSignature);
+        assert_eq!(of(ReturnCode::OBJECT_HANDLE_INVALID), KspError::BadKeyset);
+        assert_eq!(KspError::from(CallError::NoKey), KspError::BadKeyset);
+        let other = of(ReturnCode::DEVICE_ERROR).to_string();
+        assert!(other.starts_with("NTE_FAIL: ") && other.contains("CKR_DEVICE_ERROR"), "{other}");
+    }
+}

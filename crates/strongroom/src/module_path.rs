@@ -1,4 +1,4 @@
-//! Finds the PKCS#11 module and the OpenSSL library.
+//! Finds the PKCS#11 module, the OpenSSL library and the key storage provider.
 
 use std::env;
 use std::env::consts::ARCH;
@@ -13,6 +13,8 @@ const MODULE_NAME: &str = "strongroom_pkcs11";
 const OPENSSL_LIBRARY: &str = "libstrongroom_openssl.so";
 /// Where packages have that library, from the folder of this program.
 const PACKAGED_OPENSSL_LIBRARY: &str = "../lib/strongroom/cloudhsm.so";
+/// The file of the key storage provider.
+pub(crate) const KSP_LIBRARY: &str = "strongroom_ksp.dll";
 
 /// Returns the absolute path of the module: from `STRONGROOM_MODULE`, beside this program, in `../lib`, or where Debian and Red Hat
 /// have PKCS#11 modules. A program from `cargo install` brings the module in itself.
@@ -62,6 +64,18 @@ pub(crate) fn find_openssl_library() -> Result<PathBuf, CliError> {
                 paths[1].display()
             ),
         )
+    })
+}
+
+/// Returns the absolute path of the key storage provider: beside this program, or in `../lib`.
+pub(crate) fn find_ksp_library() -> Result<PathBuf, CliError> {
+    let folder = own_folder()?;
+    let paths = [folder.join(KSP_LIBRARY), folder.join("../lib").join(KSP_LIBRARY)];
+    first_file(&paths).ok_or_else(|| {
+        let [beside, packaged] = paths.each_ref().map(|path| path.display());
+        let message =
+            format!("the key storage provider is neither {beside} nor {packaged}: unpack the whole zip file");
+        CliError::new(ErrorCode::Module, message)
     })
 }
 

@@ -265,7 +265,7 @@ fn aws_tool_names_write_library_config() {
     assert!(refused.contains("`configure-dyn --hsm-ca-cert FILE`"), "{refused}");
 
     // AWS's guide names no CA: it's customerCA.crt beside the file, which may come later.
-    for name in ["configure-jce", "configure-openssl-provider", "configure-pkcs11"] {
+    for name in ["configure-jce", "configure-ksp", "configure-openssl-provider", "configure-pkcs11"] {
         let file = cluster.folder().join(format!("{name}.d/library.cfg"));
         let run = |arguments: &[&str]| data(tool(&cluster, name, &file, &endpoint, arguments));
         run(&["-a", cluster.addresses()[0]]);
@@ -274,6 +274,11 @@ fn aws_tool_names_write_library_config() {
         fs::copy(cluster.ca(), file.with_file_name("customerCA.crt")).expect("a copy");
         users(&cluster, &file).expect_success();
     }
+
+    let file = cluster.folder().join("configure-ksp.d/library.cfg");
+    let before = read(&file);
+    data(tool(&cluster, "configure-ksp", &file, &endpoint, &["--enable-sdk3-compatibility-mode"]));
+    assert_eq!(read(&file), before);
 
     let file = cluster.folder().join("configure-jce.d/library.cfg");
     let java = |arguments: &[&str]| tool(&cluster, "configure-jce", &file, &endpoint, arguments);

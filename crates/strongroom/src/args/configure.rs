@@ -23,7 +23,7 @@ from the AWS API. It signs the call with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS
 
 Started by a link with the name configure-dyn, configure-jce, configure-openssl-provider or configure-pkcs11, the
 program is this command. It then changes that library's file in /opt/cloudhsm/etc, or the one that
-CLOUDHSM_CONFIG_FILENAME names.";
+CLOUDHSM_CONFIG_FILENAME names. So it does as configure-ksp, for the key storage provider on Windows.";
 
 /// The arguments of `configure`.
 #[derive(Debug, Args)]
@@ -144,7 +144,7 @@ impl JavaOptions {
     }
 }
 
-/// Options of `configure-pkcs11` that have no effect here. The command knows them so that it can say why.
+/// Options of AWS's tools that have no effect here. The command knows them so that it can say why.
 #[derive(Debug, Args)]
 pub(crate) struct IneffectiveOptions {
     #[arg(long, hide = true)]
@@ -156,19 +156,27 @@ pub(crate) struct IneffectiveOptions {
     enable_validate_key_at_init: bool,
     #[arg(long, hide = true)]
     disable_validate_key_at_init: bool,
+    #[arg(long, hide = true, conflicts_with = "disable_sdk3_compatibility_mode")]
+    enable_sdk3_compatibility_mode: bool,
+    #[arg(long, hide = true)]
+    disable_sdk3_compatibility_mode: bool,
 }
 
 impl IneffectiveOptions {
     /// Returns why an option that was given has no effect, and what to do. Scripts for AWS's tools must run unchanged, so
-    /// `is_aws_tool` accepts the option that only saves time there.
+    /// `is_aws_tool` accepts the options that applications can do without.
     pub(crate) fn problem(&self, is_aws_tool: bool) -> Option<&'static str> {
         const CERTIFICATES: &str = "certificate storage is a setting of the cluster, not of the client: create the cluster with `strongroom up --profile \
              cloudhsm --quirk certificate-storage=on`";
         const VALIDATION: &str = "the module always checks a key when an operation begins, which costs no call: leave \
              --disable-validate-key-at-init out";
+        const SDK_3: &str = "the key storage provider always opens keys by their label, and reads no key reference files: leave \
+             --enable-sdk3-compatibility-mode and --disable-sdk3-compatibility-mode out";
+        let names_sdk_3 = self.enable_sdk3_compatibility_mode || self.disable_sdk3_compatibility_mode;
         let asked = [
             (self.enable_certificate_storage || self.disable_certificate_storage, CERTIFICATES),
             (self.disable_validate_key_at_init && !is_aws_tool, VALIDATION),
+            (names_sdk_3 && !is_aws_tool, SDK_3),
         ];
         asked.into_iter().find_map(|(is_asked, why)| is_asked.then_some(why))
     }

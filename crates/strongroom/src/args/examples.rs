@@ -42,6 +42,8 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("root-keys rotate", "strongroom root-keys rotate"),
     ("root-keys generate", "strongroom root-keys generate --to new-keys"),
     ("clock confirm", "strongroom clock confirm"),
+    ("ksp register", "strongroom ksp register"),
+    ("ksp unregister", "strongroom ksp unregister"),
     ("backup create", "strongroom backup create"),
     ("backup create", "strongroom backup create --cluster payments"),
     ("backup list", "strongroom backup list"),

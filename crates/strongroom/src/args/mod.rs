@@ -19,6 +19,7 @@ mod key;
 mod key_make;
 mod key_type_class;
 mod key_wrap;
+mod ksp;
 mod login;
 mod machines;
 mod names;
@@ -60,6 +61,7 @@ pub(crate) use key::{Encoding, KeyCommand, OneKey, Share};
 pub(crate) use key_make::{Import, KeyTermsArgs, NewKeyArgs, Pair, PairCommand, Symmetric, SymmetricCommand};
 pub(crate) use key_type_class::KeyTypeClass;
 pub(crate) use key_wrap::{Gcm, Oaep, Unwrap, UnwrapCommand, Wrap, WrapCommand};
+pub(crate) use ksp::KspCommand;
 pub(crate) use login::{Interactive, Login, SecondFactor};
 pub(crate) use machines::{AcceptStore, Join, MoveStore, StoreCertificates, StoreCommand};
 pub(crate) use names::{HashName, MgfName};
@@ -195,7 +197,8 @@ pub(crate) enum Command {
     Cluster(ClusterCommand),
     /// Write the client configuration: addresses and certificates
     ///
-    /// Accepts the options of CloudHSM's configure-pkcs11, configure-dyn, configure-jce and configure-openssl-provider.
+    /// Accepts the options of CloudHSM's configure-pkcs11, configure-dyn, configure-jce, configure-ksp and
+    /// configure-openssl-provider.
     #[command(after_help = configure::HELP)]
     Configure(Box<Configure>),
     /// Log in, for the next commands of interactive mode
@@ -258,6 +261,9 @@ pub(crate) enum Command {
     /// Confirm the time after a jump of the clock
     #[command(subcommand, after_help = clock::HELP)]
     Clock(ClockCommand),
+    /// Register the key storage provider, on Windows
+    #[command(subcommand, after_help = ksp::HELP)]
+    Ksp(KspCommand),
     /// Import the tokens of other software
     #[command(subcommand, after_help = import::HELP)]
     Import(ImportCommand),

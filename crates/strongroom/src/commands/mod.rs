@@ -16,6 +16,7 @@ mod fault;
 mod import;
 mod interactive;
 mod key;
+mod ksp;
 mod login;
 mod machines;
 mod manuals;
@@ -80,6 +81,7 @@ pub(crate) fn run(sessions: &SessionManager, command: Command, printer: Printer)
         Command::Backup(command) => backup::run(&command),
         Command::RootKeys(command) => root_keys::run(&command),
         Command::Clock(command) => clock::run(&command),
+        Command::Ksp(command) => ksp::run(&command),
         Command::Import(command) => import::run(&command),
     }
 }

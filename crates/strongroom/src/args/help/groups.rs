@@ -10,7 +10,7 @@ pub(super) const COMMANDS: [Group; 6] = [
     ("Daemon and clusters", "up status console down serve node cluster"),
     ("Tests of applications", "run explore fault trace probe"),
     ("Users and keys", "user key crypto quorum interactive login logout quit"),
-    ("Operation", "backup root-keys clock audit configure import"),
+    ("Operation", "backup root-keys clock audit configure ksp import"),
     ("Several machines", "invite join store"),
     ("Help", "completions manuals help"),
 ];
@@ -98,6 +98,9 @@ fn useless_in(path: &str) -> &'static [&'static str] {
         | "configure"
         | "configure add-cluster"
         | "configure remove-cluster"
+        | "ksp"
+        | "ksp register"
+        | "ksp unregister"
         | "trace summary"
         | "probe"
         | "probe compare" => &["home"],

@@ -11,7 +11,7 @@ use super::groups::COMMANDS;
 use crate::args;
 
 /// The page that explains a command, if that isn't `docs/command-line.md` itself.
-const PAGES: [(&str, &str); 19] = [
+const PAGES: [(&str, &str); 20] = [
     ("audit", "audit-log.md"),
     ("backup", "backups.md"),
     ("clock", "backups.md"),
@@ -25,6 +25,7 @@ const PAGES: [(&str, &str); 19] = [
     ("invite", "several-machines.md"),
     ("join", "several-machines.md"),
     ("key", "keys-and-sharing.md"),
+    ("ksp", "ksp.md"),
     ("node", "replication-and-failure.md#adding-and-removing-nodes"),
     ("quorum", "users-and-quorum.md#quorum"),
     ("run", "testing.md"),

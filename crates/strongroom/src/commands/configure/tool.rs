@@ -4,13 +4,15 @@ use std::env;
 use std::path::{Path, PathBuf};
 
 use strongroom_client::{
-    CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE, CLOUDHSM_JCE_FILE, CLOUDHSM_PROVIDER_FILE, CLOUDHSM_VARIABLE,
+    CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE, CLOUDHSM_JCE_FILE, CLOUDHSM_KSP_FILE, CLOUDHSM_PROVIDER_FILE,
+    CLOUDHSM_VARIABLE,
 };
 use strongroom_os::places;
 
-const TOOLS: [Tool; 4] = [
+const TOOLS: [Tool; 5] = [
     Tool { name: "configure-dyn", usual_file: CLOUDHSM_ENGINE_FILE },
     Tool { name: "configure-jce", usual_file: CLOUDHSM_JCE_FILE },
+    Tool { name: "configure-ksp", usual_file: CLOUDHSM_KSP_FILE },
     Tool { name: "configure-openssl-provider", usual_file: CLOUDHSM_PROVIDER_FILE },
     Tool { name: "configure-pkcs11", usual_file: CLOUDHSM_FILE },
 ];

@@ -1,6 +1,8 @@
 //! The zip file for Windows works with real clients under Wine, and a daemon on Linux. The tests are in `tests/windows`,
 //! in Python; `tests/support/wine.py` runs the programs.
 
+mod ksp;
+
 use std::time::Duration;
 
 use strongroom_tests::suites::judge_python_pkcs11;

@@ -34,7 +34,8 @@ class Package(Case):
     def test_zip_file_has_the_module_the_provider_and_the_license(self):
         package = self.machine.package
         files = sorted(str(path.relative_to(package)) for path in package.rglob("*") if path.is_file())
-        self.assertEqual(files, ["LICENSE", "lib/strongroom/strongroom-jce.jar", "lib/strongroom_pkcs11.dll"])
+        libraries = ["lib/strongroom/strongroom-jce.jar", "lib/strongroom_ksp.dll", "lib/strongroom_pkcs11.dll"]
+        self.assertEqual(files, ["LICENSE", *libraries])
 
     def test_dlls_export_what_linux_has_and_need_no_compiler_runtime(self):
         with zipfile.ZipFile(self.machine.jar) as jar:

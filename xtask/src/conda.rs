@@ -64,6 +64,12 @@ pub(crate) const TERRAFORM: &[Package] = &[
 pub(crate) const MONGODB: Package =
     Package { name: "mongodb", release: "8.3.7", folder: "mongodb", program: "bin/mongod" };
 
+pub(crate) const WINDOWS_DOTNET: Package = Package {
+    name: "dotnet-runtime",
+    release: "10.0.0",
+    folder: "windows/dotnet",
+    program: "dotnet/dotnet.exe",
+};
 /// To change the release, check first that `SecureRandom` works with it in the tests' prefix.
 pub(crate) const WINDOWS_JDK: Package = Package {
     name: "openjdk",

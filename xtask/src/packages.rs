@@ -57,7 +57,7 @@ const PYTHON: &[&str] = &[
 ];
 
 /// What the tests under Wine use from PyPI.
-pub(crate) const PYTHON_FOR_WINDOWS: &[&str] = &[CRYPTOGRAPHY, PYKCS11, PYTHON_PKCS11];
+pub(crate) const PYTHON_FOR_WINDOWS: &[&str] = &[CRYPTOGRAPHY, PYKCS11, PYTHON_PKCS11, "pythonnet==3.2.1"];
 
 const CRYPTOGRAPHY: &str = "cryptography==50.0.2";
 const PYKCS11: &str = "PyKCS11==1.5.20";

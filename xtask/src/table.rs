@@ -461,7 +461,7 @@ pub(crate) const TABLE: &[Group] = &[
     // The command, and what users install.
     Group {
         subject: "command", level: Level::Default,
-        tests: &["command::transcripts", "released", "command::run", "command::up"],
+        tests: &["command::transcripts", "released", "command::ksp", "command::run", "command::up"],
         needs: &[BASICS, Python],
         paths: &["crates/strongroom/"],
     },
@@ -503,12 +503,12 @@ pub(crate) const TABLE: &[Group] = &[
     },
     // Other systems.
     Group {
-        subject: "windows", level: Level::Full("the module and the Java provider for Windows, under Wine"),
+        subject: "windows", level: Level::Full("the module and the providers for Windows, under Wine"),
         tests: &["windows"],
         needs: &[BASICS, Python, PythonSuite, WindowsPackage, Wine, Debian(&["junit5", "libbcpkix-java"])],
         paths: &[
-            "crates/jce/", "crates/os/", "kits/jce/", "pkcs11-shim/", "tests/support/wine.py", "tests/windows/",
-            "xtask/src/dist/windows.rs", "xtask/src/windows/",
+            "crates/jce/", "crates/ksp/", "crates/os/", "kits/jce/", "pkcs11-shim/", "tests/support/wine.py",
+            "tests/windows/", "xtask/src/dist/windows.rs", "xtask/src/windows/",
         ],
     },
 ];

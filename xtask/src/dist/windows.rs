@@ -18,7 +18,8 @@ pub(super) const NAMES: [&str; 2] = ["windows", TRIPLE];
 /// The names of the files.
 const MODULE: &str = "strongroom_pkcs11.dll";
 const JCE: &str = "strongroom_jce.dll";
-const FILES: [&str; 2] = [MODULE, JCE];
+const KSP: &str = "strongroom_ksp.dll";
+const FILES: [&str; 3] = [MODULE, JCE, KSP];
 
 /// A folder with these files, for x86-64.
 pub(super) struct WindowsBinaries {
@@ -83,6 +84,7 @@ impl WindowsBinaries {
         pack.args(["--create", "--no-manifest", "--date", "2000-01-01T00:00:00Z", "--file"]).arg(&zip);
         for (from, to) in [
             (self.folder.join(MODULE), format!("{name}/lib/{MODULE}")),
+            (self.folder.join(KSP), format!("{name}/lib/{KSP}")),
             (jar.to_path_buf(), format!("{name}/lib/strongroom/{JAR}")),
             ("LICENSE".into(), format!("{name}/LICENSE")),
         ] {

@@ -12,7 +12,8 @@ use crate::{conda, target};
 use toolchain::{TRIPLE, cargo_for_windows};
 
 /// The options of cargo that name the packages for Windows.
-pub(crate) const PACKAGES: &[&str] = &["--package", "strongroom-pkcs11", "--package", "strongroom-jce"];
+pub(crate) const PACKAGES: &[&str] =
+    &["--package", "strongroom-pkcs11", "--package", "strongroom-jce", "--package", "strongroom-ksp"];
 
 /// `cargo xtask windows`: runs a command of cargo for Windows.
 pub(crate) fn run(subcommand: &str, arguments: &[&str]) -> Result<(), TaskError> {
@@ -27,8 +28,9 @@ pub(crate) fn build() -> Result<PathBuf, TaskError> {
     Ok(target().join(TRIPLE).join("debug"))
 }
 
-/// Installs Java and Python for Windows, and the latter's packages in the folder `site`.
+/// Installs .NET, Java and Python for Windows, and the latter's packages in the folder `site`.
 pub(crate) fn install_clients() -> Result<(), TaskError> {
+    conda::WINDOWS_DOTNET.install()?;
     conda::WINDOWS_JDK.install()?;
     conda::WINDOWS_PYTHON.install()?;
     packages::install_python()?;

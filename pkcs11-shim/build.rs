@@ -5,8 +5,9 @@ fn main() {
     println!("cargo::rerun-if-changed=exports.map");
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rustc-check-cfg=cfg(fuzzing)");
-    // A DLL needs no options: Rust lists its exports, each DLL has its own names, and Windows has no fork.
-    if std::env::var_os("CARGO_CFG_WINDOWS").is_some() {
+    // Other systems need no options: Rust lists the exports, and each library has its own names. Windows has no
+    // fork, and macOS never unloads a library with thread-local storage.
+    if std::env::var("CARGO_CFG_TARGET_OS").is_ok_and(|system| system != "linux") {
         return;
     }
     let folder = std::env::var("CARGO_MANIFEST_DIR").expect("cargo sets CARGO_MANIFEST_DIR");

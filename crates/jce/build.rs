@@ -2,8 +2,8 @@
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
-    // Windows doesn't call a DLL after it's unloaded.
-    if std::env::var_os("CARGO_CFG_WINDOWS").is_some() {
+    // Windows doesn't call a DLL after it's unloaded, and macOS keeps a library with thread-local storage.
+    if std::env::var("CARGO_CFG_TARGET_OS").is_ok_and(|system| system != "linux") {
         return;
     }
     // Java closes a library when it collects its class loader. Threads that have used the library call it

@@ -15,8 +15,8 @@ const NAMES: [&str; 15] = [
     "os::windows",
     "\"/proc",
     "\"/dev/",
-    "(unix",
-    "(windows",
+    "unix)",
+    "windows)",
     "target_os",
     "target_vendor",
 ];
@@ -27,9 +27,17 @@ const EXCEPTIONS: &[&str] = &[
     // Only Windows calls this.
     "crates/ksp/src/abi/",
     // These run only on Linux.
+    "crates/etcd/",
     "crates/openssl/",
     "crates/stacks/",
     "crates/strongroom/src/commands/explore/",
+    "crates/strongroom/src/commands/run/openssl.rs",
+    // This runs only on Windows.
+    "crates/ksp/src/abi/",
+    // These leave out `explore` and the fuzz targets.
+    "crates/strongroom/src/commands/mod.rs",
+    "crates/strongroom/src/main.rs",
+    "pkcs11-shim/src/lib.rs",
     // It's published by itself, so it can't depend on `crates/os`.
     "crates/testkit/",
 ];
@@ -53,12 +61,15 @@ fn only_the_os_crate_names_a_systems_calls() {
 
 #[test]
 fn check_finds_calls_but_not_comments_or_tests() {
-    let text = "use std::os::unix::fs;\n// libc::fork\n#[cfg(windows)]\n#[cfg(test)]\nmod tests {\nuse rustix::fs;";
+    let text =
+        "use std::os::unix::fs;\n// libc::fork\n#[cfg(windows)]\n#[cfg(test)]\nmod tests {\nuse rustix::fs;";
     assert_eq!(named(text).map(|(at, _)| at).collect::<Vec<_>>(), [1, 3]);
 }
 
 /// Returns the lines with one of the names and their numbers, up to the file's tests.
 fn named(text: &str) -> impl Iterator<Item = (usize, &str)> {
     let code = text.lines().take_while(|line| *line != "mod tests {").map(str::trim);
-    (1..).zip(code).filter(|(_, line)| !line.starts_with("//") && NAMES.iter().any(|name| line.contains(name)))
+    (1..)
+        .zip(code)
+        .filter(|(_, line)| !line.starts_with("//") && NAMES.iter().any(|name| line.contains(name)))
 }

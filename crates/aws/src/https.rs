@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use rustls::CertificateError::{NotValidForName, NotValidForNameContext};
+use strongroom_os::places::SYSTEM_CA_FILE;
 use strongroom_tls::TlsError;
 use ureq::tls::{Certificate, RootCerts, TlsConfig, TlsProvider};
 
@@ -31,7 +32,7 @@ pub enum HandshakeFailure {
 /// Trusts the authorities in a file, or else those that the system trusts. `member` names the file in the
 /// configuration.
 pub fn tls(ca_file: Option<&Path>, member: &'static str) -> Result<TlsConfig, CaFileError> {
-    let roots = match ca_file {
+    let roots = match ca_file.or(SYSTEM_CA_FILE.map(Path::new)) {
         None => RootCerts::PlatformVerifier,
         Some(file) => {
             let found = strongroom_tls::certificates(file).map_err(|error| CaFileError { member, error })?;

@@ -2,7 +2,8 @@
 
 use std::ops::{Deref, DerefMut};
 
-use strongroom_os::descriptor::{Identify, Identity};
+use strongroom_os::descriptor::Identify;
+use strongroom_os::files::Identity;
 
 /// A descriptor, with the device and inode that it belongs to. Some daemons close all descriptors
 /// (`closefrom`) and open their own under the same numbers. The module must neither write to those nor close

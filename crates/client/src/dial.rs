@@ -120,7 +120,7 @@ fn denied() -> io::Error {
     let message = format!(
         "permission denied for user {}: the user needs access to every directory above the socket (chmod o+x) \
          and to the socket itself; if SELinux denies it, connect over TLS instead (docs/install.md)",
-        strongroom_os::application::user()
+        strongroom_os::files::User::current().name()
     );
     io::Error::new(io::ErrorKind::PermissionDenied, message)
 }

@@ -10,7 +10,8 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Once, OnceLock};
 use std::time::SystemTime;
 
-use strongroom_os::application::{is_privileged, private_file, write_to_standard_error};
+use strongroom_os::application::{is_privileged, write_to_standard_error};
+use strongroom_os::files::{self, IfExists, PRIVATE};
 
 use crate::config::Logging;
 pub use crate::log::Level;
@@ -101,10 +102,7 @@ pub fn write(level: Level, message: fmt::Arguments<'_>) {
     let _ = match FILE.get().cloned().flatten().or_else(configured) {
         // Opened for each message. Some daemons close all descriptors that they don't know, and open others
         // under the same numbers.
-        Some(path) => private_file()
-            .append(true)
-            .create(true)
-            .open(path)
+        Some(path) => files::create(&path, PRIVATE, IfExists::Append)
             .and_then(|mut file| file.write_all(line.as_bytes())),
         _ => write_to_standard_error(&line),
     };

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Once, OnceLock};
 
-use strongroom_os::application::private_file;
+use strongroom_os::files::{self, IfExists, PRIVATE};
 use strongroom_wire::{CallLine, CallRecord};
 
 use crate::process_log;
@@ -59,5 +59,5 @@ pub fn append(path: &Path, mut line: String) -> io::Result<()> {
     line.push('\n');
     // Opened for each line, as the log is, since some daemons close all descriptors that they don't know. One
     // write for the line, so that processes can share the file.
-    private_file().append(true).create(true).open(path)?.write_all(line.as_bytes())
+    files::create(path, PRIVATE, IfExists::Append)?.write_all(line.as_bytes())
 }

@@ -1,6 +1,5 @@
 //! What a library needs from the process of an application, which may fork, close descriptors, or run setuid.
 
-use std::fs::OpenOptions;
 use std::io;
 use std::path::Path;
 
@@ -14,14 +13,6 @@ pub fn is_privileged() -> bool {
     }
     #[cfg(windows)]
     false
-}
-
-/// Returns the effective user, as a message names it.
-pub fn user() -> String {
-    #[cfg(unix)]
-    return rustix::process::geteuid().as_raw().to_string();
-    #[cfg(windows)]
-    return std::env::var("USERNAME").unwrap_or_default();
 }
 
 /// Returns the name of this program. Forked children often take other names.
@@ -60,14 +51,6 @@ pub fn write_to_standard_error(text: &str) -> io::Result<()> {
     return Ok(rustix::io::write(io::stderr(), text.as_bytes()).map(drop)?);
     #[cfg(windows)]
     return io::Write::write_all(&mut io::stderr(), text.as_bytes());
-}
-
-/// Returns options with which a new file is only for its owner. On Windows it gets the access list of its folder.
-pub fn private_file() -> OpenOptions {
-    #[cfg(unix)]
-    return std::os::unix::fs::OpenOptionsExt::mode(&mut OpenOptions::new(), 0o600).clone();
-    #[cfg(windows)]
-    return OpenOptions::new();
 }
 
 /// Reads a path from a C string. On Windows it must be UTF-8.

@@ -5,9 +5,7 @@ use std::io;
 #[cfg(unix)]
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 
-/// What an open file or socket refers to, whatever its path or number.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Identity(u64, u64);
+use crate::files::{Identity, status_of};
 
 /// Something with a descriptor.
 pub trait Identify {
@@ -19,38 +17,24 @@ pub trait Identify {
     fn identity(&self) -> io::Result<Identity>;
 }
 
-#[cfg(unix)]
-impl Identity {
-    #[allow(clippy::unnecessary_cast, reason = "macOS has a signed number for the device")]
-    pub(crate) fn of(descriptor: impl AsFd) -> io::Result<Self> {
-        let found = rustix::fs::fstat(descriptor)?;
-        Ok(Self(found.st_dev as u64, found.st_ino))
+impl Identify for File {
+    fn identity(&self) -> io::Result<Identity> {
+        status_of(self).map(|status| status.identity)
     }
 }
 
-impl Identify for File {
-    #[cfg(unix)]
-    fn identity(&self) -> io::Result<Identity> {
-        Identity::of(self)
-    }
+/// Identifies a socket.
+#[cfg(unix)]
+#[allow(clippy::unnecessary_cast, reason = "macOS has a signed number for the device")]
+pub(crate) fn identity_of(socket: impl AsFd) -> io::Result<Identity> {
+    let found = rustix::fs::fstat(socket)?;
+    Ok(Identity { device: found.st_dev as u64, inode: found.st_ino })
+}
 
-    #[cfg(windows)]
-    #[allow(unsafe_code)]
-    fn identity(&self) -> io::Result<Identity> {
-        use std::os::windows::io::AsRawHandle;
-
-        use windows_sys::Win32::Storage::FileSystem::{
-            BY_HANDLE_FILE_INFORMATION, GetFileInformationByHandle,
-        };
-
-        let mut found = BY_HANDLE_FILE_INFORMATION::default();
-        // SAFETY: the handle is open, and the structure can be written.
-        if unsafe { GetFileInformationByHandle(self.as_raw_handle(), &raw mut found) } == 0 {
-            return Err(io::Error::last_os_error());
-        }
-        let index = u64::from(found.nFileIndexHigh) << 32 | u64::from(found.nFileIndexLow);
-        Ok(Identity(found.dwVolumeSerialNumber.into(), index))
-    }
+/// Returns a constant, because applications for Windows don't close handles that they haven't opened.
+#[cfg(windows)]
+pub(crate) fn identity_of<T>(_socket: T) -> io::Result<Identity> {
+    Ok(Identity::default())
 }
 
 /// Moves a descriptor away from the numbers of standard input, output and error. A process that has closed those gets

@@ -6,7 +6,6 @@
 #![deny(unsafe_code)]
 
 pub mod application;
-pub mod client_places;
 pub mod descriptor;
 pub mod files;
 pub mod fork;

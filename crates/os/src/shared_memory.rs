@@ -1,6 +1,6 @@
 //! Memory that processes share: the pages of a file on every system, and anonymous memory with futexes on Linux.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io;
 use std::path::Path;
 use std::sync::atomic::AtomicU32;
@@ -13,7 +13,8 @@ use rustix::{
     thread::futex,
 };
 
-use crate::descriptor::{Identify, Identity};
+use crate::descriptor::Identify;
+use crate::files::{self, Identity, IfExists};
 
 /// The size of the file of a [`SharedWord`].
 const PAGE: usize = 4096;
@@ -32,11 +33,8 @@ impl SharedWord {
     ///
     /// Those of `open(2)`, `ftruncate(2)` and `mmap(2)`.
     pub fn create(path: &Path) -> io::Result<Self> {
-        let mut options = OpenOptions::new();
-        #[cfg(unix)]
-        std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o644);
         // Never shorter than before, since readers may have it mapped.
-        let file = options.read(true).write(true).create(true).truncate(false).open(path)?;
+        let file = files::create_readable(path, 0o644, IfExists::Keep)?;
         if file.metadata()?.len() < PAGE as u64 {
             file.set_len(PAGE as u64)?;
         }

@@ -7,7 +7,7 @@
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
-use strongroom_os::client_places::CLOUDHSM_CERTIFICATES;
+use strongroom_os::places::client::CLOUDHSM_CERTIFICATES;
 use strongroom_wire::Availability;
 
 use super::tls::{Tls, TlsFiles, resolve};

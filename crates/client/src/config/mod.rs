@@ -20,7 +20,7 @@ use strongroom_wire::Availability;
 pub use error::ConfigError;
 pub use logging::Logging;
 pub use search::CLOUDHSM_VARIABLE;
-pub use strongroom_os::client_places::{
+pub use strongroom_os::places::client::{
     CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE, CLOUDHSM_JCE_FILE, CLOUDHSM_KSP_FILE, CLOUDHSM_PROVIDER_FILE,
 };
 pub use tls::{Tls, TlsFiles};

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use strongroom_os::client_places::{SYSTEM_FOLDERS, user_folders};
+use strongroom_os::places::client::{SYSTEM_FOLDERS, user_folders};
 
 use super::{CLOUDHSM_FILE, Config, ConfigError, FILE, client_toml, cloudhsm};
 use crate::process_log::variable;

@@ -1,5 +1,6 @@
 //! Where the daemon and the command keep their files, and where they find others.
 
+pub mod client;
 #[cfg(unix)]
 mod unix;
 #[cfg(windows)]
@@ -16,6 +17,10 @@ use self::windows as system;
 
 /// The variable that names the folder for temporary files.
 pub const TEMPORARY_VARIABLE: &str = system::TEMPORARY_VARIABLE;
+/// The file with the CAs that the system trusts, where programs must read that themselves. Asking macOS would need
+/// Apple's SDK to link.
+pub const SYSTEM_CA_FILE: Option<&str> =
+    if cfg!(target_os = "macos") { Some("/etc/ssl/cert.pem") } else { None };
 
 /// Returns the home directory for which nobody has chosen a place: `/var/lib/strongroom` for root, else `strongroom` in
 /// `$XDG_DATA_HOME` or `~/.local/share`. On Windows it's `strongroom` in `%LOCALAPPDATA%`.

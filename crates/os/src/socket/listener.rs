@@ -18,6 +18,8 @@ use super::port_file::{Handshake, PortFile};
 #[cfg(target_os = "linux")]
 use super::unix_socket;
 use super::{Stream, Transport};
+#[cfg(target_os = "linux")]
+use crate::files::{Identity, status};
 
 /// The most local clients that haven't sent their secret yet. A further one closes the oldest: an honest client
 /// needs a moment.
@@ -44,9 +46,8 @@ pub struct Listener {
 }
 
 enum Socket {
-    /// The numbers are the device and inode of the file.
     #[cfg(target_os = "linux")]
-    Unix(UnixListener, PathBuf, (u64, u64)),
+    Unix(UnixListener, PathBuf, Identity),
     #[cfg(target_os = "linux")]
     Tcp(TcpListener),
     /// A non-blocking socket, with its port file if it's local.
@@ -73,7 +74,7 @@ impl Listener {
         #[cfg(target_os = "linux")]
         if !crate::is_portable() {
             let socket = unix_socket::bind(path, access)?;
-            return Ok(Self::new(Socket::Unix(socket, path.to_owned(), unix_socket::file_id(path)?)));
+            return Ok(Self::new(Socket::Unix(socket, path.to_owned(), status(path)?.identity)));
         }
         let _ = access;
         Self::with_port_file(path)
@@ -181,7 +182,7 @@ impl Listener {
         // starts another.
         let own = match &self.socket {
             #[cfg(target_os = "linux")]
-            Socket::Unix(_, path, id) if unix_socket::file_id(path).is_ok_and(|found| found == *id) => path,
+            Socket::Unix(_, path, id) if status(path).is_ok_and(|found| found.identity == *id) => path,
             Socket::Portable(_, Some((path, file))) if file.is_at(path) => path,
             _ => return,
         };

@@ -19,7 +19,8 @@ use std::path::{Path, PathBuf};
 pub use listener::{Access, Listener, Listening};
 pub use stream::{CONNECT_LIMIT, PeerProcess, Stream, Transport};
 
-use crate::descriptor::{Identify, Identity};
+use crate::descriptor::Identify;
+use crate::files::Identity;
 use crate::is_portable;
 
 /// Returns the greatest length of a local address, in bytes, if there is one.

@@ -16,7 +16,8 @@ use rustix::net::{RecvFlags, SendFlags, recv, send, shutdown};
 use super::port_file;
 #[cfg(target_os = "linux")]
 use super::unix_socket;
-use crate::descriptor::{Identify, Identity, apart_from_standard};
+use crate::descriptor::{Identify, apart_from_standard, identity_of};
+use crate::files::Identity;
 
 /// TCP keepalive: the time without data before the first probe, the time between two probes, and how many may stay
 /// unanswered.
@@ -336,11 +337,7 @@ fn same_everywhere(error: Errno) -> io::Error {
 
 impl Identify for Stream {
     fn identity(&self) -> io::Result<Identity> {
-        #[cfg(unix)]
-        return Identity::of(&self.socket);
-        // Applications for Windows don't close handles that they haven't opened.
-        #[cfg(windows)]
-        return Ok(Identity::default());
+        identity_of(&self.socket)
     }
 }
 

@@ -1,10 +1,9 @@
 //! Unix sockets, which are the local connections of Linux.
 
-use std::fs::{self, File, Permissions};
+use std::fs::File;
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -46,13 +45,8 @@ pub(super) fn bind(path: &Path, access: Access) -> io::Result<UnixListener> {
         Access::Owner => 0o600,
         Access::Everybody => 0o666,
     };
-    fs::set_permissions(path, Permissions::from_mode(mode))?;
+    crate::files::set_mode(path, mode)?;
     Ok(socket)
-}
-
-/// Returns the device and inode of a socket's file.
-pub(super) fn file_id(path: &Path) -> io::Result<(u64, u64)> {
-    fs::symlink_metadata(path).map(|file| (file.dev(), file.ino()))
 }
 
 /// Connects within a time.

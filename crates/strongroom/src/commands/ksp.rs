@@ -5,7 +5,7 @@ use std::process::Command;
 use std::{fs, io};
 
 use serde_json::json;
-use strongroom_os::client_places::key_storage_folder;
+use strongroom_os::places::client::key_storage_folder;
 
 use crate::args::KspCommand;
 use crate::error::{CliError, ErrorCode};

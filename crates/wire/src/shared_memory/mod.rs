@@ -28,7 +28,8 @@ use std::ops::Range;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use strongroom_os::descriptor::{Identify, Identity};
+use strongroom_os::descriptor::Identify;
+use strongroom_os::files::Identity;
 use strongroom_os::shared_memory::{seal, sleep_on, wake};
 
 use data_area::DataArea;

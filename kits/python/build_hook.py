@@ -1,4 +1,4 @@
-"""Puts the command, the PKCS#11 module and for Linux the OpenSSL library into the wheel.
+"""Puts the command, the PKCS#11 module and the OpenSSL library or Windows' key storage provider into the wheel.
 
 If STRONGROOM_BIN_DIR is set, they are taken from that folder as they are. Otherwise cargo builds them.
 """
@@ -30,6 +30,7 @@ LINUX = System("strongroom", "libstrongroom_pkcs11.so", None)
 MACOS = System("strongroom", "libstrongroom_pkcs11.dylib", "macosx_13_0_arm64")
 WINDOWS = System("strongroom.exe", "strongroom_pkcs11.dll", "win_amd64")
 OPENSSL = "libstrongroom_openssl.so"
+KSP = "strongroom_ksp.dll"
 
 #: Machines by their number in an ELF header, as platform tags call them.
 MACHINES = {62: "x86_64", 183: "aarch64", 21: "ppc64le", 22: "s390x", 243: "riscv64"}
@@ -45,7 +46,7 @@ class BinariesHook(BuildHookInterface[Any]):
         build_data["shared_scripts"][str(files[system.command])] = system.command
         if system == WINDOWS:
             # The folder for data has no fixed place relative to that for scripts there.
-            build_data["shared_scripts"][str(files[system.module])] = system.module
+            build_data["shared_scripts"] |= {str(file): name for name, file in files.items()}
         else:
             # The command looks for the module in ../lib.
             build_data["shared_data"][str(files[system.module])] = f"lib/{system.module}"
@@ -57,7 +58,7 @@ class BinariesHook(BuildHookInterface[Any]):
 
 
 def take(folder: Path, system: System) -> dict[str, Path]:
-    """Returns the paths of the files in a folder, by their names. The OpenSSL library is optional."""
+    """Returns the paths of the files in a folder, by their names. The OpenSSL library and the KSP are optional."""
     files = {name: folder / name for name in (system.command, system.module)}
     missing = [name for name, file in files.items() if not file.is_file()]
     if missing:
@@ -65,9 +66,7 @@ def take(folder: Path, system: System) -> dict[str, Path]:
             f"STRONGROOM_BIN_DIR is {folder}, and there is no {' and no '.join(missing)} in it: correct or unset the "
             "variable"
         )
-    if (folder / OPENSSL).is_file():
-        files[OPENSSL] = folder / OPENSSL
-    return files
+    return files | {name: folder / name for name in (OPENSSL, KSP) if (folder / name).is_file()}
 
 
 def build(root: str, system: System) -> dict[str, Path]:
@@ -78,8 +77,7 @@ def build(root: str, system: System) -> dict[str, Path]:
             f"{system.command} and {system.module}"
         )
     packages = ["--package=strongroom", "--package=strongroom-pkcs11"]
-    if system == LINUX:
-        packages.append("--package=strongroom-openssl")
+    packages += {LINUX: ["--package=strongroom-openssl"], WINDOWS: ["--package=strongroom-ksp"]}.get(system, [])
     command = ["cargo", "build", "--release", "--locked", *packages]
     # Nobody debugs these, and symbols make them seven times as large.
     smaller = ["--config=profile.release.debug=0", "--config=profile.release.strip=true"]
@@ -96,7 +94,7 @@ def build(root: str, system: System) -> dict[str, Path]:
     # Cargo's settings can change the folder, so its messages tell the paths.
     messages = [json.loads(line) for line in built.stdout.splitlines()]
     files = [Path(name) for message in messages for name in message.get("filenames", ())]
-    return {file.name: file for file in files if file.name in (system.command, system.module, OPENSSL)}
+    return {file.name: file for file in files if file.name in (system.command, system.module, OPENSSL, KSP)}
 
 
 def platform(files: list[bytes]) -> str:

@@ -1,4 +1,4 @@
-"""A machine with Windows: Wine, the unpacked zip file, Python and Java. Its cluster is on Linux, and listens for TLS.
+"""A machine with Windows: Wine, the unpacked zip file, Python and Java. A `Cluster` is on Linux, and listens for TLS.
 
 To run the tests of a file after `cargo xtask test windows --full` has made the zip file:
 STRONGROOM_BIN_DIR=target/debug target/python/bin/python3 tests/windows/test_module.py
@@ -23,13 +23,20 @@ import suite
 import wine
 from daemon import BIN, LIMIT, PASSWORD, PIN, USER, end
 
-__all__ = ["BIN", "LIMIT", "PIN", "wine"]
+__all__ = ["BIN", "FAST_HASHES", "LIMIT", "PIN", "Daemon", "wait_until", "wine"]
 
 VERSION = tomllib.loads((TESTS / "../Cargo.toml").read_text())["workspace"]["package"]["version"]
 PACKAGE = f"strongroom-{VERSION}-x86_64-windows"
 JDK = "java/Library/lib/jvm/bin"
 # Without the number of processors, Java warns that it can't ask for it here.
 JVM_OPTIONS = [*jvm.QUICK, "-XX:ActiveProcessorCount=2"]
+# No code page has all these letters, and the path is longer than MAX_PATH.
+HARD_PATH = "/".join(["Schlüssel für 日本 und Ωμέγα " + "x" * 40] * 4)
+
+
+def as_saved(text, encoding):
+    """Returns a text as programs for Windows save it."""
+    return text.replace("\n", "\r\n").encode(encoding)
 
 
 class Machine(wine.Wine):
@@ -41,6 +48,7 @@ class Machine(wine.Wine):
         with zipfile.ZipFile(archive) as content:
             content.extractall(self.root / "my programs")
         self.package = self.root / "my programs" / PACKAGE
+        self.command = self.package / "bin/strongroom.exe"
         self.module = self.package / "lib/strongroom_pkcs11.dll"
         self.jar = self.package / "lib/strongroom/strongroom-jce.jar"
 

@@ -1,4 +1,4 @@
-//! The zip file for Windows works with real clients under Wine, and a daemon on Linux. The tests are in `tests/windows`,
+//! The packages for Windows work with real clients under Wine. The tests are in `tests/windows`,
 //! in Python; `tests/support/wine.py` runs the programs.
 
 mod ksp;
@@ -51,4 +51,39 @@ fn provider_loads_its_dll_or_says_why_not() {
 #[test]
 fn provider_finds_its_cluster_and_meets_faults() {
     pass("windows/test_connections.py Provider");
+}
+
+#[test]
+fn system_calls_pass_their_unit_tests() {
+    pass("windows/test_daemon.py Crates.test_system_calls");
+}
+
+#[test]
+fn cryptography_gives_its_known_answers() {
+    pass("windows/test_daemon.py Crates.test_known_answers");
+}
+
+#[test]
+fn store_survives_kills_and_refuses_damage() {
+    pass("windows/test_daemon.py Crates.test_store");
+}
+
+#[test]
+fn daemon_serves_applications_faults_and_apis() {
+    pass("windows/test_daemon.py Life");
+}
+
+#[test]
+fn command_explains_bad_input() {
+    pass("windows/test_daemon.py BadInput");
+}
+
+#[test]
+fn home_and_backup_move_between_systems() {
+    pass("windows/test_daemon.py Moves");
+}
+
+#[test]
+fn wheel_passes_the_tests_of_the_sample() {
+    pass("windows/test_daemon.py Wheel");
 }

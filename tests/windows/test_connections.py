@@ -2,16 +2,9 @@
 
 import json
 
-from machine import HERE, ProviderCase, main, wine
+from machine import HARD_PATH, HERE, ProviderCase, as_saved, main, wine
 
 STEPS = ("connect", "generate", "sign")
-# No code page has all these letters, and the path is longer than MAX_PATH.
-HARD_PATH = "/".join(["Schlüssel für 日本 und Ωμέγα " + "x" * 40] * 4)
-
-
-def as_saved(text, encoding):
-    """Returns a text as programs for Windows save it."""
-    return text.replace("\n", "\r\n").encode(encoding)
 
 
 class Tests:

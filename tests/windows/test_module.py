@@ -35,7 +35,7 @@ class Package(Case):
         package = self.machine.package
         files = sorted(str(path.relative_to(package)) for path in package.rglob("*") if path.is_file())
         libraries = ["lib/strongroom/strongroom-jce.jar", "lib/strongroom_ksp.dll", "lib/strongroom_pkcs11.dll"]
-        self.assertEqual(files, ["LICENSE", *libraries])
+        self.assertEqual(files, ["LICENSE", "bin/strongroom.exe", *libraries])
 
     def test_dlls_export_what_linux_has_and_need_no_compiler_runtime(self):
         with zipfile.ZipFile(self.machine.jar) as jar:

@@ -2,6 +2,7 @@
 
 mod fuzz;
 mod layers;
+mod macos;
 mod numbers;
 mod sources;
 mod systems;

@@ -1,4 +1,4 @@
-//! Programs from conda-forge: the test runner, MongoDB, the versions of OpenSSL, Java and Terraform that
+//! Programs from conda-forge: the test runner, actionlint, MongoDB, the versions of OpenSSL, Java and Terraform that
 //! Debian lacks, and Java and Python for Windows.
 
 use std::fs;
@@ -30,6 +30,9 @@ pub(crate) const NEXTEST: Package = Package {
     folder: "cargo-nextest",
     program: "bin/cargo-nextest",
 };
+
+pub(crate) const ACTIONLINT: Package =
+    Package { name: "actionlint", release: "1.7.12", folder: "actionlint", program: "bin/actionlint" };
 
 /// The oldest OpenSSL with ML-DSA.
 pub(crate) const OPENSSL_3_5: Package = openssl("openssl/3.5", "3.5.9");

@@ -1,11 +1,11 @@
-//! `cargo xtask lint`: checks Python files and shell scripts. The builds check Rust and Java.
+//! `cargo xtask lint`: checks Python files, shell scripts and workflows. The builds check Rust and Java.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::conda::RATTLER;
+use crate::conda::{ACTIONLINT, RATTLER};
 use crate::step::{TaskError, cannot, output, step};
 use crate::{packages, target};
 
@@ -19,12 +19,16 @@ const PYTHON_TOOLS: &[&str] = &["mypy==2.5.0", RATTLER, "pytest==9.2.0", "ruff==
 /// Installs the tools.
 pub(crate) fn install() -> Result<(), TaskError> {
     packages::install(TOOLS)?;
+    ACTIONLINT.install()?;
     packages::install_python_in(&folder(), PYTHON_TOOLS)
 }
 
 /// Returns whether a change of a file can change the result.
 pub(crate) fn is_checked(file: &str) -> bool {
-    file.ends_with(".py") || is_script(file) || [EXEMPT, "pyproject.toml"].contains(&file)
+    file.ends_with(".py")
+        || is_script(file)
+        || is_workflow(file)
+        || [EXEMPT, "pyproject.toml"].contains(&file)
 }
 
 /// Runs the tools.
@@ -44,7 +48,7 @@ pub(crate) fn run() -> Result<(), TaskError> {
     if !scripts.is_empty() {
         step("shellcheck", Command::new("shellcheck").arg("--").args(&scripts))?;
     }
-    Ok(())
+    step("actionlint", Command::new(ACTIONLINT.program()).args(files.iter().filter(|file| is_workflow(file))))
 }
 
 fn folder() -> PathBuf {
@@ -62,6 +66,10 @@ fn new_files() -> Result<Vec<String>, TaskError> {
         output(Command::new("git").args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"]))?;
     let is_new = |file: &&str| !exempt.contains(file) && Path::new(file).is_file();
     Ok(all.split('\0').filter(is_new).map(str::to_owned).collect())
+}
+
+fn is_workflow(file: &str) -> bool {
+    file.starts_with(".github/workflows/")
 }
 
 /// Returns whether a file is a shell script, by its name or its first line.

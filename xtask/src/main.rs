@@ -1,6 +1,8 @@
-//! Chores of the workspace: `cargo xtask` with `quickstart`, `test`, `check`, `lint`, `tools`, `dist`, `try` or `windows`.
+//! Chores of the workspace: `cargo xtask` with `quickstart`, `test`, `check`, `lint`, `tools`, `dist`, `try`, `native` or `windows`.
 
 #![forbid(unsafe_code)]
+// Only `native` is meant for Windows.
+#![cfg_attr(windows, allow(dead_code, unused_imports))]
 
 mod changes;
 mod compile;
@@ -8,10 +10,12 @@ mod conda;
 mod dist;
 mod failures;
 mod lint;
+mod native;
 mod needs;
 mod nextest;
 mod packages;
 mod portable;
+#[cfg(unix)]
 mod quickstart;
 mod rust_target;
 mod selection;
@@ -34,12 +38,13 @@ cargo xtask test                      install what the tests need, then lint, bu
 cargo xtask test --full               the same with all versions, all vectors and the long runs
 cargo xtask test NAME [--full]        only a subject, such as `kms`; a crate, such as `node`; or tests whose names begin so
 cargo xtask check [--since COMMIT]    only what the changed files can affect, and the tests that failed last time
-cargo xtask lint                      only check Python files and shell scripts
+cargo xtask lint                      only check Python files, shell scripts and workflows
 cargo xtask tools [--full]            only install what the tests need
 cargo xtask dist [--target NAME]      make the packages that users install, in target/dist
-                                      (for this machine's processor, or for x86_64, aarch64, all for both, or windows)
+                                      (for this machine's processor, or for x86_64, aarch64, all for both, windows or macos)
 cargo xtask dist --binaries DIR       the same of the binaries in DIR, instead of new ones for old systems
 cargo xtask try                       install each package of target/dist in a clean system, and time the first signature
+cargo xtask native                    on Windows or macOS: test the system's calls, cryptography, store and wheel
 cargo xtask windows COMMAND ...       run a command of cargo, such as `build` or `clippy`, for Windows
 ";
 
@@ -52,7 +57,9 @@ fn main() -> ExitCode {
             TaskError::new(format!("the workspace {} can't be entered: {error}", root().display()))
         })
         .and_then(|()| match words.as_slice() {
+            #[cfg(unix)]
             ["quickstart"] => quickstart::run(None),
+            #[cfg(unix)]
             ["quickstart", "--home", home] => quickstart::run(Some(Path::new(home))),
             ["test", rest @ ..] => test::test(rest),
             ["check"] => test::check(None),
@@ -61,6 +68,7 @@ fn main() -> ExitCode {
             ["tools"] => test::tools(false),
             ["tools", "--full"] => test::tools(true),
             ["dist", options @ ..] => dist::run(options),
+            ["native"] => native::run(),
             ["try"] => dist::try_packages(),
             ["windows", subcommand, rest @ ..] => windows::run(subcommand, rest),
             _ => Err(TaskError::new(USAGE)),

@@ -35,8 +35,10 @@ pub(crate) enum Need {
     Packages,
     /// Wine, with Java and Python for Windows.
     Wine,
-    /// The zip file for Windows, of a build in the tests' profile that Clippy has checked.
+    /// The packages and test programs for Windows, of a build in the tests' profile that Clippy has checked.
     WindowsPackage,
+    /// The packages for macOS, of such a build.
+    MacosPackage,
     /// ruff, mypy and shellcheck.
     Linters,
 }
@@ -69,7 +71,10 @@ impl Need {
             Self::System => packages::make_system(),
             Self::Packages => dist::install_packers(),
             Self::Wine => windows::install_clients(),
-            Self::WindowsPackage => windows::toolchain::install(),
+            Self::WindowsPackage => {
+                windows::toolchain::install().and_then(|()| dist::install_windows_packers())
+            }
+            Self::MacosPackage => dist::macos::install_tools(),
             Self::Linters => lint::install(),
             Self::Debian(_) | Self::Jar => Ok(()),
         }
@@ -98,6 +103,9 @@ pub(crate) fn install(needs: &BTreeSet<Need>) -> Result<(), TaskError> {
 pub(crate) fn pack(needs: &BTreeSet<Need>) -> Result<(), TaskError> {
     if needs.contains(&Need::WindowsPackage) {
         dist::only_windows(&windows::build()?, &windows::folder())?;
+    }
+    if needs.contains(&Need::MacosPackage) {
+        dist::macos::pack_for_tests()?;
     }
     let binaries = target().join("debug");
     if needs.contains(&Need::Packages) {

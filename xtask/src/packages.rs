@@ -57,7 +57,8 @@ const PYTHON: &[&str] = &[
 ];
 
 /// What the tests under Wine use from PyPI.
-pub(crate) const PYTHON_FOR_WINDOWS: &[&str] = &[CRYPTOGRAPHY, PYKCS11, PYTHON_PKCS11, "pythonnet==3.2.1"];
+pub(crate) const PYTHON_FOR_WINDOWS: &[&str] =
+    &[CRYPTOGRAPHY, PYKCS11, PYTHON_PKCS11, "colorama==0.4.6", "pytest==9.2.0", "pythonnet==3.2.1"];
 
 const CRYPTOGRAPHY: &str = "cryptography==50.0.2";
 const PYKCS11: &str = "PyKCS11==1.5.20";
@@ -298,7 +299,7 @@ fn is_installed(package: &str) -> bool {
 
 /// A program as root, without a prompt: nobody may be there to answer it.
 pub(crate) fn as_root(program: &str) -> Result<Command, TaskError> {
-    let mut command = if rustix::process::geteuid().is_root() {
+    let mut command = if output(Command::new("id").arg("-u"))?.trim() == "0" {
         Command::new(program)
     } else {
         if output(Command::new("sudo").args(["-n", "true"])).is_err() {

@@ -71,7 +71,7 @@ pub(crate) const TABLE: &[Group] = &[
         subject: "tidy", level: Level::Default,
         tests: &["workspace::layers", "workspace::numbers", "workspace::systems", "workspace::tidy"],
         needs: &[],
-        paths: &["benches/", "LICENSE", "rustfmt.toml", ".gitignore", "xtask/unlinted.txt"],
+        paths: &[".github/", "benches/", "LICENSE", "rustfmt.toml", ".gitignore", "xtask/unlinted.txt"],
     },
     Group {
         subject: "docs", level: Level::Default,
@@ -503,13 +503,19 @@ pub(crate) const TABLE: &[Group] = &[
     },
     // Other systems.
     Group {
-        subject: "windows", level: Level::Full("the module and the providers for Windows, under Wine"),
+        subject: "windows", level: Level::Full("the packages for Windows, under Wine"),
         tests: &["windows"],
         needs: &[BASICS, Python, PythonSuite, WindowsPackage, Wine, Debian(&["junit5", "libbcpkix-java"])],
         paths: &[
-            "crates/jce/", "crates/ksp/", "crates/os/", "kits/jce/", "pkcs11-shim/", "tests/support/wine.py",
-            "tests/windows/", "xtask/src/dist/windows.rs", "xtask/src/windows/",
+            "crates/jce/", "crates/ksp/", "crates/os/", "kits/jce/", "kits/python/", "pkcs11-shim/",
+            "tests/support/wine.py", "tests/windows/", "xtask/src/dist/windows.rs", "xtask/src/windows/",
         ],
+    },
+    Group {
+        subject: "macos", level: Level::Full("the packages for macOS, which are built and inspected"),
+        tests: &["workspace::macos"],
+        needs: &[MacosPackage],
+        paths: &["crates/os/", "kits/python/build_hook.py", "xtask/src/dist/macos.rs"],
     },
 ];
 

@@ -5,7 +5,6 @@ mod common;
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
 use std::io::Read as _;
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
@@ -279,7 +278,7 @@ fn cut(path: &Path, bytes: u64) {
 }
 
 fn overwrite(path: &Path, at: u64, bytes: &[u8]) {
-    OpenOptions::new().write(true).open(path).unwrap().write_all_at(bytes, at).unwrap();
+    strongroom_os::files::write_at(&OpenOptions::new().write(true).open(path).unwrap(), bytes, at).unwrap();
 }
 
 /// Flips a bit in the last `within` bytes of a file.

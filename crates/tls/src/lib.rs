@@ -1,7 +1,7 @@
 //! TLS between clients and nodes.
 //!
 //! [`ClientTls`] checks a node's certificate, [`ServerTls`] a client's. A [`Session`] encrypts one connection over a
-//! [`strongroom_wire::Stream`] that the caller keeps. It uses TLS 1.3, and TLS 1.2 if the configuration allows it.
+//! [`strongroom_os::socket::Stream`] that the caller keeps. It uses TLS 1.3, and TLS 1.2 if the configuration allows it.
 //!
 //! Applications load this code through the PKCS#11 module. So it starts no threads and has no exit handlers, and
 //! dropping a session sends nothing.

@@ -48,20 +48,15 @@ impl Binaries {
     pub(super) fn build(processor: Processor) -> Result<Self, TaskError> {
         packages::install(packages::ETCD)?;
         rust_target::add(&processor.triple())?;
-        let mut path = OsString::from(python_folder().join("bin"));
-        path.push(":");
-        path.push(env::var_os("PATH").unwrap_or_default());
-        let mut build = cargo(&["zigbuild", "--release", "--locked"]);
-        build
-            .args(["--target", &format!("{}.{GLIBC}", processor.triple())])
-            .args(["--features", "strongroom/etcd"]);
+        let mut build = zigbuild(&format!("{}.{GLIBC}", processor.triple()));
+        build.args(["--release", "--features", "strongroom/etcd"]);
         for package in ["strongroom", "strongroom-pkcs11", "strongroom-openssl", "strongroom-jce"] {
             build.args(["--package", package]);
         }
         // For the archive of symbols.
         build.env("CARGO_PROFILE_RELEASE_DEBUG", "1");
         build.arg("--target-dir").arg(build_folder());
-        step(&format!("build for old systems with {}", processor.name), build.env("PATH", path))?;
+        step(&format!("build for old systems with {}", processor.name), &mut build)?;
         let folder = release_folder(processor);
         write(&folder.join(COMMIT), &commit())?;
         Self::of(&folder)
@@ -91,6 +86,16 @@ impl Binaries {
         stage.compress(&name)?;
         fs::remove_dir_all(&symbols).map_err(|error| cannot("remove", &symbols, &error))
     }
+}
+
+/// Returns a `cargo build` for a target, with Zig as the compiler of C and the linker.
+pub(super) fn zigbuild(target: &str) -> Command {
+    let mut path = OsString::from(python_folder().join("bin"));
+    path.push(":");
+    path.push(env::var_os("PATH").unwrap_or_default());
+    let mut build = cargo(&["zigbuild", "--locked", "--target", target]);
+    build.env("PATH", path);
+    build
 }
 
 /// Another linker makes cargo compile everything anew, so these builds have a folder of their own.

@@ -5,7 +5,6 @@
 //! Format Specification, "Image Layout"). Docker reads `manifest.json`, where each image needs a tag of its own.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -139,10 +138,8 @@ fn add_files(stage: &Stage, folder: &Path) -> Result<(), TaskError> {
     copy(&stage.folder.join(COMMAND), &folder.join("usr/bin").join(COMMAND))?;
     copy(&stage.folder.join(MODULE), &folder.join("usr/lib").join(MODULE))?;
     stage.add_libraries(&folder.join("usr"))?;
-    for (path, mode) in [("tmp", 0o1777), ("var/lib/strongroom", 0o711)] {
-        let path = folder.join(path);
-        fs::set_permissions(&path, fs::Permissions::from_mode(mode))
-            .map_err(|error| cannot("write", &path, &error))?;
+    for (path, mode) in [("tmp", "1777"), ("var/lib/strongroom", "711")] {
+        output(Command::new("chmod").arg(mode).arg(folder.join(path)))?;
     }
     Ok(())
 }

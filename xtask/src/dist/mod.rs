@@ -2,6 +2,7 @@
 
 mod binaries;
 mod image;
+pub(crate) mod macos;
 mod processor;
 mod stage;
 mod windows;
@@ -39,14 +40,36 @@ struct Dist {
 /// Makes all packages in `target/dist`, as the options `--target` and `--binaries` say. Both can be repeated.
 pub(crate) fn run(options: &[&str]) -> Result<(), TaskError> {
     let (mut wanted, mut wants_windows, mut folders) = (Vec::new(), false, Vec::new());
+    let (mut wants_macos, mut macos_folder) = (false, None);
     for option in options.chunks(2) {
         match *option {
+            ["--target", name] if macos::NAMES.contains(&name) => wants_macos = true,
             ["--target", name] if windows::NAMES.contains(&name) => wants_windows = true,
             ["--target", name] => wanted.extend(Processor::named(name)?),
+            ["--binaries", folder] if macos_folder.is_none() && macos::are_in(Path::new(folder)) => {
+                macos_folder = Some(PathBuf::from(folder));
+            }
             ["--binaries", folder] => folders.push(Path::new(folder)),
             _ => return Err(TaskError::new(USAGE)),
         }
     }
+    let has_macos = wants_macos || macos_folder.is_some();
+    // This comes first, because a run for Linux empties the folder.
+    if !has_macos || wants_windows || !wanted.is_empty() || !folders.is_empty() {
+        make_for_linux_and_windows(wanted, wants_windows, folders)?;
+    }
+    if has_macos {
+        macos::pack(&macos_folder.map_or_else(macos::build, Ok)?, &target().join("dist"))?;
+    }
+    Ok(())
+}
+
+/// These two systems share the jar of the Java provider.
+fn make_for_linux_and_windows(
+    wanted: Vec<Processor>,
+    wants_windows: bool,
+    folders: Vec<&Path>,
+) -> Result<(), TaskError> {
     let (linux, windows) = if folders.is_empty() {
         build(wanted, wants_windows)?
     } else {
@@ -76,7 +99,13 @@ pub(crate) fn only_java_provider(binaries: &Path) -> Result<(), TaskError> {
     java_provider(&[binaries.join(JCE)], &target().join("dist"), &version()?).map(drop)
 }
 
-/// Makes only the zip file for Windows in a folder, of the binaries in another.
+/// Installs what [`only_windows`] needs.
+pub(crate) fn install_windows_packers() -> Result<(), TaskError> {
+    packages::install(WINDOWS_TOOLS)?;
+    install_from_pypi(PACKERS)
+}
+
+/// Makes only the zip file and the wheel for Windows in a folder, of the binaries in another.
 pub(crate) fn only_windows(binaries: &Path, folder: &Path) -> Result<(), TaskError> {
     pack_only_windows(&WindowsBinaries::of(binaries)?, folder)
 }
@@ -133,8 +162,13 @@ fn take(
 
 fn install_tools(processors: &[Processor], from_pypi: &[&str]) -> Result<(), TaskError> {
     packages::install(TOOLS)?;
-    packages::install_python_in(&python_folder(), from_pypi)?;
+    install_from_pypi(from_pypi)?;
     processors.iter().try_for_each(|processor| processor.install_tools())
+}
+
+fn install_from_pypi(tools: &[&str]) -> Result<(), TaskError> {
+    packages::install(&["python3-venv"])?;
+    packages::install_python_in(&python_folder(), tools)
 }
 
 fn pack(binaries: &[Binaries], windows: Option<&WindowsBinaries>) -> Result<(), TaskError> {
@@ -170,12 +204,12 @@ fn pack(binaries: &[Binaries], windows: Option<&WindowsBinaries>) -> Result<(), 
     Ok(())
 }
 
-/// Makes the zip file, whose Java provider is only for Windows. The other packages in the folder stay.
+/// Makes the wheel and the zip file, whose Java provider is only for Windows. The other packages in the folder stay.
 fn pack_only_windows(binaries: &WindowsBinaries, folder: &Path) -> Result<(), TaskError> {
     let (work, version) = (folder.join("stage"), version()?);
     let stripped = binaries.strip(&work)?;
     stripped.pack(&java_provider(&[stripped.jce()], &work, &version)?, folder, &version)?;
-    announce(&format!("package for Windows: {}", folder.display()));
+    announce(&format!("packages for Windows: {}", folder.display()));
     Ok(())
 }
 
@@ -203,6 +237,14 @@ fn java_provider(libraries: &[PathBuf], folder: &Path, version: &str) -> Result<
         Command::new("kits/jce/build.sh").arg(folder).arg(version).args(libraries),
     )?;
     Ok(folder.join(format!("strongroom-jce-{version}.jar")))
+}
+
+/// Makes the wheel of the binaries in a folder.
+fn wheel(binaries: &Path, folder: &Path) -> Result<(), TaskError> {
+    let mut pip = Command::new(python_folder().join("bin/python3"));
+    pip.args(["-m", "pip", "wheel", "--quiet", "--disable-pip-version-check", "--no-deps"]);
+    pip.args(["--no-build-isolation", "--wheel-dir"]).arg(folder).arg(".");
+    step("make the Python wheel", pip.env("STRONGROOM_BIN_DIR", binaries))
 }
 
 fn python_folder() -> PathBuf {

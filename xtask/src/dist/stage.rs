@@ -1,13 +1,12 @@
 //! The packages of one processor.
 
-use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::binaries::{Binaries, COMMAND, MODULE, OPENSSL};
 use super::processor::Processor;
-use super::{Dist, copy, files, python_folder, read, write};
-use crate::step::{TaskError, cannot, create_folder, output, step};
+use super::{Dist, copy, files, python_folder, read, wheel, write};
+use crate::step::{TaskError, create_folder, output, step};
 
 /// The Java provider in other packages. Its name has no version, so that links to it outlast an upgrade.
 pub(super) const JAR: &str = "strongroom-jce.jar";
@@ -34,7 +33,7 @@ impl<'a> Stage<'a> {
         copy(jar, &self.folder.join(JAR))?;
         self.system_packages()?;
         self.archive()?;
-        self.wheel()
+        wheel(&self.folder, &self.dist.folder)
     }
 
     /// Returns the name of the archive, without its ending.
@@ -112,8 +111,7 @@ impl<'a> Stage<'a> {
         for file in [OPENSSL, JAR, "cloudhsm-links"] {
             copy(&self.folder.join(file), &folder.join(file))?;
         }
-        let link = folder.join("cloudhsm.so");
-        symlink(OPENSSL, &link).map_err(|error| cannot("create", &link, &error))
+        output(Command::new("ln").args(["--symbolic", OPENSSL]).arg(folder.join("cloudhsm.so"))).map(drop)
     }
 
     /// Packs a subfolder into an archive of that name.
@@ -121,13 +119,6 @@ impl<'a> Stage<'a> {
         let mut tar = super::tar(&self.dist.folder.join(format!("{name}.tar.gz")));
         tar.args(["--gzip", "--directory"]).arg(&self.folder).arg(name);
         step(&format!("make {name}.tar.gz"), &mut tar)
-    }
-
-    fn wheel(&self) -> Result<(), TaskError> {
-        let mut pip = Command::new(python_folder().join("bin/python3"));
-        pip.args(["-m", "pip", "wheel", "--quiet", "--disable-pip-version-check", "--no-deps"]);
-        pip.args(["--no-build-isolation", "--wheel-dir"]).arg(&self.dist.folder).arg(".");
-        step("make the Python wheel", pip.env("STRONGROOM_BIN_DIR", &self.folder))
     }
 
     /// Makes a folder among the files of the packages.

@@ -1,4 +1,4 @@
-//! The zip file for Windows.
+//! The zip file and the wheel for Windows.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -6,8 +6,7 @@ use std::process::Command;
 
 use super::binaries::build_folder;
 use super::stage::JAR;
-use super::{WINDOWS_TOOLS, copy};
-use crate::packages;
+use super::{copy, install_windows_packers, wheel};
 use crate::step::{TaskError, cannot, create_folder, step};
 use crate::windows::PACKAGES;
 use crate::windows::toolchain::{self, TRIPLE, cargo_for_windows};
@@ -16,10 +15,11 @@ use crate::windows::toolchain::{self, TRIPLE, cargo_for_windows};
 pub(super) const NAMES: [&str; 2] = ["windows", TRIPLE];
 
 /// The names of the files.
+const COMMAND: &str = "strongroom.exe";
 const MODULE: &str = "strongroom_pkcs11.dll";
 const JCE: &str = "strongroom_jce.dll";
 const KSP: &str = "strongroom_ksp.dll";
-const FILES: [&str; 3] = [MODULE, JCE, KSP];
+const FILES: [&str; 4] = [COMMAND, MODULE, JCE, KSP];
 
 /// A folder with these files, for x86-64.
 pub(super) struct WindowsBinaries {
@@ -59,7 +59,7 @@ impl WindowsBinaries {
 
     /// Copies them to a folder, without their symbols.
     pub(super) fn strip(&self, to: &Path) -> Result<Self, TaskError> {
-        packages::install(WINDOWS_TOOLS)?;
+        install_windows_packers()?;
         let folder = create_folder(to.to_path_buf())?;
         for file in FILES {
             let mut strip = Command::new("x86_64-w64-mingw32-strip");
@@ -74,15 +74,18 @@ impl WindowsBinaries {
         self.folder.join(JCE)
     }
 
-    /// Makes the zip file in a folder, with this Java provider. Its layout is that of the archive for Linux.
+    /// Makes the wheel and the zip file in a folder, the latter with this Java provider. Its layout
+    /// is that of the archive for Linux.
     /// The binaries must be those of [`Self::strip`], because their folder gets the zip file's content.
     pub(super) fn pack(&self, jar: &Path, folder: &Path, version: &str) -> Result<(), TaskError> {
+        wheel(&self.folder, folder)?;
         let name = format!("strongroom-{version}-x86_64-windows");
         let zip = folder.join(format!("{name}.zip"));
         // The JDK is here anyway, and its archives are zip files.
         let mut pack = Command::new("jar");
         pack.args(["--create", "--no-manifest", "--date", "2000-01-01T00:00:00Z", "--file"]).arg(&zip);
         for (from, to) in [
+            (self.folder.join(COMMAND), format!("{name}/bin/{COMMAND}")),
             (self.folder.join(MODULE), format!("{name}/lib/{MODULE}")),
             (self.folder.join(KSP), format!("{name}/lib/{KSP}")),
             (jar.to_path_buf(), format!("{name}/lib/strongroom/{JAR}")),

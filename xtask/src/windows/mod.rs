@@ -2,18 +2,23 @@
 
 pub(crate) mod toolchain;
 
+use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
 use crate::compile::{test_programs, with_lints};
 use crate::packages::{self, PYTHON_FOR_WINDOWS, fill_once};
-use crate::step::{TaskError, step};
-use crate::{conda, target};
+use crate::step::{TaskError, cannot, create_folder, step};
+use crate::{conda, native, target};
 use toolchain::{TRIPLE, cargo_for_windows};
 
 /// The options of cargo that name the packages for Windows.
-pub(crate) const PACKAGES: &[&str] =
-    &["--package", "strongroom-pkcs11", "--package", "strongroom-jce", "--package", "strongroom-ksp"];
+pub(crate) const PACKAGES: &[&str] = &[
+    "--package=strongroom",
+    "--package=strongroom-pkcs11",
+    "--package=strongroom-jce",
+    "--package=strongroom-ksp",
+];
 
 /// `cargo xtask windows`: runs a command of cargo for Windows.
 pub(crate) fn run(subcommand: &str, arguments: &[&str]) -> Result<(), TaskError> {
@@ -22,9 +27,19 @@ pub(crate) fn run(subcommand: &str, arguments: &[&str]) -> Result<(), TaskError>
 }
 
 /// Compiles and lints the packages for the tests, and returns the folder of the binaries. Warnings fail it.
+/// The crates' test programs get links in the folder `tests`.
 pub(crate) fn build() -> Result<PathBuf, TaskError> {
     let mut build = cargo_for_windows("build")?;
     test_programs("build and lint for Windows", with_lints(build.args(PACKAGES)))?;
+    let mut build = cargo_for_windows("test")?;
+    let programs =
+        test_programs("build the tests for Windows", with_lints(build.arg("--no-run").args(native::TESTS)))?;
+    let tests = folder().join("tests");
+    let _ = fs::remove_dir_all(&tests);
+    for program in programs {
+        let link = create_folder(&tests)?.join(program.name).with_extension("exe");
+        fs::hard_link(&program.path, &link).map_err(|error| cannot("create", &link, &error))?;
+    }
     Ok(target().join(TRIPLE).join("debug"))
 }
 

@@ -93,7 +93,7 @@ pub(crate) fn be_writer() {
         out.write_all(format!("ack {revision}\n").as_bytes()).unwrap();
         out.flush().unwrap();
     }
-    rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::KILL).unwrap();
+    strongroom_os::process::Process::open(std::process::id()).unwrap().kill().unwrap();
 }
 
 /// The revision in a line of a writer's output, if it's an acknowledgement; the harness may have

@@ -21,7 +21,7 @@ sys.path += [str(TESTS / "support"), str(TESTS / "jce")]
 import jvm
 import suite
 import wine
-from daemon import BIN, LIMIT, PASSWORD, PIN, USER, end
+from daemon import BIN, FAST_HASHES, LIMIT, PASSWORD, PIN, USER, Daemon, end, wait_until
 
 __all__ = ["BIN", "FAST_HASHES", "LIMIT", "PIN", "Daemon", "wait_until", "wine"]
 

@@ -194,12 +194,12 @@ class Moves(DaemonCase):
     def test_backup_moves_both_ways(self):
         there, back = self.folder / "there.image", self.folder / "back.image"
         self.linux.strongroom(
-            "backup", "copy", "--id", self.linux.strongroom("backup", "create")["id"], "--file", there
+            "backup", "copy", "--id", self.linux.strongroom("backup", "create")["id"], "--to", there
         )
         self.addCleanup(self.run_command, "down", ok=None)
         self.strongroom("backup", "restore", "--file", there, "--keys", self.linux.home)
         self.strongroom(*new_key("from Windows"))
-        self.strongroom("backup", "copy", "--id", self.strongroom("backup", "create")["id"], "--file", back)
+        self.strongroom("backup", "copy", "--id", self.strongroom("backup", "create")["id"], "--to", back)
 
         third = ["--home", self.linux.root / "third"]
         self.addCleanup(self.linux.run, BIN / "strongroom", "down", *third, ok=None)

@@ -63,7 +63,7 @@ pub(super) const ANSWERS: BufferOffset = BufferOffset(BUFFER);
 /// The mapped memory.
 #[derive(Debug)]
 pub(super) struct Memory {
-    region: MmapRegion,
+    region: MmapRegion<()>,
     file: Arc<File>,
 }
 

@@ -32,8 +32,6 @@ const EXCEPTIONS: &[&str] = &[
     "crates/stacks/",
     "crates/strongroom/src/commands/explore/",
     "crates/strongroom/src/commands/run/openssl.rs",
-    // This runs only on Windows.
-    "crates/ksp/src/abi/",
     // These leave out `explore` and the fuzz targets.
     "crates/strongroom/src/commands/mod.rs",
     "crates/strongroom/src/main.rs",

@@ -1,5 +1,7 @@
 //! Tests of the trail's files.
 
+use std::fs;
+
 use serde_json::json;
 use tempfile::TempDir;
 

@@ -9,6 +9,7 @@ use serde_json::json;
 use strongroom_daemon_home::Home;
 use strongroom_explore::report::count;
 use strongroom_explore::{FailureKind, MAX_CALLS, Plan, Planner, Plans, Recording, Selection};
+use strongroom_os::terminal::END_OF_INPUT;
 
 use super::{MAX_RECORDING, PAUSE, fetch};
 use crate::args::Choice;
@@ -48,8 +49,9 @@ pub(super) fn of_cluster(
     let mut next = fetch(home, cluster, None)?.next;
     let clusters = daemon::status(home)?.into_iter().flat_map(|status| status.clusters);
     let nodes = clusters.filter(|has| has.name == cluster).map(|has| has.nodes.len()).sum();
-    let text =
-        say(format!("Recording the calls to cluster {cluster}. Run the application, then press Ctrl-D."));
+    let text = say(format!(
+        "Recording the calls to cluster {cluster}. Run the application, then press {END_OF_INPUT}."
+    ));
     printer.print(Ok(text.with(json!({ "recording": true }))));
     let (open, closed) = std::sync::mpsc::channel::<()>();
     thread::spawn(move || {

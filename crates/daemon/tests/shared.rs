@@ -2,8 +2,8 @@
 
 mod common;
 
+use std::fs::File;
 use std::io::{self, Read, Write};
-use std::os::fd::OwnedFd;
 use std::time::Duration;
 
 use strongroom_model::{Blob, Role};
@@ -94,7 +94,7 @@ impl Read for Answers<'_> {
 }
 
 /// Connects a client, and returns it with the offered shared memory.
-fn offered(home: &TestHome, instance: u8) -> (Stream, Option<OwnedFd>) {
+fn offered(home: &TestHome, instance: u8) -> (Stream, Option<File>) {
     let mut socket = Stream::connect(&home.socket(0)).unwrap();
     socket.set_read_timeout(Some(LONG)).unwrap();
     socket.write_all(&hello_with(instance, true)).unwrap();
@@ -157,12 +157,12 @@ fn garbage_in_shared_memory_closes_only_its_connection() {
     for seed in 0..40u8 {
         let (mut socket, memory) = offered(&home, 3);
         socket.write_all(&[1]).unwrap();
-        let memory = std::fs::File::from(memory.unwrap());
+        let memory = memory.unwrap();
         let scribble: Vec<u8> =
             (0..160u8).map(|at| at.wrapping_mul(31).wrapping_add(seed).wrapping_mul(seed | 1)).collect();
         std::os::unix::fs::FileExt::write_all_at(&memory, &scribble, 0).unwrap();
         std::os::unix::fs::FileExt::write_all_at(&memory, &scribble, 256 + CAPACITY as u64).unwrap();
-        SharedMemoryChannel::open(memory.into()).unwrap().hang_up();
+        SharedMemoryChannel::open(memory).unwrap().hang_up();
         assert!(good.is_served());
     }
     wait_until("the bad ones are gone", LONG, || daemon.status().clusters[0].nodes[0].connections == 1);

@@ -3,11 +3,25 @@
 use crate::table::any_matches;
 
 /// Patterns as in `table.rs`.
-const TESTS: &[&str] =
-    &["cluster::failover", "cluster::restart", "command::run", "harness::plans", "strongroom-os"];
+const TESTS: &[&str] = &[
+    "cluster::failover",
+    "cluster::restart",
+    "command::run",
+    "harness::calls",
+    "harness::plans",
+    "strongroom-os",
+];
 
-/// Those among them that show what only Linux promises.
-const ONLY_LINUX: &[&str] = &[];
+/// Those among them that can't run in portable mode.
+const ONLY_LINUX: &[&str] = &[
+    // These read a session key's node from its handle, which needs 64 bits.
+    "cluster::failover::cuts::under_cloudhsm_a_key_needs_two_nodes",
+    "cluster::failover::retries::a_node_that_hangs_is_given_up",
+    "cluster::failover::sessions::a_search_goes_on_at_once",
+    "cluster::failover::sessions::session_keys_go_with_their_node",
+    // NGINX doesn't pass the variable to its workers.
+    "harness::calls::an_hsm_is_lost_during_a_handshake",
+];
 
 /// Returns whether a test runs in portable mode, too.
 pub(crate) fn runs(id: &str) -> bool {

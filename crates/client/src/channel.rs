@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use strongroom_model::Blob;
 use strongroom_tls::{ClientTls, HandshakeError, Session};
-use strongroom_wire::{Destination, SharedMemoryChannel, Stream, Transport, WakePolicy};
+use strongroom_wire::{Destination, GOODBYE, SharedMemoryChannel, Stream, Transport, WakePolicy};
 
 use crate::descriptor::Guarded;
 
@@ -73,6 +73,14 @@ impl Channel {
         }
         if !self.is_tcp() && self.stream.is_ours() {
             self.stream.shutdown(Shutdown::Write);
+        }
+    }
+
+    /// Does for a local connection over TCP what [`Self::give_up`] does for a Unix socket. Call it only between
+    /// two frames.
+    pub(crate) fn say_goodbye(&mut self) {
+        if self.stream.transport() == Transport::Loopback && self.stream.is_ours() {
+            let _ = self.stream.write_all(&GOODBYE);
         }
     }
 

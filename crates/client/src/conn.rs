@@ -169,7 +169,12 @@ impl Conn {
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 Err(SendError::Fatal(malformed(self.node, &error)))
             }
-            Err(error) => Err(SendError::OutcomeUnknown(error)),
+            Err(error) => {
+                if error.kind() == io::ErrorKind::TimedOut {
+                    self.channel.say_goodbye();
+                }
+                Err(SendError::OutcomeUnknown(error))
+            }
         }
     }
 

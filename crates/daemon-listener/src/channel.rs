@@ -59,6 +59,11 @@ impl<'a> Channel<'a> {
         self.stream.transport() == Transport::Unix
     }
 
+    /// Returns whether this is a local connection over TCP.
+    pub(crate) fn is_loopback(&self) -> bool {
+        self.stream.transport() == Transport::Loopback
+    }
+
     /// Reads without waiting. Returns `None` if there is nothing to read, and 0 at the end.
     pub(crate) fn try_read(&self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
         if let Some(memory_channel) = self.memory_channel.get() {
@@ -97,18 +102,21 @@ impl<'a> Channel<'a> {
 
     /// Returns whether the client sends nothing more: it has closed the connection, or given up its request.
     pub(crate) fn has_given_up(&self) -> bool {
-        self.stream.has_ended_sending()
+        self.stream.has_ended_sending() || (self.is_loopback() && self.stream.is_next(GOODBYE))
     }
 
     /// Waits until a client that has given up closes the connection, or `is_over` returns true. The client
-    /// keeps the connection open for its session objects. Over TCP, a half-closed connection looks like a
-    /// closed one, so this doesn't wait there.
+    /// keeps the connection open for its session objects. Over TLS, a client can't say that it
+    /// has given up, so this doesn't wait there.
     pub(crate) fn wait_for_close(&self, is_over: impl Fn() -> bool) {
-        while self.is_unix() && self.has_given_up() && !is_over() {
-            if self.stream.wait_closed(POLL_INTERVAL) {
-                return;
-            }
+        if !self.is_remote() && self.has_given_up() {
+            self.wait_closed(is_over);
         }
+    }
+
+    /// Waits until the client closes the connection, or `is_over` returns true.
+    pub(crate) fn wait_closed(&self, is_over: impl Fn() -> bool) {
+        while !is_over() && !self.stream.wait_closed(POLL_INTERVAL) {}
     }
 
     pub(crate) fn write_all(&self, bytes: &[u8]) -> io::Result<()> {

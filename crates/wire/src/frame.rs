@@ -15,7 +15,7 @@ const HEADER: usize = 4;
 /// The first size of a buffer, enough for nearly every message.
 const INITIAL: usize = 16 * 1024;
 
-/// The empty frame with which a node ends a local connection over TCP.
+/// The empty frame by which either end of a local connection over TCP says that it sends nothing more.
 pub const GOODBYE: [u8; HEADER] = [0; HEADER];
 
 /// Appends the frame of a message to `out`.

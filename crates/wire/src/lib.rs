@@ -6,11 +6,11 @@
 //! too, unless a request takes long.
 //!
 //! A node keeps a client's session objects until the client's last connection is closed. After a timeout, a client
-//! closes only the sending half of a Unix socket. The node then drops the requests that it hasn't begun on, but keeps
-//! the session objects.
+//! closes only the sending half of a Unix socket, or sends [`GOODBYE`] on a local connection over TCP. The node then drops
+//! the requests that it hasn't begun on, but keeps the session objects.
 //!
 //! A node that closes a connection over TCP first says that it has answered all requests that it carried out: by TLS's
-//! `close_notify`, or on a local connection by an empty frame, [`GOODBYE`].
+//! `close_notify`, or by [`GOODBYE`].
 
 #![forbid(unsafe_code)]
 

@@ -1,7 +1,6 @@
 //! A client that speaks with one node and with no other.
 
 use std::io::Write;
-use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
@@ -11,20 +10,20 @@ use strongroom_model::{
 };
 use strongroom_wire::{
     Envelope, Frames, Hello, InstanceId, Login, Numbered, Operation, Readiness, Rejection, Reply, Request,
-    Response, Welcome, decode, encode,
+    Response, Stream, Welcome, decode, encode,
 };
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A connection to a node.
 pub(crate) struct Direct {
-    stream: UnixStream,
+    stream: Stream,
     frames: Frames,
 }
 
 impl Direct {
     pub(crate) fn connect(socket: &Path) -> Self {
-        let stream = UnixStream::connect(socket).expect("a node that listens");
+        let stream = Stream::connect(socket).expect("a node that listens");
         stream.set_read_timeout(Some(PATIENCE)).expect("a time limit");
         let mut direct = Self { stream, frames: Frames::new() };
         let instance = InstanceId(*b"speaks with one ");

@@ -1,6 +1,5 @@
 //! Nodes that are added and removed while programs run.
 
-use std::os::unix::net::UnixStream;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
@@ -150,7 +149,7 @@ fn slow_node_removal_does_not_block_other_clusters() {
             begun.elapsed()
         });
         wait_until("the node has begun to leave", Duration::from_secs(30), || {
-            UnixStream::connect(cluster.sockets()[0]).is_err()
+            strongroom_wire::Stream::connect(cluster.sockets()[0]).is_err()
         });
         run(&mut cluster.strongroom(&["status"]));
         run(&mut cluster.strongroom(&["fault", "node", "stop", "0", "--cluster", "second"]));

@@ -1,12 +1,13 @@
 //! Without a daemon: slots without a token, a log that says what to do, and no more than that; when the daemon
 //! comes, the module goes on by itself.
 
-use std::os::unix::net::UnixListener;
+use std::fs;
+use std::sync::mpsc;
 use std::time::{Duration, Instant};
-use std::{fs, thread};
 
 use cryptoki_sys::*;
 use strongroom_model::ReturnCode;
+use strongroom_os::socket::{Access, Listener};
 use strongroom_testkit::Cluster;
 use strongroom_tests::alone;
 use strongroom_tests::raw::{AT_ONCE, PATIENT, Raw, Template, add_settings};
@@ -20,22 +21,15 @@ fn set(variables: &[(&str, &std::ffi::OsStr)]) {
 }
 
 /// Returns how often `act` connects to each socket of a stopped daemon. Each connection is closed without an answer.
-fn attempts(cluster: &Cluster, act: impl FnOnce() + Send) -> Vec<usize> {
-    let sockets = cluster.sockets();
-    let listeners: Vec<_> = sockets.iter().map(|path| UnixListener::bind(path).expect("a socket")).collect();
-    listeners.iter().for_each(|listener| listener.set_nonblocking(true).expect("a socket"));
-    let mut attempts = vec![0; listeners.len()];
-    thread::scope(|scope| {
-        let acting = scope.spawn(act);
-        while !acting.is_finished() {
-            for (listener, count) in listeners.iter().zip(&mut attempts) {
-                *count += usize::from(listener.accept().is_ok());
-            }
-            thread::sleep(Duration::from_millis(1));
-        }
-    });
-    sockets.iter().for_each(|path| fs::remove_file(path).expect("a socket"));
-    attempts
+fn attempts(cluster: &Cluster, act: impl FnOnce()) -> Vec<usize> {
+    let listen = |path: &&std::path::Path| {
+        let (sender, accepted) = mpsc::channel();
+        let listener = Listener::local(path, Access::Owner).expect("a socket");
+        (listener.spawn("node".to_owned(), move |_client| _ = sender.send(())).expect("a thread"), accepted)
+    };
+    let listeners: Vec<_> = cluster.sockets().iter().map(listen).collect();
+    act();
+    listeners.iter().map(|(_, accepted)| accepted.try_iter().count()).collect()
 }
 
 #[test]

@@ -221,6 +221,13 @@ impl Conversation<'_> {
         let Some(body) = self.frames.next_asking(&mut self.reader, limits::MAX_FRAME, ask)? else {
             return Ok(None);
         };
+        if body.is_empty() && self.channel.is_loopback() {
+            // The client has given up too late. Its session objects last until it closes the connection.
+            self.in_flight = None;
+            self.discard();
+            self.channel.wait_closed(|| self.guard.is_closed());
+            return Ok(None);
+        }
         match &self.in_flight {
             Some(_) => self.reader.goes_on(),
             None => self.in_flight = Some(self.reader.begin()),

@@ -11,6 +11,7 @@ use serde::Deserialize;
 use strongroom_crypto::random;
 use strongroom_daemon_home::{Home, HomeError, files};
 use strongroom_model::{DEFAULT_PORT, NodeId, limits};
+use strongroom_os::socket::has_whole_loopback_network;
 
 /// The number of ports, from the configured one on, that nodes use if there are fewer addresses than nodes.
 const SHARED_PORTS: u16 = 1024;
@@ -28,7 +29,7 @@ pub struct Network {
     /// Whether the nodes of all clusters have TCP addresses. Those of clusters from the AWS API always have.
     pub enabled: bool,
     /// Addresses of this machine for nodes. If this is empty, each node gets its own in `127.0.0.0/8`, or
-    /// in portable mode its own port of `127.0.0.1`.
+    /// on macOS its own port of `127.0.0.1`.
     pub addresses: Vec<Ipv4Addr>,
     /// The port; 0 selects a free one, which the node keeps. If there are fewer addresses than nodes, the
     /// next ports are used too.
@@ -214,8 +215,7 @@ impl Addresses {
         cluster: &str,
         requested: Option<Ipv4Addr>,
     ) -> Result<SocketAddrV4, AddressError> {
-        // macOS has no other loopback address.
-        let shared = self.machine.get().or(strongroom_os::is_portable().then_some(&Ipv4Addr::LOCALHOST));
+        let shared = self.machine.get().or((!has_whole_loopback_network()).then_some(&Ipv4Addr::LOCALHOST));
         match requested {
             // Nodes share the configured addresses, and that of the machine.
             Some(requested) if self.network.addresses.contains(&requested) || shared == Some(&requested) => {

@@ -29,6 +29,11 @@ pub fn max_path_len() -> Option<usize> {
     (!is_portable()).then_some(107)
 }
 
+/// Reports whether programs can listen at all of `127.0.0.0/8`. macOS has only `127.0.0.1`.
+pub fn has_whole_loopback_network() -> bool {
+    cfg!(windows) || !is_portable()
+}
+
 /// Reports whether the system says that nobody listens at an address. An error with the same kind that a
 /// caller has made doesn't count.
 pub fn is_absent(error: &io::Error) -> bool {

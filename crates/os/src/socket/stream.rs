@@ -175,6 +175,12 @@ impl Stream {
         !matches!(self.receive_now(&mut [0], RecvFlags::PEEK), Err(Errno::WOULDBLOCK | Errno::INTR))
     }
 
+    /// Reports without waiting whether these bytes have come next. They stay unread.
+    pub fn is_next<const LEN: usize>(&self, expected: [u8; LEN]) -> bool {
+        let mut next = [0; LEN];
+        self.receive_now(&mut next, RecvFlags::PEEK) == Ok(LEN) && next == expected
+    }
+
     /// Reports without waiting whether the other end sends nothing more. In portable mode, unread data hides that.
     pub fn has_ended_sending(&self) -> bool {
         #[cfg(target_os = "linux")]
@@ -184,9 +190,13 @@ impl Stream {
         !matches!(self.receive_now(&mut [0], RecvFlags::PEEK), Ok(1) | Err(Errno::WOULDBLOCK | Errno::INTR))
     }
 
-    /// Waits until both halves of a Unix socket are closed. Returns whether that happened in time.
+    /// Waits until the other end has closed the whole connection, and may discard what it sends. Returns whether that
+    /// happened in time, and may return too early. Over TCP, a closed half looks the same.
     pub fn wait_closed(&self, limit: Duration) -> bool {
-        self.poll(PollFlags::empty(), Some(limit)) == Ok(true)
+        if self.transport == Transport::Unix {
+            return self.poll(PollFlags::empty(), Some(limit)) == Ok(true);
+        }
+        self.sleep(Some(limit)).is_ok() && matches!(self.try_read(&mut [0; 4096]), Ok(Some(0)) | Err(_))
     }
 
     /// Sleeps until there is data to read, the other end has closed the connection, or `limit` has passed.

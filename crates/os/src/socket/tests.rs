@@ -56,13 +56,15 @@ fn port_file_connects_client_and_server() {
     assert_eq!([client.transport(), accepted.transport()], [Transport::Loopback; 2]);
     assert_eq!(accepted.try_read(&mut [0]).unwrap(), None);
     client.write_both(b"ab", b"cd").unwrap();
+    accepted.wait_readable(Some(SOON)).unwrap();
+    assert!(accepted.is_next(*b"ab") && !accepted.is_next(*b"cd"));
     let mut received = [0; 4];
     accepted.read_exact(&mut received).unwrap();
     assert_eq!(&received, b"abcd");
     assert!(!accepted.has_ended_sending() && !accepted.is_over());
     drop(client);
     accepted.wait_readable(Some(SOON)).unwrap();
-    assert!(accepted.has_ended_sending() && accepted.is_over());
+    assert!(accepted.has_ended_sending() && accepted.is_over() && accepted.wait_closed(SOON));
 }
 
 #[test]

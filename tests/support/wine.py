@@ -26,7 +26,11 @@ def isolate():
     if ISOLATED not in os.environ:
         unshare = ["unshare", "--net", *(["--map-root-user"] if os.geteuid() else [])]
         shell = ["sh", "-c", 'PATH=$PATH:/usr/sbin ip link set lo up && exec "$@"', "sh"]
-        os.execvpe(unshare[0], [*unshare, *shell, sys.executable, *sys.argv], os.environ | {ISOLATED: "1"})
+        # Windows has a page at a fixed address. A heap at a random address covers it in one of some thousand starts,
+        # and the program then ends without a message.
+        fixed_layout = ["setarch", "--addr-no-randomize"]
+        line = [*unshare, *shell, *fixed_layout, sys.executable, *sys.argv]
+        os.execvpe(line[0], line, os.environ | {ISOLATED: "1"})
 
 
 def installed(path):

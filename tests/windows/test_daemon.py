@@ -193,9 +193,7 @@ class Moves(DaemonCase):
 
     def test_backup_moves_both_ways(self):
         there, back = self.folder / "there.image", self.folder / "back.image"
-        self.linux.strongroom(
-            "backup", "copy", "--id", self.linux.strongroom("backup", "create")["id"], "--to", there
-        )
+        self.linux.strongroom("backup", "copy", "--id", self.linux.strongroom("backup", "create")["id"], "--to", there)
         self.addCleanup(self.run_command, "down", ok=None)
         self.strongroom("backup", "restore", "--file", there, "--keys", self.linux.home)
         self.strongroom(*new_key("from Windows"))

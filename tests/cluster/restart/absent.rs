@@ -1,9 +1,9 @@
 //! Without a daemon: slots without a token, a log that says what to do, and no more than that; when the daemon
 //! comes, the module goes on by itself.
 
-use std::fs;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 use cryptoki_sys::*;
 use strongroom_model::ReturnCode;

@@ -98,14 +98,21 @@ class Wine:
         """Returns the command that starts a program. The arguments are those of `for_windows`."""
         return ["wine", str(program), *map(for_windows, arguments)]
 
-    def run(self, program, *arguments, variables=None, folder=None, stdin=b"", ok=True, limit=3 * LIMIT):
-        """Runs a program. `ok` is whether it must succeed, or `None`.
+    def run(
+        self, program, *arguments, variables=None, folder=None, stdin=b"", ok=True, limit=3 * LIMIT, detaches=False
+    ):
+        """Runs a program. `ok` is whether it must succeed, or `None`. `detaches` is whether it may leave a daemon.
 
         The result has `stdout` and `stderr` as text, and `said`: the command with all its output.
         """
         line = self.line(program, *arguments)
         options = {"cwd": folder or self.root, "env": self.environment(**variables or {}), "timeout": limit}
-        ended = subprocess.run(line, input=stdin, capture_output=True, check=False, **options)
+        # All programs here keep the standard error of Linux open, so its pipe would only end with the daemon.
+        with tempfile.TemporaryFile(dir=self.root) as errors:
+            streams = {"stdout": subprocess.PIPE, "stderr": errors if detaches else subprocess.PIPE}
+            ended = subprocess.run(line, input=stdin, check=False, **streams, **options)
+            errors.seek(0)
+            ended.stderr = ended.stderr or errors.read()
         ended.stdout, ended.stderr = (
             output.decode(errors="replace").replace("\r\n", "\n") for output in (ended.stdout, ended.stderr)
         )

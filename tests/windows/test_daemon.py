@@ -60,6 +60,7 @@ class DaemonCase(Case):
         }
 
     def run_command(self, *arguments, **options):
+        options = {"limit": LIMIT, "detaches": arguments[0] != "run"} | options
         return self.machine.run(self.machine.command, *arguments, variables=self.variables(), **options)
 
     def strongroom(self, *arguments, **options):

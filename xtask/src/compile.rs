@@ -55,6 +55,8 @@ pub(crate) fn test_programs(what: &str, build: &mut Command) -> Result<Vec<TestP
         // Build scripts and macros may print, too.
         let Ok(message) = serde_json::from_str::<Value>(&line) else { continue };
         match message["reason"].as_str() {
+            // Zig links for macOS without Apple's SDK, and rustc has no option to stop looking for that.
+            Some("compiler-message") if is_about_missing_sdk(&message) => {}
             Some("compiler-message") => {
                 eprint!("{}", message["message"]["rendered"].as_str().unwrap_or_default());
                 complaints += usize::from(message["message"]["level"] == "warning");
@@ -72,6 +74,10 @@ pub(crate) fn test_programs(what: &str, build: &mut Command) -> Result<Vec<TestP
     }
     took(what, began);
     Ok(programs)
+}
+
+fn is_about_missing_sdk(message: &Value) -> bool {
+    message["message"]["message"].as_str().is_some_and(|text| text.contains("to find MacOSX.sdk failed"))
 }
 
 /// Has cargo lint the crates of the workspace and their documentation while it compiles them.

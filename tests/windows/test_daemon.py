@@ -93,9 +93,31 @@ class Life(DaemonCase):
         self.up()
         self.strongroom(*new_key("second"))
         self.machine.run("taskkill", "/f", "/pid", self.strongroom("status")["pid"])
-        wait_until(lambda: self.run_command("status", ok=None).returncode, lambda: "the daemon survived its kill")
+        wait_until(lambda: not self.strongroom("status")["running"], lambda: "the daemon survived its kill")
         self.up()
         self.assertEqual(labels(self.strongroom("key", "list")), ["first", "second"])
+
+    def test_cluster_with_a_stopped_node_is_deleted_and_created_again(self):
+        self.up()
+        self.strongroom(*new_key("old"))
+        self.strongroom("fault", "node", "stop", 1)
+        self.strongroom("cluster", "delete", "--cluster", "default", "--yes")
+        self.up()
+        self.strongroom(*new_key("new"))
+        self.assertEqual(labels(self.strongroom("key", "list")), ["new"])
+        self.strongroom("audit", "verify")
+
+    def test_ksp_is_installed_configured_and_removed(self):
+        library = self.machine.drive / "windows/system32/strongroom_ksp.dll"
+        self.strongroom("ksp", "register")
+        self.assertEqual(library.read_bytes(), (self.machine.package / "lib" / library.name).read_bytes())
+        address = self.up("--listen")["nodes"][0]["address"]
+        tool = shutil.copy(self.machine.command, self.folder / "configure-ksp.exe")
+        self.machine.run(tool, "-a", address, "--hsm-ca-cert", self.home / "authorities/customerCA.crt")
+        written = self.machine.drive / "ProgramData/Amazon/CloudHSM/data/cloudhsm-ksp.cfg"
+        self.assertIn(address.partition(":")[0], written.read_text())
+        self.strongroom("ksp", "unregister")
+        self.assertFalse(library.exists())
 
     def test_home_works_in_a_hard_path(self):
         self.home = self.folder / HARD_PATH

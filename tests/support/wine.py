@@ -91,7 +91,8 @@ class Wine:
             "WINEPREFIX": str(self.prefix),
             "WINEDEBUG": "-all",
             # Otherwise Wine offers to download .NET and a browser, makes menus, and starts a debugger at a crash.
-            "WINEDLLOVERRIDES": "mscoree,mshtml,winemenubuilder.exe,winedbg.exe=",
+            # Without WMI, Python's module `platform` uses calls that work here.
+            "WINEDLLOVERRIDES": "mscoree,mshtml,wbemprox,winemenubuilder.exe,winedbg.exe=",
         } | {name: for_windows(value) for name, value in variables.items() if value is not None}
 
     def line(self, program, *arguments):

@@ -14,8 +14,9 @@ fn up_and_run_tell_what_to_do_next() {
 fn ksp_says_that_it_needs_windows() {
     let cluster = strongroom_testkit::Cluster::builder().start();
     for action in ["register", "unregister"] {
-        let said =
-            strongroom_testkit::run(&mut cluster.strongroom(&["ksp", action])).expect_failure().stdout();
+        let limit = std::time::Duration::from_secs(30);
+        let ended = strongroom_testkit::run_with(&mut cluster.strongroom(&["ksp", action]), b"", limit);
+        let said = ended.expect_failure().stdout();
         assert!(said.contains("the key storage provider needs Windows"), "{said}");
     }
 }

@@ -230,7 +230,13 @@ mod tests {
     #[test]
     fn errors_of_the_disk_keep_their_meaning() {
         let dir = Path::new("store");
-        for code in [28, 122, 27] {
+        // These are the system's codes for a full disk, an exceeded quota, and a file that is too large.
+        let codes = match std::env::consts::OS {
+            "windows" => [112, 1295, 223],
+            "macos" => [28, 69, 27],
+            _ => [28, 122, 27],
+        };
+        for code in codes {
             let error = from_sled(sled::Error::Io(io::Error::from_raw_os_error(code)), "write", dir);
             assert!(matches!(error, StoreError::Full { .. }), "{error}");
         }

@@ -16,6 +16,7 @@ const TESTS: &[&str] = &[
 const ONLY_LINUX: &[&str] = &[
     // These read a session key's node from its handle, which needs 64 bits.
     "cluster::failover::cuts::under_cloudhsm_a_key_needs_two_nodes",
+    "cluster::failover::membership::a_node_that_is_removed_takes_no_call",
     "cluster::failover::retries::a_node_that_hangs_is_given_up",
     "cluster::failover::sessions::a_search_goes_on_at_once",
     "cluster::failover::sessions::session_keys_go_with_their_node",

@@ -29,7 +29,7 @@ check() {
     cp -r "$here/sample" "$work"
     cd "$work/sample"
     # The first test of the page, too.
-    awk '/^```java$/ { is_code = ++blocks == 1; next } /^```$/ { is_code = 0 } is_code' "$here/../../docs/java.md" \
+    awk '/^```java$/ { is_code = ++blocks == 1; next } /^```$/ { is_code = 0 } is_code' "$here/../../docs/guides/junit.md" \
         > src/test/java/SigningTest.java
     compile classes src/main/java/example/*.java src/test/java/example/*.java src/test/java/*.java
     run_tests classes

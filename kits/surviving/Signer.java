@@ -15,7 +15,7 @@ import java.util.concurrent.ThreadLocalRandom;
 
 /**
  * Signs a file with the EC key {@code signing}, which needs a certificate, and survives failures of the HSM.
- * docs/surviving-hsm-failures.md explains it.
+ * docs/guides/surviving-hsm-failures.md explains it.
  *
  * <pre>PKCS11_MODULE=... PKCS11_PIN=... java Signer.java FILE SIGNATURE</pre>
  */

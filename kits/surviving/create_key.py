@@ -1,4 +1,4 @@
-"""Creates a KMS key with an alias, unless it exists, and prints its id. docs/surviving-hsm-failures.md explains it.
+"""Creates a KMS key with an alias, unless it exists, and prints its id. docs/guides/surviving-hsm-failures.md explains it.
 
 python3 create_key.py alias/NAME
 """

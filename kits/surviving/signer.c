@@ -1,4 +1,4 @@
-/* Signs a file with the P-256 key `signing`, and survives failures of the HSM. docs/surviving-hsm-failures.md explains it.
+/* Signs a file with the P-256 key `signing`, and survives failures of the HSM. docs/guides/surviving-hsm-failures.md explains it.
 
    cc -I/usr/include/p11-kit-1 -o signer signer.c -ldl
    PKCS11_MODULE=... PKCS11_PIN=... ./signer FILE SIGNATURE */

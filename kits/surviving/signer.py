@@ -1,4 +1,4 @@
-"""Signs a file with the EC key `signing`, and survives failures of the HSM. docs/surviving-hsm-failures.md explains it.
+"""Signs a file with the EC key `signing`, and survives failures of the HSM. docs/guides/surviving-hsm-failures.md explains it.
 
 PKCS11_MODULE=... PKCS11_TOKEN_LABEL=... PKCS11_PIN=... python3 signer.py FILE SIGNATURE
 """

@@ -1,5 +1,5 @@
 # Alert rules for Prometheus. Name this file under `rule_files`, and call the job that scrapes the daemon "strongroom".
-# docs/metrics.md describes the metrics. Run the commands on the daemon's machine, with sudo if the daemon is the packaged service.
+# docs/guides/metrics.md describes the metrics. Run the commands on the daemon's machine, with sudo if the daemon is the packaged service.
 groups:
   - name: strongroom
     rules:
@@ -65,7 +65,7 @@ groups:
           summary: >-
             {{ $value | humanizePercentage }} of the requests to cluster {{ $labels.cluster }} fail with {{ $labels.code }}
           description: >-
-            Run `strongroom console` to see the failed calls with their users and keys. docs/errors.md explains the code.
+            Run `strongroom console` to see the failed calls with their users and keys. docs/reference/errors.md explains the code.
 
       - alert: StrongroomRequestsSlow
         # Logins, new keys and commits take longer by design.
@@ -114,7 +114,7 @@ groups:
             The certificate "{{ $labels.kind }}{{ with $labels.id }} {{ . }}{{ end }}"{{ with $labels.cluster }} of cluster {{ . }}{{ end }}
             {{ if gt $value 0.0 }}expires in {{ $value | printf "%.0f" }} days{{ else }}has expired{{ end }}
           description: >-
-            docs/metrics.md says how to replace each kind.{{ with $labels.cluster }}
+            docs/guides/metrics.md says how to replace each kind.{{ with $labels.cluster }}
             Run `strongroom cluster certificates --cluster {{ . }}` to see the cluster's own.{{ end }}
 
       - alert: StrongroomAuditLogLarge
@@ -126,7 +126,7 @@ groups:
           summary: The audit logs of cluster {{ $labels.cluster }} have {{ $value | humanize1024 }}B
           description: >-
             The daemon refuses logins and changes if the disk is full. Run
-            `strongroom audit verify --cluster {{ $labels.cluster }}`, and set a retention as docs/audit-log.md describes.
+            `strongroom audit verify --cluster {{ $labels.cluster }}`, and set a retention as docs/reference/audit-log.md describes.
 
       - alert: StrongroomFaultsActive
         expr: strongroom_active_faults > 0

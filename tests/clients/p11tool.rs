@@ -79,7 +79,7 @@ fn public_key(bench: &Workbench<'_>, file: &str) -> Vec<u8> {
     bench.openssl(&format!("pkey -pubin -in {file} -outform DER")).stdout_bytes().to_vec()
 }
 
-/// GnuTLS 3.7 reads the points of these curves only in DER (docs/clients.md).
+/// GnuTLS 3.7 reads the points of these curves only in DER (docs/guides/clients.md).
 #[test]
 fn ed25519_keys_can_be_exported_with_their_point_in_der() {
     let cluster = Cluster::start();

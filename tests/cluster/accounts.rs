@@ -109,7 +109,7 @@ fn odd_names_in_pins_are_wrong_pins() {
     });
 }
 
-/// Everything after the first colon is the password, byte for byte (docs/attacks.md A40).
+/// Everything after the first colon is the password, byte for byte (docs/reference/attacks.md A40).
 #[test]
 fn passwords_may_have_colons_spaces_and_letters_of_any_language() {
     const ODD: [&str; 9] = [

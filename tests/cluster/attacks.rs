@@ -1,4 +1,4 @@
-//! Attacks on users, owners and quorums, by the command line and through the module. `docs/attacks.md` lists the attacks by the ids
+//! Attacks on users, owners and quorums, by the command line and through the module. `docs/reference/attacks.md` lists the attacks by the ids
 //! that comments cite, with the tests for the others.
 
 use std::time::{Duration, Instant};

@@ -1,5 +1,5 @@
 //! Attacks with two keys of one value, or with the private and the public key of a pair, under each profile and by every mechanism that
-//! wraps. `docs/attacks.md` lists them by the ids that comments cite.
+//! wraps. `docs/reference/attacks.md` lists them by the ids that comments cite.
 
 use cryptoki_sys::*;
 use strongroom_model::{MECHANISMS, MechanismSpec, ReturnCode};

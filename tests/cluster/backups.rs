@@ -142,7 +142,7 @@ fn restored_key_works_without_source_cluster() {
     assert_eq!(encrypt(&module, &elsewhere.0.join("client.toml"), &slot, cluster.folder()), expected);
 }
 
-/// docs/attacks.md, A33.
+/// docs/reference/attacks.md, A33.
 #[test]
 fn modified_or_foreign_backup_is_refused() {
     let cluster = cluster();

@@ -1,4 +1,4 @@
-//! Every cell of the permission table (docs/users-and-quorum.md), asked by the command line and through the
+//! Every cell of the permission table (docs/guides/users-and-quorum.md), asked by the command line and through the
 //! module, under each profile.
 
 use std::path::Path;

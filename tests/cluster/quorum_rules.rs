@@ -1,4 +1,4 @@
-//! Every rule for quorums (docs/attacks.md A31), by the command line, with keys and
+//! Every rule for quorums (docs/reference/attacks.md A31), by the command line, with keys and
 //! signatures by OpenSSL. `tests/command/transcripts` has the plain cases: `quorum`, `approvals` and
 //! `key_quorum`.
 

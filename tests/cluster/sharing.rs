@@ -1,5 +1,5 @@
 //! Keys of one user in the hands of another: the owner by `strongroom key`, the other through the module, in processes of their
-//! own (docs/attacks.md A28 to A30).
+//! own (docs/reference/attacks.md A28 to A30).
 
 use cryptoki_sys::*;
 use serde_json::Value;

@@ -1,4 +1,4 @@
-"""The examples of docs/surviving-hsm-failures.md are parts of programs that survive what the page says."""
+"""The examples of docs/guides/surviving-hsm-failures.md are parts of programs that survive what the page says."""
 
 import re
 import textwrap
@@ -11,7 +11,7 @@ from twelve import EC_KEY, FILES, QUICK_JVM, VERIFY, build, expect_no_finding
 
 ROOT = Path(__file__).resolve().parents[2]
 KIT = ROOT / "kits/surviving"
-PAGE = ROOT / "docs/surviving-hsm-failures.md"
+PAGE = ROOT / "docs/guides/surviving-hsm-failures.md"
 SUFFIXES = {"c": "c", "java": "java", "python": "py"}
 
 # SunPKCS11 only shows keys that have a certificate.

@@ -257,7 +257,7 @@ fn check_names_and_format(address: &str) {
         };
         words.filter(|word| word.starts_with("strongroom_")).map(family).collect()
     };
-    assert_eq!(names(&page("docs/metrics.md")), names(&text));
+    assert_eq!(names(&page("docs/guides/metrics.md")), names(&text));
     for file in [RULES, DASHBOARD] {
         assert_eq!(names(&page(file)).difference(&names(&text)).next(), None, "{file}");
     }

@@ -1,4 +1,4 @@
-"""Applications that meet the fault plans of docs/harness.md. Each prints what happened."""
+"""Applications that meet the fault plans of docs/guides/faults.md. Each prints what happened."""
 
 import os
 import sys

@@ -1,4 +1,4 @@
-"""Initialises the module again and again, also in a forked child, for the fault plans of docs/harness.md. Prints each result."""
+"""Initialises the module again and again, also in a forked child, for the fault plans of docs/guides/faults.md. Prints each result."""
 
 import ctypes
 import os

@@ -1,4 +1,4 @@
-//! Fault plans, recordings, the console (docs/harness.md) and metrics (docs/metrics.md). Each example of a plan has a test with a real
+//! Fault plans, recordings, the console (docs/guides/faults.md) and metrics (docs/guides/metrics.md). Each example of a plan has a test with a real
 //! client, which loads the plan that the page has.
 
 mod alerts;
@@ -26,7 +26,7 @@ use strongroom_tests::pkcs11_tool::generate_key_pair;
 /// Loads the plan of an example.
 #[track_caller]
 fn load_example(cluster: &Cluster, heading: &str) {
-    let page = page("docs/harness.md");
+    let page = page("docs/guides/faults.md");
     let section = blocks(&page, &format!("### {heading}"), "toml");
     cluster.load_plan(section.first().expect("a plan"));
 }

@@ -248,7 +248,7 @@ class Tools(Case):
 
 class Manual(Case):
     def test_the_commands_of_the_page_work(self):
-        page = (HERE / "../../docs/jce.md").read_text()
+        page = (HERE / "../../docs/guides/java-provider.md").read_text()
         [program], commands = (re.findall(rf"(?ms)^```{kind}\n(.*?)^```", page) for kind in ("java", "sh"))
         self.cluster.file(program, "Hello.java")
         path = f"{JDK17.program().parent}:{self.cluster.plain['PATH']}"

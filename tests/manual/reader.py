@@ -2,6 +2,7 @@
 
 import os
 import re
+import shutil
 import tempfile
 import unittest
 from pathlib import Path
@@ -107,6 +108,16 @@ class Reader(unittest.TestCase):
         path = self.folder / name
         path.parent.mkdir(mode=0o700, exist_ok=True)
         path.write_text(content)
+
+    def check_out(self) -> None:
+        """Makes the shell's first directory a built checkout, in which pip needs no network."""
+        for name in ["Cargo.toml", "LICENSE", "pyproject.toml"]:
+            shutil.copy(pages.ROOT / name, self.folder)
+        for name in ["docs", "examples", "kits/python"]:
+            shutil.copytree(pages.ROOT / name, self.folder / name)
+        (self.folder / "target").mkdir()
+        (self.folder / "target/debug").symlink_to(BIN)
+        self.type(f"export PIP_NO_INDEX=1 PIP_FIND_LINKS={BIN.parent / 'wheels'}")
 
     def _index(self, words: str) -> int:
         found = [index for index, command in enumerate(self.left) if words in command.text]

@@ -11,8 +11,8 @@ from terminal import Unseen
 PIN = Unseen("app:1234-secret")
 
 
-class Readme(Reader):
-    page = "README.md"
+class FirstKey(Reader):
+    page = "docs/start/first-key.md"
 
     def follow(self):
         self.type(f"mkdir target && ln -s {BIN} target/debug")
@@ -24,7 +24,7 @@ class Readme(Reader):
 
 
 class Clients(Reader):
-    page = "docs/clients.md"
+    page = "docs/guides/clients.md"
 
     def follow(self):
         up = self.through("strongroom up", "token label +default")
@@ -40,11 +40,10 @@ class Clients(Reader):
             self.type(f"{sys.executable} program.py", prints)
         self.through("p11tool", "Label: java")
         self.nss()
-        self.softhsm()
 
     def openssl(self):
         self.through("KEY=")
-        self.type(next(command.text for command in pages.commands("README.md") if "-out web.pem" in command.text))
+        self.type(next(command.text for command in pages.commands(FirstKey.page) if "-out web.pem" in command.text))
         self.save("data", "a contract")
         self.through("openssl dgst")
         self.type("openssl dgst -verify <(openssl x509 -in web.pem -pubkey) -signature data.sig data", "Verified OK")
@@ -60,24 +59,9 @@ class Clients(Reader):
         self.through("pk12util", "SUCCESSFUL", answers=[("pin for", PIN), ("PKCS12 file", Unseen("of-the-file"))])
         self.through("certutil -K", "mail", answers=[("pin for", PIN)])
 
-    def softhsm(self):
-        self.save("softhsm2.conf", f"directories.tokendir = {self.folder}/tokens\n")
-        self.placeholders["/etc/softhsm/"] = f"{self.folder}/"
-        self.type("mkdir tokens && export SOFTHSM2_CONF=$PWD/softhsm2.conf")
-        self.type("softhsm2-util --init-token --free --label old --pin former-pin --so-pin 1234-officer")
-        self.type("softhsm2-util --import k.pem --token old --label moved --id 02 --pin former-pin")
-        self.through("import softhsm", "(?i)slot", answers=[("PIN", Unseen("former-pin"))])
-        empty = self.type("strongroom up --cluster empty --uninitialized")
-        self.type("SLOT=" + copy(r"^ *slot +(\d+)", empty))
-        self.through("--init-pin")
-        objects = "pkcs11-tool --module $MODULE --list-objects --login"
-        self.type(f"{objects} --token-label mine --pin 1234-user")
-        self.type(f"{objects} --token-label old --pin former-pin", "label: +moved")
-        self.type(f"{objects} --token-label default --pin {PIN}", "label: +web")
-
 
 class OpenSsl(Reader):
-    page = "docs/openssl.md"
+    page = "docs/guides/openssl.md"
 
     def follow(self):
         self.type(f"MODULE={MODULE}; {UP}")
@@ -89,7 +73,7 @@ class OpenSsl(Reader):
 
 
 class Network(Reader):
-    page = "docs/network.md"
+    page = "docs/guides/network.md"
 
     def follow(self):
         self.type("ip address add 10.0.1.5 dev lo")
@@ -106,7 +90,7 @@ class Network(Reader):
 
 
 class Testing(Reader):
-    page = "docs/testing.md"
+    page = "docs/start/testing.md"
 
     def follow(self):
         # The reader's own test suite needs nothing but the variables.

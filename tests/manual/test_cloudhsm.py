@@ -1,10 +1,10 @@
-"""The steps of docs/aws-api.md lead from nothing to a signature over mutual TLS."""
+"""The steps of docs/guides/cloudhsm-api.md lead from nothing to a signature over mutual TLS."""
 
 from reader import MODULE, Reader, main
 
 
 class CloudHsm(Reader):
-    page = "docs/aws-api.md"
+    page = "docs/guides/cloudhsm-api.md"
 
     def follow(self):
         self.type(f"MODULE={MODULE}")

@@ -1,4 +1,4 @@
-"""The sample of docs/explore.md has three findings, and none after its corrections."""
+"""The sample of docs/guides/explore.md has three findings, and none after its corrections."""
 
 import re
 
@@ -7,7 +7,7 @@ from reader import Reader, main
 
 
 class Explore(Reader):
-    page = "docs/explore.md"
+    page = "docs/guides/explore.md"
 
     def follow(self):
         self.type(f"cp -r {pages.ROOT}/kits/explore . && cd explore && alias cc='cc -Wall -Wextra -Werror'")

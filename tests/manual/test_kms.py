@@ -1,10 +1,10 @@
-"""In docs/kms.md, a company shares a key with a provider, and takes it away again."""
+"""In docs/guides/kms.md, a company shares a key with a provider, and takes it away again."""
 
 from reader import Reader, main
 
 
 class Kms(Reader):
-    page = "docs/kms.md"
+    page = "docs/guides/kms.md"
 
     def follow(self):
         self.through("company kms encrypt", "CiphertextBlob")

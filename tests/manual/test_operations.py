@@ -12,7 +12,7 @@ CERTIFICATE = "openssl req -x509 -newkey ec -pkeyopt group:P-256 -nodes"
 
 
 class AuditLog(Reader):
-    page = "docs/audit-log.md"
+    page = "docs/reference/audit-log.md"
 
     def follow(self):
         self.type(f"{UP} && {NEW_KEY}")
@@ -23,7 +23,7 @@ class AuditLog(Reader):
 
 
 class Backups(Reader):
-    page = "docs/backups.md"
+    page = "docs/guides/backups.md"
 
     def follow(self):
         example = copy(BACKUP_ID, "".join(self.blocks("sh")))
@@ -56,7 +56,7 @@ class Backups(Reader):
 
 
 class Certificates(Reader):
-    page = "docs/certificates.md"
+    page = "docs/guides/cluster-certificates.md"
 
     def follow(self):
         self.through("-CAfile aws_root", "hsm.crt: OK")
@@ -83,7 +83,7 @@ class Certificates(Reader):
 
 
 class CommandLine(Reader):
-    page = "docs/command-line.md"
+    page = "docs/reference/command-line.md"
 
     def follow(self):
         self.type(f"strongroom up --crypto-user alice:alices-secret && {NEW_KEY} && strongroom up --cluster staging")
@@ -93,7 +93,7 @@ class CommandLine(Reader):
 
 
 class Console(Reader):
-    page = "docs/console.md"
+    page = "docs/guides/console.md"
 
     def follow(self):
         self.type(UP)
@@ -106,7 +106,7 @@ class Console(Reader):
 
 
 class Harness(Reader):
-    page = "docs/harness.md"
+    page = "docs/guides/faults.md"
 
     def follow(self):
         tool = f"pkcs11-tool --module {MODULE} --login --pin app:1234-secret --id 01"
@@ -123,7 +123,7 @@ class Harness(Reader):
 
 
 class Metrics(Reader):
-    page = "docs/metrics.md"
+    page = "docs/guides/metrics.md"
 
     def follow(self):
         address = "http://" + copy(r'targets: \["(.*?)"', self.blocks("yaml")[0]) + "/metrics"
@@ -132,7 +132,7 @@ class Metrics(Reader):
 
 
 class Replication(Reader):
-    page = "docs/replication-and-failure.md"
+    page = "docs/reference/replication-and-failover.md"
 
     def follow(self):
         self.type(f"{UP} --profile cloudhsm --officer-password {OFFICER} && {AS_OFFICER}")
@@ -145,7 +145,7 @@ class Replication(Reader):
 
 
 class RootKeys(Reader):
-    page = "docs/root-keys.md"
+    page = "docs/guides/root-keys.md"
 
     def follow(self):
         self.type(f"{UP} && {NEW_KEY} && cp h/root.key h/maker.key .")
@@ -157,7 +157,7 @@ class RootKeys(Reader):
 class SeveralMachines(Reader):
     """A machine is a home directory with an address of the loopback. One member of etcd has all three addresses."""
 
-    page = "docs/several-machines.md"
+    page = "docs/guides/several-machines.md"
     hosts = ("10.0.0.1", "10.0.0.2", "10.0.0.3")
 
     def follow(self):

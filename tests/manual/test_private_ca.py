@@ -1,10 +1,10 @@
-"""In docs/private-ca.md, a company issues certificates for mutual TLS, and revokes one."""
+"""In docs/guides/private-ca.md, a company issues certificates for mutual TLS, and revokes one."""
 
 from reader import Reader, main
 
 
 class PrivateCa(Reader):
-    page = "docs/private-ca.md"
+    page = "docs/guides/private-ca.md"
 
     def follow(self):
         self.through("visit | grep", "Subject: CN=till.example")

@@ -1,4 +1,4 @@
-"""docs/twins.md leads from a token to its twin."""
+"""docs/guides/twins.md leads from a token to its twin."""
 
 import re
 
@@ -6,7 +6,7 @@ from reader import Reader, main
 
 
 class Twins(Reader):
-    page = "docs/twins.md"
+    page = "docs/guides/twins.md"
 
     def follow(self):
         self.save("softhsm2.conf", f"directories.tokendir = {self.folder}/tokens\n")

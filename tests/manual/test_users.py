@@ -6,7 +6,7 @@ from reader import OFFICER, Reader, main
 
 
 class UsersAndQuorum(Reader):
-    page = "docs/users-and-quorum.md"
+    page = "docs/guides/users-and-quorum.md"
 
     def follow(self):
         self.terminal.password = OFFICER
@@ -33,7 +33,7 @@ class UsersAndQuorum(Reader):
 
 
 class KeysAndSharing(Reader):
-    page = "docs/keys-and-sharing.md"
+    page = "docs/guides/keys-and-sharing.md"
 
     def follow(self):
         self.through("key list", "payments")

@@ -2,30 +2,31 @@
 
 # The file and the name of the test that runs them.
 PLAYED = {
-    ("docs/clients.md", "ssh -I"): ("tests/clients/openssh.rs", "ssh_logs_in_with_keys_of_every_kind"),
-    ("docs/explore.md", "strongroom explore --setup ./setup --server"): (
+    ("docs/guides/clients.md", "ssh -I"): ("tests/clients/openssh.rs", "ssh_logs_in_with_keys_of_every_kind"),
+    ("docs/guides/explore.md", "strongroom explore --setup ./setup --server"): (
         "tests/explore/test_servers.py",
         "test_outage_ends_and_the_recovery_time_is_reported",
     ),
-    ("docs/install.md", "/usr/lib/strongroom/cloudhsm-links add"): (
+    ("docs/start/install.md", "/usr/lib/strongroom/cloudhsm-links add"): (
         "tests/packages/main.rs",
         "deb_installs_works_and_uninstalls",
     ),
     # That test reads all blocks of the page, and has the provider's jar.
-    ("docs/jce.md", ""): ("tests/jce/test_tools.py", "test_the_commands_of_the_page_work"),
+    ("docs/guides/java-provider.md", ""): ("tests/jce/test_tools.py", "test_the_commands_of_the_page_work"),
 }
 
 # The reason why no test runs them as they stand.
 EXEMPT = {
     ("README.md", "cargo "): "It builds the workspace, or runs these very tests.",
-    ("docs/install.md", "cargo install"): "It downloads the repository, and builds it.",
-    ("docs/install.md", "pip install git+"): "It downloads the repository, and builds it.",
-    ("docs/install.md", "docker "): "It needs Docker's daemon. tests/packages/main.rs starts the image without that.",
-    ("docs/java.md", "mvn install:"): "Maven downloads its plugins.",
-    ("docs/ksp.md", ""): "It needs Windows. tests/windows/ksp registers, stores credentials and imports under Wine.",
-    ("docs/performance.md", "cargo "): "It needs a release build, and an idle machine for minutes.",
-    ("docs/python.md", "python3 -m venv"): "It only prepares the download in the next line.",
-    ("docs/python.md", "pip install"): "It downloads packages. kits/python/check.sh installs the kit.",
+    ("docs/start/first-key.md", "cargo "): "It builds the workspace.",
+    ("docs/start/install.md", "cargo install"): "It downloads the repository, and builds it.",
+    ("docs/start/install.md", "pip install git+"): "It downloads the repository, and builds it.",
+    ("docs/guides/containers.md", "docker "): "It needs Docker's daemon. tests/packages/main.rs starts the image without that.",
+    ("docs/guides/junit.md", "mvn install:"): "Maven downloads its plugins.",
+    ("docs/guides/windows-ksp.md", ""): "It needs Windows. tests/windows/ksp registers, stores credentials and imports under Wine.",
+    ("docs/reference/performance.md", "cargo "): "It needs a release build, and an idle machine for minutes.",
+    ("docs/guides/pytest.md", "python3 -m venv"): "It only prepares the download in the next line.",
+    ("docs/guides/pytest.md", "pip install"): "It downloads packages. kits/python/check.sh installs the kit.",
 }
 
 

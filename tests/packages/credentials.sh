@@ -1,5 +1,5 @@
 #!/bin/sh
-# credentials.sh PACKAGE: moves the root keys into systemd's encrypted credentials, as docs/root-keys.md says.
+# credentials.sh PACKAGE: moves the root keys into systemd's encrypted credentials, as docs/guides/root-keys.md says.
 # It follows life.sh, and puts the keys back into the home directory at its end.
 # shellcheck source=tests/packages/common.sh
 . /tmp/common.sh

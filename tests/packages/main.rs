@@ -181,7 +181,7 @@ fn try_service(package: &Path, more: &str) {
 #[test]
 fn the_lines_for_ci_run_tests() {
     let package = package(".deb");
-    let files = blocks(&page("docs/testing.md"), "## Continuous integration", "yaml").concat();
+    let files = blocks(&page("docs/guides/ci.md"), "# Continuous integration", "yaml").concat();
     let steps = files.lines().filter_map(|line| line.trim().strip_prefix("- "));
     let lines: Vec<&str> = steps
         .filter(|step| !step.starts_with("uses:"))

@@ -1,5 +1,5 @@
 #!/bin/sh
-# restore.sh PACKAGE STORE LOST DAMAGED: types the commands of docs/backups.md as root, beside the service. It follows life.sh.
+# restore.sh PACKAGE STORE LOST DAMAGED: types the commands of docs/guides/backups.md as root, beside the service. It follows life.sh.
 # shellcheck source=tests/packages/common.sh
 . /tmp/common.sh
 store=$2 lost=$3 damaged=$4

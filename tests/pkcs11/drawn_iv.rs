@@ -1,5 +1,5 @@
 //! AES-GCM under the profile `cloudhsm`: the node generates each initialisation vector, whatever the application has in `pIv`
-//! (docs/attacks.md A25).
+//! (docs/reference/attacks.md A25).
 
 use std::collections::BTreeSet;
 

@@ -266,7 +266,7 @@ impl<'a> World<'a> {
             CKA_ID => vec![rand::random::<[u8; 16]>().to_vec()],
             CKA_CHECK_VALUE => vec![vec![1, 2, 3]],
             CKA_WRAP_TEMPLATE | CKA_UNWRAP_TEMPLATE => vec![Vec::new()],
-            // Only an officer says so (docs/attacks.md A9).
+            // Only an officer says so (docs/reference/attacks.md A9).
             CKA_TRUSTED => vec![vec![0]],
             CKA_MODULUS_BITS => vec![2048u64.to_ne_bytes().to_vec()],
             CKA_VALUE_LEN => vec![32u64.to_ne_bytes().to_vec()],

@@ -10,8 +10,8 @@ OFFICER = {"pin": "admin:officers-secret", "role": "admin"}
 
 
 def typed(home, heading):
-    """Types the commands of a section of docs/backups.md, which the README links to."""
-    script = "".join(re.findall(r"```sh\n(.*?)```", section("docs/backups.md", heading), re.DOTALL))
+    """Types the commands of a section of docs/guides/backups.md, which the README links to."""
+    script = "".join(re.findall(r"```sh\n(.*?)```", section("docs/guides/backups.md", heading), re.DOTALL))
     script = script.replace("strongroom backup create", "id=$(strongroom backup create | jq -r .data.id)")
     home.shell(script.replace("backup-ax3qyx2kzt7mfo4b", "$id").replace("/var/lib/strongroom", str(home.path)))
 
@@ -91,14 +91,14 @@ class LostDisk(Case):
         home.run("audit verify")
 
     def check_files(self, before, after):
-        """Each file is listed in docs/storage.md, and is back unless the list calls it expendable."""
+        """Each file is listed in docs/internals/storage.md, and is back unless the list calls it expendable."""
         patterns = {}
-        for names, fate in re.findall(r"^\| (`.*?) \| (.*?) \|", section("docs/storage.md", "Files"), re.MULTILINE):
+        for names, fate in re.findall(r"^\| (`.*?) \| (.*?) \|", section("docs/internals/storage.md", "Files"), re.MULTILINE):
             for name in re.findall("`(.*?)`", names):
                 patterns[re.sub(r"NAME|TIME|\bN\b|(?<=/)$", "*", name)] = fate
         for name, content in before.items():
             fates = {fate for pattern, fate in patterns.items() if fnmatch.fnmatch(name, pattern)}
-            self.assertTrue(fates, f"docs/storage.md doesn't list {name}")
+            self.assertTrue(fates, f"docs/internals/storage.md doesn't list {name}")
             if "expendable" in fates or re.search(r"/(snap\.|blobs/)", name):
                 continue
             self.assertIn(name, set(after))

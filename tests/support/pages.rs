@@ -32,7 +32,7 @@ pub fn blocks(text: &str, heading: &str, language: &str) -> Vec<String> {
     section.split(&fence).skip(1).filter_map(|rest| rest.split("```").next()).map(str::to_string).collect()
 }
 
-/// The commands of `docs/backups.md` after the loss of a disk, for a damaged cluster, and before both. They use the ids that they print,
+/// The commands of `docs/guides/backups.md` after the loss of a disk, for a damaged cluster, and before both. They use the ids that they print,
 /// and this home directory.
 ///
 /// # Panics
@@ -40,7 +40,7 @@ pub fn blocks(text: &str, heading: &str, language: &str) -> Vec<String> {
 /// When the page lacks one.
 #[track_caller]
 pub fn recoveries(home: &str) -> [String; 3] {
-    let page = page("docs/backups.md");
+    let page = page("docs/guides/backups.md");
     ["## If you have lost the disk", "## If a cluster is damaged", "## What to store elsewhere"].map(
         |heading| {
             let mut lines = blocks(&page, heading, "sh").concat();

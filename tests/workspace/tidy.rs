@@ -132,7 +132,7 @@ fn every_dependency_has_a_reason() {
 
 #[test]
 fn every_return_code_is_explained() {
-    let explained = page("docs/errors.md");
+    let explained = page("docs/reference/errors.md");
     let product = |path: &str| {
         path.ends_with(".rs") && (path.starts_with("crates/") || path.starts_with("pkcs11-shim/"))
     };
@@ -150,7 +150,7 @@ fn every_return_code_is_explained() {
     assert!(used.len() > 40, "only {} codes were found, so this would show nothing", used.len());
     let missing: Vec<String> =
         used.into_iter().filter(|name| !explained.contains(&format!("`CKR_{name}`"))).collect();
-    assert_none(&missing, "docs/errors.md lacks:");
+    assert_none(&missing, "docs/reference/errors.md lacks:");
 }
 
 /// Documentation that names a file which isn't there is older than the code.
@@ -187,7 +187,7 @@ fn each_attack_has_a_test() {
         .flat_map(|text| text.trim_end().lines().rev().take_while(|line| line.trim().starts_with("///")))
         .flat_map(words)
         .collect();
-    let page = page("docs/attacks.md");
+    let page = page("docs/reference/attacks.md");
     let rows: Vec<&str> = page.lines().filter(|line| line.starts_with("| A")).collect();
     assert!(rows.len() > 40, "only {} attacks were found, so this would show nothing", rows.len());
     let untested: Vec<String> = rows

@@ -181,12 +181,14 @@ pub(crate) fn install_python() -> Result<(), TaskError> {
     install_python_in(&target().join("python"), PYTHON)
 }
 
-/// Puts the wheels that `kits/python/check.sh` installs into the folder `wheels` of the target directory.
+/// Puts the wheels that `kits/python/check.sh` and the manual install into the folder `wheels` of the target directory.
 pub(crate) fn download_wheels() -> Result<(), TaskError> {
     const REQUIREMENTS: &str = "kits/python/tests/requirements.txt";
+    /// What pip needs to pack a checkout.
+    const BACKEND: &str = "hatchling>=1.27,<2";
     let wanted =
         fs::read_to_string(REQUIREMENTS).map_err(|error| cannot("read", Path::new(REQUIREMENTS), &error))?;
-    fill_once(&target().join("wheels"), &wanted, |folder| {
+    fill_once(&target().join("wheels"), &format!("{wanted}{BACKEND}"), |folder| {
         let mut pip = Command::new(python());
         pip.args([
             "-m",
@@ -196,6 +198,7 @@ pub(crate) fn download_wheels() -> Result<(), TaskError> {
             "--disable-pip-version-check",
             "--requirement",
             REQUIREMENTS,
+            BACKEND,
         ]);
         step("download the wheels for the Python kit", pip.arg("--wheel-dir").arg(folder))
     })

@@ -177,7 +177,7 @@ pub(crate) const TABLE: &[Group] = &[
         subject: "jce", level: Level::Default,
         tests: &["jce::keytool"],
         needs: &[],
-        paths: &["docs/jce.md"],
+        paths: &["docs/guides/java-provider.md"],
     },
     Group {
         subject: "jce", level: Level::Larger("Java 8, 11, 21 and 25"),
@@ -230,7 +230,7 @@ pub(crate) const TABLE: &[Group] = &[
         needs: &[BASICS, ETCD, Python],
         paths: &[
             "crates/daemon-backups/src/", "crates/strongroom/src/commands/backup",
-            "crates/strongroom/src/commands/root_keys.rs", "docs/backups.md", "docs/storage.md",
+            "crates/strongroom/src/commands/root_keys.rs", "docs/guides/backups.md", "docs/internals/storage.md",
         ],
     },
     Group {
@@ -320,7 +320,7 @@ pub(crate) const TABLE: &[Group] = &[
         subject: "cloudhsm", level: Level::Default,
         tests: &["manual::cloudhsm"],
         needs: &[],
-        paths: &["docs/aws-api.md"],
+        paths: &["docs/guides/cloudhsm-api.md"],
     },
     Group {
         subject: "kms", level: Level::Default,
@@ -338,7 +338,7 @@ pub(crate) const TABLE: &[Group] = &[
         subject: "kms", level: Level::Default,
         tests: &["manual::kms"],
         needs: &[],
-        paths: &["docs/kms.md"],
+        paths: &["docs/guides/kms.md"],
     },
     Group {
         subject: "private-ca", level: Level::Default,
@@ -353,7 +353,7 @@ pub(crate) const TABLE: &[Group] = &[
         subject: "private-ca", level: Level::Default,
         tests: &["manual::private_ca"],
         needs: &[],
-        paths: &["docs/private-ca.md"],
+        paths: &["docs/guides/private-ca.md"],
     },
     Group {
         subject: "private-ca", level: Level::Full("Terraform with versions 5 and 6 of its provider"),
@@ -380,13 +380,13 @@ pub(crate) const TABLE: &[Group] = &[
         subject: "faults", level: Level::Default,
         tests: &["harness::calls", "harness::console", "harness::events"],
         needs: &[],
-        paths: &["docs/harness.md"],
+        paths: &["docs/guides/faults.md"],
     },
     Group {
         subject: "faults", level: Level::Default,
         tests: &["harness::alerts"],
         needs: &[],
-        paths: &["docs/metrics.md"],
+        paths: &["docs/guides/metrics.md"],
     },
     Group {
         subject: "faults", level: Level::Larger("1,000 repetitions of a fault plan, instead of 50"),
@@ -407,7 +407,7 @@ pub(crate) const TABLE: &[Group] = &[
         subject: "explore", level: Level::Default,
         tests: &["manual::explore"],
         needs: &[],
-        paths: &["docs/explore.md", "kits/explore/"],
+        paths: &["docs/guides/explore.md", "kits/explore/"],
     },
     Group {
         subject: "explore", level: Level::Larger("twelve corrected programs, instead of three"),
@@ -425,7 +425,7 @@ pub(crate) const TABLE: &[Group] = &[
         subject: "explore", level: Level::Larger("all failures on the manual's sound programs"),
         tests: &["explore::surviving"],
         needs: &[],
-        paths: &["docs/surviving-hsm-failures.md", "kits/surviving/"],
+        paths: &["docs/guides/surviving-hsm-failures.md", "kits/surviving/"],
     },
     Group {
         subject: "explore", level: Level::Full("all failures on all planted programs, under load"),
@@ -447,7 +447,7 @@ pub(crate) const TABLE: &[Group] = &[
         subject: "twin", level: Level::Default,
         tests: &["manual::twins"],
         needs: &[],
-        paths: &["docs/twins.md"],
+        paths: &["docs/guides/twins.md"],
     },
     Group {
         subject: "twin", level: Level::Larger("twins of NSS, openCryptoki and tpm2-pkcs11"),
@@ -470,7 +470,7 @@ pub(crate) const TABLE: &[Group] = &[
         tests: &["packages::kits"],
         needs: &[BASICS, GO, Node, Packages, Python, Wheels],
         paths: &[
-            "crates/strongroom/src/commands/run", "docs/java.md", "docs/python.md", "kits/go/", "kits/java/",
+            "crates/strongroom/src/commands/run", "docs/guides/junit.md", "docs/guides/pytest.md", "kits/go/", "kits/java/",
             "kits/node/", "kits/python/", "kits/rust/", "pyproject.toml",
         ],
     },
@@ -490,14 +490,14 @@ pub(crate) const TABLE: &[Group] = &[
         subject: "packages", level: Level::Default,
         tests: &["packages::the_lines_for_ci"],
         needs: &[],
-        paths: &["docs/testing.md"],
+        paths: &["docs/guides/ci.md"],
     },
     Group {
         subject: "packages", level: Level::Full("the service under systemd, and upgrades of the .deb under full load"),
         tests: &["packages::systemd_service", "packages::without_systemd_deb"],
         needs: &[Debian(&["systemd-container"])],
         paths: &[
-            "crates/strongroom/src/daemon", "docs/backups.md", "packaging/", "tests/packages/",
+            "crates/strongroom/src/daemon", "docs/guides/backups.md", "packaging/", "tests/packages/",
             "xtask/src/dist/",
         ],
     },

@@ -78,4 +78,4 @@ pub enum ClusterError {
     Other(#[from] Error),
 }
 
-const REMEDY: &str = "restore the newest backup (docs/backups.md)";
+const REMEDY: &str = "restore the newest backup (docs/guides/backups.md)";

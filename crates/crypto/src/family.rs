@@ -159,7 +159,7 @@ pub struct Wanted<'a> {
     /// The lengths of further keys (NIST SP 800-108).
     pub further: &'a [usize],
     /// Whether anybody may read each key: first the base key, then those in `others`. Keys with `false`, and keys without a value
-    /// here, are protected from being guessed piece by piece (docs/attacks.md, A13).
+    /// here, are protected from being guessed piece by piece (docs/reference/attacks.md, A13).
     pub readable: &'a [bool],
 }
 

@@ -95,7 +95,7 @@ pub fn derive(key: &Key, mechanism: &Mechanism, len: Option<usize>) -> Result<Bl
 /// Derives all results of a mechanism: one key, several keys, or data for the caller.
 ///
 /// # Errors
-/// As [`derive()`]; `KEY_SIZE_RANGE` also for a key with so few bytes of another one that they can be guessed (docs/attacks.md, A13).
+/// As [`derive()`]; `KEY_SIZE_RANGE` also for a key with so few bytes of another one that they can be guessed (docs/reference/attacks.md, A13).
 pub fn derive_all(key: &Key, mechanism: &Mechanism, wanted: &Wanted<'_>) -> Result<Derived> {
     let job = Job::new(key, mechanism, Purposes::DERIVE)?;
     job.family.derive_all(&job, wanted)

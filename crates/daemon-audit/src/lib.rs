@@ -3,7 +3,7 @@
 //! A stream is a directory, `audit/CLUSTER/NODE/` in the home directory. It has numbered files with records
 //! ([`Record`], one JSON object in each line), and the file `head` with the end of the stream. Each record
 //! has the SHA-256 of the previous line, and a MAC with a key that is derived from the root key.
-//! `docs/audit-log.md` lists the changes that this detects.
+//! `docs/reference/audit-log.md` lists the changes that this detects.
 
 #![forbid(unsafe_code)]
 

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 /// An event with the fields of AWS CloudHSM's audit logs, in their order.
 ///
 /// A new member changes the format, even as an `Option`. Because of `deny_unknown_fields`, earlier versions
-/// can't read a record that has it, and report the log as changed. `docs/audit-log.md` promises that all
+/// can't read a record that has it, and report the log as changed. `docs/reference/audit-log.md` promises that all
 /// versions read the format, so put further information into `note`. `line.rs` writes these members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

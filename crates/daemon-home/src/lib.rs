@@ -1,4 +1,4 @@
-//! The daemon's home directory: its files and their modes. `docs/storage.md` lists them.
+//! The daemon's home directory: its files and their modes. `docs/internals/storage.md` lists them.
 
 #![forbid(unsafe_code)]
 

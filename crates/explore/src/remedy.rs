@@ -5,8 +5,8 @@ use strongroom_model::AwsService;
 use crate::{FailureKind, Plan, RunResult};
 
 /// The page that remedies link to.
-const PAGE: &str = "docs/surviving-hsm-failures.md";
-const PAGE_TEXT: &str = include_str!("../../../docs/surviving-hsm-failures.md");
+const PAGE: &str = "docs/guides/surviving-hsm-failures.md";
+const PAGE_TEXT: &str = include_str!("../../../docs/guides/surviving-hsm-failures.md");
 
 /// Returns two sentences, and the link to their section of the manual.
 pub(crate) fn remedy(result: RunResult, plan: &Plan) -> (&'static str, String) {

@@ -1,4 +1,4 @@
-//! The types of a plan. `docs/harness.md` describes each for users.
+//! The types of a plan. `docs/guides/faults.md` describes each for users.
 
 use std::time::Duration;
 

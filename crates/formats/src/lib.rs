@@ -1,7 +1,7 @@
 //! The formats of stored records: structs that serve only the disk, with explicit numbers.
 //!
 //! Format 2 ([`v2`]) is written; it's CBOR, and every member has a number. Format 1 (`v1`) is only read. Each record has
-//! its format in front, so records of both can be in one store. `docs/storage.md` explains how to add a member.
+//! its format in front, so records of both can be in one store. `docs/internals/storage.md` explains how to add a member.
 
 #![forbid(unsafe_code)]
 

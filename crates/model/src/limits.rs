@@ -93,7 +93,7 @@ pub const MAX_FURTHER_KEYS: usize = 32;
 /// The most iterations of a password-based key generation, for all blocks of the key together. They take some seconds.
 pub const MAX_PBE_ITERATIONS: u32 = 4_000_000;
 /// The shortest key in bytes that can be extracted from another one: the 112 bits of NIST SP 800-131A. A shorter one could be
-/// guessed (docs/attacks.md, A13).
+/// guessed (docs/reference/attacks.md, A13).
 pub const MIN_CUT_KEY: usize = 14;
 /// The longest secret key in bytes.
 pub const MAX_SECRET: usize = 4096;

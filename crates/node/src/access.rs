@@ -65,7 +65,7 @@ impl Caller<'_> {
     }
 
     /// Finds an object that the caller can see. The answer for a hidden object is the same as for a handle without an object,
-    /// and takes the same time (docs/attacks.md, A28).
+    /// and takes the same time (docs/reference/attacks.md, A28).
     pub(crate) fn locate(&self, handle: Handle) -> Result<Located> {
         let located = match handle.location() {
             ObjectLocation::Cluster if handle.0 >= Handle::FIRST_BUILT_IN => {

@@ -80,7 +80,7 @@ impl Caller<'_> {
                 ));
             }
             Some(Value::Mechanisms(kinds)) if !kinds.is_empty() => {}
-            // Without padding a signature is a decryption (docs/attacks.md, A22).
+            // Without padding a signature is a decryption (docs/reference/attacks.md, A22).
             _ if self.profile_settings.is_strict() && spec.algorithm == Algorithm::RsaX509 => {
                 return Err(Error::new(
                     ReturnCode::MECHANISM_INVALID,
@@ -233,7 +233,7 @@ impl StoredObject {
     }
 
     /// Returns the service and the number of approvals for wrapping the key, and for wrapping or unwrapping with it. At least as
-    /// many as for using it, because a wrapped key can be used elsewhere without approvals (docs/attacks.md, A32).
+    /// many as for using it, because a wrapped key can be used elsewhere without approvals (docs/reference/attacks.md, A32).
     fn wrap_quorum(&self) -> (Service, u8) {
         let KeyTerms { manage_quorum, use_quorum, .. } = self.terms;
         if manage_quorum > 1 {
@@ -276,7 +276,7 @@ mod tests {
 
     use super::*;
 
-    /// docs/keys-and-sharing.md, "Quorum-protected keys": 0 and 1 mean no approvals, and wrapping needs as many as use.
+    /// docs/guides/keys-and-sharing.md, "Quorum-protected keys": 0 and 1 mean no approvals, and wrapping needs as many as use.
     #[test]
     fn wrapping_a_key_needs_the_larger_of_its_quorum_values() {
         use Service::{KeyManagement, KeyUsage};

@@ -131,7 +131,7 @@ impl StoredObject {
         Self { terms, ..self }
     }
 
-    /// Whether a crypto user owns it or has it shared. How long it takes hardly depends on how many have (docs/attacks.md, A28).
+    /// Whether a crypto user owns it or has it shared. How long it takes hardly depends on how many have (docs/reference/attacks.md, A28).
     pub(crate) fn is_of(&self, user: &UserName) -> bool {
         self.owner.as_ref() == Some(user) || self.terms.share_with.binary_search(user).is_ok()
     }

@@ -106,7 +106,7 @@ impl Caller<'_> {
         Ok(terms.clone())
     }
 
-    /// Returns the terms of a key that is derived from `base`: the same quorum values and the same users (docs/attacks.md, A32).
+    /// Returns the terms of a key that is derived from `base`: the same quorum values and the same users (docs/reference/attacks.md, A32).
     ///
     /// # Errors
     ///

@@ -1,4 +1,4 @@
-//! Requests on a node that is disconnected from its cluster, and so may have missed changes (docs/attacks.md, A34).
+//! Requests on a node that is disconnected from its cluster, and so may have missed changes (docs/reference/attacks.md, A34).
 //!
 //! Under `standard` and `strict` the node rejects each request that depends on the cluster's state, before it does anything.
 //! The client can then send the request to another node. Session objects stay usable. Under `cloudhsm` the node answers, as

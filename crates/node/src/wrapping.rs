@@ -115,7 +115,7 @@ impl Caller<'_> {
             ObjectClass::SecretKey => {
                 let plain =
                     crypto::unwrap_secret(&key, mechanism, wrapped, &lengths(spec, key_type, &template))?;
-                // The wrapped bytes don't contain the class of the key (docs/attacks.md, A27).
+                // The wrapped bytes don't contain the class of the key (docs/reference/attacks.md, A27).
                 if self.profile_settings.is_strict() && crypto::from_pkcs8(&plain).is_ok() {
                     return Err(Error::new(
                         ReturnCode::WRAPPED_KEY_INVALID,
@@ -151,7 +151,7 @@ impl Caller<'_> {
 
 /// Returns the lengths that an unwrapped secret key can have. Mechanisms that fill a block with zeros need them to remove these. RSA
 /// needs them before it removes the padding: different errors for a wrong length and for wrong padding would be an oracle
-/// (docs/attacks.md, A15).
+/// (docs/reference/attacks.md, A15).
 fn lengths(spec: &MechanismSpec, key_type: KeyType, template: &Attributes) -> Vec<usize> {
     let stated = template.ulong(A::VALUE_LEN).and_then(|len| usize::try_from(len).ok());
     match (spec.algorithm, stated, key_type) {

@@ -1,4 +1,4 @@
-//! Keys that must be on two nodes, and disconnected nodes (docs/attacks.md, A34).
+//! Keys that must be on two nodes, and disconnected nodes (docs/reference/attacks.md, A34).
 
 mod common;
 
@@ -103,7 +103,7 @@ fn availability_check_requires_two_nodes() {
 }
 
 /// A disconnected node refuses requests for the cluster's state, in a way that lets the client ask another node
-/// (docs/attacks.md, A34).
+/// (docs/reference/attacks.md, A34).
 #[test]
 fn a_node_that_is_cut_off_answers_for_session_objects_alone() {
     for profile in [Profile::Standard, Profile::Strict] {
@@ -174,7 +174,7 @@ fn a_node_that_is_cut_off_answers_for_session_objects_alone() {
     }
 }
 
-/// Under `cloudhsm` a disconnected node answers, and marks each answer as stale (docs/attacks.md, A34).
+/// Under `cloudhsm` a disconnected node answers, and marks each answer as stale (docs/reference/attacks.md, A34).
 #[test]
 fn under_cloudhsm_a_node_that_is_cut_off_says_so_with_its_answers() {
     let world = world(Profile::CloudHsm);

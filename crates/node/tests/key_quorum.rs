@@ -1,4 +1,4 @@
-//! Quorum-protected keys: how they're created, used and managed, and that nobody can get round the approvals (docs/attacks.md, A31
+//! Quorum-protected keys: how they're created, used and managed, and that nobody can get round the approvals (docs/reference/attacks.md, A31
 //! and A32).
 
 mod common;
@@ -252,7 +252,7 @@ fn every_use_of_a_quorum_protected_key_needs_approval() {
     assert!(ann.ask(Request::Finish { stream, signature: Blob::new() }).is_ok());
 }
 
-/// Each approval is for one user, service and key (docs/attacks.md, A31).
+/// Each approval is for one user, service and key (docs/reference/attacks.md, A31).
 #[test]
 fn an_approval_for_something_else_is_none() {
     let world = world_of_people(Profile::Standard);
@@ -348,7 +348,7 @@ fn a_token_ends_with_what_it_approved() {
     }
 }
 
-/// There's no way round the approvals (docs/attacks.md, A32).
+/// There's no way round the approvals (docs/reference/attacks.md, A32).
 #[test]
 fn nothing_gets_round_a_keys_quorum() {
     let world = world_of_people(Profile::Standard);
@@ -387,7 +387,7 @@ fn nothing_gets_round_a_keys_quorum() {
     assert_eq!((now.owner, now.terms), (Some("ann".parse().unwrap()), terms(&["ben", "dan"], 0, 3).terms));
 }
 
-/// A derived key has the quorum values and users of its base key, and can't be a session key (docs/attacks.md, A32).
+/// A derived key has the quorum values and users of its base key, and can't be a session key (docs/reference/attacks.md, A32).
 #[test]
 fn keys_derived_from_a_quorum_protected_key_are_protected_too() {
     let world = world_of_people(Profile::Standard);
@@ -419,7 +419,7 @@ fn keys_derived_from_a_quorum_protected_key_are_protected_too() {
     assert!(ben.ask_with(approved, encrypt(derived)).is_ok());
 }
 
-/// A quorum-protected key also needs approvals if it's in the parameters of a derivation from another key (docs/attacks.md, A32).
+/// A quorum-protected key also needs approvals if it's in the parameters of a derivation from another key (docs/reference/attacks.md, A32).
 #[test]
 fn a_quorum_protected_key_is_wrapped_or_derived_only_with_approval() {
     let world = world_of_people(Profile::Standard);

@@ -274,7 +274,7 @@ fn strict_refuses_usages_that_give_a_key_away() {
     }
 }
 
-/// A tag of one byte can be guessed in 256 attempts, also for a wrapped key that was cut to its first byte (docs/attacks.md, A13 and
+/// A tag of one byte can be guessed in 256 attempts, also for a wrapped key that was cut to its first byte (docs/reference/attacks.md, A13 and
 /// A18).
 /// A MAC with the resulting key reveals the byte.
 #[test]

@@ -63,7 +63,7 @@ fn a_key_comes_as_it_is_with_owner_sharing_and_quorum() {
             other => panic!("{other:?}"),
         };
         assert_eq!(owned(&mut there, came.handle), owned(&mut ann, made.handle));
-        // Its use needs three approvals here, too (docs/attacks.md, A32).
+        // Its use needs three approvals here, too (docs/reference/attacks.md, A32).
         let use_it = Request::Encrypt(operation(MechanismType::AES_ECB, came.handle, &[7; 16]));
         assert_eq!(there.code(use_it), ReturnCode::FUNCTION_REJECTED);
         assert_eq!(clone.person("ben").find(Attributes::new()), [came.handle]);

@@ -1,4 +1,4 @@
-//! Checks that `docs/mechanisms.md` has a reason for each mechanism and operation that another token supports and nodes don't. The
+//! Checks that `docs/reference/mechanisms.md` has a reason for each mechanism and operation that another token supports and nodes don't. The
 //! lists in `peers/` have the mechanisms of those tokens, and their sources.
 
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ const PEERS: [(&str, &str); 4] = [
     ("openCryptoki's soft token", include_str!("peers/opencryptoki.txt")),
     ("CloudHSM Client SDK 5", include_str!("peers/cloudhsm.txt")),
 ];
-const PAGE: &str = include_str!("../../../docs/mechanisms.md");
+const PAGE: &str = include_str!("../../../docs/reference/mechanisms.md");
 
 /// The letters of the page, with the purposes of which a mechanism has one at least.
 const LETTERS: [(char, u64); 8] = [
@@ -57,7 +57,11 @@ fn peer_mechanisms_are_supported_or_explained() {
             }
         }
     }
-    assert!(unexplained.is_empty(), "docs/mechanisms.md doesn't say why not:\n{}", unexplained.join("\n"));
+    assert!(
+        unexplained.is_empty(),
+        "docs/reference/mechanisms.md doesn't say why not:\n{}",
+        unexplained.join("\n")
+    );
     assert!(listed > 400, "{listed}");
 }
 

@@ -118,7 +118,7 @@ fn a_session_key_is_used_by_sibling_sessions_until_its_own_ends() {
     assert_eq!(in_session(2, encrypt(key)).unwrap_err().code, ReturnCode::KEY_HANDLE_INVALID);
 }
 
-/// The handle of a session object contains its node, and no other node has an object with it (docs/attacks.md, A35).
+/// The handle of a session object contains its node, and no other node has an object with it (docs/reference/attacks.md, A35).
 #[test]
 fn a_session_key_of_another_node_or_start_is_no_key() {
     let world = world(Profile::Standard);

@@ -18,12 +18,12 @@ use generated::assert_current;
 
 #[test]
 fn the_page_on_attributes_is_current() {
-    assert_current("attributes.md", &attributes());
+    assert_current("reference/attributes.md", &attributes());
 }
 
 #[test]
 fn the_page_on_mechanisms_is_current() {
-    assert_current("mechanisms.md", &mechanisms());
+    assert_current("reference/mechanisms.md", &mechanisms());
 }
 
 #[test]
@@ -36,7 +36,7 @@ fn table_of_opcodes_is_current() {
         writeln!(table, "| {} | {} |", log.label().0, row.join(", ")).unwrap();
     }
     assert_eq!(unlisted, []);
-    assert_current("audit-log.md", &table);
+    assert_current("reference/audit-log.md", &table);
 }
 
 fn attributes() -> String {
@@ -186,7 +186,7 @@ fn mechanisms() -> String {
             most.map_or(String::new(), |most| most.to_string()),
         );
     }
-    page += "\nThe [Java provider](jce.md#profiles) has some more under `cloudhsm`.\n";
+    page += "\nThe [Java provider](../guides/java-provider.md#profiles) has some more under `cloudhsm`.\n";
     page += "\nUnder `cloudhsm` only `hsm2m.medium` has EdDSA. `CKM_EC_KEY_PAIR_GEN_W_EXTRA_BITS` generates private keys with the same\n\
              distribution as `CKM_EC_KEY_PAIR_GEN`. GCM decrypts at most 16 MiB in one operation (`CKR_ENCRYPTED_DATA_LEN_RANGE`),\n\
              because the node must verify the tag before it returns data.\n\n\

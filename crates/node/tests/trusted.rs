@@ -49,7 +49,7 @@ fn extractable(client: &mut Client, more: Attributes) -> Handle {
     client.aes(more.with(A::EXTRACTABLE, true))
 }
 
-/// A crypto user can neither mark a key as trusted nor remove the mark, in any of six ways (docs/attacks.md, A9).
+/// A crypto user can neither mark a key as trusted nor remove the mark, in any of six ways (docs/reference/attacks.md, A9).
 #[test]
 fn only_an_officer_marks_a_key_as_trusted() {
     for profile in PROFILES {
@@ -102,7 +102,7 @@ fn only_an_officer_marks_a_key_as_trusted() {
     }
 }
 
-/// `CKA_WRAP_WITH_TRUSTED` can't be removed (docs/attacks.md, A8b and A10).
+/// `CKA_WRAP_WITH_TRUSTED` can't be removed (docs/reference/attacks.md, A8b and A10).
 #[test]
 fn wrap_with_trusted_is_enforced_and_sticky() {
     for profile in PROFILES {
@@ -126,7 +126,7 @@ fn wrap_with_trusted_is_enforced_and_sticky() {
     }
 }
 
-/// Under `strict` a key keeps its protection when it's wrapped and unwrapped (docs/attacks.md, A16).
+/// Under `strict` a key keeps its protection when it's wrapped and unwrapped (docs/reference/attacks.md, A16).
 #[test]
 fn strict_keeps_wrap_with_trusted_after_unwrap() {
     for profile in PROFILES {
@@ -147,7 +147,7 @@ fn strict_keeps_wrap_with_trusted_after_unwrap() {
     }
 }
 
-/// docs/attacks.md, A20.
+/// docs/reference/attacks.md, A20.
 #[test]
 fn a_copy_is_no_weaker() {
     let world = world(Profile::Standard);
@@ -177,7 +177,7 @@ fn a_copy_is_no_weaker() {
     assert_eq!(app.code(set_back), ReturnCode::ATTRIBUTE_READ_ONLY);
 }
 
-/// A key that lacks an attribute of `CKA_WRAP_TEMPLATE`, or has another value, can't be wrapped (docs/attacks.md, A26).
+/// A key that lacks an attribute of `CKA_WRAP_TEMPLATE`, or has another value, can't be wrapped (docs/reference/attacks.md, A26).
 #[test]
 fn a_wrap_template_is_applied_to_every_kind_of_value() {
     let nested =

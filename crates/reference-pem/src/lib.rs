@@ -1,5 +1,5 @@
 //! The reference PEM of AWS CloudHSM, which it also calls "fake PEM": a private key file with a real public part. Its private number has
-//! the key's handle between filler words, so every program can parse the file. `docs/openssl.md` describes the bytes.
+//! the key's handle between filler words, so every program can parse the file. `docs/guides/openssl.md` describes the bytes.
 //!
 //! AWS hasn't published a form for Ed25519 and ML-DSA. Their files have a form of Strongroom's own ([`with_public_key`]),
 //! which RSA and EC keys can have, too.

@@ -161,7 +161,7 @@ impl StoreError {
     }
 }
 
-const REMEDY: &str = "restore the newest backup (docs/backups.md)";
+const REMEDY: &str = "restore the newest backup (docs/guides/backups.md)";
 const MARKER_REMEDY: &str = "this file holds no data, and `strongroom store accept` writes a new one";
 
 /// Returns whether a file is a commit marker. Those of records in etcd have an extension of their own.

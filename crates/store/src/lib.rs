@@ -2,7 +2,7 @@
 //!
 //! A store has records (key and value) and a revision. A change is on the disk before [`Store::commit`] returns.
 //! [`Store::load`] returns exactly the committed state, or an error: never an older state, and never a part of a
-//! commit. `docs/storage.md` explains how.
+//! commit. `docs/internals/storage.md` explains how.
 
 #![forbid(unsafe_code)]
 

@@ -1,6 +1,6 @@
 //! The store on sled 0.34.
 //!
-//! sled's flush doesn't make data durable, and sled doesn't detect lost data. `docs/storage.md` has the rules that this
+//! sled's flush doesn't make data durable, and sled doesn't detect lost data. `docs/internals/storage.md` has the rules that this
 //! module follows instead.
 
 use std::collections::HashMap;

@@ -11,7 +11,7 @@ use strongroom_wire::UnexpectedResponse;
 
 macro_rules! error_codes {
     ($($(#[doc = $meaning:literal])+ $name:ident = $code:literal,)*) => {
-        /// A code for failures that have no PKCS#11 return code. `docs/errors.md` lists them.
+        /// A code for failures that have no PKCS#11 return code. `docs/reference/errors.md` lists them.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub(crate) enum ErrorCode {
             $($(#[doc = $meaning])+ $name,)*
@@ -265,7 +265,7 @@ mod tests {
 
     #[test]
     fn the_page_about_errors_explains_each_code_and_no_other() {
-        let page = crate::interface::page("errors.md");
+        let page = crate::interface::page("reference/errors.md");
         let explained: BTreeSet<&str> =
             page.split('`').skip(1).step_by(2).filter(|text| text.starts_with("SR-")).collect();
         let codes: BTreeSet<&str> = ErrorCode::ALL.iter().map(|code| code.text()).collect();

@@ -85,7 +85,7 @@ impl Exploration {
         self
     }
 
-    /// Tries these kinds of failures, such as `error` and `logout`. `docs/explore.md` lists them.
+    /// Tries these kinds of failures, such as `error` and `logout`. `docs/guides/explore.md` lists them.
     pub fn failures(self, kinds: &[&str]) -> Self {
         self.list("--failures=", kinds)
     }

@@ -20,7 +20,7 @@ pub struct FaultStatus {
 }
 
 impl Cluster {
-    /// Loads a fault plan, in TOML, in place of the present one. `docs/harness.md` describes it.
+    /// Loads a fault plan, in TOML, in place of the present one. `docs/guides/faults.md` describes it.
     ///
     /// # Panics
     ///

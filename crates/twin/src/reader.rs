@@ -164,7 +164,7 @@ impl<'t> Reader<'t> {
             let question = self.question(subject)?;
             if !subject.has(question) {
                 return Err(format!(
-                    "\"{question}\" is no question about \"{subject}\"; docs/twins.md lists them"
+                    "\"{question}\" is no question about \"{subject}\"; docs/guides/twins.md lists them"
                 ));
             }
             if !subject.allows(question, &answer) {
@@ -296,7 +296,7 @@ fn unknown_question(subject: Subject, text: &str) -> String {
 }
 
 fn unknown(what: &str, text: &str) -> String {
-    format!("unknown {what} {}; docs/twins.md lists them", quoted(text))
+    format!("unknown {what} {}; docs/guides/twins.md lists them", quoted(text))
 }
 
 fn quoted(text: &str) -> String {

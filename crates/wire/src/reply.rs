@@ -25,7 +25,7 @@ pub struct Reply {
 }
 
 /// A node's connection to its cluster, and its load. A client can't notice otherwise that an answer is stale
-/// (docs/attacks.md, A34).
+/// (docs/reference/attacks.md, A34).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Readiness {
     /// The answer isn't stale: the node is connected, or the answer doesn't depend on the cluster's state.

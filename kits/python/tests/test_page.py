@@ -1,4 +1,4 @@
-"""The programs in docs/python.md."""
+"""The programs in docs/guides/pytest.md."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-PAGE = Path(__file__).parents[3] / "docs/python.md"
+PAGE = Path(__file__).parents[3] / "docs/guides/pytest.md"
 
 
 def test_the_programs_on_the_page_work(pytester: pytest.Pytester) -> None:

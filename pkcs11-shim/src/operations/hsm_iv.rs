@@ -1,7 +1,7 @@
 //! Initialisation vectors that the cluster generates for `CKM_AES_GCM`, as AWS CloudHSM does. The module writes them
 //! to `pIv`, over the application's own (AWS CloudHSM User Guide, "Supported mechanisms for the PKCS #11 library",
 //! "Mechanism annotations": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/pkcs11-mechanisms.html>). An
-//! application then can't repeat one, which would reveal the authentication key (docs/attacks.md, A25).
+//! application then can't repeat one, which would reveal the authentication key (docs/reference/attacks.md, A25).
 
 use cryptoki_sys::CK_MECHANISM;
 use strongroom_model::algorithm_sizes::GENERATED_IV;

@@ -122,7 +122,7 @@ pub(crate) fn request_hsm(daemon: &Cluster, region: &str, id: &str, ip: Option<&
     (hsm["HsmId"].as_str().unwrap().to_owned(), hsm["EniIp"].as_str().unwrap().to_owned())
 }
 
-/// Signs a request as `docs/aws-api.md` does, by a customer's authority of its own.
+/// Signs a request as `docs/guides/cloudhsm-api.md` does, by a customer's authority of its own.
 pub(crate) fn sign(folder: &Path, csr: &str) -> (String, String) {
     fs::write(folder.join("cluster.csr"), csr).unwrap();
     let openssl = |words: &str| {

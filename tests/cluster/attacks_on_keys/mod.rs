@@ -1,4 +1,4 @@
-//! Attacks on keys, through the module under each profile. `docs/attacks.md` lists them by the ids that comments cite.
+//! Attacks on keys, through the module under each profile. `docs/reference/attacks.md` lists them by the ids that comments cite.
 
 mod deriving;
 mod guards;

@@ -1,4 +1,4 @@
-//! The daemon's memory: keys that are destroyed are gone from it (docs/attacks.md A39), and so are passwords.
+//! The daemon's memory: keys that are destroyed are gone from it (docs/reference/attacks.md A39), and so are passwords.
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ fn go_on(session: Session<'_>) {
     }
 }
 
-/// docs/attacks.md, A39.
+/// docs/reference/attacks.md, A39.
 #[test]
 fn destroyed_keys_are_gone_from_the_daemons_memory() {
     alone_with_own_mounts(|| {

@@ -34,7 +34,7 @@ fn trust(cluster: &Cluster) -> ClientTls {
     ClientTls::new(&anchors, None, false).expect("a configuration")
 }
 
-/// docs/attacks.md, A36.
+/// docs/reference/attacks.md, A36.
 #[test]
 fn plain_text_and_garbage_are_dropped_at_once() {
     let cluster = single();

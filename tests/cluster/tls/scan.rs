@@ -15,7 +15,7 @@ fn connect(at: SocketAddr, more: &[&str]) -> (bool, String) {
     (said.contains("Cipher is TLS_") || said.contains("Cipher    : ECDHE"), said)
 }
 
-/// docs/attacks.md, A36.
+/// docs/reference/attacks.md, A36.
 #[test]
 fn only_tls_1_3_is_spoken_with_its_ciphers_only() {
     let cluster = single();

@@ -53,7 +53,7 @@ pub(super) fn the_daemon_accepts_each_example(Console { browser, cluster, .. }: 
         cluster.load_plan(example["plan"].as_str().expect("a plan"));
     }
 
-    let manual = page("docs/harness.md");
+    let manual = page("docs/guides/faults.md");
     let (_, section) = manual.split_once("\n## Examples\n").expect("examples");
     for title in section.lines().filter_map(|line| line.strip_prefix("### ")) {
         let example = examples.iter().find(|example| example["title"] == title);

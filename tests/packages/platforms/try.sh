@@ -48,7 +48,7 @@ images=("$dist"/strongroom-*-image.tar)
     echo "$dist has no packages: run \`cargo xtask dist\` first." >&2
     exit 1
 }
-sed -n '/^import com.amazonaws/,/^}/p; /^}/q' "$here/../../../docs/jce.md" > "$work/Hello.java"
+sed -n '/^import com.amazonaws/,/^}/p; /^}/q' "$here/../../../docs/guides/java-provider.md" > "$work/Hello.java"
 javac --release 17 -cp "$dist"/strongroom-jce-*.jar "$work/Hello.java"
 for names in x86_64:amd64 aarch64:arm64; do
     processor=${names%:*} architecture=${names#*:}

@@ -42,7 +42,7 @@ const KINDS: [CK_MECHANISM_TYPE; 24] = [
     0x7777_7777,
 ];
 
-/// docs/attacks.md, A37.
+/// docs/reference/attacks.md, A37.
 #[test]
 fn random_calls_neither_crash_nor_leak() {
     alone(|| {

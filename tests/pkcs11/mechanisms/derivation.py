@@ -464,7 +464,7 @@ def flags(session, handle):
 
 
 def heritage(session):
-    """PKCS#11 3.2 section 6.43; docs/attacks.md A13 and A14."""
+    """PKCS#11 3.2 section 6.43; docs/reference/attacks.md A13 and A14."""
     guarded = session.generate(
         session.mechanism("CKM_AES_KEY_GEN"), {VALUE_LEN: 32, DERIVE: True, SENSITIVE: True, EXTRACTABLE: False}
     )

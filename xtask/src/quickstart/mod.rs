@@ -183,7 +183,7 @@ Then, for example:
   {strongroom} status --human --home {home}
   {strongroom} down --home {home}
 
-docs/clients.md has set-ups for Java, OpenSSH, Python and others.
+docs/guides/clients.md has set-ups for Java, OpenSSH, Python and others.
 This build optimizes only the cryptography and the path of a call. `cargo build --release` optimizes everything.",
             config = self.config,
             module = self.module,

@@ -102,7 +102,7 @@ fn unknown_file_selects_the_whole_default_level() {
         assert!(selection.whole, "{file}");
         assert_eq!(selection.runs_in_full(SYSTEMD), None, "{file}");
     }
-    assert!(!affected("docs/storage.md").whole);
+    assert!(!affected("docs/internals/storage.md").whole);
 }
 
 #[test]

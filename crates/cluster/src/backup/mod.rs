@@ -1,6 +1,6 @@
 //! Writes a cluster's state as an encrypted image, and creates clusters from images.
 //!
-//! `docs/backups.md` has the format. As in AWS CloudHSM, each image is encrypted with a key of its own, which is itself
+//! `docs/guides/backups.md` has the format. As in AWS CloudHSM, each image is encrypted with a key of its own, which is itself
 //! encrypted ("AWS CloudHSM cluster backups": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/backups.html>).
 //! The key for that is derived from two root keys.
 

@@ -3,7 +3,7 @@
 //! The key is generated with the cluster. On CloudHSM the customer certifies it: they sign a request, which two chains of
 //! hardware certificates prove to come from the HSM, and call [`Cluster::initialize`] (AWS CloudHSM User Guide, "Initialize the
 //! cluster in AWS CloudHSM": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/initialize-cluster.html>). Clusters of other
-//! profiles get their certificate at once from an authority in the home directory. `docs/certificates.md` explains this to
+//! profiles get their certificate at once from an authority in the home directory. `docs/guides/cluster-certificates.md` explains this to
 //! users.
 
 mod authority;

@@ -67,7 +67,7 @@ fn a_short_group_is_new() {
     }
 }
 
-/// NIST SP 800-56A section 5.6.2.3.1; docs/attacks.md, A21, for these groups.
+/// NIST SP 800-56A section 5.6.2.3.1; docs/reference/attacks.md, A21, for these groups.
 #[test]
 fn public_values_outside_the_group_are_refused() {
     let template = group(2048);

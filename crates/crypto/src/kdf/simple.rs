@@ -119,7 +119,7 @@ pub(super) fn guard(wanted: &Wanted<'_>, kept: usize, all: usize) -> Result<()> 
 }
 
 /// Checks that a derived key doesn't contain only a few bytes of another one. Guessing them would reveal the other key piece by
-/// piece (docs/attacks.md, A13). `kept` and `all` are in bytes.
+/// piece (docs/reference/attacks.md, A13). `kept` and `all` are in bytes.
 fn must_keep(kept: usize, all: usize) -> Result<()> {
     let least = limits::MIN_CUT_KEY.min(all);
     if kept >= least {

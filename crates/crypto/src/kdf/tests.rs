@@ -309,7 +309,7 @@ fn a_readable_key_is_cut_as_short_as_wanted() {
     assert_eq!(code(piece(&[false])), ReturnCode::KEY_SIZE_RANGE);
 }
 
-/// docs/attacks.md, A13.
+/// docs/reference/attacks.md, A13.
 #[test]
 fn extraction_refuses_lengths_that_allow_brute_force() {
     let base = [5; 32];
@@ -338,7 +338,7 @@ fn extraction_refuses_lengths_that_allow_brute_force() {
     );
 }
 
-/// The second key of two is checked as well (docs/attacks.md, A13).
+/// The second key of two is checked as well (docs/reference/attacks.md, A13).
 #[test]
 fn no_byte_of_a_key_is_joined_to_a_known_one() {
     let victim = [Arc::new(secret(&[7; 16]))];

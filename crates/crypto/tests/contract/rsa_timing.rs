@@ -1,4 +1,4 @@
-//! The duration of PKCS #1 v1.5 decryption and unwrapping doesn't show whether the padding was valid (docs/attacks.md, A15t).
+//! The duration of PKCS #1 v1.5 decryption and unwrapping doesn't show whether the padding was valid (docs/reference/attacks.md, A15t).
 //!
 //! Ciphertexts of all classes are measured in turn, so that other load on the machine affects all of them alike, and the
 //! lower quartiles of many rounds are compared. They may differ by [`BOUND`] of the time. That is far above what an attacker
@@ -92,7 +92,7 @@ fn takes_as_long_for_all(public: &Key, run: &dyn Fn(&[u8])) {
     panic!("seconds for {:?}, and for a class with more work:\n{said}", CLASSES.map(|(name, _)| name));
 }
 
-/// docs/attacks.md, A15t.
+/// docs/reference/attacks.md, A15t.
 #[test]
 fn bad_padding_takes_as_long_as_good() {
     let template = Attributes::new().with(AttributeType::MODULUS_BITS, 1024);

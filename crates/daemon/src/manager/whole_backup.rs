@@ -1,4 +1,4 @@
-//! Collects everything for a backup of the whole installation. `docs/storage.md` lists what it leaves out.
+//! Collects everything for a backup of the whole installation. `docs/internals/storage.md` lists what it leaves out.
 
 use std::fs;
 use std::io::ErrorKind;

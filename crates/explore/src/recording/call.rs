@@ -11,7 +11,7 @@ use crate::{Plan, Stack, functions};
 
 const DAY: f64 = 86_400.0;
 
-/// A line of a recording. `docs/harness.md` describes the members.
+/// A line of a recording. `docs/guides/faults.md` describes the members.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct Call {
     time: String,

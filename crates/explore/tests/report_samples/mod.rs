@@ -262,7 +262,7 @@ fn find<'a>(report: &'a mut Report, result: RunResult, reason: &str, plans: &[&s
         stack: stack(""),
         crash_stack: if result == RunResult::Crash { stack("") } else { Stack::default() },
         remedy: "Check the result. Report the error.".into(),
-        remedy_link: "docs/surviving-hsm-failures.md#check-every-result".into(),
+        remedy_link: "docs/guides/surviving-hsm-failures.md#check-every-result".into(),
         calls: vec![example.plan.call.clone()],
         failures: vec![example.plan.failure],
         plan: format!("# Observed: {reason}\n{}", example.plan.text),

@@ -1,4 +1,4 @@
-// The examples in the editor's menu. A test loads each, and checks that those of docs/harness.md are among them.
+// The examples in the editor's menu. A test loads each, and checks that those of docs/guides/faults.md are among them.
 
 export const EXAMPLES = [
   {

@@ -1,4 +1,4 @@
-//! The protection that a derived key takes from its base keys, for each mechanism (PKCS#11 3.2 chapter 6; docs/attacks.md, A13 and
+//! The protection that a derived key takes from its base keys, for each mechanism (PKCS#11 3.2 chapter 6; docs/reference/attacks.md, A13 and
 //! A14).
 
 use strongroom_model::{Algorithm, AttributeType as A, Attributes, Error, Result, ReturnCode};
@@ -23,7 +23,7 @@ const ALL_GUARDS: &[A] = &[A::SENSITIVE, A::EXTRACTABLE, A::WRAP_WITH_TRUSTED];
 /// The attributes that protect a key, with the value that protects it.
 const GUARDS: [(A, bool); 3] = [(A::SENSITIVE, true), (A::EXTRACTABLE, false), (A::WRAP_WITH_TRUSTED, true)];
 
-/// Returns whether a mechanism can reveal the base key piece by piece, or encrypts with it (docs/attacks.md, A13 and A14). `strict`
+/// Returns whether a mechanism can reveal the base key piece by piece, or encrypts with it (docs/reference/attacks.md, A13 and A14). `strict`
 /// has no such mechanisms.
 pub(crate) fn is_reducing(algorithm: Algorithm) -> bool {
     // With key sizes of zero, those of TLS return bytes of keys as initialisation vectors.
@@ -180,7 +180,7 @@ mod tests {
         assert_eq!(inheritance.history(&[&key(false, true), &key(true, false)], true, false), (true, true));
     }
 
-    /// docs/attacks.md, A13 and A14.
+    /// docs/reference/attacks.md, A13 and A14.
     #[test]
     fn strict_has_no_derivation_that_reveals_the_base_key() {
         use strongroom_model::{MECHANISMS, Profile, ProfileSettings};

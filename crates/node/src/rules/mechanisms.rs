@@ -142,7 +142,7 @@ static CLOUDHSM_JCE: &[CloudHsmMechanism] = &[
     CloudHsmMechanism { newer: true, ..both(MechanismType::STRONGROOM_ML_DSA_EXTERNAL_MU.0, SIGN) },
 ];
 
-/// The mechanisms that wrap under `strict`. They detect changed wrapped keys, and their padding reveals nothing (docs/attacks.md,
+/// The mechanisms that wrap under `strict`. They detect changed wrapped keys, and their padding reveals nothing (docs/reference/attacks.md,
 /// A15c and A18).
 #[rustfmt::skip]
 static STRICT_WRAPS: &[u64] = {
@@ -204,7 +204,7 @@ pub(crate) fn check_mechanism(
         Params::Ecdh { kdf: None, .. } if profile_settings.has(Quirk::KdfRequired) && !is_jce => {
             "the profile cloudhsm needs an X9.63 KDF, not CKD_NULL"
         }
-        // docs/attacks.md, A25.
+        // docs/reference/attacks.md, A25.
         Params::Gcm { iv, .. }
             if !iv.is_empty()
                 && purpose & (Purposes::ENCRYPT | Purposes::WRAP) != 0
@@ -212,7 +212,7 @@ pub(crate) fn check_mechanism(
         {
             "under the profile cloudhsm the HSM generates the initialisation vector: leave it empty"
         }
-        // Two keys that are wrapped with the same vector reveal each other, if one of them is known (docs/attacks.md, A25).
+        // Two keys that are wrapped with the same vector reveal each other, if one of them is known (docs/reference/attacks.md, A25).
         Params::Gcm { iv, .. }
             if !iv.is_empty() && purpose == ck::CKF_WRAP && profile_settings.is_strict() =>
         {
@@ -222,7 +222,7 @@ pub(crate) fn check_mechanism(
             "under the profile strict CCM can't wrap: use GCM with an empty initialisation vector"
         }
         // A short tag can be guessed. An attacker could then unwrap the first byte of a key alone, find it out with a MAC, and
-        // go on byte by byte (docs/attacks.md, A13 and A18).
+        // go on byte by byte (docs/reference/attacks.md, A13 and A18).
         params
             if tag_bits(params).is_some_and(|bits| bits < MIN_WRAP_TAG)
                 && purpose & WRAP != 0
@@ -438,7 +438,7 @@ mod tests {
         }
     }
 
-    /// docs/attacks.md, A25.
+    /// docs/reference/attacks.md, A25.
     #[test]
     fn cloudhsm_generates_the_initialisation_vectors_of_gcm() {
         let profile_settings = cloudhsm(HsmType::Hsm2m, Mode::Fips);

@@ -1,4 +1,4 @@
-//! Checks key sizes, RSA exponents and curves. Small exponents don't protect data (docs/attacks.md, A12).
+//! Checks key sizes, RSA exponents and curves. Small exponents don't protect data (docs/reference/attacks.md, A12).
 
 use strongroom_model::{
     AttributeType as A, Attributes, Error, KeyType, ProfileSettings, Quirk, Result, ReturnCode,

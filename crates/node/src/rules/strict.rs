@@ -1,4 +1,4 @@
-//! Rules that only `strict` has, against the attacks in docs/attacks.md.
+//! Rules that only `strict` has, against the attacks in docs/reference/attacks.md.
 
 use strongroom_model::{
     Algorithm, AttributeType as A, Attributes, Error, KeyType, MechanismType, ObjectClass, Result, ReturnCode,
@@ -8,7 +8,7 @@ use super::apply::Origin;
 
 /// Attributes that a wrapping key can't have, nor the private key of a wrapping public key. They can only unwrap as well.
 ///
-/// Decryption, raw signatures and key agreement undo the wrapping (docs/attacks.md, A1 and A22). Encryption reveals the keystream
+/// Decryption, raw signatures and key agreement undo the wrapping (docs/reference/attacks.md, A1 and A22). Encryption reveals the keystream
 /// that GCM wraps with, and GMAC its subkey (A25). An extractable key could be unwrapped again with these usages (A16).
 pub const UNLIKE_WRAPPING: [A; 8] = [
     A::ENCRYPT,
@@ -21,13 +21,13 @@ pub const UNLIKE_WRAPPING: [A; 8] = [
     A::EXTRACTABLE,
 ];
 
-/// Returns the pairs of attributes that together reveal wrapped keys (docs/attacks.md, A1 to A3).
+/// Returns the pairs of attributes that together reveal wrapped keys (docs/reference/attacks.md, A1 to A3).
 pub fn conflicts() -> impl Iterator<Item = (A, A)> {
     UNLIKE_WRAPPING.into_iter().map(|other| (A::WRAP, other)).chain([(A::UNWRAP, A::ENCRYPT)])
 }
 
 /// Returns whether an attribute is a usage. Usages can only be removed after a key is created: two copies with one usage each
-/// would be a forbidden pair (docs/attacks.md, A3).
+/// would be a forbidden pair (docs/reference/attacks.md, A3).
 pub(super) const fn is_usage(attribute: A) -> bool {
     matches!(
         attribute,
@@ -53,7 +53,7 @@ pub(super) const fn is_usage(attribute: A) -> bool {
 pub(super) fn check(origin: Origin, attributes: &Attributes) -> Result<()> {
     check_pairs(attributes)?;
     if origin == Origin::Unwrap && attributes.bool(A::SENSITIVE) == Some(false) {
-        // docs/attacks.md, A16 and A27.
+        // docs/reference/attacks.md, A16 and A27.
         return Err(inconsistent(
             "under the profile `strict` unwrapped keys must have CKA_SENSITIVE".to_owned(),
         ));
@@ -84,7 +84,7 @@ pub(crate) fn check_halves(public: &Attributes, private: &Attributes) -> Result<
     }
 }
 
-/// Checks that new usages don't conflict with those of the object (docs/attacks.md, A3).
+/// Checks that new usages don't conflict with those of the object (docs/reference/attacks.md, A3).
 ///
 /// # Errors
 ///
@@ -112,7 +112,7 @@ pub(super) fn check_pairs(attributes: &Attributes) -> Result<()> {
 }
 
 /// Checks that a key can wrap another one. An officer must have marked it as trusted, unless it was generated here and not from a
-/// password (docs/attacks.md, A8). It must be at least as strong as the wrapped key (A11).
+/// password (docs/reference/attacks.md, A8). It must be at least as strong as the wrapped key (A11).
 ///
 /// # Errors
 ///
@@ -145,7 +145,7 @@ fn is_known(key: &Attributes) -> bool {
 }
 
 /// Adds `CKA_WRAP_WITH_TRUSTED` to a key that a trusted key unwraps. Otherwise a key would lose that attribute when it's wrapped
-/// and unwrapped (docs/attacks.md, A16).
+/// and unwrapped (docs/reference/attacks.md, A16).
 ///
 /// # Errors
 ///

@@ -1,5 +1,5 @@
 //! The table of attributes (PKCS#11 3.2 section 4). Some attributes can only change in one direction, because of known attacks
-//! (docs/attacks.md).
+//! (docs/reference/attacks.md).
 
 use std::sync::OnceLock;
 

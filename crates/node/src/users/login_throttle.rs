@@ -1,5 +1,5 @@
 //! Counts failed logins, so that nobody can try more passwords than the limit allows: not with many requests at once, and not
-//! while the node can't commit the count (docs/attacks.md, A19).
+//! while the node can't commit the count (docs/reference/attacks.md, A19).
 
 use std::collections::HashMap;
 

@@ -45,7 +45,7 @@ pub(crate) struct NodeAuthState {
 
 impl Caller<'_> {
     /// Checks that neither the policy nor the caller's record is stale on the node. Otherwise it would decide for the
-    /// whole cluster by rules that no longer hold: ask for fewer approvals, or serve a deleted officer (docs/attacks.md, A34).
+    /// whole cluster by rules that no longer hold: ask for fewer approvals, or serve a deleted officer (docs/reference/attacks.md, A34).
     pub(crate) fn policy_must_not_be_stale(&self) -> Result<()> {
         let principal = self.principal.ok_or(ReturnCode::USER_NOT_LOGGED_IN)?;
         let own = RecordKey::User(principal.role, principal.user.clone());

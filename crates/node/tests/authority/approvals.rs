@@ -129,7 +129,7 @@ fn token_without_signatures_is_refused() {
     );
 }
 
-/// Only officers with a registered key can approve, and only while they are officers (docs/attacks.md, A31).
+/// Only officers with a registered key can approve, and only while they are officers (docs/reference/attacks.md, A31).
 #[test]
 fn only_registered_officers_approve() {
     let (cluster, mut officer) = governed(2, 2);
@@ -166,7 +166,7 @@ fn a_removed_approver_or_a_changed_key_doesnt_count() {
     officer.with(vec![approval], create("new")).unwrap();
 }
 
-/// The quorum value at the time of use counts (docs/attacks.md, A31).
+/// The quorum value at the time of use counts (docs/reference/attacks.md, A31).
 #[test]
 fn a_value_that_was_raised_holds_for_tokens_that_are_under_way() {
     let (cluster, mut officer) = governed(2, 2);

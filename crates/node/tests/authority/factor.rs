@@ -61,7 +61,7 @@ fn a_login_takes_the_password_and_the_key() {
     client.aes(strongroom_model::Attributes::new());
 }
 
-/// A signed challenge can be used once, even if the password was wrong (docs/attacks.md, A40).
+/// A signed challenge can be used once, even if the password was wrong (docs/reference/attacks.md, A40).
 #[test]
 fn an_answer_isnt_good_twice() {
     let cluster = with_factor(Profile::CloudHsm);

@@ -101,7 +101,7 @@ fn a_key_works_only_with_the_mechanisms_in_its_list() {
     }
 }
 
-/// Without padding a signature is a decryption (docs/attacks.md, A22).
+/// Without padding a signature is a decryption (docs/reference/attacks.md, A22).
 #[test]
 fn strict_uses_rsa_without_padding_only_for_keys_that_list_it() {
     let (raw, padded) = (MechanismType::RSA_X_509, MechanismType::RSA_PKCS);

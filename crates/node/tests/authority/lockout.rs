@@ -1,4 +1,4 @@
-//! Failed logins, and users that they lock (docs/attacks.md, A19).
+//! Failed logins, and users that they lock (docs/reference/attacks.md, A19).
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 

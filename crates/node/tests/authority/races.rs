@@ -247,7 +247,7 @@ fn approvers_who_are_counted_on_stay() {
     assert_eq!(cluster.officer("admin", 1).code(raise), ReturnCode::ARGUMENTS_BAD);
 }
 
-/// Meanwhile the approver changed the key, or was deleted (docs/attacks.md, A31).
+/// Meanwhile the approver changed the key, or was deleted (docs/reference/attacks.md, A31).
 #[test]
 fn an_approval_ends_when_its_signer_changes() {
     let cluster = cluster(Profile::Standard, 1);

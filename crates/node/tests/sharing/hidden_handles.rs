@@ -47,7 +47,7 @@ fn requests(key: Handle, own: Handle) -> Vec<Request> {
     ]
 }
 
-/// The code and the message are those for a handle without an object (docs/attacks.md, A28).
+/// The code and the message are those for a handle without an object (docs/reference/attacks.md, A28).
 #[test]
 fn hidden_handle_looks_invalid() {
     for profile in PROFILES {
@@ -84,7 +84,7 @@ fn hidden_handle_looks_invalid() {
     }
 }
 
-/// It takes the same time, however many users the key is shared with (docs/attacks.md, A28).
+/// It takes the same time, however many users the key is shared with (docs/reference/attacks.md, A28).
 #[test]
 fn hidden_handle_takes_as_long_as_invalid_one() {
     let world = world_of_people(Profile::Standard);

@@ -63,7 +63,7 @@ fn ecdh(client: &mut Client, public: Handle) -> Mechanism {
     Mechanism { kind: MechanismType::ECDH1_DERIVE, params }
 }
 
-/// A user whom a key is shared with can only use it (docs/attacks.md, A29).
+/// A user whom a key is shared with can only use it (docs/reference/attacks.md, A29).
 #[test]
 fn a_sharee_uses_a_key_and_does_nothing_else_with_it() {
     for profile in [Profile::Standard, Profile::CloudHsm] {
@@ -160,7 +160,7 @@ fn a_sharee_makes_no_key_of_the_shared_ones_bytes() {
     assert_eq!(ben.code(derive(MechanismType::SHA256_KEY_DERIVATION, Params::None)), ReturnCode::OK);
 }
 
-/// docs/attacks.md, A30.
+/// docs/reference/attacks.md, A30.
 #[test]
 fn unsharing_bites_at_the_next_use_and_in_the_middle_of_an_operation() {
     let world = world_of_people(Profile::Standard);

@@ -202,6 +202,6 @@ impl EtcdStore {
 }
 
 pub(super) const REMEDY: &str =
-    "nothing was changed; follow `docs/several-machines.md`, \"If etcd was restored from a snapshot\"";
+    "nothing was changed; follow `docs/guides/several-machines.md`, \"If etcd was restored from a snapshot\"";
 pub(super) const LOSS_ELSEWHERE: &str = "etcd was restored from an older snapshot, and lacks changes that another machine has \
-     acknowledged: follow `docs/several-machines.md`, \"If etcd was restored from a snapshot\"";
+     acknowledged: follow `docs/guides/several-machines.md`, \"If etcd was restored from a snapshot\"";

@@ -7,7 +7,7 @@
 //!   (`others.rs`).
 //! - A logout waits only for the daemons that may serve its ticket (`guests.rs`).
 //!
-//! `docs/several-machines.md` has the limits of etcd that this respects.
+//! `docs/guides/several-machines.md` has the limits of etcd that this respects.
 
 mod acknowledged;
 mod client;

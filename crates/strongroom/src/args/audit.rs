@@ -19,7 +19,7 @@ Examples:
 
 Only the owner of the home directory can read the logs. Each node logs logins, changes of users, keys and quorums, but not
 the use of keys. `verify` needs root.key. If it finds a problem, it prints the file and line, and the exit code is 1.
-docs/audit-log.md explains the fields and opcodes.";
+docs/reference/audit-log.md explains the fields and opcodes.";
 
 /// The options that select audit logs.
 #[derive(Debug, Args)]

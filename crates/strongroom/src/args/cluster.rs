@@ -17,7 +17,7 @@ Examples:
   strongroom cluster activate               set the password of admin, who becomes the first officer
   strongroom cluster hsm-info               show the nodes that answer
 
-To certify a cluster with your own CA, as on CloudHSM (docs/certificates.md):
+To certify a cluster with your own CA, as on CloudHSM (docs/guides/cluster-certificates.md):
   strongroom up --own-ca
   strongroom cluster certificates --save pems
   openssl x509 -req -sha256 -days 3652 -in pems/cluster.csr -CA customerCA.crt -CAkey customerCA.key -CAcreateserial -out signed.crt

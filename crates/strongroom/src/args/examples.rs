@@ -401,7 +401,7 @@ mod tests {
         }
         assert!(count > 30, "only {count} lines were found");
 
-        let page = std::fs::read_to_string(docs().join("command-line.md")).expect("the page");
+        let page = std::fs::read_to_string(docs().join("reference/command-line.md")).expect("the page");
         let inline =
             page.split('`').filter(|text| text.starts_with("strongroom ") && !text.contains("COMMAND"));
         let count = inline.map(check_line).count();

@@ -16,7 +16,7 @@ Examples:
 Other users and containers can use these commands after `strongroom up --remote-faults`. Over TLS they connect to port
 2222, or to the one in STRONGROOM_FAULT_PORT.
 
-A plan says which PKCS#11 calls fail, when, and how; docs/harness.md describes it:
+A plan says which PKCS#11 calls fail, when, and how; docs/guides/faults.md describes it:
   [[fault]]
   function = \"C_Sign\"
   nth = 3

@@ -26,7 +26,7 @@ pub(super) const STORE_HELP: &str = "\
 Examples:
   strongroom store move --to etcd://10.0.0.1,10.0.0.2,10.0.0.3 --store-ca ca.pem
   strongroom store move --to home           back into the home directory
-  strongroom store accept                   after etcd was restored from a snapshot (docs/several-machines.md)";
+  strongroom store accept                   after etcd was restored from a snapshot (docs/guides/several-machines.md)";
 
 /// The options that name the certificates for etcd.
 #[derive(Debug, Default, Args)]

@@ -16,20 +16,20 @@ Examples:
   strongroom up --cluster test --nodes 1 --profile strict
       a second cluster in the same daemon, in another slot
   strongroom up --profile cloudhsm --mode NON_FIPS --quirk no-read-only-sessions=off
-      behaves like CloudHSM's hsm2m.medium, but allows read-only sessions; docs/attributes.md lists all quirks
+      behaves like CloudHSM's hsm2m.medium, but allows read-only sessions; docs/reference/attributes.md lists all quirks
   strongroom up --listen
       also accepts clients over TLS; configure them with `strongroom configure`
   strongroom up --aws
       also serves the AWS APIs of CloudHSM, KMS and Private CA: at http://127.0.0.1:5556, or where config.toml says
   strongroom up --store etcd://10.0.0.1,10.0.0.2,10.0.0.3 --store-ca ca.pem
-      a cluster that other machines serve, too, after `strongroom join` (docs/several-machines.md)
+      a cluster that other machines serve, too, after `strongroom join` (docs/guides/several-machines.md)
   strongroom up --faults plan.toml --capacity hsm1.medium --console
-      makes calls fail by a plan, is as slow as a real HSM, and shows all calls in the console (docs/harness.md)
+      makes calls fail by a plan, is as slow as a real HSM, and shows all calls in the console (docs/guides/faults.md)
   strongroom up --uninitialized
       creates no users; an application calls C_InitToken
   strongroom up --profile cloudhsm --own-ca
       behaves like a new CloudHSM cluster: sign its certificate request, initialize it with `cluster initialize`,
-      then activate it (docs/certificates.md)";
+      then activate it (docs/guides/cluster-certificates.md)";
 
 /// Where metrics are served when no address is named.
 pub(crate) const METRICS_ADDRESS: &str = "127.0.0.1:9464";

@@ -258,7 +258,7 @@ class Cluster:
         """Loads a fault plan in place of the present one: which calls fail, when, and how.
 
         Each fault is a dictionary such as ``{"function": "C_Sign", "nth": 3, "return": "CKR_DEVICE_ERROR"}``, or a text in TOML with
-        one or more ``[[fault]]``. docs/harness.md lists the members. The plan stays until `clear_plan`, or until the cluster ends.
+        one or more ``[[fault]]``. docs/guides/faults.md lists the members. The plan stays until `clear_plan`, or until the cluster ends.
         """
         text = "\n".join([f"seed = {seed}", *map(plan_text, faults)])
         self._before_plan_changes()

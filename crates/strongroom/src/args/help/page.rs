@@ -1,4 +1,4 @@
-//! Generates the table of commands in `docs/command-line.md`.
+//! Generates the table of commands in `docs/reference/command-line.md`.
 
 #[path = "../../../../../tests/support/generated.rs"]
 mod generated;
@@ -10,28 +10,28 @@ use clap::Command;
 use super::groups::COMMANDS;
 use crate::args;
 
-/// The page that explains a command, if that isn't `docs/command-line.md` itself.
+/// The page that explains a command, if that isn't `docs/reference/command-line.md` itself.
 const PAGES: [(&str, &str); 20] = [
-    ("audit", "audit-log.md"),
-    ("backup", "backups.md"),
-    ("clock", "backups.md"),
-    ("root-keys", "root-keys.md"),
-    ("cluster", "certificates.md"),
-    ("configure", "network.md#strongroom-configure"),
-    ("console", "harness.md"),
-    ("explore", "explore.md"),
-    ("fault", "harness.md"),
-    ("import", "clients.md#softhsm"),
-    ("invite", "several-machines.md"),
-    ("join", "several-machines.md"),
-    ("key", "keys-and-sharing.md"),
-    ("ksp", "ksp.md"),
-    ("node", "replication-and-failure.md#adding-and-removing-nodes"),
-    ("quorum", "users-and-quorum.md#quorum"),
-    ("run", "testing.md"),
-    ("store", "several-machines.md"),
-    ("trace", "harness.md#recording-calls"),
-    ("user", "users-and-quorum.md"),
+    ("audit", "reference/audit-log.md"),
+    ("backup", "guides/backups.md"),
+    ("clock", "guides/backups.md"),
+    ("root-keys", "guides/root-keys.md"),
+    ("cluster", "guides/cluster-certificates.md"),
+    ("configure", "guides/network.md#strongroom-configure"),
+    ("console", "guides/console.md"),
+    ("explore", "guides/explore.md"),
+    ("fault", "guides/faults.md"),
+    ("import", "guides/softhsm.md"),
+    ("invite", "guides/several-machines.md"),
+    ("join", "guides/several-machines.md"),
+    ("key", "guides/keys-and-sharing.md"),
+    ("ksp", "guides/windows-ksp.md"),
+    ("node", "reference/replication-and-failover.md#adding-and-removing-nodes"),
+    ("quorum", "guides/users-and-quorum.md#quorum"),
+    ("run", "start/testing.md"),
+    ("store", "guides/several-machines.md"),
+    ("trace", "guides/faults.md#recording-calls"),
+    ("user", "guides/users-and-quorum.md"),
 ];
 
 #[test]
@@ -41,13 +41,13 @@ fn table_of_commands_is_current() {
     let names = COMMANDS.iter().flat_map(|(_, names)| names.split(' '));
     for command in names.filter_map(|name| top.find_subcommand(name)) {
         let name = match PAGES.iter().find(|(name, _)| *name == command.get_name()) {
-            Some((name, page)) => format!("[`{name}`]({page})"),
+            Some((name, page)) => format!("[`{name}`](../{page})"),
             None => format!("`{}`", command.get_name()),
         };
         let purpose = command.get_about().expect("each command has a summary");
         writeln!(table, "| {name} | {purpose} | {} |", subcommands(command)).unwrap();
     }
-    generated::assert_current("command-line.md", &table);
+    generated::assert_current("reference/command-line.md", &table);
 }
 
 /// Lists the subcommands of a command, each with its own in parentheses.

@@ -86,7 +86,7 @@ pub(super) fn advice(summary: &Summary) -> Vec<Advice> {
                     "AWS CloudHSM would refuse {count} calls of {function} with {code}, the first in line {line}{mechanism}."
                 ),
             },
-            "Run the application with `--profile cloudhsm`, and correct what fails; docs/fidelity.md lists the differences.",
+            "Run the application with `--profile cloudhsm`, and correct what fails; docs/reference/fidelity.md lists the differences.",
         );
     }
     for (refusal, calls) in &summary.twin_refusals {

@@ -221,7 +221,7 @@ public final class Cluster implements AutoCloseable {
     }
 
     /**
-     * Loads a fault plan in place of the present one: which PKCS#11 calls fail, when, and how. {@code docs/harness.md}
+     * Loads a fault plan in place of the present one: which PKCS#11 calls fail, when, and how. {@code docs/guides/faults.md}
      * describes it.
      *
      * @param plan a text in TOML with one or more {@code [[fault]]}

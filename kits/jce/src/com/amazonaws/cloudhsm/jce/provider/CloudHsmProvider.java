@@ -15,7 +15,7 @@ import javax.security.auth.login.LoginException;
 
 /**
  * The security provider for the keys in a Strongroom cluster. It takes the place of AWS CloudHSM's provider; see
- * {@code docs/jce.md}. Any number of threads may use it.
+ * {@code docs/guides/java-provider.md}. Any number of threads may use it.
  */
 @SuppressWarnings("this-escape") // Each service needs its provider, and only keeps the reference.
 public class CloudHsmProvider extends AuthProvider {

@@ -8,6 +8,11 @@ fn each_command_is_typed_played_or_exempt() {
 }
 
 #[test]
+fn readme_test_survives_a_stopped_node() {
+    pass("manual/test_readme.py");
+}
+
+#[test]
 fn pages_on_applications_work_as_typed() {
     pass("manual/test_applications.py");
 }

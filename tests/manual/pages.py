@@ -62,5 +62,5 @@ def is_complete(text: str) -> bool:
 
 def pattern(shown: str) -> str:
     """Returns the pattern for a line of output in a page. Numbers and the widths of columns can differ."""
-    number = r"\b(?:0x[0-9a-f]+|\d+)\b"
+    number = r"\b(?:0x[0-9a-f]+|\d+\.\d+s|\d+)\b"
     return r"\s+".join(number.join(map(re.escape, re.split(number, word))) for word in shown.split())

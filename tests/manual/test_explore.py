@@ -12,6 +12,7 @@ class Explore(Reader):
     def follow(self):
         self.type(f"cp -r {pages.ROOT}/kits/explore . && cd explore && alias cc='cc -Wall -Wextra -Werror'")
         findings = self.blocks("text")[0].splitlines()
+        self.assertIn(dict(pages.blocks("README.md"))["text"], self.blocks("text")[0])
         self.assertNotRegex(self.through("explore --setup", *map(re.escape, findings), ok=False), "(?m)^F4")
         self.type("test $? = 2 && test -s explore.out/report.html")
         self.through("--replay", "(?i)crash", ok=False)

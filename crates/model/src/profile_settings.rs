@@ -91,31 +91,31 @@ macro_rules! quirks {
 }
 
 quirks! {
-    /// Templates follow AWS's tables of allowed, required and default attributes.
+    /// Attribute templates must follow AWS's tables of allowed, required and default attributes.
     VendorTemplates = "vendor-templates", true;
-    /// Functions that AWS's library lacks return CKR_FUNCTION_NOT_SUPPORTED.
+    /// PKCS#11 functions that AWS's library lacks return `CKR_FUNCTION_NOT_SUPPORTED`.
     MissingFunctions = "missing-functions", true;
-    /// Opening a read-only session returns CKR_FUNCTION_FAILED.
+    /// Opening a read-only session fails with `CKR_FUNCTION_FAILED`.
     NoReadOnlySessions = "no-read-only-sessions", true;
     /// Only CloudHSM's key types and sizes are allowed.
     VendorSizes = "vendor-sizes", true;
-    /// One call with a key accepts at most some 16 kB of data, depending on the mechanism.
+    /// One call with a key accepts at most about 16 kB of data; the exact limit depends on the mechanism.
     DataLimits = "data-limits", true;
-    /// ECDH needs an X9.63 KDF and rejects CKD_NULL. The Java provider has a setting of its own instead.
+    /// ECDH requires an X9.63 key derivation function and rejects `CKD_NULL`. The Java provider has its own setting for this.
     KdfRequired = "kdf-required", true;
-    /// OAEP and its mask generation must use the same hash.
+    /// RSA-OAEP and its mask generation function (MGF1) must use the same hash.
     OaepSameHash = "oaep-same-hash", true;
-    /// Derived keys have CKA_LOCAL true.
+    /// Derived keys have `CKA_LOCAL` set to true, as generated keys do.
     DerivedIsLocal = "derived-is-local", true;
-    /// A cluster can store up to 60 certificates.
+    /// A cluster can store up to 60 certificates in addition to keys.
     CertificateStorage = "certificate-storage", false;
-    /// The wrapping mechanisms of Client SDK 3 work: CKM_AES_KEY_WRAP and CKM_AES_KEY_WRAP_PAD.
+    /// The wrapping mechanisms of Client SDK 3 are available: `CKM_AES_KEY_WRAP` and `CKM_AES_KEY_WRAP_PAD`.
     Sdk3Wraps = "sdk3-wraps", true;
-    /// Two keys can't have the same CKA_ID, except for the keys of a pair and keys with an empty one.
+    /// Two keys can't have the same `CKA_ID`, unless they form a key pair or the ID is empty.
     UniqueIds = "unique-ids", false;
-    /// The HSM generates the initialisation vector when AES-GCM encrypts or wraps, and accepts the data only in one part.
+    /// When AES-GCM encrypts or wraps, the HSM generates the IV, and the operation must be single-part.
     DrawnIv = "drawn-iv", true;
-    /// CKM_ECDSA, CKM_RSA_PKCS and CKM_RSA_PKCS_PSS sign and verify data only in one part.
+    /// `CKM_ECDSA`, `CKM_RSA_PKCS` and `CKM_RSA_PKCS_PSS` sign and verify only in single-part operations.
     OnePart = "one-part", true;
 }
 

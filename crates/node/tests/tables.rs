@@ -27,6 +27,16 @@ fn the_page_on_mechanisms_is_current() {
 }
 
 #[test]
+fn table_of_quirks_is_current() {
+    let mut table = "| quirk | default | effect when it's on |\n|---|---|---|\n".to_owned();
+    for quirk in Quirk::ALL {
+        let default = if quirk.is_usual() { "on" } else { "off" };
+        writeln!(table, "| `{}` | {default} | {} |", quirk.word(), quirk.meaning().trim()).unwrap();
+    }
+    assert_current("guides/profiles.md", &table);
+}
+
+#[test]
 fn table_of_opcodes_is_current() {
     let mut table = "| log type | opcodes and their numbers |\n|---|---|\n".to_owned();
     let mut unlisted = opcode::ALL.to_vec();
@@ -48,13 +58,13 @@ fn attributes() -> String {
          | word | meaning |\n|---|---|\n\
          | must | The template must have the attribute, else `CKR_TEMPLATE_INCOMPLETE` |\n\
          | may | The template can have it |\n\
-         | same | The template can have it, empty or with the value that follows from the rest. Another value gives \
+         | same | The template can have it, empty or with the value that the rest of the object implies. Another value gives \
          `CKR_ATTRIBUTE_VALUE_INVALID`, or `CKR_TEMPLATE_INCONSISTENT` for the class and the type of a generated key |\n\
          | no | The template can't have it: `CKR_ATTRIBUTE_READ_ONLY` |\n\
          | fixed, free | It can't change (`CKR_ATTRIBUTE_READ_ONLY`), or it can change freely |\n\
          | up, down | It can only change from false to true, or from true to false |\n\
          | officer | Only a crypto officer can change it |\n\
-         | if able | Under `standard` true if the key type supports the usage, else false |\n\n\
+         | if able | Under `standard`, true if the key type supports the usage, otherwise false |\n\n\
          An attribute that an object can't have gives `CKR_TEMPLATE_INCONSISTENT` in a template and\n\
          `CKR_ATTRIBUTE_TYPE_INVALID` when it's read. The value of a key that is sensitive or not extractable gives\n\
          `CKR_ATTRIBUTE_SENSITIVE`. An object with `CKA_MODIFIABLE`, `CKA_COPYABLE` or `CKA_DESTROYABLE` false can't be changed,\n\
@@ -75,12 +85,12 @@ fn attributes() -> String {
              without a login have `CKA_PRIVATE` false by default. An empty `CKA_CHECK_VALUE`, in a template or set later, means that\n\
              the object has none. Without a restriction, `CKA_ALLOWED_MECHANISMS` and the attributes that hold a template are empty.\n\
              `CKA_NAME_HASH_ALGORITHM` is `CKM_SHA_1` unless the template has it.\n\n\
-             ## Under `strict`\n\nThe rules of `standard` hold, and these:\n\n";
+             ## Under `strict`\n\nThe rules of `standard` apply, and also these:\n\n";
     let unlike: Vec<String> = UNLIKE_WRAPPING.iter().map(|attribute| format!("`{attribute}`")).collect();
     let _ = writeln!(
         page,
-        "- A key with `CKA_WRAP`, and the private key of a public key with it, can't have\n  {}.\n  They can only unwrap as \
-         well.\n- A key can't have both `CKA_UNWRAP` and `CKA_ENCRYPT`.",
+        "- A key with `CKA_WRAP`, and the private key of a public key with it, can't have\n  {}.\n  Unwrapping is their only \
+         other usage.\n- A key can't have both `CKA_UNWRAP` and `CKA_ENCRYPT`.",
         unlike.join(", ")
     );
     page += "- A key with `CKA_WRAP` must have `CKA_SENSITIVE`. Secret keys have it by default.\n\
@@ -97,12 +107,12 @@ fn attributes() -> String {
              `CKR_ATTRIBUTE_VALUE_INVALID`. `strongroom key generate-symmetric` has the defaults of cloudhsm-cli, so generate a wrapping\n\
              key with `--attributes wrap=true sign=false verify=false extractable=false`.\n\n\
              A wrapped key contains its value and no attributes, because other HSMs must be able to unwrap it. The template for\n\
-             unwrapping determines the type and the usages of a secret key. To fix them, give the unwrapping key a\n\
+             unwrapping determines the type and the usages of a secret key. To constrain them, give the unwrapping key a\n\
              `CKA_UNWRAP_TEMPLATE` with `CKA_KEY_TYPE` and the usages. Nobody can change it later.\n\n\
              ## Under `cloudhsm`\n\n\
              `strongroom up --profile cloudhsm` emulates an `hsm2m.medium` in FIPS mode. Choose others with `--hsm-type hsm1.medium` and\n\
-             `--mode NON_FIPS`. A cluster has keys of the kinds below, certificates if that quirk is on, and no other objects. The table\n\
-             has one letter for each kind of key, in this order: ";
+             `--mode NON_FIPS`. A cluster has keys of the kinds below, certificates with the quirk `certificate-storage`, and no other\n\
+             objects. The table has one letter for each kind of key, in this order: ";
     page += &COLUMNS.join(", ");
     page += ".\n\n\
              | letter | meaning |\n|---|---|\n\
@@ -112,7 +122,7 @@ fn attributes() -> String {
              | 1 | Only the default value is allowed: `CKR_ATTRIBUTE_VALUE_INVALID` |\n\
              | 2 | The template must have it: `CKR_TEMPLATE_INCOMPLETE` |\n\
              | S | It can't be read if the key is sensitive |\n\
-             | - | The rule of `standard` holds |\n\n\
+             | - | The rule of `standard` applies |\n\n\
              | attribute | create | generate | unwrap | derive | get | changed by `strongroom key set-attribute` |\n\
              |---|---|---|---|---|---|---|\n";
     for row in letters() {
@@ -137,12 +147,7 @@ fn attributes() -> String {
     page += "\n`CKA_PRIVATE`, `CKA_SENSITIVE` and `CKA_EXTRACTABLE` are true by default. So are `CKA_SIGN` and `CKA_VERIFY` of generated secret keys.\n\
              `CKA_DERIVE` of public keys can't change. Like AWS's library, the module can't change keys: `C_SetAttributeValue` only\n\
              works for certificates.\n\n\
-             Turn single behaviors of CloudHSM on or off with `--quirk NAME=on` or `--quirk NAME=off`:\n\n\
-             | quirk | default | effect if it's on |\n|---|---|---|\n";
-    for quirk in Quirk::ALL {
-        let usual = if quirk.is_usual() { "on" } else { "off" };
-        let _ = writeln!(page, "| `{}` | {usual} | {} |", quirk.word(), quirk.meaning().trim());
-    }
+             [Quirks](../guides/profiles.md#quirks) turn individual behaviors of CloudHSM on or off, including these rules.\n";
     page
 }
 
@@ -157,9 +162,9 @@ fn mechanisms() -> String {
          | E | encrypts and decrypts |\n| W | wraps and unwraps |\n| V | derives keys |\n| K | encapsulates and decapsulates |\n\n\
          A lower-case letter stands for the operation with the public key alone: verify, encrypt. `=` means the same as under\n\
          `standard`. Sizes are those of `C_GetMechanismInfo` under `standard`: in bits for RSA, EC and finite-field keys, else in\n\
-         bytes. `CKM_GENERIC_SECRET_KEY_GEN`, `CKM_CHACHA20` and `CKM_SSL3_*_MAC` have bits, too. Under\n\
+         bytes. `CKM_GENERIC_SECRET_KEY_GEN`, `CKM_CHACHA20` and `CKM_SSL3_*_MAC` use bits, too. Under\n\
          `cloudhsm` RSA keys have 2,048 to 4,096 bits in steps of 256, and generic secrets 1 to 800 bytes.\n\n\
-         | mechanism | number | keys | sizes | standard | strict | cloudhsm, FIPS | cloudhsm, NON_FIPS | most data in one call under cloudhsm, in bytes |\n\
+         | mechanism | number | keys | sizes | standard | strict | cloudhsm, FIPS | cloudhsm, NON_FIPS | maximum bytes per call under cloudhsm |\n\
          |---|---|---|---|---|---|---|---|---|\n",
     );
     let cloudhsm = |mode| {
@@ -186,14 +191,14 @@ fn mechanisms() -> String {
             most.map_or(String::new(), |most| most.to_string()),
         );
     }
-    page += "\nThe [Java provider](../guides/java-provider.md#profiles) has some more under `cloudhsm`.\n";
+    page += "\nThe [Java provider](../guides/java-provider.md#profiles) supports a few more mechanisms under `cloudhsm`.\n";
     page += "\nUnder `cloudhsm` only `hsm2m.medium` has EdDSA. `CKM_EC_KEY_PAIR_GEN_W_EXTRA_BITS` generates private keys with the same\n\
              distribution as `CKM_EC_KEY_PAIR_GEN`. GCM decrypts at most 16 MiB in one operation (`CKR_ENCRYPTED_DATA_LEN_RANGE`),\n\
              because the node must verify the tag before it returns data.\n\n\
              RSA public keys of 512 to 1,023 bits can only verify. Diffie-Hellman groups have at least 1,024 bits, because anybody can\n\
              compute private values in smaller ones.\n\n\
-             Under `strict` the node generates the initialisation vector when AES-GCM wraps, because two keys that are wrapped with the\n\
-             same vector reveal each other. Use `CKM_CLOUDHSM_AES_GCM`, or `C_WrapKeyAuthenticated` with `CKG_GENERATE` or\n\
+             Under `strict` the node generates the IV when AES-GCM wraps, because two keys that are wrapped with the\n\
+             same IV reveal each other. Use `CKM_CLOUDHSM_AES_GCM`, or `C_WrapKeyAuthenticated` with `CKG_GENERATE` or\n\
              `CKG_GENERATE_RANDOM`. AES-CCM can only unwrap (`CKR_MECHANISM_PARAM_INVALID`). Tags of wrapped keys must have at least 96\n\
              bits, because shorter ones can be guessed.\n\n\
              ## Not supported\n\n\
@@ -216,7 +221,7 @@ fn mechanisms() -> String {
 const UNSUPPORTED_OPERATIONS: [(&str, &str, &str); 1] = [(
     "`CKM_AES_ECB`, `CKM_AES_CTR`, `CKM_AES_CTS`, `CKM_AES_OFB`, `CKM_AES_CFB*`, `CKM_AES_XTS`, `CKM_DES_*`, `CKM_DES3_ECB`",
     "W",
-    "They don't detect changes, so an attacker can swap the blocks of a wrapped key or find it out piece by piece (Clulow 2003, \
+    "They don't detect changes, so an attacker can swap the blocks of a wrapped key or recover it piece by piece (Clulow 2003, \
      \"key binding\"). AES-KW, KWP and GCM detect them. `standard` wraps with CBC, as SoftHSM does. To import a key that another \
      token wrapped with these mechanisms, decrypt it",
 )];
@@ -229,7 +234,7 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ),
     (
         "`CKM_X9_42_DH_HYBRID_DERIVE`, `CKM_X9_42_MQV_DERIVE`, `CKM_ECMQV_DERIVE`",
-        "No library computes them in constant time. Protocols use two derivations and a KDF in their place",
+        "No library computes them in constant time. Protocols use two derivations and a KDF instead",
     ),
     (
         "`CKM_DSA_SHAWE_TAYLOR_PARAMETER_GEN`, `CKM_DSA_FIPS_G_GEN`",
@@ -237,10 +242,10 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ),
     ("`CKM_SALSA20*`", "ChaCha20 replaced it, and none of the tokens has it"),
     ("`CKM_WTLS_*`", "The protocol is obsolete"),
-    ("`CKM_RSA_PKCS_TPM_1_1`, `CKM_RSA_PKCS_OAEP_TPM_1_1`", "That version of TPMs is obsolete"),
+    ("`CKM_RSA_PKCS_TPM_1_1`, `CKM_RSA_PKCS_OAEP_TPM_1_1`", "That TPM version is obsolete"),
     (
         "`CKM_XEDDSA`, `CKM_X2RATCHET_*`, `CKM_X3DH_*`",
-        "Only a messenger's protocol uses them, and AWS-LC doesn't have them",
+        "Only the Signal protocol uses them, and AWS-LC doesn't have them",
     ),
     (
         "`CKM_BLAKE2B_*`, `CKM_RIPEMD*`",
@@ -285,18 +290,18 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ),
     (
         "`CKM_GOSTR3410*`, `CKM_GOSTR3411*`",
-        "SoftHSM has them if its OpenSSL does. The algorithms are of 1994 and 2001 and were replaced in 2012. AWS-LC doesn't have them",
+        "SoftHSM has them if its OpenSSL does. The algorithms date from 1994 and 2001 and were replaced in 2012. AWS-LC doesn't have them",
     ),
     (
         "`CKM_MD2*`, `CKM_CDMF_*`",
-        "They're a broken hash and a DES of 40 bits. Only openCryptoki has them, if it's built with them",
+        "They're a broken hash and a 40-bit DES. Only openCryptoki has them, if it's built with them",
     ),
     (
         "`CKM_IBM_*`",
-        "These are openCryptoki's own numbers. Use the standard's numbers for SHA-3, ML-DSA and ML-KEM. Dilithium is the predecessor of \
+        "These are specific to openCryptoki. Use the standard mechanisms for SHA-3, ML-DSA and ML-KEM. Dilithium is the predecessor of \
          ML-DSA",
     ),
-    ("`KRM_SSHKDF_DERIVE`", "It has kryoptic's own number and structure, and no known client uses it"),
+    ("`KRM_SSHKDF_DERIVE`", "It's specific to kryoptic, and no known client uses it"),
     (
         "`CKM_CLOUDHSM_ML_DSA*`, `CKM_CLOUDHSM_DES3_NIST_WRAP`",
         "AWS hasn't published the numbers of the first; under `standard` use `CKM_ML_DSA`. Client SDK 5 doesn't have the second any more",

@@ -16,7 +16,7 @@ Examples:
   strongroom up --cluster test --nodes 1 --profile strict
       a second cluster in the same daemon, in another slot
   strongroom up --profile cloudhsm --mode NON_FIPS --quirk no-read-only-sessions=off
-      behaves like CloudHSM's hsm2m.medium, but allows read-only sessions; docs/reference/attributes.md lists all quirks
+      behaves like CloudHSM's hsm2m.medium, but allows read-only sessions; docs/guides/profiles.md lists all quirks
   strongroom up --listen
       also accepts clients over TLS; configure them with `strongroom configure`
   strongroom up --aws
@@ -24,7 +24,7 @@ Examples:
   strongroom up --store etcd://10.0.0.1,10.0.0.2,10.0.0.3 --store-ca ca.pem
       a cluster that other machines serve, too, after `strongroom join` (docs/guides/several-machines.md)
   strongroom up --faults plan.toml --capacity hsm1.medium --console
-      makes calls fail by a plan, is as slow as a real HSM, and shows all calls in the console (docs/guides/faults.md)
+      fails calls according to a plan, is as slow as a real HSM, and shows all calls in the console (docs/guides/faults.md)
   strongroom up --uninitialized
       creates no users; an application calls C_InitToken
   strongroom up --profile cloudhsm --own-ca
@@ -54,7 +54,7 @@ pub(crate) struct Up {
     /// Also serve metrics for Prometheus
     #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = METRICS_ADDRESS)]
     pub(crate) metrics: Option<SocketAddr>,
-    /// Stay until a signal ends the daemon, as containers need it
+    /// Stay in the foreground until a signal stops the daemon; for containers
     #[arg(long)]
     pub(crate) foreground: bool,
     /// Hash passwords at the lowest cost; only for tests

@@ -27,7 +27,7 @@ for library; do
     if [ "$(bytes_at 0 2)" = 4d5a ]; then
         # The signature and the field Machine of the PE header, whose offset is at 60.
         [ "$(bytes_at "$(od -An -j60 -N4 -tu4 --endian=little "$library" | tr -d ' ')" 6)" = 504500006486 ] ||
-            fail "$library is no Windows library for x86-64"
+            fail "$library isn't a Windows library for x86-64"
         place=windows-x86_64/strongroom_jce.dll
     else
         # The field e_machine of the ELF header.

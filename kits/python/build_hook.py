@@ -73,8 +73,8 @@ def build(root: str, system: System) -> dict[str, Path]:
     """Builds the files with cargo, and returns their paths by their names."""
     if shutil.which("cargo") is None:
         raise SystemExit(
-            "cargo, which builds Strongroom, isn't in PATH: install Rust, or set STRONGROOM_BIN_DIR to a folder with "
-            f"{system.command} and {system.module}"
+            "cargo, which builds Strongroom, isn't in PATH: install Rust, or set STRONGROOM_BIN_DIR to a directory "
+            f"with {system.command} and {system.module}"
         )
     packages = ["--package=strongroom", "--package=strongroom-pkcs11"]
     packages += {LINUX: ["--package=strongroom-openssl"], WINDOWS: ["--package=strongroom-ksp"]}.get(system, [])

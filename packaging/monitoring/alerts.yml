@@ -87,7 +87,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Wrong passwords have locked a user of cluster {{ $labels.cluster }}
+          summary: A user of cluster {{ $labels.cluster }} is locked after failed logins
           description: >-
             Run `strongroom user list --cluster {{ $labels.cluster }}`. Correct the application that has the wrong password. Then an
             officer sets a new one with `user change-password`.
@@ -134,7 +134,7 @@ groups:
         labels:
           severity: info
         annotations:
-          summary: Somebody has injected faults into cluster {{ $labels.cluster }}
+          summary: Cluster {{ $labels.cluster }} has injected faults
           description: >-
             They may cause the other alerts. Run `strongroom fault list --cluster {{ $labels.cluster }}` for the fault plan, and
             `strongroom node list --cluster {{ $labels.cluster }}` for the faults of nodes.

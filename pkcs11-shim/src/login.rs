@@ -165,7 +165,7 @@ pub(crate) fn init_token(module: &Module, slot: CK_SLOT_ID, pin: In<'_>, label: 
     let label = String::from_utf8_lossy(label).trim_end_matches(' ').to_owned();
     let _login = lock(&slot.login_lock);
     if slot.login_state.sessions() != (0, 0) {
-        let message = "close all sessions before you initialise the token";
+        let message = "close all sessions before you initialize the token";
         return Err(Error::new(ReturnCode::SESSION_EXISTS, message));
     }
     let client = slot.client()?;

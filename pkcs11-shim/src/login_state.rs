@@ -33,7 +33,7 @@ impl LoginState {
     pub(crate) fn add_session(&self, read_write: bool, officer: bool, limit: usize) -> Result<()> {
         let mut counts = lock(&self.0);
         if counts.read_only + counts.read_write >= limit {
-            let message = format!("{limit} sessions are open, the most that are allowed; close some");
+            let message = format!("{limit} sessions are open, which is the maximum; close some");
             return Err(Error::new(ReturnCode::SESSION_COUNT, message));
         }
         if read_write {

@@ -185,7 +185,7 @@ fn modified_or_foreign_backup_is_refused() {
     // Twice the same name isn't made either.
     data(&mut restore_by(&cluster));
     let why = error_message(&mut restore_by(&cluster));
-    assert!(why.contains("there is a cluster clone already") && why.contains("--replace"), "{why}");
+    assert!(why.contains("cluster clone already exists") && why.contains("--replace"), "{why}");
 }
 
 /// What somebody has done before he restores a backup into a home directory.

@@ -219,7 +219,7 @@ fn tokens_end_with_the_session_and_the_time() {
     world.token(&mut admin, "user", "approved.json", 2);
     // It fails, for another reason than approvals, and goes on being good.
     let twice = admin.fails(&format!("{} --approval approved.json", create("alice")));
-    assert!(twice.contains("the user alice exists already: choose another name"), "{twice}");
+    assert!(twice.contains("the user alice already exists: choose another name"), "{twice}");
     world.move_clock("+3m");
     let left = &admin.must("quorum token-sign list")["tokens"][0];
     assert_eq!(left["number-of-approvals"]["value"], 2, "{left}");
@@ -414,7 +414,7 @@ fn one_token_serves_once_however_many_come_at_once() {
     world.token(&mut admin, "user", "raced.json", 2);
     let mut second = world.officer("admin");
     let refused = second.fails("quorum token-sign generate --service user --token other.json");
-    assert!(refused.contains("has a quorum token for user already"), "{refused}");
+    assert!(refused.contains("already has a quorum token for user"), "{refused}");
     assert_eq!(second.fails(&format!("{} --approval raced.json", create("carol"))), INVALID);
     let commands: Vec<String> =
         (0..20).map(|number| format!("{} --approval raced.json", create(&format!("n{number}")))).collect();

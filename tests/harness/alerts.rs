@@ -29,7 +29,7 @@ const TROUBLES: [(&str, &str); 16] = [
     ("StrongroomNodeDown", "Node 1 of cluster default is stopped"),
     ("StrongroomRequestsFail", "% of the requests to cluster default fail with CKR_DEVICE_ERROR"),
     ("StrongroomRequestsSlow", "The p99 of sign in cluster default is "),
-    ("StrongroomUserLocked", "locked a user of cluster default"),
+    ("StrongroomUserLocked", "user of cluster default is locked"),
     ("StrongroomBackupOverdue", "backup of cluster stopped is missing"),
     // Its image has gone with the folder.
     ("StrongroomBackupOverdue", "backup of cluster default is missing"),
@@ -37,8 +37,8 @@ const TROUBLES: [(&str, &str); 16] = [
     ("StrongroomCertificateExpires", "The certificate \"cluster\" of cluster old expires in 12 days"),
     ("StrongroomCertificateExpires", "The certificate \"trust_anchor 0x01\" of cluster old has expired"),
     ("StrongroomAuditLogLarge", "The audit logs of cluster default have 11GiB"),
-    ("StrongroomFaultsActive", "faults into cluster default"),
-    ("StrongroomFaultsActive", "faults into cluster stopped"),
+    ("StrongroomFaultsActive", "Cluster default has injected faults"),
+    ("StrongroomFaultsActive", "Cluster stopped has injected faults"),
 ];
 const DAEMON_DOWN: (&str, &str) = ("StrongroomDaemonDown", "The daemon at 127.0.0.1:");
 

@@ -33,7 +33,7 @@ fn a_pool_keeps_a_dead_session() {
 #[test]
 fn a_retry_loop_meets_the_rate_limit() {
     let cluster = cluster_with_key();
-    load_example(&cluster, "A retry loop meets the rate limit");
+    load_example(&cluster, "A retry loop hits the rate limit");
     let own = cluster.folder().join("own.toml");
     let config = fs::read_to_string(cluster.config()).expect("client.toml");
     fs::write(&own, format!("{config}\nretry = \"off\"\nreconnect_ms = 0\n")).expect("a file");

@@ -30,7 +30,7 @@ fn a_backup_cannot_be_restored() {
     let id = backup["id"].as_str().expect("an id");
     data(&cluster, &["backup", "verify", "--id", id]);
     cluster.load_plan("[[fault]]\ndamage = \"backup\"");
-    assert!(refusal(&cluster, &["backup", "verify", "--id", id]).contains("it was changed or cut short"));
+    assert!(refusal(&cluster, &["backup", "verify", "--id", id]).contains("it was modified or truncated"));
     refusal(&cluster, &["backup", "restore", "--id", id, "--name", "clone"]);
 }
 

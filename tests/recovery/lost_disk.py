@@ -161,7 +161,7 @@ class LostDisk(Case):
             ({"maker.key": os.urandom(32)}, "with another maker.key."),
             ({"root.key": good["maker.key"], "maker.key": good["root.key"]}, "swapped"),
             ({"maker.key": b"short"}, "maker.key is damaged"),
-            ({"image": good["image"][:-1]}, "cut short"),
+            ({"image": good["image"][:-1]}, "truncated"),
             ({"image": good["image"][:16] + b"\xff\x009.1.0" + good["image"][23:]}, "use Strongroom 9.1.0"),
         ):
             for name, content in (good | changes).items():

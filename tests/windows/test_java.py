@@ -62,7 +62,7 @@ class Loading(ProviderCase):
     def test_java_of_32_bits_gets_one_sentence(self):
         # conda-forge has no such Java, so the one of 64 bits reports its processor.
         (said,) = self.steps("-Dos.arch=x86", steps=["connect"])
-        self.assertRegex(said, "^InternalException: this Java has 32 bits.*a Java of 64 bits$")
+        self.assertRegex(said, "^InternalException: this Java is 32-bit.*a 64-bit Java$")
 
     def test_copies_of_the_dll_stay_only_while_they_are_loaded(self):
         folder, option = self.new_folder("temporary files of Jürgen")

@@ -63,7 +63,7 @@ impl Kms {
             let alias = state.aliases.get(&place).ok_or_else(|| not_found(&place))?;
             if state.cores.get(&alias.target).is_some_and(|old| !can_replace(old, &found.core)) {
                 return Err(errors::validation(
-                    "The new key must have the same type and key usage as the present one: delete the alias, and create it for the new \
+                    "The new key must have the same type and key usage as the current one: delete the alias, and create it for the new \
                      key.",
                 ));
             }

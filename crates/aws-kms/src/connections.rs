@@ -85,7 +85,7 @@ impl Kms {
             ));
         }
         errors::invalid_state(
-            "KMS cannot communicate with your CloudHSM cluster. Look at its HSMs, and connect the key store again if they are well.",
+            "KMS cannot communicate with your CloudHSM cluster. Look at its HSMs, and connect the key store again if they are healthy.",
         )
     }
 
@@ -94,7 +94,7 @@ impl Kms {
     pub(crate) fn own_failed(&self, error: Error) -> Exception {
         tracing::warn!("a call of KMS to its own cluster failed: {error}");
         match is_unreachable(&error) {
-            true => errors::dependency_timeout("KMS's own HSMs don't answer. Repeat the call."),
+            true => errors::dependency_timeout("KMS's own HSMs don't respond. Retry the request."),
             false => errors::internal(format!("KMS's own cluster refused: {error}.")),
         }
     }

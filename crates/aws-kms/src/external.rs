@@ -185,7 +185,7 @@ impl Kms {
         aad: &[u8],
         sealed: &[u8],
     ) -> Result<Blob, Exception> {
-        let invalid = || errors::invalid_ciphertext("The ciphertext was cut.");
+        let invalid = || errors::invalid_ciphertext("The ciphertext is truncated.");
         let ([iv_len, extra_len], rest) = sealed.split_first_chunk::<2>().ok_or_else(invalid)?;
         let (iv, rest) = rest.split_at_checked((*iv_len).into()).ok_or_else(invalid)?;
         let (extra, rest) = rest.split_at_checked((*extra_len).into()).ok_or_else(invalid)?;

@@ -348,9 +348,7 @@ fn check_room(state: &State, call: &ApiCall<'_>) -> Result<(), Exception> {
     if state.keys.len() < MAX_KEYS || own.count() < MAX_KEYS {
         return Ok(());
     }
-    Err(errors::limit_exceeded(format!(
-        "The account has {MAX_KEYS} keys in {region}, and no more are possible."
-    )))
+    Err(errors::limit_exceeded(format!("The account has {MAX_KEYS} keys in {region}, which is the maximum.")))
 }
 
 /// Returns a new key id.

@@ -25,7 +25,7 @@ texts! {
     SOURCE_ARN = Text::new(20, 512, Some("arn:aws[a-z0-9-]*:[a-z0-9-]+:[a-z0-9-]*:[0-9]{12}:.+"), "an ARN with an account");
     GRANT_TOKEN = Text::new(1, 8192, None, "");
     GRANT_ID = Text::new(1, 128, None, "");
-    POLICY = Text::new(1, 131_072, Some("[\\x09\\x0A\\x0D\\x20-\\u{FF}]+"), "a policy in characters of Latin 1");
+    POLICY = Text::new(1, 131_072, Some("[\\x09\\x0A\\x0D\\x20-\\u{FF}]+"), "a policy in Latin-1 characters");
     POLICY_NAME = Text::new(1, 128, Some("\\w+"), "letters, digits and _ only");
     DESCRIPTION = Text::new(0, 8192, None, "");
     TAG_KEY = Text::new(1, 128, None, "");

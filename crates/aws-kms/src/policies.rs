@@ -172,15 +172,13 @@ fn warn_of_no_effect(policy: &Policy, place: &KeyPlace) {
     }
     let violation = |key: ConditionKey<'_>| match Meaning::of(key.name) {
         Meaning::Known => None,
-        Meaning::OfServices => {
-            Some("only services of AWS make calls with it, and they don't call this daemon")
-        }
+        Meaning::OfServices => Some("only AWS services make calls with it, and they don't call this daemon"),
         Meaning::Unknown => Some("AWS KMS has no such condition key"),
     };
     let violations = policy.condition_keys().filter_map(|key| Some((key, violation(key)?)));
     for (key, violation) in violations.take(MAX_WARNINGS) {
         tracing::warn!(
-            "the condition key {} in the statement {} of the policy of {arn} is in no call: {violation}",
+            "the condition key {} in the statement {} of the policy of {arn} is never set: {violation}",
             shown(key.name),
             shown(key.statement)
         );

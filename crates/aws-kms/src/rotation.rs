@@ -60,7 +60,7 @@ impl Kms {
         let found = self.managed(call, key, StateRule::Any)?;
         if !rotates_by_itself(&found.core) {
             return Err(errors::unsupported(format!(
-                "{} can't be rotated by schedule: only symmetric keys with origin AWS_KMS can.",
+                "{} can't be rotated automatically: only symmetric keys with origin AWS_KMS can.",
                 found.arn()
             )));
         }
@@ -107,7 +107,7 @@ impl Kms {
         check_primary(&found)?;
         if core.on_demand >= MAX_ON_DEMAND {
             return Err(errors::limit_exceeded(format!(
-                "{} has been rotated on demand {MAX_ON_DEMAND} times, and more isn't possible.",
+                "{} has been rotated on demand {MAX_ON_DEMAND} times, which is the maximum.",
                 found.arn()
             )));
         }

@@ -49,7 +49,7 @@ impl Kms {
         let signature = self.sign_with(&found, &signing, is_digested(&input), &input.message.0)?;
         let signature = match found.core.spec.family() {
             Family::Ec => ecdsa_der(&signature)
-                .ok_or_else(|| errors::internal("The cluster's signature has no valid numbers."))?,
+                .ok_or_else(|| errors::internal("The cluster returned a malformed signature."))?,
             _ => signature.to_vec(),
         };
         Ok(json!({
@@ -61,11 +61,8 @@ impl Kms {
 
     pub(crate) fn verify(&self, call: &ApiCall<'_>, input: SignInput) -> Result<Value, Exception> {
         let (found, signing) = self.signer(call, &input)?;
-        let wrong = || {
-            errors::invalid_signature(
-                "The signature isn't this key's, or it's of another message or algorithm.",
-            )
-        };
+        let wrong =
+            || errors::invalid_signature("The signature doesn't match this key, message and algorithm.");
         let signature = match found.core.spec.family() {
             Family::Ec => {
                 ecdsa_numbers(&input.signature.0, found.core.spec.curve_bits()).ok_or_else(wrong)?
@@ -98,7 +95,7 @@ impl Kms {
 
     pub(crate) fn verify_mac(&self, call: &ApiCall<'_>, input: MacInput) -> Result<Value, Exception> {
         let (found, signing) = self.mac_key(call, &input)?;
-        let wrong = || errors::invalid_mac("The MAC isn't this key's, or it's of another message.");
+        let wrong = || errors::invalid_mac("The MAC doesn't match this key and message.");
         self.verify_with(&found, &signing, false, &input.message.0, &input.mac.0, wrong)?;
         Ok(json!({"KeyId": found.arn(), "MacValid": true, "MacAlgorithm": input.mac_algorithm}))
     }

@@ -71,9 +71,7 @@ pub fn inventory(records: &[(Vec<u8>, Vec<u8>)]) -> Vec<(&'static str, u64)> {
 
 fn unwritten(error: RecordsError) -> Exception {
     if matches!(error, RecordsError::Contended) {
-        return errors::dependency_timeout(
-            "Other machines change the records all the time. Repeat the call.",
-        );
+        return errors::dependency_timeout("Other machines keep changing the records. Retry the request.");
     }
     tracing::error!("the records of KMS can't be written: {error}");
     errors::internal(format!("The records of KMS can't be written: {error}."))

@@ -157,7 +157,7 @@ impl KeyAlgorithm {
         }
         let names: Vec<_> = suitable.iter().map(|known| known.as_str()).collect();
         Err(PkiError::InvalidArgs(format!(
-            "{member} {algorithm} doesn't suit the authority's key, which is {self}: use {}.",
+            "{member} {algorithm} doesn't match the CA's key, which is {self}: use {}.",
             names.join(" or ")
         )))
     }
@@ -188,7 +188,7 @@ impl SigningAlgorithm {
             Self::MlDsa65 => Ok(Signing::ml_dsa(oid::known!("2.16.840.1.101.3.4.3.18"))),
             Self::MlDsa87 => Ok(Signing::ml_dsa(oid::known!("2.16.840.1.101.3.4.3.19"))),
             Self::Sm3WithSm2 => Err(PkiError::InvalidArgs(format!(
-                "SigningAlgorithm {self} isn't supported: use an authority with an RSA, EC or ML-DSA key."
+                "SigningAlgorithm {self} isn't supported: use a CA with an RSA, EC or ML-DSA key."
             ))),
         }
     }

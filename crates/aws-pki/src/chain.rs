@@ -64,16 +64,17 @@ impl Chain {
         let chain = chain.filter(|chain| !chain.trim_matches(is_blank).is_empty());
         let mut all = certificates(certificate, "Certificate")?;
         if all.is_empty() {
-            return Err(malformed("Certificate", "is empty: give the authority's certificate in PEM"));
+            return Err(malformed("Certificate", "is empty: give the CA's certificate in PEM"));
         }
         if all.len() > 1 {
-            let why = "has several PEM blocks: give the authority's certificate alone, and the others as CertificateChain";
+            let why =
+                "has several PEM blocks: give the CA's certificate alone, and the others as CertificateChain";
             return Err(malformed("Certificate", why));
         }
         all.extend(certificates(chain.unwrap_or_default(), "CertificateChain")?);
         if all.len() > 1 + MAX_PARENTS {
             let why = format!(
-                "has more than {MAX_PARENTS} certificates: give only those between the authority and its root"
+                "has more than {MAX_PARENTS} certificates: give only those between the CA and its root"
             );
             return Err(malformed("CertificateChain", &why));
         }
@@ -154,7 +155,7 @@ pub(crate) fn check_names(
         let Some(constraints) = &link.constraints else { continue };
         let refused = |member: &str, name: String| {
             PkiError::Validation(format!(
-                "{member} has {name}, which the name constraints of {} don't permit: use a name within them, or another authority.",
+                "{member} has {name}, which the name constraints of {} don't permit: use a name within them, or another CA.",
                 shown(&link.certificate.subject.to_string())
             ))
         };

@@ -122,7 +122,7 @@ fn by_form(subtrees: Option<Vec<GeneralSubtree>>) -> Result<[Prefixes; 5], Strin
     for subtree in subtrees.into_iter().flatten() {
         let is_whole = subtree.minimum.unwrap_or(0) == 0 && subtree.maximum.is_none();
         let Some((form, prefix)) = prefix(&subtree.base).filter(|_| is_whole) else {
-            return Err("has name constraints that an authority can't enforce: issue it with constraints on DNS names, IP \
+            return Err("has name constraints that a CA can't enforce: issue it with constraints on DNS names, IP \
                         networks, directory names, e-mail addresses and URIs only, without a minimum or a maximum"
                 .to_owned());
         };

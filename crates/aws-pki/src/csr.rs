@@ -42,7 +42,7 @@ impl Csr {
         }
         let text = decode(file).map_err(|why| why.to_string())?;
         let der = from_pem(PemKind::Request, &text).map_err(|error| error.message.to_string())?;
-        let damaged = |error| format!("isn't a valid request of PKCS #10 ({error}): create it again");
+        let damaged = |error| format!("isn't a valid PKCS #10 request ({error}): create it again");
         let signed = Signed::from_der(&der).map_err(damaged)?;
         let info: CertificationRequestInfo = signed.content.decode_as().map_err(damaged)?;
         if info.version != 0 {

@@ -49,6 +49,6 @@ impl From<PkiError> for Exception {
 /// For encoding only: the readers of a client's data name the member instead.
 impl From<der::Error> for PkiError {
     fn from(error: der::Error) -> Self {
-        Self::Internal(format!("Strongroom can't encode the result ({error}). Report this as a bug."))
+        Self::Internal(format!("The result can't be encoded ({error}). This is a bug in Strongroom."))
     }
 }

@@ -35,7 +35,7 @@ static UNDERSTOOD: [Oid; 13] = [
 pub(crate) fn check(chain: &Chain, kind: AuthorityType, public_key_info: &[u8], now: i64) -> Result<()> {
     if chain.own().content.key != SubjectPublicKeyInfo::from_der(public_key_info)? {
         return Err(mismatch(
-            "Certificate is for another key than the authority's: issue it for the CSR that GetCertificateAuthorityCsr returns.",
+            "Certificate isn't for the CA's key: issue it for the CSR that GetCertificateAuthorityCsr returns.",
         ));
     }
     check_kind(chain, kind)?;
@@ -52,17 +52,17 @@ fn check_kind(chain: &Chain, kind: AuthorityType) -> Result<()> {
     let is_self_signed = own.is_self_issued && own.check_signature(own).is_ok();
     match (kind, is_self_signed, chain.links.len() > 1) {
         (AuthorityType::Root, false, _) => Err(mismatch(
-            "Certificate isn't self-signed, and the authority is a root: let it issue its own certificate with the template \
+            "Certificate isn't self-signed, and the CA is a root: let it issue its own certificate with the template \
              RootCACertificate/V1.",
         )),
         (AuthorityType::Subordinate, true, _) => Err(mismatch(
-            "Certificate is self-signed, and the authority is a subordinate: let another authority issue its certificate.",
+            "Certificate is self-signed, and the CA is a subordinate: let another CA issue its certificate.",
         )),
         (AuthorityType::Root, _, true) => {
             Err(PkiError::InvalidRequest("CertificateChain must be absent for a root: import Certificate alone.".to_owned()))
         }
         (AuthorityType::Subordinate, _, false) => Err(PkiError::InvalidRequest(
-            "CertificateChain is missing, and the authority is a subordinate: give the certificates from its issuer to the root."
+            "CertificateChain is missing, and the CA is a subordinate: give the certificates from its issuer to the root."
                 .to_owned(),
         )),
         _ if chain.links[1..].iter().any(|link| link.certificate.der == own.der) => {
@@ -99,7 +99,7 @@ fn check_issuer(links: &[Link], level: usize) -> Result<()> {
         Unverified::Unsupported(why) => malformed(&name, &why),
         Unverified::Wrong => mismatch(format!(
             "{name} has a signature that doesn't verify with the key of {} in CertificateChain: give the certificate of the \
-             authority that has signed it.",
+             CA that has signed it.",
             quoted(&signer.subject)
         )),
     })
@@ -126,12 +126,12 @@ fn check_content(certificate: &Certificate, level: usize, now: i64) -> Result<()
         }
     }
     if certificate.subject.is_empty() {
-        return Err(malformed(&name, "has no subject, and an authority needs one: issue it with a subject"));
+        return Err(malformed(&name, "has no subject, and a CA needs one: issue it with a subject"));
     }
     let is_critical = find(extensions, &oid::BASIC_CONSTRAINTS).is_some_and(|extension| extension.critical);
     if !is_critical || !certificate.basic.is_some_and(|basic| basic.is_authority) {
         return invalid(
-            "must have critical BasicConstraints with CA:TRUE: issue it with a template for authorities, or with OpenSSL's \
+            "must have critical BasicConstraints with CA:TRUE: issue it with a template for CAs, or with OpenSSL's \
              basicConstraints=critical,CA:TRUE",
         );
     }
@@ -157,7 +157,7 @@ fn check_limits(links: &[Link], level: usize) -> Result<()> {
     let promised = if level == 0 { certificate.path_length().unwrap_or(0) } else { 0 };
     if let Some((left, limiting)) = levels_below(above).filter(|(left, _)| *left <= i128::from(promised)) {
         let advice = match left {
-            ..=0 => "let an authority with a greater path length issue it".to_owned(),
+            ..=0 => "let a CA with a greater path length issue it".to_owned(),
             _ => format!("issue it with a path length of at most {}", left - 1),
         };
         return Err(PkiError::Validation(format!(

@@ -77,9 +77,7 @@ impl<'a> Issuer<'a> {
         let has_api_names = find(&from_api, &oid::ALTERNATIVE_NAMES).is_some();
         if subject.is_empty() {
             if template.is_authority() {
-                return Err(csr::malformed(
-                    "has no subject, and an authority needs one: create it with a subject",
-                ));
+                return Err(csr::malformed("has no subject, and a CA needs one: create it with a subject"));
             }
             // RFC 5280 section 4.2.1.6. AWS doesn't repair a CSR, but ApiPassthrough has no member for the flag.
             for names in extensions.iter_mut().filter(|extension| extension.oid == oid::ALTERNATIVE_NAMES) {
@@ -119,8 +117,7 @@ impl<'a> Issuer<'a> {
     pub(crate) fn imported(&self) -> Result<&'a Chain> {
         self.chain.ok_or_else(|| {
             PkiError::InvalidRequest(
-                "The authority has no certificate: call ImportCertificateAuthorityCertificate first."
-                    .to_owned(),
+                "The CA has no certificate: call ImportCertificateAuthorityCertificate first.".to_owned(),
             )
         })
     }
@@ -132,13 +129,13 @@ impl<'a> Issuer<'a> {
         }
         if self.kind != AuthorityType::Root {
             return Err(PkiError::InvalidArgs(format!(
-                "TemplateArn names {template}, and the authority is a subordinate: let its parent issue its certificate with \
+                "TemplateArn names {template}, and the CA is a subordinate: let its parent issue its certificate with \
                  SubordinateCACertificate_PathLen0/V1."
             )));
         }
         if csr.key != SubjectPublicKeyInfo::from_der(self.public_key_info)? {
             return Err(PkiError::InvalidArgs(format!(
-                "Csr is for another key than the authority's, and TemplateArn names {template}, which is for a root's own \
+                "Csr isn't for the CA's key, and TemplateArn names {template}, which is for a root's own \
                  certificate: give the CSR that GetCertificateAuthorityCsr returns."
             )));
         }
@@ -154,7 +151,7 @@ fn check_path_length(chain: &Chain, template: Template) -> Result<()> {
         return Ok(());
     }
     let advice = match left {
-        ..=0 => "this authority can issue only end-entity certificates, so use one above it".to_owned(),
+        ..=0 => "this CA can issue only end-entity certificates, so use one above it".to_owned(),
         _ => format!("use a template with at most PathLen{}", left - 1),
     };
     Err(PkiError::Validation(format!(

@@ -117,7 +117,7 @@ impl ApiPassthrough {
         for (index, extension) in custom.into_iter().enumerate() {
             if find(&all, &extension.oid).is_some() {
                 return Err(PkiError::InvalidArgs(format!(
-                    "{EXTENSIONS}.CustomExtensions[{index}] repeats the extension {}, which {EXTENSIONS} has already: give each \
+                    "{EXTENSIONS}.CustomExtensions[{index}] repeats the extension {}, which {EXTENSIONS} already has: give each \
                      extension once.",
                     extension.oid
                 )));
@@ -162,7 +162,7 @@ impl CustomExtension {
         let Some(value) = Base64::decode_vec(&self.value).ok().filter(|der| AnyRef::from_der(der).is_ok())
         else {
             return Err(PkiError::InvalidArgs(format!(
-                "{member}.Value must be one value in DER, and that in Base64: BQA= is NULL, and DAJoaQ== the text \"hi\"."
+                "{member}.Value must be one Base64-encoded DER value: BQA= is NULL, and DAJoaQ== the text \"hi\"."
             )));
         };
         let extension = Extension { oid, critical: self.critical, value: OctetString::new(value)? };

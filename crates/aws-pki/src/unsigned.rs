@@ -69,7 +69,7 @@ impl Unsigned {
     pub fn finish(self, signature: &[u8]) -> Result<Vec<u8>> {
         let signature = match self.signing.digest {
             Some((Scheme::Ecdsa, _)) => ecdsa_der(signature).ok_or_else(|| {
-                PkiError::Internal("The cluster's signature has no valid numbers.".to_owned())
+                PkiError::Internal("The cluster returned a malformed signature.".to_owned())
             })?,
             _ => signature.to_vec(),
         };

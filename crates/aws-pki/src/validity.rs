@@ -45,13 +45,13 @@ pub(crate) fn period(order: &Order<'_>, issuer_ends: Option<i64>) -> Result<(i64
     if let Some(limit) = issuer_ends {
         if end > limit {
             return refused(format!(
-                "after the authority's certificate, which ends at {}: choose a shorter validity",
+                "after the CA's certificate, which ends at {}: choose a shorter validity",
                 date(limit)
             ));
         }
         if order.is_short_lived && end > order.now.saturating_add(SHORT_LIFE) {
             return refused(
-                "but the authority's UsageMode is SHORT_LIVED_CERTIFICATE: choose at most 7 days".to_owned(),
+                "but the CA's UsageMode is SHORT_LIVED_CERTIFICATE: choose at most 7 days".to_owned(),
             );
         }
     }

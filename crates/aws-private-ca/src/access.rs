@@ -95,7 +95,7 @@ impl PrivateCa {
         let arn = AuthorityArn::read(member, call.input[member].as_str().unwrap_or_default())?;
         if arn.region != call.caller.region {
             return Err(errors::not_found(format!(
-                "{member} is in {}, and the call is for {}: give the client the authority's region.",
+                "{member} is in {}, and the call is for {}: give the client the CA's region.",
                 arn.region, call.caller.region
             )));
         }
@@ -103,9 +103,9 @@ impl PrivateCa {
         else {
             // Other accounts don't learn which authorities exist.
             return Err(match arn.account == call.caller.account {
-                true => errors::not_found(format!(
-                    "There is no authority {arn}: ListCertificateAuthorities shows all."
-                )),
+                true => {
+                    errors::not_found(format!("There is no CA {arn}: ListCertificateAuthorities shows all."))
+                }
                 false => denied(call, call.operation, &arn),
             });
         };

@@ -28,11 +28,11 @@ impl PrivateCa {
         let found = self.find(call, Rule::NOT_DELETED)?;
         match &found.record().key {
             _ if found.status == Status::Creating => {
-                Err(errors::in_progress("The authority's key isn't ready. Repeat the call."))
+                Err(errors::in_progress("The CA's key isn't ready. Retry the request."))
             }
             Some(key) => Ok(json!({"Csr": key.csr})),
             None => Err(errors::request_failed(format!(
-                "The authority has no key, because clusters don't have {}: create one with another KeyAlgorithm.",
+                "The CA has no key, because clusters don't have {}: create one with another KeyAlgorithm.",
                 found.record().configuration.key_algorithm
             ))),
         }

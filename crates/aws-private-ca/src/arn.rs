@@ -21,7 +21,7 @@ impl AuthorityArn {
     pub(crate) fn read(member: &str, text: &str) -> Result<Self, Exception> {
         Self::parse(text).ok_or_else(|| {
             errors::invalid_arn(format!(
-                "{member} isn't the ARN of an authority, such as arn:aws:acm-pca:REGION:ACCOUNT:certificate-authority/UUID."
+                "{member} isn't the ARN of a CA, such as arn:aws:acm-pca:REGION:ACCOUNT:certificate-authority/UUID."
             ))
         })
     }
@@ -46,7 +46,7 @@ impl AuthorityArn {
         let serial = text.strip_prefix(&format!("{self}/certificate/")).and_then(Serial::read);
         serial.ok_or_else(|| {
             errors::invalid_arn(
-                "CertificateArn isn't the ARN of a certificate of this authority: use what IssueCertificate has returned.",
+                "CertificateArn isn't the ARN of a certificate of this CA: use what IssueCertificate has returned.",
             )
         })
     }

@@ -158,7 +158,7 @@ impl PrivateCa {
 fn new_record(call: &ApiCall<'_>, input: CreateInput) -> Result<AuthorityRecord, Exception> {
     if input.usage_mode == Some(UsageMode::ServiceAffiliated) || input.service_affiliation.is_some() {
         return Err(errors::invalid_args(
-            "No other service of AWS issues certificates here: omit ServiceAffiliation, and use another UsageMode.",
+            "No other AWS service issues certificates here: omit ServiceAffiliation, and use another UsageMode.",
         ));
     }
     input.certificate_authority_configuration.check()?;
@@ -203,7 +203,7 @@ fn earlier_or_room(state: &State, new: &AuthorityRecord) -> Result<Option<Author
         return Ok(None);
     }
     Err(errors::limit_exceeded(format!(
-        "An account has at most {MAX_AUTHORITIES} authorities in a region, and deleted ones count while they can be restored. Use another account or region."
+        "An account has at most {MAX_AUTHORITIES} CAs in a region, and deleted ones count while they can be restored. Use another account or region."
     )))
 }
 

@@ -149,7 +149,7 @@ impl PrivateCa {
         let serial = found.record().arn().serial_in(&input.certificate_arn)?;
         let record = certificate(&state, id, serial, "CertificateArn")?;
         if self.is_in_progress(record.issued, call.now) {
-            return Err(errors::in_progress("The certificate isn't ready. Repeat the call."));
+            return Err(errors::in_progress("The certificate isn't ready. Retry the request."));
         }
         Ok(texts(&state, id, record))
     }
@@ -196,7 +196,7 @@ fn template(call: &ApiCall<'_>, found: &Found, arn: Option<&str>) -> Result<Temp
         return Ok(template);
     }
     Err(errors::access_denied(format!(
-        "TemplateArn is {}, which only the authority's owner can use, whatever the policy says.",
+        "TemplateArn is {}, which only the CA's owner can use, whatever the policy says.",
         template.arn(partition)
     )))
 }
@@ -207,7 +207,7 @@ fn next_number(state: &State, id: &str) -> Result<usize, Exception> {
         return Ok(number);
     }
     Err(errors::limit_exceeded(format!(
-        "An authority issues at most {MAX_CERTIFICATES} certificates: create another."
+        "A CA issues at most {MAX_CERTIFICATES} certificates: create another."
     )))
 }
 
@@ -230,7 +230,7 @@ fn certificate<'a>(
 ) -> Result<&'a CertificateRecord, Exception> {
     state.issued(id).certificates.get(&serial).map(Arc::as_ref).ok_or_else(|| {
         errors::not_found(format!(
-            "{member} has the serial number {}, and this authority has issued no such certificate.",
+            "{member} has the serial number {}, and this CA has issued no such certificate.",
             serial.with_colons()
         ))
     })
@@ -248,12 +248,12 @@ fn texts(state: &State, id: &str, record: &CertificateRecord) -> Value {
 fn check_revocable(call: &ApiCall<'_>, found: &Found, record: &CertificateRecord) -> Result<(), Exception> {
     if ![&found.record().account, &record.account].contains(&&call.caller.account) {
         return Err(errors::access_denied(
-            "CertificateSerial names a certificate of another account. Only that account and the authority's owner can revoke it.",
+            "CertificateSerial names a certificate of another account. Only that account and the CA's owner can revoke it.",
         ));
     }
     if let Some(Revocation { time, .. }) = record.revocation {
         return Err(errors::already_processed(format!(
-            "The certificate is revoked since {}.",
+            "The certificate was already revoked at {}.",
             time.to_text()
         )));
     }

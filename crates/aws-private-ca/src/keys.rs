@@ -109,7 +109,7 @@ fn failed(arn: &AuthorityArn, error: &Error) -> Exception {
         ))
     } else if is_unreachable(error) {
         errors::internal(format!(
-            "The HSMs of the cluster {CA_CLUSTER} don't answer. Repeat the call. If the cluster was removed, restore a backup of it."
+            "The HSMs of the cluster {CA_CLUSTER} don't respond. Retry the request. If the cluster was removed, restore a backup of it."
         ))
     } else {
         errors::internal(format!("The cluster {CA_CLUSTER} refused: {error}."))

@@ -16,19 +16,19 @@ texts! {
     ACCOUNT = Text::new(12, 12, Some("[0-9]+"), "an account, twelve digits");
     AFFILIATION = Text::new(1, 128, Some("[A-Z][A-Z0-9_]*"), "capital letters, digits and _ only");
     BUCKET = Text::new(3, 63, None, "");
-    CLIENT_TOKEN = Text::new(1, 64, Some("[!-~]+"), "visible characters of ASCII only");
+    CLIENT_TOKEN = Text::new(1, 64, Some("[!-~]+"), "printable ASCII characters only");
     CNAME = Text::new(0, 253, Some("[-a-zA-Z0-9;/?:@&=+$,%_.!~*()']*"), "a host name, which may have a port and a path");
     CRL_BUCKET = Text::new(3, 255, Some("[-a-zA-Z0-9._/]+"), "letters, digits and the characters - . _ / only");
     CRL_PATH = Text::new(0, 253, Some("/|[-a-zA-Z0-9;?:@&=+$,%_.!~*()']+(/[-a-zA-Z0-9;?:@&=+$,%_.!~*()']+)*"), "a path without a slash at its ends, or one slash");
     NEXT_TOKEN = Text::new(1, 43_739, None, "");
-    POLICY = Text::new(1, 81_920, Some("[\\x09\\x0A\\x0D\\x20-\\u{FF}]+"), "a policy in characters of Latin 1");
+    POLICY = Text::new(1, 81_920, Some("[\\x09\\x0A\\x0D\\x20-\\u{FF}]+"), "a policy in Latin-1 characters");
     PRINCIPAL = Text::new(0, 128, Some("[^*]+"), "the name of a service, without *");
     REGION = Text::new(1, 64, Some("([a-z]+-){2,3}[0-9]+"), "a region, such as us-east-1");
     REPORT_ID = Text::new(36, 36, Some("[a-z0-9]{8}(-[a-z0-9]{4}){3}-[a-z0-9]{12}"), "the id of an audit report");
     SERIAL = Text::new(0, 128, None, "");
     TAG_KEY = Text::new(1, 128, Some(TAG_PATTERN), TAG_CHARACTERS);
     TAG_VALUE = Text::new(0, 256, Some(TAG_PATTERN), TAG_CHARACTERS);
-    TOKEN = Text::new(1, 36, Some("[\\x09\\x0A\\x0D\\x20-\\u{FF}]*"), "characters of Latin 1 only");
+    TOKEN = Text::new(1, 36, Some("[\\x09\\x0A\\x0D\\x20-\\u{FF}]*"), "Latin-1 characters only");
 }
 
 const TAG_PATTERN: &str = "[\\p{L}\\p{Z}\\p{N}_.:/=+\\-@]*";

@@ -12,9 +12,7 @@ use crate::{PrivateCa, errors};
 impl PrivateCa {
     pub(crate) fn create_replica(&self, call: &ApiCall<'_>, _: OnlyArn) -> Result<Value, Exception> {
         self.find(call, Rule::ALWAYS)?;
-        Err(errors::invalid_args(
-            "Strongroom has no replicas of authorities: create an authority in that region.",
-        ))
+        Err(errors::invalid_args("Strongroom has no replicas of CAs: create a CA in that region."))
     }
 
     pub(crate) fn list_replicas(&self, call: &ApiCall<'_>, paging: Paging) -> Result<Page<Value>, Exception> {
@@ -30,7 +28,7 @@ impl PrivateCa {
     pub(crate) fn delete_association(&self, call: &ApiCall<'_>, _: OnlyArn) -> Result<Value, Exception> {
         self.find(call, Rule::ALWAYS)?;
         Err(errors::invalid_state(
-            "The authority has no associations, because its UsageMode isn't SERVICE_AFFILIATED.",
+            "The CA has no associations, because its UsageMode isn't SERVICE_AFFILIATED.",
         ))
     }
 

@@ -80,7 +80,7 @@ impl PrivateCa {
         let report =
             record.reports.iter().find(|report| report.id == input.audit_report_id).ok_or_else(|| {
                 errors::not_found(format!(
-                    "AuditReportId isn't one of the authority's latest {MAX_REPORTS} reports."
+                    "AuditReportId isn't one of the CA's latest {MAX_REPORTS} reports."
                 ))
             })?;
         Ok(ReportView {
@@ -143,7 +143,7 @@ impl PrivateCa {
         let report =
             named.filter(|report| !self.is_in_progress(report.created, now)).ok_or_else(missing)?.clone();
         if found.record().account != caller.account {
-            return Err(s3::API.denied("Only the authority's account can read its audit reports."));
+            return Err(s3::API.denied("Only the CA's account can read its audit reports."));
         }
         Ok((found, report))
     }

@@ -66,7 +66,7 @@ impl PrivateCa {
             let (policy, arn) = (policy.as_ref().map_err(Clone::clone)?, record.arn().to_string());
             if policy.resources().any(|resource| resource != arn) {
                 return Err(errors::invalid_policy(format!(
-                    "Policy is about another resource than its authority: give each statement only the Resource {arn}."
+                    "Policy names a resource other than its CA: give each statement only the Resource {arn}."
                 )));
             }
             record.policy = Some(input.policy.clone());
@@ -77,7 +77,7 @@ impl PrivateCa {
     pub(crate) fn get_policy(&self, call: &ApiCall<'_>, _: OnlyArn) -> Result<Value, Exception> {
         match &self.find(call, Rule::NOT_DELETED)?.record().policy {
             Some(policy) => Ok(json!({"Policy": policy})),
-            None => Err(errors::not_found("The authority has no policy. PutPolicy gives it one.")),
+            None => Err(errors::not_found("The CA has no policy. PutPolicy gives it one.")),
         }
     }
 
@@ -125,7 +125,7 @@ impl PrivateCa {
         self.edit(call, Rule::NOT_DELETED, |_, record| match record.permission.take() {
             Some(_) if input.is_for_acm(record) => Ok(()),
             _ => Err(errors::not_found(
-                "The authority has no permission for this Principal and SourceAccount: ListPermissions shows all.",
+                "The CA has no permission for this Principal and SourceAccount: ListPermissions shows all.",
             )),
         })
     }
@@ -146,7 +146,7 @@ impl PermissionInput {
         }
         if !self.is_for_acm(record) {
             return Err(errors::invalid_request(
-                "SourceAccount must be the authority's account. Use PutPolicy for other accounts.",
+                "SourceAccount must be the CA's account. Use PutPolicy for other accounts.",
             ));
         }
         Ok(())

@@ -99,12 +99,12 @@ impl Rule {
             _ if self.allows(Deleted) => return None,
             Creating => "Wait until DescribeCertificateAuthority shows another state.",
             PendingCertificate | Expired => {
-                "Give it a valid certificate with ImportCertificateAuthorityCertificate. A root orders its own with the template RootCACertificate/V1."
+                "Give it a valid certificate with ImportCertificateAuthorityCertificate. A root CA issues its own with the template RootCACertificate/V1."
             }
             Active => "Disable it with UpdateCertificateAuthority first.",
             Disabled => "Enable it with UpdateCertificateAuthority first.",
             Deleted => "To use it again, call RestoreCertificateAuthority.",
-            Failed => "Create an authority with another KeyAlgorithm.",
+            Failed => "Create a CA with another KeyAlgorithm.",
         })
     }
 }

@@ -67,7 +67,7 @@ pub(crate) fn add_tags(tags: &mut BTreeMap<String, String>, new: &[Tag]) -> Resu
             errors::invalid_tag(format!("Tags has the key {} twice: remove one.", shown(&key)))
         }
         TagError::TooMany(count) => errors::too_many_tags(format!(
-            "With Tags the authority would have {count} tags, and it can have {MAX_TAGS}: remove some."
+            "With Tags the CA would have {count} tags, and it can have {MAX_TAGS}: remove some."
         )),
     })?;
     Ok(())

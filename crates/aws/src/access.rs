@@ -171,7 +171,9 @@ fn scope<'a>(
         return Err(Exception::new(
             400,
             "RequestExpired",
-            format!("The signature is of {instant}, and valid for {limit} seconds. Set the clocks."),
+            format!(
+                "The signature is dated {instant}, and valid for {limit} seconds. Synchronize the clocks."
+            ),
         ));
     }
     Ok(instant)

@@ -36,7 +36,7 @@ impl Violations {
             return Ok(());
         }
         if self.0.len() > MAX_PROBLEMS {
-            self.0[MAX_PROBLEMS] = "There is more.".to_owned();
+            self.0[MAX_PROBLEMS] = "There are more errors.".to_owned();
         }
         Err(self.0.join(" "))
     }
@@ -61,26 +61,26 @@ fn single_value(shape: &Shape, value: &mut Value) -> Option<String> {
     match shape {
         Shape::Text(like) => match text {
             Some(text) => like.violation(text).map(|violation| quoting(like, text, violation)),
-            None => Some("must be a text".to_owned()),
+            None => Some("must be a string".to_owned()),
         },
         Shape::Choice(texts) => match text {
             Some(text) if texts.contains(&text) => None,
             Some(text) => Some(format!("must be one of {}, and is {}", texts.join(", "), shown(text))),
-            None => Some(format!("must be a text, one of {}", texts.join(", "))),
+            None => Some(format!("must be a string, one of {}", texts.join(", "))),
         },
         Shape::TextOfBoolean => match text.map(str::to_ascii_lowercase).as_deref() {
             Some(word @ ("true" | "false")) => {
                 *value = Value::Bool(word == "true");
                 None
             }
-            _ => Some("must be a text, true or false".to_owned()),
+            _ => Some("must be a string, true or false".to_owned()),
         },
         Shape::TextOfNumber(least, most) => {
             let digits =
                 text.filter(|text| text.len() <= 3 && text.bytes().all(|byte| byte.is_ascii_digit()));
             match digits.and_then(|digits| digits.parse().ok()) {
                 Some(number) if (*least..=*most).contains(&number) => None,
-                _ => Some(format!("must be a text of digits, a number from {least} to {most}")),
+                _ => Some(format!("must be a string of digits, a number from {least} to {most}")),
             }
         }
         Shape::Number(least, most) => single_value(&Shape::Long(i64::from(*least), i64::from(*most)), value),
@@ -110,12 +110,12 @@ fn quoting(like: &Text, text: &str, violation: String) -> String {
 
 fn map(of: &Text, value_of: &mut Value, path: &str, violations: &mut Violations) {
     let Value::Object(found) = value_of else {
-        violations.add(path, "must be a map from texts to texts");
+        violations.add(path, "must be a map from strings to strings");
         return;
     };
     for (name, value) in found {
         match value.as_str() {
-            None => violations.add(&format!("{path}.{}", shown(name)), "must be a text"),
+            None => violations.add(&format!("{path}.{}", shown(name)), "must be a string"),
             Some(text) => {
                 if let Some(violation) = of.violation(name).or_else(|| of.violation(text)) {
                     violations.add(&format!("{path}.{}", shown(name)), &violation);
@@ -168,7 +168,7 @@ fn list(
 
 fn filters(names: &[(&str, Shape)], value_of: &mut Value, path: &str, violations: &mut Violations) {
     let Value::Object(found) = value_of else {
-        violations.add(path, "must be a map from names of filters to lists of texts");
+        violations.add(path, "must be a map from filter names to lists of strings");
         return;
     };
     if found.len() > MAX_FILTERS {

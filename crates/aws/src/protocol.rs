@@ -119,7 +119,7 @@ impl Protocol {
                 ciborium::into_writer(document, &mut body).map(|()| body).map_err(|error| error.to_string())
             }
         }
-        .map_err(|error| format!("The answer can't be written: {error}."))
+        .map_err(|error| format!("The response can't be encoded: {error}."))
     }
 
     /// Encodes an exception. It has the message twice, because clients read either spelling.
@@ -199,7 +199,7 @@ fn read_cbor(body: &[u8], members: &[Member]) -> Result<Value, Exception> {
             Exception::unreadable(format!("The body is not CBOR: {}.", describe_cbor_error(&error)))
         })?;
     if !rest.is_empty() {
-        return Err(Exception::unreadable("The body goes on after its one CBOR map."));
+        return Err(Exception::unreadable("The body has trailing data after its CBOR map."));
     }
     // No API with CBOR has bytes in a nested member.
     let takes_bytes = |name: &Cbor| {

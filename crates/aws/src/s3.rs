@@ -46,7 +46,7 @@ impl Object<'_> {
         let (len, none) = (self.content.len(), HeaderMap::new());
         let conditions = if matches!(request.method, "GET" | "HEAD") { request.headers } else { &none };
         if self.fails_precondition(conditions) {
-            let message = "The object isn't the version that If-Match or If-Unmodified-Since names. Ask without that header.";
+            let message = "The object isn't the version that If-Match or If-Unmodified-Since names. Retry without that header.";
             return refusal(&Exception::new(412, "PreconditionFailed", message));
         }
         let mut headers = vec![("etag", self.etag()), ("last-modified", http_date(self.modified))];

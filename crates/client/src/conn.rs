@@ -261,7 +261,7 @@ fn too_large(error: io::Error) -> SendError {
 
 fn malformed(node: NodeId, error: &io::Error) -> Error {
     let message =
-        format!("node {} sent a malformed answer ({error}); the client closed the connection", node.0);
+        format!("node {} sent a malformed response ({error}); the client closed the connection", node.0);
     Error::new(ReturnCode::DEVICE_ERROR, message)
 }
 

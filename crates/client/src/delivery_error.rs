@@ -66,7 +66,7 @@ pub(crate) fn outcome_unknown(node_pool: &NodePool, error: &io::Error) -> Error 
         )
     } else {
         format!(
-            "the connection to {node} broke before the answer came ({error}); it is unknown whether the request was \
+            "the connection to {node} broke before the response arrived ({error}); it is unknown whether the request was \
              carried out"
         )
     };

@@ -110,7 +110,7 @@ impl SendError {
             Self::Disconnected(error) => Self::Disconnected(error.clone()),
             Self::Busy(error) => Self::Busy(error.clone()),
             // The malformed answer may have been the answer to any of them.
-            Self::Fatal(_) => Self::OutcomeUnknown(io::Error::other("an earlier answer was malformed")),
+            Self::Fatal(_) => Self::OutcomeUnknown(io::Error::other("an earlier response was malformed")),
         }
     }
 }

@@ -32,11 +32,11 @@ impl NodeClusterHandle {
         }
         let name = format!("node {} of cluster {}", self.link.id().0, self.coordinator.cluster());
         let message = if self.link.is_stopped() {
-            format!("{name} was stopped: nothing was changed; ask another node")
+            format!("{name} was stopped: nothing was changed; use another node")
         } else if self.link.is_connected() {
-            format!("{name} can't reach etcd: nothing was changed; ask a node on another machine")
+            format!("{name} can't reach etcd: nothing was changed; use a node on another machine")
         } else {
-            format!("{name} is cut off from the others: nothing was changed; ask another node")
+            format!("{name} is disconnected from the others: nothing was changed; use another node")
         };
         Some(Error::new(ReturnCode::DEVICE_ERROR, message))
     }

@@ -86,7 +86,7 @@ impl CreateOptions {
             }
         }
         if self.crypto_users.len() >= limits::MAX_USERS {
-            return refuse(format!("a cluster has {} users at most", limits::MAX_USERS));
+            return refuse(format!("a cluster has at most {} users", limits::MAX_USERS));
         }
         let passwords = self.crypto_users.iter().map(|(name, password)| (name.as_str(), password));
         for (name, password) in passwords.chain([(OFFICER, officer)]) {

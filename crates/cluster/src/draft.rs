@@ -54,7 +54,7 @@ impl Draft {
         };
         for write in change.writes {
             if write.record.as_ref().is_some_and(|record| !record.fits(&write.key)) {
-                let message = "a record of one kind was written as another; this is a bug in strongroom";
+                let message = "a record of one kind was written as another; this is a bug in Strongroom";
                 return Err(Error::new(ReturnCode::GENERAL_ERROR, message));
             }
             let plain = write.record.as_ref().map(Record::encode);

@@ -8,10 +8,10 @@ use strongroom_store::StoreError;
 #[non_exhaustive]
 pub enum ClusterError {
     /// The store is empty, or the creation of its cluster was interrupted.
-    #[error("the store holds no cluster: make one with  strongroom up")]
+    #[error("the store holds no cluster: create one with `strongroom up`")]
     Empty,
     /// The store has a cluster.
-    #[error("there is a cluster here already")]
+    #[error("a cluster already exists here")]
     Exists,
     /// The options of a new cluster are invalid.
     #[error("{0}")]
@@ -25,14 +25,14 @@ pub enum ClusterError {
     /// A backup needs other root keys. Nothing has changed.
     #[error(
         "the backup is refused: it was made with other root keys, or was changed. Copy root.key and maker.key of the home directory \
-         where it was made into a folder, and add --keys FOLDER"
+         where it was made into a directory, and add --keys FOLDER"
     )]
     OtherBackupKeys,
     /// The store failed or is damaged.
     #[error(transparent)]
     Store(#[from] StoreError),
     /// Another root key encrypted the cluster.
-    #[error("the cluster was made under another root key: put back the root.key that belongs to it")]
+    #[error("the cluster was created under another root key: restore the root.key that belongs to it")]
     OtherRoot,
     /// A later version of Strongroom wrote the cluster.
     #[error(
@@ -54,7 +54,7 @@ pub enum ClusterError {
     },
     /// The cluster and its nodes have no numbers left for further starts.
     #[error(
-        "cluster {cluster} and its nodes have started {starts} times, and handles of session keys must not come back: make a new cluster"
+        "cluster {cluster} and its nodes have started {starts} times, and handles of session keys must not be reused: create a new cluster"
     )]
     WornOut {
         /// The cluster's name.

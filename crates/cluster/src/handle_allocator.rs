@@ -55,7 +55,7 @@ impl CommitCoordinator {
 pub(crate) fn next_end(end: u64) -> Result<u64, Error> {
     let next = end.saturating_add(HANDLE_BLOCK).min(Handle::MAX_TOKEN + 1);
     if next <= end {
-        let message = "the cluster has no numbers left for token objects: make a new cluster";
+        let message = "the cluster has no handles left for token objects: create a new cluster";
         return Err(Error::new(ReturnCode::DEVICE_MEMORY, message));
     }
     Ok(next)

@@ -110,7 +110,7 @@ pub(crate) fn kind(bytes: &[u8]) -> &'static str {
         b"i" => "the record of the cluster's key and certificates",
         b"t" => "the record of the clients that are accepted",
         [b'l', ..] => "the note of what a node missed",
-        _ => "a record of a kind that isn't known",
+        _ => "a record of an unknown kind",
     }
 }
 

@@ -103,7 +103,7 @@ impl Content {
         let missing = |key| damaged(name, &format!("{} is missing", keys::kind(key)));
         let (state_version, state) = state.ok_or_else(|| missing(STATE))?;
         if state_version != snapshot.revision || state != fingerprint {
-            return Err(damaged(name, "records are missing, or were put back from an earlier time"));
+            return Err(damaged(name, "records are missing, or were rolled back"));
         }
         if let Some(key) = [BOOTS, HANDLES].into_iter().find(|key| !registers.versions.contains_key(*key)) {
             return Err(missing(key));
@@ -148,7 +148,7 @@ impl Reader<'_> {
     }
 
     fn misplaced(&self, bytes: &[u8]) -> ClusterError {
-        damaged(self.name, &format!("{} is of another kind than its place", keys::kind(bytes)))
+        damaged(self.name, &format!("{} has the wrong kind for its key", keys::kind(bytes)))
     }
 
     pub(crate) fn register(

@@ -36,7 +36,7 @@ impl Cluster {
         if self.has_other_machines() {
             return Err(ClusterError::Refused(format!(
                 "other machines serve cluster {}, and their logins would end: run `strongroom down` there, \
-                 repeat this command, and start them again",
+                 rerun this command, and start them again",
                 self.name()
             )));
         }

@@ -14,7 +14,7 @@ pub(crate) fn check_numbers(cluster: &str, first: u16, nodes: u16) -> Result<(),
         return Ok(());
     }
     Err(ClusterError::Options(format!(
-        "cluster {cluster} has had {first} nodes, and none gets the number of an earlier one: restore it under another name"
+        "cluster {cluster} has had {first} nodes, and node numbers aren't reused: restore it under another name"
     )))
 }
 
@@ -46,13 +46,13 @@ impl Members {
     pub(crate) fn with_another(&self, cluster: &str) -> Result<(Self, NodeId), ClusterError> {
         if self.nodes.len() >= limits::MAX_NODES {
             return Err(ClusterError::Refused(format!(
-                "cluster {cluster} has {} nodes, which is the most there may be: nothing was changed",
+                "cluster {cluster} has {} nodes, which is the maximum: nothing was changed",
                 limits::MAX_NODES
             )));
         }
         if self.next > MAX_NUMBER {
             return Err(ClusterError::Refused(format!(
-                "cluster {cluster} has had {} nodes, and none gets the number of an earlier one: make a new cluster",
+                "cluster {cluster} has had {} nodes, and node numbers aren't reused: create a new cluster",
                 self.next
             )));
         }
@@ -66,8 +66,8 @@ impl Members {
     pub(crate) fn without(&self, cluster: &str, node: NodeId) -> Result<Self, ClusterError> {
         if self.nodes == [node] {
             return Err(ClusterError::Refused(format!(
-                "node {} is the last of cluster {cluster}, and a cluster has one at least: nothing was changed; \
-                 `strongroom node add` makes another",
+                "node {} is the last of cluster {cluster}, and a cluster needs at least one: nothing was changed; \
+                 `strongroom node add` adds another",
                 node.0
             )));
         }

@@ -225,7 +225,7 @@ impl Cluster {
         self.must_have(id)?;
         if self.nodes.node_entries.read().get(&id).is_some_and(|node_entry| node_entry.node.is_some()) {
             return Err(ClusterError::Refused(format!(
-                "node {} of cluster {} runs already",
+                "node {} of cluster {} is already running",
                 id.0,
                 self.name()
             )));
@@ -260,7 +260,7 @@ impl Cluster {
         if self.coordinator.heal(id) {
             return Ok(());
         }
-        let message = format!("node {} of cluster {} doesn't answer: it's tried again", id.0, self.name());
+        let message = format!("node {} of cluster {} doesn't respond, retrying", id.0, self.name());
         Err(ClusterError::Refused(message))
     }
 

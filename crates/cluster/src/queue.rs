@@ -138,6 +138,7 @@ impl Slot {
 }
 
 fn broken() -> CommitError {
-    let message = "the cluster stopped taking changes after a bug, which the log tells: restart the daemon";
+    let message =
+        "the cluster stopped accepting changes after a bug, which is in the log: restart the daemon";
     CommitError::Failed(Error::new(ReturnCode::DEVICE_ERROR, message))
 }

@@ -135,7 +135,7 @@ impl Running for Feedback {
 }
 
 fn bad_iv() -> Error {
-    Error::new(ReturnCode::MECHANISM_PARAM_INVALID, "DES takes an initialisation vector of 8 bytes")
+    Error::new(ReturnCode::MECHANISM_PARAM_INVALID, "DES takes an initialization vector of 8 bytes")
 }
 
 /// Length of a part of a key in bytes.

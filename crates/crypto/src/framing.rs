@@ -73,7 +73,7 @@ impl<'a> Framing<'a> {
             }
             (Algorithm::HashMlDsa | Algorithm::HashSlhDsa, None) => Form::Hashed(Prehash::named(spec)?),
             (Algorithm::MlDsaMu, None) if context.is_empty() => Form::Mu,
-            (Algorithm::MlDsaMu, None) => return refused("takes no context: mu has it already"),
+            (Algorithm::MlDsaMu, None) => return refused("takes no context: mu already includes it"),
             (_, None) => Form::Pure,
         };
         Ok(Self { context, hedge, form })

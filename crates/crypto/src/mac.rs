@@ -272,7 +272,7 @@ fn bad_params(message: impl Into<String>) -> Error {
 /// As [`verify`].
 pub fn compare(code: &[u8], signature: &[u8]) -> Result<()> {
     if signature.len() != code.len() {
-        let message = format!("the code has {} bytes, not {}", code.len(), signature.len());
+        let message = format!("the MAC has {} bytes, not {}", code.len(), signature.len());
         return Err(Error::new(ReturnCode::SIGNATURE_LEN_RANGE, message));
     }
     if bool::from(code.ct_eq(signature)) {

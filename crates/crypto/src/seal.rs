@@ -111,7 +111,7 @@ impl SealingKey {
         let Some((nonce, Some((ciphertext, tag)))) =
             split.map(|(nonce, rest)| (nonce, rest.split_last_chunk::<TAG_LEN>()))
         else {
-            return Err(unreadable("is cut short"));
+            return Err(unreadable("is truncated"));
         };
         let mut plain = Blob::zeroed(ciphertext.len());
         let body = InOutBuf::new(ciphertext, &mut plain).expect("both have the same length");

@@ -210,7 +210,7 @@ impl Logs {
             let dir = self.home.audit_of_node(&cluster, node);
             if let Some(error) = sink.failure() {
                 let what = format!("{} can't be written: {error}", dir.display());
-                let advice = "Free some space, or let the daemon's user write there. The node then continues.";
+                let advice = "Free some space, or give the daemon's user write access. The node then continues.";
                 return Some(LogProblem { cluster, node, is_unwritable: true, what, advice: advice.to_owned() });
             }
             let what = damage?;

@@ -134,7 +134,7 @@ impl FileSink {
             set_aside(&head_path).map_err(|error| io("rename", &head_path, error))?;
         }
         let state = State {
-            inode: status_of(&file).map_err(|error| io("look at", &path, error))?.identity.inode,
+            inode: status_of(&file).map_err(|error| io("stat", &path, error))?.identity.inode,
             path: path.clone(),
             failure: None,
             file,
@@ -287,7 +287,8 @@ impl FileSink {
             number += 1;
         }
         if number >= MAX_FILES {
-            let what = format!("it has {MAX_FILES} files, which is the most: move the cluster to a new home");
+            let what =
+                format!("it has {MAX_FILES} files, which is the maximum: move the cluster to a new home");
             return Err(io::Error::new(io::ErrorKind::StorageFull, what));
         }
         let path = files::path(&self.dir, number);
@@ -306,13 +307,13 @@ impl FileSink {
         let dir = self.dir.display();
         if is_full(error) {
             let message = format!(
-                "there's no room for the audit log {dir}, so nothing is done that it must tell of: free some disk space; \
-                 uses of keys go on meanwhile"
+                "there's no room for the audit log {dir}, so audited operations are refused: free some disk space; \
+                 keys can still be used"
             );
             return Error::new(ReturnCode::DEVICE_MEMORY, message);
         }
         let message = format!(
-            "the audit log {dir} can't be written ({error}), so nothing is done that it must tell of: look at the disk"
+            "the audit log {dir} can't be written ({error}), so audited operations are refused: check the disk"
         );
         Error::new(ReturnCode::DEVICE_ERROR, message)
     }

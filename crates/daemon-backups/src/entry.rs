@@ -48,9 +48,9 @@ struct Stored {
 /// Why the properties of a backup can't be read.
 #[derive(Debug, thiserror::Error)]
 pub enum EntryError {
-    #[error("it has format {0}, and this version reads no later one than {HOME}")]
+    #[error("it has format {0}, and this version only reads formats up to {HOME}")]
     LaterFormat(u32),
-    #[error("it tells of another backup than its name says")]
+    #[error("it describes another backup than the one in its name")]
     OtherId,
     #[error(transparent)]
     Damaged(#[from] serde_json::Error),

@@ -14,7 +14,7 @@ use super::entry::EntryError;
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     /// No backup has this ID.
-    #[error("there is no backup {id}; `strongroom backup list` shows those there are")]
+    #[error("there is no backup {id}; `strongroom backup list` lists the backups")]
     Unknown {
         /// The backup's ID.
         id: String,
@@ -26,13 +26,13 @@ pub enum BackupError {
         id: String,
     },
     /// There is no deletion to cancel.
-    #[error("{id} isn't being deleted: there is nothing to take back")]
+    #[error("{id} isn't being deleted: there is nothing to undo")]
     NotBeingDeleted {
         /// The backup's ID.
         id: String,
     },
     /// An expired backup can't be deleted.
-    #[error("{id} should go, but can't: {error}")]
+    #[error("{id} is due for deletion, but can't be deleted: {error}")]
     NotPurged {
         /// The backup's ID.
         id: String,
@@ -41,7 +41,7 @@ pub enum BackupError {
     },
     /// A root key of the daemon isn't the one that users have stored.
     #[error(
-        "root.key or maker.key has changed, so your copies wouldn't open a new backup: see `strongroom status`"
+        "root.key or maker.key has changed, so your copies couldn't decrypt a new backup: see `strongroom status`"
     )]
     ChangedKeys,
     /// The keys that a user gave don't open the image.

@@ -269,7 +269,7 @@ impl Backups {
             if purged
                 .map_err(|error| BackupError::NotPurged { id: info.id.clone(), error: Box::new(error) })?
             {
-                tracing::info!("{} is gone for good", info.id);
+                tracing::info!("{} is permanently deleted", info.id);
             }
         }
         Ok(())

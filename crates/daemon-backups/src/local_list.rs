@@ -39,7 +39,7 @@ impl LocalList {
                     Ok(info) => {
                         entries.insert(info.id.clone(), info);
                     }
-                    Err(problem) => tracing::warn!("{} is left alone: {problem}", path.display()),
+                    Err(problem) => tracing::warn!("{} is ignored: {problem}", path.display()),
                 },
                 Some("image") => images.push(path),
                 _ => {}
@@ -48,7 +48,7 @@ impl LocalList {
         // Of one that was being made when the daemon was killed; but an entry may have been lost, too.
         for path in images.iter().filter(|path| !path.with_extension("json").exists()) {
             tracing::warn!(
-                "{0} is in no list of backups: remove it, or see what it is by  strongroom backup verify --file {0}",
+                "{0} is in no list of backups: remove it, or inspect it with `strongroom backup verify --file {0}`",
                 path.display()
             );
         }

@@ -122,7 +122,7 @@ fn wrong_keys(image: &SealedImage<'_>, keys: &RootKeys) -> BackupError {
     BackupError::WrongKeys(match image.matching_keys(&backup_roots(keys)) {
         _ if image.is_under(&roots_of(&keys.maker, &keys.root)) => "root.key and maker.key are swapped",
         Some([true, true]) => {
-            return ClusterError::Backup("its header was changed: take another copy".to_owned()).into();
+            return ClusterError::Backup("its header was modified: use another copy".to_owned()).into();
         }
         Some([true, false]) => "it was made with another root.key",
         Some([false, true]) => "it was made with another maker.key",

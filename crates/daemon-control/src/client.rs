@@ -33,7 +33,7 @@ pub enum ControlError {
         home: PathBuf,
     },
     /// A cluster with this name exists. It wasn't changed.
-    #[error("a cluster with this name exists already")]
+    #[error("a cluster with this name already exists")]
     Exists,
     /// The daemon returned an error, with this message.
     #[error("{0}")]
@@ -48,14 +48,14 @@ pub enum ControlError {
     },
     /// The response doesn't fit the request.
     #[error(
-        "the daemon's answer can't be read: restart it with `strongroom down` and `strongroom up`, with the same --home"
+        "the daemon's response can't be read: restart it with `strongroom down` and `strongroom up`, with the same --home"
     )]
     UnexpectedResponse,
     /// The home directory's path is too long for a socket in it.
     #[error(transparent)]
     PathTooLong(HomeError),
     /// The daemon doesn't answer.
-    #[error("the daemon of {} ({}) hasn't answered within {} seconds: end it with `{}`, which loses no acknowledged change, and start it again",
+    #[error("the daemon of {} ({}) hasn't answered within {} seconds: stop it with `{}`, which loses no acknowledged change, and start it again",
         home.display(), who.as_deref().unwrap_or("process id unknown"), timeout.as_secs(), strongroom_os::process::KILL_COMMAND)]
     Timeout {
         /// The home directory.

@@ -55,7 +55,7 @@ impl ControlServer {
         let serve = move |client| take_in(client, &at, &handler, &commands);
         let listening = Listener::local(&path, Access::Owner)
             .and_then(|listener| listener.spawn("control".to_owned(), serve))
-            .map_err(|error| HomeError::io("listen at", &path, error))?;
+            .map_err(|error| HomeError::io("listen on", &path, error))?;
         Ok(Self { listening: Some(listening), in_flight })
     }
 }
@@ -132,7 +132,7 @@ fn answer(mut stream: Stream, at: &Path, handler: &dyn Handler) -> io::Result<()
         let handled = catch_unwind(AssertUnwindSafe(|| handler.handle(call.body)));
         handled.unwrap_or_else(|_| {
             Err(RequestError::Failed(
-                "the daemon has a bug: report it with the panic in the daemon's log".to_owned(),
+                "the daemon panicked, which is a bug in Strongroom: see the daemon's log".to_owned(),
             ))
         })
     } else {

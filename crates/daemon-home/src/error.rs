@@ -47,7 +47,7 @@ pub enum HomeError {
         owner: User,
     },
     /// The directory is another user's, but this one can create a folder in it.
-    #[error("{0} belongs to {owner}, and other users can read or write it: use a folder inside it, with `--home {0}/strongroom`", path.display())]
+    #[error("{0} belongs to {owner}, and other users can read or write it: use a directory inside it, with `--home {0}/strongroom`", path.display())]
     SharedVolume {
         /// The directory.
         path: PathBuf,

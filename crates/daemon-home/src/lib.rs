@@ -330,7 +330,7 @@ pub fn check_socket_path(path: &Path) -> Result<(), HomeError> {
 
 /// Refuses a file or directory that has one of the mode bits `forbidden`, or isn't ours.
 pub fn check_private(path: &Path, forbidden: u32, wanted: u32) -> Result<(), HomeError> {
-    let Access { owner, mode } = access(path).map_err(|error| HomeError::io("look at", path, error))?;
+    let Access { owner, mode } = access(path).map_err(|error| HomeError::io("stat", path, error))?;
     if mode & forbidden != 0 {
         return Err(HomeError::Exposed { path: path.to_owned(), mode, wanted });
     }

@@ -74,7 +74,7 @@ pub enum KeyFileError {
     /// The home directory has no key files, and nothing names another source.
     #[error(
         "the root keys of this home directory are kept elsewhere: start the daemon with its credentials or its \
-         `root_keys.command`, or set CREDENTIALS_DIRECTORY to a folder with both keys"
+         `root_keys.command`, or set CREDENTIALS_DIRECTORY to a directory with both keys"
     )]
     Elsewhere,
 }
@@ -100,7 +100,7 @@ pub enum OtherKeysError {
     #[error("the root keys can't be replaced: {0}")]
     NotReplaced(io::Error),
     /// The former files can't be restored.
-    #[error("the files of the root keys can't be put back: {0}")]
+    #[error("the root key files can't be restored: {0}")]
     NotPutBack(io::Error),
     /// Only a restart can switch to the new keys.
     #[error(

@@ -135,7 +135,7 @@ impl Listener {
         });
         let local = socket::Listener::local(path, access)
             .and_then(|listener| context.accept(listener, context.name.clone(), ListenerContext::take_in))
-            .map_err(|error| HomeError::io("listen at", path, error))?;
+            .map_err(|error| HomeError::io("listen on", path, error))?;
         Ok(Self { context, local: Some(local), tls: None })
     }
 
@@ -144,7 +144,7 @@ impl Listener {
         if self.lacks_tls() {
             let started = tls::listen(address, &self.context, tls_policy);
             let started = started
-                .map_err(|error| HomeError::io("listen at", Path::new(&address.to_string()), error))?;
+                .map_err(|error| HomeError::io("listen on", Path::new(&address.to_string()), error))?;
             self.tls = Some(started);
         }
         Ok(())
@@ -219,7 +219,7 @@ impl ListenerContext {
             Ok(guard) => guard,
             Err(stream) => {
                 let message = format!(
-                    "node {} already has {} connections, the maximum: end programs that don't use theirs",
+                    "node {} already has {} connections, the maximum: stop programs with idle connections",
                     self.name,
                     limits::MAX_CONNECTIONS
                 );

@@ -16,7 +16,7 @@ use super::settings::ConnectError;
 #[derive(Debug, thiserror::Error)]
 pub enum MachinesError {
     /// The home directory uses another etcd.
-    #[error("the clusters of {} are at {etcd}: choose another --home, or leave --store away", home.display())]
+    #[error("the clusters of {} are at {etcd}: choose another --home, or omit --store", home.display())]
     OtherEtcd {
         /// The home directory.
         home: PathBuf,
@@ -26,7 +26,7 @@ pub enum MachinesError {
     /// The keys in etcd belong to another installation.
     #[error(
         "{etcd} has the clusters of another installation: add this machine to it with `strongroom join`, or choose another \
-         beginning of the keys, such as {etcd}/mine"
+         key prefix, such as {etcd}/mine"
     )]
     OtherInstallation {
         /// The address of etcd.

@@ -35,7 +35,7 @@ pub enum JoinError {
     )]
     NoDaemon,
     /// The answer has a path that leaves the home directory.
-    #[error("the other machine has sent a file that doesn't belong into a home directory")]
+    #[error("the other machine has sent a file that doesn't belong in a home directory")]
     ForeignFile,
     /// A request to etcd failed.
     #[error("etcd doesn't answer: {0}")]

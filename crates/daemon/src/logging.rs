@@ -121,7 +121,7 @@ fn log_panics() {
             .copied()
             .or_else(|| payload.downcast_ref::<String>().map(String::as_str))
             .unwrap_or("no message");
-        tracing::error!("panic at {place}: {message}; this is a bug in strongroom, please report it");
+        tracing::error!("panic at {place}: {message}; this is a bug in Strongroom");
     }));
 }
 

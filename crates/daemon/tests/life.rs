@@ -211,7 +211,7 @@ fn port_in_use_disables_only_tcp_of_its_node() {
     assert!(faults(1)[0].contains("strongroom fault node start 1"), "{:?}", faults(1));
     assert!(Client::login(&home.socket(1), 1).is_served());
     let refused = daemon.fault("default", NodeId(1), Fault::Start).unwrap_err().to_string();
-    assert!(refused.contains("end the program that uses the port"), "{refused}");
+    assert!(refused.contains("stop the program that uses the port"), "{refused}");
 
     drop(other);
     daemon.fault("default", NodeId(1), Fault::Start).unwrap();
@@ -271,7 +271,7 @@ fn cluster_is_served_only_with_its_root_key() {
     let right = fs::read(home.home.root_key()).unwrap();
     fs::write(home.home.root_key(), [7; 32]).unwrap();
     let daemon = started_again(&home.home);
-    assert!(only_problem(&daemon, "default").contains("put back the root.key"));
+    assert!(only_problem(&daemon, "default").contains("restore the root.key"));
     // The daemon notices it, and leaves the file to the next start.
     fs::write(home.home.root_key(), &right).unwrap();
     let refused = daemon.create_cluster(cluster("second")).unwrap_err().to_string();

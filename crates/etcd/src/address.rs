@@ -47,7 +47,7 @@ impl FromStr for EtcdAddress {
             })
             .collect::<Result<_, _>>()?;
         if prefix.contains(|character: char| character.is_control() || character.is_whitespace()) {
-            return Err(wrong("the beginning of the keys has a space"));
+            return Err(wrong("the key prefix has a space"));
         }
         let prefix = if prefix.is_empty() { PREFIX } else { prefix };
         Ok(Self { members, prefix: prefix.to_owned() })

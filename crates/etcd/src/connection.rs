@@ -70,7 +70,7 @@ impl Connection {
         let tls = tls.read().map_err(ConnectError::Settings)?;
         if let Some(member) = address.remote_member().filter(|_| tls.is_none()) {
             return Err(ConnectError::Settings(format!(
-                "etcd at {member} would be reached without TLS: start it with TLS, and name the certificate of its authority with --store-ca"
+                "etcd at {member} would be reached without TLS: start it with TLS, and name the certificate of its CA with --store-ca"
             )));
         }
         let failed = |error: &dyn std::fmt::Display| ConnectError::Settings(format!("etcd: {error}"));
@@ -153,7 +153,7 @@ impl EtcdClient for Connection {
             .all(|operation| matches!(operation, Operation::Get(_) | Operation::GetAll(_)));
         // A read can be repeated at once.
         let attempts = if is_read_only { self.members.len() } else { 1 };
-        let mut result = Err(EtcdError::NoAnswer("nobody was asked".to_owned()));
+        let mut result = Err(EtcdError::NoAnswer("no member was contacted".to_owned()));
         for _ in 0..attempts {
             let request = request(transaction);
             result = self.call(async |member| member.txn(request).await);
@@ -186,7 +186,7 @@ impl EtcdClient for Connection {
     ) -> Result<Vec<EtcdRecord>, EtcdError> {
         let from = after.map_or_else(|| prefix.to_vec(), |after| [after, &[0]].concat());
         let options = GetOptions::new().with_range(end_of(prefix)).with_limit(PAGE).with_revision(at);
-        let mut last = EtcdError::NoAnswer("nobody was asked".to_owned());
+        let mut last = EtcdError::NoAnswer("no member was contacted".to_owned());
         for _ in 0..=self.members.len() {
             let (from, options) = (from.clone(), options.clone());
             let found = self.call(async |member| {

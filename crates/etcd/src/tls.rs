@@ -21,8 +21,7 @@ impl TlsFiles {
         let Some(ca) = &self.ca else {
             return match &self.own {
                 Some(_) => {
-                    Err("a certificate for etcd needs TLS: name the certificate of etcd's authority, too"
-                        .to_owned())
+                    Err("a certificate for etcd needs TLS: name the certificate of etcd's CA, too".to_owned())
                 }
                 None => Ok(None),
             };

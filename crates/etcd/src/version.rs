@@ -14,7 +14,7 @@ pub(crate) fn check(version: &str) -> Result<Option<String>, String> {
     let known = |problem: &str| format!("etcd {version} {problem}: {BETTER}");
     match (next(), next(), next()) {
         (..3, ..) | (3, ..4, _) | (3, 5, ..6) => Err(known("isn't supported")),
-        (3, 4, _) => Ok(Some(known("is supported only for tests. Don't keep keys in it that matter"))),
+        (3, 4, _) => Ok(Some(known("is supported only for tests. Don't keep production keys in it"))),
         (3, 5, ..36) | (3, 6, ..17) | (3, 7, ..4) => Ok(Some(known("is older than Strongroom recommends"))),
         _ => Ok(None),
     }

@@ -182,14 +182,14 @@ impl FailureKind {
             Self::Error => {
                 ("error", 1, "this one call fails with CKR_DEVICE_ERROR, or on AWS with status 500")
             }
-            Self::Outage => ("outage", 1, "the HSM is gone, so this call and all later ones fail"),
+            Self::Outage => ("outage", 1, "the HSM is unreachable, so this call and all later ones fail"),
             Self::LostReply => ("lost-reply", 1, "the HSM does the work, but its reply is lost"),
             Self::Logout => ("logout", 1, "the login ends before this call"),
             Self::Restart => {
                 ("restart", 1, "the HSM restarts before this call, which ends all sessions and the login")
             }
             Self::Throttled => ("throttled", 1, "every attempt of this call gets ThrottlingException"),
-            Self::Stale => ("stale", 1, "this call doesn't see yet what the command has just created"),
+            Self::Stale => ("stale", 1, "this call doesn't yet see what the command has just created"),
             Self::Removed => {
                 ("removed", 2, "the token is removed for half a second, which closes all sessions")
             }
@@ -205,7 +205,7 @@ impl FailureKind {
             Self::Code => ("code", 3, "this one call returns another error code"),
             Self::Node => ("node", 3, "one HSM of the cluster crashes"),
             Self::Broken => ("broken", 3, "the connection breaks before the HSM gets this call"),
-            Self::Hang => ("hang", 3, "this call gets no answer for two minutes"),
+            Self::Hang => ("hang", 3, "this call gets no response for two minutes"),
         }
     }
 }

@@ -62,7 +62,7 @@ struct Written {
 }
 
 #[derive(Deserialize)]
-#[serde(untagged, expecting = "write a text in quotes, or a list of such texts")]
+#[serde(untagged, expecting = "write a quoted string, or a list of them")]
 enum Texts {
     One(String),
     Several(Vec<String>),

@@ -31,16 +31,16 @@ pub(crate) fn remedy(result: RunResult, plan: &Plan) -> (&'static str, String) {
         ),
         (Storm, _) => (
             "retry-with-backoff",
-            "Pause between attempts, and longer each time. Give up after a few, and report the error.",
+            "Retry with exponential backoff. Give up after a few attempts, and report the error.",
         ),
         (Lasting | Leftover | Stuck | Error, Failure::Stale) => (
             "wait-for-new-keys",
-            "AWS is eventually consistent, so retry for some seconds if something new isn't there yet. If you \
+            "AWS is eventually consistent, so retry for some seconds if a new resource isn't visible yet. If you \
              give up, delete what you have created.",
         ),
         (Leftover | Stuck, _) | (Silent | Error, Failure::LostReply) => (
             "make-changes-idempotent",
-            "A failed change may have been carried out, so look for its result before you repeat it. Undo \
+            "A failed change may have been carried out, so check for its result before you retry it. Undo \
              half-finished work, or let the next run complete it.",
         ),
         (Lasting | Error, Failure::Reinitialize) => (
@@ -50,18 +50,18 @@ pub(crate) fn remedy(result: RunResult, plan: &Plan) -> (&'static str, String) {
         ),
         (Lasting | Error, _) if is_aws => (
             "retry-with-backoff",
-            "Treat throttling, server errors and even a denial as temporary. Don't cache the error: call \
-             again after a pause, or for the next request.",
+            "Treat throttling, server errors and even a denial as transient. Don't cache the error: retry \
+             after a pause, or on the next request.",
         ),
         (Lasting | Error, _) => (
             "reconnect",
             "After an error, close the session, open a new one, log in, and search for the key again. Don't \
-             keep an error or an empty search result for later requests.",
+             cache an error or an empty search result for later requests.",
         ),
         _ => (
             "check-every-result",
-            "Check the result of this call, and don't take an error for an empty answer. Retry, or fail with \
-             a message and an exit code other than 0.",
+            "Check the result of this call, and don't treat an error as an empty result. Retry, or fail with \
+             a message and a nonzero exit code.",
         ),
     };
     (text, format!("{PAGE}#{anchor}"))

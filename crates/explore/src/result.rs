@@ -57,12 +57,12 @@ impl RunResult {
             Self::Silent => ("silent", "the command reports success, but its result is wrong or missing"),
             Self::Crash => ("crash", "the command crashes"),
             Self::Damage => ("damage", "the command fails, and destroys an earlier result"),
-            Self::Hang => ("hang", "the command doesn't end"),
-            Self::Lasting => ("lasting", "the HSM works again, but the program goes on failing"),
+            Self::Hang => ("hang", "the command hangs"),
+            Self::Lasting => ("lasting", "the HSM works again, but the program keeps failing"),
             Self::Stuck => ("stuck", "the next run fails, although the HSM works again"),
             Self::Storm => ("storm", "the command floods the HSM with calls"),
             Self::Leftover => {
-                ("leftover", "the command fails and leaves something that the next run doesn't put right")
+                ("leftover", "the command fails and leaves something that the next run doesn't repair")
             }
             Self::Output => {
                 ("output", "the command reports success, but a part of its output is missing or wrong")

@@ -41,9 +41,7 @@ pub fn function_pattern(text: &str) -> Result<String, String> {
     let pattern = text.trim();
     match functions::with_aws().any(|function| names(pattern, function)) {
         true => Ok(pattern.to_owned()),
-        false => {
-            Err("no function has such a name; write one like C_Sign, 'C_Sign*' or kms:Encrypt".to_owned())
-        }
+        false => Err("no function has this name; write one like C_Sign, 'C_Sign*' or kms:Encrypt".to_owned()),
     }
 }
 

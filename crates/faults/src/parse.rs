@@ -313,9 +313,9 @@ fn shift(text: &Text<'_>, value: Found<'_, '_>) -> Result<i64, InvalidPlan> {
     // A century, so that no sum of times overflows.
     match seconds.filter(|seconds| (1..=100 * 366 * 86_400).contains(seconds)) {
         Some(seconds) => Ok(sign * seconds),
-        None => {
-            Err(text
-                .problem(&value.span(), "`clock` must be a time from 1 s on: \"+10m\", \"-1h\" or \"+8d\""))
-        }
+        None => Err(text.problem(
+            &value.span(),
+            "`clock` must be an offset of at least 1 s: \"+10m\", \"-1h\" or \"+8d\"",
+        )),
     }
 }

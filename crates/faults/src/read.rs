@@ -74,7 +74,7 @@ impl<'t> Text<'t> {
     pub(crate) fn string<'a>(&self, name: &str, value: Found<'a, '_>) -> Result<&'a str, InvalidPlan> {
         match value.get_ref() {
             DeValue::String(text) => Ok(text),
-            _ => self.wrong(name, value, "a text in quotation marks"),
+            _ => self.wrong(name, value, "a quoted string"),
         }
     }
 
@@ -86,7 +86,7 @@ impl<'t> Text<'t> {
         // TOML's integers have 64 bits with a sign.
         match number.filter(|number| (least..=i64::MAX as u64).contains(number)) {
             Some(number) => Ok(number),
-            None => self.wrong(name, value, &format!("a whole number from {least} on")),
+            None => self.wrong(name, value, &format!("an integer of at least {least}")),
         }
     }
 
@@ -119,7 +119,7 @@ impl<'t> Text<'t> {
         match read {
             Some(duration) if duration <= MAX_DELAY => Ok(duration),
             Some(_) => self.wrong(name, value, "at most \"24h\""),
-            None => self.wrong(name, value, "a time with its unit: \"50ms\", \"2s\", \"5m\" or \"1h\""),
+            None => self.wrong(name, value, "a duration with its unit: \"50ms\", \"2s\", \"5m\" or \"1h\""),
         }
     }
 

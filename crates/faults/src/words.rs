@@ -61,7 +61,7 @@ pub(crate) fn exception(text: &str) -> Result<AwsException, String> {
 pub(crate) fn function(text: &str) -> Result<&'static str, String> {
     find(failing(), text).ok_or_else(|| match find(WITHOUT_CLUSTER.iter().copied(), text) {
         Some(name) => format!(
-            "{name} can't fail by a plan: it has neither a slot nor a session, and isn't one of {}",
+            "{name} can't be failed by a plan: it has neither a slot nor a session, and isn't one of {}",
             MODULE_FUNCTIONS.join(", ")
         ),
         None => unknown("function", text, failing()),

@@ -42,7 +42,8 @@ impl Console {
         source: Arc<dyn Source>,
     ) -> io::Result<Self> {
         if !listen.ip().is_loopback() {
-            let message = "the console listens only on the loopback: use `ssh -L` from other machines";
+            let message =
+                "the console listens only on the loopback interface: use `ssh -L` from other machines";
             return Err(io::Error::new(io::ErrorKind::InvalidInput, message));
         }
         let mac = Hmac::<Sha256>::new_from_slice(token.as_bytes()).expect("any key will do");

@@ -144,7 +144,7 @@ fn check(der: &[u8], now: u64) -> Result<()> {
         ));
     }
     if anchor.has_extensions() && anchor.is_authority() != Some(true) {
-        return Err(refused("isn't an authority's: BasicConstraints must say CA:TRUE"));
+        return Err(refused("isn't a CA certificate: BasicConstraints must say CA:TRUE"));
     }
     if !anchor.may_sign_certificates() {
         return Err(refused("has a KeyUsage without keyCertSign, so it may not sign certificates"));

@@ -78,7 +78,7 @@ impl Caller<'_> {
         if let Some(there) = there {
             return Err(Error::new(
                 ReturnCode::ACTION_PROHIBITED,
-                format!("the cluster has the key already, with the handle {:#018x}", there.0),
+                format!("the cluster already has the key, with the handle {:#018x}", there.0),
             ));
         }
         let handle = self.token_handle()?;
@@ -191,7 +191,7 @@ fn failed_logins(replica: &Replica, role: Role, name: &UserName) -> u32 {
 fn not_from_a_clone() -> Error {
     Error::new(
         ReturnCode::ACTION_PROHIBITED,
-        "the object was masked by a cluster of which this one isn't a clone, or was changed on its way: create a clone with \
+        "the object was masked by a cluster of which this one isn't a clone, or was modified in transit: create a clone with \
          `strongroom backup restore`",
     )
 }

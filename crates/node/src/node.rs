@@ -136,7 +136,7 @@ impl Node {
             if !known && self.clients.load(Ordering::Relaxed) >= limit {
                 return Err(Error::new(
                     ReturnCode::DEVICE_MEMORY,
-                    format!("this node has {limit} clients, the most that the profile allows: end one first"),
+                    format!("this node has {limit} clients, the maximum for its profile: stop one first"),
                 ));
             }
             self.clients.fetch_add(usize::from(!known), Ordering::Relaxed);

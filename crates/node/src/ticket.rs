@@ -121,7 +121,7 @@ impl Principal {
             |why| Error::new(ReturnCode::USER_NOT_LOGGED_IN, format!("the ticket {why}: log in again"));
         let ring = masking.ring();
         let (body, is_former) =
-            ring.open_ticket(CONTEXT, &ticket.sealed).ok_or_else(|| refused("is another cluster's"))?;
+            ring.open_ticket(CONTEXT, &ticket.sealed).ok_or_else(|| refused("belongs to another cluster"))?;
         let (principal, rest) = postcard::take_from_bytes(&body).map_err(|_| refused("can't be read"))?;
         let principal = Self { machine: rest.first_chunk().copied(), ..principal };
         if principal.process_group != hello.process_group {

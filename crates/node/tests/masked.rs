@@ -124,10 +124,10 @@ fn only_its_owner_and_officers_take_a_key_and_only_to_a_clone() {
     for at in [0, 1, 30, masked.len() - 1] {
         let mut changed = masked.to_vec();
         changed[at] ^= 1;
-        assert!(refusal(&mut there, insert(&Blob::from(changed))).1.contains("changed on its way"));
+        assert!(refusal(&mut there, insert(&Blob::from(changed))).1.contains("modified in transit"));
     }
     for len in [0, 1, 40, masked.len() - 1] {
-        assert!(refusal(&mut there, insert(&Blob::from(&masked[..len]))).1.contains("changed on its way"));
+        assert!(refusal(&mut there, insert(&Blob::from(&masked[..len]))).1.contains("modified in transit"));
     }
     let user = Request::ExtractMaskedUser {
         role: Role::CryptoUser,
@@ -135,7 +135,7 @@ fn only_its_owner_and_officers_take_a_key_and_only_to_a_clone() {
         to: CLONE.into(),
     };
     let user = source.officer(4).bytes(user);
-    assert!(refusal(&mut there, insert(&user)).1.contains("changed on its way"));
+    assert!(refusal(&mut there, insert(&user)).1.contains("modified in transit"));
 
     // Too late, or too early.
     let (made, late) = (clone.time.0.load(Ordering::Relaxed), 601);
@@ -224,7 +224,7 @@ fn a_user_comes_with_password_and_count_of_wrong_ones() {
             let (code, message) = refusal(&mut there, insert_user(name, role, &masked));
             assert_eq!(
                 (code, message),
-                (ReturnCode::ARGUMENTS_BAD, format!("the user {name} exists already: choose another name"))
+                (ReturnCode::ARGUMENTS_BAD, format!("the user {name} already exists: choose another name"))
             );
         }
     }
@@ -260,7 +260,7 @@ fn masked_user_keeps_identity_but_not_tickets() {
     create(&mut officer, "dora", Role::CryptoUser);
     let masked = officer.bytes(extract_user("dora", Role::CryptoUser));
     for (name, role) in [("dora", Role::Admin), ("olga", Role::CryptoUser)] {
-        assert!(refusal(&mut there, insert_user(name, role, &masked)).1.contains("changed on its way"));
+        assert!(refusal(&mut there, insert_user(name, role, &masked)).1.contains("modified in transit"));
     }
     assert_eq!(officer.code(extract_user("nobody", Role::CryptoUser)), ReturnCode::ARGUMENTS_BAD);
 

@@ -14,7 +14,7 @@ pub enum ProbeError {
         std::env::consts::ARCH
     )]
     Architecture,
-    #[error("the library is no PKCS#11 module: it has no working C_GetFunctionList")]
+    #[error("the library isn't a PKCS#11 module: it has no working C_GetFunctionList")]
     NoModule,
     #[error("{0} failed with {1}; check that another PKCS#11 tool works with this module")]
     Call(String, ReturnCode),

@@ -84,7 +84,7 @@ impl<'a> Database<'a> {
         // Each page is in one place of one tree.
         let mut left = self.bytes.len() / self.page_size;
         while let Some(number) = waiting.pop() {
-            left = left.checked_sub(1).ok_or("its pages form a circle")?;
+            left = left.checked_sub(1).ok_or("its pages form a cycle")?;
             let page = self.page(number)?;
             let start = if number == 1 { HEADER } else { 0 };
             let cells = usize::from(page.short(start + 3)?);

@@ -131,7 +131,7 @@ impl Database {
                 continue;
             }
             let (key, part) =
-                split_entry_key(&entry).ok_or_else(|| damaged("it has an entry of no known kind"))?;
+                split_entry_key(&entry).ok_or_else(|| damaged("it has an entry of an unknown kind"))?;
             match &mut record {
                 Some((current, value, parts)) if current == key && *parts == part => {
                     value.extend_from_slice(&bytes);
@@ -220,7 +220,7 @@ fn describe(panic: &(dyn Any + Send)) -> String {
         .copied()
         .or_else(|| panic.downcast_ref::<String>().map(String::as_str))
         .unwrap_or("no reason given");
-    format!("sled gave up on it ({text})")
+    format!("sled can't open it ({text})")
 }
 
 #[cfg(test)]

@@ -94,7 +94,7 @@ pub(crate) fn len(path: &Path) -> Result<u64, StoreError> {
     match std::fs::metadata(path) {
         Ok(metadata) => Ok(metadata.len()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
-        Err(error) => Err(StoreError::io("look at", path, error)),
+        Err(error) => Err(StoreError::io("stat", path, error)),
     }
 }
 

@@ -17,7 +17,7 @@ pub enum StoreError {
     /// There is too little space. Nothing was written, and the store continues when there is enough. If the disk became
     /// full during a write, the store is also poisoned, and the next commit returns that error.
     #[error(
-        "no space to write {}: {needed} bytes must be free, {free} are; free some space, the store then goes on",
+        "no space to write {}: {needed} bytes must be free, {free} are; free some space, the store then resumes",
         dir.display()
     )]
     Full {
@@ -96,14 +96,14 @@ pub enum StoreError {
     Etcd(String),
     /// etcd's database is full. Nothing was written.
     #[error(
-        "etcd's database is full: run `etcdctl compact`, `etcdctl defrag` and `etcdctl alarm disarm`; the cluster then goes on"
+        "etcd's database is full: run `etcdctl compact`, `etcdctl defrag` and `etcdctl alarm disarm`; the cluster then resumes"
     )]
     EtcdFull,
     /// This daemon can't use the store in etcd any more, until somebody does what the message says.
     #[error("{0}")]
     Stopped(String),
     /// An earlier error left the content of the disk unknown. The store accepts no more calls.
-    #[error("the store stopped after an earlier error, which the log tells; restart the daemon")]
+    #[error("the store stopped after an earlier error, which is in the log; restart the daemon")]
     Poisoned,
 }
 
@@ -171,8 +171,8 @@ fn is_marker(file: &Path) -> bool {
 
 fn io_remedy(error: &io::Error) -> &'static str {
     match error.kind() {
-        io::ErrorKind::PermissionDenied => "let the daemon's user read and write it",
-        _ => "look at the disk",
+        io::ErrorKind::PermissionDenied => "give the daemon's user read and write access",
+        _ => "check the disk",
     }
 }
 

@@ -54,7 +54,7 @@ pub enum RecordsError {
     #[error("the record {0} can't be read: use the version of strongroom that wrote it, or a later one")]
     Unreadable(String),
     /// Other daemons were faster in every attempt.
-    #[error("other machines change the records all the time: repeat the call")]
+    #[error("other machines keep changing the records: retry the call")]
     Contended,
 }
 
@@ -139,7 +139,7 @@ impl<S: RecordSet> Records<S> {
     /// [`StoreError::Stopped`] if somebody must intervene; [`StoreError::Etcd`] if etcd doesn't answer now.
     pub fn check_current(&self) -> Result<(), StoreError> {
         let Some(shared) = self.shared().filter(|shared| !shared.is_current()) else { return Ok(()) };
-        let unreachable = "this machine can't reach it: repeat the call, or ask another machine";
+        let unreachable = "this machine can't reach it: retry the call, or use another machine";
         Err(shared.stopped().unwrap_or_else(|| StoreError::Etcd(unreachable.to_owned())))
     }
 

@@ -237,7 +237,7 @@ impl Inner {
     /// Stops the store for good, because the content of the disk is unknown. A failed flush is never repeated: the
     /// kernel may have dropped the pages that it couldn't write.
     fn poison(&mut self, error: StoreError) -> StoreError {
-        tracing::error!(%error, "the store accepts nothing any more");
+        tracing::error!(%error, "the store no longer accepts writes");
         self.poisoned = true;
         // An open database would still move pages. Closing it can hang on a broken disk, so another thread does it.
         if let Some(database) = self.database.take() {

@@ -246,7 +246,7 @@ impl Filter {
                 let reference = u64::from_str_radix(digits, 16).map_err(|_| {
                     CliError::new(
                         ErrorCode::Usage,
-                        format!("{value:?} is no key reference; one looks like 0x000000000000002a"),
+                        format!("{value:?} isn't a key reference; one looks like 0x000000000000002a"),
                     )
                 })?;
                 filter.reference = Some(reference);

@@ -71,7 +71,7 @@ pub(crate) fn read_small(path: &Path) -> Result<Blob, CliError> {
 pub(crate) fn read_output(path: &Path) -> Result<Blob, CliError> {
     let content = read_small(path)?;
     if content.is_empty() {
-        let message = format!("{} is empty: repeat the command that should have filled it", path.display());
+        let message = format!("{} is empty: rerun the command that should have filled it", path.display());
         return Err(CliError::new(ErrorCode::FileContent, message));
     }
     Ok(content)

@@ -233,7 +233,7 @@ impl KeyFile {
                 format!("has a certificate request: save its public key with `{command}`")
             }
             (Part::Request, Wanted::Certificate) => {
-                "has a certificate request: give the certificate that an authority made from it".to_owned()
+                "has a certificate request: give the certificate that a CA made from it".to_owned()
             }
             _ => return None,
         })

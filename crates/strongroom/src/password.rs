@@ -94,7 +94,8 @@ pub(crate) fn generate() -> Zeroizing<String> {
 
 /// Asks for a password at the terminal, without echo.
 pub(crate) fn ask(what: &str) -> Result<Zeroizing<String>, CliError> {
-    let no_terminal = |_| CliError::new(ErrorCode::Input, format!("{what}: there is no terminal to ask at"));
+    let no_terminal =
+        |_| CliError::new(ErrorCode::Input, format!("{what}: there is no terminal to prompt on"));
     let mut terminal = SecretInput::open().map_err(no_terminal)?;
     let asked = write!(terminal, "{what}: ").and_then(|()| read_typed(&mut terminal));
     // The terminal needs its echo back even after an error.
@@ -148,7 +149,7 @@ fn read_typed(from: &mut impl Read) -> io::Result<Zeroizing<String>> {
         };
         match byte[0] {
             b'\n' | b'\r' => return Ok(line),
-            CANCEL => return Err(io::Error::other("it was cancelled")),
+            CANCEL => return Err(io::Error::other("it was canceled")),
             END if line.is_empty() => return Err(io::ErrorKind::UnexpectedEof.into()),
             END => return Ok(line),
             byte if ERASE.contains(&byte) => {
@@ -186,7 +187,7 @@ mod tests {
         let typed = |keys: &[u8]| read_typed(&mut &keys[..]).map(|line| line.to_string());
         assert_eq!(typed(b"wrong\x15s\xc3\xa9x\x7fcre\x08et\nmore").unwrap(), "s\u{e9}cret");
         assert_eq!(typed(b"\x7fa\x04").unwrap(), "a");
-        assert_eq!(typed(b"half\x03").unwrap_err().to_string(), "it was cancelled");
+        assert_eq!(typed(b"half\x03").unwrap_err().to_string(), "it was canceled");
         for keys in [&b"\x04"[..], b"half", b"\xff\n"] {
             assert!(typed(keys).is_err(), "{keys:?}");
         }

@@ -150,7 +150,7 @@ fn at_a_terminal_lines_are_completed_and_passwords_are_kept_nowhere() {
     terminal.wait_for("Enter password: ");
     // Ctrl-C ends the question, and not the session.
     terminal.type_in("bobs\u{3}");
-    terminal.wait_for("cancelled");
+    terminal.wait_for("canceled");
     terminal.wait_for("strongroom> ");
     terminal.type_in(login);
     terminal.wait_for("Enter password: ");

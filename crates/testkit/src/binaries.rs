@@ -12,8 +12,8 @@ const BINARY: &str = "strongroom";
 /// How long a build from nothing may take on a small machine.
 const BUILD_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// The folder that holds `strongroom` and `libstrongroom_pkcs11.so`: `STRONGROOM_BIN_DIR`, else the folder of the
-/// profile that the running test was built in, such as `target/debug`, else the first folder in `PATH` with a `strongroom`.
+/// The directory that holds `strongroom` and `libstrongroom_pkcs11.so`: `STRONGROOM_BIN_DIR`, else the directory of the
+/// profile that the running test was built in, such as `target/debug`, else the first directory in `PATH` with a `strongroom`.
 ///
 /// For a test that cargo starts in Strongroom's own workspace, the first call builds them, and `PATH` doesn't count.
 ///
@@ -108,7 +108,7 @@ pub fn python() -> PathBuf {
     })
 }
 
-/// The folder of Node's packages that has graphene-pk11: `cargo xtask tools` installs it in the target directory.
+/// The directory of Node's packages that has graphene-pk11: `cargo xtask tools` installs it in the target directory.
 ///
 /// # Panics
 ///

@@ -102,7 +102,7 @@ impl Cluster {
         self.folder.path().join("h")
     }
 
-    /// Returns a folder for the test's own files, which is deleted with the cluster. Other users can read files in it.
+    /// Returns a directory for the test's own files, which is deleted with the cluster. Other users can read files in it.
     pub fn folder(&self) -> &Path {
         self.folder.path()
     }

@@ -49,7 +49,7 @@ impl fmt::Display for Failure {
 /// });
 /// ```
 ///
-/// Each run has a new cluster, and begins with a module that isn't initialised. [`Cluster::clear_plan`] ends the recording or
+/// Each run has a new cluster, and begins with a module that isn't initialized. [`Cluster::clear_plan`] ends the recording or
 /// the fault. [`Exploration`] has options.
 ///
 /// It sets the environment of this process, as [`Cluster::configure_this_process`] does. So only exploring tests can share a

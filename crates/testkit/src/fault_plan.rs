@@ -13,18 +13,18 @@ pub struct FaultStatus {
     pub line: usize,
     /// Its members, as the plan has them.
     pub text: String,
-    /// How many calls met its conditions.
+    /// How many calls matched its conditions.
     pub matched: u64,
     /// How often it happened.
     pub happened: u64,
 }
 
 impl Cluster {
-    /// Loads a fault plan, in TOML, in place of the present one. `docs/guides/faults.md` describes it.
+    /// Loads a fault plan, in TOML, replacing the current one. `docs/guides/faults.md` describes it.
     ///
     /// # Panics
     ///
-    /// When the plan has a mistake, with its line and column.
+    /// When the plan is invalid, with its line and column.
     #[track_caller]
     pub fn load_plan(&self, plan: &str) {
         self.end_trial();
@@ -32,7 +32,7 @@ impl Cluster {
         run_with(&mut load, plan.as_bytes(), DEFAULT_TIMEOUT).expect_success();
     }
 
-    /// Returns the faults of the present plan, and how often each happened.
+    /// Returns the faults of the current plan, and how often each happened.
     ///
     /// # Panics
     ///

@@ -12,7 +12,7 @@
 //! ```
 //!
 //! In Strongroom's own workspace, the tests use the binaries of the profile that they were built in. Other projects use the
-//! installed command. `STRONGROOM_BIN_DIR` names another folder.
+//! installed command. `STRONGROOM_BIN_DIR` names another directory.
 //!
 //! All functions panic with a message when they fail, and wait only for a limited time.
 

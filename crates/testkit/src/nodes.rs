@@ -60,7 +60,7 @@ impl Cluster {
         self.fault("heal", node, &[]);
     }
 
-    /// Delays each answer of a node. Zero ends the fault.
+    /// Delays each response of a node. Zero ends the fault.
     #[track_caller]
     pub fn delay(&self, node: u16, delay: Duration) {
         self.fault("delay", node, &[&delay.as_millis().to_string()]);

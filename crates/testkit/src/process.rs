@@ -180,7 +180,7 @@ impl Background {
     #[track_caller]
     pub fn signal(&self, signal: Signal) {
         rustix::process::kill_process(Pid::from_child(&self.child), signal)
-            .unwrap_or_else(|error| panic!("`{}` can't be signalled: {error}", self.name));
+            .unwrap_or_else(|error| panic!("`{}` can't be signaled: {error}", self.name));
     }
 
     /// Waits until the process ends.

@@ -17,7 +17,7 @@ use rustix::process::{Pid, PidfdFlags, pidfd_open};
 pub fn wait_until(what: &str, limit: Duration, mut done: impl FnMut() -> bool) {
     let began = Instant::now();
     while !done() {
-        assert!(began.elapsed() < limit, "waited {limit:?} in vain until {what}");
+        assert!(began.elapsed() < limit, "timed out after {limit:?} waiting until {what}");
         // Many conditions start a process, which would keep a core busy during a long wait.
         thread::sleep((began.elapsed() / 20).clamp(Duration::from_millis(1), Duration::from_millis(100)));
     }

@@ -38,7 +38,7 @@ impl<'a> Block<'a> {
     /// A message that continues a sentence which begins with the name of the file.
     pub fn der(&self) -> Result<Blob, String> {
         let Some(body) = self.body else {
-            return Err(format!("is cut short: it must end with -----END {}-----", self.label));
+            return Err(format!("is truncated: it must end with -----END {}-----", self.label));
         };
         let mut base64 = Zeroizing::new(String::with_capacity(body.len()));
         // Only headers have a colon.
@@ -134,8 +134,8 @@ mod tests {
     #[test]
     fn malformed_block_is_refused_with_reason() {
         for (file, why) in [
-            (PEM[..PEM.len() - 8].to_owned(), "cut short"),
-            (PEM.replace("END PUBLIC", "END PRIVATE"), "cut short"),
+            (PEM[..PEM.len() - 8].to_owned(), "truncated"),
+            (PEM.replace("END PUBLIC", "END PRIVATE"), "truncated"),
             (PEM.replace('M', "?"), "Base64"),
             (PEM.replace("MAMCAQc=", ""), "Base64"),
         ] {

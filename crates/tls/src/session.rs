@@ -176,7 +176,7 @@ fn why(error: &Error) -> HandshakeError {
             AlertDescription::CertificateExpired => {
                 "refused the certificate, which isn't valid now".to_owned()
             }
-            AlertDescription::ProtocolVersion => "speaks no version of TLS that is spoken here".to_owned(),
+            AlertDescription::ProtocolVersion => "offers no supported TLS version".to_owned(),
             alert => format!("refused the connection (TLS alert {alert:?})"),
         }),
         Error::InvalidCertificate(CertificateError::Expired | CertificateError::ExpiredContext { .. }) => {
@@ -190,15 +190,15 @@ fn why(error: &Error) -> HandshakeError {
         }
         Error::InvalidCertificate(
             CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. },
-        ) => refused("has a certificate that is for something else (its extended key usage)"),
+        ) => refused("has a certificate for another purpose (its extended key usage)"),
         Error::InvalidCertificate(other) => {
-            HandshakeError::Refused(format!("has a certificate that is no good ({other:?})"))
+            HandshakeError::Refused(format!("has an invalid certificate ({other:?})"))
         }
-        Error::NoCertificatesPresented => refused("has shown no certificate"),
+        Error::NoCertificatesPresented => refused("presented no certificate"),
         Error::PeerIncompatible(other) => {
-            HandshakeError::Refused(format!("speaks no TLS that is spoken here ({other:?})"))
+            HandshakeError::Refused(format!("offers no supported TLS parameters ({other:?})"))
         }
-        Error::InvalidMessage(_) => refused("sent what isn't TLS"),
-        other => HandshakeError::Refused(format!("doesn't keep to TLS ({other})")),
+        Error::InvalidMessage(_) => refused("sent data that isn't TLS"),
+        other => HandshakeError::Refused(format!("violates the TLS protocol ({other})")),
     }
 }

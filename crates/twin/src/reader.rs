@@ -39,7 +39,7 @@ pub enum FileError {
     #[error("it has no answers; `strongroom probe` writes such a file")]
     Empty,
     /// The probe didn't reach its end.
-    #[error("it's unfinished; repeat the `strongroom probe` command to continue it")]
+    #[error("it's unfinished; rerun the `strongroom probe` command to continue it")]
     Unfinished,
 }
 
@@ -149,7 +149,7 @@ impl<'t> Reader<'t> {
                 ));
             }
             ("unfinished", _, Ok(run)) => answers.unfinished = Some(run),
-            _ => return Err(format!("{} is no value for {name}", quoted(&value))),
+            _ => return Err(format!("{} isn't a valid value for {name}", quoted(&value))),
         }
         Ok(())
     }
@@ -164,11 +164,11 @@ impl<'t> Reader<'t> {
             let question = self.question(subject)?;
             if !subject.has(question) {
                 return Err(format!(
-                    "\"{question}\" is no question about \"{subject}\"; docs/guides/twins.md lists them"
+                    "\"{question}\" isn't a question about \"{subject}\"; docs/guides/twins.md lists them"
                 ));
             }
             if !subject.allows(question, &answer) {
-                return Err(format!("\"{answer}\" is no answer to \"{question}\" in \"{subject}\""));
+                return Err(format!("\"{answer}\" isn't an answer to \"{question}\" in \"{subject}\""));
             }
             table.push(Entry { question, answer: answer.clone(), line: self.line });
             if self.peek_past_newlines() != TokenKind::RightSquareBracket {

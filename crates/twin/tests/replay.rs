@@ -95,8 +95,8 @@ fn mistakes_name_their_line_and_cause() {
     for (file, expected) in [
         ("[generate aes]", "line 1: expected ] after a subject in quotes"),
         ("\nok = ['LABEL']", "line 2: \"ok\" needs a subject"),
-        ("['generate aes']\nok = ['SIGN']", "line 2: \"SIGN\" is no question about"),
-        ("['generate aes']\ntrue = ['SIGN=true']", "line 2: \"true\" is no answer to"),
+        ("['generate aes']\nok = ['SIGN']", "line 2: \"SIGN\" isn't a question about"),
+        ("['generate aes']\ntrue = ['SIGN=true']", "line 2: \"true\" isn't an answer to"),
         ("['verify ECDSA']\n0x0 = ['damaged']", "line 2: unknown answer"),
         ("['set aes']\nok = ['ID']\nignored = [\n'ID']", "line 4: \"ID\" has another answer in line 2"),
         ("['generate ec']", "line 1: the subject \"generate ec\" needs -public or -private"),

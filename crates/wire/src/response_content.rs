@@ -15,7 +15,7 @@ pub struct UnexpectedResponse;
 
 impl fmt::Display for UnexpectedResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the node's answer doesn't match the request")
+        f.write_str("the node's response doesn't match the request")
     }
 }
 

@@ -37,7 +37,7 @@ pub(crate) fn length(number: CK_ULONG) -> usize {
 #[inline]
 pub(crate) fn narrow<T: Copy + Display + TryInto<CK_ULONG>>(number: T) -> Result<CK_ULONG> {
     number.try_into().map_err(|_| {
-        let message = format!("{number} doesn't fit into a CK_ULONG of {} bits", CK_ULONG::BITS);
+        let message = format!("{number} doesn't fit in a CK_ULONG of {} bits", CK_ULONG::BITS);
         Error::new(ReturnCode::GENERAL_ERROR, message)
     })
 }

@@ -133,7 +133,7 @@ impl Ciphering {
         if self.single_part {
             return Err(Error::new(
                 ReturnCode::MECHANISM_INVALID,
-                "the mechanism doesn't support data in parts",
+                "the mechanism doesn't support multi-part operations",
             ));
         }
         let total = self.total()?;

@@ -49,7 +49,7 @@ impl IvWriteback {
         if iv.len() != GENERATED_IV {
             return Err(strongroom_model::Error::new(
                 ReturnCode::MECHANISM_PARAM_INVALID,
-                "the cluster generates an initialisation vector of 12 bytes: pIv must have 12 bytes for it",
+                "the cluster generates an initialization vector of 12 bytes: pIv must have 12 bytes for it",
             ));
         }
         *iv = Blob::new();

@@ -85,7 +85,7 @@ impl Parameter {
         // SAFETY: see the type.
         let public = unsafe { bytes(self.pointer, self.len, MAX_PUBLIC)? };
         if public.is_empty() {
-            return Err(self.refusal("takes the other side's public value"));
+            return Err(self.refusal("takes the peer's public value"));
         }
         Ok(Params::Data(public))
     }
@@ -100,7 +100,7 @@ impl Parameter {
             CKD_SHA1_KDF_CONCATENATE => Some(AgreementKdf::X963(Hash::Sha1)),
             kdf => Some(
                 AgreementKdf::from_ck(widen(kdf))
-                    .ok_or_else(|| self.refusal("takes a key derivation function that is supported"))?,
+                    .ok_or_else(|| self.refusal("takes a supported key derivation function"))?,
             ),
         };
         // SAFETY: see the type.
@@ -114,7 +114,7 @@ impl Parameter {
             return Err(self.refusal("takes no other info with CKD_NULL"));
         }
         if public.is_empty() {
-            return Err(self.refusal("takes the other side's public value"));
+            return Err(self.refusal("takes the peer's public value"));
         }
         Ok(Params::X942 { kdf, shared, public })
     }
@@ -151,8 +151,7 @@ impl Parameter {
 
     /// Returns the hash of a digest mechanism.
     pub(super) fn hash(self, kind: CK_MECHANISM_TYPE) -> Result<Hash> {
-        Hash::from_mechanism(MechanismType(widen(kind)))
-            .ok_or_else(|| self.refusal("takes a hash that is supported"))
+        Hash::from_mechanism(MechanismType(widen(kind))).ok_or_else(|| self.refusal("takes a supported hash"))
     }
 
     /// Returns the hash of an HMAC. The standard has the digest mechanism here; Java's provider passes the HMAC mechanism.

@@ -41,7 +41,7 @@ impl Parameter {
         let ck: CK_ECDH1_DERIVE_PARAMS = unsafe { self.structure()? };
         let kdf = AgreementKdf::from_ck(widen(ck.kdf));
         if kdf.is_none() && ck.kdf != CKD_NULL {
-            return Err(self.refusal("takes a key derivation function that is supported"));
+            return Err(self.refusal("takes a supported key derivation function"));
         }
         // SAFETY: see the type.
         let (shared, public) = unsafe {
@@ -54,7 +54,7 @@ impl Parameter {
             return Err(self.refusal("takes no shared data with CKD_NULL"));
         }
         if public.is_empty() {
-            return Err(self.refusal("takes the other side's public point"));
+            return Err(self.refusal("takes the peer's public point"));
         }
         Ok(Params::Ecdh { kdf, shared, public })
     }
@@ -65,7 +65,7 @@ impl Parameter {
         let ck: CK_ECDH_AES_KEY_WRAP_PARAMS = unsafe { self.structure()? };
         let kdf = AgreementKdf::from_ck(widen(ck.kdf));
         if kdf.is_none() && ck.kdf != CKD_NULL {
-            return Err(self.refusal("takes a key derivation function that is supported"));
+            return Err(self.refusal("takes a supported key derivation function"));
         }
         // SAFETY: see the type.
         let shared = unsafe { bytes(ck.pSharedData, ck.ulSharedDataLen, MAX_LABEL)? };

@@ -149,7 +149,7 @@ impl MessageParams {
             return Err(refusal("takes a tag of 8 to 128 bits, in steps of 8"));
         }
         if !(1..=MAX_IV).contains(&nonce.len().unwrap_or(0)) {
-            return Err(refusal("takes an initialisation vector of 1 to 1,024 bytes"));
+            return Err(refusal("takes an initialization vector of 1 to 1,024 bytes"));
         }
         let (tag, tag_len) = (tag.unwrap_or(OutBuffer::NONE), length(tag_bits) / 8);
         let (fixed_bits, generator) = (widen(fixed_bits), Generator::of(generator));

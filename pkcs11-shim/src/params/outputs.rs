@@ -167,7 +167,7 @@ unsafe fn further(
     // SAFETY: guaranteed by the caller of `of`.
     let keys = unsafe { parameter.array(keys, count, strongroom_model::limits::MAX_FURTHER_KEYS)? };
     if keys.iter().any(|key| key.phKey.is_null()) {
-        return Err(missing("a further key's handle"));
+        return Err(missing("an additional key's handle"));
     }
     // SAFETY: as above.
     Ok(ParamOutputs::Further(keys.iter().map(|key| unsafe { Dest::new(key.phKey) }).collect()))
@@ -185,7 +185,7 @@ unsafe fn connection(
     };
     let ivs = [given.pIVClient, given.pIVServer];
     if iv > 0 && ivs.iter().any(|output| output.is_null()) {
-        return Err(missing("an initialisation vector"));
+        return Err(missing("an initialization vector"));
     }
     // SAFETY: as above.
     Ok(ParamOutputs::Connection { out: unsafe { Dest::new(out) }, ivs, macs: mac > 0, keys: key > 0 })

@@ -34,7 +34,7 @@ impl Parameter {
         let hedge = self.hedge(ck.hedgeVariant)?;
         let hash = Hash::from_mechanism(MechanismType(widen(ck.hash)));
         if hash.is_none() {
-            return Err(self.refusal("takes a hash that is supported"));
+            return Err(self.refusal("takes a supported hash"));
         }
         // SAFETY: see the type.
         let context = unsafe { bytes(ck.pContext, ck.ulContextLen, MAX_CONTEXT)? };

@@ -23,7 +23,7 @@ impl Parameter {
         let ck: CK_RSA_PKCS_PSS_PARAMS = unsafe { self.structure()? };
         let hash = Hash::from_mechanism(MechanismType(widen(ck.hashAlg)));
         let (Some(hash), Some(mgf)) = (hash, Hash::from_mgf(widen(ck.mgf))) else {
-            return Err(self.refusal("takes a hash and a mask generation function that are supported"));
+            return Err(self.refusal("takes a supported hash and mask generation function"));
         };
         if of_mechanism.is_some_and(|fixed| fixed != hash) {
             return Err(self.refusal("takes the hash in its name"));
@@ -41,7 +41,7 @@ impl Parameter {
         let ck: CK_RSA_PKCS_OAEP_PARAMS = unsafe { self.structure()? };
         let hash = Hash::from_mechanism(MechanismType(widen(ck.hashAlg)));
         let (Some(hash), Some(mgf)) = (hash, Hash::from_mgf(widen(ck.mgf))) else {
-            return Err(self.refusal("takes a hash and a mask generation function that are supported"));
+            return Err(self.refusal("takes a supported hash and mask generation function"));
         };
         if ck.source != CKZ_DATA_SPECIFIED && (ck.source != 0 || ck.ulSourceDataLen != 0) {
             return Err(self.refusal("takes a label of source CKZ_DATA_SPECIFIED"));

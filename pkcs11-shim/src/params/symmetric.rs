@@ -84,7 +84,7 @@ impl Parameter {
 
     unsafe fn iv(self, len: usize) -> Result<Blob> {
         if length(self.len) != len {
-            return Err(self.refusal("takes an initialisation vector of another length"));
+            return Err(self.refusal("takes an initialization vector of another length"));
         }
         // SAFETY: see the type.
         unsafe { bytes(self.pointer, self.len, len) }
@@ -127,7 +127,7 @@ impl Parameter {
         // SAFETY: see the type.
         let (iv, aad) = unsafe { (bytes(ck.iv, ck.iv_len, MAX_IV)?, bytes(ck.aad, ck.aad_len, MAX_AAD)?) };
         if iv.is_empty() {
-            return Err(self.refusal("takes an initialisation vector of 1 to 1,024 bytes"));
+            return Err(self.refusal("takes an initialization vector of 1 to 1,024 bytes"));
         }
         Ok(Params::Gcm { iv, aad, tag_bits: self.tag_bits(ck.tag_bits, least_bits)? })
     }
@@ -137,7 +137,7 @@ impl Parameter {
         // SAFETY: see the type.
         let ck = unsafe { self.gcm_structure()? };
         if !ck.iv.is_null() {
-            return Err(self.refusal("generates the initialisation vector itself: pIv must be NULL"));
+            return Err(self.refusal("generates the initialization vector itself: pIv must be NULL"));
         }
         // SAFETY: see the type.
         let aad = unsafe { bytes(ck.aad, ck.aad_len, MAX_AAD)? };

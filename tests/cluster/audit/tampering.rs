@@ -44,12 +44,12 @@ fn changed_records_are_found_with_the_daemon_and_without() {
     // A name, as somebody would who wants it to be another's deed.
     let text = String::from_utf8(original.clone()).expect("text");
     fs::write(&log, text.replacen("\"bob\"", "\"eve\"", 1)).expect("a log");
-    assert!(complaint(&cluster, &[]).contains("isn't as it was written"));
+    assert!(complaint(&cluster, &[]).contains("has been altered"));
     fs::write(&log, &original).expect("a log");
     cluster.start_again();
     verify(&cluster);
     fs::write(&log, text.replacen("\"bob\"", "\"eve\"", 1)).expect("a log");
-    assert!(complaint(&cluster, &[]).contains("isn't as it was written"));
+    assert!(complaint(&cluster, &[]).contains("has been altered"));
 }
 
 #[test]
@@ -69,7 +69,7 @@ fn removed_swapped_and_repeated_records_are_found() {
     }
     let mut swapped = original.clone();
     swapped.swap(2, 3);
-    assert!(try_with(swapped).contains("out of its place"));
+    assert!(try_with(swapped).contains("out of order"));
     let mut repeated = original.clone();
     repeated.push(original[last].clone());
     assert!(try_with(repeated).contains("again"));
@@ -86,7 +86,7 @@ fn removed_swapped_and_repeated_records_are_found() {
     let forged = end.replace(&format!("0x{last:016x}"), &format!("0x{:016x}", last - 1));
     assert_ne!(forged, end);
     fs::write(&head, forged).expect("a head");
-    assert!(complaint(&cluster, &[]).contains("head line 1: this isn't as it was written"));
+    assert!(complaint(&cluster, &[]).contains("head line 1: this has been altered"));
     fs::remove_file(&head).expect("a head");
     assert!(complaint(&cluster, &[]).contains("it's missing"));
 }
@@ -100,7 +100,7 @@ fn a_start_doesn_t_cover_up_what_was_done_before() {
     fs::remove_file(folder(&cluster, 0).join("head")).expect("a head");
     for _ in 0..2 {
         cluster.start_again();
-        assert!(complaint(&cluster, &[]).contains("tells of damage before it"));
+        assert!(complaint(&cluster, &[]).contains("reports earlier damage"));
         cluster.stop();
     }
     fs::remove_dir_all(folder(&cluster, 1)).expect("a folder");
@@ -129,13 +129,11 @@ fn an_old_copy_is_found_by_the_daemon_and_by_an_export() {
     for (path, content) in old {
         fs::write(path, content).expect("a file");
     }
-    assert!(complaint(&cluster, &[]).contains("is known to have been written and isn't there"));
+    assert!(complaint(&cluster, &[]).contains("was written, but is missing"));
     cluster.kill();
     // By itself an old copy of everything looks well. That's what exports are for.
     verify(&cluster);
-    assert!(
-        complaint(&cluster, &["--since", file]).contains("is known to have been written and isn't there")
-    );
+    assert!(complaint(&cluster, &["--since", file]).contains("was written, but is missing"));
 }
 
 #[test]
@@ -184,7 +182,7 @@ fn exports_are_checked_by_themselves() {
         complaint(&cluster, &["--file", path]);
     }
     fs::write(&file, exported.replacen("bob", "eve", 1)).expect("an export");
-    assert!(complaint(&cluster, &["--file", path]).contains("isn't as it was written"));
+    assert!(complaint(&cluster, &["--file", path]).contains("has been altered"));
     fs::write(&file, "").expect("an export");
     assert!(complaint(&cluster, &["--file", path]).contains("there are no audit records"));
     // A folder with a file for each node, which the same check takes.

@@ -117,7 +117,7 @@ fn without_an_answer_of_etcd_a_daemon_says_so_and_goes_on_later() {
         assert!(listed.report().contains("disconnected from its cluster"), "{}", listed.report());
         assert!(!is_node_up());
         let status = run(&mut place.strongroom("a", &["status", "--human"])).stdout();
-        assert!(status.contains("doesn't reach etcd") && status.contains(": 0 of "), "{status}");
+        assert!(status.contains("can't reach etcd") && status.contains(": 0 of "), "{status}");
         place.etcd.signal(Signal::CONT);
         wait_until("the daemon goes on", PATIENCE, || {
             run_any(&mut place.strongroom("a", &["key", "list"])).stdout().contains("one") && is_node_up()

@@ -254,7 +254,7 @@ impl Client {
             let action = if creates { Action::Create(String::new()) } else { Action::Delete };
             match client.strongroom(OFFICER, &arguments) {
                 Ok(_) => Some(action),
-                Err(problem) if problem.contains("exists already") => {
+                Err(problem) if problem.contains("already exists") => {
                     Some(Action::Refused { is_there: true })
                 }
                 Err(problem) if problem.contains("there is no") => Some(Action::Refused { is_there: false }),

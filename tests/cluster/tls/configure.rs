@@ -137,7 +137,7 @@ fn client_toml_keeps_what_isnt_said_and_has_clusters_by_name() {
         )
     };
     data(add("default"));
-    assert!(add("default").expect_failure().stdout().contains("there is a cluster default already"));
+    assert!(add("default").expect_failure().stdout().contains("cluster default already exists"));
     let vague = configure(&cluster, &[&["-a", at], &config[..]].concat()).expect_failure().stdout();
     assert!(vague.contains("name one of them with --cluster-id"), "{vague}");
     let unknown = configure(&cluster, &[&["-a", at, "--cluster-id", "x"], &config[..]].concat())

@@ -60,7 +60,7 @@ fn plain_text_and_garbage_are_dropped_at_once() {
     }
     users(&cluster, cluster.config()).expect_success();
     let log = cluster.log();
-    assert!(log.contains("a client was disconnected: sent what isn't TLS"), "{log}");
+    assert!(log.contains("a client was disconnected: sent data that isn't TLS"), "{log}");
     wait_until("none is left", PATIENCE, || cluster.node(0).connections == 0);
 }
 

@@ -112,7 +112,7 @@ fn nodes_that_speak_no_tls_or_an_old_one_are_refused() {
         }
     });
     let file = configuration(cluster.folder(), "far.toml", &at, &ca.path("ca.crt"), "");
-    refused(&cluster, &file, "sent what isn't TLS");
+    refused(&cluster, &file, "sent data that isn't TLS");
 }
 
 #[test]

@@ -69,7 +69,7 @@ fn an_interrupted_import_begins_anew_and_imports_nothing_twice() {
         let said = fs::read_to_string(&printed).expect("a message");
         assert!(said.contains(" of 402 objects were imported, but "), "{said}");
         assert!(
-            said.contains("The cluster many is incomplete. Run the command again, which begins it anew"),
+            said.contains("The cluster many is incomplete. Run the command again, which starts it over"),
             "{said}"
         );
 
@@ -84,7 +84,7 @@ fn an_interrupted_import_begins_anew_and_imports_nothing_twice() {
         assert_eq!(refused("long"), "it has 500004 bytes, and an object can have 409600");
         assert_eq!(refused(""), "it's empty: SoftHSM was interrupted while it created it");
         assert_eq!(objects(), OBJECTS);
-        assert!(softhsm.refusal(&["--pin", PIN]).contains("there is a cluster many already"));
+        assert!(softhsm.refusal(&["--pin", PIN]).contains("cluster many already exists"));
     });
 }
 
@@ -116,7 +116,7 @@ fn repeated_import_skips_only_finished_and_unchanged_tokens() {
 
     generate(&changed);
     let refusal = softhsm.refusal(&["--pin", PIN]);
-    assert!(refusal.contains(&format!("there is a cluster {changed} already")), "{refusal}");
+    assert!(refusal.contains(&format!("cluster {changed} already exists")), "{refusal}");
     let remedy = refusal.split('`').nth(1).expect("a command").split(' ').skip(1);
     run(cluster.command(bin_dir().join("strongroom")).args(remedy).arg("--yes"));
 

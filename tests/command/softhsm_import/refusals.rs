@@ -40,7 +40,7 @@ fn unreadable_token_creates_no_cluster() {
     );
     refused(&["--pin", PIN, "--token", "three"], "has no token \"three\". There are \"");
     refused(&["--pin", PIN, "--cluster", "name"], "--cluster is for one token");
-    refused(&["--pin", PIN, "--token", "one", "--cluster", "default"], "there is a cluster default already");
+    refused(&["--pin", PIN, "--token", "one", "--cluster", "default"], "cluster default already exists");
     refused(&["--pin", PIN, "--token", "one", "--cluster", "a/b"], "a cluster's name has");
 
     fs::remove_dir_all(softhsm.folder_of("two")).expect("a folder");
@@ -97,5 +97,5 @@ fn tokens_named_by_the_configuration_become_clusters() {
         assert_eq!(listed["total_key_count"], keys, "{listed}");
     }
     let again = softhsm.refusal(&["--pin", PIN, "--token", "one"]);
-    assert!(again.contains("there is a cluster one already"), "{again}");
+    assert!(again.contains("cluster one already exists"), "{again}");
 }

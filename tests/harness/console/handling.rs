@@ -144,7 +144,7 @@ pub(super) fn old_figures_look_old_until_the_daemon_is_back(Console { browser, c
     cluster.stop();
     browser.wait_to_see(".lost", " s old");
     browser.wait_for_text(".old .nodes .state", "Was running");
-    assert_eq!(browser.evaluate("document.title"), "No answer from the daemon · Strongroom");
+    assert_eq!(browser.evaluate("document.title"), "No response from the daemon · Strongroom");
     assert_eq!(
         browser.evaluate("document.querySelectorAll('.nodes button:not([aria-disabled=true])').length"),
         0

@@ -161,7 +161,7 @@ impl ResourceManager {
     ) -> Result<Backup, Exception> {
         self.backup_view(resources, &Owner::of(caller), image, now).ok_or_else(|| {
             errors::internal(format!(
-                "the entry of backup {} in the catalogue is invalid: see the daemon's log",
+                "the entry of backup {} in the catalog is invalid: see the daemon's log",
                 image.id
             ))
         })

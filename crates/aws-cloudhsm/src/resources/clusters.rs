@@ -180,7 +180,7 @@ impl ResourceManager {
             let mut record = resources.cluster(caller, &input.cluster_id)?.clone();
             if record.is_in_motion() {
                 return Err(errors::invalid(format!(
-                    "cluster {} is {}: wait until that has ended, then delete it",
+                    "cluster {} is {}: wait until that has finished, then delete it",
                     record.id, record.state
                 )));
             }

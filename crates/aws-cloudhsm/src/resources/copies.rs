@@ -60,7 +60,7 @@ impl ResourceManager {
         self.config.check_region(region)?;
         if *region == caller.region {
             return Err(errors::invalid(format!(
-                "the backup {} is in {region} already: choose another DestinationRegion",
+                "the backup {} is already in {region}: choose another DestinationRegion",
                 source.id
             )));
         }

@@ -38,7 +38,7 @@ impl ResourceManager {
                 return Err(wrong_state(&record, "lose an HSM", "ACTIVE, INITIALIZED or UNINITIALIZED"));
             }
             if hsm.state == HsmState::DeleteInProgress {
-                return Err(errors::invalid(format!("{} is being deleted already", hsm.id)));
+                return Err(errors::invalid(format!("{} is already being deleted", hsm.id)));
             }
             // An HSM with a message couldn't be created. Deleting it ends the retries.
             let is_retried = hsm.message.is_some() && working_on.as_deref() != Some(hsm.id.as_str());

@@ -164,7 +164,7 @@ impl ResourceManager {
             if resources.has_lost() {
                 // `act` can change the data plane, so it must not decide by stale records. No caller sees
                 // this error.
-                return Err(errors::internal("another machine was faster"));
+                return Err(errors::internal("another machine changed it first"));
             }
             act(resources, now)
         });

@@ -210,9 +210,9 @@ impl TryFrom<String> for RetentionDays {
     fn try_from(text: String) -> Result<Self, String> {
         match text.parse() {
             Ok(days @ 7..=379) => Ok(Self(days)),
-            _ => {
-                Err(format!("{text:?} isn't a retention period: use a number of days from 7 to 379, as text"))
-            }
+            _ => Err(format!(
+                "{text:?} isn't a retention period: use a number of days from 7 to 379, as a string"
+            )),
         }
     }
 }

@@ -90,12 +90,12 @@ fn several_violations_are_reported_together() {
     let server = Server::start();
     let (_, message) = server.json("CreateHsm", &json!({"ClusterId": "x", "IpAddress": 1})).error();
     for part in
-        ["CreateHsm: ", "ClusterId must be", "AvailabilityZone is missing.", "IpAddress must be a text."]
+        ["CreateHsm: ", "ClusterId must be", "AvailabilityZone is missing.", "IpAddress must be a string."]
     {
         assert!(message.contains(part), "{message}");
     }
     let secret = "x".repeat(10_000);
     let tags: Vec<_> = (0..50).map(|_| json!({"Key": secret, "Value": secret})).collect();
     let (_, message) = server.json("TagResource", &json!({"ResourceId": "y", "TagList": tags})).error();
-    assert!(message.ends_with("There is more.") && message.len() < 2000, "{message}");
+    assert!(message.ends_with("There are more errors.") && message.len() < 2000, "{message}");
 }

@@ -133,7 +133,7 @@ pub(crate) fn bad_values(operation: &str, member: &str) -> Vec<(Value, &'static 
             (json!([]), "must have 1 to 10 entries, and has 0"),
             (repeated(json!("subnet-01234567"), 11), "must have 1 to 10 entries, and has 11"),
             (json!(["subnet-01234567", "subnet-x"]), "SubnetIds[1] must be subnet-"),
-            (json!([null]), "SubnetIds[0] must be a text"),
+            (json!([null]), "SubnetIds[0] must be a string"),
         ],
         "TagList" => vec![
             (json!([]), "must have 1 to 50 entries"),
@@ -144,7 +144,7 @@ pub(crate) fn bad_values(operation: &str, member: &str) -> Vec<(Value, &'static 
             (json!([{"Key": "a".repeat(129), "Value": "a"}]), "TagList[0].Key must have at most 128"),
             (json!([{"Key": "a", "Value": "a".repeat(257)}]), "TagList[0].Value must have at most 256"),
             (json!([{"Key": "a#", "Value": "a"}]), "TagList[0].Key must be letters"),
-            (json!([{"Key": "a", "Value": 1}]), "TagList[0].Value must be a text"),
+            (json!([{"Key": "a", "Value": 1}]), "TagList[0].Value must be a string"),
             (json!(["a"]), "TagList[0] must be a structure"),
         ],
         "TagKeyList" => vec![
@@ -155,7 +155,7 @@ pub(crate) fn bad_values(operation: &str, member: &str) -> Vec<(Value, &'static 
         ],
         "BackupRetentionPolicy" => vec![
             (json!({"Type": "WEEKS", "Value": "9"}), "BackupRetentionPolicy.Type must be one of DAYS"),
-            (json!({"Type": "DAYS", "Value": 90}), "BackupRetentionPolicy.Value must be a text of digits"),
+            (json!({"Type": "DAYS", "Value": 90}), "BackupRetentionPolicy.Value must be a string of digits"),
             (json!({"Type": "DAYS", "Value": "6"}), "a number from 7 to 379"),
             (json!({"Type": "DAYS", "Value": "380"}), "a number from 7 to 379"),
             (json!({"Type": "DAYS", "Value": "+90"}), "a number from 7 to 379"),
@@ -193,7 +193,7 @@ pub(crate) fn bad_values(operation: &str, member: &str) -> Vec<(Value, &'static 
             (json!({"clusterIDs": ["x"]}), "Filters has no filter \"clusterIDs\", only"),
             (json!({"clusterIds": "x"}), "Filters.clusterIds must be a list"),
             (json!({"clusterIds": []}), "Filters.clusterIds must have 1 to"),
-            (json!({"clusterIds": [1]}), "Filters.clusterIds[0] must be a text"),
+            (json!({"clusterIds": [1]}), "Filters.clusterIds[0] must be a string"),
             (json!({"states": ["READY!"]}), "Filters.states[0] must be one of"),
             (json!({"clusterIds": vec!["x"; 1001]}), "Filters.clusterIds must have 1 to 1000 entries"),
             (

@@ -104,7 +104,7 @@ impl Kms {
         let failed = |error: Error| match error.code {
             ReturnCode::ENCRYPTED_DATA_INVALID | ReturnCode::ENCRYPTED_DATA_LEN_RANGE => {
                 errors::invalid_ciphertext(
-                    "The ciphertext was changed or cut, or it was encrypted with another encryption context or algorithm.",
+                    "The ciphertext was modified or truncated, or it was encrypted with another encryption context or algorithm.",
                 )
             }
             _ => self.failed(found, error),
@@ -140,5 +140,5 @@ fn no_ciphertext() -> Exception {
 }
 
 fn not_ours() -> Exception {
-    errors::invalid_ciphertext("The ciphertext isn't from this KMS, or it was cut or changed.")
+    errors::invalid_ciphertext("The ciphertext isn't from this KMS, or it was truncated or modified.")
 }

@@ -263,7 +263,7 @@ fn is_named(principal: Option<&str>, name: &str, region: &Region) -> bool {
 
 /// Returns the error for a filter that only services of AWS can use.
 fn for_services(filter: &str, other: &str) -> Exception {
-    errors::access_denied(format!("Only services of AWS can list grants by {filter}: use {other}."))
+    errors::access_denied(format!("Only AWS services can list grants by {filter}: use {other}."))
 }
 
 fn unknown_grant(id: &str) -> Exception {

@@ -164,6 +164,6 @@ pub(super) fn check_passed_on<'a>(
         return Ok(());
     }
     Err(errors::access_denied(
-        "The grant by which you create this one allows less: use only its operations, and constraints as strict as its own.",
+        "The grant that authorizes this call allows less: use only its operations, and constraints as strict as its own.",
     ))
 }

@@ -212,8 +212,9 @@ impl Kms {
     }
 
     fn wrapping_of(&self, token: &Blob, found: &Found, now: Timestamp) -> Result<WrappingKey, Exception> {
-        let invalid =
-            || errors::invalid_import_token("The import token is of another key, or it isn't from this KMS.");
+        let invalid = || {
+            errors::invalid_import_token("The import token is for another key, or it isn't from this KMS.")
+        };
         let id = self.sealer.open(TOKEN, token).map_err(|_| invalid())?;
         let state = self.records.read();
         let known = state.wrapping_keys.get(&*String::from_utf8_lossy(&id));

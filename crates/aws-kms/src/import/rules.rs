@@ -97,7 +97,7 @@ pub(super) fn with_import(
     if let Some(known) = known {
         if is_new(input) {
             return Err(errors::incorrect_key_material(
-                "The key has this key material already: import other material.",
+                "The key already has this key material: import other material.",
             ));
         }
         let earlier = known.import.take().map(|import| import.description);

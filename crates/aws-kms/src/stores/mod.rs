@@ -217,7 +217,7 @@ impl Kms {
                     let cluster = self.check_cluster(call, &new, Some(anchor))?;
                     if old.is_some_and(|old| old.public_key() != cluster.public_key()) {
                         return Err(errors::cluster_not_related(
-                            "The new cluster must come from a backup of the present one, or both from the same backup.",
+                            "The new cluster must come from a backup of the current one, or both from the same backup.",
                         ));
                     }
                     *id = new;
@@ -304,7 +304,7 @@ impl Kms {
         self.note_store(call, &store);
         if matches!(store.state, ConnectionState::Disconnected | ConnectionState::Disconnecting) {
             return Err(errors::store_invalid_state(format!(
-                "The key store is in the state {} already.",
+                "The key store is already in the state {}.",
                 store.state
             )));
         }

@@ -82,8 +82,8 @@ fn only_certificates_in_pem_are_read() {
     for (wrong, why) in [
         ("# the root".to_owned(), "isn't PEM"),
         (chain[1..].to_owned(), "must begin with"),
-        (chain[..chain.len() - 10].to_owned(), "cut short"),
-        (format!("{}{root}", &parent[..100]), "cut short"),
+        (chain[..chain.len() - 10].to_owned(), "truncated"),
+        (format!("{}{root}", &parent[..100]), "truncated"),
         (format!("{parent}{}", pem(NULL)), "Certificate 2 in"),
         (parent.repeat(17), "more than 16"),
     ] {
@@ -108,7 +108,7 @@ fn a_chain_leads_from_the_issuer_to_the_root() {
         refused(authority.import(&own, Some(&chain)), "CertificateMismatch", &["CertificateChain", why]);
     }
     let imported = authority.import(other_own, Some(&format!("{other_parent}{other_root}")));
-    refused(imported, "CertificateMismatch", &["Certificate is for another key"]);
+    refused(imported, "CertificateMismatch", &["Certificate isn't for the CA's key"]);
 }
 
 #[test]

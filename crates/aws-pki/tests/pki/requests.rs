@@ -39,7 +39,7 @@ fn a_damaged_or_contradictory_csr_is_refused_by_its_reason() {
         (b"\xff\x00".to_vec(), "UTF-8"),
         (signer.signed(&info), "DER"),
         (good.repeat(2), "2 PEM blocks"),
-        (good[..good.len() - 20].to_vec(), "cut short"),
+        (good[..good.len() - 20].to_vec(), "truncated"),
         (root.chain().certificate_text().into(), "\"CERTIFICATE\""),
         (csr_pem(&info), "PKCS #10"),
         (csr_pem(&[signer.signed(&info), vec![0]].concat()), "PKCS #10"),

@@ -193,7 +193,7 @@ fn only_a_root_uses_the_root_templates_and_only_for_its_own_key() {
     refused(
         root.issue(&Signer::new().csr(&name("CN=ROOT"), &[]), &order),
         "InvalidArgs",
-        &["Csr", "another key"],
+        &["Csr", "isn't for the CA's key"],
     );
     let subordinate = Authority::pending(AuthorityType::Subordinate);
     refused(subordinate.issue(&subordinate.csr(), &order), "InvalidArgs", &["TemplateArn", "subordinate"]);

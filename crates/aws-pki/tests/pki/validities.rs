@@ -46,7 +46,7 @@ fn an_end_that_is_past_too_late_or_no_date_is_refused() {
         ("END_DATE", 500_101_000_000, "future"),
         ("END_DATE", 91_231_235_959, "2009-12-31"),
         ("END_DATE", 21_270_131_120_001, "2127-01-31T12:00:00Z"),
-        ("YEARS", 101, "authority's certificate"),
+        ("YEARS", 101, "CA's certificate"),
         ("END_DATE", 20_300_230_000_000, "YYYYMMDDHHMMSS"),
         ("END_DATE", 20_300_101_000_060, "YYYYMMDDHHMMSS"),
         ("END_DATE", 20_301_231, "YYYYMMDDHHMMSS"),

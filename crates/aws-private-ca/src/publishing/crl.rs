@@ -35,9 +35,11 @@ impl PrivateCa {
             Err(Unanswered::Unknown) => {
                 s3::refusal(&Exception::new(404, "NoSuchKey", "There is no such CRL."))
             }
-            Err(Unanswered::Unavailable) => {
-                s3::refusal(&Exception::new(503, "ServiceUnavailable", "The CRL isn't available. Ask again."))
-            }
+            Err(Unanswered::Unavailable) => s3::refusal(&Exception::new(
+                503,
+                "ServiceUnavailable",
+                "The CRL isn't available. Retry the request.",
+            )),
         }
     }
 

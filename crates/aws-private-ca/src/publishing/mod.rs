@@ -63,7 +63,7 @@ impl PrivateCa {
         let arn = found.record().arn();
         let signed = unsigned.map_err(Exception::from).and_then(|unsigned| self.keys.sign(&arn, unsigned));
         signed.map_err(|error| {
-            tracing::warn!("{arn} can't sign a CRL or an OCSP answer: {error}");
+            tracing::warn!("{arn} can't sign a CRL or an OCSP response: {error}");
             Unanswered::Unavailable
         })
     }

@@ -90,8 +90,9 @@ fn read(operator: &str, key: &str, values: &Value, has_variables: bool) -> Resul
         Value::Array(values) => values.iter().map(text).collect::<Option<Vec<_>>>(),
         value => text(value).map(|value| vec![value]),
     };
-    let values = values
-        .ok_or_else(|| format!("has a Condition on {key:?} whose value isn't a text or a list of texts"))?;
+    let values = values.ok_or_else(|| {
+        format!("has a Condition on {key:?} whose value isn't a string or a list of strings")
+    })?;
     if let Compare::Date(_) = operator.compare
         && let Some(wrong) =
             values.iter().find(|value| !value.contains("${") && Timestamp::read(value).is_none())

@@ -45,7 +45,7 @@ impl ConfigError {
         let name = |path: &Path| path.file_name().unwrap_or(path.as_os_str()).display().to_string();
         match self {
             Self::NotFound { looked } => match looked.iter().find_map(|path| closed_folder(path)) {
-                Some(folder) => format!("no {FILE}; can't enter {}", folder.display()),
+                Some(folder) => format!("no {FILE}; can't access {}", folder.display()),
                 None => format!("no {FILE} found"),
             },
             Self::Read { path, source } => format!("can't read {}: {source}", name(path)),
@@ -54,7 +54,7 @@ impl ConfigError {
                 // The parsers of TOML and JSON both write "at line 6".
                 let place = message.split_once("at line ").map(|(_, rest)| rest);
                 match place.and_then(|place| place.split([',', ' ']).next()) {
-                    Some(line) => format!("mistake in {name}, line {line}"),
+                    Some(line) => format!("error in {name}, line {line}"),
                     None => format!("{name}: {}", message.lines().next().unwrap_or_default()),
                 }
             }
@@ -99,7 +99,7 @@ fn closed_folder(path: &Path) -> Option<&Path> {
 }
 
 fn open_folder(folder: &Path) -> String {
-    format!("this user can't enter {0}, so let its owner run `chmod o+x {0}`", folder.display())
+    format!("this user can't access {0}, so have its owner run `chmod o+x {0}`", folder.display())
 }
 
 fn remedy_for_search(looked: &[PathBuf]) -> String {
@@ -113,7 +113,7 @@ fn remedy_for_file(path: &Path, error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::NotFound => format!("run `strongroom up` to create a cluster and its {FILE}"),
         io::ErrorKind::PermissionDenied => closed_folder(path)
-            .map_or_else(|| format!("let its owner run `chmod o+r {}`", path.display()), open_folder),
+            .map_or_else(|| format!("have its owner run `chmod o+r {}`", path.display()), open_folder),
         _ => format!("set STRONGROOM_CONFIG to the path of a {FILE}"),
     }
 }

@@ -282,9 +282,9 @@ mod tests {
         let summary = |name, text| Config::check(Path::new(name), text).unwrap_err().summary();
         assert_eq!(
             summary("/etc/client.toml", "[[cluster]]\nname = 'a'\nnode = 1"),
-            "mistake in client.toml, line 3"
+            "error in client.toml, line 3"
         );
-        assert_eq!(summary("a.cfg", "{\n,"), "mistake in a.cfg, line 2");
+        assert_eq!(summary("a.cfg", "{\n,"), "error in a.cfg, line 2");
         assert!(summary("client.toml", "").starts_with("client.toml: there is no cluster"));
     }
 

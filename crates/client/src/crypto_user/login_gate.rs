@@ -68,8 +68,7 @@ impl LoginGate {
 }
 
 fn refused_before() -> Error {
-    let message =
-        "the cluster has refused the password, which isn't tried again so that the user isn't locked";
+    let message = "the cluster has refused the password, which isn't retried, to avoid locking the user";
     Error::new(ReturnCode::PIN_INCORRECT, message)
 }
 

@@ -143,7 +143,7 @@ impl<'a> SealedImage<'a> {
     ///
     /// [`ClusterError::Backup`] if it's no image, is cut short, or has a later format.
     pub fn parse(image: &'a [u8]) -> Result<Self, ClusterError> {
-        let short = || refused("it's cut short: use another copy".to_owned());
+        let short = || refused("it's truncated: use another copy".to_owned());
         if image.len() > MAX_IMAGE {
             return Err(refused(format!("it has {} bytes, more than any backup", image.len())));
         }
@@ -232,7 +232,7 @@ fn later(format: u32, version: &[u8]) -> String {
     let version: String =
         version.iter().take_while(|byte| is_version(byte)).map(|byte| char::from(*byte)).collect();
     format!(
-        "it has format {format}, and Strongroom {} reads no later one than {HOME}: use Strongroom {version} or later",
+        "it has format {format}, and Strongroom {} only reads formats up to {HOME}: use Strongroom {version} or later",
         env!("CARGO_PKG_VERSION")
     )
 }
@@ -242,7 +242,7 @@ fn key_wrap() -> Mechanism {
 }
 
 pub(super) fn changed() -> ClusterError {
-    refused("it was changed or cut short after it was made: take another copy".to_owned())
+    refused("it was modified or truncated after it was created: use another copy".to_owned())
 }
 
 pub(super) fn refused(why: String) -> ClusterError {

@@ -100,7 +100,7 @@ impl Authority {
         let bad = || {
             Error::new(
                 ReturnCode::ARGUMENTS_BAD,
-                "the file doesn't contain an authority's certificate and key: restore it from your copy",
+                "the file doesn't contain a CA's certificate and key: restore it from your copy",
             )
         };
         let (len, rest) = bytes.split_first_chunk::<4>().ok_or_else(bad)?;

@@ -76,7 +76,7 @@ fn check_anchor(anchor: &Certificate) -> Result<(), String> {
     let refused = |why: &str| Err(format!("the trust anchor {why}"));
     if !anchor.names_as_issuer(anchor) {
         return refused(
-            "isn't self-signed, because its issuer isn't its subject: give the root certificate of your authority",
+            "isn't self-signed, because its issuer isn't its subject: give the root certificate of your CA",
         );
     }
     let (key_type, key) = anchor

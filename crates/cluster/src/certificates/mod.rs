@@ -143,7 +143,7 @@ impl Cluster {
         };
         if !identity.is_awaiting() {
             return refuse(format!(
-                "cluster {} is initialized already: its certificate can't be changed",
+                "cluster {} is already initialized: its certificate can't be changed",
                 self.name()
             ));
         }

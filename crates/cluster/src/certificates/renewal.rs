@@ -100,7 +100,7 @@ impl Cluster {
         self.change_identity(|old| {
             if !self.has_customer_ca() {
                 return Err(ClusterError::Refused(format!(
-                    "cluster {0} is initialized already, by the daemon's own CA: renew its certificate with \
+                    "cluster {0} is already initialized, by the daemon's own CA: renew its certificate with \
                      `strongroom cluster renew-certificate --cluster {0}`",
                     self.name()
                 )));

@@ -183,7 +183,7 @@ fn certificates_that_dont_fit_are_refused_and_say_what_to_mend() {
     with_signed(String::new(), "is empty");
     with_signed("garbage".to_owned(), "isn't PEM");
     with_signed(format!("{good}{anchor}"), "2 PEM blocks");
-    with_signed(good.replace("-----END", "----END"), "cut short");
+    with_signed(good.replace("-----END", "----END"), "truncated");
     with_signed(format!("Certificate: {good}"), "':'");
     with_signed(good.replacen("MII", "AAA", 1), "isn't a valid X.509 certificate");
     with_signed("A".repeat(20_001), "the maximum is 20000");

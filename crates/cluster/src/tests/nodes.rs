@@ -36,7 +36,7 @@ fn a_node_that_stops_is_a_member_that_comes_back_with_everything() {
 
     let node = cluster.start_node(ONE).unwrap();
     assert!(all_equal(&cluster) && node.boot() > first);
-    assert!(refusal(cluster.start_node(ONE)).contains("runs already"));
+    assert!(refusal(cluster.start_node(ONE)).contains("is already running"));
     assert!(!stopped.is_connected(), "the old one came back to life");
     // No start has the number of another, nor has the cluster's next.
     let again = {

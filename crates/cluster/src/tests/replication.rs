@@ -60,7 +60,7 @@ fn a_disconnected_node_gets_nothing_committed() {
         panic!("it was committed, or conflicts");
     };
     assert_eq!(error.code, ReturnCode::DEVICE_ERROR);
-    assert!(error.message.contains("node 1 of cluster default is cut off"), "{}", error.message);
+    assert!(error.message.contains("node 1 of cluster default is disconnected"), "{}", error.message);
     assert!(cut.fresh_handle().is_err() && well.fresh_handle().is_ok());
     assert_eq!(content(&cluster), before);
     well.commit(set_user("a", Expect::Absent)).unwrap();

@@ -15,7 +15,7 @@ pub(super) fn ccm(action: Action, value: &[u8], params: &Params, data: &[u8]) ->
     let fits = |len: &usize| (wraps || *len as u64 == stated) && is_countable(*len, nonce.len());
     let len = len.filter(fits).ok_or_else(|| {
         action.bad_length(format!(
-            "{} bytes came, but ulDataLen is {stated} and the MAC has {mac_len}",
+            "the data has {} bytes, but ulDataLen is {stated} and the MAC has {mac_len}",
             data.len()
         ))
     })?;
@@ -39,7 +39,7 @@ pub(super) fn check_params(params: &Params) -> Result<(u64, usize)> {
         return Err(bad_params(format!("the nonce of AES-CCM has 7 to 13 bytes, not {}", nonce.len())));
     }
     if !(4..=16).contains(mac_len) || !mac_len.is_multiple_of(2) {
-        return Err(bad_params(format!("the MAC of AES-CCM has 4 to 16 bytes by 2, not {mac_len}")));
+        return Err(bad_params(format!("the MAC of AES-CCM has 4 to 16 bytes in steps of 2, not {mac_len}")));
     }
     Ok((*data_len, usize::from(*mac_len)))
 }

@@ -32,7 +32,7 @@ impl CtsXtsStream {
     /// Begins an operation with CTS or XTS.
     pub(super) fn start(action: Action, value: &[u8], spec: &MechanismSpec, params: &Params) -> Result<Self> {
         let Params::Iv(iv) = params else {
-            return Err(bad_params(format!("{} takes an initialisation vector", spec.name)));
+            return Err(bad_params(format!("{} takes an initialization vector", spec.name)));
         };
         let iv = block_of(iv, BLOCK)?;
         let mode = if spec.algorithm == Algorithm::AesXts {

@@ -26,7 +26,7 @@ pub(super) struct Feedback {
 impl Feedback {
     pub(super) fn start(action: Action, value: &[u8], params: &Params) -> Result<Self> {
         check_key(action, value)?;
-        let Params::Iv(iv) = params else { return Err(bad_params("AES-CFB takes an initialisation vector")) };
+        let Params::Iv(iv) = params else { return Err(bad_params("AES-CFB takes an initialization vector")) };
         let mut register = [0; BLOCK];
         register.copy_from_slice(block_of(iv, BLOCK)?);
         // Both directions encrypt the register.

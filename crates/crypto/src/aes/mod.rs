@@ -211,7 +211,7 @@ fn with_made_iv<'a>(
     };
     if !iv.is_empty() {
         if spec.kind == MechanismType::CLOUDHSM_AES_GCM {
-            return Err(bad_params(format!("{} makes the IV itself: give none", spec.name)));
+            return Err(bad_params(format!("{} generates the IV itself: don't pass one", spec.name)));
         }
         return Ok(None);
     }

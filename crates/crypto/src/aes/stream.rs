@@ -99,7 +99,7 @@ impl AesStream {
                 (gcm.cipher(action, value)?, kind)
             }
             (Algorithm::AesKw | Algorithm::AesKwPkcs7 | Algorithm::AesKwp, _) => {
-                let message = format!("{} doesn't work on data in parts", spec.name);
+                let message = format!("{} doesn't support multi-part operations", spec.name);
                 return Err(Error::new(ReturnCode::MECHANISM_INVALID, message));
             }
             (algorithm, _) if is_cipher(algorithm) => {
@@ -258,7 +258,9 @@ impl<'a> Gcm<'a> {
             return Err(bad_params(format!("the IV of AES-GCM has 1 to 1024 bytes, not {}", iv.len())));
         }
         if !(8..=128).contains(tag_bits) || !tag_bits.is_multiple_of(8) {
-            return Err(bad_params(format!("the tag of AES-GCM has 8 to 128 bits by 8, not {tag_bits}")));
+            return Err(bad_params(format!(
+                "the tag of AES-GCM has 8 to 128 bits in steps of 8, not {tag_bits}"
+            )));
         }
         Ok(Self { iv, aad, tag_len: usize::from(tag_bits / 8) })
     }

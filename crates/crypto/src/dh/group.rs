@@ -67,7 +67,7 @@ impl Group {
         }
         let refused = |why: &str| Error::new(refusal, format!("this group {why}"));
         if !prime.is_odd() || base.bits() < 2 || base >= prime.minus(1)? {
-            return Err(refused("has no odd prime, or a base that isn't from 2 to 2 below it"));
+            return Err(refused("has no odd prime p, or a base outside 2 to p - 2"));
         }
         let order = if key_type != KeyType::Dh {
             let order = number(AttributeType::SUBPRIME)?;
@@ -88,7 +88,7 @@ impl Group {
                 }
                 // Signing inverts the nonce with a method that needs a prime order.
                 if !PASSED.are_primes(&prime, &order)? {
-                    return Err(refused("has a prime or a subprime that is none"));
+                    return Err(refused("has a prime or a subprime that fails the primality test"));
                 }
             }
             Some(order)

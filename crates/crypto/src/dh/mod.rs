@@ -85,7 +85,7 @@ impl DhPrivate {
         let refused = || {
             Error::new(
                 ReturnCode::MECHANISM_PARAM_INVALID,
-                "the other side's public value isn't one of this group: it must be from 2 to p - 2, and in the subgroup",
+                "the peer's public value isn't one of this group: it must be from 2 to p - 2, and in the subgroup",
             )
         };
         if public.len() > 2 * self.group.len() {

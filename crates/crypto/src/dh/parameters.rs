@@ -124,7 +124,7 @@ impl Seed {
         if self.hash.len() < least || self.len < least {
             return Err(Error::new(
                 ReturnCode::MECHANISM_PARAM_INVALID,
-                format!("a subprime of {subprime_bits} bits takes a hash and a seed as long at least"),
+                format!("a subprime of {subprime_bits} bits needs a hash and a seed of at least that length"),
             ));
         }
         loop {

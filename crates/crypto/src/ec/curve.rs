@@ -119,8 +119,7 @@ impl Curve {
     ///
     /// `CKR_CURVE_NOT_SUPPORTED`.
     pub(crate) fn from_parameters(parameters: Option<AnyRef<'_>>) -> Result<&'static Self> {
-        let unknown =
-            || Error::new(ReturnCode::CURVE_NOT_SUPPORTED, "the key has no curve, or none that is known");
+        let unknown = || Error::new(ReturnCode::CURVE_NOT_SUPPORTED, "the key's curve is missing or unknown");
         let parameters = parameters.ok_or_else(unknown)?;
         match parameters.decode_as::<ObjectIdentifier>() {
             Ok(oid) => Self::from_oid(oid),

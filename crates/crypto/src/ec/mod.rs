@@ -95,7 +95,7 @@ impl EcPrivate {
     /// Computes the shared secret with another public key. `refusal` is the code for an invalid one.
     fn agree(&self, public: &[u8], refusal: ReturnCode) -> Result<Blob> {
         let peer = parse_point(self.curve, public, refusal)?;
-        let unusable = |_| Error::new(refusal, "the other side's public point can't be used");
+        let unusable = |_| Error::new(refusal, "the peer's public point can't be used");
         self.key.agree(&peer).map_err(unusable)
     }
 }

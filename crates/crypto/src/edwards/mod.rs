@@ -137,7 +137,7 @@ impl EdwardsPublic {
             Err(_) => point::public_448(bytes).map(|key| Public::Ed448(Box::new(key))),
         };
         let key = key.ok_or_else(|| {
-            Error::new(refusal, format!("the public key isn't a point of {} that can be one", curve.name))
+            Error::new(refusal, format!("the public key isn't a valid point of {}", curve.name))
         })?;
         Ok(Self { curve, key: Arc::new(key) })
     }

@@ -52,7 +52,7 @@ impl HashBasedPublic {
         }
         Err(Error::new(
             ReturnCode::ATTRIBUTE_VALUE_INVALID,
-            format!("CKA_VALUE isn't a public key of {key_type:?} of a parameter set that is known"),
+            format!("CKA_VALUE isn't a public key of {key_type:?} with a known parameter set"),
         ))
     }
 

@@ -47,7 +47,7 @@ fn check_fields(mode: Algorithm, params: &Kbkdf) -> Result<()> {
         ));
     }
     if mode != Algorithm::KbkdfFeedback && !params.iv.is_empty() {
-        return Err(refused("only the feedback mode has an initialisation vector"));
+        return Err(refused("only the feedback mode has an initialization vector"));
     }
     let widths = params.fields.iter().all(|field| match field {
         KbkdfField::Counter(format) => matches!(format.bits, 8 | 16 | 24 | 32),

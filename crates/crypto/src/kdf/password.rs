@@ -47,7 +47,7 @@ fn check_work(params: &PasswordBased, len: usize) -> Result<()> {
     Err(Error::new(
         ReturnCode::MECHANISM_PARAM_INVALID,
         format!(
-            "{} iterations for each of {blocks} blocks: there must be one at least, and {most} over all blocks at most",
+            "{} iterations for each of {blocks} blocks: there must be at least one, and at most {most} over all blocks",
             params.iterations
         ),
     ))

@@ -128,8 +128,8 @@ fn must_keep(kept: usize, all: usize) -> Result<()> {
     Err(Error::new(
         ReturnCode::KEY_SIZE_RANGE,
         format!(
-            "the new key would have {kept} of {all} bytes that tell of the old one, so that these could be found out by \
-             trying: at least {least} are needed"
+            "the new key would have {kept} of {all} bytes that depend on the base key, so they could be found by \
+             brute force: at least {least} are needed"
         ),
     ))
 }

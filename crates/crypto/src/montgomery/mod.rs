@@ -87,7 +87,7 @@ impl MontgomeryPrivate {
             (Ok(value), Ok(public)) => x25519(value, public).ok(),
             _ => x448(&self.value, public),
         };
-        secret.ok_or_else(|| Error::new(refusal, "the other side's public key is of small order"))
+        secret.ok_or_else(|| Error::new(refusal, "the peer's public key is of small order"))
     }
 }
 

@@ -98,7 +98,7 @@ pub(crate) fn required(attributes: &Attributes, attribute: AttributeType) -> Res
 }
 
 pub(crate) fn inconsistent() -> Error {
-    Error::new(ReturnCode::ATTRIBUTE_VALUE_INVALID, "the numbers aren't those of one RSA key")
+    Error::new(ReturnCode::ATTRIBUTE_VALUE_INVALID, "the components don't form a valid RSA key")
 }
 
 /// Returns an optional number. An empty attribute counts as missing, because some clients send all eight attributes and leave

@@ -22,7 +22,7 @@ impl FileSink {
     /// Tells the operator of damage, and returns the event that records it.
     pub(crate) fn report_damage(&self, what: String) -> Event {
         let dir = self.dir.display();
-        tracing::error!("the audit log {dir} isn't as it was written: {what}; see  strongroom audit verify");
+        tracing::error!("the audit log {dir} has been altered: {what}; run `strongroom audit verify`");
         if let Err(error) = replace(&self.notice(), what.as_bytes(), PRIVATE) {
             tracing::warn!("{} can't be written: {error}", self.notice().display());
         }

@@ -11,7 +11,7 @@ use super::location::EndpointError;
 #[derive(Debug, thiserror::Error)]
 pub enum BucketError {
     /// The configured prefix is too long.
-    #[error("backups.bucket.prefix has {MAX_PREFIX} bytes at most")]
+    #[error("backups.bucket.prefix can have at most {MAX_PREFIX} bytes")]
     LongPrefix,
     /// The configured endpoint is invalid.
     #[error("backups.bucket.endpoint {endpoint}: {error}")]

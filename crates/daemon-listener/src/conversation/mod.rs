@@ -341,10 +341,8 @@ fn too_long(reply: &Reply) -> Reply {
 /// Returns the reply of a node that is too busy to carry out a request. CloudHSM reports this by the response
 /// code 187.
 fn busy(node: &Node) -> Reply {
-    let message = format!(
-        "node {} has too much to do and couldn't queue the request (response code: 187)",
-        node.id().0
-    );
+    let message =
+        format!("node {} is overloaded and couldn't queue the request (response code: 187)", node.id().0);
     let result = Err(Error::new(ReturnCode::FUNCTION_FAILED, message));
     Reply { revision: node.revision(), epoch: 0, detached: false, readiness: Readiness::Busy, result }
 }

@@ -82,7 +82,7 @@ pub enum AddressError {
     #[error("node {node} of cluster {cluster} has the address {address}: choose another")]
     Taken { address: Ipv4Addr, cluster: String, node: u16 },
     #[error(
-        "no node can listen at {address} ({error}): choose an address of this machine whose port {} is free, such as one in \
+        "no node can listen on {address} ({error}): choose an address of this machine whose port {} is free, such as one in \
          127.0.0.0/8",
         address.port()
     )]

@@ -50,7 +50,7 @@ impl ClusterService {
             let cause = match (commit.for_nodes > commit.for_store, self.cluster.is_shared()) {
                 (true, true) => "Another machine didn't confirm it in time",
                 (false, true) => "etcd was slow",
-                (_, false) => "The disk was slow, or many commits were before it",
+                (_, false) => "The disk was slow, or many commits were queued",
             };
             let mark = Mark::new(MarkKind::Commit, text).because(cause);
             self.interceptor.timeline.mark_again(mark, Moment::of(commit.begun));
@@ -96,7 +96,7 @@ impl ClusterService {
         faults.retain(|fault| fault != STOPPED && fault != DISCONNECTED);
         let cause = match machine {
             Some(machine) if state != NodeState::Running => {
-                Some(format!("Its machine {machine} has stopped it, or doesn't reach etcd"))
+                Some(format!("Its machine {machine} has stopped it, or can't reach etcd"))
             }
             Some(_) if has_news => None,
             Some(machine) => {
@@ -105,7 +105,7 @@ impl ClusterService {
             }
             None if lacks_etcd => {
                 state = NodeState::Disconnected;
-                Some("This machine doesn't reach etcd".to_owned())
+                Some("This machine can't reach etcd".to_owned())
             }
             None => cause.map(str::to_owned),
         };

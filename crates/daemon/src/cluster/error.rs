@@ -52,7 +52,7 @@ pub enum ServiceError {
     OwnedByApi { cluster: String, remedy: &'static str },
     #[error("your own CA certifies cluster {cluster}: name a new one with `strongroom cluster initialize`")]
     CustomerCa { cluster: String },
-    #[error("answers can be delayed by at most {MAX_DELAY_MS} ms, not {ms}")]
+    #[error("responses can be delayed by at most {MAX_DELAY_MS} ms, not {ms}")]
     DelayTooLong { ms: u32 },
     #[error("{percent} % is more than all calls: give 0 to 100")]
     PercentTooHigh { percent: u8 },

@@ -40,13 +40,13 @@ impl ClusterService {
         let mut running = self.fault_server.lock();
         running.take();
         let local = Listener::local(socket, Access::Everybody)
-            .map_err(|error| io::Error::other(HomeError::io("listen at", socket, error)))?;
+            .map_err(|error| io::Error::other(HomeError::io("listen on", socket, error)))?;
         let mut server = FaultServer { listeners: Vec::new() };
         for host in &hosts {
             let listener;
             (listener, port) = Listener::tcp(SocketAddrV4::new(*host, port)).map_err(|error| {
                 io::Error::other(format!(
-                    "can't listen at {host}:{port} ({error}): choose another with --remote-faults=PORT"
+                    "can't listen on {host}:{port} ({error}): choose another with --remote-faults=PORT"
                 ))
             })?;
             server.serve(name, listener, Some(Arc::downgrade(&self.tls_policy)), handler)?;

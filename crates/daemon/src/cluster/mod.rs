@@ -322,7 +322,7 @@ impl ClusterService {
         };
         let address = self.address(id);
         let tls_fault = address.filter(|_| running.is_some_and(|running| running.listener.lacks_tls()));
-        let tls_fault = tls_fault.map(|address| format!("can't listen at {address}: {}", free_the_port(id)));
+        let tls_fault = tls_fault.map(|address| format!("can't listen on {address}: {}", free_the_port(id)));
         NodeStatus {
             node: id,
             socket: self.socket(id),
@@ -365,5 +365,5 @@ impl ClusterService {
 
 /// Returns the advice for a node whose port another program uses.
 fn free_the_port(id: NodeId) -> String {
-    format!("end the program that uses the port, then run `strongroom fault node start {}`", id.0)
+    format!("stop the program that uses the port, then run `strongroom fault node start {}`", id.0)
 }

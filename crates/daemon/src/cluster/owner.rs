@@ -46,7 +46,7 @@ impl ClusterService {
     pub(crate) fn check_deletable(&self) -> Result<(), ServiceError> {
         let cluster = self.name();
         let remedy = if is_service_cluster(&cluster) {
-            "delete the keys or authorities with that API"
+            "delete the keys or CAs with that API"
         } else if is_managed_cluster(&cluster) && self.cluster.has_customer_ca() {
             "run `aws cloudhsmv2 delete-hsm` for each HSM, and then `aws cloudhsmv2 delete-cluster`"
         } else {

@@ -25,7 +25,7 @@ use crate::manager::fault_plans::PlanError;
 #[non_exhaustive]
 pub enum ManagerError {
     /// A cluster with this name exists. It wasn't changed.
-    #[error("a cluster with this name exists already")]
+    #[error("a cluster with this name already exists")]
     Exists,
     /// The name differs only in case from that of this cluster, and the system's file names ignore case.
     #[error("cluster {0} exists, and this system's file names ignore case: choose another name")]

@@ -77,11 +77,11 @@ impl fmt::Display for Expiry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.kind {
             CertificateKind::Cluster => f.write_str("the cluster's certificate"),
-            CertificateKind::CustomerAuthority => f.write_str("the certificate of the cluster's authority"),
+            CertificateKind::CustomerAuthority => f.write_str("the certificate of the cluster's CA"),
             CertificateKind::TrustAnchor => write!(f, "the trust anchor {}", self.id),
             CertificateKind::EtcdClient => f.write_str("the daemon's certificate for etcd"),
             CertificateKind::XksProxy => f.write_str("the certificate of the XKS proxy"),
-            CertificateKind::PrivateCa => write!(f, "the certificate of the authority {}", self.id),
+            CertificateKind::PrivateCa => write!(f, "the certificate of the CA {}", self.id),
         }
     }
 }

@@ -138,7 +138,7 @@ impl ClusterManager {
         match ending::remove(&self.home, name) {
             Ok(()) => tracing::info!("removed cluster {name}"),
             Err(error) => tracing::warn!(
-                "cluster {name} was removed, but {} can't be deleted; the next start tries again: {error}",
+                "cluster {name} was removed, but {} can't be deleted; the next start retries: {error}",
                 self.home.cluster(name).display()
             ),
         }

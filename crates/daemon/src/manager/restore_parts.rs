@@ -189,7 +189,7 @@ impl ClusterManager {
             let address = self.addresses.reclaim(name, NodeId(*node), former)?;
             if address != former {
                 warnings.push(format!(
-                    "Node {node} of cluster {name} listens at {address}, not at {former} as before"
+                    "Node {node} of cluster {name} listens on {address}, not on {former} as before"
                 ));
             }
         }

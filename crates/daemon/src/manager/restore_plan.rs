@@ -141,7 +141,7 @@ impl ClusterManager {
     /// records, and needs a reserve for each commit.
     fn check_space(&self, image: u64, parts: u64) -> Result<(), ManagerError> {
         let home = self.home.path();
-        let free = files::free_space(home).map_err(|error| HomeError::io("look at", home, error))?;
+        let free = files::free_space(home).map_err(|error| HomeError::io("stat", home, error))?;
         let needed = 3 * image + (4 * image).min(32 * MIB) + (16 + parts) * MIB;
         if free < needed {
             return Err(RestoreError::NoSpace { home: home.to_owned(), needed, free }.into());

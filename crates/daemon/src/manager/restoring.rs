@@ -47,7 +47,7 @@ pub enum RestoreError {
     )]
     OtherData(String),
     #[error(
-        "there is a cluster {0} already. It has no objects, so you can add --replace to put the backup in its place"
+        "cluster {0} already exists. It has no objects, so you can add --replace to put the backup in its place"
     )]
     NeedsReplace(String),
     #[error(

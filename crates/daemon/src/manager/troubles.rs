@@ -51,8 +51,8 @@ impl ClusterManager {
             Some((KeyFile::Root, error)) => return vec![trouble(Severity::Bad, "root.key is wrong", error)],
             Some((KeyFile::Maker, error)) => {
                 let cause = format!(
-                    "{error}. If no copy is left, `strongroom root-keys rotate` makes new keys, which don't open the \
-                     present backups"
+                    "{error}. If no copy is left, `strongroom root-keys rotate` makes new keys, which can't decrypt the \
+                     existing backups"
                 );
                 troubles.push(trouble(
                     Severity::Bad,
@@ -65,9 +65,9 @@ impl ClusterManager {
         if keys.source().is_external() && (self.home.root_key().exists() || self.home.maker_key().exists()) {
             let (source, home) = (keys.source(), self.home.path().display());
             let cause = format!(
-                "The keys come from {source}. Delete root.key and maker.key in {home} and in its folder replaced"
+                "The keys come from {source}. Delete root.key and maker.key in {home} and in its subdirectory `replaced`"
             );
-            troubles.push(trouble(Severity::Warning, "Root keys are still beside the data", cause));
+            troubles.push(trouble(Severity::Warning, "Root keys are still stored with the data", cause));
         }
         if let Some(error) = self.authorities.damage() {
             let cause = format!("{error}. {} brings it back", restore_command(&Part::Files, &self.backups));

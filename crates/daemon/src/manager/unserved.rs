@@ -74,7 +74,7 @@ impl Unserved {
                 if matches!(**cause, ClusterError::OtherRoot) =>
             {
                 let cause = format!(
-                    "{error}. If another machine has rotated the root keys, copy them to a folder here, and run \
+                    "{error}. If another machine has rotated the root keys, copy them to a directory here, and run \
                      `strongroom root-keys rotate --keys FOLDER`. Otherwise its first record is damaged"
                 );
                 return Self::new(part, cause, Remedy::Restore, backups);
@@ -139,11 +139,11 @@ impl fmt::Display for Unserved {
             }
             Remedy::AcceptOlder => write!(
                 f,
-                ". What is left is newer than any backup here: {} serves that, and keeps a copy of the present files",
+                ". What is left is newer than any backup here: {} serves that, and keeps a copy of the current files",
                 self.accept_command()
             ),
             Remedy::Restore => {
-                write!(f, ". {} replaces it by a backup, and keeps the present files", restore())
+                write!(f, ". {} replaces it with a backup, and keeps the current files", restore())
             }
         }
     }

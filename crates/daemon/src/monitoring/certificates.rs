@@ -58,11 +58,9 @@ fn remedy(kind: CertificateKind, cluster: Option<&Cluster>) -> String {
         CertificateKind::EtcdClient | CertificateKind::XksProxy => {
             "Replace its file, and restart the daemon".to_owned()
         }
-        CertificateKind::PrivateCa => {
-            "An expired authority has no CRL and no OCSP. Import a new certificate with \
-            ImportCertificateAuthorityCertificate, or delete the authority"
-                .to_owned()
-        }
+        CertificateKind::PrivateCa => "An expired CA has no CRL and no OCSP. Import a new certificate with \
+            ImportCertificateAuthorityCertificate, or delete the CA"
+            .to_owned(),
     }
 }
 

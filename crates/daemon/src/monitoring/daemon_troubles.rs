@@ -35,7 +35,7 @@ pub(super) fn of(manager: &ClusterManager) -> Vec<Trouble> {
 fn of_etcd(manager: &ClusterManager) -> Option<Trouble> {
     let mut nodes = manager.services().into_iter().flat_map(|service| service.conditions().into_values());
     let since = nodes.find(|node| node.lacks_etcd)?.since;
-    let trouble = Trouble::new(Severity::Bad, "The daemon doesn't reach etcd".to_owned(), About::Daemon);
+    let trouble = Trouble::new(Severity::Bad, "The daemon can't reach etcd".to_owned(), About::Daemon);
     Some(begun(manager, trouble.because("Check etcd's members, and the network to them"), since))
 }
 

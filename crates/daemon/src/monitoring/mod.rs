@@ -49,7 +49,7 @@ fn metrics_address() -> SocketAddr {
 #[derive(Debug, thiserror::Error)]
 pub enum MonitorError {
     /// It can't listen.
-    #[error("{server} can't listen at {address}: {error}")]
+    #[error("{server} can't listen on {address}: {error}")]
     Listen {
         /// Which of them.
         server: &'static str,

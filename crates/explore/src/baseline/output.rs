@@ -90,14 +90,14 @@ impl ExpectedOutput {
     pub(super) fn note(&self) -> Option<&'static str> {
         if self.is_cut {
             return Some(
-                "The command prints more than 1 MiB. Only the beginning and the end are kept, and they aren't compared. Let \
-                 --check examine the result.",
+                "The command prints more than 1 MiB. Only the beginning and the end are kept, and they aren't compared. Use \
+                 --check to verify the result.",
             );
         }
         let compared: usize = self.similar.values().sum();
         (compared < self.first.len()).then_some(match compared {
-            0 => "The output differs from run to run, so it isn't compared. Let --check examine the result.",
-            _ => "Some lines of the output differ from run to run, so they aren't compared. Let --check examine the result.",
+            0 => "The output differs from run to run, so it isn't compared. Use --check to verify the result.",
+            _ => "Some lines of the output differ from run to run, so they aren't compared. Use --check to verify the result.",
         })
     }
 

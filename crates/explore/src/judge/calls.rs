@@ -179,7 +179,7 @@ impl Case<'_> {
             let goes_on = remaining > LASTING && 4 * rounds.max()? >= 3 * remaining;
             (goes_on && !after.iter().any(|call| obtains(&call))).then(|| {
                 let text = format!(
-                    "the fault is over and it goes on, but {result} never succeeds again, \
+                    "the fault is over and it keeps running, but {result} never succeeds again, \
                      instead of {remaining} times"
                 );
                 Difference::new(text, "calls go on failing").uncertain_if(self.baseline.outline.is_none())

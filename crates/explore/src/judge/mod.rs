@@ -147,17 +147,18 @@ impl Case<'_> {
         let Exit::Stopped(limit) = self.run.ended.exit else { return None };
         let time = duration(self.run.ended.seconds);
         let (what, cause) = match (limit, self.run.recording.calls.last()) {
-            (Limit::Output | Limit::Files, _) => ("it writes more and more".to_owned(), "it goes on"),
+            (Limit::Output | Limit::Files, _) => ("its output keeps growing".to_owned(), "it goes on"),
             (Limit::Time, Some(last)) if self.backs_off() => (
                 format!(
-                    "it retries {} with growing pauses, so it may give up within a larger --timeout",
+                    "it retries {} with backoff, so it may give up within a larger --timeout",
                     last.function
                 ),
                 "it goes on",
             ),
-            (_, Some(last)) if limit == Limit::Calls || self.goes_on_calling() => {
-                (format!("its calls go on, the last is {} ({})", last.function, last.result), "it goes on")
-            }
+            (_, Some(last)) if limit == Limit::Calls || self.goes_on_calling() => (
+                format!("it keeps making calls, the last is {} ({})", last.function, last.result),
+                "it goes on",
+            ),
             (_, Some(last)) => (format!("its last call is {} ({})", last.function, last.result), "it waits"),
             (_, None) => ("its first call never returned".to_owned(), "it waits"),
         };

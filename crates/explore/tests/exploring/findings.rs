@@ -65,7 +65,7 @@ fn a_finding_is_known_by_its_id_or_by_one_of_its_runs() {
 fn a_mistake_in_the_file_is_named() {
     for (entry, expected) in [
         ("id = 'a'", "missing field `reason`"),
-        ("id = 12\nreason = 'r'", "line 2: write a text in quotes"),
+        ("id = 12\nreason = 'r'", "line 2: write a quoted string"),
         ("reason = 'r'", "entry 1: it would hide all findings"),
         ("id = 'a'\nreason = ' '", "entry 1: its reason is empty"),
         ("failures = 'logoff'\nreason = 'r'", "\"logoff\" is wrong: the failures are error, outage"),

@@ -36,7 +36,7 @@ unsafe extern "system" fn Java_com_amazonaws_cloudhsm_jce_internal_Native_call(
     }
     let result = catch_unwind(AssertUnwindSafe(|| commands::answer(&bytes))).unwrap_or_else(|_| {
         let message =
-            "Strongroom's library has an internal error: run with STRONGROOM_LOG=error, and report it";
+            "Strongroom's library hit an internal error, which is a bug: STRONGROOM_LOG=error shows its location";
         Err(Error::new(ReturnCode::GENERAL_ERROR, message))
     });
     let answer = result.unwrap_or_else(|error| Writer::failure(&error)).into_bytes();

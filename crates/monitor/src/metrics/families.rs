@@ -29,11 +29,11 @@ const USUAL_CODES: [&str; 10] = [
 
 /// The metrics with one value for each cluster.
 const OF_CLUSTERS: [(MetricType, &str, &str, Value<ClusterFigures>); 10] = [
-    (Counter, "failed_logins", "Logins that failed", |cluster| Some(cluster.failed_logins)),
+    (Counter, "failed_logins", "Failed logins", |cluster| Some(cluster.failed_logins)),
     (Counter, "refused_clients", "Connections that nodes refused", |cluster| Some(cluster.refused_clients)),
     (Counter, "commits", "Changes that were committed", |cluster| Some(cluster.commits)),
     (Gauge, "objects", "Token objects", |cluster| Some(cluster.objects)),
-    (Gauge, "locked_users", "Users that wrong passwords have locked", |cluster| Some(cluster.locked_users)),
+    (Gauge, "locked_users", "Users who are locked after failed logins", |cluster| Some(cluster.locked_users)),
     (Gauge, "backups", "Backups that exist", |cluster| Some(cluster.backups)),
     (Gauge, "last_backup_timestamp_seconds", "When the newest backup was made", |cluster| {
         cluster.last_backup
@@ -55,7 +55,7 @@ const OF_CLIENTS: [(&str, &str, Value<ClientFigures>); 5] = [
         Some(clients.sessions_with_state)
     }),
     ("session_objects", "Session objects", |clients| Some(clients.session_objects)),
-    ("multipart_operations", "Multi-part operations that haven't ended", |clients| Some(clients.operations)),
+    ("multipart_operations", "Active multi-part operations", |clients| Some(clients.operations)),
 ];
 
 /// Returns the value of a series, or `None` if the series doesn't exist.

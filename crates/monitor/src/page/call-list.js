@@ -55,7 +55,7 @@ export class CallList {
       else this.#pause();
       draw();
     };
-    const state = isPaused ? `Paused at ${clock(this.#pausedAt)}` : isStill ? "Waits while you read" : "Live";
+    const state = isPaused ? `Paused at ${clock(this.#pausedAt)}` : isStill ? "Paused while you read" : "Live";
     return h("div.pause", null,
       !failure && h("span", { class: isStill ? "warning" : "quiet" }, state),
       h("button", { type: "button", onclick }, isPaused ? "Resume" : "Pause"),

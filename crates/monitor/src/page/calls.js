@@ -37,7 +37,7 @@ export function callsTab(cluster) {
       !hasTime && list.pauseButton(),
     ),
     list.content(isFiltered
-      ? empty("No call of the last hour meets these filters.")
+      ? empty("No call in the last hour matches these filters.")
       : empty("No calls yet. This prints what an application needs to make some:", `strongroom up --cluster ${cluster.name}`)),
   ];
 }

@@ -3,7 +3,7 @@
 export const EXAMPLES = [
   {
     title: "An HSM is lost during a handshake",
-    summary: "Node 0 stops at the 100th signature, and the client repeats it on another node.",
+    summary: "Node 0 stops at the 100th signature, and the client retries it on another node.",
     plan: `[[fault]]
 function = "C_Sign"
 nth = 100
@@ -12,7 +12,7 @@ stop = 0
   },
   {
     title: "A pool keeps a dead session",
-    summary: "The second use of a session fails, so a pool must throw the session away.",
+    summary: "The second use of a session fails, so a pool must discard the session.",
     plan: `[[fault]]
 function = "C_SignInit"
 nth = 2
@@ -20,7 +20,7 @@ return = "CKR_SESSION_HANDLE_INVALID"
 `,
   },
   {
-    title: "A retry loop meets the rate limit",
+    title: "A retry loop hits the rate limit",
     summary: "Each node makes five signatures per second, and answers the others with \"busy\".",
     plan: `[[fault]]
 function = "C_Sign"
@@ -29,7 +29,7 @@ rate = 5
   },
   {
     title: "The reply to a key generation is lost",
-    summary: "The application gets an error although the key exists, so trying again makes two keys.",
+    summary: "The application gets an error although the key exists, so a retry creates a second key.",
     plan: `[[fault]]
 function = "C_GenerateKeyPair"
 drop = "after"
@@ -55,7 +55,7 @@ disconnect = 1
   },
   {
     title: "There are no sessions left",
-    summary: "The third C_OpenSession fails, so the application must go on with the sessions that it has.",
+    summary: "The third C_OpenSession fails, so the application must continue with the sessions that it has.",
     plan: `[[fault]]
 nth = 3
 full = "sessions"
@@ -63,7 +63,7 @@ full = "sessions"
   },
   {
     title: "A backup can't be restored",
-    summary: "The newest backup gets a wrong byte for good, which strongroom backup verify finds.",
+    summary: "The newest backup gets a permanently corrupted byte, which strongroom backup verify finds.",
     plan: `[[fault]]
 damage = "backup"
 `,

@@ -46,7 +46,7 @@ function keyPage(cluster, handle) {
       ["Quorum to manage", approvals(key.quorum.manage)],
     ]),
     subheading("Last uses", uses.pauseButton()),
-    uses.content(empty("No call of the last hour used this key.")),
+    uses.content(empty("No call in the last hour used this key.")),
     key && [subheading("Attributes"), attributes(key.attributes, isLong && key.label)],
   ];
 }

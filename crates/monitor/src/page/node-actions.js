@@ -90,17 +90,17 @@ function form(cluster, node) {
 }
 
 function effect(cluster, action) {
-  if (action === "delay") return "The node delays each answer, so its calls take longer. 0 ends the delay.";
+  if (action === "delay") return "The node delays each response, so its calls take longer. 0 ends the delay.";
   if (action === "stop") return "The node stops as in a crash. It loses its connections, session keys and operations, but no token key.";
   const answers = cluster.profile === "cloudhsm"
-    ? "Its answers can be stale, and changes fail on it."
+    ? "Its responses can be stale, and changes fail on it."
     : "It refuses all calls but those with session keys.";
   return `Clients still reach the node, but it can't reach its cluster. ${answers}`;
 }
 
 /** Returns what remains of the cluster without a node. */
 function remainder(cluster, node, others) {
-  if (others > 0) return `${counted(others, "other node")} will go on running.`;
+  if (others > 0) return `${counted(others, "other node")} will keep running.`;
   const isAnyLeft = question.action === "disconnect" || cluster.nodes.some((other) => other !== node && other.state === "disconnected");
   if (!isAnyLeft) return "No other node is running: all calls to this cluster will fail.";
   return `No other node is connected: all ${cluster.profile === "cloudhsm" ? "changes" : "calls with token keys"} will fail.`;

@@ -90,7 +90,7 @@ class Draft {
     this.#isChecking = false;
     if (this.text !== text) return this.#check();
     this.mistake = failure?.status === 400 ? failure : null;
-    if (!failure) this.outcome ??= ["The plan has no mistake. It isn't loaded yet.", "quiet"];
+    if (!failure) this.outcome ??= ["The plan is valid. It isn't loaded yet.", "quiet"];
     redraw();
   }
 }
@@ -99,7 +99,7 @@ class Draft {
 export function planTab(cluster) {
   if (!overview.allows_plans) {
     const remedy = `To allow them, write this at the top of ${overview.home}/config.toml, and restart the daemon:`;
-    return empty(`This daemon refuses fault plans, because it may serve keys that matter. ${remedy}`, "fault_plans = true");
+    return empty(`This daemon refuses fault plans, because it may serve production keys. ${remedy}`, "fault_plans = true");
   }
   const plan = feed.get({ cluster: cluster.name });
   if (!drafts.has(cluster.name)) drafts.set(cluster.name, new Draft(cluster.name));
@@ -109,7 +109,7 @@ export function planTab(cluster) {
   return [
     feed.note(),
     isEarlier && h("p.note.warning", null,
-      `The call at ${moment(view.time, now())} met line ${view.line} of a plan that isn't loaded any more.`),
+      `The call at ${moment(view.time, now())} was hit by the fault in line ${view.line} of a plan that isn't loaded any more.`),
     plan && h("div.plan", null, activePlan(plan, chosen), writing(cluster, plan, drafts.get(cluster.name), chosen)),
   ];
 }

@@ -35,7 +35,7 @@ export function lostNotice() {
     h("p", null,
       h("strong", null, sentence(failure.message)),
       overview && ` This page is ${age(silence())} old, from ${moment(overview.now, now())}.`,
-      " It goes on when the daemon is back. ",
+      " It resumes when the daemon is back. ",
       h("span.advice", null, "If it doesn't, ", h("code", null, "strongroom console"), " prints the address."),
     ),
   );
@@ -62,7 +62,7 @@ function parts() {
 
 function summary() {
   if (!hasToken()) return { health: "unknown", text: "Token needed" };
-  if (failure) return { health: "unknown", text: "No answer from the daemon" };
+  if (failure) return { health: "unknown", text: "No response from the daemon" };
   if (!overview) return { health: "unknown", text: "Connecting" };
   const { clusters } = overview;
   const troubled = clusters.filter((cluster) => cluster.health !== "good");

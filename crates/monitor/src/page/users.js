@@ -51,7 +51,7 @@ function userPage(cluster, users) {
     pageHeading("users", "Users", h("bdi", null, name)),
     feed.note(),
     users && !user && h("p.note.warning", null, "The cluster has no such user."),
-    user?.is_locked && h("p.note.bad", null, withCommands(`Too many wrong passwords have locked this user; ${user.unlock_advice}.`)),
+    user?.is_locked && h("p.note.bad", null, withCommands(`This user is locked after too many wrong passwords; ${user.unlock_advice}.`)),
     user && facts([
       ["Role", user.role],
       ["State", state(user)],

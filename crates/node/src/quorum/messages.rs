@@ -68,7 +68,7 @@ pub(super) fn second_token(user: &UserName, service: Service) -> Error {
     Error::new(
         REJECTED,
         format!(
-            "{user} has a quorum token for {service} already: use it, or delete it with `quorum token-sign delete --scope user`"
+            "{user} already has a quorum token for {service}: use it, or delete it with `quorum token-sign delete --scope user`"
         ),
     )
 }

@@ -76,7 +76,7 @@ pub(crate) fn build(
             .is_some_and(|cell| cell.supply == Supply::Same);
         let differs = material.get(attribute).is_some_and(|actual| actual != value);
         if states && differs && !is_empty(value) {
-            return Err(invalid(attribute, "isn't what follows from the rest of the object: leave it out"));
+            return Err(invalid(attribute, "doesn't match the rest of the object: leave it out"));
         }
     }
     let unowned = is_unowned_session_object(subject, template);

@@ -210,16 +210,16 @@ pub(crate) fn check_mechanism(
                 && purpose & (Purposes::ENCRYPT | Purposes::WRAP) != 0
                 && profile_settings.has(Quirk::DrawnIv) =>
         {
-            "under the profile cloudhsm the HSM generates the initialisation vector: leave it empty"
+            "under the profile cloudhsm the HSM generates the initialization vector: leave it empty"
         }
         // Two keys that are wrapped with the same vector reveal each other, if one of them is known (docs/reference/attacks.md, A25).
         Params::Gcm { iv, .. }
             if !iv.is_empty() && purpose == ck::CKF_WRAP && profile_settings.is_strict() =>
         {
-            "under the profile strict the node generates the initialisation vector for wrapping: leave it empty"
+            "under the profile strict the node generates the initialization vector for wrapping: leave it empty"
         }
         Params::Ccm { .. } if purpose == ck::CKF_WRAP && profile_settings.is_strict() => {
-            "under the profile strict CCM can't wrap: use GCM with an empty initialisation vector"
+            "under the profile strict CCM can't wrap: use GCM with an empty initialization vector"
         }
         // A short tag can be guessed. An attacker could then unwrap the first byte of a key alone, find it out with a MAC, and
         // go on byte by byte (docs/reference/attacks.md, A13 and A18).

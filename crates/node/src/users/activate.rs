@@ -17,7 +17,7 @@ impl Caller<'_> {
     /// `CKR_ACTION_PROHIBITED` if there is an officer, or the cluster has no certificate yet; `CKR_PIN_LEN_RANGE`.
     pub(crate) fn activate(&self, password: &[u8]) -> Result<Response> {
         let active = || {
-            Error::new(ReturnCode::ACTION_PROHIBITED, "the cluster is active already: log in as an officer")
+            Error::new(ReturnCode::ACTION_PROHIBITED, "the cluster is already active: log in as an officer")
         };
         if self.node.replica.read().is_initialized() {
             return Err(active());

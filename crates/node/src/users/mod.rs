@@ -123,7 +123,7 @@ fn check_password(profile: Profile, password: &[u8]) -> Result<()> {
 }
 
 fn taken(name: &UserName) -> Error {
-    Error::new(ReturnCode::ARGUMENTS_BAD, format!("the user {name} exists already: choose another name"))
+    Error::new(ReturnCode::ARGUMENTS_BAD, format!("the user {name} already exists: choose another name"))
 }
 
 impl Change {

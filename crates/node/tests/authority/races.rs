@@ -192,7 +192,7 @@ fn concurrent_user_changes_have_one_winner() {
     let mut admin = cluster.officer("admin", 1);
     let count = |admin: &mut Client| admin.users().iter().filter(|user| user.name == name("bob")).count();
     asks(&cluster, cluster.officer("olga", 2), vec![create("bob")]);
-    assert_eq!(sentence(admin.ask(create("bob"))), "the user bob exists already: choose another name");
+    assert_eq!(sentence(admin.ask(create("bob"))), "the user bob already exists: choose another name");
     assert_eq!(count(&mut admin), 1);
     asks(&cluster, cluster.officer("olga", 2), vec![delete(Role::CryptoUser, "bob")]);
     assert_eq!(sentence(admin.ask(delete(Role::CryptoUser, "bob"))), "there is no crypto-user bob");

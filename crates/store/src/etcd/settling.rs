@@ -101,7 +101,7 @@ impl EtcdStore {
             let Ok(answer) = self.client.transact(&transaction) else { continue };
             if answer.succeeded {
                 tracing::warn!(
-                    "daemon {id} doesn't tell whether it has the last changes: commits no longer wait for it"
+                    "daemon {id} doesn't report whether it has the latest changes: commits no longer wait for it"
                 );
             }
             let now = self.client.now();

@@ -45,7 +45,7 @@ pub(crate) enum BackupCommand {
         #[arg(long, value_name = "NAME")]
         cluster: Option<String>,
     },
-    /// Check every byte of a backup, and print what it contains
+    /// Verify a backup, and print what it contains
     ///
     /// With --keys, it uses only those keys. It needs no daemon.
     Verify {
@@ -88,7 +88,7 @@ pub(crate) struct Restore {
     pub(crate) home: HomeOption,
     #[command(flatten)]
     pub(crate) selection: Image,
-    /// Restore one cluster under this name; no cluster that works may have it
+    /// Restore one cluster under this name; it must not belong to a working cluster
     #[arg(long, value_name = "NAME")]
     pub(crate) name: Option<String>,
     /// Number of nodes, with --name
@@ -126,7 +126,7 @@ impl From<PartName> for Part {
 pub(crate) struct OneBackup {
     #[command(flatten)]
     pub(crate) home: HomeOption,
-    /// Id of the backup
+    /// ID of the backup
     #[arg(long, value_name = "ID")]
     pub(crate) id: String,
 }
@@ -135,13 +135,13 @@ pub(crate) struct OneBackup {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("image").required(true).args(["id", "file"]))]
 pub(crate) struct Image {
-    /// Id of the backup
+    /// ID of the backup
     #[arg(long, value_name = "ID")]
     pub(crate) id: Option<String>,
     /// File that contains a backup
     #[arg(long, value_name = "FILE")]
     pub(crate) file: Option<PathBuf>,
-    /// Folder with the root.key and maker.key of the backup [default: home]
+    /// Directory with the root.key and maker.key of the backup [default: home]
     #[arg(long, value_name = "FOLDER")]
     pub(crate) keys: Option<PathBuf>,
 }

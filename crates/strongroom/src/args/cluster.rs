@@ -48,7 +48,7 @@ pub(crate) enum ClusterCommand {
     },
     /// Install the cluster certificate that your CA has signed, or a later one
     Initialize(Initialize),
-    /// Renew the cluster's certificate while applications go on
+    /// Renew the cluster's certificate while applications keep running
     ///
     /// If your own CA certifies the cluster, this prints the request to sign for `cluster initialize`.
     RenewCertificate {
@@ -61,7 +61,7 @@ pub(crate) enum ClusterCommand {
         #[arg(long)]
         new_ca: bool,
     },
-    /// Seal all keys and records under a new masking key while applications go on
+    /// Seal all keys and records under a new masking key while applications keep running
     ///
     /// Earlier backups can still be restored. Clones of the cluster stop being clones.
     RotateMaskingKey {
@@ -129,7 +129,7 @@ pub(crate) enum MtlsCommand {
         #[command(flatten)]
         selector: ClusterSelector,
     },
-    /// Set if clients need a certificate; only `admin` can do this
+    /// Set whether clients need a certificate; only `admin` can do this
     SetEnforcement {
         #[command(flatten)]
         access: Access,
@@ -139,7 +139,7 @@ pub(crate) enum MtlsCommand {
         #[command(flatten)]
         approval: ApprovalOption,
     },
-    /// Print if clients need a certificate
+    /// Print whether clients need a certificate
     GetEnforcement {
         #[command(flatten)]
         access: Access,
@@ -159,8 +159,7 @@ impl FromStr for Reference {
             None => text.parse(),
         };
         number.map(Self).map_err(|_| {
-            let message =
-                format!("{text:?} is no reference of a trust anchor: those are numbers such as 0x01");
+            let message = format!("{text:?} isn't a trust anchor reference: those are numbers such as 0x01");
             Error::new(ReturnCode::ARGUMENTS_BAD, message)
         })
     }

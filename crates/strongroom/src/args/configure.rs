@@ -21,9 +21,9 @@ Changes the file that --config or STRONGROOM_CONFIG names, else client.toml in S
 CloudHSM's own format. With --cluster-id alone, or for a cluster that isn't in the file, the command gets the addresses
 from the AWS API. It signs the call with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY if they are set.
 
-Started by a link with the name configure-dyn, configure-jce, configure-openssl-provider or configure-pkcs11, the
+Invoked through a link named configure-dyn, configure-jce, configure-openssl-provider or configure-pkcs11, the
 program is this command. It then changes that library's file in /opt/cloudhsm/etc, or the one that
-CLOUDHSM_CONFIG_FILENAME names. So it does as configure-ksp, for the key storage provider on Windows.";
+CLOUDHSM_CONFIG_FILENAME names. On Windows, configure-ksp does the same for the key storage provider.";
 
 /// The arguments of `configure`.
 #[derive(Debug, Args)]
@@ -41,7 +41,7 @@ pub(crate) enum ConfigureCommand {
     AddCluster(Box<Settings>),
     /// Remove a cluster from the file
     RemoveCluster {
-        /// Id of the cluster
+        /// ID of the cluster
         #[arg(long, value_name = "ID")]
         cluster_id: String,
         /// File to change
@@ -54,10 +54,10 @@ pub(crate) enum ConfigureCommand {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("availability").args(["disable_key_availability_check", "enable_key_availability_check"]))]
 pub(crate) struct Settings {
-    /// Addresses of nodes, with the port if it isn't 2223; replaces the old
+    /// Addresses of nodes, with the port if it isn't 2223; replaces the list
     #[arg(short = 'a', long = "address", value_name = "ADDRESS", num_args = 1..)]
     pub(crate) addresses: Vec<String>,
-    /// Id of the cluster; the module rejects nodes of any other
+    /// ID of the cluster; the module rejects nodes of any other
     #[arg(long, value_name = "ID")]
     pub(crate) cluster_id: Option<String>,
     // Rustdoc would want brackets around the address.
@@ -76,7 +76,7 @@ pub(crate) struct Settings {
     /// Private key for that certificate
     #[arg(long, value_name = "FILE", requires = "server_client_cert_file")]
     pub(crate) server_client_key_file: Option<PathBuf>,
-    /// Certificate of the client for `cluster mtls`; used before the other
+    /// Client certificate for `cluster mtls`; takes precedence
     #[arg(long, value_name = "FILE", requires = "client_key_hsm_tls_file")]
     pub(crate) client_cert_hsm_tls_file: Option<PathBuf>,
     /// Private key for that certificate
@@ -118,13 +118,13 @@ pub(crate) struct JavaOptions {
     /// Let the Java provider return the bytes of extractable keys
     #[arg(long, conflicts_with = "disable_clear_key_extraction_in_software")]
     pub(crate) enable_clear_key_extraction_in_software: bool,
-    /// Don't let it, which is the default
+    /// Forbid that, which is the default
     #[arg(long)]
     pub(crate) disable_clear_key_extraction_in_software: bool,
     /// Let the Java provider return the secret of ECDH without a KDF
     #[arg(long, conflicts_with = "disable_ecdh_without_kdf")]
     pub(crate) enable_ecdh_without_kdf: bool,
-    /// Don't let it, which is the default
+    /// Forbid that, which is the default
     #[arg(long)]
     pub(crate) disable_ecdh_without_kdf: bool,
 }
@@ -132,9 +132,9 @@ pub(crate) struct JavaOptions {
 impl JavaOptions {
     /// Returns, for an option that was given, what users of other libraries do instead.
     pub(crate) fn only_for_java(&self) -> Option<&'static str> {
-        const KDF: &str = "only the Java provider obeys the option for ECDH without a KDF. For other libraries it's a setting of the \
+        const KDF: &str = "only the Java provider honors the option for ECDH without a KDF. For other libraries it's a setting of the \
              cluster: create the cluster with `strongroom up --profile cloudhsm --quirk kdf-required=off`";
-        const EXTRACTION: &str = "only the Java provider CloudHSM obeys the option for key extraction. Other libraries, such as \
+        const EXTRACTION: &str = "only the Java provider CloudHSM honors the option for key extraction. Other libraries, such as \
              SunPKCS11, read the value of a key that is extractable and not sensitive";
         let extraction =
             self.enable_clear_key_extraction_in_software || self.disable_clear_key_extraction_in_software;

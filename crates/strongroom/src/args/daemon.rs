@@ -11,7 +11,7 @@ use super::HomeOption;
 pub(crate) struct Status {
     #[command(flatten)]
     pub(crate) home: HomeOption,
-    /// Fail if no daemon runs, or if it has a bad trouble
+    /// Fail if no daemon is running, or if it reports a serious problem
     #[arg(long)]
     pub(crate) check: bool,
 }

@@ -44,7 +44,7 @@ pub(crate) struct Explore {
     /// Shell command that starts a server; COMMAND is then one request
     #[arg(long, value_name = "CMD", conflicts_with_all = ["test", "results"])]
     pub(crate) server: Option<String>,
-    /// Time in which the server must work again [default: 10s]
+    /// Time within which the server must recover [default: 10s]
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub(crate) recovery: Option<Duration>,
     /// What the command must do when a call fails
@@ -56,7 +56,7 @@ pub(crate) struct Explore {
     /// Run one finding of the last exploration again, such as F2
     #[arg(long, value_name = "FINDING", conflicts_with = "failed")]
     pub(crate) replay: Option<String>,
-    /// Repeat only the plans that had findings in the last exploration
+    /// Rerun only the plans that had findings in the last exploration
     #[arg(long)]
     pub(crate) failed: bool,
     #[command(flatten)]
@@ -64,7 +64,7 @@ pub(crate) struct Explore {
     /// Run only a part of the plans, such as 1/4
     #[arg(long, value_name = "K/N", value_parser = shard)]
     pub(crate) shard: Option<(usize, usize)>,
-    /// Time for everything, such as 90s or 2h [default: 10m]
+    /// Total time limit, such as 90s or 2h [default: 10m]
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub(crate) budget: Option<Duration>,
     /// Don't spend the rest of the budget on more calls of each group
@@ -76,10 +76,10 @@ pub(crate) struct Explore {
     /// Don't collect stacks, and don't watch processes for crashes
     #[arg(long)]
     pub(crate) no_stacks: bool,
-    /// Runs at the same time [default: one for each core]
+    /// Number of parallel runs [default: one for each core]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
     pub(crate) jobs: Option<u16>,
-    /// Time after which a run hangs [default: 3 baselines and 15s]
+    /// Timeout of one run [default: 3 times the baseline, plus 15s]
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub(crate) timeout: Option<Duration>,
     /// Run in the working directory itself, one run at a time
@@ -91,13 +91,13 @@ pub(crate) struct Explore {
     /// JUnit XML that the command writes; * stands for any text
     #[arg(long, value_name = "FILES")]
     pub(crate) results: Option<String>,
-    /// Findings that don't count [default: explore-known.toml]
+    /// File of accepted findings [default: explore-known.toml]
     #[arg(long, value_name = "FILE")]
     pub(crate) known: Option<PathBuf>,
-    /// Folder for the results
+    /// Directory for the results
     #[arg(long, value_name = "DIR", default_value = "explore.out")]
     pub(crate) out: PathBuf,
-    /// Also write the report for people to this file
+    /// Also write the report as HTML to this file
     #[arg(long, value_name = "FILE")]
     pub(crate) html: Option<PathBuf>,
     /// Also write the report as JUnit XML to this file
@@ -138,9 +138,9 @@ pub(crate) struct Choice {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Expect {
-    /// It may fail, but nothing may be wrong or left
+    /// It may fail, but must leave nothing wrong or half done
     Clean,
-    /// It must succeed, unless the HSM is gone
+    /// It must succeed, unless the HSM stays unreachable
     Success,
 }
 
@@ -168,7 +168,7 @@ pub(super) fn time(text: &str) -> Result<Duration, String> {
     let time =
         strongroom_faults::duration(&text).or_else(|| strongroom_faults::duration(&format!("{text}s")));
     let time = time.filter(|time| !time.is_zero() && *time <= 7 * MAX_DELAY);
-    time.ok_or_else(|| "write a time such as 90s, 10m or 2h, of at most 7 days".to_owned())
+    time.ok_or_else(|| "write a duration such as 90s, 10m or 2h, of at most 7 days".to_owned())
 }
 
 fn shard(text: &str) -> Result<(usize, usize), String> {

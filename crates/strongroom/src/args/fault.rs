@@ -8,7 +8,7 @@ use super::{ClusterArgs, NodeArgs};
 
 pub(super) const HELP: &str = "\
 Examples:
-  strongroom fault load plan.toml   load a plan in place of the present one
+  strongroom fault load plan.toml   load a plan, replacing the current one
   strongroom fault list             show how often each fault happened
   strongroom fault clear            end the plan and all that it caused
   strongroom fault node stop 1      stop node 1 at once, as in a crash
@@ -28,10 +28,10 @@ Examples:
   strongroom fault node start 1         start it again, without its session keys
   strongroom fault node disconnect 0    disconnect node 0 from its cluster
   strongroom fault node reconnect 0     reconnect it
-  strongroom fault node delay 1 200     delay each answer of node 1 by 200 ms
+  strongroom fault node delay 1 200     delay each reply of node 1 by 200 ms
   strongroom fault node drop 1 5        break the connection in 5 % of its calls
   strongroom fault node throttle 1 50   answer half of its calls with \"busy\"
-  strongroom fault node hang 1          let clients wait for call_timeout_ms
+  strongroom fault node hang 1          make clients wait for call_timeout_ms
   strongroom fault node clear 1         end all faults of node 1
   strongroom status                     show the faults of all nodes
 
@@ -43,7 +43,7 @@ pub(crate) enum FaultCommand {
     /// Inject or end faults of one node
     #[command(subcommand, after_help = NODE_HELP)]
     Node(NodeFault),
-    /// Load a fault plan in place of the present one
+    /// Load a fault plan, replacing the current one
     Load {
         /// The plan, in TOML; - reads standard input
         #[arg(value_name = "FILE")]
@@ -74,7 +74,7 @@ pub(crate) enum NodeFault {
     /// Reconnect a node to its cluster; it catches up
     #[command(visible_alias = "reconnect")]
     Heal(NodeArgs),
-    /// Delay each answer of a node
+    /// Delay each response of a node
     Delay {
         #[command(flatten)]
         node: NodeArgs,

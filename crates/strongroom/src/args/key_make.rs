@@ -25,7 +25,7 @@ pub(crate) enum PairCommand {
     Ec {
         #[command(flatten)]
         pair: Pair,
-        /// Curve, such as secp256r1 or ed25519; a wrong name lists all
+        /// Curve, such as secp256r1 or ed25519; an unknown name lists them all
         #[arg(long, value_name = "CURVE")]
         curve: String,
     },

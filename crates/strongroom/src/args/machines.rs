@@ -13,14 +13,14 @@ pub(super) const INVITE_HELP: &str = "\
 Example:
   strongroom invite
 
-The invitation has a secret: whoever has it and reaches etcd can join, and read all keys. It's valid once, and for one hour.";
+The invitation is a secret: anyone who has it and can reach etcd can join, and read all keys. It's valid once, and for one hour.";
 
 pub(super) const JOIN_HELP: &str = "\
 Examples:
   strongroom join strongroom-invitation-eyJz...
   strongroom invite | ssh other strongroom join -
 
-The new machine gets the keys that open the clusters, and serves one node of each. It needs a new home directory.";
+The new machine gets the keys that decrypt the clusters, and serves one node of each. It needs a new home directory.";
 
 pub(super) const STORE_HELP: &str = "\
 Examples:
@@ -34,7 +34,7 @@ pub(crate) struct StoreCertificates {
     /// CA certificate of etcd; needed unless etcd is on this machine
     #[arg(long, value_name = "FILE")]
     pub(crate) store_ca: Option<PathBuf>,
-    /// Own certificate for etcd, if it asks for one
+    /// Client certificate for etcd, if it requires one
     #[arg(long, value_name = "FILE", requires = "store_key")]
     pub(crate) store_cert: Option<PathBuf>,
     /// Private key of that certificate
@@ -67,7 +67,7 @@ pub(crate) struct Join {
     /// Number of nodes that this machine serves, for each cluster
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(0..=27))]
     pub(crate) nodes: u16,
-    /// Address of etcd, if it has another one from here
+    /// Address of etcd, if this machine reaches it at a different one
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) store: Option<String>,
     #[command(flatten)]
@@ -78,7 +78,7 @@ pub(crate) struct Join {
 pub(crate) enum StoreCommand {
     /// Move a running cluster to etcd, or back into the home directory
     ///
-    /// Signatures go on meanwhile. Changes wait until the move is complete.
+    /// Signing continues meanwhile. Changes wait until the move is complete.
     Move(MoveStore),
     /// Accept a store that is older than its commit marker, or has lost it
     ///

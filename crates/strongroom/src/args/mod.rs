@@ -165,7 +165,7 @@ pub(crate) enum Command {
     /// reports what the command doesn't survive.
     #[command(after_help = explore::HELP)]
     Explore(Box<Explore>),
-    /// Question any HSM, to make a twin of it
+    /// Probe any HSM, to create a twin of it
     ///
     /// Writes what a PKCS#11 token offers, defaults and refuses to a file. With that file as --profile, a cluster behaves like
     /// the token.
@@ -222,14 +222,14 @@ pub(crate) enum Command {
     },
     /// Write a manual page for each command
     Manuals {
-        /// Folder that exists
+        /// Existing directory for the pages
         #[arg(value_name = "FOLDER")]
         folder: PathBuf,
     },
     /// List, add and remove the nodes of a cluster
     #[command(subcommand, after_help = node::NODE_HELP)]
     Node(NodeCommand),
-    /// Create an invitation, with which another machine joins
+    /// Create an invitation for another machine to join
     #[command(after_help = machines::INVITE_HELP)]
     Invite(HomeOption),
     /// Serve the clusters of other machines here, too
@@ -241,7 +241,7 @@ pub(crate) enum Command {
     /// Make calls and nodes fail, to test applications
     #[command(subcommand, after_help = fault::HELP)]
     Fault(FaultCommand),
-    /// Record the PKCS#11 calls of applications, and judge them
+    /// Record and analyze the PKCS#11 calls of applications
     #[command(subcommand, after_help = trace::HELP)]
     Trace(TraceCommand),
     /// Start the console, and print its address for a browser
@@ -255,10 +255,10 @@ pub(crate) enum Command {
     /// Create, check and restore backups
     #[command(subcommand, after_help = backup::HELP)]
     Backup(BackupCommand),
-    /// Replace the keys that protect the data and the backups
+    /// Rotate the keys that protect the data and the backups
     #[command(subcommand, after_help = root_keys::HELP)]
     RootKeys(RootKeysCommand),
-    /// Confirm the time after a jump of the clock
+    /// Confirm the time after a clock jump
     #[command(subcommand, after_help = clock::HELP)]
     Clock(ClockCommand),
     /// Register the key storage provider, on Windows

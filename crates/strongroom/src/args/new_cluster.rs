@@ -26,7 +26,7 @@ pub(crate) struct NewCluster {
     /// standard, cloudhsm, strict or a twin's file [default: standard]
     #[arg(long, value_name = "PROFILE", value_parser = parse::<ProfileArg>)]
     pub(crate) profile: Option<ProfileArg>,
-    /// Let a twin protect keys as little as its device
+    /// Let a twin copy its device's weaker key protection
     #[arg(long, requires = "profile")]
     pub(crate) weak_defaults: bool,
     /// hsm1.medium or hsm2m.medium [default: hsm2m.medium]
@@ -51,7 +51,7 @@ pub(crate) struct NewCluster {
     /// Fault plan to load: which PKCS#11 calls fail, and how
     #[arg(long, value_name = "FILE")]
     pub(crate) faults: Option<PathBuf>,
-    /// Let other users and containers cause faults; over TLS at port 2222
+    /// Let other users and containers inject faults; over TLS at port 2222
     #[arg(long, value_name = "PORT", num_args = 0..=1, require_equals = true)]
     pub(crate) remote_faults: Option<Option<u16>>,
     /// Limit each node to the speed of one HSM: hsm1.medium or hsm2m.medium
@@ -131,7 +131,7 @@ impl FromStr for Switch {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let bad = |what: &str| Error::new(ReturnCode::ARGUMENTS_BAD, what);
         let (name, value) =
-            text.split_once('=').ok_or_else(|| bad("a quirk is switched by NAME=on or NAME=off"))?;
+            text.split_once('=').ok_or_else(|| bad("write a quirk as NAME=on or NAME=off"))?;
         match value {
             "on" => Ok(Self(name.parse()?, true)),
             "off" => Ok(Self(name.parse()?, false)),

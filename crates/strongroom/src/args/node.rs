@@ -11,7 +11,7 @@ Examples:
   strongroom node remove 1                  completes its calls; its session keys are lost
   strongroom node add --cluster payments
 
-Running applications learn the change from the nodes. The command updates client.toml for applications that start later.";
+Running applications learn of the change from the nodes. The command updates client.toml for applications that start later.";
 
 /// The options that select a cluster of the daemon.
 #[derive(Debug, Args)]

@@ -11,7 +11,7 @@ use super::{ProfileArg, parse};
 pub(super) const HELP: &str = "\
 Examples:
   strongroom probe --module libvendor.so --token test --output device.toml
-      questions the token; the PIN comes from STRONGROOM_PIN or a prompt
+      probes the token; the PIN comes from STRONGROOM_PIN or a prompt
   strongroom probe compare device.toml
       shows how it differs from the profile standard
   strongroom run --profile device.toml pytest
@@ -39,10 +39,10 @@ pub(crate) struct Probe {
     /// Ask fewer questions, for slow devices
     #[arg(long)]
     pub(crate) quick: bool,
-    /// Time limit of one question [default: 5m; 30s for most calls]
+    /// Timeout of one question [default: 5m; 30s for most calls]
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub(crate) timeout: Option<Duration>,
-    /// Text for pReserved of C_Initialize, as NSS needs it
+    /// String for pReserved of C_Initialize, as NSS needs it
     #[arg(long, value_name = "TEXT")]
     pub(crate) init_args: Option<String>,
     /// Don't ask for confirmation

@@ -14,20 +14,20 @@ Examples:
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum RootKeysCommand {
-    /// Replace root.key and maker.key while applications go on
+    /// Replace root.key and maker.key while applications keep running
     ///
     /// The daemon keeps the former keys, sealed under the new ones, so old backups stay readable. Then it makes a backup.
     /// Store that backup and copies of the new keys.
     Rotate {
         #[command(flatten)]
         home: HomeOption,
-        /// Folder with the new root.key and maker.key [default: random keys]
+        /// Directory with the new root.key and maker.key [default: random keys]
         #[arg(long, value_name = "FOLDER")]
         keys: Option<PathBuf>,
     },
-    /// Write a random root.key and maker.key to a folder
+    /// Write a random root.key and maker.key to a directory
     Generate {
-        /// Folder for the two files, which must not exist yet
+        /// Directory for the two files, which must not exist yet
         #[arg(long, value_name = "FOLDER")]
         to: PathBuf,
     },

@@ -20,7 +20,7 @@ Examples:
   strongroom run --jce -- java -jar application.jar
   strongroom run -- sh -c 'pkcs11-tool --module $PKCS11_MODULE --list-slots'
 
-The command finds the cluster by these variables:
+The command finds the cluster through these variables:
   STRONGROOM_CONFIG, STRONGROOM_HOME, STRONGROOM_TOKEN_LABEL, STRONGROOM_SLOT, STRONGROOM_MODULE
       for the module and for `strongroom`
   STRONGROOM_ROLE, STRONGROOM_PIN
@@ -38,7 +38,7 @@ The command finds the cluster by these variables:
   HSM_USER, HSM_PASSWORD
       with --jce, for the implicit login of the Java provider CloudHSM
 
-The exit code is the command's, or 128 and the signal that ended it. It's 127 if there is no such command, 126 if it can't
+The exit code is the command's, or 128 plus the number of the signal that ended it. It's 127 if there is no such command, 126 if it can't
 be run, and 125 if there is no cluster.
 
 Without a command, `run` prints how to use the cluster, as `up` does, and removes it when standard input ends. So a test

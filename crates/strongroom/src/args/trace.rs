@@ -18,7 +18,7 @@ passwords, keys or data.";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TraceCommand {
-    /// Print the PKCS#11 calls of all applications, until a signal
+    /// Print the PKCS#11 calls of all applications, until interrupted
     ///
     /// Each call is a line of JSON.
     Record {
@@ -38,7 +38,7 @@ pub(crate) enum TraceCommand {
         #[command(flatten)]
         selection: ClusterArgs,
     },
-    /// Tell what an application does, and what it should do instead
+    /// Summarize an application's calls, and suggest improvements
     Summary {
         /// Recording; - reads standard input
         #[arg(value_name = "FILE")]
@@ -66,7 +66,7 @@ pub(crate) enum TraceCommand {
 pub(crate) struct Console {
     #[command(flatten)]
     pub(crate) home: HomeOption,
-    /// Address on the loopback to listen at; port 0 is a free port
+    /// Loopback address to listen on; port 0 picks a free port
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:0")]
     pub(crate) listen: SocketAddr,
     /// Stop the console, and forget its address and token

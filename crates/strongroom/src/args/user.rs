@@ -47,7 +47,7 @@ pub(crate) enum UserCommand {
         /// Also remove the second factor of the user
         #[arg(long)]
         deregister_mfa: bool,
-        /// Also remove the key with which the user approves
+        /// Also remove the user's quorum approval key
         #[arg(long)]
         deregister_quorum: bool,
     },
@@ -59,7 +59,7 @@ pub(crate) enum UserCommand {
     /// Set up or remove a second factor
     #[command(subcommand)]
     ChangeMfa(ChangeMfa),
-    /// Register the key with which you approve
+    /// Register your quorum approval key
     #[command(subcommand)]
     ChangeQuorum(ChangeQuorum),
     /// Update a user on all nodes, or copy the user to a cloned cluster
@@ -146,7 +146,7 @@ pub(crate) enum ChangeMfa {
         /// Also set a new password
         #[arg(long, conflicts_with = "deregister")]
         change_password: bool,
-        /// Replace the key with which the user approves
+        /// Replace the user's quorum approval key
         #[arg(long, conflicts_with = "deregister")]
         change_quorum: bool,
         /// Remove the second factor; officers can do this for any user
@@ -166,7 +166,7 @@ pub(crate) enum ChangeQuorum {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ChangeQuorumTokenSign {
-    /// Register the key with which you approve
+    /// Register your quorum approval key
     Register {
         #[command(flatten)]
         access: Access,

@@ -83,7 +83,7 @@ fn verify(home: &Home, selection: &BackupImage) -> Result<Output, CliError> {
         (name.clone(), inventory.iter().map(|(kind, count)| (kind.replace(' ', "-"), *count)).collect())
     };
     Ok(text::verified(&verified).with(json!({
-        "message": "Every byte of the backup is what was written",
+        "message": "The backup is intact",
         "id": verified.id,
         "cluster-serial": verified.serial,
         "created": verified.created,

@@ -79,7 +79,7 @@ pub(crate) fn initialize(arguments: &Initialize) -> Result<Output, CliError> {
     if end < SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() + RENEWAL_PERIOD {
         let which = if end < signed.not_after() { "trust anchor" } else { "certificate" };
         warnings.push(format!(
-            "The {which} ends within a year, at {}. Before that, install a new one with \
+            "The {which} expires within a year, at {}. Before that, install a new one with \
              `strongroom cluster initialize`.",
             time(end)
         ));

@@ -82,7 +82,7 @@ fn delete(home: &Home, name: &str, is_confirmed: bool) -> Result<Output, CliErro
         config.is_ok_and(|config| matches!(&config.clusters[..], [first, _, ..] if first.name == name));
     let (nodes, home) = (cluster.nodes.len(), quoted(&status.home));
     let restore = format!("strongroom backup restore --id {id} --name {name} --nodes {nodes} --home {home}");
-    let mut text = say(format!("Deleted cluster {name}. This brings it back:"))
+    let mut text = say(format!("Deleted cluster {name}. To restore it:"))
         .copyable(format!("  {restore}"))
         .say(format!("The backup expires as others do, unless you run `strongroom backup keep --id {id}`."));
     if is_first {

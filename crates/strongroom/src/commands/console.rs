@@ -24,8 +24,8 @@ pub(crate) fn run(arguments: &args::Console) -> Result<Output, CliError> {
         );
     }
     let url = url(&start(&home, Some(arguments.listen), None)?);
-    let text =
-        say("The console runs. Open this address in a browser:").copyable(url.as_str().unwrap_or_default());
+    let text = say("The console is running. Open this address in a browser:")
+        .copyable(url.as_str().unwrap_or_default());
     Ok(text.with(json!({ "url": url })))
 }
 
@@ -66,7 +66,7 @@ fn check_address(
         return Ok(());
     }
     let message = format!(
-        "{what} runs already, at http://{actual}, so it can't listen at {wanted}: use that address, or stop the daemon first with \
+        "{what} is already running, at http://{actual}, so it can't listen on {wanted}: use that address, or stop the daemon first with \
          `strongroom down --home {}`",
         home.path().display()
     );

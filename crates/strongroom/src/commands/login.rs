@@ -20,7 +20,7 @@ pub(crate) fn login(sessions: &SessionManager, arguments: &Login) -> Result<Outp
         return Err(CliError::new(
             ErrorCode::Login,
             format!(
-                "{} {} is logged in to cluster {} already: run `logout` first",
+                "{} {} is already logged in to cluster {}: run `logout` first",
                 logged_in.role,
                 logged_in.user,
                 session.cluster()

@@ -42,7 +42,7 @@ pub(crate) fn join(arguments: &Join) -> Result<Output, CliError> {
     let certificates = arguments.certificates.settings(arguments.store.as_deref().unwrap_or_default());
     if let Some(status) = daemon::status(&home)? {
         let message = format!(
-            "a daemon (process {}) serves {} already, and a machine joins with a new home directory: choose one with --home",
+            "a daemon (process {}) already serves {}, and a machine joins with a new home directory: choose one with --home",
             status.pid,
             home.path().display()
         );

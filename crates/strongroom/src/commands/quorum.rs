@@ -67,7 +67,7 @@ fn generate(
     if token.exists() {
         return Err(CliError::new(
             ErrorCode::FileExists,
-            format!("{} exists already: delete it, or choose another name", token.display()),
+            format!("{} already exists: delete it, or choose another name", token.display()),
         ));
     }
     if !sessions.is_interactive() {

@@ -37,7 +37,7 @@ fn rotate(home: &Home, folder: Option<&Path>) -> Result<Output, CliError> {
             format!("The next start of the daemon needs the new keys from {source}: put them there now")
         }
         None => format!(
-            "Store copies of {} and {}: the former keys don't open new backups",
+            "Store copies of {} and {}: the former keys can't decrypt new backups",
             home.root_key().display(),
             home.maker_key().display()
         ),
@@ -53,7 +53,7 @@ fn rotate(home: &Home, folder: Option<&Path>) -> Result<Output, CliError> {
 fn generate(folder: &Home) -> Result<Output, CliError> {
     let paths = [folder.root_key(), folder.maker_key()];
     if let Some(path) = paths.iter().find(|path| path.symlink_metadata().is_ok()) {
-        let message = format!("{} exists, and may protect data: choose another folder", path.display());
+        let message = format!("{} exists, and may protect data: choose another directory", path.display());
         return Err(CliError::new(ErrorCode::FileExists, message));
     }
     make_directory(folder.path(), 0o700)?;

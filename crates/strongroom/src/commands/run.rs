@@ -74,7 +74,7 @@ impl TemporaryCluster {
         let folder = folder();
         let failed = |error| {
             let message = format!(
-                "no folder can be made in {}: {error}; set {TEMPORARY_VARIABLE} to a folder that you can write to",
+                "no directory can be made in {}: {error}; set {TEMPORARY_VARIABLE} to a directory that you can write to",
                 folder.display()
             );
             CliError::new(ErrorCode::File, message)

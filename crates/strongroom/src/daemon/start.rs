@@ -203,7 +203,7 @@ pub(crate) fn explained(home: &Home, error: CliError) -> CliError {
     let Ok(mut log) = File::open(home.log()) else { return error };
     // A longer log begins earlier than this command. The position stays at the start of a shorter one.
     let _ = log.seek(SeekFrom::End(-LOG_END));
-    why_it_died(&rest_of(log), &own_log(home), "its last lines tell why")
+    why_it_died(&rest_of(log), &own_log(home), "its last lines say why")
 }
 
 /// Returns the failure that the daemon printed to its log, or else the last lines of the log.

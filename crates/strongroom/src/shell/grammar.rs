@@ -15,7 +15,7 @@ struct CommandLine {
     _command: Command,
 }
 
-const HELP: &str = "`help COMMAND` tells more, Tab completes a word, `quit` ends.";
+const HELP: &str = "`help COMMAND` shows details, Tab completes a word, `quit` ends.";
 
 /// The definition of all commands.
 #[derive(Clone)]

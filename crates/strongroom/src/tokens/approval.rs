@@ -56,7 +56,7 @@ impl File {
         // A key always gives the same signature, and no two users can register it.
         if let Some(other) = self.signatures.iter().find(|signed| signed.signature == signature) {
             let message = format!(
-                "this key has signed the token as {:?} already: give the key of {user}. If that name is wrong, \
+                "this key has already signed the token as {:?}: give the key of {user}. If that name is wrong, \
                  remove its entry from `signatures` in the file",
                 other.username
             );
@@ -116,7 +116,7 @@ pub(super) fn parse(path: &Path, text: &str) -> Result<(File, Blob), CliError> {
         CliError::new(
             ErrorCode::TokenFile,
             format!(
-                "{shown} isn't a quorum token: {error}. It may be cut short or edited: generate a new \
+                "{shown} isn't a quorum token: {error}. It may be truncated or edited: generate a new \
                  token"
             ),
         )
@@ -233,7 +233,7 @@ mod tests {
         let whole = std::fs::read(&path).unwrap();
         for len in 0..whole.len() - 2 {
             std::fs::write(&path, &whole[..len]).unwrap();
-            assert!(read_approval(&path).unwrap_err().to_string().contains("cut short"), "{len}");
+            assert!(read_approval(&path).unwrap_err().to_string().contains("truncated"), "{len}");
         }
     }
 
@@ -257,7 +257,7 @@ mod tests {
                 let text = file.to_string();
                 *file = json!(text[..text.len() / 2]);
             })
-            .contains("cut short")
+            .contains("truncated")
         );
     }
 }

@@ -142,7 +142,7 @@ pub(crate) fn read_signed(path: &Path, known: Option<&[Blob]>) -> Result<Vec<Sig
     if let Some(known) = known.filter(|known| known.len() != signed.len()) {
         return Err(CliError::new(
             ErrorCode::TokenFile,
-            format!("{shown} has {all} tokens, but {} were written: it may be cut short", known.len()),
+            format!("{shown} has {all} tokens, but {} were written: it may be truncated", known.len()),
         ));
     }
     Ok(signed)
@@ -154,7 +154,7 @@ pub(super) fn parse(path: &Path, text: &str) -> Result<File, CliError> {
     let file: File = serde_json::from_str(text).map_err(|error| {
         CliError::new(
             ErrorCode::TokenFile,
-            format!("{shown} isn't a token file: {error}. It may be cut short or edited: generate a new one"),
+            format!("{shown} isn't a token file: {error}. It may be truncated or edited: generate a new one"),
         )
     })?;
     if file.version != VERSION {
@@ -239,6 +239,6 @@ mod tests {
         let cut = after(Form::SecondFactor, |file| {
             file["tokens"].as_array_mut().unwrap().pop();
         });
-        assert!(cut.unwrap_err().contains("cut short"));
+        assert!(cut.unwrap_err().contains("truncated"));
     }
 }

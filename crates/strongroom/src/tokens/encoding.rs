@@ -53,7 +53,7 @@ pub(crate) fn write_new(path: &Path, mode: u32, content: &[u8]) -> Result<(), Cl
     written.map_err(|error| match error.kind() {
         io::ErrorKind::AlreadyExists => CliError::new(
             ErrorCode::FileExists,
-            format!("{} exists already: delete it, or choose another name", path.display()),
+            format!("{} already exists: delete it, or choose another name", path.display()),
         ),
         _ => CliError::new(ErrorCode::File, format!("{} can't be written: {error}", path.display())),
     })

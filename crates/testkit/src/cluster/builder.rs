@@ -43,7 +43,7 @@ impl Builder {
         self
     }
 
-    /// Lets a twin protect keys as little as its device, as `--weak-defaults` does.
+    /// Lets a twin copy its device's weaker key protection, as `--weak-defaults` does.
     pub fn weak_defaults(mut self) -> Self {
         self.more.push("--weak-defaults".into());
         self

@@ -63,7 +63,7 @@ impl Cluster {
     ///
     /// # Panics
     ///
-    /// When it doesn't run, or doesn't go.
+    /// When it isn't running, or doesn't exit.
     #[track_caller]
     pub fn kill(&mut self) {
         let pid = Pid::from_raw(self.up.pid.cast_signed()).expect("the daemon's process id");

@@ -36,7 +36,7 @@ impl Recording {
     pub(super) fn finish(mut self) -> Result<Vec<Failure>, String> {
         drop(self.child.stdin.take());
         let mut recorded = self.answer().map_err(|why| {
-            format!("{why}. Only calls count that the test makes on its cluster before `clear_plan`")
+            format!("{why}. It only records the calls that the test makes on its cluster before `clear_plan`")
         })?;
         let failures: Vec<Failure> = serde_json::from_value(recorded["plans"].take())
             .map_err(|error| format!("{SHOWN} printed no plans: {error}"))?;

@@ -48,7 +48,7 @@ class FaultStatus:
     line: int
     #: Its members, as the plan has them.
     text: str
-    #: How many calls met its conditions.
+    #: How many calls matched its conditions.
     matched: int
     #: How often it happened.
     happened: int
@@ -113,7 +113,7 @@ class Cluster:
     def start(self) -> Cluster:
         """Starts the cluster, and returns it."""
         if self._run is not None:
-            raise StrongroomError("the cluster runs already: start another `Cluster`, or stop this one first")
+            raise StrongroomError("the cluster is already running: start another `Cluster`, or stop this one first")
         self._run = Run(self._arguments)
         return self
 
@@ -184,7 +184,7 @@ class Cluster:
 
     @property
     def environment(self) -> dict[str, str]:
-        """The environment variables by which PKCS#11 clients and ``strongroom`` find the cluster."""
+        """The environment variables through which PKCS#11 clients and ``strongroom`` find the cluster."""
         return dict(self._data["environment"])
 
     @property
@@ -224,7 +224,7 @@ class Cluster:
         self._fault("heal", node)
 
     def delay(self, node: int, seconds: float) -> None:
-        """Delays each answer of a node. Zero ends the fault."""
+        """Delays each response of a node. Zero ends the fault."""
         self._fault("delay", node, round(seconds * 1000))
 
     def drop_calls(self, node: int, percent: int) -> None:
@@ -255,10 +255,11 @@ class Cluster:
                 self.clear_plan()
 
     def load_plan(self, *faults: Fault, seed: int = 0) -> None:
-        """Loads a fault plan in place of the present one: which calls fail, when, and how.
+        """Loads a fault plan, replacing the current one: which calls fail, when, and how.
 
-        Each fault is a dictionary such as ``{"function": "C_Sign", "nth": 3, "return": "CKR_DEVICE_ERROR"}``, or a text in TOML with
-        one or more ``[[fault]]``. docs/guides/faults.md lists the members. The plan stays until `clear_plan`, or until the cluster ends.
+        Each fault is a dictionary such as ``{"function": "C_Sign", "nth": 3, "return": "CKR_DEVICE_ERROR"}``,
+        or a TOML string with one or more ``[[fault]]``. docs/guides/faults.md lists the members.
+        The plan stays until `clear_plan`, or until the cluster ends.
         """
         text = "\n".join([f"seed = {seed}", *map(plan_text, faults)])
         self._before_plan_changes()
@@ -273,7 +274,7 @@ class Cluster:
 
     @property
     def plan(self) -> list[FaultStatus]:
-        """The faults of the present plan, and how often each happened."""
+        """The faults of the current plan, and how often each happened."""
         return [FaultStatus(**fault) for fault in self._fault_plan("list")["faults"]]
 
     def clear_plan(self) -> None:

@@ -59,7 +59,7 @@ def find() -> str:
     if found is None:
         raise StrongroomError(
             f"the command {NAME} is neither beside {sys.executable} nor in PATH: install Strongroom, or set "
-            "STRONGROOM_BIN_DIR to the folder that has it"
+            "STRONGROOM_BIN_DIR to the directory that contains it"
         )
     return found
 

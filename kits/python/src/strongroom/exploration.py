@@ -82,8 +82,8 @@ class Trial:
             recorded = self._recording.finish()
         except StrongroomError as error:
             raise StrongroomError(
-                f"no failure was tried, because {error}. Only calls count that the test function makes on its "
-                "cluster before `clear_plan`"
+                f"no failure was tried, because {error}. It only records the calls that the test function makes "
+                "on its cluster before `clear_plan`"
             ) from None
         plans = recorded["plans"]
         self.failures = [Failure(plan["name"], plan["failure"], plan["function"], plan["plan"]) for plan in plans]

@@ -18,7 +18,7 @@ def plan_text(fault: Fault) -> str:
     if isinstance(fault, Mapping):
         return "\n".join(["[[fault]]", *(f"{name} = {_value(name, value)}" for name, value in fault.items())])
     remedy = "write load_plan(*faults) for a list" if isinstance(fault, (list, tuple)) else "use a dictionary"
-    raise TypeError(f"a fault is a dictionary or a text in TOML, and not {fault!r}: {remedy}")
+    raise TypeError(f"a fault is a dictionary or a TOML string, not {fault!r}: {remedy}")
 
 
 def without_numbers(message: str, plan: str) -> str:

@@ -1,6 +1,6 @@
 """The PKCS#11 module in this process.
 
-A module reads its configuration in ``C_Initialize``. Clients call that once: python-pkcs11 keeps the module initialised
+A module reads its configuration in ``C_Initialize``. Clients call that once: python-pkcs11 keeps the module initialized
 until the process ends, PyKCS11 as long as there is a ``PyKCS11Lib``. So a second cluster would go unnoticed.
 """
 
@@ -19,9 +19,9 @@ _owed: set[str] = set()
 
 @contextmanager
 def initialised_again(path: str) -> Iterator[None]:
-    """Finalises the module before the body, and initialises it after it, with the environment that the body has set.
+    """Finalizes the module before the body, and initializes it after it, with the environment that the body has set.
 
-    Does neither if this process hasn't loaded the module, or no client has initialised it. Clients notice nothing, but
+    Does neither if this process hasn't loaded the module, or no client has initialized it. Clients notice nothing, but
     their sessions end.
     """
     module = loaded_library(path)

@@ -186,7 +186,7 @@ def _reset(item: pytest.Function, properties: list[tuple[str, object]]) -> None:
 
 
 def _forget(item: pytest.Function) -> None:
-    """Destroys a run's objects now. In a later run, their destructors could call the module, or finalise it."""
+    """Destroys a run's objects now. In a later run, their destructors could call the module, or finalize it."""
     item.funcargs.clear()
     # pytest keeps the exception of a failed test there, with its local variables.
     for name in ("last_type", "last_value", "last_traceback", "last_exc"):

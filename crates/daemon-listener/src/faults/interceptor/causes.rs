@@ -63,7 +63,7 @@ impl ClusterInterceptor {
         }
         let lost = self.causes.lost.lock().remove(&client);
         if let Some((from, _)) = lost.filter(|(from, _)| *from != node) {
-            let text = format!("A client lost node {} and went on with another node", from.0);
+            let text = format!("A client lost node {} and failed over to another node", from.0);
             let mark = Mark { node: Some(from), ..Mark::new(MarkKind::Failover, text) };
             self.timeline.mark_again(mark, Moment::now());
         }

@@ -43,7 +43,7 @@ pub fn html(report: &Report) -> String {
 <header><h1>Strongroom <span>explore</span></h1><nav aria-label="Sections">{links}</nav></header>
 <main>
 {verdict}{sections}{details}</main>
-<footer>The folder {out} has this report as JSON and JUnit XML, and the files of each finding.</footer>
+<footer>The directory {out} has this report as JSON and JUnit XML, and the files of each finding.</footer>
 </body>
 </html>
 "#,
@@ -56,7 +56,7 @@ pub fn html(report: &Report) -> String {
 
 fn remarks(report: &Report) -> String {
     let kinds = [
-        ("Hints", "These are suspicious, but no findings.", &report.hints),
+        ("Hints", "These are suspicious, but aren't findings.", &report.hints),
         ("Notes", "These are about the exploration itself.", &report.notes),
         ("Advice", "This is about the calls that the command makes without a fault.", &report.advice),
     ];

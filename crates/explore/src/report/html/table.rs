@@ -81,7 +81,7 @@ pub(super) fn legend(report: &Report, runs: &[Judged]) -> String {
          <div class=\"card\"><h3>What the command does</h3><dl class=\"legend\">{results}\
          <dt class=\"quiet\">empty cell</dt><dd>No plan has this failure for this call.</dd></dl></div></div>\n\
          <p class=\"quiet\">The marks − and + in an output show every line that differs, \
-         also times and random numbers, which are no findings.</p>\n"
+         also times and random numbers, which aren't findings.</p>\n"
     )
 }
 

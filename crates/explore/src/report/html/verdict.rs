@@ -22,7 +22,7 @@ pub(super) fn verdict(report: &Report, runs: &[Judged]) -> String {
         "<section class=\"card verdict {colour}\" aria-label=\"Verdict\">\n<p class=\"command\">{command}</p>\n\
          <p class=\"sentence\">{sentence}</p>\n\
          <p class=\"quiet\">Without a fault, the command takes {time} and makes {calls}{varies}. \
-         Strongroom ran it {times} more in {total}, each time with a plan that lets the HSM fail at one of these calls.{more}{notes}</p>\n\
+         Strongroom ran it {times} more in {total}, each time with a plan that makes the HSM fail at one of these calls.{more}{notes}</p>\n\
          {unfinished}{bar}</section>\n",
         command = each(&report.server, |server| format!("{} with the request ", code(server)))
             + &code(&report.command),
@@ -61,7 +61,7 @@ fn judgement(report: &Report, runs: &[Judged]) -> (&'static str, String) {
     }
     if unconfirmed > 0 {
         let possible = count(unconfirmed, "possible finding");
-        return ("warn", format!("{possible}: the exploration ended before it could make sure."));
+        return ("warn", format!("{possible}: the exploration ended before it could confirm that."));
     }
     let none = if known > 0 { "No new findings" } else { "No findings" };
     if !report.complete {

@@ -8,7 +8,7 @@ type Group = (&'static str, &'static str);
 /// The commands of `strongroom --help`.
 pub(super) const COMMANDS: [Group; 6] = [
     ("Daemon and clusters", "up status console down serve node cluster"),
-    ("Tests of applications", "run explore fault trace probe"),
+    ("Testing applications", "run explore fault trace probe"),
     ("Users and keys", "user key crypto quorum interactive login logout quit"),
     ("Operation", "backup root-keys clock audit configure ksp import"),
     ("Several machines", "invite join store"),

@@ -124,7 +124,7 @@ fn export(location: &LogLocation, to: Option<&Path>) -> Result<Output, CliError>
             out.write_all(&stream.export()).map_err(|error| {
                 CliError::new(
                     ErrorCode::File,
-                    format!("standard output didn't take the whole export: {error}"),
+                    format!("standard output didn't accept the whole export: {error}"),
                 )
             })?;
         }

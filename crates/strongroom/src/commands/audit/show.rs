@@ -45,7 +45,7 @@ pub(super) fn lines(
                     Err(error) => {
                         return Err(CliError::new(
                             ErrorCode::File,
-                            format!("standard output didn't take the whole log: {error}"),
+                            format!("standard output didn't accept the whole log: {error}"),
                         ));
                     }
                 }
@@ -153,7 +153,7 @@ fn render(
         }
         match record {
             Some(record) => text.push_str(&form::text(&record)),
-            None => text.push_str("--- a line that isn't a record; see  strongroom audit verify\n\n"),
+            None => text.push_str("--- a line that isn't a record; run `strongroom audit verify`\n\n"),
         }
     }
     text

@@ -195,7 +195,7 @@ fn complaint(what: &str, reports: &[Report]) -> Option<String> {
     let told = problems.iter().take(MAX_TOLD).cloned().collect::<Vec<_>>().join("; ");
     let rest = count.saturating_sub(MAX_TOLD as u64);
     let rest = if rest == 0 { String::new() } else { format!("; and {rest} more") };
-    Some(format!("the audit log of {what} isn't as it was written: {told}{rest}"))
+    Some(format!("the audit log of {what} has been altered: {told}{rest}"))
 }
 
 fn tell(checked: &[Checked], complaints: &[String], by_daemon: bool) -> Result<Output, CliError> {
@@ -220,7 +220,9 @@ fn text(checked: &[Checked], by_daemon: bool) -> Text {
     let columns = [Label("cluster"), Whole("hsm"), Whole("records"), Extra("first"), Extra("last")];
     let found = match by_daemon {
         true => "No record is missing or changed.",
-        false => "No record is missing or changed, as far as the files tell: no daemon has compared its own.",
+        false => {
+            "No record is missing or changed, according to the files alone: no daemon was available to compare."
+        }
     };
     Text::new().table(&columns, checked.iter().map(row)).say(found)
 }

@@ -194,11 +194,11 @@ fn taken(home: &Home, name: &str) -> Result<CliError, CliError> {
     let found = status.iter().flat_map(|status| &status.clusters).find(|cluster| cluster.name == name);
     let message = match found {
         Some(cluster) if cluster.objects == 0 => format!(
-            "there is a cluster {name} already. It has no objects, so you can add --replace to put the backup in its place, or \
+            "cluster {name} already exists. It has no objects, so you can add --replace to put the backup in its place, or \
              choose another --name"
         ),
         _ => format!(
-            "there is a cluster {name} already, and a restore never overwrites a cluster: choose another --name"
+            "cluster {name} already exists, and a restore never overwrites a cluster: choose another --name"
         ),
     };
     Ok(CliError::new(ErrorCode::ClusterExists, message))
@@ -209,7 +209,7 @@ fn message(home: &Home, restored: &Restored) -> String {
     let mut message = "The cluster has the users and passwords of the backup".to_owned();
     if restored.has_other_keys {
         message += &format!(
-            ". This home directory has other root keys than the backup: store copies of {} and {} in a folder of their own, because \
+            ". This home directory has other root keys than the backup: store copies of {} and {} in a directory of their own, because \
              new backups need them",
             home.root_key().display(),
             home.maker_key().display()

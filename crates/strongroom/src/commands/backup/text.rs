@@ -74,7 +74,7 @@ pub(super) fn verified(backup: &VerifiedBackup) -> Text {
         fields.push((api, counts.join(", ")));
     }
     fields.push(("files", backup.files.join(", ")));
-    let text = say(format!("Verified {}: every byte is what was written.", backup.id));
+    let text = say(format!("Verified {}: it's intact.", backup.id));
     with_missing(text.wrapped_fields(fields), &backup.missing)
 }
 

@@ -61,7 +61,7 @@ pub(super) fn addresses(
     let strange = || {
         CliError::new(
             ErrorCode::Aws,
-            format!("the AWS API at {} sent an answer that can't be read", endpoint.authority),
+            format!("the AWS API at {} sent a response that can't be read", endpoint.authority),
         )
     };
     let answer: Value = serde_json::from_str(&answer).map_err(|_| strange())?;

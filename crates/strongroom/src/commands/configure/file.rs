@@ -150,7 +150,7 @@ impl Document {
             return Err(CliError::new(
                 ErrorCode::ClusterExists,
                 format!(
-                    "there is a cluster {id} already: change it with `strongroom configure --cluster-id \
+                    "cluster {id} already exists: change it with `strongroom configure --cluster-id \
                      {id}`"
                 ),
             ));

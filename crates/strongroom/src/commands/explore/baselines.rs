@@ -132,7 +132,7 @@ impl Baselines<'_> {
         if jobs.len() == 1 {
             let message = format!(
                 "{name} succeeds only sometimes, or only once, so no failure would mean anything. It may depend on time, \
-                 chance, or files outside its working directory. In a later run, {problem}"
+                 randomness, or files outside its working directory. In a later run, {problem}"
             );
             return Err(self.refuse(failed, message));
         }

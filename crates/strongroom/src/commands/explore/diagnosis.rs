@@ -21,7 +21,7 @@ const WANTS_TERMINAL: [&str; 7] =
 pub(super) fn add_notes(context: &Context, subject: &Subject) {
     let run = &subject.first.run;
     subject.baseline.read().notes().iter().for_each(|note| context.note(note));
-    note_survivors(context, &run.ended, "The command", "Let it stop the servers that it starts.");
+    note_survivors(context, &run.ended, "The command", "Make it stop the servers that it starts.");
     if subject.first.has_changed_token && context.arguments.setup.is_none() {
         context.note(
             "The command changes the token, so many findings may be about that. If it only needs some keys, create them with \
@@ -124,10 +124,10 @@ fn failed(context: &Context, name: &str, ended: &Ended) -> String {
             duration(ended.seconds * 100.0),
         ),
         Exit::Stopped(Limit::Calls) => format!(
-            "{name} made some 300,000 calls in {time} and was stopped: let it do each thing a few times"
+            "{name} made some 300,000 calls in {time} and was stopped: make it do each operation only a few times"
         ),
         Exit::Stopped(Limit::Output) => format!(
-            "{name} printed more than 1 GiB in {time} and was stopped: let it print less, or give it smaller input"
+            "{name} printed more than 1 GiB in {time} and was stopped: make it print less, or give it smaller input"
         ),
         Exit::Stopped(Limit::Files) => {
             format!("{name} wrote more than 1 GiB to files in {time} and was stopped: give it smaller input")

@@ -81,7 +81,7 @@ impl Job {
         let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|listener| listener.local_addr());
         let port = port
             .map_err(|error| {
-                CliError::new(ErrorCode::Explore, format!("the loopback has no free port: {error}"))
+                CliError::new(ErrorCode::Explore, format!("the loopback interface has no free port: {error}"))
             })?
             .port();
         let mut variables = run::environment(&self.home, described)?;

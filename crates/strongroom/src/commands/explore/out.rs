@@ -74,8 +74,9 @@ impl Out {
 
     /// Creates and locks the folder, so that two explorations don't mix their results.
     pub(super) fn claim(&mut self) -> Result<(), CliError> {
-        let refuse =
-            |why: String| CliError::new(ErrorCode::Explore, format!("{why}: name another folder with --out"));
+        let refuse = |why: String| {
+            CliError::new(ErrorCode::Explore, format!("{why}: name another directory with --out"))
+        };
         for folder in self.copies().filter_map(|file| file.parent()).chain([self.path.as_path()]) {
             fs::create_dir_all(folder).map_err(file_failure("made", folder))?;
         }
@@ -122,7 +123,7 @@ impl Out {
         let report = files::read(&path)?.and_then(|bytes| serde_json::from_slice(&bytes).ok());
         report.ok_or_else(|| {
             let message = format!(
-                "{} has no report: explore a command first, or name its folder with --out",
+                "{} has no report: explore a command first, or name its directory with --out",
                 self.path.display()
             );
             CliError::new(ErrorCode::Explore, message)

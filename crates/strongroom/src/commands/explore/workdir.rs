@@ -71,7 +71,7 @@ impl Workdir {
         });
         if entries > MAX_ENTRIES || bytes > MAX_WRITTEN {
             let message = format!(
-                "each job needs a copy of {}, but it has more than 1 GiB or 100,000 files: start in a folder with only what \
+                "each job needs a copy of {}, but it has more than 1 GiB or 100,000 files: start in a directory with only what \
                  the command needs, or add --in-place",
                 source.display()
             );
@@ -89,7 +89,7 @@ impl Workdir {
                 _ => tree::copy(&from, &to, stamp),
             };
             copied.map_err(|error| {
-                file_failure("copied", &from)(error).then("Start in another folder, or add --in-place")
+                file_failure("copied", &from)(error).then("Start in another directory, or add --in-place")
             })?;
         }
         self.clean = tree::list_all(&self.path);

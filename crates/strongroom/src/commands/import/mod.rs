@@ -20,7 +20,7 @@ use crate::output::Output;
 use crate::{daemon, module_path, secrets};
 
 /// What to change in applications, after the path of the module.
-const NEXT: &str = "In applications, replace libsofthsm2.so by this module, and remove `serial`, `model` and \
+const NEXT: &str = "In applications, replace libsofthsm2.so with this module, and remove `serial`, `model` and \
                     `manufacturer` from PKCS#11 URIs. The PINs stay valid";
 
 /// Imports tokens of other software.
@@ -77,7 +77,7 @@ fn import(
                 |error| {
                     let name = &source.cluster;
                     error.then(&format!(
-                        "The cluster {name} is incomplete. Run the command again, which begins it anew"
+                        "The cluster {name} is incomplete. Run the command again, which starts it over"
                     ))
                 },
             )?,

@@ -49,11 +49,9 @@ pub(super) fn check(
     let saved = secrets.of(name).filter(|saved| saved.crypto_users.contains(&user));
     match journal.report(source, cluster) {
         Some(report) if saved.is_some() => officer(home, source, Some(cluster), saved).map(|_| Some(report)),
-        _ => Err(taken(
-            home,
-            name,
-            &format!("there is a cluster {name} already, and an import doesn't change it"),
-        )),
+        _ => {
+            Err(taken(home, name, &format!("cluster {name} already exists, and an import doesn't change it")))
+        }
     }
 }
 

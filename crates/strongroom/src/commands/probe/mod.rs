@@ -70,7 +70,8 @@ fn probe(arguments: &Probe, module: &Path, output: &Path) -> Result<Output, CliE
         .map_err(|error| failure(format!("{} can't be probed: {error}", module.display())))?;
     announce(&options, &token, &prefix, answers.count());
     if !arguments.yes
-        && !prompt::ask("Go on? (yes/no)").is_ok_and(|answer| ["y", "yes"].contains(&&*answer.to_lowercase()))
+        && !prompt::ask("Continue? (yes/no)")
+            .is_ok_and(|answer| ["y", "yes"].contains(&&*answer.to_lowercase()))
     {
         return Err(CliError::new(ErrorCode::Input, "nothing was done: answer yes, or add --yes"));
     }

@@ -67,7 +67,7 @@ pub(super) fn of_cluster(
             if calls.lost > 0 {
                 return Err(CliError::new(
                     ErrorCode::Explore,
-                    "the calls came too fast to be recorded: let the test do each thing a few times",
+                    "the calls came too fast to be recorded: make the test do each operation only a few times",
                 ));
             }
             calls.lines.iter().for_each(|line| bytes.extend(line.bytes().chain([b'\n'])));

@@ -15,7 +15,7 @@ fn refuse<T>(cluster: &str, what: &str) -> Result<T, CliError> {
     Err(CliError::new(
         ErrorCode::ClusterExists,
         format!(
-            "there is a cluster {cluster} already, and {what}. `up` doesn't change an existing cluster: \
+            "cluster {cluster} already exists, and {what}. `up` doesn't change an existing cluster: \
              choose another --cluster or --home"
         ),
     ))
@@ -37,7 +37,7 @@ pub(super) fn check_same(
     }
     match (&new.profile, twin::describe_all(home).get(&cluster.name).and_then(twin::title)) {
         (Some(ProfileArg::Twin(_)), None) if home.twin_files(&cluster.name).is_empty() => {
-            return refuse(&format!("it's no twin, but has the profile {}", cluster.profile));
+            return refuse(&format!("it isn't a twin, and has the profile {}", cluster.profile));
         }
         (Some(ProfileArg::BuiltIn(_)), Some(title)) => return refuse(&format!("it's a {title}")),
         _ => {}

@@ -231,7 +231,7 @@ fn check_options(options: StartOptions, status: &Status, home: &Home) -> Result<
     Err(CliError::new(
         ErrorCode::DaemonRuns,
         format!(
-            "the daemon (process {}) runs already, {has}: run `strongroom down --home {}`, then this \
+            "the daemon (process {}) is already running, {has}: run `strongroom down --home {}`, then this \
              command again",
             status.pid,
             home.path().display()

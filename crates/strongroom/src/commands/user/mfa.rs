@@ -37,7 +37,7 @@ pub(crate) fn register(
         return Err(CliError::new(
             ErrorCode::Login,
             format!(
-                "{} {} has registered a key already: add --change-quorum to replace it",
+                "{} {} has already registered a key: add --change-quorum to replace it",
                 user.role, user.username
             ),
         ));

@@ -26,6 +26,6 @@ pub(crate) fn run(
     let logged_in = session.require_login()?;
     session.done(&Extras::default(), &Request::RegisterQuorumKey(key))?;
     let text =
-        say(format!("Registered the key with which {} approves.", named(logged_in.role, &logged_in.user)));
+        say(format!("Registered the quorum approval key of {}.", named(logged_in.role, &logged_in.user)));
     Ok(text.with(name_and_role(&logged_in.user, logged_in.role)))
 }

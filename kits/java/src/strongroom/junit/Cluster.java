@@ -68,7 +68,7 @@ public final class Cluster implements AutoCloseable {
     }
 
     /**
-     * Returns a new key store with the keys of the first crypto user. It lists the keys that there are now. That of
+     * Returns a new key store with the keys of the first crypto user. It lists the keys that exist now. That of
      * the provider {@code cloudhsm} is a {@code KeyStoreWithAttributes}.
      */
     public KeyStore keyStore() {
@@ -160,7 +160,7 @@ public final class Cluster implements AutoCloseable {
         return (Long) started.get("pid");
     }
 
-    /** Returns the environment variables by which {@code strongroom} and other clients find the cluster. */
+    /** Returns the environment variables through which {@code strongroom} and other clients find the cluster. */
     public Map<String, String> environment() {
         Map<String, String> variables = new LinkedHashMap<>();
         Map<?, ?> printed = (Map<?, ?>) started.get("environment");
@@ -190,7 +190,7 @@ public final class Cluster implements AutoCloseable {
         fault("heal", node);
     }
 
-    /** Delays each answer of a node. Zero ends the fault. */
+    /** Delays each response of a node. Zero ends the fault. */
     public void delay(int node, Duration delay) {
         fault("delay", node, Long.toString(delay.toMillis()));
     }
@@ -221,10 +221,10 @@ public final class Cluster implements AutoCloseable {
     }
 
     /**
-     * Loads a fault plan in place of the present one: which PKCS#11 calls fail, when, and how. {@code docs/guides/faults.md}
-     * describes it.
+     * Loads a fault plan, replacing the current one: which PKCS#11 calls fail, when, and how.
+     * {@code docs/guides/faults.md} describes it.
      *
-     * @param plan a text in TOML with one or more {@code [[fault]]}
+     * @param plan a TOML string with one or more {@code [[fault]]}
      */
     public void loadPlan(String plan) {
         replacePlan(plan);
@@ -241,7 +241,7 @@ public final class Cluster implements AutoCloseable {
     /**
      * Loads a fault plan with one fault, such as {@code Map.of("function", "C_Sign", "return", "CKR_DEVICE_ERROR")}.
      *
-     * @param fault the members; a value is a text, a number, a boolean, a {@link Duration}, or a list or map of these
+     * @param fault the members; a value is a string, a number, a boolean, a {@link Duration}, or a list or map of these
      */
     public void loadPlan(Map<String, ?> fault) {
         loadPlan(List.of(fault));
@@ -257,7 +257,7 @@ public final class Cluster implements AutoCloseable {
         }
     }
 
-    /** Returns how often each fault of the present plan happened, in the order of the plan. */
+    /** Returns how often each fault of the current plan happened, in the order of the plan. */
     public List<Long> faultsHappened() {
         return faults().map(fault -> (Long) fault.get("happened")).collect(Collectors.toList());
     }

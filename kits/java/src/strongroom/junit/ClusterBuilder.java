@@ -96,8 +96,8 @@ public final class ClusterBuilder {
     }
 
     /**
-     * Starts the cluster. {@link Cluster#close()} removes it; if the JVM ends first, it goes, too. With the provider
-     * {@code cloudhsm}, applications reach the newest cluster that is still open.
+     * Starts the cluster. {@link Cluster#close()} removes it; if the JVM exits first, it's removed, too. With the
+     * provider {@code cloudhsm}, applications reach the newest cluster that is still open.
      *
      * @throws StrongroomException if that fails; the message says why
      */

@@ -178,7 +178,7 @@ final class Command {
                 return named;
             }
             throw new StrongroomException(FOLDER + " is " + folder + ", and there is no program " + NAME
-                    + " in it; set it to the folder that has it");
+                    + " in it; set it to the directory that contains it");
         }
         String path = System.getenv().getOrDefault("PATH", "");
         return Arrays.stream(path.split(File.pathSeparator))
@@ -186,6 +186,6 @@ final class Command {
                 .filter(file -> Files.isRegularFile(file) && Files.isExecutable(file))
                 .findFirst()
                 .orElseThrow(() -> new StrongroomException("there is no program " + NAME
-                        + " in PATH; install Strongroom, or set " + FOLDER + " to the folder that has it"));
+                        + " in PATH; install Strongroom, or set " + FOLDER + " to the directory that contains it"));
     }
 }

@@ -11,12 +11,12 @@ import org.junit.jupiter.api.parallel.Execution;
 import org.junit.jupiter.api.parallel.ExecutionMode;
 
 /**
- * Stands in place of {@code @Test}. The test runs without a failure while its PKCS#11 calls are recorded, and then once
+ * Replaces {@code @Test}. The test runs without a failure while its PKCS#11 calls are recorded, and then once
  * for each failure of these calls. A parameter of the type {@link Failure} tells which; it's null in the first run.
  *
  * <p>Each run has a new cluster, with the settings of the nearest {@link Strongroom}. Methods with {@code @BeforeEach}
- * and {@code @AfterEach} get it, too, and meet no fault. {@link Cluster#clearPlan()} ends the recording or the fault.
- * Under {@code strongroom explore} the test runs once, without a failure of its own.
+ * and {@code @AfterEach} get it, too, and aren't hit by faults. {@link Cluster#clearPlan()} ends the recording or the
+ * fault. Under {@code strongroom explore} the test runs once, without a failure of its own.
  */
 @Documented
 // The first run must end before JUnit asks for the second.

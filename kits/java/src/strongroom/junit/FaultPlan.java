@@ -60,10 +60,10 @@ final class FaultPlan {
         }
         String type = value == null ? "null" : "a " + value.getClass().getName();
         throw new StrongroomException("the member " + name + " of the fault is " + type
-                + ": use a text, a number, a boolean, a Duration, or a list or map of these");
+                + ": use a string, a number, a boolean, a Duration, or a list or map of these");
     }
 
-    /** Returns a text in quotation marks, which is valid in TOML and in JSON. */
+    /** Returns a quoted string, which is valid in TOML and in JSON. */
     static String text(String value) {
         StringBuilder written = new StringBuilder("\"");
         for (char character : value.toCharArray()) {

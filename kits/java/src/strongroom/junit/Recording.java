@@ -33,7 +33,7 @@ final class Recording {
             recorded = Command.nextData(output, errors, process, command);
         } catch (StrongroomException error) {
             throw new StrongroomException("no failure was tried, because " + error.getMessage()
-                    + ". Only calls count that the test method makes before clearPlan,"
+                    + ". It only records the calls that the test method makes before clearPlan,"
                     + " on the cluster of its parameters");
         }
         List<?> plans = (List<?>) recorded.get("plans");

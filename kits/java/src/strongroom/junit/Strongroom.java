@@ -45,7 +45,7 @@ public @interface Strongroom {
     /**
      * Returns the provider: {@code sunpkcs11}, or {@code cloudhsm} for applications that are written for AWS's
      * {@code CloudHsmProvider}. That one needs {@code strongroom-jce-VERSION.jar} in the class path. During a test, the
-     * application's own {@code CloudHsmProvider} and the name {@code CloudHSM} lead to the cluster, so such tests run
+     * application's own {@code CloudHsmProvider} and the name {@code CloudHSM} point at the cluster, so such tests run
      * one at a time.
      */
     String provider() default "sunpkcs11";

@@ -65,7 +65,7 @@ final class Token {
         // Where no file can be executable, none can be loaded either.
         if (!copy.toFile().setExecutable(true) || !Files.isExecutable(copy)) {
             throw new StrongroomException("Java can't load the module from " + cluster.home().getParent()
-                    + ", which allows no programs (noexec); set TMPDIR to a folder that does, and run the tests again");
+                    + ", which is mounted with noexec; set TMPDIR to a directory that isn't, and run the tests again");
         }
         return copy;
     }

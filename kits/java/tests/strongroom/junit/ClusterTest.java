@@ -87,7 +87,7 @@ class ClusterTest {
         String number = refused(cluster, Map.of("delay", 0.2));
         assertTrue(number.contains("the fault plan: `delay = 0.2`: "), number);
         String type = refused(cluster, Map.of("delay", new Object()));
-        assertTrue(type.contains("the member delay of the fault is a java.lang.Object: use a text"), type);
+        assertTrue(type.contains("the member delay of the fault is a java.lang.Object: use a string"), type);
     }
 
     private static String refused(Cluster cluster, Map<String, ?> fault) {

@@ -145,7 +145,7 @@ fn make_folder() -> Result<(PathBuf, File), CliError> {
         });
     made.map_err(|error| {
         let message = format!(
-            "no folder can be made in {}: {error}; set TMPDIR to a folder that you can write to",
+            "no directory can be made in {}: {error}; set TMPDIR to a directory that you can write to",
             parent.display()
         );
         CliError::new(ErrorCode::File, message)

@@ -71,7 +71,7 @@ impl Run<'_> {
         if self.trial.plan.is_none() && !stopped.survivors.is_empty() {
             ignores.store(true, Ordering::Relaxed);
             self.context.note(
-                "The server doesn't end within 3 s after SIGTERM, so each run ends with SIGKILL. Let it handle that \
+                "The server doesn't end within 3 s after SIGTERM, so each run ends with SIGKILL. Make it handle that \
                  signal if it must clean up outside its working directory and TMPDIR.",
             );
         }

@@ -92,7 +92,7 @@ final class Failures {
         boolean isOfProvider = type.getName().startsWith("com.amazonaws.cloudhsm.jce.");
         if (isOfProvider && type.getClassLoader() != Failures.class.getClassLoader()) {
             return "this " + type.getSimpleName() + " comes from a second class loader: put the provider's jar only "
-                    + "where all applications of this process share it, such as Tomcat's folder lib";
+                    + "where all applications of this process share it, such as Tomcat's lib directory";
         }
         return wanted + ", not " + (type.getSimpleName().isEmpty() ? type.getName() : type.getSimpleName());
     }

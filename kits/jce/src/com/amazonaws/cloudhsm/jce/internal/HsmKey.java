@@ -128,7 +128,7 @@ public abstract class HsmKey implements Key, Destroyable {
     }
 
     Object writeReplace() throws ObjectStreamException {
-        throw new NotSerializableException("a key in an HSM can't be serialised: keep its label instead");
+        throw new NotSerializableException("a key in an HSM can't be serialized: keep its label instead");
     }
 
     private boolean has(KeyAttribute flag) {

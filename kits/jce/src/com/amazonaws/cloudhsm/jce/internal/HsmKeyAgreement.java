@@ -154,7 +154,7 @@ final class HsmKeyAgreement extends KeyAgreementSpi {
     /** Returns the length of the shared secret in bytes. */
     private int secretLength() {
         if (point == null) {
-            throw new IllegalStateException("the other side's key is missing: call doPhase first");
+            throw new IllegalStateException("the peer's key is missing: call doPhase first");
         }
         return point.length / 2;
     }

@@ -106,7 +106,7 @@ public final class HsmKeyStore extends KeyStoreSpi {
             return key == null ? null : new KeyStore.SecretKeyEntry((SecretKey) key);
         }
         if (chain == null || !(key instanceof PrivateKey)) {
-            throw new KeyStoreException(alias + " is no private key with a certificate: call getKey instead");
+            throw new KeyStoreException(alias + " isn't a private key with a certificate: call getKey instead");
         }
         try {
             return new KeyStore.PrivateKeyEntry((PrivateKey) key, chain);

@@ -46,7 +46,7 @@ final class Native {
         }
         String advice = isWindows ? "whose path is short and in ASCII" : "that isn't mounted with noexec";
         throw new InternalException("the provider can't load its native library from " + temporary + " (" + firstCause
-                + "): set -Djava.io.tmpdir to a folder that you can write to and " + advice);
+                + "): set -Djava.io.tmpdir to a directory that you can write to and " + advice);
     }
 
     /** Returns the name of this platform's library in the jar. */
@@ -54,8 +54,8 @@ final class Native {
         String system = System.getProperty("os.name", "");
         String processor = System.getProperty("os.arch", "").replace("amd64", "x86_64").replace("arm64", "aarch64");
         if (isWindows && processor.equals("x86")) {
-            throw new InternalException("this Java has 32 bits, and the provider's native library has 64: "
-                    + "run the program with a Java of 64 bits");
+            throw new InternalException("this Java is 32-bit, and the provider's native library is 64-bit: "
+                    + "run the program with a 64-bit Java");
         }
         String resource = "/META-INF/native/" + (isWindows
                 ? "windows-" + processor + "/strongroom_jce.dll"

@@ -37,7 +37,7 @@ public class CloudHsmClusterBuilder {
         return this;
     }
 
-    /** Serves code that was compiled against this signature. */
+    /** Exists for binary compatibility with code compiled against this signature. */
     public CloudHsmClusterBuilder withOptions(OptionalParameters option, Object value) {
         if (!(value instanceof Boolean)) {
             throw new IllegalArgumentException("the option " + option + " takes true or false");

@@ -18,7 +18,7 @@ public class CloudHsmServerBuilder {
         return this;
     }
 
-    /** Serves code that was compiled against this signature. */
+    /** Exists for binary compatibility with code compiled against this signature. */
     public CloudHsmServerBuilder withPort(Integer port) {
         return port == null ? this : withPort(port.intValue());
     }

@@ -62,7 +62,7 @@ public class KeyStoreWithAttributes extends KeyStore {
         return keys.isEmpty() ? null : keys.get(0);
     }
 
-    /** Serves code that was compiled against this signature. */
+    /** Exists for binary compatibility with code compiled against this signature. */
     public Key getKey(KeyAttributesMap attributes)
             throws KeyStoreException, NoSuchAlgorithmException, UnrecoverableKeyException, InvalidKeySpecException {
         return getKey((KeySpec) attributes);
@@ -74,7 +74,7 @@ public class KeyStoreWithAttributes extends KeyStore {
         return store.find(spec);
     }
 
-    /** Serves code that was compiled against this signature. */
+    /** Exists for binary compatibility with code compiled against this signature. */
     public List<Key> getKeys(KeyAttributesMap attributes)
             throws KeyStoreException, NoSuchAlgorithmException, UnrecoverableKeyException, InvalidKeySpecException {
         return getKeys((KeySpec) attributes);

@@ -2,7 +2,7 @@ package com.amazonaws.cloudhsm.jce.jni.exception;
 
 import javax.security.auth.login.LoginException;
 
-/** A login of a user whom too many wrong passwords have locked. */
+/** A login of a user who is locked after too many wrong passwords. */
 public class AccountLockedException extends LoginException {
     private static final long serialVersionUID = 1L;
 

@@ -14,7 +14,7 @@ public class KeyReferenceSpec implements KeySpec {
         return new KeyReferenceSpec(keyReference);
     }
 
-    /** Serves code that was compiled against this signature. */
+    /** Exists for binary compatibility with code compiled against this signature. */
     public static KeyReferenceSpec getInstance(Long keyReference) {
         return new KeyReferenceSpec(keyReference);
     }

@@ -7,3 +7,4 @@ mod numbers;
 mod sources;
 mod systems;
 mod tidy;
+mod wording;

@@ -77,7 +77,7 @@ pub(crate) const TABLE: &[Group] = &[
         subject: "docs", level: Level::Default,
         tests: &[
             "pkcs11::functions::documented", "manual::each_command", "manual::pages", "strongroom strongroom",
-            "strongroom-node peers", "strongroom-node tables",
+            "strongroom-node peers", "strongroom-node tables", "workspace::wording",
         ],
         needs: &[BASICS, ETCD, JAVA, Python, SOFTHSM, SSH, Debian(&["gnutls-bin", "libnss3-tools"])],
         paths: &["*.md", "crates/strongroom/"],

@@ -1,0 +1,84 @@
+"""The guides to moving from SoftHSM and to profiles. `tests/packages` runs the files of those to CI and containers."""
+
+import re
+
+import pages
+from reader import MODULE, UP, Reader, copy, main
+from terminal import Unseen
+
+OBJECTS = "pkcs11-tool --module $MODULE --list-objects --login"
+
+
+class SoftHsm(Reader):
+    page = "docs/guides/softhsm.md"
+
+    def follow(self):
+        self.type(f"MODULE={MODULE}; {UP} && strongroom key generate-symmetric aes --label web --key-length-bytes 32")
+        self.type("openssl genpkey -algorithm EC -pkeyopt group:P-256 -out key.pem")
+        self.save("softhsm2.conf", f"directories.tokendir = {self.folder}/tokens\n")
+        self.type("mkdir tokens && export SOFTHSM2_CONF=$PWD/softhsm2.conf")
+        self.old_script()
+        self.import_token()
+        self.counterparts()
+        empty = self.type("strongroom up --cluster empty --uninitialized")
+        self.type("SLOT=" + copy(r"^ *slot +(\d+)", empty))
+        self.through("--init-pin")
+        self.type(f"{OBJECTS} --token-label mine --pin 1234-user")
+        self.type(f"{OBJECTS} --token-label old --pin former-pin", "label: +moved")
+        self.type(f"{OBJECTS} --token-label default --pin app:1234-secret", "label: +web")
+
+    def old_script(self):
+        script = [self.left.pop(0).text for _ in pages.split(self.blocks("sh")[0])]
+        script += [
+            'softhsm2-util --module "$PKCS11_MODULE" --show-slots',
+            'pkcs11-tool --module "$PKCS11_MODULE" --pin 1234 --sign -m ECDSA-SHA256 --id 01 -f openssl -i key.pem -o sig',
+        ]
+        self.save("run-tests", "\n".join(["#!/bin/sh -e", *script]))
+        self.type("chmod +x run-tests")
+        self.through("./run-tests", "has been initialized", "has been imported", "Strongroom", "Label: +test")
+        self.type("openssl dgst -sha256 -prverify key.pem -signature sig key.pem", "Verified OK")
+
+    def import_token(self):
+        self.placeholders["/etc/softhsm/"] = f"{self.folder}/"
+        self.type("softhsm2-util --init-token --free --label old --pin former-pin --so-pin 1234-officer")
+        self.type("softhsm2-util --import key.pem --token old --label moved --id 02 --pin former-pin")
+        self.through("import softhsm", "(?i)slot", answers=[("PIN", Unseen("former-pin"))])
+        self.type("cat $STRONGROOM_HOME/client.toml", 'ec_point = "der"', 'name = "old"')
+
+    def counterparts(self):
+        rows = re.findall(r"(?m)^\| `(--[^`]+)` \| `([^`]+)`", (pages.ROOT / self.page).read_text())
+        counterparts = dict(rows)
+        actions = self.type("softhsm2-util --help").partition("Options:")[0]
+        self.assertLessEqual(set(re.findall(r"(?m)^  (--[a-z-]+)", actions)) - {"--help"}, set(counterparts))
+        objects = f"{OBJECTS} --token-label 'My Token' --pin 1234"
+        self.type(counterparts.pop("--init-token"))
+        self.type(counterparts.pop("--show-slots"), "token label +: My Token")
+        self.type(counterparts.pop("--import"))
+        self.type(objects, "Private Key Object", "label: +web", "ID: +01", "Usage: +sign")
+        self.type("openssl rand -out aes.key 32")
+        self.type(counterparts.pop("--import --aes"))
+        self.type(objects, "AES length 32", "label: +data")
+        self.type(counterparts.pop("--delete-token"))
+        self.type(objects, "No slot with token named", ok=False)
+        self.type(counterparts.pop("--version"), r"strongroom \d")
+        self.assertEqual(counterparts, {})
+
+
+class Profiles(Reader):
+    page = "docs/guides/profiles.md"
+
+    def follow(self):
+        self.through("NON_FIPS", "profile cloudhsm")
+        self.type("strongroom up --cluster fips --profile cloudhsm")
+        mechanisms = f"pkcs11-tool --module {MODULE} --list-mechanisms --token-label"
+        for added in ["EDDSA", "DES3-KEY-GEN"]:
+            self.type(f"{mechanisms} staging | grep {added}")
+            self.assertNotIn(added, self.type(f"{mechanisms} fips", "ECDSA"))
+        for change in ["strict", "cloudhsm --quirk unique-ids=on"]:
+            self.type(f"strongroom up --cluster fips --profile {change}", "SR-CLUSTER-EXISTS", ok=False)
+        self.through("strongroom run", "C_OpenSession", "CKR_FUNCTION_FAILED", ok=False)
+        self.through("no-read-only-sessions=off")
+
+
+if __name__ == "__main__":
+    main()

@@ -2,7 +2,9 @@
 
 # The file and the name of the test that runs them.
 PLAYED = {
+    ("docs/guides/ci.md", "sudo apt-get"): ("tests/packages/test_ci.py", "test_package_replaces_the_wheel"),
     ("docs/guides/clients.md", "ssh -I"): ("tests/clients/openssh.rs", "ssh_logs_in_with_keys_of_every_kind"),
+    ("docs/guides/containers.md", "COPY"): ("tests/packages/test_containers.py", "test_compose_application_signs"),
     ("docs/guides/explore.md", "strongroom explore --setup ./setup --server"): (
         "tests/explore/test_servers.py",
         "test_outage_ends_and_the_recovery_time_is_reported",
@@ -21,9 +23,12 @@ EXEMPT = {
     ("docs/start/first-key.md", "cargo "): "It builds the workspace.",
     ("docs/start/install.md", "cargo install"): "It downloads the repository, and builds it.",
     ("docs/start/install.md", "pip install git+"): "It downloads the repository, and builds it.",
-    ("docs/guides/containers.md", "docker "): "It needs Docker's daemon. tests/packages/main.rs starts the image without that.",
+    ("docs/guides/containers.md", "docker "): "It needs Docker's daemon. tests/packages starts the image without that.",
     ("docs/guides/junit.md", "mvn install:"): "Maven downloads its plugins.",
-    ("docs/guides/windows-ksp.md", ""): "It needs Windows. tests/windows/ksp registers, stores credentials and imports under Wine.",
+    (
+        "docs/guides/windows-ksp.md",
+        "",
+    ): "It needs Windows. tests/windows/ksp registers, stores credentials and imports under Wine.",
     ("docs/reference/performance.md", "cargo "): "It needs a release build, and an idle machine for minutes.",
     ("docs/guides/pytest.md", "python3 -m venv"): "It only prepares the download in the next line.",
     ("docs/guides/pytest.md", "pip install"): "It downloads packages. kits/python/check.sh installs the kit.",

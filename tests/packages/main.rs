@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 use strongroom_testkit::{Finished, bin_dir, python, run_with, strongroom};
-use strongroom_tests::pages::{blocks, page, recoveries};
+use strongroom_tests::pages::recoveries;
+use strongroom_tests::unittest::pass;
 use tempfile::TempDir;
 
 const LIMIT: Duration = Duration::from_secs(240);
@@ -177,29 +178,24 @@ fn try_service(package: &Path, more: &str) {
     ));
 }
 
-/// The page's lines, with tests that need the token.
 #[test]
-fn the_lines_for_ci_run_tests() {
-    let package = package(".deb");
-    let files = blocks(&page("docs/guides/ci.md"), "# Continuous integration", "yaml").concat();
-    let steps = files.lines().filter_map(|line| line.trim().strip_prefix("- "));
-    let lines: Vec<&str> = steps
-        .filter(|step| !step.starts_with("uses:"))
-        .map(|step| step.strip_prefix("run: ").unwrap_or(step))
-        .collect();
-    assert_eq!(lines.len(), 4, "two services with two lines each: {lines:?}");
-    for lines in lines.chunks(2) {
-        // The system has opensc already, no network, and no `sudo`.
-        let said = System::with(&package).run(&format!(
-            "cd /tmp
-             sudo() {{ \"$@\"; }}
-             echo 'pkcs11-tool --module $PKCS11_MODULE --login --pin $PKCS11_PIN --list-token-slots' > run-tests
-             chmod +x run-tests
-             {}",
-            lines.join("\n")
-        ));
-        assert!(said.stdout().contains("token initialized, PIN initialized"), "{}", said.report());
-    }
+fn ci_guide_github_workflow_tests_and_explores() {
+    pass("packages/test_ci.py -k github");
+}
+
+#[test]
+fn ci_guide_gitlab_pipeline_tests_and_explores() {
+    pass("packages/test_ci.py -k gitlab");
+}
+
+#[test]
+fn ci_guide_package_replaces_the_wheel() {
+    pass("packages/test_ci.py -k package");
+}
+
+#[test]
+fn containers_guide_files_give_an_application_a_token() {
+    pass("packages/test_containers.py");
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! Programs from conda-forge: the test runner, actionlint, MongoDB, the versions of OpenSSL, Java and Terraform that
-//! Debian lacks, and Java and Python for Windows.
+//! Programs from conda-forge: the test runner, actionlint, Docker Compose, MongoDB, the versions of OpenSSL, Java and
+//! Terraform that Debian lacks, and Java and Python for Windows.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -33,6 +33,14 @@ pub(crate) const NEXTEST: Package = Package {
 
 pub(crate) const ACTIONLINT: Package =
     Package { name: "actionlint", release: "1.7.12", folder: "actionlint", program: "bin/actionlint" };
+
+/// Its command `config` checks a file without a container engine.
+pub(crate) const DOCKER_COMPOSE: Package = Package {
+    name: "docker-compose",
+    release: "5.5.1",
+    folder: "docker-compose",
+    program: "bin/docker-compose",
+};
 
 /// The oldest OpenSSL with ML-DSA.
 pub(crate) const OPENSSL_3_5: Package = openssl("openssl/3.5", "3.5.9");

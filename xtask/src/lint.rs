@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::conda::{ACTIONLINT, RATTLER};
+use crate::conda::{ACTIONLINT, DOCKER_COMPOSE, RATTLER};
 use crate::step::{TaskError, cannot, output, step};
 use crate::{packages, target};
 
@@ -15,12 +15,21 @@ const EXEMPT: &str = "xtask/unlinted.txt";
 pub(crate) const TOOLS: &[&str] = &["python3-venv", "shellcheck"];
 /// The tools from PyPI. `pytest` and the client of conda-forge have types that the files use.
 const PYTHON_TOOLS: &[&str] = &["mypy==2.5.0", RATTLER, "pytest==9.2.0", "ruff==0.17.8"];
+/// The tools from PyPI that bring the schemas of GitLab CI and Kubernetes, and so need no network.
+const SCHEMA_TOOLS: &[&str] = &["check-jsonschema==0.40.0", "kubernetes-validate==1.37.0"];
 
 /// Installs the tools.
 pub(crate) fn install() -> Result<(), TaskError> {
     packages::install(TOOLS)?;
     ACTIONLINT.install()?;
     packages::install_python_in(&folder(), PYTHON_TOOLS)
+}
+
+/// Installs the tools with which `tests/packages` checks the files in the guides to CI and containers.
+pub(crate) fn install_for_guides() -> Result<(), TaskError> {
+    ACTIONLINT.install()?;
+    DOCKER_COMPOSE.install()?;
+    packages::install_python_in(&target().join("schemas"), SCHEMA_TOOLS)
 }
 
 /// Returns whether a change of a file can change the result.

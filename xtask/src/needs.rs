@@ -41,6 +41,8 @@ pub(crate) enum Need {
     MacosPackage,
     /// ruff, mypy and shellcheck.
     Linters,
+    /// The linters for files of GitHub Actions, GitLab CI, Docker Compose and Kubernetes.
+    YamlLinters,
 }
 
 impl Need {
@@ -76,6 +78,7 @@ impl Need {
             }
             Self::MacosPackage => dist::macos::install_tools(),
             Self::Linters => lint::install(),
+            Self::YamlLinters => lint::install_for_guides(),
             Self::Debian(_) | Self::Jar => Ok(()),
         }
     }

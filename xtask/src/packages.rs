@@ -54,6 +54,7 @@ const PYTHON: &[&str] = &[
     "pymongo==4.20.3",
     "pymongocrypt==1.21.4",
     PYTHON_PKCS11,
+    "PyYAML==6.0.5",
 ];
 
 /// What the tests under Wine use from PyPI.

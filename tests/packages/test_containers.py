@@ -1,0 +1,126 @@
+"""The files of docs/guides/containers.md pass their linters, and give an application a token."""
+
+import json
+import shlex
+import shutil
+import subprocess
+import time
+
+import yaml
+from sandbox import (
+    ACTIONLINT,
+    COMPOSE,
+    KUBERNETES,
+    LIMIT,
+    SIGN,
+    STARTED,
+    SYSTEM_PATH,
+    Container,
+    Guide,
+    main,
+    package,
+    run,
+    save_script,
+    unpack,
+)
+
+IMAGE = "registry.example.com/strongroom:VERSION"
+
+
+class Containers(Guide):
+    page = "docs/guides/containers.md"
+
+    def test_compose_application_signs(self):
+        config = json.loads(self.lint(COMPOSE, self.block("healthcheck:"), "ulimits:", "limits:"))
+        service, app = config["services"]["hsm"], config["services"]["app"]
+        hsm = self.image(service["image"])
+        # Docker fills a new volume with the image's files.
+        [volume] = service["volumes"]
+        run(["cp", "--archive", f"{hsm.root}{volume['target']}", self.folder / volume["source"]])
+        application = self.application(hsm, app["environment"])
+        for container, mounts in [(hsm, service["volumes"]), (application, app["volumes"])]:
+            container.mounts = [(self.folder / m["source"], m["target"], m.get("read_only", False)) for m in mounts]
+        self.assertEqual(app["depends_on"]["hsm"]["condition"], "service_healthy")
+        self.start(hsm, service["command"], service["healthcheck"]["test"][1:])
+        self.assertIn("Verified OK", run(application.command(["/run-tests"])))
+
+    def test_pod_application_signs(self):
+        manifest = self.block("kind: Pod")
+        self.lint(KUBERNETES, manifest, "startupProbe:", "startProbe:")
+        pod = yaml.safe_load(manifest)["spec"]
+        [sidecar], [app], [volume] = pod["initContainers"], pod["containers"], pod["volumes"]
+        self.assertEqual((sidecar["restartPolicy"], volume["emptyDir"]), ("Always", {}))
+        run(["mkdir", "--mode=777", self.folder / volume["name"]])
+        hsm = self.image(sidecar["image"])
+        application = self.application(hsm, {})
+        for container, spec in [(hsm, sidecar), (application, app)]:
+            container.environment |= {variable["name"]: variable["value"] for variable in spec["env"]}
+            mounts = spec["volumeMounts"]
+            container.mounts = [(self.folder / m["name"], m["mountPath"], m.get("readOnly", False)) for m in mounts]
+        self.start(hsm, sidecar["args"], sidecar["startupProbe"]["exec"]["command"])
+        self.assertIn("Verified OK", run(application.command(["/run-tests"])))
+
+    def test_job_signs_with_a_service_container(self):
+        workflow = self.block("runs-on:")
+        self.lint(ACTIONLINT, workflow, "ports:", "publish:")
+        job = yaml.safe_load(workflow)["jobs"]["test"]
+        service, step = job["services"]["hsm"], job["steps"][-1]
+        hsm = self.image(service["image"])
+        # The job shares the container's network here, so the ports must keep their numbers.
+        ports = [port.removesuffix("/tcp") for port in self.config["ExposedPorts"]]
+        self.assertEqual(service["ports"], [f"{port}:{port}" for port in ports])
+        daemon = self.start(hsm, self.config["Cmd"], self.config["Healthcheck"]["Test"][1:], own_network=False)
+        self.assertEqual(step["env"], {"HSM": "${{ job.services.hsm.id }}"})
+        docker = f"""docker() {{
+            case "$1 $2" in
+            "exec id") shift 2; {shlex.join(hsm.beside(daemon, []))} "$@" ;;
+            "cp id:"*) cp "{hsm.root}${{2#id:}}" "$3" ;;
+            *) return 1 ;;
+            esac
+        }}"""
+        save_script(self.folder / "run-tests", SIGN)
+        environment = {"HSM": "id", "HOME": str(self.folder), "TMPDIR": str(self.folder)}
+        said = run(["bash", "-ec", f"cd\n{docker}\n{step['run']}"], environment=environment)
+        self.assertIn("Verified OK", said)
+
+    def image(self, name):
+        """Returns a container of the image, and notes its configuration."""
+        self.assertEqual(name, IMAGE)
+        archive, root = self.folder / "archive", self.folder / "image"
+        unpack(package("*-image.tar"), archive)
+        manifest = json.loads((archive / "manifest.json").read_text())[0]
+        for layer in manifest["Layers"]:
+            unpack(archive / layer, root)
+        self.config = json.loads((archive / manifest["Config"]).read_text())["config"]
+        return Container(root, self.config["User"], dict(variable.split("=", 1) for variable in self.config["Env"]))
+
+    def application(self, hsm, environment):
+        """Returns a container with what the page's Dockerfile copies. Its user is neither root nor the daemon's."""
+        root = self.debian()
+        *instruction, source, destination = self.block("COPY").split()
+        self.assertEqual(instruction, ["COPY", f"--from={IMAGE}"])
+        shutil.copy(f"{hsm.root}{source}", f"{root}{destination}")
+        save_script(root / "run-tests", SIGN)
+        return Container(root, "4321:4321", {"PATH": SYSTEM_PATH, **environment})
+
+    def start(self, hsm, arguments, probe, own_network=True):
+        """Starts the image, and returns its process as soon as the probe succeeds."""
+        log = self.folder / "log"
+        command = hsm.command([*self.config["Entrypoint"], *arguments], own_network=own_network)
+        with log.open("w") as output:
+            daemon = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
+        self.addCleanup(daemon.wait)
+        self.addCleanup(daemon.kill)
+        deadline = time.monotonic() + LIMIT
+        check = hsm.beside(daemon, probe)
+        while (
+            STARTED not in log.read_text()
+            or subprocess.run(check, capture_output=True, timeout=LIMIT, check=False).returncode
+        ):
+            self.assertTrue(daemon.poll() is None and time.monotonic() < deadline, f"{probe} fails:\n{log.read_text()}")
+            time.sleep(0.02)
+        return daemon
+
+
+if __name__ == "__main__":
+    main()

@@ -13,6 +13,21 @@ fn readme_test_survives_a_stopped_node() {
 }
 
 #[test]
+fn links_resolve_and_the_index_is_complete() {
+    pass("manual/test_links.py");
+}
+
+#[test]
+fn site_builds_and_works_in_a_browser() {
+    pass("manual/test_site.py");
+}
+
+#[test]
+fn screenshots_can_be_taken_again() {
+    pass("manual/test_pictures.py");
+}
+
+#[test]
 fn pages_on_applications_work_as_typed() {
     pass("manual/test_applications.py");
 }

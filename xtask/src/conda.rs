@@ -1,5 +1,5 @@
-//! Programs from conda-forge: the test runner, actionlint, Docker Compose, MongoDB, the versions of OpenSSL, Java and
-//! Terraform that Debian lacks, and Java and Python for Windows.
+//! Programs from conda-forge: the test runner, actionlint, Docker Compose, mdBook, MongoDB, the versions of OpenSSL,
+//! Java and Terraform that Debian lacks, and Java and Python for Windows.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -41,6 +41,9 @@ pub(crate) const DOCKER_COMPOSE: Package = Package {
     folder: "docker-compose",
     program: "bin/docker-compose",
 };
+
+pub(crate) const MDBOOK: Package =
+    Package { name: "mdbook", release: "0.5.2", folder: "mdbook", program: "bin/mdbook" };
 
 /// The oldest OpenSSL with ML-DSA.
 pub(crate) const OPENSSL_3_5: Package = openssl("openssl/3.5", "3.5.9");

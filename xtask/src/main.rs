@@ -1,4 +1,4 @@
-//! Chores of the workspace: `cargo xtask` with `quickstart`, `test`, `check`, `lint`, `tools`, `dist`, `try`, `native` or `windows`.
+//! Chores of the workspace: the tasks of `cargo xtask`, which [`USAGE`] lists.
 
 #![forbid(unsafe_code)]
 // Only `native` is meant for Windows.
@@ -8,6 +8,7 @@ mod changes;
 mod compile;
 mod conda;
 mod dist;
+mod docs;
 mod failures;
 mod lint;
 mod native;
@@ -40,6 +41,9 @@ cargo xtask test NAME [--full]        only a subject, such as `kms`; a crate, su
 cargo xtask check [--since COMMIT]    only what the changed files can affect, and the tests that failed last time
 cargo xtask lint                      only check Python files, shell scripts and workflows
 cargo xtask tools [--full]            only install what the tests need
+cargo xtask docs                      take the manual's screenshots again, and build its site in target/site
+                                      (STRONGROOM_BIN_DIR names binaries to use instead of a new build)
+cargo xtask docs --site-only          only build the site, which changes no file of the checkout
 cargo xtask dist [--target NAME]      make the packages that users install, in target/dist
                                       (for this machine's processor, or for x86_64, aarch64, all for both, windows or macos)
 cargo xtask dist --binaries DIR       the same of the binaries in DIR, instead of new ones for old systems
@@ -67,6 +71,8 @@ fn main() -> ExitCode {
             ["lint"] => lint::install().and_then(|()| lint::run()),
             ["tools"] => test::tools(false),
             ["tools", "--full"] => test::tools(true),
+            ["docs"] => docs::pictures().and_then(|()| docs::site()),
+            ["docs", "--site-only"] => docs::site(),
             ["dist", options @ ..] => dist::run(options),
             ["native"] => native::run(),
             ["try"] => dist::try_packages(),

@@ -8,7 +8,7 @@
 //! A file that no group of the default level covers selects that whole level. So the crates that every test
 //! depends on, such as `crates/node/`, stand only in groups of the full level.
 
-use crate::conda::{MONGODB, OPENSSL_3_5, OTHER_JDKS, OTHER_OPENSSLS, TERRAFORM};
+use crate::conda::{MDBOOK, MONGODB, OPENSSL_3_5, OTHER_JDKS, OTHER_OPENSSLS, TERRAFORM};
 use crate::needs::Need::{self, *};
 
 /// Tests with the same level, needs and paths. A test can be in several groups.
@@ -76,11 +76,29 @@ pub(crate) const TABLE: &[Group] = &[
     Group {
         subject: "docs", level: Level::Default,
         tests: &[
-            "pkcs11::functions::documented", "manual::each_command", "manual::pages", "strongroom strongroom",
-            "strongroom-node peers", "strongroom-node tables", "workspace::wording",
+            "pkcs11::functions::documented", "manual::each_command", "manual::links", "manual::pages",
+            "strongroom strongroom", "strongroom-node peers", "strongroom-node tables", "workspace::wording",
         ],
         needs: &[BASICS, ETCD, JAVA, Python, SOFTHSM, SSH, Debian(&["gnutls-bin", "libnss3-tools"])],
         paths: &["*.md", "crates/strongroom/"],
+    },
+    Group {
+        subject: "docs", level: Level::Default,
+        tests: &["manual::site"],
+        needs: &[Python, Conda(&[MDBOOK]), Debian(&["chromium", "chromium-driver"])],
+        paths: &["*.md", "docs/images/", "docs/site/", "xtask/docs/"],
+    },
+    Group {
+        subject: "docs", level: Level::Larger("all pages of the site on a phone's screen, instead of a sample"),
+        tests: &["manual::site"],
+        needs: &[],
+        paths: &["docs/site/", "xtask/docs/"],
+    },
+    Group {
+        subject: "docs", level: Level::Full("new screenshots of the console and of a report"),
+        tests: &["manual::screenshots"],
+        needs: &[Python, Debian(crate::docs::TOOLS)],
+        paths: &["crates/explore/src/report/html/", "crates/monitor/src/page/", "xtask/docs/"],
     },
     // Crates whose own tests start other programs.
     Group {

@@ -43,6 +43,11 @@ fn pages_on_users_and_keys_work_as_typed() {
 }
 
 #[test]
+fn pages_on_softhsm_and_profiles_work_as_typed() {
+    pass("manual/test_guides.py");
+}
+
+#[test]
 fn explore_page_shows_three_findings() {
     pass("manual/test_explore.py");
 }

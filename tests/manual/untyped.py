@@ -21,8 +21,7 @@ PLAYED = {
 EXEMPT = {
     ("README.md", "cargo "): "It builds the workspace, or runs these very tests.",
     ("docs/start/first-key.md", "cargo "): "It builds the workspace.",
-    ("docs/start/install.md", "cargo install"): "It downloads the repository, and builds it.",
-    ("docs/start/install.md", "pip install git+"): "It downloads the repository, and builds it.",
+    ("docs/start/install.md", "cargo install"): "It builds the workspace.",
     ("docs/guides/containers.md", "docker "): "It needs Docker's daemon. tests/packages starts the image without that.",
     ("docs/guides/junit.md", "mvn install:"): "Maven downloads its plugins.",
     (

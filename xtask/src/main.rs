@@ -45,7 +45,7 @@ cargo xtask docs                      take the manual's screenshots again, and b
                                       (STRONGROOM_BIN_DIR names binaries to use instead of a new build)
 cargo xtask docs --site-only          only build the site, which changes no file of the checkout
 cargo xtask dist [--target NAME]      make the packages that users install, in target/dist
-                                      (for this machine's processor, or for x86_64, aarch64, all for both, windows or macos)
+                                      (for this machine's architecture, or for x86_64, aarch64, all for both, windows or macos)
 cargo xtask dist --binaries DIR       the same of the binaries in DIR, instead of new ones for old systems
 cargo xtask try                       install each package of target/dist in a clean system, and time the first signature
 cargo xtask native                    on Windows or macOS: test the system's calls, cryptography, store and wheel

@@ -9,7 +9,7 @@ use crate::target;
 
 /// What `quickstart` uses.
 pub(crate) const QUICKSTART: &[&str] =
-    &["curl", "gcc", "libc6-dev", "libengine-pkcs11-openssl", "nginx", "opensc", "openssl"];
+    &["curl", "gcc", "libc6-dev", "libengine-pkcs11-openssl", "nginx", "opensc", "openssl", "python3-venv"];
 
 /// What compiles the client of etcd.
 pub(crate) const ETCD: &[&str] = &["libprotobuf-dev", "protobuf-compiler"];

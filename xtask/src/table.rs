@@ -84,6 +84,12 @@ pub(crate) const TABLE: &[Group] = &[
     },
     Group {
         subject: "docs", level: Level::Default,
+        tests: &["manual::readme"],
+        needs: &[BASICS, Python, Wheels],
+        paths: &["README.md", "kits/python/", "pyproject.toml"],
+    },
+    Group {
+        subject: "docs", level: Level::Default,
         tests: &["manual::site"],
         needs: &[Python, Conda(&[MDBOOK]), Debian(&["chromium", "chromium-driver"])],
         paths: &["*.md", "docs/images/", "docs/site/", "xtask/docs/"],
@@ -425,7 +431,7 @@ pub(crate) const TABLE: &[Group] = &[
         subject: "explore", level: Level::Default,
         tests: &["manual::explore"],
         needs: &[],
-        paths: &["docs/guides/explore.md", "kits/explore/"],
+        paths: &["README.md", "docs/guides/explore.md", "kits/explore/"],
     },
     Group {
         subject: "explore", level: Level::Larger("twelve corrected programs, instead of three"),
@@ -501,14 +507,20 @@ pub(crate) const TABLE: &[Group] = &[
     Group {
         subject: "packages", level: Level::Default,
         tests: &["packages"],
-        needs: &[BASICS, Packages, System],
+        needs: &[BASICS, Packages, Python, System, Wheels, YamlLinters, Debian(&["git"])],
         paths: &["crates/strongroom/src/daemon", "packaging/", "tests/packages/", "xtask/src/dist/"],
     },
     Group {
         subject: "packages", level: Level::Default,
-        tests: &["packages::the_lines_for_ci"],
+        tests: &["packages::ci_guide"],
         needs: &[],
-        paths: &["docs/guides/ci.md"],
+        paths: &["docs/guides/ci.md", "kits/python/build_hook.py", "pyproject.toml"],
+    },
+    Group {
+        subject: "packages", level: Level::Default,
+        tests: &["packages::containers_guide"],
+        needs: &[],
+        paths: &["docs/guides/containers.md"],
     },
     Group {
         subject: "packages", level: Level::Full("the service under systemd, and upgrades of the .deb under full load"),

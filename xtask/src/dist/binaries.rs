@@ -36,7 +36,7 @@ impl Binaries {
         for file in FILES {
             if Processor::of(&folder.join(file))? != processor {
                 return Err(TaskError::new(format!(
-                    "{file} and {COMMAND} in {} are for different processors: build both again",
+                    "{file} and {COMMAND} in {} are for different architectures: build both again",
                     folder.display()
                 )));
             }

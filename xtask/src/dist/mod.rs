@@ -146,7 +146,7 @@ fn take(
     let check = |name: &str, count: usize, is_wanted: bool| {
         if count > 1 || (count == 0 && is_wanted) {
             return Err(TaskError::new(format!(
-                "--binaries names {count} folders with binaries for {name}: name exactly one"
+                "--binaries names {count} directories with binaries for {name}: name exactly one"
             )));
         }
         Ok(())
@@ -197,7 +197,7 @@ fn pack(binaries: &[Binaries], windows: Option<&WindowsBinaries>) -> Result<(), 
     announce(&format!("packages for {}: {}", names.join(" and "), dist.folder.display()));
     if let Some(moved) = moved {
         eprintln!(
-            "The earlier packages include some for another processor, so they are in {} now. `--target all` makes a set for both.",
+            "The earlier packages include some for another architecture, so they are in {} now. `--target all` makes a set for both.",
             moved.display()
         );
     }

@@ -32,7 +32,7 @@ impl Processor {
         let meant: Vec<Self> = Self::ALL.into_iter().filter(is_meant).collect();
         if meant.is_empty() {
             return Err(TaskError::new(format!(
-                "there are no packages for the processor `{name}`: use --target with x86_64 (or amd64), aarch64 (or arm64), all for both, windows or macos"
+                "there are no packages for the architecture `{name}`: use --target with x86_64 (or amd64), aarch64 (or arm64), all for both, windows or macos"
             )));
         }
         Ok(meant)

@@ -30,7 +30,7 @@ struct Cluster {
 /// Runs it. Doing it again uses the cluster and the keys that are there.
 pub(crate) fn run(home: Option<&Path>) -> Result<(), TaskError> {
     packages::install(packages::QUICKSTART)?;
-    // The same command as in the README, which then has nothing left to compile.
+    // The same command as in the manual, which then has nothing left to compile.
     step("build", &mut cargo(&["build"]))?;
     let folder = target().join("quickstart");
     create_folder(&folder)?;
@@ -170,7 +170,7 @@ impl Cluster {
         let uri = self.uri(EC_KEY);
         eprintln!(
             "
-The cluster goes on running. In this shell:
+The cluster keeps running. In this shell:
 
   export STRONGROOM_CONFIG={config}
   export PKCS11_MODULE_PATH={module}
@@ -183,7 +183,7 @@ Then, for example:
   {strongroom} status --human --home {home}
   {strongroom} down --home {home}
 
-docs/guides/clients.md has set-ups for Java, OpenSSH, Python and others.
+docs/start/tutorial.md tests a real application. docs/guides/clients.md has setups for Java, OpenSSH, Python and others.
 This build optimizes only the cryptography and the path of a call. `cargo build --release` optimizes everything.",
             config = self.config,
             module = self.module,

@@ -1,0 +1,1 @@
+"""Replaces card numbers with random tokens. examples/tokenization/README.md describes the design."""

@@ -38,10 +38,13 @@ class Row(NamedTuple):
 
 def tokenize_file(tokenizer: Tokenizer, source: Path, target: Path, column: str) -> int:
     """Returns how many numbers it has replaced. After an error, `target` is unchanged."""
+    for path in (source, target):
+        if path.exists() and not path.is_file():
+            raise InputError(f"{path} isn't a regular file")
     count = 0
     encoding, errors = codec_of(source)
     with (
-        replacing(target, encoding, errors) as output,
+        replacing(target.resolve(), encoding, errors) as output,
         source.open(encoding=encoding, errors=errors, newline="") as file,
     ):
         rows = read_rows(file, column)
@@ -59,8 +62,6 @@ def tokenize_file(tokenizer: Tokenizer, source: Path, target: Path, column: str)
 
 def codec_of(path: Path) -> tuple[str, str]:
     """Returns an encoding and an error handler that write the same bytes as they read, also for Windows-1252."""
-    if path.exists() and not path.is_file():
-        raise InputError(f"{path} isn't a regular file")
     with path.open("rb") as file:
         utf16 = {codecs.BOM_UTF16_LE: "utf-16-le", codecs.BOM_UTF16_BE: "utf-16-be"}.get(file.read(2))
     return (utf16, "strict") if utf16 else ("utf-8", "surrogateescape")

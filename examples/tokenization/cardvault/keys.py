@@ -17,6 +17,8 @@ from pkcs11 import MGF, Attribute, GCMParams, KeyType, Mechanism, MechanismFlag,
 from .errors import CardVaultError
 
 LOOKUP_LABEL = "cardvault-lookup"
+# These are equally strong. A longer AES key would be no safer than the RSA key that wraps it.
+RSA_BITS, AES_BITS = 3072, 128
 NONCE_BYTES = 12
 OAEP = {"mechanism": Mechanism.RSA_PKCS_OAEP, "mechanism_param": (Mechanism.SHA256, MGF.SHA256, None)}
 STAYS_IN_HSM = {Attribute.PRIVATE: True, Attribute.SENSITIVE: True, Attribute.EXTRACTABLE: False}
@@ -58,7 +60,7 @@ class Keys:
             return
         self._session.generate_keypair(
             KeyType.RSA,
-            2048,
+            RSA_BITS,
             id=self._id,
             label=pair_label(generation),
             store=True,
@@ -83,7 +85,7 @@ class Keys:
     def encrypt(self, generation: int, numbers: dict[str, str]) -> tuple[bytes, dict[str, bytes]]:
         """Encrypts the number of each token with a new data key. Returns that key, wrapped, and the ciphertexts."""
         key = self._session.generate_key(
-            KeyType.AES, 256, capabilities=MechanismFlag.ENCRYPT, template={Attribute.EXTRACTABLE: True}
+            KeyType.AES, AES_BITS, capabilities=MechanismFlag.ENCRYPT, template={Attribute.EXTRACTABLE: True}
         )
         wrapped_key = self.public_key(generation).wrap_key(key, **OAEP)
         ciphertexts = {}

@@ -9,12 +9,12 @@ import pkcs11
 import pytest
 from cardvault import cards
 from cardvault.errors import CardVaultError, InputError
-from cardvault.keys import OAEP, Keys
+from cardvault.keys import Keys
 from cardvault.tokenizer import open_tokenizer
 from cardvault.vault import Vault
 from samples import AMEX, MASTERCARD, VISA, generated, is_valid
 
-pytestmark = pytest.mark.strongroom(users=["keeper", "app"])
+pytestmark = pytest.mark.strongroom(users=["keeper", "app"], profile="strict")
 
 
 @pytest.mark.parametrize("separator", ["", " ", "-", " - ", "\u00a0", "\u202f", "\u2011"])
@@ -83,19 +83,12 @@ def test_hsm_lets_only_the_keeper_reverse_tokens(strongroom, vault, monkeypatch)
             with pytest.raises(CardVaultError, match="only the user who ran `init`"):
                 operation()
 
-    # The HSM also refuses a program that knows the private key's handle. A login holds for all sessions of a process.
-    with closing(Vault(vault)) as opened:
-        unwrap = (pkcs11.ObjectClass.SECRET_KEY, pkcs11.KeyType.AES, opened.entry_of(token).wrapped_key)
+    # No other program could do it for this user either, because the HSM shows it no key that decrypts or unwraps.
     hsm = pkcs11.lib(strongroom.module).get_token(token_label=strongroom.token_label)
-    with hsm.open(rw=True) as session:
-        with hsm.open(rw=True, user_pin=strongroom.users["keeper"]):
-            private_key = session.get_key(pkcs11.ObjectClass.PRIVATE_KEY)
-            assert private_key.unwrap_key(*unwrap, **OAEP)
-        with hsm.open(rw=True, user_pin=strongroom.users["app"]), pytest.raises(pkcs11.UnwrappingKeyHandleInvalid):
-            private_key.unwrap_key(*unwrap, **OAEP)
-        # It wasn't the logout that made the handle invalid.
-        with hsm.open(rw=True, user_pin=strongroom.users["keeper"]):
-            assert private_key.unwrap_key(*unwrap, **OAEP)
+    for user, expected in [("app", []), ("keeper", ["cardvault-1"])]:
+        with hsm.open(user_pin=strongroom.users[user]) as session:
+            keys = list(session.get_objects())
+            assert [key.label for key in keys if hasattr(key, "decrypt") or hasattr(key, "unwrap_key")] == expected
 
 
 def test_rotation_replaces_ciphertexts_and_keys_of_its_own_vault_only(strongroom, vault):

@@ -38,6 +38,11 @@ fn surviving_examples_have_no_finding() {
 }
 
 #[test]
+fn tokenization_example_has_no_finding() {
+    run("explore/test_tokenization.py", VERY_LONG);
+}
+
+#[test]
 fn options_choose_plans_and_shape_runs() {
     pass("explore/test_options.py");
 }

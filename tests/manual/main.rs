@@ -13,6 +13,11 @@ fn readme_test_survives_a_stopped_node() {
 }
 
 #[test]
+fn tutorial_finds_and_corrects_a_mistake() {
+    pass("manual/test_tutorial.py");
+}
+
+#[test]
 fn links_resolve_and_the_index_is_complete() {
     pass("manual/test_links.py");
 }

@@ -106,6 +106,18 @@ pub(crate) const TABLE: &[Group] = &[
         needs: &[Python, Debian(crate::docs::TOOLS)],
         paths: &["crates/explore/src/report/html/", "crates/monitor/src/page/", "xtask/docs/"],
     },
+    Group {
+        subject: "tutorial", level: Level::Default,
+        tests: &["manual::tutorial", "explore::tokenization"],
+        needs: &[BASICS, Python, Wheels],
+        paths: &["crates/explore/", "docs/start/tutorial.md", "examples/", "kits/python/", "pyproject.toml"],
+    },
+    Group {
+        subject: "tutorial", level: Level::Larger("all failures on the tutorial's example"),
+        tests: &["explore::tokenization"],
+        needs: &[],
+        paths: &["examples/", "tests/explore/test_tokenization.py"],
+    },
     // Crates whose own tests start other programs.
     Group {
         subject: "crates", level: Level::Default,
@@ -582,6 +594,7 @@ pub(crate) const QUIET: &[&str] = &[
 pub(crate) const FIRST: &[&str] = &[
     "jce",
     "explore",
+    "manual::tutorial",
     "twin",
     "recovery::crashes",
     "recovery::damage",
@@ -594,6 +607,7 @@ pub(crate) const FIRST: &[&str] = &[
 pub(crate) const VERY_LONG: &[&str] = &[
     "twin::real_tokens",
     "explore::surviving",
+    "explore::tokenization",
     "explore::whole_catalog",
     "aws::private_ca::clients::terraform",
     "recovery::crashes",

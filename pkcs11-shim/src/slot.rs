@@ -215,14 +215,23 @@ impl Slot {
     ///
     /// # Errors
     ///
-    /// `KEY_HANDLE_INVALID` for a private object's handle from before a logout.
+    /// `KEY_HANDLE_INVALID` for a private object's handle from before a logout. Wrapping and unwrapping keys have
+    /// their own codes.
     pub(crate) fn for_cluster<'a>(&self, request: &'a Request) -> Result<Cow<'a, Request>> {
         if self.logouts.is_none() {
             return Ok(Cow::Borrowed(request));
         }
+        let code_for = |handle: Handle| match request {
+            Request::Wrap { wrapping, .. } if handle == *wrapping => ReturnCode::WRAPPING_KEY_HANDLE_INVALID,
+            Request::Unwrap { .. } => ReturnCode::UNWRAPPING_KEY_HANDLE_INVALID,
+            _ => ReturnCode::KEY_HANDLE_INVALID,
+        };
         let mut request = request.clone();
         for handle in request.handles_mut() {
-            *handle = self.cluster_handle(*handle)?;
+            *handle = self.cluster_handle(*handle).map_err(|error| match error.code {
+                ReturnCode::KEY_HANDLE_INVALID => Error { code: code_for(*handle), ..error },
+                _ => error,
+            })?;
         }
         Ok(Cow::Owned(request))
     }

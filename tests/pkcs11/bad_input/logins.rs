@@ -4,7 +4,7 @@ use cryptoki_sys::*;
 use strongroom_model::ReturnCode;
 use strongroom_testkit::Cluster;
 use strongroom_tests::alone;
-use strongroom_tests::raw::{Raw, Template, call};
+use strongroom_tests::raw::{Mechanism, Raw, Template, call};
 
 #[test]
 fn a_wrong_pin_is_told_and_a_right_one_works_in_the_same_session() {
@@ -106,6 +106,12 @@ fn a_logout_ends_the_handles_of_private_objects() {
             assert_eq!(session.ecdsa(private, &[1; 32]).unwrap_err(), ReturnCode::KEY_HANDLE_INVALID);
             assert_eq!(session.attribute(private, CKA_LABEL).unwrap_err(), ReturnCode::OBJECT_HANDLE_INVALID);
             assert_eq!(session.destroy(private).unwrap_err(), ReturnCode::OBJECT_HANDLE_INVALID);
+            let (oaep, template) = (Mechanism::oaep(), Template::key(CKO_SECRET_KEY, CKK_AES));
+            let wrap = |wrapping, key| session.wrap(&oaep, wrapping, key).unwrap_err();
+            assert_eq!(wrap(pair.public, private), ReturnCode::KEY_HANDLE_INVALID);
+            assert_eq!(wrap(private, pair.public), ReturnCode::WRAPPING_KEY_HANDLE_INVALID);
+            let unwrapped = session.unwrap(&oaep, private, &[0; 256], &template);
+            assert_eq!(unwrapped.unwrap_err(), ReturnCode::UNWRAPPING_KEY_HANDLE_INVALID);
             let found = session.find(&Template::of(CKO_PRIVATE_KEY)).expect("C_FindObjects");
             assert!(found.len() == 1 && found[0] != private, "{found:?}");
             private = found[0];

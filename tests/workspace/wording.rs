@@ -50,7 +50,7 @@ fn pages_and_helps_use_the_terms_of_the_field() {
 
 #[test]
 fn only_british_words_in_prose_are_found() {
-    let text = "Uninitialised `catalogue.rs` behaviours,\n```sh\nlabelled\n```\notherwise raise analyses, initialize";
+    let text = "Uninitialised `catalogue.rs` behaviours,\n```sh\nlabelled !cancelled()\n```\notherwise raise analyses, initialize";
     let found: Vec<String> = prose(text).into_iter().filter(|word| is_british(word)).collect();
     assert_eq!(found, ["uninitialised", "behaviours", "labelled"]);
 }
@@ -64,11 +64,13 @@ fn texts() -> Vec<(String, Vec<String>)> {
     paths.into_iter().map(|path| (path.clone(), prose(&page(&path)))).collect()
 }
 
-/// Returns the words in lower case. Inline code is left out, because identifiers and file names keep their spelling.
+/// Returns the words in lower case. Inline code and called functions are left out, because identifiers and file
+/// names keep their spelling.
 fn prose(text: &str) -> Vec<String> {
     let text = text.replace("```", "");
-    let words =
-        text.split('`').step_by(2).flat_map(|part| part.split(|letter: char| !letter.is_alphabetic()));
+    let is_separator = |letter: char| !letter.is_alphabetic();
+    let words = text.split('`').step_by(2).flat_map(|part| part.split_inclusive(is_separator));
+    let words = words.filter(|word| !word.ends_with('(')).map(|word| word.trim_end_matches(is_separator));
     words.filter(|word| !word.is_empty()).map(str::to_lowercase).collect()
 }
 

@@ -380,11 +380,21 @@ mod tests {
         here.join("../../docs")
     }
 
+    /// Returns the Markdown files in a directory and below it.
+    fn pages(directory: PathBuf) -> Vec<PathBuf> {
+        let entries = std::fs::read_dir(directory).expect("the documentation");
+        entries
+            .map(|entry| entry.expect("an entry").path())
+            .flat_map(|path| if path.is_dir() { pages(path) } else { vec![path] })
+            .filter(|path| path.extension().is_some_and(|extension| extension == "md"))
+            .collect()
+    }
+
     #[test]
     fn documented_commands_parse() {
         let mut count = 0;
-        for file in std::fs::read_dir(docs()).expect("the documentation") {
-            let text = std::fs::read_to_string(file.expect("a file").path()).expect("a text");
+        for page in pages(docs()) {
+            let text = std::fs::read_to_string(page).expect("a text");
             let text = text.replace("\\\n", " ");
             let typed = text.lines().filter_map(|line| {
                 line.strip_prefix("strongroom> ").or_else(|| line.strip_prefix("strongroom "))

@@ -93,7 +93,9 @@ class LostDisk(Case):
     def check_files(self, before, after):
         """Each file is listed in docs/internals/storage.md, and is back unless the list calls it expendable."""
         patterns = {}
-        for names, fate in re.findall(r"^\| (`.*?) \| (.*?) \|", section("docs/internals/storage.md", "Files"), re.MULTILINE):
+        for names, fate in re.findall(
+            r"^\| (`.*?) \| (.*?) \|", section("docs/internals/storage.md", "Files"), re.MULTILINE
+        ):
             for name in re.findall("`(.*?)`", names):
                 patterns[re.sub(r"NAME|TIME|\bN\b|(?<=/)$", "*", name)] = fate
         for name, content in before.items():

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use etcd_client::{
     Client, Compare, CompareOp, ConnectOptions, DeleteOptions, Error, GetOptions, KeyValue, PutOptions, Txn,
@@ -29,7 +29,11 @@ const CONNECT: Duration = Duration::from_secs(1);
 const PING: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(2));
 /// The number of records in a page.
 const PAGE: i64 = 500;
-/// The time before a watch is begun again.
+/// How long connecting waits for a leader. A member that restarts, such as with this machine, can cause an election.
+const ELECTION: Duration = Duration::from_secs(10);
+/// What a member says while it knows no leader.
+const NO_LEADER: &str = "no leader";
+/// The time before a watch is begun again, or the members are asked again for a leader.
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// The reason why etcd can't be used.
@@ -96,8 +100,17 @@ impl Connection {
         let members =
             Arc::new(address.nearest_first().into_iter().map(connect).collect::<Result<Vec<_>, _>>()?);
         let connection = Self { members, present: Arc::default(), changed: watch::Sender::new(0), runtime };
-        connection.check_versions(address)?;
-        Ok(connection)
+        let deadline = Instant::now() + ELECTION;
+        loop {
+            match connection.check_versions(address) {
+                Err(ConnectError::NoAnswer { problem, .. })
+                    if problem.contains(NO_LEADER) && Instant::now() < deadline =>
+                {
+                    std::thread::sleep(PAUSE);
+                }
+                checked => return checked.map(|()| connection),
+            }
+        }
     }
 
     /// Checks the versions of the members that answer. At least one must.
@@ -117,6 +130,8 @@ impl Connection {
                     }
                     answered = true;
                 }
+                // That says more about etcd than a member that is unreachable.
+                _ if problem.contains(NO_LEADER) => {}
                 Ok(Err(error)) => problem = describe(&error),
                 Err(_) => problem = "it took too long".to_owned(),
             }

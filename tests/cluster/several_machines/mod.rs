@@ -1,6 +1,7 @@
 //! Clusters whose store is in etcd, on several machines.
 
 mod damage;
+mod election;
 mod failures;
 mod figures;
 mod history;

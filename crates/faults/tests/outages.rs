@@ -109,7 +109,7 @@ fn members_that_do_not_fit_are_refused_in_their_line() {
         ("hang = '1s'\nonwards = true\nevery = 2", "leave `every` out"),
         ("hang = '1s'\nonwards = true\nuntil = '2s'", "leave `until` out"),
         ("hang = '1s'\nonwards = true\nnth = [1, 2]", "only the first"),
-        ("hang = '1s'\nprocess = 0", "from 1 on"),
+        ("hang = '1s'\nprocess = 0", "an integer of at least 1"),
         ("hang = '1s'\nfunction = 'C_Initialize'\nsession = 1", "has no session"),
         ("stop = 'every'", "\"all\""),
         ("stop = []", "the list is empty"),

@@ -72,7 +72,7 @@ fn removed_swapped_and_repeated_records_are_found() {
     assert!(try_with(swapped).contains("out of order"));
     let mut repeated = original.clone();
     repeated.push(original[last].clone());
-    assert!(try_with(repeated).contains("again"));
+    assert!(try_with(repeated).contains("is duplicated"));
     assert!(try_with(original[..3].to_vec()).contains(&format!("records 0x3 to {last:#x} are missing")));
     assert!(try_with(Vec::new()).contains(&format!("records 0x0 to {last:#x} are missing")));
     fs::write(&log, original.concat()).expect("a log");

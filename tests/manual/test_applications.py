@@ -5,7 +5,7 @@ import shutil
 import sys
 
 import pages
-from reader import BIN, MODULE, UP, Reader, copy, main
+from reader import MODULE, UP, Reader, copy, main
 from terminal import Unseen
 
 PIN = Unseen("app:1234-secret")
@@ -15,7 +15,7 @@ class FirstKey(Reader):
     page = "docs/start/first-key.md"
 
     def follow(self):
-        self.type(f"mkdir target && ln -s {BIN} target/debug")
+        self.check_out()
         self.through("strongroom up", "2 nodes", "token label +default", r"client\.toml")
         self.through("--list-objects", "Private Key Object", "label: +web")
         self.through("openssl req")

@@ -61,6 +61,8 @@ const PYTHON: &[&str] = &[
 pub(crate) const PYTHON_FOR_WINDOWS: &[&str] =
     &[CRYPTOGRAPHY, PYKCS11, PYTHON_PKCS11, "colorama==0.4.6", "pytest==9.2.0", "pythonnet==3.2.1"];
 
+/// Builds the wheel, for `dist` and for `pip install` of a checkout.
+pub(crate) const HATCHLING: &str = "hatchling==1.27.0";
 const CRYPTOGRAPHY: &str = "cryptography==50.0.2";
 const PYKCS11: &str = "PyKCS11==1.5.20";
 /// The client whose own tests run, too.
@@ -185,11 +187,9 @@ pub(crate) fn install_python() -> Result<(), TaskError> {
 /// Puts the wheels that `kits/python/check.sh` and the manual install into the folder `wheels` of the target directory.
 pub(crate) fn download_wheels() -> Result<(), TaskError> {
     const REQUIREMENTS: &str = "kits/python/tests/requirements.txt";
-    /// What pip needs to pack a checkout.
-    const BACKEND: &str = "hatchling>=1.27,<2";
     let wanted =
         fs::read_to_string(REQUIREMENTS).map_err(|error| cannot("read", Path::new(REQUIREMENTS), &error))?;
-    fill_once(&target().join("wheels"), &format!("{wanted}{BACKEND}"), |folder| {
+    fill_once(&target().join("wheels"), &format!("{wanted}{HATCHLING}"), |folder| {
         let mut pip = Command::new(python());
         pip.args([
             "-m",
@@ -199,7 +199,7 @@ pub(crate) fn download_wheels() -> Result<(), TaskError> {
             "--disable-pip-version-check",
             "--requirement",
             REQUIREMENTS,
-            BACKEND,
+            HATCHLING,
         ]);
         step("download the wheels for the Python kit", pip.arg("--wheel-dir").arg(folder))
     })

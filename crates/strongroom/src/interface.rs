@@ -170,6 +170,11 @@ fn value(arg: &Arg) -> String {
     text
 }
 
+/// Returns the paths of all pages of the documentation.
+pub(crate) fn pages() -> Vec<PathBuf> {
+    files(&workspace().join("docs"), "md")
+}
+
 /// Returns a page of the documentation.
 pub(crate) fn page(name: &str) -> String {
     let path = workspace().join("docs").join(name);
@@ -204,12 +209,15 @@ fn product(file: &Path) -> String {
 
 /// Returns all source files in a folder.
 fn sources(folder: &Path) -> Vec<PathBuf> {
+    files(folder, "rs").into_iter().filter(|path| !path.ends_with("interface.rs")).collect()
+}
+
+/// Returns the files with an extension, in a folder and below it.
+fn files(folder: &Path, extension: &str) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).unwrap_or_else(|error| panic!("{}: {error}", folder.display()));
     let paths = entries.map(|entry| entry.expect("an entry").path());
     paths
-        .flat_map(|path| if path.is_dir() { sources(&path) } else { vec![path] })
-        .filter(|path| {
-            path.extension().is_some_and(|extension| extension == "rs") && !path.ends_with("interface.rs")
-        })
+        .flat_map(|path| if path.is_dir() { files(&path, extension) } else { vec![path] })
+        .filter(|path| path.extension().is_some_and(|found| found == extension))
         .collect()
 }

@@ -337,8 +337,6 @@ pub(super) fn of(path: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use std::path::PathBuf;
-
     use clap::CommandFactory;
 
     use super::*;
@@ -373,27 +371,10 @@ mod tests {
         }
     }
 
-    fn docs() -> PathBuf {
-        // Cargo's current value: the workspace can have moved since the test was built.
-        let here = std::env::var_os("CARGO_MANIFEST_DIR")
-            .map_or_else(|| env!("CARGO_MANIFEST_DIR").into(), PathBuf::from);
-        here.join("../../docs")
-    }
-
-    /// Returns the Markdown files in a directory and below it.
-    fn pages(directory: PathBuf) -> Vec<PathBuf> {
-        let entries = std::fs::read_dir(directory).expect("the documentation");
-        entries
-            .map(|entry| entry.expect("an entry").path())
-            .flat_map(|path| if path.is_dir() { pages(path) } else { vec![path] })
-            .filter(|path| path.extension().is_some_and(|extension| extension == "md"))
-            .collect()
-    }
-
     #[test]
     fn documented_commands_parse() {
         let mut count = 0;
-        for page in pages(docs()) {
+        for page in crate::interface::pages() {
             let text = std::fs::read_to_string(page).expect("a text");
             let text = text.replace("\\\n", " ");
             let typed = text.lines().filter_map(|line| {
@@ -411,7 +392,7 @@ mod tests {
         }
         assert!(count > 30, "only {count} lines were found");
 
-        let page = std::fs::read_to_string(docs().join("reference/command-line.md")).expect("the page");
+        let page = crate::interface::page("reference/command-line.md");
         let inline =
             page.split('`').filter(|text| text.starts_with("strongroom ") && !text.contains("COMMAND"));
         let count = inline.map(check_line).count();

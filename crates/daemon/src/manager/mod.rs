@@ -27,7 +27,6 @@ mod root_keys;
 mod rotation;
 mod set_aside;
 mod testing;
-mod troubles;
 pub(crate) mod unserved;
 mod whole_backup;
 
@@ -41,7 +40,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, RwLock};
 use strongroom_cluster::{Cluster, ClusterError, CreateOptions};
 use strongroom_crypto::password::HashCost;
-use strongroom_daemon_audit::Logs;
+use strongroom_daemon_audit::{ChainKey, Logs};
 use strongroom_daemon_backups::{BackupPolicy, Backups};
 use strongroom_daemon_control::{AuditHead, ClusterStatus, Fault, Status};
 use strongroom_daemon_home::{Home, KeyRing, KeySource, check_socket_path};
@@ -52,7 +51,7 @@ use strongroom_store::{Store, StoreFollower};
 
 use crate::cluster::addresses::{Addresses, Network};
 use crate::cluster::{ClusterService, ServiceError};
-use crate::manager::authorities::Authorities;
+use crate::manager::authorities::{Authorities, AuthorityError};
 use crate::manager::clock::HsmClocks;
 use crate::manager::disk_space::{DiskSpace, open_store};
 use crate::manager::expiry::ServiceCertificates;
@@ -347,6 +346,26 @@ impl ClusterManager {
     /// Returns whether the daemon hashes passwords at the lowest cost.
     pub(crate) fn has_fast_password_hashes(&self) -> bool {
         self.hash_cost == HashCost::Fast
+    }
+
+    /// Returns whether a backup is being made or restored, or the root keys are changing.
+    pub(crate) fn is_in_maintenance(&self) -> bool {
+        self.maintenance.is_locked()
+    }
+
+    /// Returns why a CA of the home directory can't be used.
+    pub(crate) fn authority_damage(&self) -> Option<AuthorityError> {
+        self.authorities.damage()
+    }
+
+    /// Returns the audit logs.
+    pub(crate) fn logs(&self) -> &Logs {
+        &self.logs
+    }
+
+    /// Returns the key that checks the audit logs.
+    pub(crate) fn audit_key(&self) -> ChainKey {
+        ChainKey::of(self.keys().first_root())
     }
 
     /// Returns the last record of each audit log.

@@ -48,7 +48,7 @@ pub(super) fn remember(home: &Home, keys: &KeyRing, needs_others: impl FnOnce() 
 }
 
 /// Returns the error for a key that isn't the one that the home directory was used with.
-pub(super) fn changed(home: &Home, keys: &KeyRing, file: KeyFile) -> HomeError {
+fn changed(home: &Home, keys: &KeyRing, file: KeyFile) -> HomeError {
     let path = file.path(home);
     match keys.source() {
         KeySource::Files => HomeError::RootKey { path, problem: KeyFileError::Changed },
@@ -64,6 +64,17 @@ pub(super) fn given_keys(keys: &KeyCopies) -> Result<RootKeys, OtherKeysError> {
 }
 
 impl ClusterManager {
+    /// Returns where the root keys come from.
+    pub(crate) fn key_source(&self) -> KeySource {
+        self.keys().source().clone()
+    }
+
+    /// Returns the key that isn't the one that the home directory was used with, and its error.
+    pub(crate) fn changed_key(&self) -> Option<(KeyFile, HomeError)> {
+        let keys = self.keys();
+        keys.changed().map(|file| (file, changed(&self.home, &keys, file)))
+    }
+
     /// Fails if `root.key` was changed, because nothing may be sealed under it.
     pub(crate) fn check_root_key(&self) -> Result<(), HomeError> {
         let keys = self.keys();

@@ -158,7 +158,7 @@ impl fmt::Debug for Unserved {
 impl std::error::Error for Unserved {}
 
 /// Returns the command that restores a part from its newest intact backup.
-pub(super) fn restore_command(part: &Part, backups: &Backups) -> String {
+pub(crate) fn restore_command(part: &Part, backups: &Backups) -> String {
     let source = backups.newest_with(part).map(|backup| format!("--id {}", backup.id));
     let selection = match part {
         Part::Cluster(name) => format!("--name {name}"),

@@ -1,12 +1,9 @@
 //! Starts and stops the console and the server for metrics.
 
 mod certificates;
-mod clients;
-mod daemon_troubles;
 mod disk;
 mod figures;
 mod inventory;
-mod key_material;
 mod overview;
 mod source;
 mod troubles;

@@ -8,8 +8,7 @@ use strongroom_daemon_listener::CONSOLE_PLAN;
 use strongroom_model::NodeId;
 use strongroom_monitor::{Action, Figures, Moment, Part, Source, SourceError, short};
 
-use super::key_material::Comparison;
-use super::troubles::troubles;
+use super::troubles::{Comparison, troubles};
 use super::{figures, inventory, overview};
 use crate::cluster::ClusterService;
 use crate::manager::fault_plans::PlanError;

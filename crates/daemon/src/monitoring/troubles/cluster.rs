@@ -1,21 +1,18 @@
-//! Decides what is wrong with each cluster, for the console, the metrics and `strongroom status`.
+//! Decides what is wrong with a served cluster: its nodes, its fault plan, its users and its calls.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use strongroom_aws::ServiceTrouble;
-use strongroom_daemon_control::{About, ClusterTroubles, NodeState, Severity, Trouble};
+use strongroom_daemon_control::{About, NodeState, Severity, Trouble};
 use strongroom_faults::Event;
 use strongroom_model::{NodeId, ReturnCode};
 use strongroom_monitor::{Errors, Moment, short};
 use strongroom_node::state::Replica;
 
 use super::clients::{refusals, with_failed_logins};
-use super::key_material::Comparison;
-use super::{certificates, daemon_troubles};
+use super::{MAX_OF_KIND, STILL_FAILS, apis, begun, certificates, counted, plain};
 use crate::cluster::{ClusterService, Condition};
-use crate::manager::ClusterManager;
-use crate::manager::expiry;
+use crate::manager::{ClusterManager, expiry};
 
 /// The codes by which a cluster fails. With other codes it refuses an application's mistake.
 const OF_CLUSTER: [ReturnCode; 7] = [
@@ -27,55 +24,9 @@ const OF_CLUSTER: [ReturnCode; 7] = [
     ReturnCode::GENERAL_ERROR,
     ReturnCode::HOST_MEMORY,
 ];
-/// Such errors are only a warning if the last one is older than this.
-pub(super) const STILL_FAILS: Duration = Duration::from_secs(60);
-/// The most troubles of one kind, such as those about codes or users.
-pub(super) const MAX_OF_KIND: usize = 5;
 
-/// Returns the troubles of the daemon, and then those of each cluster. The worst come first, among clusters
-/// too.
-pub(super) fn troubles(manager: &ClusterManager, comparison: &Comparison) -> Vec<ClusterTroubles> {
-    let of_apis: Vec<_> = manager.hosted_services().iter().flat_map(|api| api.troubles()).collect();
-    let served = manager.services().into_iter().map(|service| ClusterTroubles {
-        name: service.cluster().name().to_owned(),
-        troubles: troubles_of(manager, &service, &of_apis),
-    });
-    let unserved = manager.unserved().into_iter().map(|cluster| {
-        let text = "The daemon can't serve the cluster".to_owned();
-        let trouble = Trouble::new(Severity::Bad, text, About::Cluster);
-        ClusterTroubles {
-            name: cluster.name,
-            troubles: vec![Trouble { cause: Some(cluster.problem), ..trouble }],
-        }
-    });
-    let mut all: Vec<_> = served.chain(unserved).collect();
-    all.sort_by_cached_key(|cluster| (std::cmp::Reverse(cluster.severity()), cluster.name.clone()));
-
-    let mut troubles = daemon_troubles::of(manager);
-    troubles.extend(comparison.troubles(manager));
-    let without_cluster = of_apis.iter().filter(|trouble| manager.served(&trouble.cluster).is_none());
-    troubles.extend(without_cluster.take(MAX_OF_KIND).map(|trouble| of_api(manager, trouble, About::Daemon)));
-    troubles.sort_by_key(|trouble| std::cmp::Reverse(trouble.severity));
-    all.insert(0, ClusterTroubles { name: ClusterTroubles::DAEMON.to_owned(), troubles });
-    all
-}
-
-/// Returns a trouble with the time at which it began.
-pub(super) fn begun(manager: &ClusterManager, trouble: Trouble, moment: Option<Moment>) -> Trouble {
-    Trouble { since_ms: moment.map(|moment| manager.common().clock.epoch().time(moment) as u64), ..trouble }
-}
-
-/// Returns a number with its noun.
-pub(super) fn counted(count: u64, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
-}
-
-/// Returns a text that a client may have chosen, so that no part of it poses as a command to run.
-pub(super) fn plain(text: &str) -> String {
-    text.replace('`', "\"")
-}
-
-fn troubles_of(
+/// Returns the troubles of a cluster, the worst first.
+pub(super) fn troubles(
     manager: &ClusterManager,
     service: &ClusterService,
     of_apis: &[ServiceTrouble],
@@ -129,7 +80,7 @@ fn troubles_of(
             .filter_map(|end| certificates::trouble(end, Some(service.cluster()), today)),
     );
     let own = of_apis.iter().filter(|trouble| trouble.cluster == cluster);
-    troubles.extend(own.map(|trouble| of_api(manager, trouble, About::Cluster)));
+    troubles.extend(own.map(|trouble| apis::reported(manager, trouble, About::Cluster)));
     if let Some(plan) = plan.filter(|plan| !plan.judge.plan().faults.is_empty()) {
         let trouble = Trouble::new(Severity::Warning, "A fault plan is loaded".to_owned(), About::Plan);
         let cause = Some(format!("It comes from {}", plan.origin()));
@@ -156,11 +107,6 @@ fn of_nodes(conditions: BTreeMap<NodeId, Condition>) -> Vec<(Trouble, Option<Mom
     let of_all =
         has_none_up.then(|| (Trouble::new(Severity::Bad, "No node is up".to_owned(), About::Nodes), last));
     of_all.into_iter().chain(conditions.into_iter().filter_map(of)).collect()
-}
-
-fn of_api(manager: &ClusterManager, of_api: &ServiceTrouble, about: About) -> Trouble {
-    let trouble = Trouble::new(Severity::Warning, of_api.text.clone(), about).because(&of_api.cause);
-    begun(manager, trouble, of_api.since.map(Moment::of))
 }
 
 fn of_errors(Errors { latest, last, count, .. }: &Errors, now: Moment) -> Trouble {

@@ -9,7 +9,7 @@ use strongroom_aws::{HostedService, KeyMaterial};
 use strongroom_daemon_control::{About, Severity, Trouble};
 use strongroom_model::{AttributeType, ObjectClass, Value};
 
-use super::troubles::counted;
+use super::counted;
 use crate::manager::ClusterManager;
 
 /// How long a result is reused, for each key: a minute with 100,000. The console asks each second.
@@ -21,7 +21,7 @@ const MAX_LABEL: usize = 256;
 
 /// The troubles of the last comparison, and until when they're reused.
 #[derive(Default)]
-pub(super) struct Comparison(Mutex<Option<(Vec<Trouble>, Instant)>>);
+pub(in crate::monitoring) struct Comparison(Mutex<Option<(Vec<Trouble>, Instant)>>);
 
 impl Comparison {
     pub(super) fn troubles(&self, manager: &ClusterManager) -> Vec<Trouble> {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use strongroom_daemon_control::{About, Severity, Trouble};
 use strongroom_daemon_listener::{Clients, Incident};
 
-use super::troubles::{MAX_OF_KIND, counted, plain};
+use super::{MAX_OF_KIND, counted, plain};
 
 /// How long a refused client is a trouble. It may try only once, when its application starts.
 const REFUSAL_LASTS: Duration = Duration::from_secs(3600);

@@ -1,0 +1,22 @@
+//! Reports audit logs that are damaged or can't be written.
+
+use strongroom_daemon_audit::LogProblem;
+use strongroom_daemon_control::{About, Severity, Trouble};
+
+use super::MAX_OF_KIND;
+use crate::manager::ClusterManager;
+
+pub(super) fn troubles(manager: &ClusterManager) -> impl Iterator<Item = Trouble> {
+    let mut problems = manager.logs().problems();
+    problems.sort_by_key(|problem| !problem.is_unwritable);
+    problems.into_iter().take(MAX_OF_KIND).map(|LogProblem { cluster, node, is_unwritable, what, advice }| {
+        let (severity, state) = if is_unwritable {
+            (Severity::Bad, "can't be written")
+        } else {
+            (Severity::Warning, "is damaged")
+        };
+        let text = format!("The audit log of node {} of cluster {cluster} {state}", node.0);
+        Trouble::new(severity, text, About::Daemon)
+            .because(format!("{what}. {}", advice.trim_end_matches('.')))
+    })
+}

@@ -1,0 +1,13 @@
+//! Reports that this machine is cut off from etcd.
+
+use strongroom_daemon_control::{About, Severity, Trouble};
+
+use super::begun;
+use crate::manager::ClusterManager;
+
+pub(super) fn trouble(manager: &ClusterManager) -> Option<Trouble> {
+    let mut nodes = manager.services().into_iter().flat_map(|service| service.conditions().into_values());
+    let since = nodes.find(|node| node.lacks_etcd)?.since;
+    let trouble = Trouble::new(Severity::Bad, "The daemon can't reach etcd".to_owned(), About::Daemon);
+    Some(begun(manager, trouble.because("Check etcd's members, and the network to them"), since))
+}

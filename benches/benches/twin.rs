@@ -1,6 +1,7 @@
 //! What a twin costs. `cargo bench -p strongroom-benches --bench twin`.
 //!
-//! Two copies of the module use one cluster, one of them as the twin of `standard`, whose file is among the largest.
+//! Two copies of the module use one cluster, one of them as the twin of `standard`, whose file is among the
+//! largest.
 
 #![expect(clippy::print_stdout, reason = "the table is the result")]
 

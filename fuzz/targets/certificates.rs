@@ -1,7 +1,7 @@
 #![no_main]
 
-mod certifying;
+mod ca_inputs;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
-    certifying::read(input);
+    ca_inputs::read(input);
 });

@@ -1,5 +1,5 @@
 #![no_main]
 
-mod planning;
+mod fault_plans;
 
-libfuzzer_sys::fuzz_target!(|input: &[u8]| planning::plan(input));
+libfuzzer_sys::fuzz_target!(|input: &[u8]| fault_plans::plan(input));

@@ -1,5 +1,5 @@
 #![no_main]
 
-mod reading;
+mod user_files;
 
-libfuzzer_sys::fuzz_target!(|input: &[u8]| reading::policy(input));
+libfuzzer_sys::fuzz_target!(|input: &[u8]| user_files::policy(input));

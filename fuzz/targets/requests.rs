@@ -1,5 +1,5 @@
 #![no_main]
 
-mod checking;
+mod aws_requests;
 
-libfuzzer_sys::fuzz_target!(|input: &[u8]| checking::request(input));
+libfuzzer_sys::fuzz_target!(|input: &[u8]| aws_requests::request(input));

@@ -1,5 +1,5 @@
 #![no_main]
 
-mod twinning;
+mod twin_files;
 
-libfuzzer_sys::fuzz_target!(|input: &[u8]| twinning::file(input));
+libfuzzer_sys::fuzz_target!(|input: &[u8]| twin_files::file(input));

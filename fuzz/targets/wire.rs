@@ -1,5 +1,5 @@
 #![no_main]
 
-mod decoding;
+mod messages;
 
-libfuzzer_sys::fuzz_target!(|input: &[u8]| decoding::wire(input));
+libfuzzer_sys::fuzz_target!(|input: &[u8]| messages::wire(input));

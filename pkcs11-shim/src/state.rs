@@ -43,9 +43,11 @@ use crate::sync::{lock, read, write};
 
 /// The number of references to the module.
 const REFERENCES: usize = 16;
-/// How often a fork tries to get the lock of [`changing`], with a [`PAUSE`] before each further attempt.
-const ATTEMPTS: u32 = 5000;
-const PAUSE: Duration = Duration::from_micros(20);
+/// How often a fork tries to get the lock of [`changing`], with a [`FORK_PAUSE`] before each further attempt.
+const FORK_ATTEMPTS: u32 = 5000;
+const FORK_PAUSE: Duration = Duration::from_micros(20);
+/// The pause of a thread while another one creates the process's state.
+const CREATION_PAUSE: Duration = Duration::from_micros(20);
 
 /// The state of one process. It's never freed, since an application may call the module until the process ends.
 struct ProcessState {
@@ -234,7 +236,7 @@ fn replace(current: *mut ProcessState, old: Option<&'static ProcessState>) {
     let pid = std::process::id();
     let others = CREATING.load(Ordering::Acquire);
     if others == pid || CREATING.compare_exchange(others, pid, Ordering::AcqRel, Ordering::Acquire).is_err() {
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(CREATION_PAUSE);
         return;
     }
     if PROCESS_STATE.load(Ordering::Acquire) == current {
@@ -284,9 +286,9 @@ extern "C" fn before_fork() {
     let state = process_state();
     // Changes are short. But a signal handler may fork in a thread that is changing something. It would wait for
     // itself, so the fork goes on after some attempts.
-    let Some(guard) = (0..ATTEMPTS).find_map(|attempt| {
+    let Some(guard) = (0..FORK_ATTEMPTS).find_map(|attempt| {
         if attempt > 0 {
-            std::thread::sleep(PAUSE);
+            std::thread::sleep(FORK_PAUSE);
         }
         state.changes.try_write().ok()
     }) else {

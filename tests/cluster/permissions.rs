@@ -199,13 +199,14 @@ struct Keys {
     signature: Vec<u8>,
 }
 
-type Call = fn(&Session<'_>, &Keys) -> Rv<()>;
+/// A call that a role may or may not be allowed to make.
+type Attempt = fn(&Session<'_>, &Keys) -> Rv<()>;
 
 const BOTH: [CK_ATTRIBUTE_TYPE; 3] = [CKA_PRIVATE, CKA_SIGN, CKA_VERIFY];
 
 /// Calls, and who may make them: nobody, an officer, a crypto user. `Y` under every profile, `-` under none, `S` under `standard`,
 /// `L` under `standard` and `strict`.
-const CALLS: &[(&str, &str, Call)] = &[
+const CALLS: &[(&str, &str, Attempt)] = &[
     // No key and no node is asked: an application could as well hash by itself.
     ("YYY", "C_Digest", |session, _| {
         session.digest_init(&Mechanism::plain(CKM_SHA256))?;

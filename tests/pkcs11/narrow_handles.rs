@@ -1,7 +1,7 @@
 //! Handles of 32 bits, which Linux has in portable mode.
 //!
-//! A cluster counts its token objects from 1, and a node its session objects. So the first keys of both kinds, and the
-//! token keys after a logout, have handles that differ only above bit 32.
+//! A cluster counts its token objects from 1, and a node its session objects. So the first keys of both
+//! kinds, and the token keys after a logout, have handles that differ only above bit 32.
 
 use std::collections::BTreeSet;
 use std::{env, process};
@@ -100,7 +100,9 @@ fn keys_that_differ_only_above_bit_32_are_never_confused() {
             session.login(cluster.pin()).expect("C_Login");
             let mut keys = vec![create(&session, false, 3), find(&session, 1)];
             keys.extend(others.iter().map(|byte| find(&session, *byte)));
-            outdated.iter().for_each(|(handle, _)| assert_invalid(&session, *handle, keys[0].0));
+            for (handle, _) in &outdated {
+                assert_invalid(&session, *handle, keys[0].0);
+            }
             assert_distinct(&session, &keys);
             outdated.extend(keys);
         }
@@ -115,12 +117,14 @@ fn further_keys_of_a_derivation_get_handles_of_their_own() {
         let session = raw.logged_in(&cluster);
         let (base, _) = create(&session, false, 1);
         session.logout().and_then(|()| session.login(cluster.pin())).expect("a new login");
-        let (outdated, (base, _)) = (base, create(&session, true, 2));
+        let outdated = base;
+        let (base, _) = create(&session, true, 2);
         assert_invalid(&session, outdated, base);
 
         let template = |token, label| readable(CKK_AES).placed(token, label).number(CKA_VALUE_LEN, 16);
         let templates = [template(false, "4"), template(true, "5")];
-        let (mut attributes, mut handles) = (templates.each_ref().map(Template::raw), [0; 2]);
+        let mut attributes = templates.each_ref().map(Template::raw);
+        let mut handles = [0; 2];
         let further = attributes.iter_mut().zip(&mut handles).map(|(attributes, handle)| CK_DERIVED_KEY {
             pTemplate: attributes.as_mut_ptr(),
             ulAttributeCount: attributes.len() as u64,
@@ -170,7 +174,9 @@ fn handles_of_all_kinds_fit_32_bits_and_end_with_their_session() {
         narrow(other.handle);
         other.close().expect("C_CloseSession");
         assert!(!ending.contains(&create(&session, false, 2).0));
-        ending.into_iter().for_each(|handle| assert_invalid(&session, handle, kept));
+        for handle in ending {
+            assert_invalid(&session, handle, kept);
+        }
         assert_eq!(session.wrap(&kwp, wrapping, kept), Err(ReturnCode::WRAPPING_KEY_HANDLE_INVALID));
         let read_only = raw.open_with(CKF_SERIAL_SESSION).expect("C_OpenSession");
         assert_eq!(read_only.destroy(copy), Err(ReturnCode::OBJECT_HANDLE_INVALID));
@@ -198,7 +204,8 @@ fn short_lived_session_keys_take_no_memory() {
             }
             memory(process::id())
         };
-        let (before, after) = (churn(20), churn(200));
+        let before = churn(20);
+        let after = churn(200);
         // The entries of either half of these keys would take twice as much.
         assert!(after < before + 400 * 1024, "the process grew from {before} to {after} bytes");
     });

@@ -135,8 +135,9 @@ struct World<'a> {
     peer: Vec<u8>,
 }
 
+/// The way in which a key is created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Call {
+enum Creation {
     Generate,
     Create,
     Unwrap,
@@ -184,28 +185,28 @@ impl<'a> World<'a> {
         let base = base.expect("a pair").private;
         let mut world = Self { session, material, wrapped: Vec::new(), kek, base, peer: point };
         for kind in WRAPPED {
-            let key = world.make(Call::Create, kind, &[], None).expect("a key");
+            let key = world.make(Creation::Create, kind, &[], None).expect("a key");
             world.wrapped.push((kind, session.wrap(&kwp(), kek, key).expect("C_WrapKey")));
         }
         world
     }
 
     /// What a call needs at least.
-    fn least(&self, call: Call, kind: Kind) -> Vec<Attribute> {
+    fn least(&self, call: Creation, kind: Kind) -> Vec<Attribute> {
         let Kind(_, class, key_type) = kind;
         let identity =
             [(CKA_CLASS, class.to_ne_bytes().to_vec()), (CKA_KEY_TYPE, key_type.to_ne_bytes().to_vec())];
         let material = || self.material.iter().find(|(of, _)| *of == kind).expect("material").1.clone();
         match (call, kind) {
-            (Call::Generate, EC_PUBLIC) => vec![(CKA_EC_PARAMS, P256.to_vec())],
-            (Call::Generate, RSA_PUBLIC) => {
+            (Creation::Generate, EC_PUBLIC) => vec![(CKA_EC_PARAMS, P256.to_vec())],
+            (Creation::Generate, RSA_PUBLIC) => {
                 vec![(CKA_MODULUS_BITS, 2048u64.to_ne_bytes().to_vec()), (CKA_PUBLIC_EXPONENT, vec![1, 0, 1])]
             }
-            (Call::Generate, AES | GENERIC) => vec![(CKA_VALUE_LEN, 32u64.to_ne_bytes().to_vec())],
-            (Call::Generate, _) => Vec::new(),
-            (Call::Create, _) => identity.into_iter().chain(material()).collect(),
-            (Call::Unwrap, _) => identity.into(),
-            (Call::Derive, _) => {
+            (Creation::Generate, AES | GENERIC) => vec![(CKA_VALUE_LEN, 32u64.to_ne_bytes().to_vec())],
+            (Creation::Generate, _) => Vec::new(),
+            (Creation::Create, _) => identity.into_iter().chain(material()).collect(),
+            (Creation::Unwrap, _) => identity.into(),
+            (Creation::Derive, _) => {
                 identity.into_iter().chain([(CKA_VALUE_LEN, 32u64.to_ne_bytes().to_vec())]).collect()
             }
         }
@@ -214,7 +215,7 @@ impl<'a> World<'a> {
     /// Makes a key with these attributes in the place of, or besides, what it takes at least; without one of them.
     fn make(
         &self,
-        call: Call,
+        call: Creation,
         kind: Kind,
         more: &[Attribute],
         without: Option<CK_ATTRIBUTE_TYPE>,
@@ -226,12 +227,12 @@ impl<'a> World<'a> {
         let template = template(kept.chain(more));
         let session = &self.session;
         let mechanism = match (call, kind) {
-            (Call::Create, _) => return session.create(&template),
-            (Call::Unwrap, _) => {
+            (Creation::Create, _) => return session.create(&template),
+            (Creation::Unwrap, _) => {
                 let wrapped = &self.wrapped.iter().find(|(of, _)| *of == kind).expect("a wrapped key").1;
                 return session.unwrap(&kwp(), self.kek, wrapped, &template);
             }
-            (Call::Derive, _) => return session.derive(&self.agreement(), self.base, &template),
+            (Creation::Derive, _) => return session.derive(&self.agreement(), self.base, &template),
             (_, AES) => return session.generate(CKM_AES_KEY_GEN, &template),
             (_, GENERIC) => return session.generate(CKM_GENERIC_SECRET_KEY_GEN, &template),
             (_, EC_PRIVATE | EC_PUBLIC) => CKM_EC_KEY_PAIR_GEN,
@@ -256,11 +257,12 @@ impl<'a> World<'a> {
 
     /// Values for an attribute that a template may have where it's settable: those that keys of a kind may have.
     fn values(&self, kind: Kind, attribute: CK_ATTRIBUTE_TYPE) -> Vec<Vec<u8>> {
-        let of_least = [Call::Create, Call::Generate, Call::Derive].into_iter().find_map(|call| {
-            let supported = call != Call::Derive || SECRETS.contains(&kind);
-            let least = if supported { self.least(call, kind) } else { Vec::new() };
-            least.into_iter().find(|(of, _)| *of == attribute).map(|(_, value)| value)
-        });
+        let of_least =
+            [Creation::Create, Creation::Generate, Creation::Derive].into_iter().find_map(|call| {
+                let supported = call != Creation::Derive || SECRETS.contains(&kind);
+                let least = if supported { self.least(call, kind) } else { Vec::new() };
+                least.into_iter().find(|(of, _)| *of == attribute).map(|(_, value)| value)
+            });
         match attribute {
             CKA_LABEL => vec![b"a label".to_vec(), Vec::new()],
             CKA_ID => vec![rand::random::<[u8; 16]>().to_vec()],
@@ -288,7 +290,7 @@ fn kwp() -> Mechanism {
 }
 
 /// Checks one table; returns how many cells it has.
-fn check(world: &World<'_>, call: Call, kinds: &[Kind], rows: Rows) -> usize {
+fn check(world: &World<'_>, call: Creation, kinds: &[Kind], rows: Rows) -> usize {
     let mut cells = 0;
     for (attributes, letters) in rows {
         assert_eq!(letters.len(), kinds.len());
@@ -334,8 +336,8 @@ fn check(world: &World<'_>, call: Call, kinds: &[Kind], rows: Rows) -> usize {
 }
 
 /// What keys are when a template says nothing.
-fn defaults(call: Call, kind: Kind) -> Vec<(CK_ATTRIBUTE_TYPE, bool)> {
-    let signs = call == Call::Generate && kind.1 == CKO_SECRET_KEY;
+fn defaults(call: Creation, kind: Kind) -> Vec<(CK_ATTRIBUTE_TYPE, bool)> {
+    let signs = call == Creation::Generate && kind.1 == CKO_SECRET_KEY;
     let mut all = vec![
         (CKA_TOKEN, false),
         (CKA_PRIVATE, true),
@@ -352,7 +354,7 @@ fn defaults(call: Call, kind: Kind) -> Vec<(CK_ATTRIBUTE_TYPE, bool)> {
         (CKA_EXTRACTABLE, true),
         (CKA_SIGN, signs),
         (CKA_VERIFY, signs),
-        (CKA_LOCAL, matches!(call, Call::Generate | Call::Derive)),
+        (CKA_LOCAL, matches!(call, Creation::Generate | Creation::Derive)),
         (CKA_NEVER_EXTRACTABLE, false),
     ];
     let told = |attribute: CK_ATTRIBUTE_TYPE| {
@@ -370,12 +372,12 @@ fn every_cell_of_the_vendors_templates_holds() {
         let cluster = Cluster::builder().profile("cloudhsm").crypto_user("alice", "alices-secret").start();
         let raw = Raw::start(&cluster);
         let world = World::new(raw.logged_in(&cluster));
-        let tables: [(Call, &[Kind], Rows); 5] = [
-            (Call::Generate, &PAIR, GENERATE_PAIR),
-            (Call::Generate, &SECRETS, GENERATE),
-            (Call::Create, &ALL, CREATE),
-            (Call::Unwrap, &WRAPPED, UNWRAP),
-            (Call::Derive, &SECRETS, DERIVE),
+        let tables: [(Creation, &[Kind], Rows); 5] = [
+            (Creation::Generate, &PAIR, GENERATE_PAIR),
+            (Creation::Generate, &SECRETS, GENERATE),
+            (Creation::Create, &ALL, CREATE),
+            (Creation::Unwrap, &WRAPPED, UNWRAP),
+            (Creation::Derive, &SECRETS, DERIVE),
         ];
         let mut cells = 0;
         for (call, kinds, rows) in tables {
@@ -405,12 +407,12 @@ fn key_attribute_table_holds() {
         let raw = Raw::start(&cluster);
         let world = World::new(raw.logged_in(&cluster));
         for (at, kind) in ALL.into_iter().enumerate() {
-            let sensitive = world.make(Call::Generate, kind, &[], None).expect("a key");
+            let sensitive = world.make(Creation::Generate, kind, &[], None).expect("a key");
             let open: Vec<_> = match kind.1 {
                 CKO_SECRET_KEY => vec![(CKA_SENSITIVE, vec![0])],
                 _ => Vec::new(),
             };
-            let open = world.make(Call::Generate, kind, &open, None).expect("a key");
+            let open = world.make(Creation::Generate, kind, &open, None).expect("a key");
             for (attributes, letters) in GET {
                 for attribute in *attributes {
                     let said = world.session.attribute(sensitive, *attribute).map(drop);

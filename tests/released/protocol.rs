@@ -64,7 +64,8 @@ fn daemon_answers_the_recorded_conversation() {
     for [name, comparison, request, reply] in rows {
         let request =
             renewed.iter().fold(request.to_owned(), |request, (old, new)| request.replace(old, new));
-        let (recorded, live) = (unhex(reply), exchange(&mut stream, &unhex(&request)));
+        let recorded = unhex(reply);
+        let live = exchange(&mut stream, &unhex(&request));
         assert_eq!(live[..4], recorded[..4], "{name}: the request's number");
         match (result(&live), result(&recorded)) {
             (Err(live), Err(recorded)) => assert_eq!(live.code, recorded.code, "{name}: {live}"),

@@ -2,18 +2,18 @@
 //! changed, and random ones. Templates and parameters have the same in `pkcs11-shim/src/fuzzing/tests.rs`,
 //! since nothing else enters the module there.
 
-#[path = "../../fuzz/targets/checking.rs"]
-mod checking;
-#[path = "../../fuzz/targets/decoding.rs"]
-mod decoding;
-#[path = "../../fuzz/targets/opening.rs"]
-mod opening;
-#[path = "../../fuzz/targets/planning.rs"]
-mod planning;
-#[path = "../../fuzz/targets/reading.rs"]
-mod reading;
-#[path = "../../fuzz/targets/twinning.rs"]
-mod twinning;
+#[path = "../../fuzz/targets/aws_requests.rs"]
+mod aws_requests;
+#[path = "../../fuzz/targets/fault_plans.rs"]
+mod fault_plans;
+#[path = "../../fuzz/targets/kms_inputs.rs"]
+mod kms_inputs;
+#[path = "../../fuzz/targets/messages.rs"]
+mod messages;
+#[path = "../../fuzz/targets/twin_files.rs"]
+mod twin_files;
+#[path = "../../fuzz/targets/user_files.rs"]
+mod user_files;
 
 use std::fs;
 use std::path::Path;
@@ -34,49 +34,49 @@ const CIPHERTEXTS: usize = 3_000;
 
 #[test]
 fn messages_of_any_bytes_are_decoded_or_refused() {
-    replay("wire", INPUTS, decoding::wire);
+    replay("wire", INPUTS, messages::wire);
 }
 
 #[test]
 fn attributes_of_any_bytes_are_decoded_or_refused() {
-    replay("attributes", INPUTS, decoding::attributes);
+    replay("attributes", INPUTS, messages::attributes);
 }
 
 #[test]
 fn fault_plans_of_any_bytes_are_applied_or_refused() {
-    replay("plans", PLANS, planning::plan);
+    replay("plans", PLANS, fault_plans::plan);
 }
 
 #[test]
 fn requests_of_any_bytes_are_checked_or_refused() {
-    replay("requests", REQUESTS, checking::request);
+    replay("requests", REQUESTS, aws_requests::request);
 }
 
 #[test]
 fn kms_refuses_every_change_of_a_ciphertext() {
     let folder = tempfile::Builder::new().prefix("sr").tempdir().expect("a temporary folder");
-    let keys = opening::Keys::new(&folder.path().join("h"));
+    let keys = kms_inputs::Keys::new(&folder.path().join("h"));
     replay("ciphertexts", CIPHERTEXTS, |input| keys.open(input));
 }
 
 #[test]
 fn policies_of_any_bytes_are_asked_or_refused() {
-    replay("policies", PLANS, reading::policy);
+    replay("policies", PLANS, user_files::policy);
 }
 
 #[test]
 fn pem_files_of_any_bytes_are_read_or_refused() {
-    replay("pem", PLANS, reading::pem);
+    replay("pem", PLANS, user_files::pem);
 }
 
 #[test]
 fn tokens_of_any_bytes_are_opened_or_refused() {
-    replay("tokens", TOKENS, reading::token);
+    replay("tokens", TOKENS, user_files::token);
 }
 
 #[test]
 fn twin_files_of_any_bytes_are_read_or_refused() {
-    replay("twins", PLANS, twinning::file);
+    replay("twins", PLANS, twin_files::file);
 }
 
 /// Most changed bytes only break the syntax, so this mixes the lines of plans.
@@ -94,7 +94,7 @@ fn fault_plans_of_any_lines_are_applied_or_refused() {
                 plan.extend([lines[random.random_range(0..lines.len())], "\n"]);
             }
         }
-        planning::plan(plan.as_bytes());
+        fault_plans::plan(plan.as_bytes());
     }
 }
 

@@ -19,7 +19,8 @@ fn binaries_are_signed_and_need_only_the_system() {
         let bytes = fs::read(unpacked.path().join(file)).unwrap();
         let binary = MachOFile64::<Endianness>::parse(&*bytes).unwrap();
         assert_eq!(binary.architecture(), Architecture::Aarch64);
-        let (endian, mut kinds) = (binary.endian(), Vec::new());
+        let endian = binary.endian();
+        let mut kinds = Vec::new();
         let mut commands = binary.macho_load_commands().unwrap();
         while let Some(command) = commands.next().unwrap() {
             kinds.push(command.cmd());

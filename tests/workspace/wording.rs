@@ -1,4 +1,5 @@
-//! Checks that the manual and the helps have American spelling and the field's terms, as `CONTRIBUTING.md` asks.
+//! Checks that the manual and the helps have American spelling and the field's terms, as `CONTRIBUTING.md`
+//! asks.
 
 use strongroom_tests::pages::page;
 
@@ -64,8 +65,8 @@ fn texts() -> Vec<(String, Vec<String>)> {
     paths.into_iter().map(|path| (path.clone(), prose(&page(&path)))).collect()
 }
 
-/// Returns the words in lower case. Inline code and called functions are left out, because identifiers and file
-/// names keep their spelling.
+/// Returns the words in lower case. Inline code and called functions are left out, because identifiers and
+/// file names keep their spelling.
 fn prose(text: &str) -> Vec<String> {
     let text = text.replace("```", "");
     let is_separator = |letter: char| !letter.is_alphabetic();

@@ -31,7 +31,8 @@ impl State {
             let Some(cluster) = self.cluster_of(core) else { continue };
             for (name, material) in names(place, core).zip(&core.materials) {
                 if material.import.as_ref().is_none_or(|import| import.is_there) {
-                    let (arn, cluster) = (place.arn(), cluster.to_owned());
+                    let arn = place.arn();
+                    let cluster = cluster.to_owned();
                     all.push(KeyMaterial { arn, cluster, label: name.label, id: name.id });
                 }
             }

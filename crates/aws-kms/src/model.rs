@@ -38,7 +38,7 @@ texts! {
 }
 
 /// The greatest number of entries in lists that the model doesn't limit.
-const MANY: usize = 1000;
+const MAX_LIST_ENTRIES: usize = 1000;
 
 const ENCRYPTION: Shape =
     Shape::Choice(&["SYMMETRIC_DEFAULT", "RSAES_OAEP_SHA_1", "RSAES_OAEP_SHA_256", "SM2PKE"]);
@@ -108,11 +108,11 @@ const TAGS: Shape = Shape::List(
         required("TagValue", Shape::Text(&TAG_VALUE)),
     ]),
     0,
-    MANY,
+    MAX_LIST_ENTRIES,
 );
 const BYPASS: Member = optional("BypassPolicyLockoutSafetyCheck", Shape::Boolean);
 const DRY_RUN_MODIFIERS: Member =
-    optional("DryRunModifiers", Shape::List(&Shape::Choice(&["IGNORE_CIPHERTEXT"]), 0, MANY));
+    optional("DryRunModifiers", Shape::List(&Shape::Choice(&["IGNORE_CIPHERTEXT"]), 0, MAX_LIST_ENTRIES));
 const STORE: Member = required("CustomKeyStoreId", Shape::Text(&STORE_ID));
 const CREDENTIAL: Shape = Shape::Structure(&[
     required("AccessKeyId", Shape::Text(&XKS_ACCESS_KEY)),
@@ -150,7 +150,7 @@ pub(crate) static CREATE_GRANT: &[Member] = &[
     KEY,
     optional("GranteePrincipal", Shape::Text(&PRINCIPAL)),
     optional("RetiringPrincipal", Shape::Text(&PRINCIPAL)),
-    required("Operations", Shape::List(&GRANT_OPERATION, 1, MANY)),
+    required("Operations", Shape::List(&GRANT_OPERATION, 1, MAX_LIST_ENTRIES)),
     optional(
         "Constraints",
         Shape::Structure(&[
@@ -340,7 +340,7 @@ pub(crate) static SIGN: &[Member] = &[
 ];
 pub(crate) static TAG_RESOURCE: &[Member] = &[KEY, required("Tags", TAGS)];
 pub(crate) static UNTAG_RESOURCE: &[Member] =
-    &[KEY, required("TagKeys", Shape::List(&Shape::Text(&TAG_KEY), 0, MANY))];
+    &[KEY, required("TagKeys", Shape::List(&Shape::Text(&TAG_KEY), 0, MAX_LIST_ENTRIES))];
 pub(crate) static UPDATE_CUSTOM_KEY_STORE: &[Member] = &[
     STORE,
     optional("NewCustomKeyStoreName", Shape::Text(&STORE_NAME)),

@@ -34,7 +34,8 @@ impl Kms {
     /// Writes the records of a call. Returns the id of the first.
     pub(crate) fn record(&self, finished: Finished<'_>) -> String {
         let has_changed = finished.outcome.is_ok() && SHARED_CHANGES.contains(&finished.operation.name);
-        let (key, now) = (finished.notes.keys.first().cloned(), finished.now);
+        let key = finished.notes.keys.first().cloned();
+        let now = finished.now;
         let id = request_id();
         let record = of_call(finished, &id);
         self.trail.write(&record);

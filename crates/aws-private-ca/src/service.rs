@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use strongroom_aws::trail::{Call, parameters};
+use strongroom_aws::trail::{CompletedCall, parameters};
 use strongroom_aws::{
     Access, Api, CallCounts, Caller, Exception, HostedService, KeyMaterial, Operation, Protocol, Service,
     ServiceTrouble, Unserved, Worker, operations, request_id,
@@ -190,8 +190,11 @@ impl PrivateCa {
         input: &Value,
         outcome: Result<&Value, &Exception>,
     ) {
-        let (now, request) = (self.clock.now(), parameters(operation.input, input));
-        self.trail.write(&Call { api: &API, caller, operation, now, request, outcome }.record(&request_id()));
+        let now = self.clock.now();
+        let request = parameters(operation.input, input);
+        self.trail.write(
+            &CompletedCall { api: &API, caller, operation, now, request, outcome }.record(&request_id()),
+        );
     }
 }
 

@@ -13,7 +13,7 @@ use crate::Exception;
 /// How long a failed call counts as recent.
 const WINDOW: Duration = Duration::from_secs(5 * 60);
 /// So many recent refusals of one kind are a trouble. Correct clients cause a few, to see what exists.
-const MANY: usize = 50;
+const REFUSALS_FOR_TROUBLE: usize = 50;
 /// The most characters that are kept of a message, which can quote the request.
 const MAX_MESSAGE: usize = 300;
 /// The exceptions that are answers to correct calls.
@@ -31,7 +31,7 @@ pub struct CallCounts(Mutex<Tables>);
 #[derive(Debug, Default)]
 struct Tables {
     totals: BTreeMap<(&'static str, Option<&'static str>), u64>,
-    /// By operation and exception, with the times of the last [`MANY`].
+    /// By operation and exception, with the times of the last [`REFUSALS_FOR_TROUBLE`].
     failing: BTreeMap<(&'static str, &'static str), (FailingCalls, VecDeque<Instant>)>,
 }
 
@@ -74,7 +74,7 @@ impl CallCounts {
             _ => (1, now, VecDeque::new()),
         };
         times.push_front(now);
-        times.truncate(MANY);
+        times.truncate(REFUSALS_FOR_TROUBLE);
         let exception = Exception { message: error.message.chars().take(MAX_MESSAGE).collect(), ..*error };
         let calls = FailingCalls { operation, exception, peer, count, since, last: now };
         tables.failing.insert((operation, error.name), (calls, times));
@@ -94,7 +94,7 @@ impl CallCounts {
     pub fn failing(&self, now: Instant) -> Vec<FailingCalls> {
         let tables = self.0.lock();
         let recent = tables.failing.values().filter(|(calls, times)| {
-            let least = if calls.is_internal() { 1 } else { MANY };
+            let least = if calls.is_internal() { 1 } else { REFUSALS_FOR_TROUBLE };
             times.get(least - 1).is_some_and(|time| now - *time < WINDOW)
         });
         let mut failing: Vec<_> = recent.map(|(calls, _)| calls.clone()).collect();
@@ -116,10 +116,13 @@ mod tests {
 
     #[test]
     fn one_failure_or_many_refusals_are_failing_for_five_minutes() {
-        let (counts, now) = (CallCounts::default(), Instant::now());
+        let counts = CallCounts::default();
+        let now = Instant::now();
         let fail = |times, status, name| {
             let error = Exception::new(status, name, "x".repeat(1000));
-            (0..times).for_each(|_| counts.add("Encrypt", Some(&error), [127, 0, 0, 1].into(), now));
+            for _ in 0..times {
+                counts.add("Encrypt", Some(&error), [127, 0, 0, 1].into(), now);
+            }
             Vec::from_iter(counts.failing(now).iter().map(|calls| (calls.exception.name, calls.count)))
         };
         assert_eq!(fail(100, 400, "DryRunOperationException"), []);

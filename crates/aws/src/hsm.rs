@@ -189,7 +189,9 @@ impl Hsm {
         private_usages: &[A],
     ) -> Result<()> {
         let mut public = key.template(ObjectClass::PublicKey, public_usages);
-        size.into_iter().for_each(|(attribute, value)| drop(public.set(attribute, value)));
+        for (attribute, value) in size {
+            public.set(attribute, value);
+        }
         let private = key
             .template(ObjectClass::PrivateKey, private_usages)
             .with(A::SENSITIVE, true)

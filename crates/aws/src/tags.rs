@@ -22,7 +22,8 @@ pub fn merge<K: Clone + Ord + Display, V: Clone>(
     existing: &BTreeMap<K, V>,
     new: impl IntoIterator<Item = (K, V)>,
 ) -> Result<BTreeMap<K, V>, TagError> {
-    let (mut tags, mut seen) = (existing.clone(), BTreeSet::new());
+    let mut tags = existing.clone();
+    let mut seen = BTreeSet::new();
     for (key, value) in new {
         let text = key.to_string();
         if text.to_ascii_lowercase().starts_with("aws:") {

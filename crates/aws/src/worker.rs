@@ -88,7 +88,9 @@ mod tests {
 
     #[test]
     fn wake_during_a_round_is_not_lost() {
-        let (worker, began, pause) = (Worker::default(), Instant::now(), Duration::from_secs(60));
+        let worker = Worker::default();
+        let began = Instant::now();
+        let pause = Duration::from_secs(60);
         let mut rounds = 0;
         worker.run(|| {
             rounds += 1;

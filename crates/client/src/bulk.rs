@@ -10,14 +10,14 @@ use std::time::Duration;
 /// The least length of such data, in bytes. The buffers for shorter data fit into the caches.
 pub(crate) const BULK: usize = 128 * 1024;
 /// The longest wait for other requests. They may be at a node that hangs, or a fault plan may delay them.
-const PATIENCE: Duration = Duration::from_millis(20);
+const MAX_QUEUE_WAIT: Duration = Duration::from_millis(20);
 
 /// The requests in flight.
 #[derive(Debug)]
 pub(crate) struct BulkRequests {
     in_flight: Mutex<usize>,
     fewer: Condvar,
-    /// [`PATIENCE`].
+    /// [`MAX_QUEUE_WAIT`].
     patience: Duration,
 }
 
@@ -26,12 +26,12 @@ pub(crate) struct BulkRequest<'a>(&'a BulkRequests);
 
 impl Default for BulkRequests {
     fn default() -> Self {
-        Self { in_flight: Mutex::new(0), fewer: Condvar::new(), patience: PATIENCE }
+        Self { in_flight: Mutex::new(0), fewer: Condvar::new(), patience: MAX_QUEUE_WAIT }
     }
 }
 
 impl BulkRequests {
-    /// Waits until fewer requests than `cores` are in flight, but at most for [`PATIENCE`].
+    /// Waits until fewer requests than `cores` are in flight, but at most for [`MAX_QUEUE_WAIT`].
     pub(crate) fn begin(&self, cores: usize) -> BulkRequest<'_> {
         let in_flight = self.in_flight.lock().unwrap_or_else(PoisonError::into_inner);
         let waited = self.fewer.wait_timeout_while(in_flight, self.patience, |in_flight| *in_flight >= cores);
@@ -76,7 +76,7 @@ mod tests {
         let _hanging = requests.begin(1);
         let start = Instant::now();
         drop(requests.begin(1));
-        assert!((PATIENCE..Duration::from_secs(5)).contains(&start.elapsed()));
+        assert!((MAX_QUEUE_WAIT..Duration::from_secs(5)).contains(&start.elapsed()));
         assert_eq!(*requests.in_flight.lock().unwrap(), 1);
     }
 }

@@ -12,7 +12,7 @@ use strongroom_model::{Blob, ReturnCode};
 use strongroom_testkit::wait_until;
 use strongroom_wire::{Attach, Request, Response};
 
-use common::{Act, Call, FakeNode, TIMEOUT, client, config, generate, login, obedient, refused, sign};
+use common::{Act, ClientExt, FakeNode, TIMEOUT, client, config, generate, login, obedient, refused, sign};
 
 /// Returns the most requests in flight without batching.
 fn few() -> usize {

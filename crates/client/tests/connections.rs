@@ -12,8 +12,8 @@ use strongroom_testkit::wait_until;
 use strongroom_wire::{Rejection, Request, Response, Welcome, encode};
 
 use common::{
-    AT_ONCE, Act, Call, FakeNode, TIMEOUT, client, cluster, code, config, generate, obedient, patient_client,
-    random, sign,
+    AT_ONCE, Act, ClientExt, FakeNode, TIMEOUT, client, cluster, code, config, generate, obedient,
+    patient_client, random, sign,
 };
 
 #[test]

@@ -8,7 +8,7 @@ use strongroom_model::{NodeId, ReturnCode, Role};
 use strongroom_testkit::wait_until;
 use strongroom_wire::Request;
 
-use common::{Call, FakeNode, TIMEOUT, client, generate, login, obedient, random};
+use common::{ClientExt, FakeNode, TIMEOUT, client, generate, login, obedient, random};
 
 #[test]
 fn a_child_is_another_instance_of_the_same_process_group() {

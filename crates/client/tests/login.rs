@@ -10,7 +10,7 @@ use strongroom_model::{Blob, ReturnCode, Role};
 use strongroom_wire::{EarlierLogin, Readiness, Reply, Request, Response};
 
 use common::{
-    AT_ONCE, Act, Call, FakeNode, client, code, login, obedient, patient_client, random, refused, sign,
+    AT_ONCE, Act, ClientExt, FakeNode, client, code, login, obedient, patient_client, random, refused, sign,
     ticket,
 };
 

@@ -11,8 +11,8 @@ use strongroom_testkit::wait_until;
 use strongroom_wire::{Operation, Readiness, Reply, Request, Response, StreamKind};
 
 use common::{
-    AT_ONCE, Act, Call, FakeNode, TIMEOUT, client, cluster, code, config, generate, obedient, patient_client,
-    random, sign,
+    AT_ONCE, Act, ClientExt, FakeNode, TIMEOUT, client, cluster, code, config, generate, obedient,
+    patient_client, random, sign,
 };
 
 const NODES: usize = 3;

@@ -12,7 +12,9 @@ use strongroom_model::{Handle, NodeId, ReturnCode};
 use strongroom_testkit::wait_until;
 use strongroom_wire::{Frames, Hello, Response, Stream, Welcome, decode, encode};
 
-use common::{Act, Call, FakeNode, TIMEOUT, cluster, code, config, generate, obedient, object, random, sign};
+use common::{
+    Act, ClientExt, FakeNode, TIMEOUT, cluster, code, config, generate, obedient, object, random, sign,
+};
 
 /// Long enough for a busy machine, and short enough for a test.
 const LIMIT_MS: u64 = 400;

@@ -35,7 +35,7 @@ const SWEEP_MOST: usize = 1000;
 /// The shortest interval between log messages about a failing store.
 const COMPLAIN_EVERY: Duration = Duration::from_secs(10);
 /// How often changes are checked and committed again, because other daemons commit theirs.
-pub(crate) const ATTEMPTS: usize = 200;
+pub(crate) const COMMIT_ATTEMPTS: usize = 200;
 
 /// Commits the changes of one cluster. Nodes use it through their
 /// [`NodeClusterHandle`](crate::cluster_handle::NodeClusterHandle).
@@ -194,7 +194,7 @@ impl CommitCoordinator {
         &self,
         mut decide: impl FnMut(&Registers) -> Result<(Draft, T), E>,
     ) -> Result<T, E> {
-        for _ in 0..ATTEMPTS {
+        for _ in 0..COMMIT_ATTEMPTS {
             // A copy, because `decide` may lock the committed state.
             let registers = self.registers.read().clone();
             let (draft, result) = decide(&registers)?;
@@ -212,7 +212,7 @@ impl CommitCoordinator {
         &self,
         mut decide: impl FnMut() -> Result<Change, E>,
     ) -> Result<(), E> {
-        for _ in 0..ATTEMPTS {
+        for _ in 0..COMMIT_ATTEMPTS {
             match self.commit(decide()?) {
                 Ok(_) => return Ok(()),
                 Err(CommitError::Failed(error)) => return Err(error.into()),
@@ -328,7 +328,7 @@ impl CommitCoordinator {
                 (Err(StoreError::Conflict { revision, .. }), Some(shared)) => {
                     attempts += 1;
                     match self.catch_up_with_others(leader_state, shared, revision) {
-                        Ok(()) if attempts < ATTEMPTS => continue,
+                        Ok(()) if attempts < COMMIT_ATTEMPTS => continue,
                         Ok(()) => busy(),
                         Err(error) => error,
                     }

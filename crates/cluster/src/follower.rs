@@ -22,9 +22,11 @@ use crate::record_sealer::{Fingerprint, split};
 use crate::stale_records::StaleRecords;
 
 /// How long a thread waits for news before it looks at its own nodes.
-const ROUND: Duration = Duration::from_millis(250);
+const NEWS_TIMEOUT: Duration = Duration::from_millis(250);
+/// The pause after a failure to follow etcd.
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// How long the queue's leader waits for a commit that etcd has. After half of that, it loads everything.
-const PATIENCE: Duration = Duration::from_secs(4);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The thread that follows other daemons. Dropping this ends it, and leaves the cluster.
 pub(crate) struct Follower {
@@ -66,11 +68,11 @@ fn run(coordinator: &Weak<CommitCoordinator>, ends: &AtomicBool) {
     while !ends.load(Ordering::Acquire) {
         let Some(coordinator) = coordinator.upgrade() else { return };
         if let Some(shared) = coordinator.store().shared() {
-            shared.wait(ROUND);
+            shared.wait(NEWS_TIMEOUT);
         }
         if !coordinator.follow(false) {
             // Not at once again, because etcd may not answer for a long time.
-            std::thread::sleep(ROUND);
+            std::thread::sleep(RETRY_PAUSE);
         }
     }
 }
@@ -115,17 +117,17 @@ impl CommitCoordinator {
             if self.read(Replica::revision) >= until {
                 return Ok(());
             }
-            if waited >= PATIENCE {
+            if waited >= CATCH_UP_TIMEOUT {
                 return Err(Error::new(
                     ReturnCode::DEVICE_ERROR,
                     "etcd doesn't report the changes of other machines: nothing was changed; try again",
                 ));
             }
-            if waited == PATIENCE / 2 {
+            if waited == CATCH_UP_TIMEOUT / 2 {
                 self.reload(leader_state, shared)?;
             }
-            shared.wait_for(until, PATIENCE / 8);
-            waited += PATIENCE / 8;
+            shared.wait_for(until, CATCH_UP_TIMEOUT / 8);
+            waited += CATCH_UP_TIMEOUT / 8;
         }
     }
 

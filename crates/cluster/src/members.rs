@@ -1,12 +1,12 @@
 //! The list of a cluster's nodes, as the store has it.
 
-use strongroom_model::{NodeId, limits};
+use strongroom_model::{Handle, NodeId, limits};
 
 use crate::ClusterError;
 use crate::meta::Meta;
 
 /// The highest number of a node. Handles of session objects have no room for a higher one.
-const MAX_NUMBER: u16 = 1023;
+const MAX_NUMBER: u16 = Handle::MAX_NODE_ID;
 
 /// Checks that new nodes can have the numbers from `first` on.
 pub(crate) fn check_numbers(cluster: &str, first: u16, nodes: u16) -> Result<(), ClusterError> {

@@ -6,7 +6,7 @@ use std::{fs, io};
 use strongroom_daemon_home::{Home, HomeError, make_directory};
 use strongroom_model::NodeId;
 use strongroom_node::audit::opcode;
-use strongroom_os::files::{remove_tree, rename};
+use strongroom_os::files::{PRIVATE_FOLDER, remove_tree, rename};
 
 use super::chain::ChainKey;
 use super::files::{contents, numbers, path};
@@ -24,7 +24,7 @@ pub(super) fn retire(home: &Home, cluster: &str, node: NodeId, key: &ChainKey) -
     let mut names = (1..u32::MAX).map(|number| format!("{cluster}.deleted-{number}"));
     let name =
         names.find(|name| !home.audit_of_node(name, node).exists()).expect("a directory has fewer entries");
-    make_directory(&home.audit_of(&name), 0o700)?;
+    make_directory(&home.audit_of(&name), PRIVATE_FOLDER)?;
     rename(&dir, &home.audit_of_node(&name, node)).map_err(|error| HomeError::io("move", &dir, error))
 }
 

@@ -15,7 +15,7 @@ use strongroom_daemon_home::{Home, HomeError, make_directory};
 use strongroom_model::NodeId;
 use strongroom_node::Node;
 use strongroom_node::audit::{AuditSink, Beginning, OwnerAction};
-use strongroom_os::files::{open_folder, remove_tree};
+use strongroom_os::files::{PRIVATE_FOLDER, open_folder, remove_tree};
 
 use super::chain::ChainKey;
 use super::settler::Settler;
@@ -60,14 +60,18 @@ impl Logs {
     pub fn new(home: &Home, root: &SealingKey) -> Result<Self, HomeError> {
         let opened = open_folder(home.path()).map_err(|error| HomeError::io("open", home.path(), error))?;
         let opened_home = Arc::new((home.path().to_owned(), opened));
-        let (open, settler): (Arc<Open>, Arc<Settler>) = Default::default();
+        let open = Arc::<Open>::default();
+        let settler = Arc::<Settler>::default();
         let run = {
-            let (open, settler) = (Arc::clone(&open), Arc::clone(&settler));
+            let open = Arc::clone(&open);
+            let settler = Arc::clone(&settler);
             move || settler.run(|| settle(&open))
         };
         let thread = std::thread::Builder::new().name("audit".to_owned()).spawn(run);
         let thread = thread.map_err(|error| HomeError::io("start a thread for", &home.audit(), error))?;
-        let (home, key, is_disk_full) = (home.clone(), Mutex::new(ChainKey::of(root)), Arc::default());
+        let home = home.clone();
+        let key = Mutex::new(ChainKey::of(root));
+        let is_disk_full = Arc::default();
         Ok(Self { home, opened_home, key, open, settler, is_disk_full, thread: Some(thread) })
     }
 
@@ -100,8 +104,8 @@ impl Logs {
             sink.restarted(node.boot());
             return node.record_to(Arc::<FileSink>::clone(sink), None).map_err(failed);
         }
-        make_directory(&self.home.audit(), 0o700)?;
-        make_directory(&self.home.audit_of(cluster), 0o700)?;
+        make_directory(&self.home.audit(), PRIVATE_FOLDER)?;
+        make_directory(&self.home.audit_of(cluster), PRIVATE_FOLDER)?;
         let is_young = node.revision() <= MAX_YOUNG;
         if is_young || is_added {
             ended::retire(&self.home, cluster, node.id(), &self.key.lock())?;
@@ -179,7 +183,9 @@ impl Logs {
         }
         if retention_days > 0 {
             let clusters = files::clusters(&self.home).unwrap_or_default();
-            clusters.iter().for_each(|cluster| self.expire_ended(cluster, retention_days, now));
+            for cluster in &clusters {
+                self.expire_ended(cluster, retention_days, now);
+            }
         }
     }
 
@@ -263,7 +269,9 @@ impl Drop for Logs {
 fn settle(open: &Open) {
     // Writing is left to the disk's pace; who opens a log meanwhile needn't wait for it.
     let sinks: Vec<_> = open.lock().values().cloned().collect();
-    sinks.iter().for_each(|sink| sink.settle());
+    for sink in &sinks {
+        sink.settle();
+    }
 }
 
 fn now() -> u64 {

@@ -15,7 +15,7 @@ use strongroom_daemon_home::{HomeError, make_directory};
 use strongroom_model::{Error, Result, ReturnCode};
 use strongroom_node::audit::{AuditSink, Event};
 use strongroom_os::files::{
-    IfExists, PRIVATE, create, is_full, reserve, set_mode, status_of, truncate, write_at,
+    IfExists, PRIVATE, PRIVATE_FOLDER, create, is_full, reserve, set_mode, status_of, truncate, write_at,
 };
 
 use self::damage::set_aside;
@@ -103,7 +103,7 @@ impl FileSink {
         if dir.is_file() {
             set_aside(dir).map_err(|error| HomeError::io("rename", dir, error))?;
         }
-        make_directory(dir, 0o700)?;
+        make_directory(dir, PRIVATE_FOLDER)?;
         let numbers = files::numbers(dir)?;
         // A head that can't be read counts as a damaged one.
         let head_line = files::read_head(dir).unwrap_or(Some(Vec::new()));

@@ -28,10 +28,13 @@ impl Backups {
     /// Checks some images that have changed, or weren't checked for a day, the newest first. In a bucket it
     /// checks only the newest backup of each cluster, because downloads cost money.
     pub fn check_images(&self) -> Result<(), BackupError> {
-        let (began, images, all) = (Instant::now(), self.catalogue.images(), self.list(None));
+        let began = Instant::now();
+        let images = self.catalogue.images();
+        let all = self.list(None);
         let ids: BTreeSet<_> = all.iter().map(|info| &info.id).collect();
         self.checks.lock().retain(|id, _| ids.contains(id));
-        let (mut seen, mut outcome) = (BTreeSet::new(), Ok(()));
+        let mut seen = BTreeSet::new();
+        let mut outcome = Ok(());
         for info in all.iter().rev().filter(|info| info.state != BackupState::PendingDeletion) {
             let is_newest =
                 info.state == BackupState::Ready && seen.insert((&info.cluster, info.parts.is_installation));
@@ -72,7 +75,8 @@ impl Backups {
         all.filter_map(|info| checks.get(&info.id)?.damage.clone().map(|damage| (info.id, damage))).collect()
     }
 
-    /// Returns the newest backup that contains a part. It checks an image that is here, unless it has already.
+    /// Returns the newest backup that contains a part. It checks an image that is here, unless it has
+    /// already.
     pub fn newest_with(&self, part: &Part) -> Option<BackupInfo> {
         let has_part = |info: &BackupInfo| match part {
             Part::Cluster(name) => info.clusters().any(|cluster| cluster == name),

@@ -8,14 +8,14 @@
 
 mod bucket;
 mod catalogue;
+mod creation;
 mod entry;
 mod error;
 mod health;
 mod images;
 mod local_list;
-mod making;
+mod opened_image;
 mod policy;
-mod reading;
 mod shared_list;
 
 #[cfg(test)]
@@ -37,11 +37,11 @@ use catalogue::Catalogue;
 use health::Check;
 
 pub use bucket::{BucketConfig, BucketError};
+pub use creation::RecordSource;
 pub use error::{BackupError, OpenError};
 pub use images::OtherImages;
-pub use making::RecordSource;
+pub use opened_image::{OpenedImage, verify_file};
 pub use policy::{BackupPolicy, RetentionError};
-pub use reading::{OpenedImage, verify_file};
 
 /// How long an image that no other machine could send isn't requested again.
 const REQUEST_AGAIN: Duration = Duration::from_secs(60);
@@ -218,7 +218,7 @@ impl Backups {
 
     /// Returns the time between backups of a cluster, in seconds.
     pub fn interval(&self) -> u64 {
-        u64::from(self.policy.every_hours) * 3600
+        self.policy.interval()
     }
 
     /// Returns the reason for a backup of the cluster, if one is due.
@@ -253,8 +253,8 @@ impl Backups {
         Ok(())
     }
 
-    /// Schedules the deletion of expired backups, and deletes those whose time has come. The next call repeats
-    /// failed deletions. `now` must not follow jumps of the clock.
+    /// Schedules the deletion of expired backups, and deletes those whose time has come. The next call
+    /// repeats failed deletions. `now` must not follow jumps of the clock.
     pub fn sweep(&self, now: u64) -> Result<(), BackupError> {
         let mut all = self.list(None);
         let left = self.left.lock().clone();

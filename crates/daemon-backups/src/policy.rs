@@ -65,9 +65,14 @@ impl BackupPolicy {
         self.every_hours > 0 && !whole.any(|info| self.is_recent(info, now))
     }
 
+    /// Returns the time between backups of a cluster, in seconds.
+    pub(super) fn interval(&self) -> u64 {
+        u64::from(self.every_hours) * 3600
+    }
+
     fn is_recent(&self, info: &BackupInfo, now: u64) -> bool {
         // A backup from the future was made with a wrong clock, so it doesn't count as recent.
-        info.state != BackupState::Damaged && now.abs_diff(info.created) < u64::from(self.every_hours) * 3600
+        info.state != BackupState::Damaged && now.abs_diff(info.created) < self.interval()
     }
 
     pub(super) fn is_past_retention(&self, info: &BackupInfo, now: u64) -> bool {

@@ -1,6 +1,7 @@
 //! Requests for faults from clients that can't use the control socket, such as tests in another container.
 //!
-//! They have a type of their own, so that such a client can't even express another request, or name another cluster.
+//! They have a type of their own, so that such a client can't even express another request, or name another
+//! cluster.
 
 use std::io::{self, Read, Write};
 use std::time::{Duration, Instant};

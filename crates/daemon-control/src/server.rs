@@ -8,6 +8,7 @@ use std::thread::Builder;
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
+use strongroom_daemon_home::files::PRIVATE;
 use strongroom_daemon_home::{Home, HomeError, check_private, check_socket_path};
 use strongroom_os::socket::{Access, Listener, Listening};
 use strongroom_wire::{Frames, Stream, decode};
@@ -15,9 +16,10 @@ use strongroom_wire::{Frames, Stream, decode};
 use super::client::{send, version};
 use super::message::{ControlRequest, ControlResponse, MAX_REQUEST, RequestError, VERSION, Versioned};
 
-/// How long a client may take to send its request or to read the answer. Also how long requests may take when
-/// the daemon stops.
-const TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a client may take to send its request or to read the answer.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long requests may take when the daemon stops.
+const STOP_GRACE: Duration = Duration::from_secs(10);
 /// The most requests that are handled at the same time. Others wait.
 const MAX_COMMANDS: usize = 32;
 
@@ -51,7 +53,8 @@ impl ControlServer {
         let path = home.control();
         check_socket_path(&path)?;
         let in_flight = Arc::default();
-        let (at, commands) = (Arc::from(path.as_path()), Arc::clone(&in_flight));
+        let at = Arc::from(path.as_path());
+        let commands = Arc::clone(&in_flight);
         let serve = move |client| take_in(client, &at, &handler, &commands);
         let listening = Listener::local(&path, Access::Owner)
             .and_then(|listener| listener.spawn("control".to_owned(), serve))
@@ -63,7 +66,7 @@ impl ControlServer {
 impl Drop for ControlServer {
     fn drop(&mut self) {
         self.listening = None;
-        self.in_flight.wait(0, Some(TIMEOUT));
+        self.in_flight.wait(0, Some(STOP_GRACE));
     }
 }
 
@@ -105,7 +108,9 @@ fn take_in(
             return std::thread::sleep(Duration::from_millis(100));
         }
     };
-    let (at, handler, command) = (Arc::clone(at), Arc::clone(handler), Command::begin(in_flight));
+    let at = Arc::clone(at);
+    let handler = Arc::clone(handler);
+    let command = Command::begin(in_flight);
     let started = Builder::new().name("command".to_owned()).spawn(move || {
         if let Err(error) = answer(stream, &at, &*handler) {
             tracing::info!("a connection to the control socket failed: {error}");
@@ -119,13 +124,13 @@ fn take_in(
 }
 
 fn answer(mut stream: Stream, at: &Path, handler: &dyn Handler) -> io::Result<()> {
-    stream.set_read_timeout(Some(TIMEOUT))?;
-    stream.set_write_timeout(Some(TIMEOUT))?;
+    stream.set_read_timeout(Some(TRANSFER_TIMEOUT))?;
+    stream.set_write_timeout(Some(TRANSFER_TIMEOUT))?;
     let mut frames = Frames::new();
     let Some(body) = frames.next(&mut stream, MAX_REQUEST)? else { return Ok(()) };
     // With this mode only the daemon's user and root can connect. The daemon can't check the peer's
     // credentials instead, because only Unix sockets have them.
-    let result = if let Err(exposed @ HomeError::Exposed { .. }) = check_private(at, 0o077, 0o600) {
+    let result = if let Err(exposed @ HomeError::Exposed { .. }) = check_private(at, 0o077, PRIVATE) {
         Err(RequestError::Failed(exposed.to_string()))
     } else if version(body) == Some(VERSION) {
         let call: Versioned<ControlRequest> = decode(body)?;

@@ -7,6 +7,9 @@ use std::path::{Path, PathBuf};
 pub use strongroom_os::files::PRIVATE;
 use strongroom_os::files::{self, IfExists, flush_parent};
 
+/// The mode of a file that everybody can read, and only its owner can write.
+pub const PUBLIC: u32 = 0o644;
+
 /// Why a file can't be used.
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {

@@ -79,7 +79,8 @@ impl KeyRing {
         KeyRingFile::read(home).is_some()
     }
 
-    /// Returns the key that isn't the one that the home directory was used with. Nothing may be sealed under it.
+    /// Returns the key that isn't the one that the home directory was used with. Nothing may be sealed under
+    /// it.
     pub const fn changed(&self) -> Option<KeyFile> {
         self.changed
     }
@@ -132,7 +133,8 @@ impl KeyRing {
         Self { source: source.clone(), ..self }
     }
 
-    /// Returns all pairs in their order. Zeros stand for the present pair, which is never stored under itself.
+    /// Returns all pairs in their order. Zeros stand for the present pair, which is never stored under
+    /// itself.
     pub fn to_bytes(&self) -> Blob {
         let mut bytes = Blob::new();
         for pair in &self.all {

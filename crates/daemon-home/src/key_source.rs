@@ -59,7 +59,8 @@ pub enum KeyCommandError {
 }
 
 impl KeySource {
-    /// Returns the configured command, else the credentials of this process if they have a key, else the files.
+    /// Returns the configured command, else the credentials of this process if they have a key, else the
+    /// files.
     pub fn choose(command: Option<KeyCommand>) -> Self {
         let credentials = env::var_os("CREDENTIALS_DIRECTORY").filter(|folder| !folder.is_empty());
         let has_key = |folder: &Home| folder.root_key().exists() || folder.maker_key().exists();
@@ -158,7 +159,8 @@ fn read_key(path: &Path) -> Result<SealingKey, HomeError> {
 
 /// Reads into a buffer that never grows, so that no copy is left in memory.
 fn read_secret(mut from: impl Read) -> io::Result<Blob> {
-    let (mut bytes, mut len) = (Blob::zeroed(MAX_OUTPUT), 0);
+    let mut bytes = Blob::zeroed(MAX_OUTPUT);
+    let mut len = 0;
     loop {
         match from.read(&mut bytes[len..]) {
             Ok(0) => break,

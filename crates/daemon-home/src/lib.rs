@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use strongroom_model::{CA_CLUSTER, KMS_CLUSTER, NodeId, is_managed_cluster};
-use strongroom_os::files::{Access, access, create_folder, is_writable, set_mode};
+use strongroom_os::files::{Access, PRIVATE_FOLDER, access, create_folder, is_writable, set_mode};
 use strongroom_os::places;
 
 pub use error::HomeError;
@@ -300,8 +300,8 @@ impl Home {
         }
         self.check_format()?;
         for (path, mode) in [
-            (self.clusters(), 0o700),
-            (self.backups(), 0o700),
+            (self.clusters(), PRIVATE_FOLDER),
+            (self.backups(), PRIVATE_FOLDER),
             (self.authorities(), 0o711),
             (self.sockets(), 0o711),
         ] {

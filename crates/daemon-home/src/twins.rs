@@ -7,7 +7,7 @@ use crate::{HOME_MODE, Home, HomeError, files, make_directory};
 
 const FOLDER: &str = "twins";
 /// The modules in other users' programs read the files.
-const MODE: u32 = 0o644;
+const MODE: u32 = files::PUBLIC;
 
 impl Home {
     /// Saves the file of a cluster's twin, and returns its path from the home directory.
@@ -24,7 +24,8 @@ impl Home {
         Ok(format!("{FOLDER}/{cluster}/{name}"))
     }
 
-    /// Returns the paths of a cluster's files from the home directory. Only a restore or a crash leaves more than one.
+    /// Returns the paths of a cluster's files from the home directory. Only a restore or a crash leaves more
+    /// than one.
     pub fn twin_files(&self, cluster: &str) -> Vec<String> {
         let entries = fs::read_dir(self.path().join(FOLDER).join(cluster)).into_iter().flatten().flatten();
         entries.map(|entry| format!("{FOLDER}/{cluster}/{}", entry.file_name().display())).collect()

@@ -75,7 +75,9 @@ impl Clients {
     /// Returns the number of connected processes by the protocol in which they are served.
     pub fn by_protocol(&self) -> BTreeMap<u16, u64> {
         let mut counts = BTreeMap::new();
-        self.connections.lock().keys().for_each(|(_, protocol)| *counts.entry(*protocol).or_default() += 1);
+        for (_, protocol) in self.connections.lock().keys() {
+            *counts.entry(*protocol).or_default() += 1;
+        }
         counts
     }
 
@@ -113,7 +115,8 @@ impl Drop for Counted<'_> {
 
 fn note(incidents: &Mutex<Incidents>, peer: &Peer, what: &str) {
     let what: String = what.chars().filter(|letter| !letter.is_control()).take(MAX_TEXT).collect();
-    let (source, peer) = (peer.source(), peer.to_string());
+    let source = peer.source();
+    let peer = peer.to_string();
     let Incidents { recent, total } = &mut *incidents.lock();
     let known = recent.iter().position(|(from, incident)| *from == source && incident.what == what);
     let earlier = known.and_then(|at| recent.remove(at)).map_or(0, |(_, incident)| incident.count);

@@ -56,7 +56,7 @@ pub use tls::{AcceptError, TlsPolicy};
 /// less than a sixteenth of it. Only the part in use takes memory.
 pub(crate) const STACK: usize = 256 * 1024;
 /// The delay after the system had no descriptors or threads left.
-pub(crate) const RECOVER: Duration = Duration::from_millis(50);
+pub(crate) const EXHAUSTION_DELAY: Duration = Duration::from_millis(50);
 
 /// The state that the connections of all nodes share.
 #[derive(Debug, Default)]
@@ -208,7 +208,7 @@ impl ListenerContext {
             Ok(client) => take_in(&context, client),
             Err(error) => {
                 context.refuse(&format!("the system can't accept a connection: {error}"));
-                sleep(RECOVER);
+                sleep(EXHAUSTION_DELAY);
             }
         })
     }
@@ -233,7 +233,7 @@ impl ListenerContext {
             thread.spawn(move || context.serve(&guard, &Channel::plain(guard.stream()), &peer))
         {
             self.refuse(&format!("the system can't start a thread: {error}"));
-            sleep(RECOVER);
+            sleep(EXHAUSTION_DELAY);
         }
     }
 

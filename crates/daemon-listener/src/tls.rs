@@ -16,7 +16,7 @@ use crate::channel::Channel;
 use crate::connections::ConnectionGuard;
 use crate::conversation::WRITE_TIMEOUT;
 use crate::peer::Peer;
-use crate::{ListenerContext, RECOVER, STACK};
+use crate::{EXHAUSTION_DELAY, ListenerContext, STACK};
 
 /// How long a client may take for its handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -88,11 +88,12 @@ fn take_in(stream: Stream, context: &Arc<ListenerContext>, tls_policy: &Arc<TlsP
     let Ok(guard) = context.connections.admit(stream, limits::MAX_CONNECTIONS) else {
         return context.refuse_surplus(&peer);
     };
-    let (with, tls_policy) = (Arc::clone(context), Arc::clone(tls_policy));
+    let with = Arc::clone(context);
+    let tls_policy = Arc::clone(tls_policy);
     let thread = Builder::new().name(context.name.clone()).stack_size(STACK);
     if let Err(error) = thread.spawn(move || serve(&with, Arc::new(guard), peer, tls_policy)) {
         context.refuse(&format!("the system can't start a thread: {error}"));
-        sleep(RECOVER);
+        sleep(EXHAUSTION_DELAY);
     }
 }
 

@@ -95,7 +95,7 @@ pub fn join(
         if !path.components().all(|part| matches!(part, Component::Normal(_))) {
             return Err(JoinError::ForeignFile);
         }
-        let mode = if file.is_public { 0o644 } else { files::PRIVATE };
+        let mode = if file.is_public { files::PUBLIC } else { files::PRIVATE };
         let path = home.path().join(path);
         if source.is_external() && [home.root_key(), home.maker_key()].contains(&path) {
             continue;

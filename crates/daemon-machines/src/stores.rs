@@ -23,6 +23,7 @@ use strongroom_crypto::seal::SealingKey;
 use strongroom_daemon_control::StoreSettings;
 use strongroom_daemon_home as home;
 use strongroom_daemon_home::Home;
+use strongroom_os::files::PRIVATE_FOLDER;
 use strongroom_os::process::host_name;
 use strongroom_store::etcd::{
     AcknowledgedFile, DaemonId, EtcdClient, EtcdParts, EtcdRecord, EtcdStore, KeyCipher, Memo, Operation,
@@ -107,7 +108,7 @@ impl SharedStores {
         if !answer.succeeded && answer.records.first().is_none_or(|found| found.value != own) {
             return Err(MachinesError::OtherInstallation { etcd: stores.settings.etcd });
         }
-        home::make_directory(&home.shared(), 0o700)?;
+        home::make_directory(&home.shared(), PRIVATE_FOLDER)?;
         Ok(stores)
     }
 

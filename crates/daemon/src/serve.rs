@@ -21,8 +21,18 @@ use crate::monitoring::{Monitors, keep_timelines};
 use crate::requests::RequestHandler;
 use crate::{ServeError, logging, process, temporary};
 
-/// How often the daemon looks whether a backup is due, and whether it still has its home directory.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the daemon looks whether a backup is due.
+const BACKUP_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the daemon retries the clusters and APIs that it can't serve.
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+/// How often the timelines get the marks of what has happened without a request.
+const TIMELINE_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the daemon looks whether it still has its home directory.
+const HOME_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the daemon looks what the other machines have done.
+const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
+/// The delay before the first round of repeated work.
+const FIRST_ROUND_DELAY: Duration = Duration::from_secs(1);
 /// How often the daemon renews certificates and deletes old audit records.
 const UPKEEP_INTERVAL: Duration = Duration::from_secs(3600);
 
@@ -74,8 +84,8 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     } else {
         HashCost::Secure
     };
-    let (key_source, config_file) =
-        (KeySource::choose(config.root_keys), options.config.clone().unwrap_or_else(|| home.config()));
+    let key_source = KeySource::choose(config.root_keys);
+    let config_file = options.config.clone().unwrap_or_else(|| home.config());
     let manager = Arc::new(ClusterManager::start_configured(
         &home,
         config.backups,
@@ -111,8 +121,8 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     tracing::info!("serving {}", home.path().display());
     // Backups have their own thread, because a bucket's service can be slow. One that is being written when
     // the process ends is complete or doesn't exist.
-    repeat("backups", POLL_INTERVAL, &manager, ClusterManager::keep_backups)
-        .and_then(|()| repeat("retry", 2 * POLL_INTERVAL, &manager, ClusterManager::retry_unserved))
+    repeat("backups", BACKUP_CHECK_INTERVAL, &manager, ClusterManager::keep_backups)
+        .and_then(|()| repeat("retry", RETRY_INTERVAL, &manager, ClusterManager::retry_unserved))
         .and_then(|()| {
             repeat("upkeep", UPKEEP_INTERVAL, &manager, move |manager| {
                 let now = manager.confirmed_time().now();
@@ -121,7 +131,7 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
             })
         })
         .and_then(|()| follow_machines(&manager))
-        .and_then(|()| repeat("timelines", POLL_INTERVAL, &manager, keep_timelines))
+        .and_then(|()| repeat("timelines", TIMELINE_INTERVAL, &manager, keep_timelines))
         .and_then(|()| watch_home(&manager, end))
         .map_err(|error| HomeError::io("start a thread for", home.path(), error))?;
     // This fails only if the control socket has gone, which ends the daemon as well.
@@ -185,7 +195,7 @@ fn watch_home(manager: &Arc<ClusterManager>, end: Sender<()>) -> std::io::Result
     std::thread::Builder::new().name("home".to_owned()).spawn(move || {
         while manager.has_home() {
             manager.end_idle_recording();
-            std::thread::sleep(POLL_INTERVAL);
+            std::thread::sleep(HOME_CHECK_INTERVAL);
         }
         tracing::error!("the home directory was deleted, so the daemon stops");
         let _ = end.send(());
@@ -200,7 +210,7 @@ fn follow_machines(manager: &Arc<ClusterManager>) -> std::io::Result<()> {
         let mut followed = Followed::default();
         let mut quick_rounds = 0;
         loop {
-            std::thread::sleep(if quick_rounds > 0 { POLL_INTERVAL / 20 } else { POLL_INTERVAL });
+            std::thread::sleep(if quick_rounds > 0 { FOLLOW_INTERVAL / 20 } else { FOLLOW_INTERVAL });
             let Some(manager) = manager.upgrade() else { return };
             // The next request for a part of the same image follows soon.
             let is_copying = manager.follow_machines(&mut followed);
@@ -210,7 +220,8 @@ fn follow_machines(manager: &Arc<ClusterManager>) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Does some work in a thread of its own, first after a second and then at an interval, until the process ends.
+/// Does some work in a thread of its own, first after a second and then at an interval, until the process
+/// ends.
 fn repeat(
     name: &str,
     interval: Duration,
@@ -219,7 +230,7 @@ fn repeat(
 ) -> std::io::Result<()> {
     let manager = Arc::clone(manager);
     std::thread::Builder::new().name(name.to_owned()).spawn(move || {
-        std::thread::sleep(POLL_INTERVAL);
+        std::thread::sleep(FIRST_ROUND_DELAY);
         loop {
             work(&manager);
             std::thread::sleep(interval);

@@ -21,7 +21,7 @@ use crate::tls::TlsFiles;
 use crate::{EtcdAddress, version};
 
 /// How long a call may take. After that, the next member gets the calls.
-const CALL: Duration = Duration::from_secs(2);
+const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long connecting may take.
 const CONNECT: Duration = Duration::from_secs(1);
 /// The interval of pings, and how long an answer may take. etcd allows one ping in five seconds, and none on a connection without
@@ -33,8 +33,10 @@ const PAGE: i64 = 500;
 const ELECTION: Duration = Duration::from_secs(10);
 /// What a member says while it knows no leader.
 const NO_LEADER: &str = "no leader";
-/// The time before a watch is begun again, or the members are asked again for a leader.
-const PAUSE: Duration = Duration::from_millis(200);
+/// The time before the members are asked again for a leader.
+const LEADER_RETRY_DELAY: Duration = Duration::from_millis(200);
+/// The time before a watch is begun again.
+const WATCH_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// The reason why etcd can't be used.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -106,7 +108,7 @@ impl Connection {
                 Err(ConnectError::NoAnswer { problem, .. })
                     if problem.contains(NO_LEADER) && Instant::now() < deadline =>
                 {
-                    std::thread::sleep(PAUSE);
+                    std::thread::sleep(LEADER_RETRY_DELAY);
                 }
                 checked => return checked.map(|()| connection),
             }
@@ -119,7 +121,7 @@ impl Connection {
         let mut problem = String::new();
         for (number, member) in self.members.iter().enumerate() {
             let mut maintenance = member.maintenance_client();
-            match self.runtime.block_on(async { timeout(CALL, maintenance.status()).await }) {
+            match self.runtime.block_on(async { timeout(CALL_TIMEOUT, maintenance.status()).await }) {
                 Ok(Ok(status)) => {
                     let warning = version::check(status.version()).map_err(ConnectError::Settings)?;
                     if let Some(warning) = warning.filter(|_| !answered) {
@@ -148,7 +150,7 @@ impl Connection {
     fn call<T>(&self, call: impl AsyncFnOnce(&mut Client) -> Result<T, Error>) -> Result<T, EtcdError> {
         let number = self.present.load(Ordering::Relaxed);
         let mut member = self.members[number].clone();
-        let result = match self.runtime.block_on(async { timeout(CALL, call(&mut member)).await }) {
+        let result = match self.runtime.block_on(async { timeout(CALL_TIMEOUT, call(&mut member)).await }) {
             Ok(result) => result.map_err(|error| judge(&error)),
             Err(_) => Err(EtcdError::NoAnswer("it took too long".to_owned())),
         };
@@ -258,7 +260,7 @@ async fn report(
                 Ok(()) => return watcher.lost(),
                 Err(error) => {
                     tracing::debug!("etcd: {error}");
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(WATCH_RETRY_DELAY).await;
                 }
             },
             // The connection has ended if this fails, and so does the watch.

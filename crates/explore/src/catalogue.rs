@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use strongroom_model::{AWS_THROTTLING, AwsService};
 
 use crate::functions;
-use crate::recording::Call;
+use crate::recording::RecordedCall;
 
 /// How long [`FailureKind::Removed`] lasts.
 pub(crate) const REMOVAL: Duration = Duration::from_millis(500);
@@ -110,14 +110,14 @@ impl FailureKind {
     }
 
     /// Returns the action of each plan that makes a call fail in this way, with its return code if it has several.
-    pub(crate) fn actions(self, call: &Call, nodes: usize) -> Vec<(Option<&'static str>, String)> {
+    pub(crate) fn actions(self, call: &RecordedCall, nodes: usize) -> Vec<(Option<&'static str>, String)> {
         if let Some(service) = call.service() {
             return Vec::from_iter(self.aws_action(call, service).map(|action| (None, action)));
         }
         self.pkcs11_actions(call, nodes)
     }
 
-    fn aws_action(self, call: &Call, service: &AwsService) -> Option<String> {
+    fn aws_action(self, call: &RecordedCall, service: &AwsService) -> Option<String> {
         let throw = |exception: &str| format!("return = \"{exception}\"");
         match self {
             Self::Error => Some(throw(service.internal)),
@@ -133,7 +133,7 @@ impl FailureKind {
         }
     }
 
-    fn pkcs11_actions(self, call: &Call, nodes: usize) -> Vec<(Option<&'static str>, String)> {
+    fn pkcs11_actions(self, call: &RecordedCall, nodes: usize) -> Vec<(Option<&'static str>, String)> {
         let needs_login = call.uses_key() || functions::creates(&call.function);
         let does_work = needs_login || functions::result_of(&call.function).is_some();
         let (is_possible, action) = match self {

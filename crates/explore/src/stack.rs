@@ -90,7 +90,8 @@ impl Stack {
 
 impl Frame {
     fn owner(&self) -> Owner {
-        let (function, file) = (self.function.as_deref().unwrap_or_default(), &self.file);
+        let function = self.function.as_deref().unwrap_or_default();
+        let file = &self.file;
         let is_installed = LIBRARY_FILES.iter().any(|part| file.contains(part));
         if RUNTIME_FUNCTIONS.iter().any(|start| function.starts_with(start))
             || RUNTIME_FILES.iter().any(|part| file.contains(part))

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use crate::judge::Call;
+use crate::judge::InterceptedCall;
 use crate::words;
 
 /// The most processes, and the most sessions, that are numbered. Later ones have no number.
@@ -37,14 +37,14 @@ struct Process {
 
 impl Counter {
     /// Returns the numbers that the process and the session of a call have already.
-    pub(crate) fn look_up(&self, call: &Call<'_>) -> Numbers {
+    pub(crate) fn look_up(&self, call: &InterceptedCall<'_>) -> Numbers {
         let process = self.processes.get(&call.process).map(|process| process.number);
         let session = process.and_then(|process| self.sessions.get(&(process, call.session)).copied());
         Numbers { nth: None, process, session }
     }
 
     /// Numbers the process and the session of a call if they are new, and returns their numbers.
-    pub(crate) fn number(&mut self, call: &Call<'_>) -> Numbers {
+    pub(crate) fn number(&mut self, call: &InterceptedCall<'_>) -> Numbers {
         if call.service().is_some() {
             return Numbers::default();
         }
@@ -86,7 +86,7 @@ mod tests {
     #[test]
     fn no_client_makes_the_tables_grow_without_a_limit() {
         let mut counter = Counter::default();
-        let call = |process: u128| Call {
+        let call = |process: u128| InterceptedCall {
             function: "C_Sign",
             mechanism: None,
             user: None,
@@ -97,7 +97,7 @@ mod tests {
         };
         (0..MAX_NUMBERED as u128).for_each(|process| _ = counter.number(&call(process)));
         assert_eq!(counter.number(&call(u128::MAX)), Numbers::default());
-        let late = counter.number(&Call { session: 8, ..call(1) });
+        let late = counter.number(&InterceptedCall { session: 8, ..call(1) });
         assert_eq!((late.process, late.session), (Some(2), None));
         assert_eq!(counter.number(&call(1)).session, Some(1));
         assert_eq!((counter.count("C_Other"), counter.calls.len()), (None, 0));

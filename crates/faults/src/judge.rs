@@ -21,7 +21,7 @@ const NEXT_TRY: Duration = Duration::from_secs(1);
 
 /// A call of a PKCS#11 function or of an AWS API.
 #[derive(Clone, Copy, Debug)]
-pub struct Call<'a> {
+pub struct InterceptedCall<'a> {
     /// The function's name.
     pub function: &'a str,
     /// Its mechanism, if it has one.
@@ -154,7 +154,7 @@ impl Judge {
     }
 
     /// Decides about a call. All faults count it, and the first that applies happens. After a fault with `onwards`, only that one does.
-    pub fn decide(&self, call: &Call<'_>, now: Duration) -> Outcome {
+    pub fn decide(&self, call: &InterceptedCall<'_>, now: Duration) -> Outcome {
         let State { faults: states, counter, ongoing, forgotten } = &mut *self.state.lock();
         let api = call.service().map(|service| service.prefix);
         let onwards = ongoing.get_mut(&api).and_then(|(at, left)| {
@@ -209,7 +209,7 @@ impl Judge {
     }
 
     /// Returns the numbers that the process and the session of a call have, and counts nothing.
-    pub fn look_up(&self, call: &Call<'_>) -> Numbers {
+    pub fn look_up(&self, call: &InterceptedCall<'_>) -> Numbers {
         self.state.lock().counter.look_up(call)
     }
 
@@ -312,7 +312,7 @@ impl FaultState {
             && times.is_none_or(|times| self.happened < times)
     }
 
-    fn outcome(&mut self, at: usize, fault: &Fault, call: &Call<'_>, numbers: Numbers) -> Outcome {
+    fn outcome(&mut self, at: usize, fault: &Fault, call: &InterceptedCall<'_>, numbers: Numbers) -> Outcome {
         let delay = fault.delay.map_or(Duration::ZERO, |delay| delay.at(self.rng.random()));
         let fail = |code: ReturnCode, message: &str| {
             Verdict::Fail(Error::new(code, format!("{message} (fault plan)")))

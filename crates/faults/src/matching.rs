@@ -5,7 +5,7 @@ use std::time::Duration;
 use strongroom_model::{AwsService, CREATE_OBJECT_FUNCTIONS, NodeId, OBJECT_FUNCTIONS, ReturnCode};
 
 use crate::counting::Numbers;
-use crate::judge::Call;
+use crate::judge::InterceptedCall;
 use crate::plan::{Action, Conditions, Fault, Forgotten, Resource};
 use crate::words::MODULE_FUNCTIONS;
 
@@ -85,7 +85,7 @@ impl Action {
 
 impl Fault {
     /// Reports whether the fault's action can happen to a call.
-    pub(crate) fn concerns(&self, call: &Call<'_>) -> bool {
+    pub(crate) fn concerns(&self, call: &InterceptedCall<'_>) -> bool {
         let Some(action) = &self.action else { return true };
         if self.event().is_some() && self.when.is_timed() {
             return false;
@@ -98,7 +98,7 @@ impl Fault {
 
 impl Conditions {
     /// Reports whether a call meets the conditions, apart from those that count calls.
-    pub(crate) fn include(&self, call: &Call<'_>, numbers: Numbers, now: Duration) -> bool {
+    pub(crate) fn include(&self, call: &InterceptedCall<'_>, numbers: Numbers, now: Duration) -> bool {
         let Self { functions, mechanisms, user, key, node, process, session, from, until, .. } = self;
         let is_any =
             functions.is_empty() && !MODULE_FUNCTIONS.contains(&call.function) && call.service().is_none();
@@ -115,7 +115,7 @@ impl Conditions {
     }
 }
 
-impl<'a> Call<'a> {
+impl<'a> InterceptedCall<'a> {
     /// Describes an AWS call. `key` is the key, alias, CA or cluster that it names.
     pub const fn of_aws(function: &'a str, key: Option<&'a str>) -> Self {
         Self { function, mechanism: None, user: None, key, node: NodeId(0), process: [0; 16], session: 0 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use strongroom_faults::{Call, Event, Judge, Nodes, Numbers, Plan, Verdict, can_fail, duration};
+use strongroom_faults::{Event, InterceptedCall, Judge, Nodes, Numbers, Plan, Verdict, can_fail, duration};
 use strongroom_model::NodeId;
 
 const ERROR: &str = "return = 'CKR_DEVICE_ERROR'";
@@ -11,8 +11,8 @@ fn judge(plan: &str) -> Judge {
     Judge::new(Plan::parse(plan.as_bytes()).unwrap())
 }
 
-fn call(function: &str, process: u8, session: u64) -> Call<'_> {
-    Call {
+fn call(function: &str, process: u8, session: u64) -> InterceptedCall<'_> {
+    InterceptedCall {
         function,
         mechanism: None,
         user: None,
@@ -24,7 +24,7 @@ fn call(function: &str, process: u8, session: u64) -> Call<'_> {
 }
 
 /// Two processes. The second begins before the first ends.
-fn calls() -> [Call<'static>; 8] {
+fn calls() -> [InterceptedCall<'static>; 8] {
     [
         call("C_Initialize", 9, 0),
         call("C_Sign", 9, 70),

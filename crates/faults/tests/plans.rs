@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use strongroom_faults::{Break, Call, DueEvent, Event, Inventory, Judge, Nodes, Plan, Verdict};
+use strongroom_faults::{Break, DueEvent, Event, InterceptedCall, Inventory, Judge, Nodes, Plan, Verdict};
 use strongroom_model::{MechanismType, NodeId, ReturnCode};
 
-const CALL: Call<'static> = Call {
+const CALL: InterceptedCall<'static> = InterceptedCall {
     function: "C_Sign",
     mechanism: Some(MechanismType::ECDSA),
     user: Some("app"),
@@ -75,7 +75,7 @@ fn the_first_fault_that_applies_happens_and_all_count() {
     assert_eq!(second.delay, Duration::from_secs(2));
     assert!(matches!(second.verdict, Verdict::Fail(error) if error.code == ReturnCode(0x8000_0001)));
     assert_eq!(decide(CALL).verdict, Verdict::GoOn);
-    let login = decide(Call { function: "C_Login", ..CALL }).verdict;
+    let login = decide(InterceptedCall { function: "C_Login", ..CALL }).verdict;
     assert!(matches!(login, Verdict::Fail(error) if error.code == ReturnCode::PIN_INCORRECT));
     let status = judge.status();
     assert_eq!(
@@ -192,7 +192,7 @@ fn a_fault_that_cannot_happen_to_the_cluster_is_named_with_its_place() {
 fn a_rate_is_for_each_node() {
     let judge = judge("[[fault]]\nfunction = \"C_Sign\"\nrate = 10\n");
     let busy = |node| {
-        let call = Call { node: NodeId(node), ..CALL };
+        let call = InterceptedCall { node: NodeId(node), ..CALL };
         (0..15).filter(|_| judge.decide(&call, Duration::ZERO).verdict == Verdict::Busy).count()
     };
     assert_eq!((busy(0), busy(1)), (5, 5));

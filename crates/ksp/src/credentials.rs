@@ -83,7 +83,8 @@ mod tests {
 
     #[test]
     fn sdk_5_comes_before_sdk_3_and_a_variable_before_a_credential() {
-        let (variables, targets) = (["CLOUDHSM_PIN", "n3fips_password"], ["CLOUDHSM_PIN", "cloudhsm_client"]);
+        let variables = ["CLOUDHSM_PIN", "n3fips_password"];
+        let targets = ["CLOUDHSM_PIN", "cloudhsm_client"];
         for (found, source) in [
             (find(&variables, &targets), "the variable CLOUDHSM_PIN"),
             (find(&variables[1..], &targets), "the generic credential CLOUDHSM_PIN"),

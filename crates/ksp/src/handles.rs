@@ -46,8 +46,10 @@ mod tests {
 
     #[test]
     fn handle_is_valid_only_in_its_table_until_it_is_freed() {
-        let (keys, providers) = (Handles::empty(), Handles::empty());
-        let (key, provider) = (keys.insert("key"), providers.insert("provider"));
+        let keys = Handles::empty();
+        let providers = Handles::empty();
+        let key = keys.insert("key");
+        let provider = providers.insert("provider");
         assert_eq!(keys.get(provider), Err(KspError::InvalidHandle));
         assert_eq!(keys.get(0), Err(KspError::InvalidHandle));
         assert_eq!(keys.remove(key), Ok(Arc::new("key")));

@@ -1,4 +1,5 @@
-//! The login, and the keys in the cluster. Fault plans and recordings see the calls of PKCS#11 that are named here.
+//! The login, and the keys in the cluster. Fault plans and recordings see the calls of PKCS#11 that are named
+//! here.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -122,8 +123,8 @@ impl Hsm {
     ) -> Result<HsmKey> {
         let (public, private) = self.user.generate_key_pair(mechanism, public, private)?;
         let key = self.open(&private).and_then(|key| {
-            // The cluster allows equal labels, and another process may have taken this one meanwhile. Searching
-            // last also keeps the old key if there can't be a new one.
+            // The cluster allows equal labels, and another process may have taken this one meanwhile.
+            // Searching last also keeps the old key if there can't be a new one.
             let found = name.map(|name| self.find(Some(name))).transpose()?.unwrap_or_default();
             for other in found.iter().filter(|other| other.handle != private.handle) {
                 if !overwrites {
@@ -255,7 +256,8 @@ fn token_keys(class: ObjectClass) -> Attributes {
     Attributes::new().with(A::CLASS, class.to_ck()).with(A::TOKEN, true)
 }
 
-/// Returns the template that finds one half of a pair. Nodes compare `CKA_PUBLIC_KEY_INFO` under every profile.
+/// Returns the template that finds one half of a pair. Nodes compare `CKA_PUBLIC_KEY_INFO` under every
+/// profile.
 fn halves(class: ObjectClass, label: &[u8], public_key_info: &[u8]) -> Attributes {
     token_keys(class).with(A::LABEL, label).with(A::PUBLIC_KEY_INFO, public_key_info)
 }

@@ -1,4 +1,5 @@
-//! The key storage provider (KSP) for Windows, under the names of AWS CloudHSM's. `docs/guides/windows-ksp.md` describes it.
+//! The key storage provider (KSP) for Windows, under the names of AWS CloudHSM's.
+//! `docs/guides/windows-ksp.md` describes it.
 //!
 //! Windows calls the functions in `abi/`, which read the arguments and look up the [`handles`]. A
 //! [`provider::Provider`] opens and creates a [`key::Key`], and `hsm.rs` sends their requests to the cluster.

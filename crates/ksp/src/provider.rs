@@ -29,7 +29,8 @@ pub struct Provider {
 }
 
 impl Provider {
-    /// Reads the configuration, and logs in to its first cluster. Without a name, it has the first of [`NAMES`].
+    /// Reads the configuration, and logs in to its first cluster. Without a name, it has the first of
+    /// [`NAMES`].
     pub fn open(
         name: Option<&str>,
         flags: u32,
@@ -40,7 +41,9 @@ impl Provider {
         let name = NAMES.into_iter().find(is_asked).ok_or(KspError::InvalidParameter)?;
         let config =
             Config::load_for(&[CLOUDHSM_KSP_FILE]).map_err(|error| KspError::Fail(error.to_string()))?;
-        config.logging.iter().for_each(process_log::configured);
+        if let Some(logging) = &config.logging {
+            process_log::configured(logging);
+        }
         let cluster = config.clusters.into_iter().next();
         let cluster = cluster.ok_or_else(|| KspError::Fail("the configuration has no cluster".to_owned()))?;
         Ok(Self { name, hsm: Hsm::log_in(cluster, credentials()?)? })
@@ -87,7 +90,8 @@ impl Provider {
         Ok(Key::new(Arc::clone(&self.hsm), algorithm, name, flags))
     }
 
-    /// Returns the names and algorithms of the keys, without those for which Windows has no name or algorithm.
+    /// Returns the names and algorithms of the keys, without those for which Windows has no name or
+    /// algorithm.
     pub fn keys(&self) -> Result<Vec<(String, Algorithm)>> {
         let mut keys = Vec::new();
         for found in self.hsm.find(None)? {

@@ -3,7 +3,8 @@
 //! `cryptoki-sys` has them as `CK_ULONG`, which has 32 bits on Windows. Messages and stores have 64 bits, so
 //! that clients, daemons and home directories of different systems work together.
 
-/// `CK_UNAVAILABLE_INFORMATION`. It has all bits set, so widening the 32-bit constant would give another value.
+/// `CK_UNAVAILABLE_INFORMATION`. It has all bits set, so widening the 32-bit constant would give another
+/// value.
 pub const CK_UNAVAILABLE_INFORMATION: u64 = u64::MAX;
 
 macro_rules! widened {

@@ -35,13 +35,16 @@ impl Handle {
     /// The lowest handle of a built-in object. No cluster creates so many objects.
     pub const FIRST_BUILT_IN: u64 = 1 << 60;
 
+    /// The highest number of a node that fits into the handle of a session object.
+    pub const MAX_NODE_ID: u16 = 1023;
+
     /// The most times a node can start before its session handles run out.
     pub const MAX_BOOTS: u64 = 1 << (NODE_SHIFT - BOOT_SHIFT);
 
     /// Creates the handle of a session object. `boot` is how often the node has started (below [`Self::MAX_BOOTS`]), `serial` the
     /// number of the object since then.
     pub const fn session(node: NodeId, boot: u64, serial: u32) -> Self {
-        assert!(node.0 < 1024 && boot < Self::MAX_BOOTS);
+        assert!(node.0 <= Self::MAX_NODE_ID && boot < Self::MAX_BOOTS);
         Self(SESSION_FLAG | (node.0 as u64) << NODE_SHIFT | boot << BOOT_SHIFT | serial as u64)
     }
 

@@ -1,5 +1,7 @@
 //! The limits of PKCS#11 and the profiles that several files need. Exceeding one gives an error.
 
+use std::ops::RangeInclusive;
+
 use crate::{HsmType, Profile, ProfileSettings};
 
 /// The TCP port of a node, unless the configuration names another: that of AWS CloudHSM.
@@ -100,6 +102,11 @@ pub const MAX_SECRET: usize = 4096;
 
 /// The most keys under `standard` and `strict`: those of the cluster together with the session keys of one node.
 pub const MAX_KEYS: usize = 2_000_000;
+
+/// The lengths of CloudHSM's RSA moduli in bits.
+pub const CLOUDHSM_RSA_BITS: RangeInclusive<u64> = 2048..=4096;
+/// The lengths of CloudHSM's generic secrets in bytes.
+pub const CLOUDHSM_SECRET_LENGTHS: RangeInclusive<u64> = 1..=800;
 
 /// The most keys on `hsm1.medium` ("AWS CloudHSM Quotas", as above).
 pub const HSM1_KEYS: usize = 3_300;

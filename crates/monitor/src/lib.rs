@@ -20,7 +20,7 @@ pub use console::Console;
 pub use figures::*;
 pub use metrics::Metrics;
 pub use request::{Action, Part, Search, SourceError, short};
-pub use timeline::{Call, CallFilter, Errors, Mark, MarkKind, Recent, Timeline, Totals};
+pub use timeline::{CallFilter, Errors, ListedCall, Mark, MarkKind, Recent, Timeline, Totals};
 
 /// What the console and the metrics show.
 pub trait Source: Send + Sync + 'static {

@@ -103,7 +103,9 @@ impl EcMethod {
     }
 
     fn new(library: Library, (sign, agree): (Sign, Agree)) -> Result<Self> {
-        let (f, errors, numbers) = (Functions::load(library)?, Errors::of(library)?, Numbers::load(library)?);
+        let f = Functions::load(library)?;
+        let errors = Errors::of(library)?;
+        let numbers = Numbers::load(library)?;
         let failed = || Error::of_openssl("EC_KEY_METHOD_new");
         // SAFETY: each function gets a method that isn't null. The copy is this function's own.
         unsafe {
@@ -112,8 +114,10 @@ impl EcMethod {
                 return Err(failed());
             }
             // OpenSSL's function for a signature in DER calls the one for an `ECDSA_SIG`, so it stays.
-            let (mut sign_to_der, mut prepare, mut software_sign, mut software_agree) =
-                (ptr::null_mut(), ptr::null_mut(), None, None);
+            let mut sign_to_der = ptr::null_mut();
+            let mut prepare = ptr::null_mut();
+            let mut software_sign = None;
+            let mut software_agree = None;
             (f.EC_KEY_METHOD_get_sign)(method, &mut sign_to_der, &mut prepare, &mut software_sign);
             (f.EC_KEY_METHOD_set_sign)(method, sign_to_der, prepare, sign);
             (f.EC_KEY_METHOD_get_compute_key)(method, &mut software_agree);
@@ -169,7 +173,8 @@ unsafe fn public_key_info(ec: &EcMethod, key: Opaque) -> Result<Vec<u8>> {
     // SAFETY: the caller promises a key. Its parts aren't null where they are used, and the functions for
     // objects accept null.
     unsafe {
-        let (group, point) = ((f.EC_KEY_get0_group)(key), (f.EC_KEY_get0_public_key)(key));
+        let group = (f.EC_KEY_get0_group)(key);
+        let point = (f.EC_KEY_get0_public_key)(key);
         if group.is_null() || point.is_null() {
             return Err(incomplete());
         }
@@ -187,13 +192,16 @@ unsafe fn public_key_info(ec: &EcMethod, key: Opaque) -> Result<Vec<u8>> {
 ///
 /// `point` is an `EC_POINT` of `group`.
 unsafe fn uncompressed(ec: &EcMethod, group: Opaque, point: Opaque) -> Option<Vec<u8>> {
-    let (f, numbers) = (&ec.functions, &ec.numbers);
+    let f = &ec.functions;
+    let numbers = &ec.numbers;
     let places @ [x, y, z] = numbers.create([&[]; 3]).ok()?;
     // SAFETY: the caller promises the point, and the numbers are this function's own.
     let (status, [x, y, z], bits) = unsafe {
         let status = (f.EC_POINT_get_Jprojective_coordinates_GFp)(group, point, x, y, z, ptr::null_mut());
         let coordinates = places.map(|number| numbers.bytes(number));
-        places.into_iter().for_each(|number| (numbers.BN_clear_free)(number));
+        for number in places {
+            (numbers.BN_clear_free)(number);
+        }
         (status, coordinates, (f.EC_GROUP_get_degree)(group))
     };
     let len = usize::try_from(bits).ok().filter(|_| status == 1 && *z == [1])?.div_ceil(8);
@@ -226,7 +234,8 @@ unsafe fn sign<const COPY: usize>(
             let [r, s] = ec.numbers.create(numbers.split_at(numbers.len() / 2).into())?;
             let signature = (f.ECDSA_SIG_new)();
             if signature.is_null() {
-                [r, s].into_iter().for_each(|number| (ec.numbers.BN_clear_free)(number));
+                (ec.numbers.BN_clear_free)(r);
+                (ec.numbers.BN_clear_free)(s);
                 return Err(Error::of_openssl("ECDSA_SIG_new"));
             }
             (f.ECDSA_SIG_set0)(signature, r, s);

@@ -61,8 +61,8 @@ pub fn path_from_bytes(bytes: &[u8]) -> Option<&Path> {
     return str::from_utf8(bytes).ok().map(Path::new);
 }
 
-/// Reads a number from an address that may be invalid. The kernel does that and returns an error instead of a signal.
-/// Only Linux can.
+/// Reads a number from an address that may be invalid. The kernel does that and returns an error instead of a
+/// signal. Only Linux can.
 #[allow(unsafe_code)]
 pub fn read_if_readable(address: u64) -> Option<u64> {
     #[cfg(target_os = "linux")]

@@ -37,8 +37,8 @@ pub(crate) fn identity_of<T>(_socket: T) -> io::Result<Identity> {
     Ok(Identity::default())
 }
 
-/// Moves a descriptor away from the numbers of standard input, output and error. A process that has closed those gets
-/// their numbers for its next descriptors. Everything that it prints would then go to a node.
+/// Moves a descriptor away from the numbers of standard input, output and error. A process that has closed
+/// those gets their numbers for its next descriptors. Everything that it prints would then go to a node.
 #[cfg(unix)]
 pub(crate) fn apart_from_standard<T: AsFd + From<OwnedFd>>(open: T) -> io::Result<T> {
     const FIRST: i32 = 3;

@@ -1,7 +1,8 @@
-//! Everything that differs between operating systems. Functions are named for their purpose, not for a system call.
+//! Everything that differs between operating systems. Functions are named for their purpose, not for a system
+//! call.
 //!
-//! Where Linux has a faster or more exact way, a function tries that first, unless [`is_portable`]. The rest of
-//! the function is what the other systems run.
+//! Where Linux has a faster or more exact way, a function tries that first, unless [`is_portable`]. The rest
+//! of the function is what the other systems run.
 
 #![deny(unsafe_code)]
 

@@ -9,8 +9,8 @@ const UNKNOWN: u8 = 0;
 const NATIVE: u8 = 1;
 const PORTABLE: u8 = 2;
 
-/// Reports whether this process does without what only Linux has: shared memory between client and node, futexes,
-/// process descriptors, `/proc`, loopback addresses beside `127.0.0.1`, and handles of 64 bits.
+/// Reports whether this process does without what only Linux has: shared memory between client and node,
+/// futexes, process descriptors, `/proc`, loopback addresses beside `127.0.0.1`, and handles of 64 bits.
 #[inline]
 pub fn is_portable() -> bool {
     // A `OnceLock` would hang in a child that was forked while another thread initialized it.

@@ -1,4 +1,5 @@
-//! Memory that processes share: the pages of a file on every system, and anonymous memory with futexes on Linux.
+//! Memory that processes share: the pages of a file on every system, and anonymous memory with futexes on
+//! Linux.
 
 use std::fs::File;
 use std::io;
@@ -58,7 +59,8 @@ impl SharedWord {
     #[inline]
     #[allow(unsafe_code)]
     pub fn get(&self) -> &AtomicU32 {
-        // SAFETY: a page is aligned and lives as long as `self`, and all processes access the word atomically.
+        // SAFETY: a page is aligned and lives as long as `self`, and all processes access the word
+        // atomically.
         unsafe { &*self.page.as_ptr().cast() }
     }
 
@@ -89,8 +91,8 @@ pub fn create(size: usize) -> io::Result<File> {
     }
 }
 
-/// Prevents writing through the descriptor of such memory, and further mappings for writing. An application may have
-/// closed a descriptor with the same number and go on writing to it; it then gets an error.
+/// Prevents writing through the descriptor of such memory, and further mappings for writing. An application
+/// may have closed a descriptor with the same number and go on writing to it; it then gets an error.
 pub fn seal(memory: &File) {
     // Linux before 5.1 doesn't support that.
     #[cfg(target_os = "linux")]
@@ -98,8 +100,8 @@ pub fn seal(memory: &File) {
     let _ = memory;
 }
 
-/// Sleeps until the thread is woken or `limit` passes. Returns at once if the word isn't `expected`, and may return
-/// too early.
+/// Sleeps until the thread is woken or `limit` passes. Returns at once if the word isn't `expected`, and may
+/// return too early.
 pub fn sleep_on(word: &AtomicU32, expected: u32, limit: Duration) {
     #[cfg(target_os = "linux")]
     let _ = futex::wait(word, futex::Flags::empty(), expected, Some(&limit.try_into().unwrap_or_default()));

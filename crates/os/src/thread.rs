@@ -19,7 +19,8 @@ pub fn id() -> u32 {
     ID.get()
 }
 
-/// Returns the core on which this thread runs. Portable mode spreads the threads evenly over the cores' numbers instead.
+/// Returns the core on which this thread runs. Portable mode spreads the threads evenly over the cores'
+/// numbers instead.
 #[inline]
 pub fn core() -> usize {
     #[cfg(target_os = "linux")]

@@ -40,7 +40,8 @@ pub fn serve() -> io::Result<()> {
     let mut pin = Blob::zeroed(order.pin_length);
     input.read_exact(&mut pin)?;
 
-    let (watched, timeout) = (Arc::clone(&parent), order.options.timeout);
+    let watched = Arc::clone(&parent);
+    let timeout = order.options.timeout;
     thread::spawn(move || {
         // An error also means that the supervisor is gone.
         let _ = io::copy(&mut &*watched, &mut io::sink());
@@ -49,8 +50,9 @@ pub fn serve() -> io::Result<()> {
         thread::sleep(timeout * 2);
         process::abort();
     });
-    let (alarm, limit, has_no_pin) =
-        (Channel(Arc::clone(&parent)), order.options.call_timeout, pin.is_empty());
+    let alarm = Channel(Arc::clone(&parent));
+    let limit = order.options.call_timeout;
+    let has_no_pin = pin.is_empty();
     thread::spawn(move || {
         watchdog::wait_for_hang(limit, has_no_pin);
         alarm.send(&Report::Hang);

@@ -1,8 +1,8 @@
 //! Questions any PKCS#11 module, for `strongroom probe`.
 //!
 //! Only child processes load the module, since it may crash, hang or print. [`Supervisor`] starts them and
-//! collects their answers; each runs [`serve`]. `questions/` has the catalog, and `prober.rs` the rules that keep
-//! somebody's device safe.
+//! collects their answers; each runs [`serve`]. `questions/` has the catalog, and `prober.rs` the rules that
+//! keep somebody's device safe.
 
 #![deny(unsafe_code)]
 

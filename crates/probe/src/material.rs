@@ -12,7 +12,8 @@ use strongroom_twin::{Curve, Kind, Measure, Origin, Question, Word, point};
 
 use crate::label_prefix;
 
-/// The primes of the MODP groups in RFC 2409, section 6.2, and RFC 3526, section 3. Many devices accept only known groups.
+/// The primes of the MODP groups in RFC 2409, section 6.2, and RFC 3526, section 3. Many devices accept only
+/// known groups.
 const MODP_1024: &str = "\
     ffffffffffffffffc90fdaa22168c234c4c6628b80dc1cd129024e088a67cc74020bbea63b139b22514a08798e3404dd\
     ef9519b3cd3a431b302b0a6df25f14374fe1356d6d51c245e485b576625e7ec6f44c42e9a637ed6b0bff5cb6f406b7ed\
@@ -81,9 +82,11 @@ impl Material {
         Self { name: label_prefix(run), pairs: BTreeMap::new(), dsa_groups: BTreeMap::new() }
     }
 
-    /// Returns the attributes that set an object's size or content; `None` if Strongroom can't make such a key to import.
+    /// Returns the attributes that set an object's size or content; `None` if Strongroom can't make such a
+    /// key to import.
     pub(crate) fn of(&mut self, origin: Origin, kind: Kind, size: Option<Question>) -> Option<Attributes> {
-        let (none, is_des) = (Attributes::new(), kind.key_type == Some(KeyType::Des3));
+        let none = Attributes::new();
+        let is_des = kind.key_type == Some(KeyType::Des3);
         let length = if let Some(Question::Size(length)) = size { length } else { 32 };
         Some(match (origin, kind.class) {
             (Origin::Unwrap, _) | (Origin::Generate, ObjectClass::PrivateKey) => none,
@@ -112,7 +115,8 @@ impl Material {
         })
     }
 
-    /// Returns a valid value of an optional attribute. [`Prober::create`](crate::prober::Prober::create) fills in the empty ones.
+    /// Returns a valid value of an optional attribute. [`Prober::create`](crate::prober::Prober::create)
+    /// fills in the empty ones.
     pub(crate) fn sample(&self, attribute: A, kind: Kind) -> Value {
         match attribute {
             A::LABEL | A::ID => Blob::new().into(),
@@ -174,7 +178,8 @@ impl Material {
     }
 
     fn pair(&mut self, key_type: KeyType, size: Question) -> Option<&KeyPair> {
-        let (generator, template) = (Kind::key(key_type).generator()?, self.parameters(key_type, size)?);
+        let generator = Kind::key(key_type).generator()?;
+        let template = self.parameters(key_type, size)?;
         self.pairs
             .entry((key_type, size))
             .or_insert_with(|| generate_pair(&Mechanism::plain(generator), &template).ok())

@@ -75,7 +75,9 @@ impl Recipe {
         // Many devices keep the halves of a pair in one place.
         let changed =
             if attribute == A::TOKEN { 0..self.templates.len() } else { self.position..self.position + 1 };
-        recipe.templates[changed].iter_mut().for_each(change);
+        for template in &mut recipe.templates[changed] {
+            change(template);
+        }
         recipe
     }
 }
@@ -105,7 +107,8 @@ impl Prober<'_> {
 
     /// Returns a recipe with another size or curve.
     pub(crate) fn resized(&mut self, recipe: &Recipe, size: Question) -> Option<Recipe> {
-        let (mut recipe, first) = (recipe.clone(), recipe.origin.kinds(recipe.kind)[0]);
+        let first = recipe.origin.kinds(recipe.kind)[0];
+        let mut recipe = recipe.clone();
         let form = recipe.templates[0].bytes(A::EC_POINT).map_or(Word::DerPoint, point::form);
         let material = with_point_as(&self.material.of(recipe.origin, first, Some(size))?, form);
         recipe.templates[0] = merged(&recipe.templates[0], &material);
@@ -180,7 +183,8 @@ impl Prober<'_> {
 
     /// Returns the templates for the usual sizes, and for both forms of a point.
     fn candidates(&mut self, origin: Origin, kind: Kind, extra: &Attributes) -> Vec<Vec<Attributes>> {
-        let (sizes, mut candidates) = (sizes(origin, kind), Vec::new());
+        let sizes = sizes(origin, kind);
+        let mut candidates = Vec::new();
         for at in 0..sizes.len().clamp(1, 2) {
             let halves = origin.kinds(kind).into_iter();
             let templates: Vec<_> =
@@ -242,7 +246,8 @@ impl Prober<'_> {
     }
 
     fn new_key(&mut self, origin: Origin, spec: &KeySpec) -> Option<[u64; 2]> {
-        let (kind, [public, private]) = (Kind::key(spec.key_type), &spec.attributes);
+        let kind = Kind::key(spec.key_type);
+        let [public, private] = &spec.attributes;
         let mut handles = Vec::new();
         // The halves of a pair are generated in one call, but imported in two.
         for kind in if origin == Origin::Generate { vec![kind] } else { kind.generated() } {

@@ -1,7 +1,7 @@
 //! Asks single questions, and keeps the device safe meanwhile.
 //!
-//! Every object comes from [`Prober::create`], which labels it and has it deleted after its question. An object
-//! that a search finds is deleted only if it shows one of this run's labels.
+//! Every object comes from [`Prober::create`], which labels it and has it deleted after its question. An
+//! object that a search finds is deleted only if it shows one of this run's labels.
 
 use std::collections::BTreeSet;
 use std::process;
@@ -145,8 +145,8 @@ impl<'m> Prober<'m> {
         })
     }
 
-    /// Asks a question, unless its answer is known. `ask` returns `None` if the device lacks what the question needs.
-    /// Returns whether the answer is [`Answer::Ok`].
+    /// Asks a question, unless its answer is known. `ask` returns `None` if the device lacks what the
+    /// question needs. Returns whether the answer is [`Answer::Ok`].
     pub(crate) fn ask(
         &mut self,
         subject: Subject,
@@ -188,7 +188,9 @@ impl<'m> Prober<'m> {
         self.check_login();
         self.delete_from(earlier);
         self.asking.pop();
-        self.asking.last().into_iter().for_each(|outer| self.channel.send(&Report::Asking(outer.clone())));
+        if let Some(outer) = self.asking.last() {
+            self.channel.send(&Report::Asking(outer.clone()));
+        }
         result
     }
 
@@ -205,7 +207,8 @@ impl<'m> Prober<'m> {
 
     /// As [`Self::call`], in a session of its own, so that no operation stays active.
     pub(crate) fn call_in_new_session<T>(&mut self, mut call: impl FnMut(&Session<'m>) -> Rv<T>) -> Rv<T> {
-        let (token, mut is_open) = (self.token, false);
+        let token = self.token;
+        let mut is_open = false;
         let result = self.call(|_| {
             let session = token.open();
             is_open = session.is_ok();
@@ -220,8 +223,9 @@ impl<'m> Prober<'m> {
     /// Makes calls in a read-only session, if the device has those.
     pub(crate) fn read_only<T>(&mut self, calls: impl FnOnce(&mut Self) -> Option<T>) -> Option<T> {
         let session = self.token.open_with(cryptoki_sys::CKF_SERIAL_SESSION, false).ok()?;
-        let (usual, health_check, earlier) =
-            (std::mem::replace(&mut self.session, session), self.health_check.take(), self.own.len());
+        let usual = std::mem::replace(&mut self.session, session);
+        let health_check = self.health_check.take();
+        let earlier = self.own.len();
         let result = calls(self);
         // Its objects go first, since their handles are free once it's closed.
         let _read_only = std::mem::replace(&mut self.session, usual);
@@ -280,15 +284,16 @@ impl<'m> Prober<'m> {
 
     /// Keeps objects until the end of the group.
     pub(crate) fn keep(&mut self, handles: &[u64]) {
-        self.own
-            .iter_mut()
-            .filter(|object| handles.contains(&object.handle))
-            .for_each(|object| object.is_kept = true);
+        for object in &mut self.own {
+            object.is_kept |= handles.contains(&object.handle);
+        }
     }
 
     /// Deletes kept objects early. Call it between questions.
     pub(crate) fn release(&mut self, handles: &[u64]) {
-        self.own.iter_mut().for_each(|object| object.is_kept &= !handles.contains(&object.handle));
+        for object in &mut self.own {
+            object.is_kept &= !handles.contains(&object.handle);
+        }
         self.delete_from(0);
     }
 
@@ -297,7 +302,8 @@ impl<'m> Prober<'m> {
         self.stores_all || template.bool(A::TOKEN) == Some(true)
     }
 
-    /// Notes that the device has stored what should have been a session object. Stops unless the user allows that.
+    /// Notes that the device has stored what should have been a session object. Stops unless the user allows
+    /// that.
     pub(crate) fn note_unwanted_storage(&mut self) {
         self.stores_all = true;
         if !self.options.token_objects {
@@ -322,7 +328,9 @@ impl<'m> Prober<'m> {
     pub(crate) fn end_group(&mut self) -> Result<(), ProbeError> {
         self.channel.step("the removal of the probe's objects");
         self.cache.forget_objects();
-        self.own.iter_mut().for_each(|object| object.is_kept = false);
+        for object in &mut self.own {
+            object.is_kept = false;
+        }
         self.delete_from(0);
         // Session objects that can't be destroyed end here.
         self.own.clear();
@@ -343,7 +351,8 @@ impl<'m> Prober<'m> {
         process::exit(0)
     }
 
-    /// Stops if the login or the session is lost. Any code could be a result of that, and handles are no longer valid.
+    /// Stops if the login or the session is lost. Any code could be a result of that, and handles are no
+    /// longer valid.
     fn check_login(&mut self) {
         match self.has_login.then(|| self.session.is_logged_in()) {
             None | Some(Ok(true)) => {}
@@ -379,7 +388,8 @@ impl<'m> Prober<'m> {
 
     /// Deletes the objects that have a label as their `CKA_LABEL` or `CKA_ID`, and returns their number.
     fn sweep(&mut self, label: usize) -> Result<usize, ProbeError> {
-        let (label, mut deleted) = (self.label(label), 0);
+        let label = self.label(label);
+        let mut deleted = 0;
         for attribute in [A::LABEL, A::ID] {
             let template = Attributes::new().with(attribute, label.as_bytes());
             // A device that refuses the search has no such attribute. The final count shows anything else.

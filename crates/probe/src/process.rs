@@ -13,6 +13,10 @@ use crate::protocol::{Order, Report};
 
 /// How often a wait checks for an interruption, the timeout and the child's end.
 const POLL: Duration = Duration::from_millis(100);
+/// The pause after a read of the child's reports that ends without a whole line.
+const READ_RETRY_PAUSE: Duration = Duration::from_millis(5);
+/// How long the module's last line may take to arrive after the child's end.
+const LAST_OUTPUT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The most bytes of the module's output that a message repeats.
 const MAX_OUTPUT: u64 = 200;
 
@@ -43,7 +47,8 @@ impl Process {
 
     /// Waits for the next report. Once `must_stop` says so, it asks the child to clean up and end.
     pub(crate) fn next(&mut self, must_stop: impl Fn() -> bool) -> Result<Report, ProbeError> {
-        let (began, mut line) = (Instant::now(), Vec::new());
+        let began = Instant::now();
+        let mut line = Vec::new();
         let mut status = None;
         while began.elapsed() < self.timeout {
             if must_stop() {
@@ -55,7 +60,7 @@ impl Process {
                         .map_err(|_| ProbeError::Crash("it wrote to the probe's socket".to_owned()));
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-                _ => thread::sleep(POLL / 20),
+                _ => thread::sleep(READ_RETRY_PAUSE),
             }
             // The status is from before the read, so no report is lost.
             if let Some(status) = status {
@@ -69,7 +74,7 @@ impl Process {
     /// Ends the child, and returns the last line that the module has printed.
     pub(crate) fn into_last_output(mut self) -> Option<String> {
         self.kill();
-        self.last_output.recv_timeout(POLL * 10).ok().filter(|line| !line.is_empty())
+        self.last_output.recv_timeout(LAST_OUTPUT_TIMEOUT).ok().filter(|line| !line.is_empty())
     }
 
     fn kill(&mut self) {
@@ -86,7 +91,8 @@ impl Drop for Process {
 }
 
 fn last_line(mut output: impl BufRead) -> String {
-    let (mut line, mut last) = (Vec::new(), String::new());
+    let mut line = Vec::new();
+    let mut last = String::new();
     while output.by_ref().take(MAX_OUTPUT).read_until(b'\n', &mut line).is_ok_and(|length| length > 0) {
         if !line.trim_ascii().is_empty() {
             last = String::from_utf8_lossy(line.trim_ascii()).into_owned();

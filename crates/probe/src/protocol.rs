@@ -40,7 +40,8 @@ pub struct TokenDescription {
     pub has_pin_pad: bool,
 }
 
-/// A child's only input. Its length precedes it, and the PIN's bytes follow it, so that no parser copies them.
+/// A child's only input. Its length precedes it, and the PIN's bytes follow it, so that no parser copies
+/// them.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Order {
     pub(crate) options: Options,

@@ -106,7 +106,9 @@ impl<'a> Supervisor<'a> {
     }
 
     fn ask_all(&mut self, pin: &[u8]) -> Result<(), ProbeError> {
-        let (mut skipped, mut retried, mut futile) = (BTreeSet::new(), BTreeSet::new(), 0);
+        let mut skipped = BTreeSet::new();
+        let mut retried = BTreeSet::new();
+        let mut futile = 0;
         loop {
             let known = self.outcome.answers.count();
             let mut process =

@@ -23,6 +23,8 @@ const CLEAN_EVERY: u64 = 500;
 /// How long sled may keep its lock after this process has closed a database: one of its threads may still have the file
 /// open.
 const CLOSING: Duration = Duration::from_secs(2);
+/// The pause between two attempts to get sled's lock.
+const LOCK_RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// An open sled database.
 pub(crate) struct Database {
@@ -42,7 +44,7 @@ impl Database {
         loop {
             match guarded(dir, "open", || configuration(dir).open()) {
                 Err(StoreError::Locked { .. }) if Instant::now() < deadline => {
-                    std::thread::sleep(Duration::from_millis(20));
+                    std::thread::sleep(LOCK_RETRY_PAUSE);
                 }
                 opened => return opened.map(|db| Self { db: Some(db), dir: dir.to_owned() }),
             }
@@ -58,7 +60,7 @@ impl Database {
             if Instant::now() >= deadline {
                 return Err(StoreError::Locked { dir: dir.to_owned() });
             }
-            std::thread::sleep(Duration::from_millis(20));
+            std::thread::sleep(LOCK_RETRY_PAUSE);
         }
         Ok(())
     }

@@ -10,7 +10,9 @@ use std::time::Duration;
 use crate::Store;
 
 /// How long the thread waits for news at most.
-const ROUND: Duration = Duration::from_millis(250);
+const NEWS_TIMEOUT: Duration = Duration::from_millis(250);
+/// The pause after a failure to follow etcd.
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// A thread that makes a component follow other daemons. Dropping this ends it, and the others no longer wait for this daemon.
 pub struct StoreFollower {
@@ -42,9 +44,9 @@ impl StoreFollower {
         let follow = move || {
             while !stop.load(Ordering::Acquire) {
                 let Some(shared) = of.shared() else { return };
-                shared.wait(ROUND);
+                shared.wait(NEWS_TIMEOUT);
                 if attempt().is_err() {
-                    thread::sleep(ROUND);
+                    thread::sleep(RETRY_PAUSE);
                 }
                 shared.pulse(false);
             }

@@ -11,7 +11,7 @@ use crate::{Commit, News, Revision, SharedStore, Snapshot, Store, StoreError, Wr
 /// How often a change is decided if other daemons are faster.
 const ATTEMPTS: usize = 100;
 /// How long a change waits for the commit that was faster than its own.
-const PATIENCE: Duration = Duration::from_secs(1);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A component's records in memory.
 pub trait RecordSet: Sized {
@@ -232,7 +232,7 @@ impl<S: RecordSet> Records<S> {
                 return Ok((result, has_committed));
             };
             drop(attempt);
-            shared.wait_for(revision, PATIENCE);
+            shared.wait_for(revision, CATCH_UP_TIMEOUT);
         }
         Err(RecordsError::Contended.into())
     }

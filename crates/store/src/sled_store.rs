@@ -21,11 +21,11 @@ use crate::plan::{Plan, plan};
 use crate::trial::Trial;
 use crate::{Revision, Snapshot, Store, StoreError, Write};
 
-mod opening;
+mod startup;
 #[cfg(test)]
 mod tests;
 
-pub use opening::Accepted;
+pub use startup::Accepted;
 
 /// A store on sled, in a directory of its own.
 ///
@@ -163,7 +163,7 @@ impl Inner {
         self.database = None;
         Database::wait_until_closed(dir)?;
         let reopened = Trial::run(dir, |(), _, _| ()).and_then(|trial| {
-            if trial.state == self.state { opening::open_tried(dir, &trial) } else { Err(not_ours(dir)) }
+            if trial.state == self.state { startup::open_tried(dir, &trial) } else { Err(not_ours(dir)) }
         });
         match reopened {
             Ok(database) => {

@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 
 use strongroom_daemon_control::{ClusterCertificates, ClusterStatus, ControlRequest, NodeStatus, call};
 use strongroom_daemon_home::Home;
+use strongroom_daemon_home::files::PUBLIC;
 use strongroom_model::is_service_cluster;
 use toml::{Table, Value};
 
 use crate::error::{CliError, ErrorCode};
 use crate::{daemon, files, secrets};
 
-const MODE: u32 = 0o644;
 /// The authority that certifies clusters, in the home directory. Programs need it for the nodes of other machines.
 const CUSTOMER_CA: &str = "authorities/customerCA.crt";
 
@@ -50,7 +50,7 @@ pub(crate) fn anchor_file(home: &Home, cluster: &str) -> Result<Option<PathBuf>,
     }
     let path = home.authorities().join(format!("cluster-{cluster}.crt"));
     if !has_anchor(&path) {
-        files::replace(&path, MODE, anchor.as_bytes())?;
+        files::replace(&path, PUBLIC, anchor.as_bytes())?;
     }
     Ok(Some(path))
 }
@@ -135,7 +135,7 @@ fn read(home: &Home) -> Result<Option<Table>, CliError> {
 
 fn write(home: &Home, config: &Table) -> Result<(), CliError> {
     let text = toml::to_string(config).map_err(|error| damaged(home, &format!("{error}")))?;
-    files::replace(&home.client_config(), MODE, text.as_bytes())
+    files::replace(&home.client_config(), PUBLIC, text.as_bytes())
 }
 
 /// Updates the configuration if the selected cluster is missing or has no socket that exists, because the AWS API can create and

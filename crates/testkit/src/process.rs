@@ -19,6 +19,9 @@ pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(120);
 /// The time limit for the output after a program's end, because a child process can keep the pipe open.
 const OUTPUT_GRACE: Duration = Duration::from_secs(5);
 
+/// The time that a background program gets to end after `SIGTERM`.
+const TERM_GRACE: Duration = Duration::from_secs(5);
+
 /// The maximum length of each stream in a panic, in bytes.
 const SHOWN: usize = 8 * 1024;
 
@@ -205,7 +208,7 @@ impl Drop for Background {
         // The process first gets a chance to end its children. Then its whole group is killed.
         if self.is_running() {
             let _ = rustix::process::kill_process(Pid::from_child(&self.child), Signal::TERM);
-            has_ended(&self.child, Duration::from_secs(5));
+            has_ended(&self.child, TERM_GRACE);
         }
         let _ = kill_process_group(Pid::from_child(&self.child), Signal::KILL);
         let _ = self.child.wait();

@@ -73,7 +73,8 @@ impl Answers {
             subject.has(question) && subject.allows(question, &answer),
             "{subject}: {question} is {answer}"
         );
-        let (table, entry) = (self.tables.entry(subject).or_default(), Entry { question, answer, line: 0 });
+        let table = self.tables.entry(subject).or_default();
+        let entry = Entry { question, answer, line: 0 };
         match table.binary_search_by_key(&question, |entry| entry.question) {
             Ok(at) => table[at] = entry,
             Err(at) => table.insert(at, entry),

@@ -59,7 +59,8 @@ impl Kind {
         keys.chain(parameters).chain([Self::CERTIFICATE, Self::DATA])
     }
 
-    /// Returns the kinds that are generated in one call with this one: the public and the private key, or itself.
+    /// Returns the kinds that are generated in one call with this one: the public and the private key, or
+    /// itself.
     pub fn generated(self) -> Vec<Self> {
         let pair = [ObjectClass::PublicKey, ObjectClass::PrivateKey];
         if pair.contains(&self.class) { pair.map(|class| Self { class, ..self }).into() } else { vec![self] }

@@ -1,14 +1,15 @@
 //! Twins of other PKCS#11 devices.
 //!
 //! `strongroom probe` asks a device each [`Question`] about each [`Subject`], and saves the [`Answers`] in a
-//! file. A [`Twin`] finds those questions in an application's calls, and answers as the device did. Both sides
-//! use these types, so they can't spell a question differently. `docs/guides/twins.md` describes the file.
+//! file. A [`Twin`] finds those questions in an application's calls, and answers as the device did. Both
+//! sides use these types, so they can't spell a question differently. `docs/guides/twins.md` describes the
+//! file.
 
 #![forbid(unsafe_code)]
 
 mod answer;
 mod answers;
-mod compare;
+mod comparison;
 mod kind;
 mod names;
 pub mod point;
@@ -20,7 +21,7 @@ mod writer;
 
 pub use answer::{Answer, MechanismInfo};
 pub use answers::Answers;
-pub use compare::{Comparison, Difference, DifferenceKind, compare};
+pub use comparison::{Comparison, Difference, DifferenceKind, compare};
 pub use kind::{Curve, Kind};
 pub use names::digest_mechanism;
 pub use question::{Measure, Question, Setting, Word};

@@ -39,7 +39,8 @@ pub enum Question {
 }
 
 named! {
-    /// A question without a value. Those of one subject stand together, since the reader checks them by range.
+    /// A question without a value. Those of one subject stand together, since the reader checks them by
+    /// range.
     Word {
         Plain = "plain", All = "all", Others = "others",
         Cryptoki = "cryptoki", Manufacturer = "manufacturer", Model = "model", Firmware = "firmware",

@@ -1,4 +1,5 @@
-//! Reads a twin's file. Each `C_Initialize` does that, so it takes TOML's tokens as they come, and builds no tree.
+//! Reads a twin's file. Each `C_Initialize` does that, so it takes TOML's tokens as they come, and builds no
+//! tree.
 
 use std::borrow::Cow;
 use std::collections::hash_map::Entry::{Occupied, Vacant};
@@ -269,7 +270,8 @@ fn parse_leniently<T>(text: &str, parse: fn(&str) -> Option<T>) -> Option<T> {
 }
 
 fn decode(raw: Raw<'_>) -> Result<Cow<'_, str>, String> {
-    let (mut text, mut error) = (Cow::Borrowed(""), None::<ParseError>);
+    let mut text = Cow::Borrowed("");
+    let mut error = None::<ParseError>;
     raw.decode_key(&mut text, &mut error);
     match error {
         None => Ok(text),

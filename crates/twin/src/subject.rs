@@ -108,7 +108,8 @@ impl Subject {
         }
     }
 
-    /// Reports whether a twin understands this question here. A line without an effect would mislead its author.
+    /// Reports whether a twin understands this question here. A line without an effect would mislead its
+    /// author.
     pub(crate) fn has(self, question: Question) -> bool {
         use Question as Q;
         let among = |first, last| matches!(question, Q::Word(word) if (first..=last).contains(&word));

@@ -66,8 +66,8 @@ fn size_gets_the_answer_of_the_nearest_one() {
 #[test]
 fn imported_key_is_reported_as_local_only_with_weak_defaults() {
     let facts = Attributes::new().with(A::CLASS, AES.class.to_ck()).with(A::KEY_TYPE, KeyType::Aes.to_ck());
-    let (key, file) =
-        (Object::new(facts, None).unwrap(), "['default create aes']\ntrue = ['LOCAL']\nempty = ['VALUE']");
+    let key = Object::new(facts, None).unwrap();
+    let file = "['default create aes']\ntrue = ['LOCAL']\nempty = ['VALUE']";
     assert!(twin(file, false).read(&key, A::LOCAL, Ok(&false.into())).is_none());
     assert!(matches!(
         twin(file, true).read(&key, A::LOCAL, Ok(&false.into())),

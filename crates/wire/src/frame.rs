@@ -13,7 +13,7 @@ use buffer::Buffer;
 
 const HEADER: usize = 4;
 /// The first size of a buffer, enough for nearly every message.
-const INITIAL: usize = 16 * 1024;
+const INITIAL_BUFFER: usize = 16 * 1024;
 
 /// The empty frame by which either end of a local connection over TCP says that it sends nothing more.
 pub const GOODBYE: [u8; HEADER] = [0; HEADER];
@@ -133,7 +133,7 @@ impl Growing<'_> {
     fn grow(&mut self, more: usize) {
         let Self { buffer, .. } = self;
         let needed = buffer.len() + more;
-        let mut grown = Vec::with_capacity(needed.max(buffer.capacity() * 2).max(INITIAL));
+        let mut grown = Vec::with_capacity(needed.max(buffer.capacity() * 2).max(INITIAL_BUFFER));
         grown.extend_from_slice(buffer);
         wipe(buffer);
         *buffer = grown;
@@ -217,7 +217,7 @@ impl Frames {
         mut ask: impl FnMut(usize) -> io::Result<()>,
     ) -> io::Result<Option<&[u8]>> {
         if self.buffer.is_empty() {
-            self.buffer = Buffer::short(INITIAL);
+            self.buffer = Buffer::short(INITIAL_BUFFER);
         }
         loop {
             let have = self.end - self.start;
@@ -268,7 +268,7 @@ impl Frames {
 
     /// Frees a buffer that has grown, unless it has data.
     pub fn shrink(&mut self) {
-        if self.end == 0 && self.buffer.len() > INITIAL {
+        if self.end == 0 && self.buffer.len() > INITIAL_BUFFER {
             // Dropping the old buffer wipes it.
             *self = Self::default();
         }
@@ -283,7 +283,7 @@ impl Frames {
             self.start = 0;
             self.end = 0;
             if self.buffer.len() > limits::MAX_KEPT_BUFFER {
-                self.exchange(Buffer::short(INITIAL));
+                self.exchange(Buffer::short(INITIAL_BUFFER));
             }
         }
     }
@@ -300,7 +300,7 @@ impl Frames {
             self.end = have;
         }
         if self.end == self.buffer.len() {
-            let len = (self.buffer.len() * 4).min(wanted.max(INITIAL));
+            let len = (self.buffer.len() * 4).min(wanted.max(INITIAL_BUFFER));
             ask(len)?;
             let mut grown = Buffer::zeroed(len)?;
             grown[..self.end].copy_from_slice(&self.buffer[..self.end]);
@@ -414,7 +414,7 @@ mod tests {
         assert_eq!(frames.size(), bytes.len());
         assert!(frames.buffer.iter().all(|byte| *byte == 0), "it was wiped");
         frames.shrink();
-        assert!(frames.size() <= INITIAL);
+        assert!(frames.size() <= INITIAL_BUFFER);
 
         let refuse =
             |size: usize| if size > 100_000 { Err(io::ErrorKind::OutOfMemory.into()) } else { Ok(()) };
@@ -464,7 +464,7 @@ mod tests {
         let mut frames = Frames::new();
         let header = (16u32 << 20).to_le_bytes();
         assert!(frames.next(&mut header.as_slice(), 32 << 20).is_err());
-        assert!(frames.buffer.len() <= INITIAL);
+        assert!(frames.buffer.len() <= INITIAL_BUFFER);
         assert!(Frames::new().next(&mut header.as_slice(), 1 << 20).is_err());
     }
 }

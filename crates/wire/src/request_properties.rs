@@ -7,7 +7,7 @@ use strongroom_model::{Algorithm, AttributeType, Attributes, Mechanism, Mechanis
 use crate::{Operation, Request};
 
 /// The most bytes that a request in a batch may send or receive.
-const SMALL: usize = 4 * 1024;
+const MAX_BATCHED_LEN: usize = 4 * 1024;
 
 /// The properties of a request.
 #[derive(Clone, Copy, Debug)]
@@ -75,7 +75,7 @@ pub enum Work {
 #[derive(Clone, Copy, Debug)]
 enum Batching<'a> {
     Never,
-    /// If it has at most [`SMALL`] bytes; this is their number.
+    /// If it has at most [`MAX_BATCHED_LEN`] bytes; this is their number.
     IfSmall(usize),
     /// If the operation is quick, too.
     IfQuick(&'a Operation, usize),
@@ -205,8 +205,8 @@ impl Request {
     pub fn may_be_batched(&self) -> bool {
         match self.properties().batching {
             Batching::Never => false,
-            Batching::IfSmall(bytes) => bytes <= SMALL,
-            Batching::IfQuick(operation, bytes) => bytes <= SMALL && operation.is_quick(),
+            Batching::IfSmall(bytes) => bytes <= MAX_BATCHED_LEN,
+            Batching::IfQuick(operation, bytes) => bytes <= MAX_BATCHED_LEN && operation.is_quick(),
         }
     }
 }
@@ -240,7 +240,7 @@ impl Operation {
             _ => 0,
         };
         let algorithm = self.mechanism.kind.spec().map(|spec| spec.algorithm);
-        self.data.len() + more <= SMALL
+        self.data.len() + more <= MAX_BATCHED_LEN
             && matches!(
                 algorithm,
                 Some(
@@ -272,13 +272,13 @@ mod tests {
         };
         let sign = |kind, len| Request::Sign { operation: operation(kind, len), digested: false };
         assert!(sign(MechanismType::ECDSA, 32).may_be_batched());
-        assert!(sign(MechanismType::SHA256_HMAC, SMALL).may_be_batched());
-        assert!(!sign(MechanismType::SHA256_HMAC, SMALL + 1).may_be_batched());
+        assert!(sign(MechanismType::SHA256_HMAC, MAX_BATCHED_LEN).may_be_batched());
+        assert!(!sign(MechanismType::SHA256_HMAC, MAX_BATCHED_LEN + 1).may_be_batched());
         assert!(!sign(MechanismType::RSA_PKCS, 32).may_be_batched());
         assert!(Request::Decrypt(operation(MechanismType::AES_CBC, 16)).may_be_batched());
         let mut sealed = operation(MechanismType::AES_GCM, 16);
         sealed.mechanism.params =
-            Params::Gcm { iv: Blob::zeroed(12), aad: Blob::zeroed(SMALL), tag_bits: 128 };
+            Params::Gcm { iv: Blob::zeroed(12), aad: Blob::zeroed(MAX_BATCHED_LEN), tag_bits: 128 };
         assert!(!Request::Encrypt(sealed).may_be_batched());
         assert!(Request::Random { len: 32 }.may_be_batched());
         assert!(!Request::Random { len: 1 << 20 }.may_be_batched());

@@ -1,7 +1,7 @@
 //! Conversions between the application's `CK_ULONG` and the 64 bits of messages.
 //!
-//! `CK_ULONG` has 32 bits on Windows, and 64 on Linux and macOS. A cast would silently turn a large number into
-//! another one, so every number that goes to the application passes one of these functions.
+//! `CK_ULONG` has 32 bits on Windows, and 64 on Linux and macOS. A cast would silently turn a large number
+//! into another one, so every number that goes to the application passes one of these functions.
 
 #![allow(
     clippy::useless_conversion,
@@ -42,13 +42,14 @@ pub(crate) fn narrow<T: Copy + Display + TryInto<CK_ULONG>>(number: T) -> Result
     })
 }
 
-/// Narrows a limit, such as the largest size of a key. The application can't exceed one that doesn't fit, so that
-/// becomes the largest number.
+/// Narrows a limit, such as the largest size of a key. The application can't exceed one that doesn't fit, so
+/// that becomes the largest number.
 pub(crate) fn narrow_limit(limit: u64) -> CK_ULONG {
     limit.try_into().unwrap_or(CK_ULONG::MAX)
 }
 
-/// Narrows a return code. A fault plan or a twin's file may have one that doesn't fit, which must not become `CKR_OK`.
+/// Narrows a return code. A fault plan or a twin's file may have one that doesn't fit, which must not become
+/// `CKR_OK`.
 #[inline]
 pub(super) fn narrow_code(code: ReturnCode) -> CK_RV {
     code.0.try_into().unwrap_or(CKR_GENERAL_ERROR)
@@ -59,7 +60,8 @@ pub(crate) fn widen_value(value: CK_ULONG) -> u64 {
     if value == CK_UNAVAILABLE_INFORMATION { ck::CK_UNAVAILABLE_INFORMATION } else { widen(value) }
 }
 
-/// Narrows the value of an attribute, which may be `CK_UNAVAILABLE_INFORMATION`. Returns `None` if it doesn't fit.
+/// Narrows the value of an attribute, which may be `CK_UNAVAILABLE_INFORMATION`. Returns `None` if it doesn't
+/// fit.
 pub(crate) fn narrow_value(value: u64) -> Option<CK_ULONG> {
     if value == ck::CK_UNAVAILABLE_INFORMATION {
         Some(CK_UNAVAILABLE_INFORMATION)

@@ -1,7 +1,9 @@
-//! Handles of 32 bits. Those of different objects often differ only in their upper half, so they can't be truncated.
+//! Handles of 32 bits. Those of different objects often differ only in their upper half, so they can't be
+//! truncated.
 //!
-//! A handle below 2^31, which is that of a token object without a mark, stays as it is. Each other one gets a number
-//! from 2^31 on, which the process never uses again. An entry ends with its object, its session or its login.
+//! A handle below 2^31, which is that of a token object without a mark, stays as it is. Each other one gets a
+//! number from 2^31 on, which the process never uses again. An entry ends with its object, its session or its
+//! login.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::BuildHasherDefault;
@@ -18,13 +20,14 @@ use crate::sync::{HandleHasher, read, write};
 const FIRST: u64 = 1 << 31;
 /// The first number that isn't used. Applications take it for -1 or for `CK_UNAVAILABLE_INFORMATION`.
 const END: u64 = u32::MAX as u64;
-/// The upper half of the handle for a number without an entry. It's in the range of built-in objects, where no node
-/// has one, so the application gets the same error as for any other deleted object.
+/// The upper half of the handle for a number without an entry. It's in the range of built-in objects, where
+/// no node has one, so the application gets the same error as for any other deleted object.
 const UNKNOWN: u64 = Handle::MAX_TOKEN & !END;
 /// The number of deleted objects that a table remembers.
 const RECENTLY_DELETED: usize = 256;
 
-/// The next number. All slots share it, and it outlasts `C_Finalize`, so that no old handle becomes valid again.
+/// The next number. All slots share it, and it outlasts `C_Finalize`, so that no old handle becomes valid
+/// again.
 static NEXT: AtomicU64 = AtomicU64::new(FIRST);
 
 /// The numbers of a slot's objects.
@@ -37,7 +40,8 @@ pub(crate) struct HandleTable {
 struct Entries {
     by_handle: HashMap<u64, Entry, BuildHasherDefault<HandleHasher>>,
     by_number: HashMap<u64, Handle, BuildHasherDefault<HandleHasher>>,
-    /// A search in another thread may have found these before they were deleted. Nothing would remove their entries again.
+    /// A search in another thread may have found these before they were deleted. Nothing would remove their
+    /// entries again.
     deleted: VecDeque<Handle>,
 }
 
@@ -67,7 +71,8 @@ impl HandleTable {
         read(&self.entries).by_number.get(&number).copied().unwrap_or(Handle(UNKNOWN | number & END))
     }
 
-    /// Returns the number of an object. If its entry has ended since a node named it, the number is an invalid one.
+    /// Returns the number of an object. If its entry has ended since a node named it, the number is an
+    /// invalid one.
     ///
     /// # Errors
     ///
@@ -83,7 +88,8 @@ impl HandleTable {
         })
     }
 
-    /// Gives an object a number, unless it has one. `session` is the session that has just created a session object.
+    /// Gives an object a number, unless it has one. `session` is the session that has just created a session
+    /// object.
     pub(crate) fn insert(&self, object: Handle, session: Option<u64>, ends_with_login: bool) {
         if object.0 < FIRST || (session.is_none() && read(&self.entries).by_handle.contains_key(&object.0)) {
             return;
@@ -125,8 +131,8 @@ impl HandleTable {
         self.change(|entries| drop(entries.extract(|entry| entry.ends_with_login)));
     }
 
-    /// Returns the table for a forked child. The parent's session objects stay when the child closes their session
-    /// or logs out.
+    /// Returns the table for a forked child. The parent's session objects stay when the child closes their
+    /// session or logs out.
     pub(crate) fn in_child(&self) -> Self {
         let mut entries = self.entries.try_read().map(|entries| entries.clone()).unwrap_or_default();
         for entry in entries.by_handle.values_mut().filter(|entry| entry.session.is_some()) {
@@ -229,7 +235,8 @@ mod tests {
 
     #[test]
     fn deleted_objects_leave_no_entries_and_no_number_returns() {
-        let (table, mut last) = (table_from(FIRST), 0);
+        let table = table_from(FIRST);
+        let mut last = 0;
         for serial in 0..10_000 {
             let object = session_object(serial);
             // Searches in other threads see the object before its creator does, and after it's gone.

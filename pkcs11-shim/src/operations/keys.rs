@@ -1,6 +1,7 @@
 //! Generates, wraps, unwraps and derives keys. The node checks the request; this module checks what only it knows,
 //! the session.
 
+use strongroom_model::algorithm_sizes::ML_KEM_CIPHERTEXTS;
 use strongroom_model::ck::{
     CKF_DECAPSULATE, CKF_DERIVE, CKF_ENCAPSULATE, CKF_GENERATE, CKF_GENERATE_KEY_PAIR, CKF_UNWRAP, CKF_WRAP,
     CKP_ML_KEM_512, CKP_ML_KEM_768, CKP_ML_KEM_1024,
@@ -135,9 +136,9 @@ pub(super) fn encapsulate(
 /// Returns the ciphertext's length for a public key (FIPS 203, table 3).
 fn ciphertext_len(public: &ObjectInfo) -> Result<usize> {
     match (public.key_type, u64::from(public.size)) {
-        (Some(KeyType::MlKem), CKP_ML_KEM_512) => Ok(768),
-        (Some(KeyType::MlKem), CKP_ML_KEM_768) => Ok(1088),
-        (Some(KeyType::MlKem), CKP_ML_KEM_1024) => Ok(1568),
+        (Some(KeyType::MlKem), CKP_ML_KEM_512) => Ok(ML_KEM_CIPHERTEXTS[0]),
+        (Some(KeyType::MlKem), CKP_ML_KEM_768) => Ok(ML_KEM_CIPHERTEXTS[1]),
+        (Some(KeyType::MlKem), CKP_ML_KEM_1024) => Ok(ML_KEM_CIPHERTEXTS[2]),
         _ => Err(Error::new(
             ReturnCode::KEY_TYPE_INCONSISTENT,
             format!("key {} can't encapsulate: it isn't an ML-KEM key", public.handle),

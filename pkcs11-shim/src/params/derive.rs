@@ -3,6 +3,7 @@
 use std::mem::size_of;
 
 use cryptoki_sys::*;
+use strongroom_model::algorithm_sizes::MAX_DH_NUMBER;
 use strongroom_model::{AgreementKdf, Blob, Handle, Hash, Hkdf, MechanismType, Params, Prf, Result, Salt};
 
 use super::{MAX_LABEL, Parameter, bytes};
@@ -10,8 +11,6 @@ use crate::abi::{Src, length, widen};
 
 /// The most bytes in one input of a derivation.
 pub(super) const MAX_PIECE: usize = 64 * 1024;
-/// The longest public value for Diffie-Hellman, in bytes.
-const MAX_PUBLIC: usize = 2048;
 
 /// # Safety
 ///
@@ -83,7 +82,7 @@ impl Parameter {
     /// The other side's public value.
     pub(super) unsafe fn public_value(self) -> Result<Params> {
         // SAFETY: see the type.
-        let public = unsafe { bytes(self.pointer, self.len, MAX_PUBLIC)? };
+        let public = unsafe { bytes(self.pointer, self.len, MAX_DH_NUMBER)? };
         if public.is_empty() {
             return Err(self.refusal("takes the peer's public value"));
         }
@@ -107,7 +106,7 @@ impl Parameter {
         let (shared, public) = unsafe {
             (
                 bytes(ck.pOtherInfo, ck.ulOtherInfoLen, MAX_LABEL)?,
-                bytes(ck.pPublicData, ck.ulPublicDataLen, MAX_PUBLIC)?,
+                bytes(ck.pPublicData, ck.ulPublicDataLen, MAX_DH_NUMBER)?,
             )
         };
         if kdf.is_none() && !shared.is_empty() {

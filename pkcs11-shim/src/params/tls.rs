@@ -1,6 +1,7 @@
 //! Parameters of TLS and SSL 3.0 mechanisms (PKCS#11 3.2, sections 6.39 and 6.40).
 
 use cryptoki_sys::*;
+use strongroom_model::algorithm_sizes::MIN_TLS_FINISHED;
 use strongroom_model::{
     Algorithm, ConnectionSizes, Hash, MechanismSpec, Params, Randoms, Result, Tls, limits,
 };
@@ -90,7 +91,7 @@ impl Parameter {
                         CLIENT => false,
                         _ => return Err(self.refusal("is for the server (1) or the client (2)")),
                     };
-                    if ck.ulMacLength < 12 {
+                    if widen(ck.ulMacLength) < u64::from(MIN_TLS_FINISHED) {
                         return Err(self.refusal("returns at least 12 bytes"));
                     }
                     let hash = self.prf_hash(ck.prfHashMechanism)?;

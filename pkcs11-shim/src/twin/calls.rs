@@ -27,7 +27,8 @@ enum Stage {
     Final,
 }
 
-struct Call<'a> {
+/// An application's call that the twin checks before the function's body runs.
+struct CheckedCall<'a> {
     function: &'static str,
     arguments: &'a Arguments,
     twin: &'a SlotTwin,
@@ -51,7 +52,7 @@ pub(crate) fn around(
         _ => None,
     };
     let Some((slot, twin)) = slot.and_then(|slot| Some((slot, slot.twin()?))) else { return body() };
-    let call = Call { function, arguments, twin, slot, session: session.as_deref() };
+    let call = CheckedCall { function, arguments, twin, slot, session: session.as_deref() };
     call.enforce(twin.twin.check_function(function, |word| call.is_in(word)))?;
     let mut body = || body().map_err(|error| twin.recode(Subject::Function(function), error));
     match (call.session, part_of(function)) {
@@ -63,7 +64,7 @@ pub(crate) fn around(
     }
 }
 
-impl Call<'_> {
+impl CheckedCall<'_> {
     fn begin(
         &self,
         session: &Session,
@@ -72,7 +73,8 @@ impl Call<'_> {
         body: impl FnOnce() -> Result<()>,
     ) -> Result<()> {
         let Some(mechanism) = mechanism(self.arguments) else { return body() };
-        let (twin, kind) = (&self.twin.twin, MechanismType(widen(mechanism.mechanism)));
+        let twin = &self.twin.twin;
+        let kind = MechanismType(widen(mechanism.mechanism));
         let subject = Subject::Use(operation, kind);
         let mut refusals = Vec::from_iter(twin.check_mechanism(operation, kind));
         // The functions of PKCS#11 3.x for messages have other structures.
@@ -117,7 +119,8 @@ impl Call<'_> {
     ) -> Result<()> {
         let running = lock(&session.ops).used_by(self.function);
         let Some((mechanism, _)) = running else { return body() };
-        let (twin, subject) = (&self.twin.twin, Subject::Use(operation, mechanism));
+        let twin = &self.twin.twin;
+        let subject = Subject::Use(operation, mechanism);
         let mut refusals: Vec<_> = lock(&session.deferred)
             .extract_if(.., |(of, _)| *of == operation)
             .map(|(_, refusal)| refusal)
@@ -135,7 +138,9 @@ impl Call<'_> {
     /// As [`SlotTwin::enforce`]. Like any error, a refusal ends the operation that the function continues.
     fn enforce(&self, refusals: Vec<Refusal>) -> Result<()> {
         self.twin.enforce(refusals).inspect_err(|_| {
-            self.session.into_iter().for_each(|session| end_after_failure(session, self.function))
+            if let Some(session) = self.session {
+                end_after_failure(session, self.function);
+            }
         })
     }
 

@@ -1,7 +1,7 @@
 //! Makes a slot imitate another device. `crates/twin` decides; this folder tells it what a call contains.
 //!
-//! `calls` checks functions and mechanisms before a function's body, and `requests` adapts what the body sends and
-//! receives. A fault plan comes before both, so its errors reach the application unchanged.
+//! `calls` checks functions and mechanisms before a function's body, and `requests` adapts what the body
+//! sends and receives. A fault plan comes before both, so its errors reach the application unchanged.
 
 mod calls;
 mod requests;
@@ -94,7 +94,8 @@ impl SlotTwin {
         self.enforce(self.twin.refusal(Subject::Mechanisms, Question::Mechanism(mechanism)))
     }
 
-    /// Replaces what a token says about its kind. Its label, its serial number and the state of its PINs stay.
+    /// Replaces what a token says about its kind. Its label, its serial number and the state of its PINs
+    /// stay.
     pub(crate) fn describe_token(&self, info: &mut CK_TOKEN_INFO) {
         if let Some(Answer::Text(text)) = self.fact(Word::Manufacturer) {
             info.manufacturerID = padded(text);
@@ -161,8 +162,8 @@ impl SlotTwin {
     }
 }
 
-/// Returns the version of PKCS#11 that the module claims, if all its slots are twins that state one. Applications choose
-/// their interface before `C_Initialize`, so this may have to read the files.
+/// Returns the version of PKCS#11 that the module claims, if all its slots are twins that state one.
+/// Applications choose their interface before `C_Initialize`, so this may have to read the files.
 pub(crate) fn cryptoki_version() -> Option<(u8, u8)> {
     let version = |answers: &Answers| match answers.get(Subject::Token, Word::Cryptoki) {
         Some(&Answer::Version(major, minor)) => Some((major, minor)),

@@ -87,17 +87,16 @@ impl SlotTwin {
             }),
             _ => false,
         }))?;
-        let (inherited, mut provenances) = (inherited.unwrap_or_default(), Vec::new());
+        let inherited = inherited.unwrap_or_default();
+        let mut provenances = Vec::new();
         for (kind, template) in &mut templates {
             provenances.push(Provenance { origin, given: types(template).collect() });
             self.twin.adapt_creation(origin, *kind, template, &inherited);
         }
         let answer = session.send_unchanged(route, &request, &[], None)?;
-        answer
-            .response
-            .objects()
-            .zip(provenances)
-            .for_each(|(object, provenance)| self.remember(object.handle, provenance));
+        for (object, provenance) in answer.response.objects().zip(provenances) {
+            self.remember(object.handle, provenance);
+        }
         Ok(answer)
     }
 
@@ -214,7 +213,8 @@ fn exists(session: &Session, template: Attributes) -> bool {
     false
 }
 
-/// Sends a request that only the twin needs. It names no session, so it can't take the fault that a plan has for the call.
+/// Sends a request that only the twin needs. It names no session, so it can't take the fault that a plan has
+/// for the call.
 fn look_up(session: &Session, request: &Request, route: Route, patience: Patience) -> Result<Response> {
     let options = SendOptions { route, patience, ..SendOptions::default() };
     Ok(session.client().send(&*session.slot().for_cluster(request)?, options)?.response)

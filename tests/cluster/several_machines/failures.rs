@@ -14,7 +14,7 @@ use rustix::process::Signal;
 use strongroom_testkit::{Background, run};
 use strongroom_tests::alone_with_own_network;
 
-use super::history::{Action, Call, check};
+use super::history::{Action, HistoryEntry, check};
 use super::workload::{SETTING, SHARER, Workload, now, read};
 use strongroom_tests::installation::{OFFICER, Site, install, wait_until_all_agree};
 
@@ -74,7 +74,7 @@ fn fail_at_random() {
         sleep(Duration::from_millis(rng.random_range(500..9000)));
         fault.end(site);
     }
-    let initial = Call {
+    let initial = HistoryEntry {
         client: 0,
         object: SETTING.to_owned(),
         action: Action::Set(Some("600".to_owned())),
@@ -118,7 +118,7 @@ fn start_clients(
     (1..).zip(sites).map(start).collect()
 }
 
-fn finish(clients: Vec<(Background, Workload)>) -> Vec<Call> {
+fn finish(clients: Vec<(Background, Workload)>) -> Vec<HistoryEntry> {
     let finish = |(mut client, workload): (Background, Workload)| {
         assert!(client.wait(PATIENCE).success(), "client {} failed", workload.client);
         read(&workload.history)
@@ -157,7 +157,7 @@ impl Fault {
 }
 
 /// Prints how long calls took.
-fn report(calls: &[Call]) {
+fn report(calls: &[HistoryEntry]) {
     let mut kinds = BTreeMap::<_, Vec<i64>>::new();
     for call in calls {
         let kind = match call.action {

@@ -30,7 +30,7 @@ pub(super) enum Action {
 
 /// A call of a client.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Call {
+pub(super) struct HistoryEntry {
     pub(super) client: usize,
     /// What it's about.
     pub(super) object: String,
@@ -70,8 +70,8 @@ impl Model for Object {
 }
 
 /// Checks that all answers are those of one sequence of calls, in which each call is between its beginning and its end.
-pub(super) fn check(calls: &[Call]) {
-    let operation = |call: &Call| Operation::<Object> {
+pub(super) fn check(calls: &[HistoryEntry]) {
+    let operation = |call: &HistoryEntry| Operation::<Object> {
         client_id: u32::try_from(call.client).ok(),
         call_time: call.began,
         // It may still be carried out after the client has given up.
@@ -89,7 +89,7 @@ pub(super) fn check(calls: &[Call]) {
         if result != CheckResult::Ok {
             calls.sort_by_key(|call| call.began);
             let milliseconds = |time: i64| (time - calls[0].began) / 1_000_000;
-            let line = |call: &&Call| {
+            let line = |call: &&HistoryEntry| {
                 let (began, ended) = (milliseconds(call.began), milliseconds(call.ended));
                 format!("{began:7} to {ended:7} ms, client {}: {:?}\n", call.client, call.action)
             };
@@ -103,8 +103,8 @@ pub(super) fn check(calls: &[Call]) {
 mod tests {
     use super::*;
 
-    fn call(began: i64, ended: i64, action: Action) -> Call {
-        Call { client: 0, object: "user ben".to_owned(), action, began, ended }
+    fn call(began: i64, ended: i64, action: Action) -> HistoryEntry {
+        HistoryEntry { client: 0, object: "user ben".to_owned(), action, began, ended }
     }
 
     #[test]

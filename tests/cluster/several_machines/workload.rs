@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use strongroom_testkit::{bin_dir, run_any, strongroom};
 
-use super::history::{Action, Call};
+use super::history::{Action, HistoryEntry};
 use strongroom_tests::installation::{CRYPTO_USER, OFFICER};
 
 /// Set for the process of a client.
@@ -112,7 +112,7 @@ impl Client {
     /// Records a call that has just ended.
     fn note(&mut self, object: &str, action: Action, began: i64) {
         let (client, object) = (self.workload.client, object.to_owned());
-        let call = Call { client, object, action, began, ended: now() };
+        let call = HistoryEntry { client, object, action, began, ended: now() };
         serde_json::to_writer(&mut self.history, &call).expect("a file");
         self.history.write_all(b"\n").expect("a file");
     }
@@ -328,7 +328,7 @@ fn is_about_object(error: &RvError) -> bool {
 }
 
 /// Reads what a client has recorded.
-pub(super) fn read(history: &Path) -> Vec<Call> {
+pub(super) fn read(history: &Path) -> Vec<HistoryEntry> {
     let text = std::fs::read_to_string(history).expect("the history of a client");
     text.lines().map(|line| serde_json::from_str(line).expect("a call")).collect()
 }

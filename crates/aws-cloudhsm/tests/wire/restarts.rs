@@ -13,10 +13,13 @@ use crate::http::{Reply, Server, config, json_request};
 #[test]
 fn dropped_server_releases_services_and_address_despite_idle_clients() {
     let server = Server::start();
-    let (_silent, mut idle) = (server.connect(), server.connect());
+    let _silent = server.connect();
+    let mut idle = server.connect();
     idle.write_all(&json_request("DescribeClusters", b"{}", "")).unwrap();
     assert_eq!(Reply::read(&mut idle).unwrap().status, 200);
-    let (listen, service, began) = (server.server.local_addr(), Arc::downgrade(&server.echo), Instant::now());
+    let listen = server.server.local_addr();
+    let service = Arc::downgrade(&server.echo);
+    let began = Instant::now();
     drop(server);
     // The server waits ten seconds for a connection that it takes for busy.
     assert!(began.elapsed() < Duration::from_secs(8) && service.upgrade().is_none());

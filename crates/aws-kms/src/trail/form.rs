@@ -2,7 +2,7 @@
 //! (<https://docs.aws.amazon.com/kms/latest/developerguide/understanding-kms-entries.html>).
 
 use serde_json::{Map, Value, json};
-use strongroom_aws::trail::Call;
+use strongroom_aws::trail::CompletedCall;
 use strongroom_aws::{Caller, Timestamp, request_id};
 
 use super::defaults::with_defaults;
@@ -17,7 +17,7 @@ pub(super) fn of_call(finished: Finished<'_>, id: &str) -> Value {
     // A replica that a call also changes is in the record of the other region.
     let keys = notes.keys.iter().filter(|place| place.region == caller.region);
     let alias = request["aliasName"].as_str().map(|name| alias(caller, name));
-    let mut record = Call { api: &API, caller, operation, now, request, outcome }.record(id);
+    let mut record = CompletedCall { api: &API, caller, operation, now, request, outcome }.record(id);
     record["resources"] = keys.map(key).chain(alias).collect();
     if let Some(place) = notes.keys.first() {
         record["recipientAccountId"] = json!(place.account);

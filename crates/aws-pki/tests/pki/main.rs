@@ -2,8 +2,8 @@
 //! with `x509-cert`.
 
 mod authority;
-#[path = "../../../../fuzz/targets/certifying.rs"]
-mod certifying;
+#[path = "../../../../fuzz/targets/ca_inputs.rs"]
+mod ca_inputs;
 mod constraints;
 mod encoding;
 mod imports;

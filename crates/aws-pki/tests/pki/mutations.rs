@@ -11,7 +11,7 @@ use strongroom_aws_pki::{AuthorityType, PkiError, Summary};
 use strongroom_crypto::x509::{PemKind, from_pem};
 
 use crate::authority::{Authority, extensions, parts};
-use crate::certifying;
+use crate::ca_inputs;
 use crate::encoding::*;
 
 fn random() -> StdRng {
@@ -39,9 +39,9 @@ fn the_fuzz_target_reads_or_refuses_its_corpus_with_changes() {
     assert!(paths.len() > 10);
     let mut random = random();
     for input in paths.iter().map(|path| fs::read(path).unwrap()) {
-        assert!(certifying::read(&input), "nothing reads {input:?}");
+        assert!(ca_inputs::read(&input), "nothing reads {input:?}");
         for _ in 0..100 {
-            certifying::read(&changed(&input, &mut random));
+            ca_inputs::read(&changed(&input, &mut random));
         }
     }
 }

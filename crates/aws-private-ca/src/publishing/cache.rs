@@ -76,7 +76,8 @@ impl<K: Eq + Hash> Cache<K> {
     }
 
     pub(super) fn put(&self, access_request: K, mut signed: Signed) -> Arc<Signed> {
-        let (mut all, second) = (self.0.lock(), signed.made.whole_seconds());
+        let mut all = self.0.lock();
+        let second = signed.made.whole_seconds();
         signed.has_unique_date &=
             all.get(&access_request).is_none_or(|former| former.made.whole_seconds() < second);
         let signed = Arc::new(signed);

@@ -6,7 +6,7 @@ use super::members::recorded;
 use crate::{Api, Caller, Exception, Operation, Timestamp};
 
 /// A call that has ended.
-pub struct Call<'a> {
+pub struct CompletedCall<'a> {
     /// Its API.
     pub api: &'a Api,
     /// Who made it.
@@ -21,7 +21,7 @@ pub struct Call<'a> {
     pub outcome: Result<&'a Value, &'a Exception>,
 }
 
-impl Call<'_> {
+impl CompletedCall<'_> {
     /// Returns its record, with this `eventID`.
     pub fn record(self, id: &str) -> Value {
         let Self { api, caller, operation, now, request, outcome } = self;

@@ -22,7 +22,7 @@ use strongroom_os::files::{self, IfExists, PRIVATE, Status};
 
 use crate::{Clock, Timestamp};
 
-pub use call::Call;
+pub use call::CompletedCall;
 pub use members::parameters;
 pub use retention::Retention;
 
@@ -155,7 +155,8 @@ impl Trail {
     }
 
     fn lose(&self, state: &mut State, count: u64, what: &str) {
-        let (cause, now) = (format!("The file {} {what}", self.path.display()), Instant::now());
+        let cause = format!("The file {} {what}", self.path.display());
+        let now = Instant::now();
         let earlier = state.loss.take().filter(|loss| now - loss.last < REPORTED_FOR);
         if earlier.as_ref().is_none_or(|earlier| earlier.cause != cause) {
             tracing::warn!("records of calls are lost: {} {what}", self.path.display());

@@ -71,7 +71,9 @@ fn size_limit_keeps_the_newest_records_in_order() {
     let (folder, trail) = new_trail();
     trail.set_retention(Retention { days: 0, mib: 1.try_into().unwrap() });
     let record = |number| json!(format!("{number:1000}"));
-    (0..3000).for_each(|number| trail.write(&record(number)));
+    for number in 0..3000 {
+        trail.write(&record(number));
+    }
     let text = text(&folder);
     assert!((800 << 10..=1 << 20).contains(&text.len()), "{}", text.len());
     assert!(

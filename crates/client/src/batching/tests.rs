@@ -9,7 +9,7 @@ use strongroom_wire::{Readiness, Response};
 
 use super::*;
 use crate::choice::Route;
-use crate::send::common::{Call, FakeNode, client, obedient, sign};
+use crate::send::common::{ClientExt, FakeNode, client, obedient, sign};
 
 const NODE: NodeId = NodeId(3);
 

@@ -32,12 +32,12 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
+use strongroom_model::limits::DEFAULT_PORT;
 use strongroom_wire::Availability;
 
 use super::tls::resolve;
 use super::{
-    CALL_TIMEOUT_MS, ClusterConfig, Config, EcPoint, Endpoint, PORT, RECONNECT_MS, Retry, SPIN_US, Tls,
-    TlsFiles,
+    CALL_TIMEOUT_MS, ClusterConfig, Config, EcPoint, Endpoint, RECONNECT_MS, Retry, SPIN_US, Tls, TlsFiles,
 };
 
 /// The longest `spin_us`. Longer polling costs more than the sleep that it saves.
@@ -135,9 +135,10 @@ impl Table {
                 .map_err(|message| format!("cluster {name:?}: {message}"))?
                 .into_iter()
                 .chain(
-                    self.servers
-                        .into_iter()
-                        .map(|Server { host, port }| Endpoint::Tcp { host, port: port.unwrap_or(PORT) }),
+                    self.servers.into_iter().map(|Server { host, port }| Endpoint::Tcp {
+                        host,
+                        port: port.unwrap_or(DEFAULT_PORT),
+                    }),
                 )
                 .collect(),
             cluster_id: self.cluster_id,

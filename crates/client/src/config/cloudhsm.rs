@@ -7,11 +7,12 @@
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
+use strongroom_model::limits::DEFAULT_PORT;
 use strongroom_os::places::client::CLOUDHSM_CERTIFICATES;
 use strongroom_wire::Availability;
 
 use super::tls::{Tls, TlsFiles, resolve};
-use super::{ClusterConfig, Config, Endpoint, Logging, PORT, Retry};
+use super::{ClusterConfig, Config, Endpoint, Logging, Retry};
 
 /// The command that changes such a file, unless the user runs it under the name of a tool of AWS.
 pub(super) const CONFIGURE: &str = "strongroom configure";
@@ -61,7 +62,7 @@ struct Server {
 }
 
 const fn port() -> u16 {
-    PORT
+    DEFAULT_PORT
 }
 
 const fn enabled() -> bool {

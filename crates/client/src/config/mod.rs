@@ -34,8 +34,6 @@ const CALL_TIMEOUT_MS: u64 = 60_000;
 /// The default of `spin_us`: about as long as a virtual machine needs to wake a core. Most signatures take
 /// less, and so do key agreements and new key pairs on P-256.
 const SPIN_US: u64 = 100;
-/// The default port of nodes, the same as AWS CloudHSM's.
-pub(crate) const PORT: u16 = 2223;
 
 /// The clusters that an application can use: one slot for each, in this order.
 #[derive(Clone, Debug, PartialEq, Eq)]

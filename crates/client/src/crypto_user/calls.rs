@@ -42,7 +42,8 @@ impl CryptoUser {
     ) -> Result<Response, CallError> {
         self.with_login(|attempt| {
             let send = |handle| {
-                let (call, request) = (call.map(|call| Call { key: Some(handle), ..call }), make(handle));
+                let call = call.map(|call| Call { key: Some(handle), ..call });
+                let request = make(handle);
                 if matches!(request, Request::Destroy { .. }) {
                     self.handles.write().unwrap_or_else(PoisonError::into_inner).remove(key);
                 }
@@ -121,7 +122,8 @@ impl CryptoUser {
     pub fn find_all(&self, template: &Attributes) -> Result<Vec<ObjectInfo>, CallError> {
         let find = |session| {
             let mut search = Search::new(&self.client, template.clone());
-            let (mut node, mut objects) = (None, Vec::new());
+            let mut node = None;
+            let mut objects = Vec::new();
             while search.has_more() {
                 objects.extend(search.ask(|request, route, patience| {
                     let options = SendOptions { route, session, patience, ..SendOptions::default() };

@@ -78,7 +78,8 @@ mod tests {
 
     #[test]
     fn concurrent_attempts_try_wrong_password_once() {
-        let (gate, tries) = (LoginGate::new(None), AtomicU64::new(0));
+        let gate = LoginGate::new(None);
+        let tries = AtomicU64::new(0);
         let unreachable = gate.attempt(|| Err(ReturnCode::TOKEN_NOT_PRESENT.into()));
         assert_eq!(unreachable.unwrap_err().code, ReturnCode::TOKEN_NOT_PRESENT);
         let log_in = || {

@@ -75,7 +75,8 @@ impl CryptoUser {
     /// Creates a user who logs in with `credentials` at the first call. Without them, calls fail until
     /// [`Self::log_in`] has succeeded.
     pub fn new(client: Client, credentials: Option<Login>, options: UserOptions) -> Self {
-        let (logins, handles) = Default::default();
+        let logins = AtomicU64::new(0);
+        let handles = RwLock::default();
         let gate = LoginGate::new(options.shared_gate);
         Self { client, options, credentials: Mutex::new(credentials), gate, logins, handles }
     }

@@ -2,7 +2,7 @@ use std::sync::Mutex;
 
 use strongroom_testkit::wait_until;
 
-use super::common::{Call, FakeNode, TIMEOUT, client, generate, obedient, random};
+use super::common::{ClientExt, FakeNode, TIMEOUT, client, generate, obedient, random};
 use super::*;
 
 #[test]

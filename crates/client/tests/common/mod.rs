@@ -19,11 +19,11 @@ use strongroom_wire::{
 };
 
 /// Sends requests with the usual options.
-pub trait Call {
+pub trait ClientExt {
     fn call(&self, route: Route, session: u64, request: &Request) -> Result<Response>;
 }
 
-impl Call for Client {
+impl ClientExt for Client {
     fn call(&self, route: Route, session: u64, request: &Request) -> Result<Response> {
         self.send(request, SendOptions { route, session, ..SendOptions::default() })
             .map(|answer| answer.response)

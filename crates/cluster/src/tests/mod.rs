@@ -5,13 +5,13 @@ mod certificates;
 mod changes;
 mod client;
 mod formats;
-mod masking;
+mod masking_key;
 mod nodes;
 mod opening;
 mod passwords;
 mod refusals;
 mod replication;
-mod resealing;
+mod root_key;
 mod several_machines;
 
 use std::sync::Arc;

@@ -11,7 +11,9 @@ fn login(cluster: &Cluster, password: &str) -> Result<(), ReturnCode> {
 }
 
 fn guess(cluster: &Cluster) {
-    (0..12).for_each(|_| assert!(login(cluster, "wrong").is_err()));
+    for _ in 0..12 {
+        assert!(login(cluster, "wrong").is_err());
+    }
 }
 
 fn reset(cluster: &Cluster, deregister_mfa: bool) -> Result<(), ClusterError> {

@@ -2,6 +2,7 @@
 
 use std::sync::OnceLock;
 
+use strongroom_model::algorithm_sizes::{DH_PRIME_BITS, DSA_PRIME_BITS, MAX_DH_NUMBER};
 use strongroom_model::{AttributeType, Attributes, Error, KeyType, Result, ReturnCode};
 
 use super::primes::PASSED;
@@ -9,10 +10,6 @@ use crate::ffi::Failed;
 use crate::ffi::bignum::Number;
 use crate::ffi::dh as ffi;
 
-/// The lengths of primes in bits.
-const PRIME_BITS: std::ops::RangeInclusive<u32> = 1024..=8192;
-/// The lengths of primes for DSA in bits (FIPS 186-4 section 4.2).
-const DSA_PRIME_BITS: std::ops::RangeInclusive<u32> = 1024..=3072;
 /// The smallest order of X9.42, in bits.
 const MIN_ORDER: u32 = 160;
 /// The orders of DSA, in bits.
@@ -45,7 +42,7 @@ impl Group {
         refusal: ReturnCode,
     ) -> Result<Self> {
         let number = |attribute: AttributeType| match attributes.bytes(attribute) {
-            Some(bytes) if bytes.len() <= 2048 => Ok(Number::from_bytes(bytes)?),
+            Some(bytes) if bytes.len() <= MAX_DH_NUMBER => Ok(Number::from_bytes(bytes)?),
             Some(_) => Err(Error::new(refusal, format!("{attribute} is too long"))),
             None => Err(Error::new(
                 ReturnCode::TEMPLATE_INCOMPLETE,
@@ -53,7 +50,7 @@ impl Group {
             )),
         };
         let (prime, base) = (number(AttributeType::PRIME)?, number(AttributeType::BASE)?);
-        let sizes = if key_type == KeyType::Dsa { DSA_PRIME_BITS } else { PRIME_BITS };
+        let sizes = if key_type == KeyType::Dsa { DSA_PRIME_BITS } else { DH_PRIME_BITS };
         if !sizes.contains(&prime.bits()) {
             return Err(Error::new(
                 ReturnCode::KEY_SIZE_RANGE,

@@ -9,6 +9,7 @@ mod tests;
 use std::fmt;
 use std::sync::Arc;
 
+use strongroom_model::algorithm_sizes::MAX_DH_NUMBER;
 use strongroom_model::{
     Algorithm, AttributeType, Attributes, Blob, Error, KeyType, Params, Result, ReturnCode,
 };
@@ -134,7 +135,7 @@ impl DhPublic {
 
 pub(crate) fn value_of(attributes: &Attributes) -> Result<Number> {
     match attributes.bytes(AttributeType::VALUE) {
-        Some(value) if value.len() <= 2048 => Ok(Number::from_bytes(value)?),
+        Some(value) if value.len() <= MAX_DH_NUMBER => Ok(Number::from_bytes(value)?),
         Some(_) => Err(Error::new(ReturnCode::ATTRIBUTE_VALUE_INVALID, "CKA_VALUE is too long")),
         None => Err(Error::new(ReturnCode::TEMPLATE_INCOMPLETE, "a key of this type needs CKA_VALUE")),
     }

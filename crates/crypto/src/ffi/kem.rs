@@ -9,6 +9,7 @@ use aws_lc_sys::{
     NID_MLKEM1024,
 };
 use strongroom_model::Blob;
+use strongroom_model::algorithm_sizes::ML_KEM_CIPHERTEXTS;
 
 use super::pkey::{Context, Pkey};
 use super::{Failed, check, failed, non_null};
@@ -53,9 +54,9 @@ impl Kem {
     /// Returns the length of a ciphertext in bytes.
     pub(crate) const fn ciphertext_len(self) -> usize {
         match self {
-            Self::MlKem512 => 768,
-            Self::MlKem768 => 1088,
-            Self::MlKem1024 => 1568,
+            Self::MlKem512 => ML_KEM_CIPHERTEXTS[0],
+            Self::MlKem768 => ML_KEM_CIPHERTEXTS[1],
+            Self::MlKem1024 => ML_KEM_CIPHERTEXTS[2],
         }
     }
 

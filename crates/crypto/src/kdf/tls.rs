@@ -1,6 +1,7 @@
 //! TLS 1.0 to 1.2 and SSL 3.0: secrets, keys of connections, `Finished` messages (RFC 2246, 5246, 5705, 6101, 7627;
 //! PKCS#11 3.2 sections 6.39 and 6.40).
 
+use strongroom_model::algorithm_sizes::MIN_TLS_FINISHED;
 use strongroom_model::{
     Algorithm, Blob, ConnectionSizes, Error, Hash, MechanismSpec, Params, Randoms, Result, ReturnCode, Tls,
     limits,
@@ -14,8 +15,6 @@ use crate::random;
 
 /// Length of premaster secrets for RSA, and of all master secrets.
 const SECRET: usize = 48;
-/// The shortest verify data of a `Finished` message.
-const MIN_FINISHED: u32 = 12;
 /// The shortest MAC of a record of SSL 3.0 (PKCS#11 3.2 section 6.39).
 const MIN_RECORD: u32 = 4;
 /// The longest output of SSL 3.0's function, which has 26 letters.
@@ -103,7 +102,7 @@ pub(super) enum Mac {
 pub(super) fn mac_params(spec: &MechanismSpec, params: &Params) -> Result<Mac> {
     match (spec.algorithm, spec.hash, params) {
         (Algorithm::TlsMac, _, Params::Tls(Tls::Finished { hash, len, server }))
-            if (MIN_FINISHED..=limits::MAX_SECRET as u32).contains(len) =>
+            if (MIN_TLS_FINISHED..=limits::MAX_SECRET as u32).contains(len) =>
         {
             Ok(Mac::Finished { hash: *hash, len: *len, server: *server })
         }

@@ -28,7 +28,8 @@ impl End {
         let mut checker = Checker::of_end(key, hsm, head.clone());
         // The last file has no record if the daemon was killed after it had begun it. Otherwise the files
         // before it needn't be read: problems in them have been reported.
-        let (mut end, mut unreadable) = (Vec::new(), None);
+        let mut end = Vec::new();
+        let mut unreadable = None;
         for number in numbers.iter().rev().take(2) {
             let path = files::path(dir, *number);
             let content = files::contents(&path).unwrap_or_else(|error| {

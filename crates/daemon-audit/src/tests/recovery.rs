@@ -146,7 +146,8 @@ fn password_reset_is_recorded_with_its_user() {
 #[test]
 fn only_an_ended_stream_makes_way_for_a_new_node() {
     let mut bench = Bench::new();
-    let (home, node) = (Home::new(bench.dir.clone()), NodeId(0));
+    let home = Home::new(bench.dir.clone());
+    let node = NodeId(0);
     bench.dir = home.audit_of_node("shop", node);
     fs::create_dir_all(&bench.dir).unwrap();
     for retired in ["shop.deleted-1", "shop.deleted-2"] {

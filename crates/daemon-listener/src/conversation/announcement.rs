@@ -3,9 +3,9 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use strongroom_faults::{Call, Forgotten, MODULE_FUNCTIONS, Outcome, Verdict, can_fail};
+use strongroom_faults::{Forgotten, InterceptedCall, MODULE_FUNCTIONS, Outcome, Verdict, can_fail};
 use strongroom_model::{Error, Handle, ReturnCode};
-use strongroom_monitor::Call as Listed;
+use strongroom_monitor::ListedCall;
 use strongroom_node::Connection;
 use strongroom_wire::{
     AnnouncedCall, CallFacts, CallQuery, CallVerdict, Envelope, Judgement, Numbered, Reply, Request,
@@ -37,7 +37,7 @@ impl Conversation<'_> {
         let Request::Announce(announced) = envelope.request.clone() else { return Ok(()) };
         let mut reply = connection.handle(envelope);
         if let Ok(Response::CallNames { user, key }) = &reply.result {
-            let call = Call {
+            let call = InterceptedCall {
                 function: &announced.function,
                 mechanism: announced.mechanism,
                 user: user.as_ref().map(|user| user.as_str()),
@@ -59,7 +59,7 @@ impl Conversation<'_> {
     fn judge(
         &self,
         connection: &Connection,
-        call: &Call<'_>,
+        call: &InterceptedCall<'_>,
         announced: &AnnouncedCall,
     ) -> Option<Judgement> {
         let cluster = &self.interceptor.cluster;
@@ -118,7 +118,7 @@ impl Conversation<'_> {
         &self,
         connection: &Connection,
         plan: Option<&RunningPlan>,
-        call: &Call<'_>,
+        call: &InterceptedCall<'_>,
         key: Option<Handle>,
         outcome: Outcome,
     ) -> (Option<usize>, CallVerdict) {
@@ -171,7 +171,7 @@ impl Conversation<'_> {
     }
 
     /// Returns the error of a call that needs the token, if that isn't in its slot.
-    fn removed_token(&self, call: &Call<'_>) -> Option<Error> {
+    fn removed_token(&self, call: &InterceptedCall<'_>) -> Option<Error> {
         let is_removed = self.interceptor.cluster.is_removed.load(Ordering::Relaxed);
         (is_removed && !MODULE_FUNCTIONS.contains(&call.function)).then(|| {
             let code =
@@ -191,7 +191,7 @@ impl Conversation<'_> {
         &self,
         connection: &Connection,
         session: u64,
-        call: Listed,
+        call: ListedCall,
         error: &Error,
         delay: Duration,
     ) {
@@ -203,8 +203,8 @@ impl Conversation<'_> {
 }
 
 /// Returns a call as the timeline lists it.
-fn listed(call: &Call<'_>, handle: Option<Handle>, fault: Option<usize>) -> Listed {
-    Listed { handle, fault, mechanism: call.mechanism, ..named(call.function, Some(call.node)) }
+fn listed(call: &InterceptedCall<'_>, handle: Option<Handle>, fault: Option<usize>) -> ListedCall {
+    ListedCall { handle, fault, mechanism: call.mechanism, ..named(call.function, Some(call.node)) }
 }
 
 fn waits(outcome: &Outcome) -> bool {

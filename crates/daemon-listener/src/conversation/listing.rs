@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use strongroom_model::{Error, Handle, Library, MechanismType, NodeId, ReturnCode, Role, UserName};
-use strongroom_monitor::{Call, Moment, short};
+use strongroom_monitor::{ListedCall, Moment, short};
 use strongroom_node::Connection;
 use strongroom_node::audit::is_failed_login;
 use strongroom_wire::{CallRecord, Envelope, Readiness, Reply, Request, Response, Work};
@@ -43,7 +43,7 @@ pub(super) struct Done {
     code: ReturnCode,
     begun: Option<Instant>,
     /// `None` if the timeline doesn't list it.
-    call: Option<Call>,
+    call: Option<ListedCall>,
 }
 
 impl Asked {
@@ -120,13 +120,13 @@ impl Conversation<'_> {
                 None => connection.user(),
             };
             let user = user.map(|user| user.as_str().to_owned());
-            let call = Call {
+            let call = ListedCall {
                 handle,
                 mechanism,
                 fault,
                 user,
                 key: doomed,
-                ..Call::of(function, Some(self.node.id()))
+                ..ListedCall::of(function, Some(self.node.id()))
             };
             self.explained(connection, call, error)
         });
@@ -149,18 +149,18 @@ impl Conversation<'_> {
     pub(super) fn list_failure(
         &self,
         connection: &Connection,
-        call: Call,
+        call: ListedCall,
         error: &Error,
         took: Option<Duration>,
     ) {
         let user = connection.user().map(|user| user.as_str().to_owned());
-        self.list(self.explained(connection, Call { user, ..call }, Some(error)), Instant::now(), took);
+        self.list(self.explained(connection, ListedCall { user, ..call }, Some(error)), Instant::now(), took);
     }
 
     /// Lists a call that the module has refused itself.
     pub(super) fn list_refusal(&self, connection: &Connection, record: &CallRecord) {
         let Some((handle, message)) = record.refusal() else { return };
-        let call = Call { handle, mechanism: record.mechanism, ..named(&record.function, None) };
+        let call = ListedCall { handle, mechanism: record.mechanism, ..named(&record.function, None) };
         self.list_failure(connection, call, &Error::new(record.result, message), None);
     }
 
@@ -171,7 +171,7 @@ impl Conversation<'_> {
         }
     }
 
-    fn list(&self, call: Call, now: Instant, took: Option<Duration>) {
+    fn list(&self, call: ListedCall, now: Instant, took: Option<Duration>) {
         if call.is_error() || self.common.is_measured() {
             self.interceptor.cluster.timeline.add(call, Moment::of(now), took);
         }
@@ -179,7 +179,7 @@ impl Conversation<'_> {
 
     /// Adds the key's label and the error to a call. Its operator also learns why a handle is invalid, which
     /// clients mustn't.
-    fn explained(&self, connection: &Connection, mut call: Call, error: Option<&Error>) -> Call {
+    fn explained(&self, connection: &Connection, mut call: ListedCall, error: Option<&Error>) -> ListedCall {
         let object = call.handle.and_then(|handle| connection.named_object(handle));
         call.key = call.key.or_else(|| object.as_ref().map(|object| short(&object.label(LABEL_BYTES))));
         let Some(error) = error else { return call };
@@ -205,8 +205,8 @@ impl Conversation<'_> {
 }
 
 /// Returns a call whose function a client has named.
-pub(super) fn named(function: &str, node: Option<NodeId>) -> Call {
-    Call::of(function.chars().take(MAX_FUNCTION).collect::<String>(), node)
+pub(super) fn named(function: &str, node: Option<NodeId>) -> ListedCall {
+    ListedCall::of(function.chars().take(MAX_FUNCTION).collect::<String>(), node)
 }
 
 fn label(connection: &Connection, handle: Handle) -> Option<String> {

@@ -57,7 +57,8 @@ pub(super) fn tls(manager: &Arc<ClusterManager>, config: &ApiConfig) -> Tls {
 impl ApiCertificates {
     /// Returns settings with a certificate that the present authority has issued within a day of now.
     fn current(&self, local: IpAddr) -> Result<Arc<ServerConfig>, Box<dyn Error>> {
-        let (authority, now) = (self.manager.https_authority()?, SystemClock.now());
+        let authority = self.manager.https_authority()?;
+        let now = SystemClock.now();
         let mut issued = self.issued.lock();
         issued.retain(|_, old| {
             Arc::ptr_eq(&old.authority, &authority) && now.abs_diff(old.time) < SECONDS_PER_DAY

@@ -5,12 +5,12 @@ mod config;
 mod data_plane;
 mod error;
 mod https;
+mod instance;
 mod interceptor;
 mod kms;
-mod opening;
 mod records;
-mod running;
 mod service_clusters;
+mod services;
 mod xks;
 
 use std::error::Error;
@@ -30,11 +30,14 @@ pub(crate) use self::config::AwsConfig;
 pub use self::error::AwsError;
 pub(crate) use self::xks::{XksConfig, XksError};
 
+use self::instance::Running;
 use self::records::{OpenError, for_backup, has_records, read_records};
-use self::running::{GRACE, Running};
 use crate::manager::ClusterManager;
 use crate::manager::apis::ApiHost;
 use crate::manager::unserved::{Remedy, Unserved};
+
+/// How long a pause waits until the stores of the APIs are closed.
+const STORE_CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The AWS APIs of a daemon. A restore stops them and starts them again.
 pub(crate) struct Aws {
@@ -134,7 +137,7 @@ impl ApiHost for Aws {
         self.running.lock().problems.clone_from(&running.problems);
         drop(running);
         // This thread drops the last reference, so the stores are closed when it returns.
-        let deadline = Instant::now() + GRACE;
+        let deadline = Instant::now() + STORE_CLOSE_TIMEOUT;
         while stores.iter().any(|store| Arc::strong_count(store) > 1) {
             if Instant::now() > deadline {
                 return Err("a call is still running".into());

@@ -23,7 +23,9 @@ pub(super) enum OpenError {
 
 impl OpenError {
     pub(super) fn new(manager: &ClusterManager, api: AwsApi, error: impl Into<ApiError>) -> Self {
-        let (part, backups, path) = (Part::Api(api), manager.backups(), manager.home().records_of(api));
+        let part = Part::Api(api);
+        let backups = manager.backups();
+        let path = manager.home().records_of(api);
         match error.into() {
             ApiError::Store(error) | ApiError::Records(RecordsError::Store(error)) => {
                 Self::Unserved(Unserved::store(part, &error, backups))
@@ -70,7 +72,9 @@ pub(super) fn open_records(manager: &ClusterManager, api: AwsApi) -> Result<Arc<
 pub(super) fn read_records(manager: &ClusterManager, api: AwsApi) -> Result<Snapshot, OpenError> {
     let store = open_records(manager, api)?;
     let snapshot = store.load();
-    store.shared().inspect(|shared| shared.leave());
+    if let Some(shared) = store.shared() {
+        shared.leave();
+    }
     snapshot.map_err(|error| OpenError::new(manager, api, error))
 }
 

@@ -1,5 +1,5 @@
-//! Accepts requests for a cluster's faults from all who can reach its nodes: at a socket beside theirs, and over
-//! TLS at their addresses. It doesn't depend on a node, so it can start the last one again.
+//! Accepts requests for a cluster's faults from all who can reach its nodes: at a socket beside theirs, and
+//! over TLS at their addresses. It doesn't depend on a node, so it can start the last one again.
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddrV4};

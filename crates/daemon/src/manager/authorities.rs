@@ -107,15 +107,16 @@ impl Authorities {
         }
     }
 
-    /// Writes the authorities of a backup that are missing or damaged here, and with `replace` all that differ.
-    /// Returns their files.
+    /// Writes the authorities of a backup that are missing or damaged here, and with `replace` all that
+    /// differ. Returns their files.
     pub(super) fn import(
         &self,
         backup: &[NamedBytes],
         replace: bool,
         mut move_away: impl FnMut(PathBuf) -> io::Result<()>,
     ) -> Result<Vec<PathBuf>, AuthorityError> {
-        let (mut loaded, mut written) = (self.loaded.lock(), Vec::new());
+        let mut loaded = self.loaded.lock();
+        let mut written = Vec::new();
         (loaded.customer, loaded.hardware) = (None, None);
         for kind in KINDS {
             let Some(NamedBytes { content, .. }) = backup.iter().find(|ca| ca.name == name(kind)) else {
@@ -154,7 +155,7 @@ impl Authorities {
             Err(_) if path.with_extension("crt").exists() => return Err(AuthorityError::NotOpened { path }),
             Err(_) => return Ok(None),
         };
-        check_private(&path, 0o077, 0o600)?;
+        check_private(&path, 0o077, files::PRIVATE)?;
         let open =
             |(age, key): (usize, &SealingKey)| Some((age, key.open(name(kind).as_bytes(), &sealed).ok()?));
         let (age, content) =
@@ -180,7 +181,7 @@ impl Authorities {
         let path = self.home.authorities().join(format!("{}.crt", name(kind)));
         let text = authority.certificate().to_pem();
         if fs::read_to_string(&path).ok().as_ref() != Some(&text) {
-            write(&path, text.as_bytes(), 0o644)?;
+            write(&path, text.as_bytes(), files::PUBLIC)?;
             tracing::info!("wrote the certificate {}", path.display());
         }
         Ok(authority)

@@ -30,7 +30,8 @@ impl ClusterManager {
     ///
     /// [`ManagerError`]. Then nothing has changed.
     pub fn backup(&self, command: BackupCommand) -> Result<ControlResponse, ManagerError> {
-        let (backups, now) = (&self.backups, SystemClock.now());
+        let backups = &self.backups;
+        let now = SystemClock.now();
         let info = match command {
             BackupCommand::Create { cluster } => {
                 let _alone = self.maintenance.lock();
@@ -122,7 +123,9 @@ impl ClusterManager {
 
     /// Records an action in the audit logs of all clusters in a backup.
     fn audited(&self, info: BackupInfo, action: fn(String) -> OwnerAction) -> BackupInfo {
-        info.clusters().for_each(|cluster| self.audit(cluster, &action(info.id.clone())));
+        for cluster in info.clusters() {
+            self.audit(cluster, &action(info.id.clone()));
+        }
         info
     }
 

@@ -7,7 +7,7 @@ use strongroom_store::etcd::EtcdRecord;
 
 use super::machines::open_shared;
 use super::opening::Opened;
-use super::restoring::RestoreError;
+use super::restore_cluster::RestoreError;
 use super::set_aside::SetAside;
 use super::{ClusterManager, StartError};
 

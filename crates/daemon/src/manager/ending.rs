@@ -33,7 +33,7 @@ pub(super) fn remove(home: &Home, name: &str) -> io::Result<()> {
 
 /// Deletes what is left of a removed cluster, before another with this name is created. Otherwise its mark
 /// would make the next start delete the new cluster.
-pub(super) fn make_way(home: &Home, name: &str) -> io::Result<()> {
+pub(super) fn finish_removal(home: &Home, name: &str) -> io::Result<()> {
     if mark_of(home, name).try_exists()? { remove(home, name) } else { Ok(()) }
 }
 

@@ -13,7 +13,7 @@ use strongroom_store::StoreError;
 
 use super::authorities::AuthorityError;
 use super::machines::MoveError;
-use super::restoring::RestoreError;
+use super::restore_cluster::RestoreError;
 use super::rotation::RotationError;
 use super::unserved::Unserved;
 use crate::cluster::addresses::AddressError;

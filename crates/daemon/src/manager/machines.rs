@@ -267,7 +267,7 @@ impl ClusterManager {
         if (is_managed_cluster(name) || is_service_cluster(name)) && service.cluster().has_other_machines() {
             return Err(MoveError::UsedByOthers);
         }
-        ending::make_way(&self.home, name).map_err(MoveError::LeftOver)?;
+        ending::finish_removal(&self.home, name).map_err(MoveError::LeftOver)?;
         let store = open_store(&self.home.cluster(name), &self.disk_space)?;
         service.cluster().move_to(store, &self.keys().roots(), || Ok(()))?;
         stores.remove(name)?;

@@ -9,7 +9,7 @@ use strongroom_daemon_backups::Backups;
 use strongroom_daemon_control::{BackupInfo, BackupReason, ClusterStatus};
 use strongroom_model::{CloudHsmOptions, NodeId};
 
-use super::restoring::take_cluster;
+use super::restore_cluster::take_cluster;
 use super::{ClusterManager, ManagerError, ending};
 use crate::cluster::ClusterService;
 use crate::cluster::addresses::AddressError;
@@ -54,9 +54,9 @@ impl ClusterManager {
             options.check()?;
             self.follow_key_files(true)?;
             let backup = take_cluster(&mut self.backups.read(image)?, None)?;
-            let (reservation, is_replaced) = self.make_room(name, false)?;
+            let (reservation, is_replaced) = self.reserve_for_restore(name, false)?;
             let aside = is_replaced.then(|| self.set_aside(name)).transpose()?;
-            self.make_restored(reservation, &backup, &options)
+            self.restore_and_serve(reservation, &backup, &options)
                 .inspect_err(|_| aside.into_iter().for_each(|files| self.put_back(name, files)))
         })
     }
@@ -112,7 +112,7 @@ impl ClusterManager {
 
     /// Removes a cluster that was created and can't be served. The caller gets an error and discards the
     /// generated passwords.
-    pub(super) fn unmake(&self, name: &str, last_node: u16, had_logs: bool) {
+    pub(super) fn remove_failed_cluster(&self, name: &str, last_node: u16, had_logs: bool) {
         (0..=last_node).for_each(|node| self.free_address(name, NodeId(node)));
         self.logs.forget(name, !had_logs);
         if let Some(stores) = self.stores() {

@@ -6,27 +6,27 @@ mod backup_schedule;
 mod certificates;
 pub(crate) mod clock;
 mod confirmed_time;
-mod creating;
 mod damaged_in_etcd;
 pub(crate) mod disk_space;
 mod ending;
 mod error;
 pub(crate) mod expiry;
 pub(crate) mod fault_plans;
+mod inspection;
+mod lifecycle;
 mod machines;
 mod managed;
 mod members;
 mod opening;
 mod registry;
-mod reopening;
+mod repair;
+mod restore_cluster;
 mod restore_files;
 mod restore_parts;
 mod restore_plan;
-mod restoring;
 mod root_keys;
 mod rotation;
 mod set_aside;
-mod testing;
 pub(crate) mod unserved;
 mod whole_backup;
 
@@ -240,18 +240,18 @@ impl ClusterManager {
     fn create(&self, options: CreateOptions) -> Result<ClusterStatus, ManagerError> {
         options.check()?;
         let reservation = self.clusters.reserve(&options.name)?;
-        self.make(reservation, options.first_node + options.nodes - 1, false, |store| {
+        self.create_and_serve(reservation, options.first_node + options.nodes - 1, false, |store| {
             Cluster::create(store, &options, &self.keys().root, self.clocks.of(&options.name), self.hash_cost)
         })
     }
 
-    /// Creates a cluster in a new store by `make`, and serves it.
-    fn make(
+    /// Creates a cluster in a new store by `create`, and serves it.
+    fn create_and_serve(
         &self,
         reservation: NameReservation<'_>,
         last_node: u16,
         is_restored: bool,
-        make: impl FnOnce(Arc<dyn Store>) -> Result<Cluster, ClusterError>,
+        create: impl FnOnce(Arc<dyn Store>) -> Result<Cluster, ClusterError>,
     ) -> Result<ClusterStatus, ManagerError> {
         let name = reservation.name();
         self.check_root_key()?;
@@ -259,7 +259,7 @@ impl ClusterManager {
         self.clocks.move_by(name, false, 0);
         let stores = self.stores();
         check_socket_path(&self.home.socket(name, NodeId(last_node)))?;
-        ending::make_way(&self.home, name).map_err(|error| ManagerError::LeftOver {
+        ending::finish_removal(&self.home, name).map_err(|error| ManagerError::LeftOver {
             name: name.to_owned(),
             path: self.home.cluster(name),
             error,
@@ -269,13 +269,13 @@ impl ClusterManager {
             Some(stores) => stores.store(name, true),
             None => open_store(&self.home.cluster(name), &self.disk_space),
         };
-        let cluster = make(store?).map_err(|error| match error {
+        let cluster = create(store?).map_err(|error| match error {
             ClusterError::Exists => ManagerError::Exists,
             error => {
                 // The error may have come after the cluster was written. In etcd, another machine may have
                 // written it.
                 if !was_there && stores.is_none() {
-                    self.unmake(name, last_node, had_logs);
+                    self.remove_failed_cluster(name, last_node, had_logs);
                 }
                 error.into()
             }
@@ -288,7 +288,7 @@ impl ClusterManager {
             &self.logs,
             &self.addresses,
         );
-        let service = service.inspect_err(|_| self.unmake(name, last_node, had_logs))?;
+        let service = service.inspect_err(|_| self.remove_failed_cluster(name, last_node, had_logs))?;
         let status = service.status();
         tracing::info!("created cluster {name}: {} nodes, profile {}", status.nodes.len(), status.profile);
         reservation.fill(service);

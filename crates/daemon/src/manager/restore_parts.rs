@@ -14,8 +14,8 @@ use strongroom_store::{SledStore, Snapshot, Store, StoreError, Write};
 
 use super::damaged_in_etcd::keep_raw;
 use super::registry::NameReservation;
+use super::restore_cluster::RestoreError;
 use super::restore_plan::{RestorePlan, is_selected};
-use super::restoring::RestoreError;
 use super::set_aside::SetAside;
 use super::{ClusterManager, ManagerError};
 
@@ -48,17 +48,19 @@ impl ClusterManager {
         replace: bool,
     ) -> Result<RestoredParts, ManagerError> {
         // Records that another machine has just restored must count as intact.
-        self.apis().inspect(|apis| apis.retry());
+        if let Some(apis) = self.apis() {
+            apis.retry();
+        }
         let plan = self.plan_restore(&opened, only, replace)?;
         let is_of_api =
             |part: &Part| !matches!(part, Part::Cluster(name) if AwsApi::of_cluster(name).is_none());
         if !plan.adopts_keys && !plan.restored.iter().any(is_of_api) {
-            return self.carry_out(opened, plan, only);
+            return self.execute_restore(opened, plan, only);
         }
         self.without_apis(|| {
             // A client may have created something before the APIs stopped.
             let plan = self.plan_restore(&opened, only, replace)?;
-            self.carry_out(opened, plan, only)
+            self.execute_restore(opened, plan, only)
         })
     }
 
@@ -73,8 +75,8 @@ impl ClusterManager {
     }
 
     fn note_unfinished(&self, unfinished: &Unfinished) -> Result<(), HomeError> {
-        let (path, text) =
-            (self.home.restoring(), serde_json::to_vec(unfinished).expect("it has only texts"));
+        let path = self.home.restoring();
+        let text = serde_json::to_vec(unfinished).expect("it has only texts");
         let noted = match unfinished.parts[..] {
             [] => files::remove(&path),
             _ => files::replace(&path, &text, files::PRIVATE),
@@ -82,7 +84,7 @@ impl ClusterManager {
         noted.map_err(|error| HomeError::io("write", &path, error))
     }
 
-    fn carry_out(
+    fn execute_restore(
         &self,
         opened: OpenedImage,
         plan: RestorePlan,
@@ -123,12 +125,13 @@ impl ClusterManager {
         aside: &mut SetAside,
         done: &mut RestoredParts,
     ) -> Result<(), ManagerError> {
-        let (mut clusters, mut installation) = (image.clusters, image.installation);
+        let mut clusters = image.clusters;
+        let mut installation = image.installation;
         clusters.retain(|backup| plan.restored.contains(&Part::Cluster(backup.layout.name.clone())));
         let names: Vec<_> = clusters.iter().map(|backup| backup.layout.name.clone()).collect();
         let mut reservations = Vec::new();
         for name in names.iter().chain(&plan.displaced) {
-            let (mut reservation, _) = self.make_room(name, true)?;
+            let (mut reservation, _) = self.reserve_for_restore(name, true)?;
             self.move_cluster(name, aside)?;
             reservation.forget_unserved();
             reservations.push(reservation);
@@ -183,7 +186,8 @@ impl ClusterManager {
         warnings: &mut Vec<String>,
     ) -> Result<(), ManagerError> {
         backup.skip_handles(SystemClock::since_epoch());
-        let (name, nodes) = (reservation.name(), &backup.layout.nodes);
+        let name = reservation.name();
+        let nodes = &backup.layout.nodes;
         for (node, former) in nodes {
             let Some(former) = former.as_ref().and_then(|address| address.parse().ok()) else { continue };
             let address = self.addresses.reclaim(name, NodeId(*node), former)?;
@@ -197,7 +201,7 @@ impl ClusterManager {
         let restore = |store| {
             Cluster::restore_layout(store, &backup, &self.keys().root, self.clocks.of(name), self.hash_cost)
         };
-        self.make(reservation, last_node, true, restore).map(drop)
+        self.create_and_serve(reservation, last_node, true, restore).map(drop)
     }
 
     fn write_records(
@@ -218,7 +222,9 @@ impl ClusterManager {
         }
         let store = stores.records(api.name())?;
         let written = replace_records(&*store, backup);
-        store.shared().inspect(|shared| shared.leave());
+        if let Some(shared) = store.shared() {
+            shared.leave();
+        }
         Ok(written?)
     }
 }

@@ -10,7 +10,7 @@ use strongroom_daemon_home::{AwsApi, HomeError, files};
 use strongroom_formats::v2::ApiRecords;
 use strongroom_model::is_service_cluster;
 
-use super::restoring::RestoreError;
+use super::restore_cluster::RestoreError;
 use super::{ClusterManager, ManagerError};
 
 const MIB: u64 = 1024 * 1024;
@@ -97,7 +97,8 @@ impl ClusterManager {
         Ok(self.is_damaged(&Part::Api(api), replace)? || (!has_data && !records.records.is_empty()))
     }
 
-    /// Returns whether a part isn't served. Fails if it can come back without a loss, unless `replace` is set.
+    /// Returns whether a part isn't served. Fails if it can come back without a loss, unless `replace` is
+    /// set.
     fn is_damaged(&self, part: &Part, replace: bool) -> Result<bool, ManagerError> {
         match self.problem_of(part) {
             Some(problem) if problem.is_intact() && !replace && !self.home.restoring().exists() => {

@@ -10,7 +10,7 @@ use strongroom_daemon_home::{
     AwsApi, Home, HomeError, KeyFile, KeyFileError, KeyRing, KeySource, OtherKeysError, RootKeys,
 };
 
-use super::restoring::RestoreError;
+use super::restore_cluster::RestoreError;
 use super::set_aside::SetAside;
 use super::{ClusterManager, ManagerError};
 
@@ -104,7 +104,9 @@ impl ClusterManager {
             // The daemon's key is the wrong one, and an operator may have put the right one back.
             let found = found.and_then(|_| KeyRing::read(&self.home, own.source())).ok();
             let is_right = |keys: &KeyRing| keys.changed().is_none() && keys.is_related(&own);
-            found.filter(is_right).into_iter().for_each(|keys| self.use_keys(keys));
+            if let Some(keys) = found.filter(is_right) {
+                self.use_keys(keys);
+            }
             return Ok(None);
         }
         if found.as_ref().is_ok_and(|found| found.is_same(&own)) {

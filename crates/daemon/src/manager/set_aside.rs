@@ -88,7 +88,8 @@ impl SetAside {
     /// Moves everything back.
     pub(super) fn undo(self) {
         for place in self.moved.iter().rev() {
-            let (from, to) = (self.folder.path().join(place), self.home.path().join(place));
+            let from = self.folder.path().join(place);
+            let to = self.home.path().join(place);
             if let Err(error) = rename(&from, &to) {
                 tracing::error!("{} can't be moved back to {}: {error}", from.display(), to.display());
                 return;

@@ -1,4 +1,5 @@
-//! Collects everything for a backup of the whole installation. `docs/internals/storage.md` lists what it leaves out.
+//! Collects everything for a backup of the whole installation. `docs/internals/storage.md` lists what it
+//! leaves out.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -73,7 +74,9 @@ impl ClusterManager {
             let cluster = first.map(|service| service.cluster());
             let backup =
                 self.backups.make_whole(cluster, &clusters, address_of, self.installation(), reason)?;
-            first.inspect(|service| service.mark_backup(&backup));
+            if let Some(service) = first {
+                service.mark_backup(&backup);
+            }
             // KMS or Private CA may have created its cluster, and a record for a key in it, in the meantime.
             let is_late = |service: &Arc<ClusterService>| {
                 is_service_cluster(service.cluster().name()) && !is_included(service)

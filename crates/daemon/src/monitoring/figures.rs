@@ -47,7 +47,8 @@ fn of_troubles(of: &ClusterTroubles) -> (Option<String>, TroubleFigures) {
 }
 
 fn of_cluster(manager: &ClusterManager, service: &ClusterService) -> ClusterFigures {
-    let (status, conditions) = (service.status(), service.conditions());
+    let status = service.status();
+    let conditions = service.conditions();
     let backups = manager.backups_of(&status.name);
     let users = service.cluster().read(Replica::user_overview);
     let clients = &service.interceptor().clients;

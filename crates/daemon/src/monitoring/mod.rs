@@ -27,6 +27,8 @@ use crate::manager::{ClusterManager, ManagerError};
 
 /// The port of the metrics.
 const METRICS_PORT: u16 = 9464;
+/// The random bytes in the console's token, which has two hex digits for each.
+const TOKEN_BYTES: usize = 16;
 
 /// `[metrics]` in the configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
@@ -151,8 +153,12 @@ impl Monitors {
             match &mut *running_console {
                 Some(running) => running.is_resumed = false,
                 None => {
-                    let started =
-                        RunningConsole::start(&self.source, listen, hex(&random::bytes::<16>()), false);
+                    let started = RunningConsole::start(
+                        &self.source,
+                        listen,
+                        hex(&random::bytes::<TOKEN_BYTES>()),
+                        false,
+                    );
                     let running = started.map_err(|error| failed("the console", listen, error))?;
                     running.save(manager);
                     *running_console = Some(running);
@@ -184,8 +190,9 @@ impl Monitors {
         let manager = &self.manager;
         let path = manager.home().console();
         let Ok(content) = fs::read(&path) else { return };
-        let saved =
-            serde_json::from_slice::<SavedConsole>(&content).ok().filter(|saved| saved.token.len() >= 32);
+        let saved = serde_json::from_slice::<SavedConsole>(&content)
+            .ok()
+            .filter(|saved| saved.token.len() >= 2 * TOKEN_BYTES);
         let saved = saved.ok_or_else(|| io::Error::other("the file is damaged"));
         match saved.and_then(|saved| RunningConsole::start(&self.source, saved.address, saved.token, true)) {
             Ok(running) => *self.console.lock() = Some(running),
@@ -230,10 +237,11 @@ impl RunningConsole {
     /// Saves the address and the token. On a full disk the console is needed most, so it also runs without
     /// that.
     fn save(&self, manager: &ClusterManager) {
-        let (path, token) = (manager.home().console(), self.token.clone());
+        let path = manager.home().console();
+        let token = self.token.clone();
         let content =
             serde_json::json!(SavedConsole { address: self.server.local_addr(), token }).to_string();
-        if let Err(error) = files::replace(&path, content.as_bytes(), 0o600) {
+        if let Err(error) = files::replace(&path, content.as_bytes(), files::PRIVATE) {
             tracing::warn!(
                 "the console won't start again with the daemon: can't write {}: {error}",
                 path.display()

@@ -39,8 +39,10 @@ impl Source for ManagerSource {
     fn part(&self, cluster: &str, part: &Part) -> Result<Value, SourceError> {
         let manager = self.manager()?;
         let service = manager.cluster_of(cluster).map_err(|error| SourceError::Missing(error.to_string()))?;
-        let (timeline, common) = (&service.interceptor().timeline, manager.common());
-        let (epoch, now) = (common.clock.epoch(), Moment::now());
+        let timeline = &service.interceptor().timeline;
+        let common = manager.common();
+        let epoch = common.clock.epoch();
+        let now = Moment::now();
         Ok(match part {
             Part::Timeline { seconds } => timeline.plots(*seconds, common.measured_since(), epoch, now),
             Part::Calls(filter) => timeline.list(filter, epoch, now),

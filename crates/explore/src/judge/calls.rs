@@ -5,12 +5,14 @@ use std::collections::BTreeMap;
 use super::Case;
 use crate::baseline::Difference;
 use crate::catalogue::REMOVAL;
-use crate::recording::Call;
+use crate::recording::RecordedCall;
 use crate::report::count;
 use crate::{Exit, FailureKind, Limit, RunResult, functions};
 
 /// From how many failed calls on a failure lasts.
 const LASTING: usize = 3;
+/// So many calls from one place are a loop.
+const MIN_LOOP_CALLS: usize = 3;
 /// A storm has more calls than three times the baseline's and this number.
 pub(super) const STORM: usize = 50;
 
@@ -20,19 +22,19 @@ impl Case<'_> {
         self.run.recording.calls.iter().position(|call| self.is_fault(call))
     }
 
-    fn is_fault(&self, call: &Call) -> bool {
+    fn is_fault(&self, call: &RecordedCall) -> bool {
         call.is_fault_of(self.plan, self.run.fault_line)
     }
 
     /// Reports whether the HSM did what a call asked for. It did if only the reply was lost.
-    fn has_worked(&self, call: &Call) -> bool {
+    fn has_worked(&self, call: &RecordedCall) -> bool {
         call.is_ok()
             || (self.plan.failure == FailureKind::LostReply && self.is_fault(call))
             || self.only_cancels(call)
     }
 
     /// Reports whether a failed call had no result to give. After a failed update, its operation had one.
-    fn only_cancels(&self, call: &Call) -> bool {
+    fn only_cancels(&self, call: &RecordedCall) -> bool {
         self.baseline.cancellations.contains(&(call.function.clone(), call.nth))
             && !self
                 .run
@@ -43,7 +45,7 @@ impl Case<'_> {
     }
 
     /// Returns the call whose failure the program has probably mishandled.
-    pub(super) fn culprit(&self, result: RunResult) -> Option<&Call> {
+    pub(super) fn culprit(&self, result: RunResult) -> Option<&RecordedCall> {
         let calls = &self.run.recording.calls[self.fault()?..];
         let mut failed = calls.iter().filter(|call| call.has_failed() && !functions::closes(&call.function));
         let found = match result {
@@ -68,9 +70,9 @@ impl Case<'_> {
     }
 
     /// Returns the calls that began when the HSM worked again.
-    fn after_fault(&self, at: usize) -> impl Iterator<Item = &Call> {
+    fn after_fault(&self, at: usize) -> impl Iterator<Item = &RecordedCall> {
         let calls = &self.run.recording.calls;
-        let is_part = |call: &Call| match self.plan.failure {
+        let is_part = |call: &RecordedCall| match self.plan.failure {
             FailureKind::Busy => self.is_fault(call),
             FailureKind::Removed => call.result == "CKR_TOKEN_NOT_PRESENT",
             _ => false,
@@ -104,9 +106,10 @@ impl Case<'_> {
         // A command whose calls vary can leave one out by itself.
         let has_cause = self.baseline.outline.is_some() || self.run.recording.last_failure().is_some();
         let differences = self.needed_results().into_iter().filter_map(|(result, needed)| {
-            let of_result =
-                |call: &&Call| call.nth.is_some() && functions::result_of(&call.function) == Some(result);
-            let calls: Vec<&Call> = self.run.recording.calls.iter().filter(of_result).collect();
+            let of_result = |call: &&RecordedCall| {
+                call.nth.is_some() && functions::result_of(&call.function) == Some(result)
+            };
+            let calls: Vec<&RecordedCall> = self.run.recording.calls.iter().filter(of_result).collect();
             let obtained = calls.iter().filter(|call| self.has_worked(call)).count();
             // Without a failed call, the command may have computed the result itself.
             let is_lacking = calls
@@ -167,7 +170,7 @@ impl Case<'_> {
             return None;
         }
         self.needed_results().into_iter().find_map(|(result, needed)| {
-            let obtains = |call: &&Call| {
+            let obtains = |call: &&RecordedCall| {
                 call.nth.is_some() && call.is_ok() && functions::result_of(&call.function) == Some(result)
             };
             let remaining = needed.saturating_sub(before.iter().filter(obtains).count());
@@ -214,15 +217,15 @@ impl Case<'_> {
 
 /// Returns a call of the loop that makes most of these calls, if there is one. It's from the same place
 /// wherever in the loop the fault began and the run ended.
-fn most_repeated<'a>(calls: impl Iterator<Item = &'a Call>) -> Option<&'a Call> {
+fn most_repeated<'a>(calls: impl Iterator<Item = &'a RecordedCall>) -> Option<&'a RecordedCall> {
     let mut sites = BTreeMap::new();
     calls.for_each(|call| sites.entry(call.site()).or_insert((0, call)).0 += 1);
-    let most = sites.values().map(|(count, _)| *count).max().filter(|most| *most >= LASTING)?;
+    let most = sites.values().map(|(count, _)| *count).max().filter(|most| *most >= MIN_LOOP_CALLS)?;
     sites.into_values().find(|(count, _)| 3 * count > 2 * most).map(|(_, call)| call)
 }
 
 /// Reports whether a call that didn't succeed has told the program what it wanted to know.
-fn is_answer(call: &Call) -> bool {
+fn is_answer(call: &RecordedCall) -> bool {
     ["CKR_SIGNATURE_INVALID", "KMSInvalidSignatureException", "KMSInvalidMacException"]
         .contains(&&*call.result)
 }

@@ -73,7 +73,8 @@ impl Case<'_> {
         Verdict::finding(RunResult::Leftover, &format!("{}, and ", self.run.ended.exit), differences)
     }
 
-    /// Reports whether a command that adds keys in each run has added just those, when it had no way or no reason to remove them.
+    /// Reports whether a command that adds keys in each run has added just those, when it had no way or no
+    /// reason to remove them.
     fn could_not_undo(&self, second: &SecondRun) -> bool {
         let is_as_after_two =
             self.baseline.after_two.as_ref().is_some_and(|two| {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use crate::recording::{Call, Recording};
+use crate::recording::{RecordedCall, Recording};
 
 /// A recording cuts longer labels, so a plan can't name them.
 const LONGEST_LABEL: usize = 60;
@@ -17,7 +17,8 @@ pub(super) struct Conditions<'a> {
 }
 
 impl<'a> Conditions<'a> {
-    /// Uses more conditions if the order of the calls can change, so that a plan still meets a call of the same kind.
+    /// Uses more conditions if the order of the calls can change, so that a plan still meets a call of the
+    /// same kind.
     pub(super) fn of(baselines: &'a [Recording]) -> Self {
         let first = &baselines[0];
         let has_threads = first.has_threads();
@@ -39,7 +40,7 @@ impl<'a> Conditions<'a> {
     }
 
     /// Returns the values of the conditions for a call: its process and session, its mechanism, and its key.
-    fn values<'c>(&self, call: &'c Call) -> (Option<(u64, u64)>, Option<&'c str>, Option<&'c str>) {
+    fn values<'c>(&self, call: &'c RecordedCall) -> (Option<(u64, u64)>, Option<&'c str>, Option<&'c str>) {
         (
             call.process_number.zip(call.session_number).filter(|_| self.has_session),
             call.mechanism.as_deref().filter(|name| self.has_mechanism && name.starts_with("CKM_")),
@@ -47,7 +48,7 @@ impl<'a> Conditions<'a> {
         )
     }
 
-    pub(super) fn lines(&self, call: &Call) -> String {
+    pub(super) fn lines(&self, call: &RecordedCall) -> String {
         let (session, mechanism, key) = self.values(call);
         let lines = [
             session.map(|(process, session)| format!("process = {process}\nsession = {session}\n")),
@@ -58,7 +59,8 @@ impl<'a> Conditions<'a> {
     }
 }
 
-/// Returns two numbers for the place of each call: among the calls of its function, and among those that meet its conditions.
+/// Returns two numbers for the place of each call: among the calls of its function, and among those that meet
+/// its conditions.
 pub(super) fn numbers(recording: &Recording, conditions: &Conditions<'_>) -> HashMap<usize, (usize, usize)> {
     let mut calls: Vec<_> =
         recording.calls.iter().enumerate().filter(|(_, call)| call.cluster.is_some()).collect();

@@ -7,7 +7,7 @@ use std::collections::{HashMap, HashSet};
 use serde::{Deserialize, Serialize};
 
 use self::conditions::{Conditions, numbers};
-use crate::recording::{Call, Recording};
+use crate::recording::{RecordedCall, Recording};
 use crate::{FailureKind, Plan, Selection, digest, functions};
 
 /// The most calls that get plans.
@@ -85,7 +85,8 @@ struct Group {
     before: Option<String>,
 }
 
-/// The round, the function's turn, its priority, and the place of the call. So a short budget covers all functions.
+/// The round, the function's turn, its priority, and the place of the call. So a short budget covers all
+/// functions.
 type Rank = (u8, usize, u8, usize);
 
 impl<'a> Planner<'a> {
@@ -96,7 +97,9 @@ impl<'a> Planner<'a> {
 
     /// Returns the tests of a recording that call a chosen function, the required ones first.
     pub fn tests(&self, recording: &Recording) -> Vec<Test> {
-        let (mut seen, mut places, mut tests) = (HashSet::new(), HashMap::new(), Vec::new());
+        let mut seen = HashSet::new();
+        let mut places = HashMap::new();
+        let mut tests = Vec::new();
         for (at, _, group) in
             groups(recording).filter(|(_, call, _)| self.selection.has_function(&call.function))
         {
@@ -113,15 +116,17 @@ impl<'a> Planner<'a> {
         tests
     }
 
-    /// Adds the plans for the calls of the first baseline. The others show what differs by itself. `nodes` run to
-    /// the end of a baseline.
+    /// Adds the plans for the calls of the first baseline. The others show what differs by itself. `nodes`
+    /// run to the end of a baseline.
     pub fn add(&mut self, baselines: &[Recording], test: Option<&str>, nodes: usize) {
         let Some(recording) = baselines.first() else { return };
         let conditions = Conditions::of(baselines);
         let numbers = numbers(recording, &conditions);
         let mut later = HashMap::new();
         if self.selection.has_server {
-            groups(recording).for_each(|(.., group)| *later.entry(group).or_insert(0) += 1);
+            for (.., group) in groups(recording) {
+                *later.entry(group).or_insert(0) += 1;
+            }
         }
         for (at, call, group) in groups(recording) {
             if !self.selection.has_function(&call.function)
@@ -162,11 +167,11 @@ impl<'a> Planner<'a> {
         self.planned.calls - self.planned.spare_calls > MAX_CALLS
     }
 
-    /// Adds the plans for a call. `lines` are the conditions of its faults. A call that isn't the first of its
-    /// group has a `spare_turn`.
+    /// Adds the plans for a call. `lines` are the conditions of its faults. A call that isn't the first of
+    /// its group has a `spare_turn`.
     fn add_call(
         &mut self,
-        call: &Call,
+        call: &RecordedCall,
         number: usize,
         lines: &str,
         test: Option<&str>,
@@ -238,7 +243,7 @@ impl<'a> Planner<'a> {
 }
 
 /// Returns the calls that a plan can fail, with their places and groups.
-fn groups(recording: &Recording) -> impl Iterator<Item = (usize, &Call, Group)> {
+fn groups(recording: &Recording) -> impl Iterator<Item = (usize, &RecordedCall, Group)> {
     // Threads take turns in another order each time, but the order in a session stays.
     let mut latest = HashMap::new();
     let counted = recording.calls.iter().enumerate().filter(|(_, call)| call.cluster.is_some());

@@ -13,7 +13,7 @@ const DAY: f64 = 86_400.0;
 
 /// A line of a recording. `docs/guides/faults.md` describes the members.
 #[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Call {
+pub(crate) struct RecordedCall {
     time: String,
     duration_us: u64,
     pub(crate) process: u64,
@@ -79,7 +79,7 @@ impl From<BTreeMap<String, Value>> for Template {
 /// The function, mechanism and result of a call.
 pub(crate) type Outline<'a> = (&'a str, Option<&'a str>, &'a str);
 
-impl Call {
+impl RecordedCall {
     pub(super) fn add_attempt(&mut self, retry: Self) {
         self.duration_us += (self.seconds_until(&retry) * 1e6) as u64 + retry.duration_us;
         (self.attempt, self.result, self.created) = (retry.attempt, retry.result, retry.created);
@@ -99,7 +99,8 @@ impl Call {
         (&self.function, self.mechanism.as_deref(), &self.result)
     }
 
-    /// Reports whether a plan's fault happened to the call. `line` is the fault's line in the text that was loaded.
+    /// Reports whether a plan's fault happened to the call. `line` is the fault's line in the text that was
+    /// loaded.
     pub(crate) fn is_fault_of(&self, plan: &Plan, line: usize) -> bool {
         self.fault == Some(line) && self.cluster == Some(plan.cluster)
     }
@@ -150,7 +151,8 @@ impl Call {
         clock.split(':').fold(0.0, |sum, part| sum * 60.0 + part.parse().unwrap_or(0.0))
     }
 
-    /// Returns the seconds from this call's end to the beginning of another. They are negative if the other began earlier.
+    /// Returns the seconds from this call's end to the beginning of another. They are negative if the other
+    /// began earlier.
     pub(crate) fn seconds_until(&self, other: &Self) -> f64 {
         let seconds = other.begin() - self.begin() - self.duration_us as f64 / 1e6;
         // Midnight can lie between them.

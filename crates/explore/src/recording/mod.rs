@@ -9,7 +9,7 @@ use serde::Deserialize;
 use strongroom_model::AwsService;
 
 use self::call::Outline;
-pub(crate) use self::call::{Call, is_failure};
+pub(crate) use self::call::{RecordedCall, is_failure};
 use crate::Stack;
 
 /// The `source` of the plan in the run's own cluster.
@@ -18,7 +18,7 @@ const SOURCE: &str = "explore";
 /// The calls of a run, in the order in which they ended.
 #[derive(Clone, Debug, Default)]
 pub struct Recording {
-    pub(crate) calls: Vec<Call>,
+    pub(crate) calls: Vec<RecordedCall>,
     /// The tests that a kit has named, each with the place of its first call.
     pub(crate) tests: Vec<(usize, String)>,
 }
@@ -45,11 +45,11 @@ impl Recording {
         Self::parse(text, |_| Some(0))
     }
 
-    fn parse(text: &[u8], cluster: impl Fn(&Call) -> Option<u32>) -> Self {
+    fn parse(text: &[u8], cluster: impl Fn(&RecordedCall) -> Option<u32>) -> Self {
         let mut recording = Self::default();
         let mut first_attempts = HashMap::<_, Option<usize>>::new();
         for (at, line) in text.split(|byte| *byte == b'\n').enumerate() {
-            if let Ok(mut call) = serde_json::from_slice::<Call>(line) {
+            if let Ok(mut call) = serde_json::from_slice::<RecordedCall>(line) {
                 let cluster = call.nth.and_then(|_| cluster(&call));
                 if call.attempt > 0 {
                     let first = first_attempts.entry((cluster, call.function.clone(), call.nth)).or_default();
@@ -72,7 +72,8 @@ impl Recording {
     }
 
     fn mark_stale(&mut self) {
-        let (mut created, mut called) = (HashSet::new(), HashSet::new());
+        let mut created = HashSet::new();
+        let mut called = HashSet::new();
         for call in self.calls.iter_mut().filter(|call| call.attempt > 0 && call.is_ok()) {
             let in_progress =
                 |earlier: &str| called.contains(earlier).then_some("RequestInProgressException");
@@ -90,7 +91,9 @@ impl Recording {
 
     /// Gives each call the stack that its line names.
     pub fn attach_stacks(&mut self, mut find: impl FnMut(&str) -> Option<Arc<Stack>>) {
-        self.calls.iter_mut().for_each(|call| call.frames = call.stack_name.as_deref().and_then(&mut find));
+        for call in &mut self.calls {
+            call.frames = call.stack_name.as_deref().and_then(&mut find);
+        }
     }
 
     /// Returns the number of AWS calls.
@@ -127,7 +130,7 @@ impl Recording {
     }
 
     /// Returns the calls that a plan can fail.
-    pub(crate) fn counted(&self) -> impl Iterator<Item = &Call> {
+    pub(crate) fn counted(&self) -> impl Iterator<Item = &RecordedCall> {
         self.calls.iter().filter(|call| call.cluster.is_some())
     }
 
@@ -148,7 +151,7 @@ impl Recording {
 
     /// Returns what each call does, without what differs by itself, such as handles.
     pub(crate) fn outline(&self) -> Vec<Outline<'_>> {
-        self.calls.iter().map(Call::outline).collect()
+        self.calls.iter().map(RecordedCall::outline).collect()
     }
 
     /// Returns the outline of each session, by the numbers with which a plan names it.
@@ -169,7 +172,7 @@ impl Recording {
     }
 
     /// Counts the calls by their functions.
-    pub(crate) fn tally(&self, counts: impl Fn(&Call) -> bool) -> BTreeMap<String, usize> {
+    pub(crate) fn tally(&self, counts: impl Fn(&RecordedCall) -> bool) -> BTreeMap<String, usize> {
         let mut tally = BTreeMap::new();
         for call in self.calls.iter().filter(|call| call.nth.is_some() && counts(call)) {
             *tally.entry(call.function.clone()).or_default() += 1;

@@ -10,8 +10,10 @@ use super::words::{UNCONFIRMED, reason_or_meaning};
 use super::{Coverage, Finding, Report, Used, count, duration};
 use crate::RunResult;
 
-/// The most hints, and the most names in a list. The page has all.
-const LONGEST_LIST: usize = 6;
+/// The most hints. The page has all.
+const MAX_HINTS: usize = 6;
+/// The most names in a list. The page has all.
+const MAX_NAMES: usize = 6;
 
 /// Puts a text beside its heading. It may divide the text, and ends each line with a line feed.
 pub type Layout = fn(heading: &str, text: &str) -> String;
@@ -88,9 +90,9 @@ fn remarks(report: &Report) -> Vec<Line> {
     for failure in examples.map(|run| run.plan.failure).collect::<BTreeSet<_>>() {
         add(failure.name(), &format!("means: {}", failure.meaning()));
     }
-    report.hints.iter().take(LONGEST_LIST).for_each(|hint| add("hint", hint));
-    if report.hints.len() > LONGEST_LIST {
-        add("", &format!("The report has {}.", count(report.hints.len() - LONGEST_LIST, "more hint")));
+    report.hints.iter().take(MAX_HINTS).for_each(|hint| add("hint", hint));
+    if report.hints.len() > MAX_HINTS {
+        add("", &format!("The report has {}.", count(report.hints.len() - MAX_HINTS, "more hint")));
     }
     report.notes.iter().for_each(|note| add("note", note));
     report.recovery().inspect(|clause| add("recovery", clause));
@@ -112,7 +114,7 @@ fn remarks(report: &Report) -> Vec<Line> {
 }
 
 fn names<'a>(mut list: impl Iterator<Item = &'a Used>) -> String {
-    let first: Vec<_> = list.by_ref().take(LONGEST_LIST).map(|used| used.name.as_str()).collect();
+    let first: Vec<_> = list.by_ref().take(MAX_NAMES).map(|used| used.name.as_str()).collect();
     match list.count() {
         0 => first.join(", "),
         more => format!("{}, and {more} more", first.join(", ")),

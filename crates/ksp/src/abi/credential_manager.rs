@@ -13,8 +13,8 @@ pub(super) fn read(target: &str) -> Option<GenericCredential> {
     if unsafe { CredReadW(wide(target).as_ptr(), CRED_TYPE_GENERIC, 0, &raw mut found) } == 0 {
         return None;
     }
-    // SAFETY: after a success, `found` is a credential in our own memory, whose pointers are null or valid until
-    // `CredFree`.
+    // SAFETY: after a success, `found` is a credential in our own memory, whose pointers are null or valid
+    // until `CredFree`.
     unsafe {
         let credential = found.read();
         let user = optional_text(credential.UserName).ok().flatten().unwrap_or_default();

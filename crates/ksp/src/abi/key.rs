@@ -1,4 +1,5 @@
-//! The functions of the table that take the handle of a key. They ignore that of the provider, which may be freed.
+//! The functions of the table that take the handle of a key. They ignore that of the provider, which may be
+//! freed.
 
 use std::ffi::c_void;
 
@@ -23,8 +24,10 @@ pub(super) unsafe extern "system" fn get_property(
     flags: u32,
 ) -> HRESULT {
     guard("GetKeyProperty", || {
-        // SAFETY: the caller passes a text, a buffer of this capacity, and a variable for the length.
-        let (name, output) = unsafe { (text(name)?, Output::new(output, capacity, len)?) };
+        // SAFETY: the caller passes a text.
+        let name = unsafe { text(name) }?;
+        // SAFETY: the caller passes a buffer of this capacity, and a variable for the length.
+        let output = unsafe { Output::new(output, capacity, len) }?;
         output.write(&KEYS.get(key)?.property(&name, flags)?)
     })
 }
@@ -38,8 +41,10 @@ pub(super) unsafe extern "system" fn set_property(
     flags: u32,
 ) -> HRESULT {
     guard("SetKeyProperty", || {
-        // SAFETY: the caller passes a text, and a value of this length.
-        let (name, value) = unsafe { (text(name)?, bytes(value, len)?) };
+        // SAFETY: the caller passes a text.
+        let name = unsafe { text(name) }?;
+        // SAFETY: the caller passes a value of this length.
+        let value = unsafe { bytes(value, len) }?;
         KEYS.get(key)?.set_property(&name, value, flags)
     })
 }
@@ -72,8 +77,10 @@ pub(super) unsafe extern "system" fn export(
     flags: u32,
 ) -> HRESULT {
     guard("ExportKey", || {
-        // SAFETY: the caller passes a text, a buffer of this capacity, and a variable for the length.
-        let (kind, output) = unsafe { (text(kind)?, Output::new(output, capacity, len)?) };
+        // SAFETY: the caller passes a text.
+        let kind = unsafe { text(kind) }?;
+        // SAFETY: the caller passes a buffer of this capacity, and a variable for the length.
+        let output = unsafe { Output::new(output, capacity, len) }?;
         let key = KEYS.get(key)?;
         if wrapping_key != 0 {
             return Err(KspError::NotSupported);
@@ -117,10 +124,12 @@ pub(super) unsafe extern "system" fn verify(
     flags: u32,
 ) -> HRESULT {
     guard("VerifySignature", || {
-        // SAFETY: the caller passes the structure that the flags name, and a digest and a signature of these lengths.
-        let (padding, digest, signature) = unsafe {
-            (padding(padding_info, flags)?, bytes(digest, digest_len)?, bytes(signature, signature_len)?)
-        };
+        // SAFETY: the caller passes the structure that the flags name.
+        let padding = unsafe { padding(padding_info, flags) }?;
+        // SAFETY: the caller passes a digest of this length.
+        let digest = unsafe { bytes(digest, digest_len) }?;
+        // SAFETY: the caller passes a signature of this length.
+        let signature = unsafe { bytes(signature, signature_len) }?;
         KEYS.get(key)?.verify(&padding, digest, signature)
     })
 }

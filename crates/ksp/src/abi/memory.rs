@@ -76,7 +76,8 @@ impl Output<'_> {
 
     pub(super) fn write(mut self, result: &[u8]) -> Result<()> {
         if self.reserve(u32::try_from(result.len()).map_err(|_| KspError::InternalError)?)? {
-            // SAFETY: `reserve` has checked that the buffer exists and is long enough. The result is our own memory.
+            // SAFETY: `reserve` has checked that the buffer exists and is long enough. The result is our own
+            // memory.
             unsafe { self.start.copy_from_nonoverlapping(result.as_ptr(), result.len()) };
         }
         Ok(())

@@ -1,7 +1,7 @@
 //! The ABI of C: the exports of the DLL, and the table of functions that `ncrypt.dll` calls.
 //!
-//! Handles and buffers are looked up in tables. Other pointers must be null, or valid as Microsoft documents for
-//! the `NCrypt` function of the same name. That is the condition of each unsafe function in the table.
+//! Handles and buffers are looked up in tables. Other pointers must be null, or valid as Microsoft documents
+//! for the `NCrypt` function of the same name. That is the condition of each unsafe function in the table.
 
 #![cfg(windows)]
 
@@ -88,8 +88,8 @@ unsafe extern "system" fn GetKeyStorageInterface(
 ) -> NTSTATUS {
     // SAFETY: the pointer is null, or the caller's variable for the result.
     let Some(table) = (unsafe { table.as_mut() }) else { return STATUS_INVALID_PARAMETER };
-    // Windows may unload a provider that has no handles. This one would lose its login, and try a refused password
-    // again, so it pins itself.
+    // Windows may unload a provider that has no handles. This one would lose its login, and try a refused
+    // password again, so it pins itself.
     let pin = GET_MODULE_HANDLE_EX_FLAG_PIN | GET_MODULE_HANDLE_EX_FLAG_FROM_ADDRESS;
     let mut module = std::ptr::null_mut();
     // SAFETY: with these flags, the second argument is any address in this DLL.

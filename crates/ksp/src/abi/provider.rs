@@ -17,8 +17,10 @@ use crate::provider::Provider;
 
 pub(super) unsafe extern "system" fn open(handle: *mut usize, name: PCWSTR, flags: u32) -> HRESULT {
     guard("OpenProvider", || {
-        // SAFETY: the caller passes a variable for the handle, and a text.
-        let (handle, name) = unsafe { (variable(handle)?, optional_text(name)?) };
+        // SAFETY: the caller passes a variable for the handle.
+        let handle = unsafe { variable(handle) }?;
+        // SAFETY: the caller passes a text or null.
+        let name = unsafe { optional_text(name) }?;
         let pin = |name: &str| process_log::variable(name).map(|pin| Blob::from(pin.into_encoded_bytes()));
         let provider =
             Provider::open(name.as_deref(), flags, || Credentials::find(pin, credential_manager::read));
@@ -43,8 +45,10 @@ pub(super) unsafe extern "system" fn open_key(
     flags: u32,
 ) -> HRESULT {
     guard("OpenKey", || {
-        // SAFETY: the caller passes a variable for the handle, and a text.
-        let (handle, name) = unsafe { (variable(handle)?, text(name)?) };
+        // SAFETY: the caller passes a variable for the handle.
+        let handle = unsafe { variable(handle) }?;
+        // SAFETY: the caller passes a text.
+        let name = unsafe { text(name) }?;
         handle.write(KEYS.insert(PROVIDERS.get(provider)?.open_key(name, flags)?));
         Ok(())
     })
@@ -59,9 +63,12 @@ pub(super) unsafe extern "system" fn create_key(
     flags: u32,
 ) -> HRESULT {
     guard("CreatePersistedKey", || {
-        // SAFETY: the caller passes a variable for the handle, and two texts.
-        let (handle, algorithm, name) =
-            unsafe { (variable(handle)?, text(algorithm)?, optional_text(name)?) };
+        // SAFETY: the caller passes a variable for the handle.
+        let handle = unsafe { variable(handle) }?;
+        // SAFETY: the caller passes a text.
+        let algorithm = unsafe { text(algorithm) }?;
+        // SAFETY: the caller passes a text or null.
+        let name = unsafe { optional_text(name) }?;
         handle.write(KEYS.insert(PROVIDERS.get(provider)?.create_key(&algorithm, name, flags)?));
         Ok(())
     })
@@ -76,8 +83,10 @@ pub(super) unsafe extern "system" fn get_property(
     flags: u32,
 ) -> HRESULT {
     guard("GetProviderProperty", || {
-        // SAFETY: the caller passes a text, a buffer of this capacity, and a variable for the length.
-        let (name, output) = unsafe { (text(name)?, Output::new(output, capacity, len)?) };
+        // SAFETY: the caller passes a text.
+        let name = unsafe { text(name) }?;
+        // SAFETY: the caller passes a buffer of this capacity, and a variable for the length.
+        let output = unsafe { Output::new(output, capacity, len) }?;
         output.write(&PROVIDERS.get(provider)?.property(&name, flags)?)
     })
 }
@@ -116,8 +125,10 @@ pub(super) unsafe extern "system" fn enumerate_algorithms(
     guard("EnumAlgorithms", || {
         PROVIDERS.get(provider)?;
         flags::check(flags, 0)?;
-        // SAFETY: the caller passes two variables for the results.
-        let (count, list) = unsafe { (variable(count)?, variable(list)?) };
+        // SAFETY: the caller passes a variable for the count.
+        let count = unsafe { variable(count) }?;
+        // SAFETY: the caller passes a variable for the list.
+        let list = unsafe { variable(list) }?;
         let algorithms = Algorithm::with_operations(operations)?;
         count.write(u32::try_from(algorithms.len()).expect("there are four algorithms"));
         list.write(buffers::of_structures(|texts| {
@@ -143,8 +154,10 @@ pub(super) unsafe extern "system" fn enumerate_keys(
     guard("EnumKeys", || {
         let provider = PROVIDERS.get(provider)?;
         flags::check(flags, MACHINE_KEY)?;
-        // SAFETY: the caller passes a variable for the result, and one that is null at first, and then has the state.
-        let (key, state) = unsafe { (variable(key)?, state.as_mut()) };
+        // SAFETY: the caller passes a variable for the result.
+        let key = unsafe { variable(key) }?;
+        // SAFETY: the caller passes a variable that is null at first, and then has the state.
+        let state = unsafe { state.as_mut() };
         let state = state.filter(|_| scope.is_null()).ok_or(KspError::InvalidParameter)?;
         if state.is_null() {
             let keys = provider.keys()?;

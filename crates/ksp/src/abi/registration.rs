@@ -33,7 +33,9 @@ extern "system" fn DllRegisterServer() -> HRESULT {
         });
         if result.is_err() {
             // The first error says more than those of the cleanup.
-            registered.into_iter().for_each(|name| drop(unregister(name)));
+            for name in registered {
+                drop(unregister(name));
+            }
         }
         result
     })

@@ -1,6 +1,8 @@
 //! Sizes that the module and the algorithms must agree on, since the module checks parameters and answers queries for a length
 //! without a request.
 
+use std::ops::RangeInclusive;
+
 /// The block size of AES in bytes.
 pub const AES_BLOCK: usize = 16;
 /// The block size of DES in bytes.
@@ -24,6 +26,17 @@ pub const MIN_RSA_BITS: u32 = 1024;
 pub const PKCS1_OVERHEAD: usize = 11;
 /// The steps of the modulus for ANSI X9.31, in bits.
 pub const X931_STEP: u32 = 256;
+
+/// The lengths of primes for Diffie-Hellman in bits.
+pub const DH_PRIME_BITS: RangeInclusive<u32> = 1024..=8192;
+/// The lengths of primes for DSA in bits (FIPS 186-4 section 4.2).
+pub const DSA_PRIME_BITS: RangeInclusive<u32> = 1024..=3072;
+/// The longest number of Diffie-Hellman or DSA in bytes, with any leading zeros.
+pub const MAX_DH_NUMBER: usize = 2048;
+/// The lengths of the ciphertexts of ML-KEM-512, ML-KEM-768 and ML-KEM-1024 in bytes (FIPS 203, table 3).
+pub const ML_KEM_CIPHERTEXTS: [usize; 3] = [768, 1088, 1568];
+/// The shortest verify data of a `Finished` message of TLS, in bytes.
+pub const MIN_TLS_FINISHED: u32 = 12;
 
 /// The longest context of a signature in bytes: EdDSA (RFC 8032, section 5), ML-DSA (FIPS 204) and SLH-DSA (FIPS 205).
 pub const MAX_CONTEXT: usize = 255;

@@ -19,7 +19,7 @@ const MAX_CHOICES: usize = 200;
 
 /// A call that has ended. It has no secrets.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Call {
+pub struct ListedCall {
     // Calls are compared in this order, so the cheap fields come first.
     /// The node that got it; `None` if the module refused it.
     pub node: Option<NodeId>,
@@ -43,7 +43,7 @@ pub struct Call {
     pub message: Option<String>,
 }
 
-impl Call {
+impl ListedCall {
     /// Returns a call that succeeded, without any details.
     pub fn of(function: impl Into<Cow<'static, str>>, node: Option<NodeId>) -> Self {
         Self {
@@ -96,7 +96,7 @@ pub struct CallFilter {
 }
 
 impl CallFilter {
-    fn admits(&self, call: &Call) -> bool {
+    fn admits(&self, call: &ListedCall) -> bool {
         self.node.is_none_or(|node| call.node == Some(node))
             && self.handle.is_none_or(|handle| call.handle == Some(handle))
             && self.function.as_ref().is_none_or(|function| *function == call.function)
@@ -112,7 +112,7 @@ impl CallFilter {
 /// Equal calls of one second.
 #[derive(Clone, Debug)]
 pub(super) struct Line {
-    pub(super) call: Call,
+    pub(super) call: ListedCall,
     /// When the first of them ended.
     pub(super) moment: Moment,
     pub(super) count: u64,
@@ -129,14 +129,14 @@ pub(super) struct Lines {
 }
 
 impl Lines {
-    pub(super) fn add(&mut self, mut call: Call, moment: Moment, took: Option<Duration>) {
+    pub(super) fn add(&mut self, mut call: ListedCall, moment: Moment, took: Option<Duration>) {
         let mut place = self.present.iter().position(|line| line.call == call);
         if place.is_none() && self.present.len() >= MAX_DETAILED {
-            call = Call {
+            call = ListedCall {
                 result: call.result,
                 aws_result: call.aws_result,
                 fault: call.fault,
-                ..Call::of(call.function, call.node)
+                ..ListedCall::of(call.function, call.node)
             };
             place = self.present.iter().position(|line| line.call == call);
         }
@@ -189,7 +189,7 @@ pub(super) fn list(all: &[Lines], filter: &CallFilter, epoch: Epoch, now: Moment
         "more": found.len() > calls.len(),
         "calls": calls,
         "choices": {
-            "results": choices(every().map(Call::result_name)),
+            "results": choices(every().map(ListedCall::result_name)),
             "functions": choices(every().map(|call| &*call.function)),
             "users": choices(every().filter_map(|call| call.user.as_deref())),
         },

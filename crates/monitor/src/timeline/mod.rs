@@ -18,7 +18,7 @@ use serde_json::Value;
 use strongroom_model::{NodeId, ReturnCode};
 
 use self::calls::Lines;
-pub use self::calls::{Call, CallFilter};
+pub use self::calls::{CallFilter, ListedCall};
 use self::marks::Marks;
 pub use self::marks::{Mark, MarkKind};
 use self::series::Range;
@@ -78,7 +78,7 @@ pub struct Recent {
 #[derive(Debug)]
 pub struct Errors {
     /// The last of them.
-    pub latest: Call,
+    pub latest: ListedCall,
     /// When that was.
     pub last: Moment,
     /// When they began, after five minutes without one.
@@ -89,7 +89,7 @@ pub struct Errors {
 
 impl Timeline {
     /// Adds a call that has ended now. `took` is `None` if nobody measured it.
-    pub fn add(&self, call: Call, now: Moment, took: Option<Duration>) {
+    pub fn add(&self, call: ListedCall, now: Moment, took: Option<Duration>) {
         let error = call.is_error().then_some(call.result);
         let mut calls = self.calls_at(now);
         // The totals are those of the cluster's nodes. The AWS APIs count their own calls.
@@ -166,7 +166,7 @@ impl Timeline {
     }
 
     /// Returns the last errors, the newest first, each with its age and the number of equal calls in its second.
-    pub fn last_errors(&self, limit: usize, now: Moment) -> Vec<(Call, Duration, u64)> {
+    pub fn last_errors(&self, limit: usize, now: Moment) -> Vec<(ListedCall, Duration, u64)> {
         let lines = self.calls_at(now).errors.clone();
         lines
             .newest_first()
@@ -178,8 +178,9 @@ impl Timeline {
     /// Returns when a user last gave a wrong password, if that was in the last hour.
     pub fn last_wrong_password(&self, user: &str, now: Moment) -> Option<Moment> {
         let lines = self.calls_at(now).errors.clone();
-        let is_wrong =
-            |call: &Call| call.result == ReturnCode::PIN_INCORRECT && call.user.as_deref() == Some(user);
+        let is_wrong = |call: &ListedCall| {
+            call.result == ReturnCode::PIN_INCORRECT && call.user.as_deref() == Some(user)
+        };
         lines.newest_first().find(|line| is_wrong(&line.call)).map(|line| line.moment)
     }
 

@@ -14,13 +14,13 @@ fn ms(ms: u64) -> Option<Duration> {
     Some(Duration::from_millis(ms))
 }
 
-fn sign(node: u16, key: &str) -> Call {
+fn sign(node: u16, key: &str) -> ListedCall {
     let (user, handle) = (Some("app".to_owned()), Some(Handle(key.len() as u64)));
-    Call { user, handle, key: Some(key.to_owned()), ..Call::of("C_Sign", Some(NodeId(node))) }
+    ListedCall { user, handle, key: Some(key.to_owned()), ..ListedCall::of("C_Sign", Some(NodeId(node))) }
 }
 
-fn failed(result: ReturnCode) -> Call {
-    Call { result, ..sign(0, "tls") }
+fn failed(result: ReturnCode) -> ListedCall {
+    ListedCall { result, ..sign(0, "tls") }
 }
 
 /// Returns the time and the count of each line.
@@ -40,7 +40,7 @@ fn equal_calls_are_merged_and_filterable() {
         (400, failed(ReturnCode::SIGNATURE_INVALID)),
         (1100, sign(0, "tls")),
         (1200, sign(1, "Zahlungs-SCHLÜSSEL")),
-        (1300, Call { user: Some("bob".to_owned()), ..Call::of("C_Login", Some(NodeId(0))) }),
+        (1300, ListedCall { user: Some("bob".to_owned()), ..ListedCall::of("C_Login", Some(NodeId(0))) }),
     ] {
         timeline.add(call, at(time), ms(1));
     }
@@ -69,7 +69,11 @@ fn a_flood_of_different_calls_is_counted_and_pushes_no_error_out() {
     timeline.add(failed(ReturnCode::DEVICE_ERROR), at(0), ms(1));
     for second in 0..600 {
         for key in 0..120 {
-            timeline.add(Call { handle: Some(Handle(key)), ..sign(0, "") }, at(second * 1000 + key), ms(1));
+            timeline.add(
+                ListedCall { handle: Some(Handle(key)), ..sign(0, "") },
+                at(second * 1000 + key),
+                ms(1),
+            );
         }
     }
     let last = lines(&timeline, CallFilter::default(), 600_000);

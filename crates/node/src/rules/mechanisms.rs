@@ -4,6 +4,8 @@
 //! only with those in [`STRICT_WRAPS`]. `cloudhsm` has only those in [`CLOUDHSM`] and [`CLOUDHSM_JCE`], so a new mechanism isn't
 //! there by mistake.
 
+use strongroom_model::algorithm_sizes::GENERATED_IV;
+use strongroom_model::limits::{CLOUDHSM_RSA_BITS, CLOUDHSM_SECRET_LENGTHS};
 use strongroom_model::{
     Error, Hash, HsmType, Kbkdf, KbkdfField, KeyType, Library, MECHANISMS, Mechanism, MechanismSpec,
     MechanismType, Mode, NumberFormat, Params, Profile, ProfileSettings, Purposes, Quirk, Result, ReturnCode,
@@ -262,7 +264,7 @@ const fn tag_bits(params: &Params) -> Option<u8> {
 /// Limits count only the data.
 pub(crate) fn ciphertext_overhead(mechanism: &Mechanism) -> usize {
     let vector = match &mechanism.params {
-        Params::Gcm { iv, .. } if iv.is_empty() => 12,
+        Params::Gcm { iv, .. } if iv.is_empty() => GENERATED_IV,
         _ => 0,
     };
     vector + tag_bits(&mechanism.params).map_or(0, |bits| usize::from(bits / 8))
@@ -347,8 +349,8 @@ fn allowed_row(profile_settings: ProfileSettings, spec: &'static MechanismSpec) 
             let purposes = without(USES & !wanted);
             let (min_key, max_key) = match spec.key_type.filter(|_| profile_settings.has(Quirk::VendorSizes))
             {
-                Some(KeyType::Rsa) => (2048, 4096),
-                Some(KeyType::GenericSecret) => (1, 800),
+                Some(KeyType::Rsa) => CLOUDHSM_RSA_BITS.into_inner(),
+                Some(KeyType::GenericSecret) => CLOUDHSM_SECRET_LENGTHS.into_inner(),
                 Some(KeyType::Ec) => (224, 521),
                 Some(KeyType::EcEdwards) => (255, 255),
                 _ => (spec.min_key, spec.max_key),

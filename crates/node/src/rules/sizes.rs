@@ -1,5 +1,7 @@
 //! Checks key sizes, RSA exponents and curves. Small exponents don't protect data (docs/reference/attacks.md, A12).
 
+use strongroom_model::algorithm_sizes::{DH_PRIME_BITS, DSA_PRIME_BITS};
+use strongroom_model::limits::{CLOUDHSM_RSA_BITS, CLOUDHSM_SECRET_LENGTHS};
 use strongroom_model::{
     AttributeType as A, Attributes, Error, KeyType, ProfileSettings, Quirk, Result, ReturnCode,
     without_leading_zeros,
@@ -88,7 +90,7 @@ fn defect(profile_settings: ProfileSettings, key: KeyType, attributes: &Attribut
                 return Some(KeyDefect::Exponent);
             }
             let bits = attributes.bytes(A::MODULUS).map(bits).or_else(|| attributes.ulong(A::MODULUS_BITS));
-            bits.filter(|bits| !(2048..=4096).contains(bits) || bits % 256 != 0).map(|_| KeyDefect::Size)
+            bits.filter(|bits| !CLOUDHSM_RSA_BITS.contains(bits) || bits % 256 != 0).map(|_| KeyDefect::Size)
         }
         KeyType::Ec | KeyType::EcEdwards if cloudhsm => {
             attributes.bytes(A::EC_PARAMS).filter(|curve| !CURVES.contains(curve)).map(|_| KeyDefect::Curve)
@@ -96,17 +98,18 @@ fn defect(profile_settings: ProfileSettings, key: KeyType, attributes: &Attribut
         KeyType::GenericSecret if cloudhsm => {
             let len = attributes.bytes(A::VALUE).map(|value| value.len() as u64);
             let len = len.or_else(|| attributes.ulong(A::VALUE_LEN));
-            len.filter(|len| !(1..=800).contains(len)).map(|_| KeyDefect::Size)
+            len.filter(|len| !CLOUDHSM_SECRET_LENGTHS.contains(len)).map(|_| KeyDefect::Size)
         }
         KeyType::Dsa | KeyType::Dh | KeyType::X942Dh => {
             let odd = |attribute| {
                 attributes.bytes(attribute).is_none_or(|number| number.last().is_some_and(|low| low % 2 == 1))
             };
             let base = attributes.bytes(A::BASE).map(bits);
-            let primes = if key == KeyType::Dsa { 1024..=3072 } else { 1024..=8192 };
+            let primes = if key == KeyType::Dsa { DSA_PRIME_BITS } else { DH_PRIME_BITS };
+            let fits = |bits: u64| u32::try_from(bits).is_ok_and(|bits| primes.contains(&bits));
             let sound = odd(A::PRIME)
                 && odd(A::SUBPRIME)
-                && attributes.bytes(A::PRIME).map(bits).is_none_or(|bits| primes.contains(&bits))
+                && attributes.bytes(A::PRIME).map(bits).is_none_or(fits)
                 && base.is_none_or(|base| {
                     base > 1 && attributes.bytes(A::PRIME).map(bits).is_none_or(|prime| base <= prime)
                 });

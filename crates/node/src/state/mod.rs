@@ -5,7 +5,7 @@ mod change;
 mod commit_constraint;
 mod identity;
 mod index;
-mod masking;
+mod masking_keys;
 mod record;
 mod replica;
 mod stored;
@@ -16,7 +16,7 @@ pub use change::{Change, ClusterHandle, CommitError, Committed, Expect, Revision
 pub use commit_constraint::{CommitConstraint, Counted, Pending};
 pub use identity::{ClientTrust, Identity, TrustAnchor};
 pub(crate) use index::Index;
-pub use masking::{LoginId, MaskingKeySet, MaskingKeys};
+pub use masking_keys::{LoginId, MaskingKeySet, MaskingKeys};
 pub use record::{Policy, QuorumToken, Record, RecordKey, Revocation, User};
 pub use replica::Replica;
 pub(crate) use replica::Versioned;

@@ -30,8 +30,8 @@ impl User {
         Self(system::current_user())
     }
 
-    /// Returns whether this process acts as this user. On Windows that includes the group of administrators, if the
-    /// process has its rights: the group owns what such a process creates.
+    /// Returns whether this process acts as this user. On Windows that includes the group of administrators,
+    /// if the process has its rights: the group owns what such a process creates.
     pub fn is_current(&self) -> bool {
         system::is_current_user(&self.0)
     }
@@ -70,8 +70,8 @@ pub fn is_writable(folder: &Path) -> bool {
     system::is_writable(folder)
 }
 
-/// Gives a file that root has created to the owner of a folder. Does nothing for other users, and on Windows, where
-/// no process acts for another user.
+/// Gives a file that root has created to the owner of a folder. Does nothing for other users, and on Windows,
+/// where no process acts for another user.
 pub fn give_to_owner_of(folder: &Path, file: &File) -> io::Result<()> {
     system::give_to_owner_of(folder, file)
 }
@@ -81,7 +81,8 @@ pub fn describe_mode(mode: u32) -> String {
     system::describe_mode(mode)
 }
 
-/// Returns the command line that limits files or folders to a mode by which others can neither read nor write.
+/// Returns the command line that limits files or folders to a mode by which others can neither read nor
+/// write.
 pub fn command_to_restrict(paths: &[impl AsRef<Path>], mode: u32) -> String {
     system::command_to_restrict(&paths.iter().map(AsRef::as_ref).collect::<Vec<_>>(), mode)
 }

@@ -1,5 +1,5 @@
-//! Advisory locks, which end when their file is closed. Unlike [`File::lock`] on Windows, they keep nobody from reading
-//! or writing the file.
+//! Advisory locks, which end when their file is closed. Unlike [`File::lock`] on Windows, they keep nobody
+//! from reading or writing the file.
 
 use std::fs::{self, File};
 use std::io;
@@ -30,8 +30,8 @@ pub fn is_locked(path: &Path) -> bool {
     File::open(path).is_ok_and(|file| matches!(system::lock(&file, Locking::SharedIfFree), Ok(false)))
 }
 
-/// Returns the id of the process that has locked a file exclusively, or `None` if there is none, or if it's in another
-/// container. Linux knows that process. Elsewhere the file must have its id as the only line.
+/// Returns the id of the process that has locked a file exclusively, or `None` if there is none, or if it's
+/// in another container. Linux knows that process. Elsewhere the file must have its id as the only line.
 pub fn lock_holder(path: &Path) -> Option<u32> {
     #[cfg(target_os = "linux")]
     if !crate::is_portable() {
@@ -41,8 +41,8 @@ pub fn lock_holder(path: &Path) -> Option<u32> {
     is_locked(path).then(|| fs::read_to_string(path).ok()?.strip_suffix('\n')?.parse().ok())?
 }
 
-/// Takes a shared lock of the kind that other programs use for the content of a file: that of `fcntl` or `LockFileEx`.
-/// Returns false if one of them has locked it for writing.
+/// Takes a shared lock of the kind that other programs use for the content of a file: that of `fcntl` or
+/// `LockFileEx`. Returns false if one of them has locked it for writing.
 pub fn try_lock_records_shared(file: &File) -> io::Result<bool> {
     system::try_lock_records_shared(file)
 }

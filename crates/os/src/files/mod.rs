@@ -1,7 +1,7 @@
 //! Files and folders: who may use them, how they become durable, and how they are told apart.
 //!
-//! Permissions are written as modes of Unix on all systems. Windows gets an access control list with the same effect, in
-//! which the system and the administrators have the place of root.
+//! Permissions are written as modes of Unix on all systems. Windows gets an access control list with the same
+//! effect, in which the system and the administrators have the place of root.
 
 mod access;
 mod lock;
@@ -26,7 +26,8 @@ use self::unix as system;
 #[cfg(windows)]
 use self::windows as system;
 
-/// The number of files that a file system must still have room for, if it limits them, to have any free space.
+/// The number of files that a file system must still have room for, if it limits them, to have any free
+/// space.
 const SPARE_FILES: u64 = 16;
 
 /// What [`create`] does with a file that exists. Such a file keeps its mode.
@@ -38,7 +39,8 @@ pub enum IfExists {
     Truncate,
     /// It keeps the content, and writes from the beginning.
     Keep,
-    /// It keeps the content. Each write goes to the end, also in a new file; only [`truncate`] can shorten it.
+    /// It keeps the content. Each write goes to the end, also in a new file; only [`truncate`] can shorten
+    /// it.
     Append,
 }
 
@@ -62,7 +64,8 @@ pub struct Status {
     pub is_deleted: bool,
 }
 
-/// A value that changes when the content or the attributes of a file do, even if its time of modification is set back.
+/// A value that changes when the content or the attributes of a file do, even if its time of modification is
+/// set back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp {
     len: u64,
@@ -88,8 +91,8 @@ impl Space {
     }
 }
 
-/// Opens a file for writing. A new one has at most this mode from its first moment: the umask limits it, and on Windows
-/// a file that isn't private inherits from its folder.
+/// Opens a file for writing. A new one has at most this mode from its first moment: the umask limits it, and
+/// on Windows a file that isn't private inherits from its folder.
 pub fn create(path: &Path, mode: u32, if_exists: IfExists) -> io::Result<File> {
     system::create(path, mode, if_exists, false)
 }
@@ -125,8 +128,8 @@ pub fn create_in_memory(name: &str, link: &Path) -> Option<File> {
     system::create_in_memory(name, link)
 }
 
-/// Creates or replaces a file with exactly this mode, by renaming `draft`, which is a path in the same folder. Readers
-/// see the old or the new content, even after a power failure.
+/// Creates or replaces a file with exactly this mode, by renaming `draft`, which is a path in the same
+/// folder. Readers see the old or the new content, even after a power failure.
 pub fn replace(path: &Path, draft: &Path, content: &[u8], mode: u32) -> io::Result<()> {
     let write = || {
         let mut file = create(draft, PRIVATE, IfExists::Truncate)?;
@@ -141,8 +144,8 @@ pub fn replace(path: &Path, draft: &Path, content: &[u8], mode: u32) -> io::Resu
     flush_parent(path)
 }
 
-/// Renames a file or folder, and replaces a file that has the new name. Windows refuses that while a file in the folder
-/// is open, so close them first. It waits a few seconds there for others, such as virus scanners.
+/// Renames a file or folder, and replaces a file that has the new name. Windows refuses that while a file in
+/// the folder is open, so close them first. It waits a few seconds there for others, such as virus scanners.
 pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
     system::rename(from, to)
 }
@@ -152,8 +155,8 @@ pub fn remove_tree(path: &Path) -> io::Result<()> {
     system::remove_tree(path)
 }
 
-/// Deletes a folder of which this process has files open until it ends. Without the POSIX semantics that NTFS has since
-/// Windows 10, the files go with the process, and empty folders stay.
+/// Deletes a folder of which this process has files open until it ends. Without the POSIX semantics that NTFS
+/// has since Windows 10, the files go with the process, and empty folders stay.
 pub fn remove_tree_in_use(path: &Path) -> io::Result<()> {
     system::remove_tree_in_use(path)
 }
@@ -178,8 +181,8 @@ pub fn flush_parent(path: &Path) -> io::Result<()> {
     flush_folder(path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new(".")))
 }
 
-/// Removes a flushed file from the page cache, so that the next read returns the content of the disk. Only Linux needs
-/// that: it marks pages as written even if writing them has failed.
+/// Removes a flushed file from the page cache, so that the next read returns the content of the disk. Only
+/// Linux needs that: it marks pages as written even if writing them has failed.
 pub fn drop_cached_pages(file: &File) -> io::Result<()> {
     system::drop_cached_pages(file)
 }
@@ -199,8 +202,9 @@ pub fn truncate(file: &File, len: u64) -> io::Result<()> {
     system::truncate(file, len)
 }
 
-/// Reserves `len` bytes from `offset` on in the open file at `path`, without changing its length. Returns false if the
-/// file system can't promise space. Other systems than Linux only check that the space is free now.
+/// Reserves `len` bytes from `offset` on in the open file at `path`, without changing its length. Returns
+/// false if the file system can't promise space. Other systems than Linux only check that the space is free
+/// now.
 ///
 /// # Errors
 ///
@@ -236,8 +240,8 @@ pub fn space(path: &Path) -> io::Result<Space> {
     system::space(path)
 }
 
-/// Returns the absolute path of an existing file without symbolic links, in a form that other programs accept: on
-/// Windows it begins with `\\?\` only if it needs to.
+/// Returns the absolute path of an existing file without symbolic links, in a form that other programs
+/// accept: on Windows it begins with `\\?\` only if it needs to.
 pub fn canonical(path: &Path) -> io::Result<PathBuf> {
     system::canonical(path)
 }

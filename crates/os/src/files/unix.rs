@@ -183,7 +183,8 @@ pub(super) fn is_writable(folder: &Path) -> bool {
 }
 
 pub(super) fn give_to_owner_of(folder: &Path, file: &File) -> io::Result<()> {
-    let (folder, own) = (fs::metadata(folder)?, file.metadata()?);
+    let folder = fs::metadata(folder)?;
+    let own = file.metadata()?;
     if own.uid() == folder.uid() || !geteuid().is_root() {
         return Ok(());
     }

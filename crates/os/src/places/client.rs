@@ -33,8 +33,8 @@ pub const CLOUDHSM_CERTIFICATES: [&str; 2] = [cloudhsm_file!("ssl-client.crt"), 
 pub const SYSTEM_FOLDERS: &[&str] =
     if cfg!(windows) { &[] } else { &["/etc/strongroom", "/var/lib/strongroom"] };
 
-/// Returns the user's folders of Strongroom: that for configuration, and the default home directory. `variable`
-/// returns the path in an environment variable.
+/// Returns the user's folders of Strongroom: that for configuration, and the default home directory.
+/// `variable` returns the path in an environment variable.
 pub fn user_folders(variable: impl Fn(&str) -> Option<PathBuf>) -> Vec<PathBuf> {
     let under = |name, default| variable(name).or_else(|| Some(variable("HOME")?.join(default)));
     let bases = if cfg!(windows) {

@@ -17,19 +17,19 @@ use self::windows as system;
 
 /// The variable that names the folder for temporary files.
 pub const TEMPORARY_VARIABLE: &str = system::TEMPORARY_VARIABLE;
-/// The file with the CAs that the system trusts, where programs must read that themselves. Asking macOS would need
-/// Apple's SDK to link.
+/// The file with the CAs that the system trusts, where programs must read that themselves. Asking macOS would
+/// need Apple's SDK to link.
 pub const SYSTEM_CA_FILE: Option<&str> =
     if cfg!(target_os = "macos") { Some("/etc/ssl/cert.pem") } else { None };
 
-/// Returns the home directory for which nobody has chosen a place: `/var/lib/strongroom` for root, else `strongroom` in
-/// `$XDG_DATA_HOME` or `~/.local/share`. On Windows it's `strongroom` in `%LOCALAPPDATA%`.
+/// Returns the home directory for which nobody has chosen a place: `/var/lib/strongroom` for root, else
+/// `strongroom` in `$XDG_DATA_HOME` or `~/.local/share`. On Windows it's `strongroom` in `%LOCALAPPDATA%`.
 pub fn default_home() -> PathBuf {
     system::data_folder().join("strongroom")
 }
 
-/// Returns the folder for the user's history of commands: `strongroom` in `$XDG_STATE_HOME` or `~/.local/state`. On
-/// Windows it's `strongroom-state` in `%LOCALAPPDATA%`.
+/// Returns the folder for the user's history of commands: `strongroom` in `$XDG_STATE_HOME` or
+/// `~/.local/state`. On Windows it's `strongroom-state` in `%LOCALAPPDATA%`.
 pub fn state_folder() -> Option<PathBuf> {
     system::state_folder()
 }
@@ -39,7 +39,8 @@ pub fn cloudhsm_logs() -> PathBuf {
     system::cloudhsm_logs()
 }
 
-/// Returns the configuration files that SoftHSM tries, in its order, and the one that it names if none exists.
+/// Returns the configuration files that SoftHSM tries, in its order, and the one that it names if none
+/// exists.
 pub fn softhsm_configs() -> (Vec<PathBuf>, PathBuf) {
     system::softhsm_configs()
 }
@@ -49,7 +50,8 @@ pub fn library_file(name: &str) -> String {
     format!("{DLL_PREFIX}{name}{DLL_SUFFIX}")
 }
 
-/// Returns the name by which a program is called: that of its file, on Windows in lower case and without `.exe`.
+/// Returns the name by which a program is called: that of its file, on Windows in lower case and without
+/// `.exe`.
 pub fn program_name(path: &Path) -> Option<String> {
     let name = path.file_name()?.to_str()?;
     let name = if cfg!(windows) { name.to_ascii_lowercase() } else { name.to_owned() };

@@ -26,7 +26,8 @@ pub(super) fn softhsm_configs() -> (Vec<PathBuf>, PathBuf) {
     (of_user.into_iter().chain([installed.clone()]).collect(), installed)
 }
 
-/// Returns the user's folder for data that stays on this machine. Test runners such as tox remove its variable.
+/// Returns the user's folder for data that stays on this machine. Test runners such as tox remove its
+/// variable.
 fn local_data() -> Option<PathBuf> {
     variable("LOCALAPPDATA").or_else(|| Some(env::home_dir()?.join(r"AppData\Local")))
 }

@@ -10,8 +10,8 @@ use super::system;
 /// A shell adds this to the number of the signal that ended a command.
 pub const BY_SIGNAL: u8 = 128;
 
-/// A command that runs in place of this process: it gets the signals, and decides whether they end it. On Windows, it and
-/// its children end if this process is killed.
+/// A command that runs in place of this process: it gets the signals, and decides whether they end it. On
+/// Windows, it and its children end if this process is killed.
 #[derive(Debug)]
 pub struct Foreground(system::Foreground);
 
@@ -32,8 +32,8 @@ pub struct ChildChannel(system::ChildChannel);
 pub struct ParentChannel(system::ParentChannel);
 
 impl Foreground {
-    /// Starts a program as a shell would, which includes scripts without `#!` and Windows' batch files. `prepare` adds
-    /// the arguments and variables.
+    /// Starts a program as a shell would, which includes scripts without `#!` and Windows' batch files.
+    /// `prepare` adds the arguments and variables.
     pub fn spawn(program: &OsStr, prepare: impl Fn(&mut Command) -> &mut Command) -> io::Result<Self> {
         system::Foreground::spawn(program, prepare).map(Self)
     }
@@ -62,8 +62,8 @@ impl Group {
 }
 
 impl ChildChannel {
-    /// Starts a child that Ctrl-C doesn't reach, and uses its standard input to connect to it. A read fails with
-    /// [`io::ErrorKind::WouldBlock`] after `timeout`.
+    /// Starts a child that Ctrl-C doesn't reach, and uses its standard input to connect to it. A read fails
+    /// with [`io::ErrorKind::WouldBlock`] after `timeout`.
     pub fn spawn(command: Command, timeout: Duration) -> io::Result<(Child, Self)> {
         system::ChildChannel::spawn(command, timeout).map(|(child, channel)| (child, Self(channel)))
     }
@@ -113,14 +113,14 @@ impl Write for &ParentChannel {
     }
 }
 
-/// Starts a daemon, which must call [`leave_terminal`](super::leave_terminal). Name all three of its standard streams:
-/// whoever reads this process's output would otherwise wait for the daemon's end.
+/// Starts a daemon, which must call [`leave_terminal`](super::leave_terminal). Name all three of its standard
+/// streams: whoever reads this process's output would otherwise wait for the daemon's end.
 pub fn spawn_daemon(command: &mut Command) -> io::Result<Child> {
     system::spawn_daemon(command)
 }
 
-/// Returns a reader for what a child has written so far. After that it fails with [`io::ErrorKind::WouldBlock`], if
-/// some process still has the pipe open.
+/// Returns a reader for what a child has written so far. After that it fails with
+/// [`io::ErrorKind::WouldBlock`], if some process still has the pipe open.
 pub fn read_without_waiting(output: ChildStdout) -> io::Result<impl Read> {
     system::read_without_waiting(output)
 }

@@ -29,13 +29,13 @@ use self::windows as system;
 /// The command that kills a process, whose id follows.
 pub const KILL_COMMAND: &str = system::KILL_COMMAND;
 
-/// Another process. On Windows and since Linux 5.3 this is a handle, which never refers to a later process with the same
-/// id. Elsewhere it's only the id, so use it soon after the process was known to live.
+/// Another process. On Windows and since Linux 5.3 this is a handle, which never refers to a later process
+/// with the same id. Elsewhere it's only the id, so use it soon after the process was known to live.
 #[derive(Debug)]
 pub struct Process(system::Process);
 
-/// A signal that asks this process to end: `SIGINT`, `SIGTERM` or `SIGHUP`, or on Windows an event of the console, such
-/// as Ctrl-C. It's displayed as its number.
+/// A signal that asks this process to end: `SIGINT`, `SIGTERM` or `SIGHUP`, or on Windows an event of the
+/// console, such as Ctrl-C. It's displayed as its number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StopSignal {
     number: i32,
@@ -49,7 +49,8 @@ impl Process {
         system::Process::open(id).map(Self)
     }
 
-    /// Asks the process to end. Windows has no such request for a process without a window, so it's killed there.
+    /// Asks the process to end. Windows has no such request for a process without a window, so it's killed
+    /// there.
     pub fn terminate(&self) -> io::Result<()> {
         self.0.terminate()
     }
@@ -59,8 +60,8 @@ impl Process {
         self.0.kill()
     }
 
-    /// Waits for the end of the process, and returns whether it has ended. Without a handle, this returns after a
-    /// moment, and a process lives until its parent has waited for it.
+    /// Waits for the end of the process, and returns whether it has ended. Without a handle, this returns
+    /// after a moment, and a process lives until its parent has waited for it.
     pub fn wait_at_most(&self, limit: Duration) -> bool {
         self.0.wait_at_most(limit)
     }

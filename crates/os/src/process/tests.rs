@@ -35,7 +35,8 @@ fn child_plays_its_role() {
             writeln!(io::stdout(), "\n{}", spawn_daemon(&mut command).unwrap().id()).unwrap();
         }
         Ok("echo") => {
-            let (channel, mut text) = (ParentChannel::open().unwrap(), Vec::new());
+            let channel = ParentChannel::open().unwrap();
+            let mut text = Vec::new();
             (&channel).read_to_end(&mut text).unwrap();
             (&channel).write_all(&text.to_ascii_uppercase()).unwrap();
         }

@@ -21,10 +21,11 @@ use super::{Stream, Transport};
 #[cfg(target_os = "linux")]
 use crate::files::{Identity, status};
 
-/// The most local clients that haven't sent their secret yet. A further one closes the oldest: an honest client
-/// needs a moment.
+/// The most local clients that haven't sent their secret yet. A further one closes the oldest: an honest
+/// client needs a moment.
 pub(super) const MAX_HANDSHAKES: usize = 128;
-/// How often a thread checks in portable mode whether it must stop, in case the connection that wakes it fails.
+/// How often a thread checks in portable mode whether it must stop, in case the connection that wakes it
+/// fails.
 const STOP_INTERVAL: Timespec = Timespec { tv_sec: 1, tv_nsec: 0 };
 /// How long that connection may take.
 const WAKE_LIMIT: Duration = Duration::from_millis(100);
@@ -34,8 +35,8 @@ const WAKE_LIMIT: Duration = Duration::from_millis(100);
 pub enum Access {
     /// This user and the system's administrators.
     Owner,
-    /// All who can reach the path. In portable mode this means [`Self::Owner`], because everybody who can read a port
-    /// file could also impersonate its server after a crash.
+    /// All who can reach the path. In portable mode this means [`Self::Owner`], because everybody who can
+    /// read a port file could also impersonate its server after a crash.
     Everybody,
 }
 
@@ -107,8 +108,8 @@ impl Listener {
         Self { socket, stopped: AtomicBool::new(false) }
     }
 
-    /// Starts a thread that passes each connection to `serve`. It also passes the errors of `accept(2)`, such as
-    /// a lack of descriptors, after which `serve` must pause.
+    /// Starts a thread that passes each connection to `serve`. It also passes the errors of `accept(2)`, such
+    /// as a lack of descriptors, after which `serve` must pause.
     ///
     /// # Errors
     ///
@@ -178,8 +179,8 @@ impl Listener {
     }
 
     fn remove_file(&self) {
-        // Another daemon's file has the path if somebody deletes the home directory while this daemon runs, and
-        // starts another.
+        // Another daemon's file has the path if somebody deletes the home directory while this daemon runs,
+        // and starts another.
         let own = match &self.socket {
             #[cfg(target_os = "linux")]
             Socket::Unix(_, path, id) if status(path).is_ok_and(|found| found.identity == *id) => path,
@@ -234,7 +235,8 @@ fn accept_now(socket: &TcpListener, transport: fn(SocketAddr) -> Transport) -> i
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(None),
         accepted => accepted?,
     };
-    // Windows and macOS copy the mode of the listener. An option fails if the client has reset the connection.
+    // Windows and macOS copy the mode of the listener. An option fails if the client has reset the
+    // connection.
     let stream = client.set_nonblocking(false).and_then(|()| Stream::of_tcp(client, transport(peer)));
     Ok(stream.ok().map(Stream::interruptible))
 }

@@ -1,8 +1,8 @@
 //! Connections: over TCP, or *local* ones, whose address is a path.
 //!
-//! On Linux, a local connection is a Unix socket. In portable mode it's TCP on the loopback, and the path leads
-//! to a file with the port and two secrets (`port_file.rs`). Either way, the file's permissions decide who
-//! may connect, and a missing file means that nobody listens.
+//! On Linux, a local connection is a Unix socket. In portable mode it's TCP on the loopback, and the path
+//! leads to a file with the port and two secrets (`port_file.rs`). Either way, the file's permissions decide
+//! who may connect, and a missing file means that nobody listens.
 
 mod listener;
 mod port_file;

@@ -1,9 +1,9 @@
 //! Local connections over TCP on the loopback.
 //!
-//! Any user can connect to a port, and can listen at it once its server has been killed. So the server writes its
-//! port and two random secrets to a file that only its own user can read. A client sends the first secret, and
-//! the server answers with the second. An impostor at a dead server's port gets the first one, which nobody
-//! accepts any more, and can't answer it.
+//! Any user can connect to a port, and can listen at it once its server has been killed. So the server writes
+//! its port and two random secrets to a file that only its own user can read. A client sends the first
+//! secret, and the server answers with the second. An impostor at a dead server's port gets the first one,
+//! which nobody accepts any more, and can't answer it.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -70,7 +70,8 @@ impl PortFile {
         Self::read(path).is_ok_and(|found| found.0[..].ct_eq(&self.0[..]).into())
     }
 
-    /// Reads what a client has sent, and answers if that's its secret. Returns whether the handshake is complete.
+    /// Reads what a client has sent, and answers if that's its secret. Returns whether the handshake is
+    /// complete.
     pub(super) fn admit(&self, client: &mut Handshake) -> io::Result<bool> {
         let is_complete = client.expect(self.client_secret())?;
         if is_complete {

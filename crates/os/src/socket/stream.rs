@@ -19,8 +19,8 @@ use super::unix_socket;
 use crate::descriptor::{Identify, apart_from_standard, identity_of};
 use crate::files::Identity;
 
-/// TCP keepalive: the time without data before the first probe, the time between two probes, and how many may stay
-/// unanswered.
+/// TCP keepalive: the time without data before the first probe, the time between two probes, and how many may
+/// stay unanswered.
 const ALIVE_AFTER: Duration = Duration::from_secs(60);
 const ALIVE_EVERY: Duration = Duration::from_secs(10);
 const ALIVE_TRIES: u32 = 6;
@@ -50,8 +50,8 @@ pub struct Stream {
 /// The kind of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Transport {
-    /// A Unix socket. Only it passes files, refuses writes once the other end has closed it, and tells a closed
-    /// half from a closed connection.
+    /// A Unix socket. Only it passes files, refuses writes once the other end has closed it, and tells a
+    /// closed half from a closed connection.
     Unix,
     /// A local connection over TCP, whose ends have authenticated each other.
     Loopback,
@@ -73,8 +73,8 @@ impl Stream {
     ///
     /// # Errors
     ///
-    /// Those of `connect(2)`; `TimedOut` if the daemon is suspended or overloaded; `InvalidInput` for a path that
-    /// is too long; `InvalidData` for a damaged port file.
+    /// Those of `connect(2)`; `TimedOut` if the daemon is suspended or overloaded; `InvalidInput` for a path
+    /// that is too long; `InvalidData` for a damaged port file.
     pub fn connect(path: &Path) -> io::Result<Self> {
         Self::connect_within(path, CONNECT_LIMIT)
     }
@@ -101,8 +101,8 @@ impl Stream {
         Self::of_tcp(TcpStream::connect_timeout(&address, within)?, Transport::Tcp(address))
     }
 
-    /// Wraps a TCP socket. It sends small messages at once, and notices within two minutes if the other machine
-    /// has disappeared.
+    /// Wraps a TCP socket. It sends small messages at once, and notices within two minutes if the other
+    /// machine has disappeared.
     pub(super) fn of_tcp(socket: TcpStream, transport: Transport) -> io::Result<Self> {
         socket.set_nodelay(true)?;
         let socket = apart_from_standard(OwnedFd::from(socket))?;
@@ -139,7 +139,8 @@ impl Stream {
         None
     }
 
-    /// Sets the longest time that reading waits; `None`: without limit. After it, reading returns `WouldBlock`.
+    /// Sets the longest time that reading waits; `None`: without limit. After it, reading returns
+    /// `WouldBlock`.
     ///
     /// # Errors
     ///
@@ -148,7 +149,8 @@ impl Stream {
         Ok(sockopt::set_socket_timeout(&self.socket, Timeout::Recv, limit)?)
     }
 
-    /// Sets the longest time that writing waits; `None`: without limit. After it, writing returns `WouldBlock`.
+    /// Sets the longest time that writing waits; `None`: without limit. After it, writing returns
+    /// `WouldBlock`.
     ///
     /// # Errors
     ///
@@ -181,7 +183,8 @@ impl Stream {
         self.receive_now(&mut next, RecvFlags::PEEK) == Ok(LEN) && next == expected
     }
 
-    /// Reports without waiting whether the other end sends nothing more. In portable mode, unread data hides that.
+    /// Reports without waiting whether the other end sends nothing more. In portable mode, unread data hides
+    /// that.
     pub fn has_ended_sending(&self) -> bool {
         #[cfg(target_os = "linux")]
         if !crate::is_portable() {
@@ -190,8 +193,8 @@ impl Stream {
         !matches!(self.receive_now(&mut [0], RecvFlags::PEEK), Ok(1) | Err(Errno::WOULDBLOCK | Errno::INTR))
     }
 
-    /// Waits until the other end has closed the whole connection, and may discard what it sends. Returns whether that
-    /// happened in time, and may return too early. Over TCP, a closed half looks the same.
+    /// Waits until the other end has closed the whole connection, and may discard what it sends. Returns
+    /// whether that happened in time, and may return too early. Over TCP, a closed half looks the same.
     pub fn wait_closed(&self, limit: Duration) -> bool {
         if self.transport == Transport::Unix {
             return self.poll(PollFlags::empty(), Some(limit)) == Ok(true);
@@ -201,8 +204,8 @@ impl Stream {
 
     /// Sleeps until there is data to read, the other end has closed the connection, or `limit` has passed.
     ///
-    /// Sleeping in `recv(2)` is slower. Linux wakes a thread that sleeps there also when the other end has *read*
-    /// what the thread sent (`unix_write_space`), which doubles the context switches of a request.
+    /// Sleeping in `recv(2)` is slower. Linux wakes a thread that sleeps there also when the other end has
+    /// *read* what the thread sent (`unix_write_space`), which doubles the context switches of a request.
     ///
     /// # Errors
     ///
@@ -264,11 +267,13 @@ impl Stream {
         Ok((self.read(buffer)?, None))
     }
 
-    /// Closes one half of the connection, or both. Data that has arrived can still be read. At a server's end, this
-    /// wakes a thread in [`Self::wait_readable`].
+    /// Closes one half of the connection, or both. Data that has arrived can still be read. At a server's
+    /// end, this wakes a thread in [`Self::wait_readable`].
     pub fn shutdown(&self, how: Shutdown) {
         let flag = self.reading_ended.as_ref().filter(|_| how != Shutdown::Write);
-        flag.inspect(|flag| flag.store(true, Ordering::Release));
+        if let Some(flag) = flag {
+            flag.store(true, Ordering::Release);
+        }
         let how = match how {
             Shutdown::Read if flag.is_some() => return,
             Shutdown::Read => rustix::net::Shutdown::Read,
@@ -279,8 +284,9 @@ impl Stream {
         let _ = shutdown(&self.socket, how);
     }
 
-    /// Ends sending, and discards what the other end still sends, until it's silent for `limit`. If a TCP socket is
-    /// closed with unread bytes, the system resets the connection, and the other end may lose the last message.
+    /// Ends sending, and discards what the other end still sends, until it's silent for `limit`. If a TCP
+    /// socket is closed with unread bytes, the system resets the connection, and the other end may lose the
+    /// last message.
     pub fn linger(&self, limit: Duration) {
         self.shutdown(Shutdown::Write);
         let mut waste = [0; 4096];
@@ -309,12 +315,14 @@ impl Stream {
     }
 
     fn sleep(&self, limit: Option<Duration>) -> io::Result<()> {
-        let (mut left, mut end) = (limit, None);
+        let mut left = limit;
+        let mut end = None;
         loop {
             match self.poll(PollFlags::IN, left) {
                 Ok(false) => return Err(io::ErrorKind::TimedOut.into()),
                 Ok(true) => return Ok(()),
-                // An application with frequent signals, for example from a profiler, must not wait longer than the limit.
+                // An application with frequent signals, for example from a profiler, must not wait longer
+                // than the limit.
                 Err(Errno::INTR) => {
                     if let Some(limit) = limit {
                         let now = Instant::now();

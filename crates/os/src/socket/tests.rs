@@ -113,7 +113,8 @@ fn impostor_at_a_dead_servers_port_is_refused() {
     stale[18..20].copy_from_slice(&impostor.local_addr().unwrap().port().to_be_bytes());
     fs::write(server.path(), stale).unwrap();
     let echo = std::thread::spawn(move || {
-        let (mut client, mut secret) = (impostor.accept().unwrap().0, [0; 32]);
+        let mut client = impostor.accept().unwrap().0;
+        let mut secret = [0; 32];
         client.read_exact(&mut secret).unwrap();
         client.write_all(&secret).unwrap();
         client
@@ -147,7 +148,8 @@ fn replaced_file_is_not_removed() {
     let path = dir.path().join("node.sock");
     let native = |path: &Path| Listener::local(path, Access::Owner);
     for listen in [native, Listener::with_port_file] {
-        let (first, second) = (listen(&path).unwrap(), listen(&path).unwrap());
+        let first = listen(&path).unwrap();
+        let second = listen(&path).unwrap();
         drop(first);
         assert!(path.exists());
         drop(second);

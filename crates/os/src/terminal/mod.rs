@@ -12,7 +12,8 @@ use self::unix as system;
 #[cfg(windows)]
 use self::windows as system;
 
-/// Whether a backslash in a command line quotes the next character. On Windows it separates the parts of a path.
+/// Whether a backslash in a command line quotes the next character. On Windows it separates the parts of a
+/// path.
 pub const BACKSLASH_QUOTES: bool = cfg!(unix);
 
 /// The keys that end the input of a terminal.
@@ -24,8 +25,8 @@ pub trait Stream: IsTerminal + system::Stream {}
 impl Stream for io::Stdout {}
 impl Stream for io::Stderr {}
 
-/// The terminal of this process, while it shows nothing that is typed. Reading returns each key at once, in UTF-8. That
-/// includes Ctrl-C, whose signal would end the process while the terminal has no echo.
+/// The terminal of this process, while it shows nothing that is typed. Reading returns each key at once, in
+/// UTF-8. That includes Ctrl-C, whose signal would end the process while the terminal has no echo.
 #[derive(Debug)]
 pub struct SecretInput(system::SecretInput);
 
@@ -62,7 +63,8 @@ pub fn width(stream: &impl Stream) -> Option<usize> {
     system::width(stream)
 }
 
-/// Prepares the terminal of a stream for the escape sequences of colors, and returns whether it understands them.
+/// Prepares the terminal of a stream for the escape sequences of colors, and returns whether it understands
+/// them.
 pub fn enable_colors(stream: &impl Stream) -> bool {
     system::enable_colors(stream)
 }

@@ -34,7 +34,8 @@ pub(super) struct SecretInput {
 impl SecretInput {
     pub(super) fn open() -> io::Result<Self> {
         let open = |name| File::options().read(true).write(true).open(name);
-        let (keys, screen) = (open("CONIN$")?, open("CONOUT$")?);
+        let keys = open("CONIN$")?;
+        let screen = open("CONOUT$")?;
         let input = Self { before: mode(&keys)?, keys, screen, unread: VecDeque::new() };
         let off =
             ENABLE_ECHO_INPUT | ENABLE_LINE_INPUT | ENABLE_PROCESSED_INPUT | ENABLE_VIRTUAL_TERMINAL_INPUT;
@@ -57,7 +58,8 @@ impl SecretInput {
 
     pub(super) fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let text: Vec<u16> = String::from_utf8_lossy(bytes).encode_utf16().collect();
-        let (len, mut written) = (u32::try_from(text.len()).map_err(io::Error::other)?, 0);
+        let len = u32::try_from(text.len()).map_err(io::Error::other)?;
+        let mut written = 0;
         // SAFETY: the handle is open, and the text has the given length.
         check(unsafe {
             WriteConsoleW(self.screen.as_raw_handle(), text.as_ptr(), len, &raw mut written, null())
@@ -66,7 +68,8 @@ impl SecretInput {
     }
 
     fn read_unit(&self) -> io::Result<u16> {
-        let (mut unit, mut len) = (0u16, 0);
+        let mut unit = 0u16;
+        let mut len = 0;
         // SAFETY: the handle is open, and the buffer has room for one unit.
         check(unsafe {
             ReadConsoleW(self.keys.as_raw_handle(), (&raw mut unit).cast(), 1, &raw mut len, null())

@@ -1,4 +1,5 @@
-//! Calls without an operation or an object. They change nothing, but show whether a function exists, and its code.
+//! Calls without an operation or an object. They change nothing, but show whether a function exists, and its
+//! code.
 
 use std::ptr::null_mut;
 
@@ -21,8 +22,10 @@ const LEN: CK_ULONG = 32;
 macro_rules! calls {
     (|$session:ident, $arena:ident| $($function:ident $arguments:tt;)*) => {
         &[$((stringify!($function), |session| {
-            #[allow(unused_variables, reason = "not each function needs both")]
-            let ($session, $arena) = (session.handle, &mut Arena::default());
+            #[allow(unused_variables, reason = "not each function needs a session")]
+            let $session = session.handle;
+            #[allow(unused_variables, reason = "not each function needs an arena")]
+            let $arena = &mut Arena::default();
             call!(session.module, $function $arguments)
         })),*]
     };

@@ -104,7 +104,8 @@ impl Arena {
             Params::Gcm { iv, aad, tag_bits } => {
                 self.iv = Some(self.blocks.len());
                 // A device that generates the IV may write a whole block.
-                let (room, length) = (self.array([&iv[..], &[0; 16]].concat()), iv.len() as CK_ULONG);
+                let room = self.array([&iv[..], &[0; 16]].concat());
+                let length = iv.len() as CK_ULONG;
                 let (aad, aad_length) = self.optional(aad);
                 self.structure(CK_GCM_PARAMS {
                     pIv: room,

@@ -1,15 +1,16 @@
 //! Calls a foreign module.
 //!
-//! The probe needs exact return codes, and calls that a safe binding rules out, so it uses the C types. Nothing
-//! here calls `C_InitToken`, `C_InitPIN` or `C_SetPIN`, or logs in as the SO.
+//! The probe needs exact return codes, and calls that a safe binding rules out, so it uses the C types.
+//! Nothing here calls `C_InitToken`, `C_InitPIN` or `C_SetPIN`, or logs in as the SO.
 
-/// Calls a function of a [`Module`]. The pointers must be valid as PKCS#11 requires, which is why the macro is private.
+/// Calls a function of a [`Module`]. The pointers must be valid as PKCS#11 requires, which is why the macro
+/// is private.
 macro_rules! call {
     ($module:expr, $function:ident($($argument:expr),*)) => {
         match $module.functions.$function {
             Some(function) => $crate::watchdog::watch(stringify!($function), || {
-                // SAFETY: each caller in this folder passes pointers to live memory of the stated length. A module that
-                // breaks its side of the contract harms only the child process.
+                // SAFETY: each caller in this folder passes pointers to live memory of the stated length. A
+                // module that breaks its side of the contract harms only the child process.
                 $crate::ffi::checked(unsafe { function($($argument),*) })
             }),
             None => Err(strongroom_model::ReturnCode::FUNCTION_NOT_SUPPORTED),
@@ -70,7 +71,8 @@ impl Module {
         let library = unsafe { Library::new(path) }.map_err(|error| {
             ProbeError::Load(std::error::Error::source(&error).unwrap_or(&error).to_string())
         })?;
-        // SAFETY: a library with these symbols has the standard's functions, whose lists begin with their version.
+        // SAFETY: a library with these symbols has the standard's functions, whose lists begin with their
+        // version.
         unsafe {
             let (list, size) = function_list(Box::leak(Box::new(library))).ok_or(ProbeError::NoModule)?;
             let mut functions: CK_FUNCTION_LIST_3_2 = std::mem::zeroed();
@@ -153,7 +155,8 @@ impl<'m> Token<'m> {
 ///
 /// The symbols with the names of PKCS#11 are its functions.
 unsafe fn function_list(library: &Library) -> Option<(*const u8, usize)> {
-    let (mut interface, mut list) = (null_mut(), null_mut());
+    let mut interface = null_mut();
+    let mut list = null_mut();
     // SAFETY: guaranteed by the caller. Both functions return pointers to static data.
     unsafe {
         if let Some(get) = library.get::<CK_C_GetInterface>("C_GetInterface").ok().and_then(|symbol| *symbol)
@@ -175,9 +178,11 @@ unsafe fn function_list(library: &Library) -> Option<(*const u8, usize)> {
     }
 }
 
-/// Returns the word size, the byte order and the machine in the header of an ELF file, or the machine in that of a PE file.
+/// Returns the word size, the byte order and the machine in the header of an ELF file, or the machine in that
+/// of a PE file.
 fn architecture(path: &OsStr) -> Option<[u8; 4]> {
-    let (mut file, mut header) = (File::open(path).ok()?, [0; 64]);
+    let mut file = File::open(path).ok()?;
+    let mut header = [0; 64];
     file.read_exact(&mut header[..20]).ok()?;
     if !header.starts_with(b"MZ") {
         return header.starts_with(b"\x7fELF").then(|| [4, 5, 18, 19].map(|at| header[at]));
@@ -204,7 +209,8 @@ fn written<T: Default + Clone>(
     capacity: usize,
     call: impl FnOnce(*mut T, *mut CK_ULONG) -> Rv<()>,
 ) -> Rv<Vec<T>> {
-    let (mut buffer, mut length) = (vec![T::default(); capacity], capacity as CK_ULONG);
+    let mut buffer = vec![T::default(); capacity];
+    let mut length = capacity as CK_ULONG;
     call(buffer.as_mut_ptr(), &raw mut length)?;
     buffer.truncate(length as usize);
     Ok(buffer)

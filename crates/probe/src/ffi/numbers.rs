@@ -1,4 +1,5 @@
-//! Conversions between the module's `CK_ULONG`, which has 32 bits on Windows, and the 64 bits of a twin's file.
+//! Conversions between the module's `CK_ULONG`, which has 32 bits on Windows, and the 64 bits of a twin's
+//! file.
 
 #![allow(
     clippy::useless_conversion,
@@ -14,7 +15,8 @@ pub(crate) fn widen(number: CK_ULONG) -> u64 {
     number.into()
 }
 
-/// Widens a number that may be `CK_UNAVAILABLE_INFORMATION`, so that a twin's file means the same on every system.
+/// Widens a number that may be `CK_UNAVAILABLE_INFORMATION`, so that a twin's file means the same on every
+/// system.
 pub(crate) fn widen_value(number: CK_ULONG) -> u64 {
     if number == CK_UNAVAILABLE_INFORMATION { ck::CK_UNAVAILABLE_INFORMATION } else { widen(number) }
 }

@@ -14,7 +14,9 @@ use super::memory::Arena;
 use super::{Module, Parameters, Rv, filled, narrow, widen, widen_value, written};
 
 /// The room for an output beyond the length of its input. The longest signatures of SLH-DSA fit.
-const ROOM: usize = 50_000;
+const OUTPUT_ROOM: usize = 50_000;
+/// The most bytes that are read of an attribute's value, whatever length the module states.
+const MAX_ATTRIBUTE_LEN: usize = 50_000;
 /// The handles that one call of a search returns.
 const BATCH: usize = 256;
 
@@ -65,9 +67,13 @@ impl Session<'_> {
 
     /// Returns a handle for each template, and the ciphertext of an encapsulation.
     pub(crate) fn create(&self, creation: &Creation, templates: &[Attributes]) -> Rv<(Vec<u64>, Vec<u8>)> {
-        let (Self { module, handle: session }, mut arena) = (self, Arena::default());
-        let (template, count) = (arena.template(&templates[0]), templates[0].len() as CK_ULONG);
-        let (mut first, mut second, mut ciphertext) = (0, 0, Vec::new());
+        let Self { module, handle: session } = self;
+        let mut arena = Arena::default();
+        let template = arena.template(&templates[0]);
+        let count = templates[0].len() as CK_ULONG;
+        let mut first = 0;
+        let mut second = 0;
+        let mut ciphertext = Vec::new();
         let new = &raw mut first;
         match (creation, templates.get(1)) {
             (Creation::Create, _) => call!(module, C_CreateObject(*session, template, count, new)),
@@ -78,8 +84,9 @@ impl Session<'_> {
                 call!(module, C_GenerateKey(*session, arena.mechanism(with), template, count, new))
             }
             (Creation::Generate(with), Some(private)) => {
-                let (with, other, others) =
-                    (arena.mechanism(with), arena.template(private), private.len() as CK_ULONG);
+                let with = arena.mechanism(with);
+                let other = arena.template(private);
+                let others = private.len() as CK_ULONG;
                 call!(
                     module,
                     C_GenerateKeyPair(*session, with, template, count, other, others, new, &raw mut second)
@@ -92,14 +99,16 @@ impl Session<'_> {
                 )
             }
             (Creation::Unwrap(with, key, data), _) => {
-                let (with, start) = (arena.mechanism(with), arena.bytes(data));
+                let with = arena.mechanism(with);
+                let start = arena.bytes(data);
                 call!(
                     module,
                     C_UnwrapKey(*session, with, narrow(*key), start, length(data), template, count, new)
                 )
             }
             (Creation::Decapsulate(with, key, data), _) => {
-                let (with, start) = (arena.mechanism(with), arena.bytes(data));
+                let with = arena.mechanism(with);
+                let start = arena.bytes(data);
                 call!(
                     module,
                     C_DecapsulateKey(*session, with, narrow(*key), template, count, start, length(data), new)
@@ -107,7 +116,7 @@ impl Session<'_> {
             }
             (Creation::Encapsulate(with, key), _) => {
                 let with = arena.mechanism(with);
-                written(ROOM, |out, room| {
+                written(OUTPUT_ROOM, |out, room| {
                     call!(
                         module,
                         C_EncapsulateKey(*session, with, narrow(*key), template, count, out, room, new)
@@ -127,7 +136,8 @@ impl Session<'_> {
         }
     }
 
-    /// Reads an attribute. A number has 64 bits on every system. Of a nested template, only the length is real.
+    /// Reads an attribute. A number has 64 bits on every system. Of a nested template, only the length is
+    /// real.
     pub(crate) fn get(&self, object: u64, attribute: AttributeType) -> Rv<Vec<u8>> {
         let read = |start: *mut u8, room: usize| {
             let mut entry = CK_ATTRIBUTE {
@@ -142,7 +152,7 @@ impl Session<'_> {
                 Ok(entry.ulValueLen as usize)
             }
         };
-        let mut value = vec![0; read(null_mut(), 0)?.min(ROOM)];
+        let mut value = vec![0; read(null_mut(), 0)?.min(MAX_ATTRIBUTE_LEN)];
         if !value.is_empty() && attribute.shape() != Some(Shape::Template) {
             let length = read(value.as_mut_ptr(), value.len())?;
             value.truncate(length);
@@ -171,7 +181,8 @@ impl Session<'_> {
     }
 
     pub(crate) fn find(&self, template: &Attributes) -> Rv<BTreeSet<u64>> {
-        let (mut arena, mut found) = (Arena::default(), BTreeSet::new());
+        let mut arena = Arena::default();
+        let mut found = BTreeSet::new();
         self.begin_search_in(&mut arena, template)?;
         let result = loop {
             match written(BATCH, |handles, count| {
@@ -192,7 +203,8 @@ impl Session<'_> {
     }
 
     pub(crate) fn operation_state(&self) -> Rv<()> {
-        written(ROOM, |out, room| call!(self.module, C_GetOperationState(self.handle, out, room))).map(drop)
+        written(OUTPUT_ROOM, |out, room| call!(self.module, C_GetOperationState(self.handle, out, room)))
+            .map(drop)
     }
 
     pub(crate) fn generate_random(&self) -> Rv<()> {
@@ -206,7 +218,7 @@ impl Session<'_> {
     pub(crate) fn wrap(&self, parameters: &mut Parameters, key: u64, target: u64) -> Rv<Vec<u8>> {
         let mut arena = Arena::default();
         let mechanism = arena.mechanism(parameters);
-        let wrapped = written(ROOM, |out, room| {
+        let wrapped = written(OUTPUT_ROOM, |out, room| {
             call!(self.module, C_WrapKey(self.handle, mechanism, narrow(key), narrow(target), out, room))
         })?;
         arena.read_iv(parameters);
@@ -221,8 +233,11 @@ impl Session<'_> {
         key: u64,
         input: Option<&Input<'_>>,
     ) -> Rv<Rv<Vec<u8>>> {
-        let (module, session, mut arena) = (self.module, self.handle, Arena::default());
-        let (mechanism, key) = (arena.mechanism(parameters), narrow(key));
+        let module = self.module;
+        let session = self.handle;
+        let mut arena = Arena::default();
+        let mechanism = arena.mechanism(parameters);
+        let key = narrow(key);
         match operation {
             Operation::Digest => call!(module, C_DigestInit(session, mechanism)),
             Operation::Sign => call!(module, C_SignInit(session, mechanism, key)),
@@ -239,16 +254,15 @@ impl Session<'_> {
     }
 
     fn finish(&self, operation: Operation, input: &Input<'_>, arena: &mut Arena) -> Rv<Vec<u8>> {
-        let (module, session) = (self.module, self.handle);
-        let (data, len, signature, signature_len) = (
-            arena.bytes(input.data),
-            length(input.data),
-            arena.bytes(input.signature),
-            length(input.signature),
-        );
+        let module = self.module;
+        let session = self.handle;
+        let data = arena.bytes(input.data);
+        let len = length(input.data);
+        let signature = arena.bytes(input.signature);
+        let signature_len = length(input.signature);
         macro_rules! output {
             ($function:ident($($argument:expr),*)) => {
-                written(input.data.len() + ROOM, |out, room| {
+                written(input.data.len() + OUTPUT_ROOM, |out, room| {
                     call!(module, $function(session, $($argument,)* out, room))
                 })
             };

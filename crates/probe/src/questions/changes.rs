@@ -8,7 +8,8 @@ use crate::ffi::Creation;
 use crate::objects::Recipe;
 use crate::prober::{Prober, SPARE_LABEL};
 
-/// Asks about the first kind of a class that the device has. Each question needs a new object, and RSA keys are slow.
+/// Asks about the first kind of a class that the device has. Each question needs a new object, and RSA keys
+/// are slow.
 pub(super) fn ask(prober: &mut Prober<'_>, class: ObjectClass) {
     let kinds = Kind::all().filter(|kind| kind.class == class);
     let mut ways = kinds.flat_map(|kind| [(Origin::Generate, kind), (Origin::Create, kind)]);

@@ -1,5 +1,5 @@
-//! The mechanisms that the probe tries, and the ways in which it varies their use. For all others, a twin goes by
-//! the device's list.
+//! The mechanisms that the probe tries, and the ways in which it varies their use. For all others, a twin
+//! goes by the device's list.
 
 use strongroom_model::{
     AgreementKdf, Algorithm, AttributeType, Blob, Hash, KeyType, Mechanism, MechanismType as M, Params,
@@ -278,7 +278,8 @@ impl Trial {
             questions.extend([16, 20, 32, 48].map(|length| Question::Number(Measure::KeyLength, length)));
         }
         if matches!(operation, Wrap | Unwrap) {
-            // The length of an encoded private key varies, so only a mechanism for all lengths has one answer.
+            // The length of an encoded private key varies, so only a mechanism for all lengths has one
+            // answer.
             let takes_any = is_padded
                 || matches!(kind, M::AES_KEY_WRAP_PAD | M::AES_KEY_WRAP_KWP | M::AES_GCM | M::AES_CTR);
             let targets =

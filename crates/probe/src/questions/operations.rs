@@ -103,7 +103,8 @@ impl Prober<'_> {
 
     /// Returns `None` if the device can't make the trial's keys or input.
     fn perform(&mut self, operation: Operation, trial: &mut Trial) -> Option<Output> {
-        let (key, data) = (self.key_for(operation, trial)?, filler(trial.length));
+        let key = self.key_for(operation, trial)?;
+        let data = filler(trial.length);
         let input = Input { data: &data, signature: &[], is_multi_part: trial.is(Word::MultiPart) };
         let forward = match operation {
             Operation::Digest | Operation::Sign | Operation::SignRecover | Operation::Encrypt => {

@@ -94,7 +94,8 @@ pub(super) fn ask(prober: &mut Prober<'_>, origin: Origin, kind: Kind) {
     }
 }
 
-/// Returns the optional attributes with the values to try. None of them can make an object stay on the device.
+/// Returns the optional attributes with the values to try. None of them can make an object stay on the
+/// device.
 pub(super) fn settable(prober: &Prober<'_>, recipe: &Recipe) -> Vec<(A, Value)> {
     let flags =
         FLAGS.into_iter().flat_map(|flag| [(flag, true), (flag, false)]).filter(|setting| match setting {
@@ -136,7 +137,8 @@ fn optional(kind: Kind) -> Vec<A> {
     [&[A::LABEL, A::ID, A::SUBJECT, A::START_DATE, A::END_DATE], own].concat()
 }
 
-/// Returns the attributes that only repeat a key's size. Applications often add them, and devices disagree about that.
+/// Returns the attributes that only repeat a key's size. Applications often add them, and devices disagree
+/// about that.
 fn redundant(prober: &Prober<'_>, recipe: &Recipe) -> Vec<(A, Value)> {
     let first = &recipe.templates[0];
     let repeated = [A::MODULUS_BITS, A::PUBLIC_EXPONENT, A::EC_PARAMS, A::PARAMETER_SET].into_iter();
@@ -258,10 +260,8 @@ fn ask_secret(prober: &mut Prober<'_>, storage: Storage, recipe: &Recipe) {
 
 /// Asks for all permissions at once, and if the device refuses that, for each two.
 fn ask_together(prober: &mut Prober<'_>, recipe: &Recipe) {
-    let (subject, all) = (
-        Subject::Together(recipe.origin, recipe.kind),
-        prober.answers.permissions(recipe.origin, recipe.kind),
-    );
+    let subject = Subject::Together(recipe.origin, recipe.kind);
+    let all = prober.answers.permissions(recipe.origin, recipe.kind);
     let with = |settings: &[Setting]| {
         let mut changed = recipe.clone();
         for setting in settings {
@@ -306,7 +306,8 @@ fn ask_stored(prober: &mut Prober<'_>, recipe: &Recipe, values: &[(A, Value)]) {
     for (attribute, value) in values {
         let may_differ =
             [A::PRIVATE, A::SENSITIVE].contains(attribute) || attribute.shape() != Some(Shape::Bool);
-        // A refused template can leave a token object without a label, so only those that worked in a session are tried.
+        // A refused template can leave a token object without a label, so only those that worked in a session
+        // are tried.
         if may_differ && prober.answers.accepts(general, Question::of(*attribute, value)) {
             ask_value(prober, subject, &stored, *attribute, value);
         }

@@ -67,12 +67,15 @@ pub(crate) fn frames() -> Option<Vec<u8>> {
     static JVMTI: OnceLock<Option<usize>> = OnceLock::new();
     let jvmti = (*JVMTI.get_or_init(|| connect().map(|jvmti| jvmti as usize)))? as Interface;
     let mut frames = [FrameInfo { method: null_mut(), location: 0 }; MAX_FRAMES];
-    let (mut count, mut lines) = (0, Vec::new());
+    let mut count = 0;
+    let mut lines = Vec::new();
     // SAFETY: all threads may use one environment, and the array has room for the frames that are asked for.
     unsafe {
         call!(jvmti, GET_STACK_TRACE, null_mut() => Handle, 0 => i32, MAX_FRAMES as i32 => i32,
             frames.as_mut_ptr() => *mut FrameInfo, &raw mut count => *mut i32)?;
-        frames.iter().take(count as usize).for_each(|frame| _ = write_frame(jvmti, *frame, &mut lines));
+        for frame in frames.iter().take(count as usize) {
+            _ = write_frame(jvmti, *frame, &mut lines);
+        }
     }
     Some(lines).filter(|lines| !lines.is_empty())
 }
@@ -80,7 +83,9 @@ pub(crate) fn frames() -> Option<Vec<u8>> {
 fn connect() -> Option<Interface> {
     type GetCreatedJavaVms = unsafe extern "C" fn(*mut Interface, i32, *mut i32) -> i32;
     let library = Some(library()).filter(|library| !library.is_null())?;
-    let (mut vm, mut jvmti, mut count) = (std::ptr::null(), std::ptr::null(), 0);
+    let mut vm = std::ptr::null();
+    let mut jvmti = std::ptr::null();
+    let mut count = 0;
     // SAFETY: the types are those of jni.h and jvmti.h, and each pointer is used after the JVM has set it.
     unsafe {
         let created = function::<GetCreatedJavaVms>(library, c"JNI_GetCreatedJavaVMs")?;
@@ -119,7 +124,9 @@ unsafe fn write_frame(jvmti: Interface, frame: FrameInfo, lines: &mut Vec<u8>) -
         )?;
         let file = text(&|to| call!(jvmti, GET_SOURCE_FILE_NAME, class => Handle, to => Text));
 
-        let (mut count, mut table, mut line) = (0, null_mut(), 0);
+        let mut count = 0;
+        let mut table = null_mut();
+        let mut line = 0;
         let found = call!(jvmti, GET_LINE_NUMBER_TABLE, method => Handle, &raw mut count => *mut i32,
             &raw mut table => *mut *mut LineNumberEntry);
         if found.is_some() && !table.is_null() {

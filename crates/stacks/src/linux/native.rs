@@ -66,9 +66,10 @@ pub(crate) fn write_frames(out: &mut dyn Write) {
 
 extern "C" fn visit(context: *mut c_void, walk: *mut c_void) -> c_int {
     let mut is_exact = 0;
-    // SAFETY: the unwinder passes its context, and the `Walk` of `write_frames`.
-    let (walk, address) =
-        unsafe { (&mut *walk.cast::<Walk<'_>>(), _Unwind_GetIPInfo(context, &raw mut is_exact)) };
+    // SAFETY: the unwinder passes the `Walk` of `write_frames`.
+    let walk = unsafe { &mut *walk.cast::<Walk<'_>>() };
+    // SAFETY: the unwinder passes its context.
+    let address = unsafe { _Unwind_GetIPInfo(context, &raw mut is_exact) };
     // A return address can belong to the line after the call.
     let code = walk.add(address.wrapping_sub(usize::from(is_exact == 0)));
     // SAFETY: the context is valid, and the unwinder tracks this register since functions must preserve it.

@@ -60,13 +60,17 @@ pub(crate) fn frames(native: &str) -> Option<Vec<u8>> {
             return None;
         }
         let gil = (api.lock)();
-        let [mut kind, mut error, mut traceback] = [ptr::null_mut(); 3];
+        let mut kind = ptr::null_mut();
+        let mut error = ptr::null_mut();
+        let mut traceback = ptr::null_mut();
         (api.fetch_error)(&raw mut kind, &raw mut error, &raw mut traceback);
         // A collection would run the application's finalizers in the middle of its call.
         let collects = (api.disable_gc)() != 0;
         let mut references = Vec::new();
         api.walk(&mut lines, &mut references);
-        references.into_iter().for_each(|object| (api.release)(object));
+        for object in references {
+            (api.release)(object);
+        }
         if collects {
             (api.enable_gc)();
         }
@@ -97,7 +101,8 @@ impl Api {
             let mut frame = present((self.frame)())?;
             for _ in 0..MAX_FRAMES {
                 let code = get(frame, c"f_code")?;
-                let (name, file) = (text(get(code, c"co_name")?)?, text(get(code, c"co_filename")?)?);
+                let name = text(get(code, c"co_name")?)?;
+                let file = text(get(code, c"co_filename")?)?;
                 writeln!(lines, "python\t{}\t{name}\t{file}", (self.line)(frame)).ok()?;
                 frame = get(frame, c"f_back")?;
             }

@@ -20,7 +20,7 @@ use crate::{BatchLimit, Revision, StoreError, Write};
 /// four operations of its own.
 pub(super) const BATCH: BatchLimit = BatchLimit { records: 110, bytes: 1024 * 1024 };
 /// How long a commit waits for an answer of etcd.
-const PATIENCE: Duration = Duration::from_secs(10);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time between attempts.
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -44,7 +44,7 @@ impl EtcdStore {
     ) -> Result<Revision, StoreError> {
         let plan = plan(base, base, changes)?;
         let _turn = self.turn.lock();
-        let deadline = self.client.now() + PATIENCE;
+        let deadline = self.client.now() + COMMIT_TIMEOUT;
         self.clear_up(deadline)?;
         let present = self.present(|inner| inner.head.revision)?;
         if present != base {

@@ -3,14 +3,12 @@
 //! The last commit stays, and the next one continues its numbers. Otherwise the other daemons would take the restored cluster for a
 //! sign that etcd has lost what they acknowledged.
 
-use std::time::Duration;
-
 use strongroom_formats::v2::Presence;
 
 use super::EtcdStore;
 use super::client::*;
 use super::keys::{Kind, decode};
-use super::loading::SIGN_OF_LIFE;
+use super::loading::{SIGN_OF_LIFE, SIGN_OF_LIFE_POLL};
 use crate::StoreError;
 
 impl EtcdStore {
@@ -37,7 +35,7 @@ impl EtcdStore {
                 let records = self.read_all(&self.keys.prefix, answer.revision);
                 return records.map_err(|error| Self::unreachable(&error));
             }
-            self.client.rest(&self.state.signal, self.state.signal.count(), Duration::from_millis(500));
+            self.client.rest(&self.state.signal, self.state.signal.count(), SIGN_OF_LIFE_POLL);
         }
     }
 

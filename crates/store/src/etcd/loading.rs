@@ -17,6 +17,8 @@ use crate::{Snapshot, StoreError};
 const ATTEMPTS: usize = 20;
 /// The time after which a daemon that runs has certainly written its presence, and another doesn't answer any more.
 pub(super) const SIGN_OF_LIFE: Duration = WRITE_EVERY.saturating_add(SILENT_AFTER);
+/// The longest pause between two looks at the other daemons during [`SIGN_OF_LIFE`].
+pub(super) const SIGN_OF_LIFE_POLL: Duration = Duration::from_millis(500);
 
 impl EtcdStore {
     /// Takes over from the last process with this daemon's id, after it has checked that there is none any more.
@@ -39,7 +41,7 @@ impl EtcdStore {
         {
             let deadline = self.client.now() + SIGN_OF_LIFE;
             while self.client.now() < deadline {
-                self.client.rest(&self.state.signal, self.state.signal.count(), Duration::from_millis(500));
+                self.client.rest(&self.state.signal, self.state.signal.count(), SIGN_OF_LIFE_POLL);
                 if present(&self.ask()?).is_some_and(|(now, _)| now != changed) {
                     return Err(StoreError::Stopped(format!(
                         "another daemon with the id {} runs, probably from a copy of this home directory: stop one of them; \

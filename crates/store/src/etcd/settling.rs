@@ -15,7 +15,7 @@ use super::{DaemonId, EtcdStore, ProgramId};
 use crate::Revision;
 
 /// How long a commit waits for another daemon before it marks it as out.
-const PATIENCE: Duration = Duration::from_secs(1);
+const MARK_OUT_AFTER: Duration = Duration::from_secs(1);
 /// How long a logout waits for all daemons, before it asks etcd which of them may serve its ticket. Those that work are faster.
 const PROMPT: Duration = Duration::from_millis(50);
 
@@ -26,7 +26,7 @@ impl EtcdStore {
         if self.settles_until(revision, committed + PROMPT) {
             return;
         }
-        self.state.lock().unawaited.get_or_insert((revision, committed + PATIENCE));
+        self.state.lock().unawaited.get_or_insert((revision, committed + MARK_OUT_AFTER));
         let mut strangers = self.strangers_to(program, revision);
         strangers.retain(|id| *id != issuer);
         self.settle_without(&strangers, revision, committed);
@@ -59,12 +59,12 @@ impl EtcdStore {
             if silent.is_empty() || now >= committed + SILENT_AFTER {
                 return;
             }
-            if !has_marked && now >= committed + PATIENCE {
+            if !has_marked && now >= committed + MARK_OUT_AFTER {
                 has_marked = true;
                 self.mark_out(silent.into_iter().filter(|(.., presence)| !presence.is_out).collect());
                 continue;
             }
-            let next = committed + if has_marked { SILENT_AFTER } else { PATIENCE };
+            let next = committed + if has_marked { SILENT_AFTER } else { MARK_OUT_AFTER };
             // No signal comes when a daemon that is out has certainly stopped answering.
             let next =
                 out_since.into_iter().flatten().fold(next, |next, since| next.min(since + SILENT_AFTER));

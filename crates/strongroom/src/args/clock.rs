@@ -12,7 +12,7 @@ Examples:
 pub(crate) enum ClockCommand {
     /// Trust the system's time, so that due deletions happen now
     ///
-    /// After the clock has jumped ahead by more than a day, the daemon deletes no keys, CAs and backups because of the new
-    /// time until it has run for 24 hours. This command ends that wait.
+    /// After the clock has jumped ahead by more than a day, the daemon deletes no keys, CAs and backups
+    /// because of the new time until it has run for 24 hours. This command ends that wait.
     Confirm(HomeOption),
 }

@@ -11,8 +11,8 @@ Examples:
 pub(crate) enum KspCommand {
     /// Copy the provider to System32, and register it
     ///
-    /// The provider gets the names of AWS CloudHSM's, which must not be installed. The command needs Windows, and the rights
-    /// of an administrator. Run it again after an upgrade.
+    /// The provider gets the names of AWS CloudHSM's, which must not be installed. The command needs Windows,
+    /// and the rights of an administrator. Run it again after an upgrade.
     Register,
     /// Unregister the provider, and delete it from System32
     ///

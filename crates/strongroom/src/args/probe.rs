@@ -54,7 +54,8 @@ pub(crate) struct Probe {
 pub(crate) enum ProbeCommand {
     /// Show how two devices differ
     ///
-    /// Begins with what only the first refuses. Each device is a file, or one of the profiles standard, cloudhsm and strict.
+    /// Begins with what only the first refuses. Each device is a file, or one of the profiles standard,
+    /// cloudhsm and strict.
     Compare {
         /// File of a device
         #[arg(value_name = "FILE", value_parser = parse::<ProfileArg>)]

@@ -16,8 +16,8 @@ Examples:
 pub(crate) enum RootKeysCommand {
     /// Replace root.key and maker.key while applications keep running
     ///
-    /// The daemon keeps the former keys, sealed under the new ones, so old backups stay readable. Then it makes a backup.
-    /// Store that backup and copies of the new keys.
+    /// The daemon keeps the former keys, sealed under the new ones, so old backups stay readable. Then it
+    /// makes a backup. Store that backup and copies of the new keys.
     Rotate {
         #[command(flatten)]
         home: HomeOption,

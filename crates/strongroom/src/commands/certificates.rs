@@ -11,6 +11,7 @@ use strongroom_daemon_control::{
     ClusterCertificates, ControlError, ControlRequest, RENEWAL_PERIOD, Renewal, call,
 };
 use strongroom_daemon_home::Home;
+use strongroom_daemon_home::files::PUBLIC;
 
 use super::node::select;
 use crate::args::{ClusterSelector, Initialize};
@@ -41,7 +42,7 @@ pub(crate) fn show(selector: &ClusterSelector, save: Option<&Path>) -> Result<Ou
             )
         })?;
         for (_, file, pem) in &parts {
-            files::replace(&folder.join(file), 0o644, pem.as_bytes())?;
+            files::replace(&folder.join(file), PUBLIC, pem.as_bytes())?;
         }
         let written = parts.iter().map(|(_, file, _)| format!("  {file}\n")).collect::<String>();
         text = text.say(format!("Wrote these files to {}:", folder.display())).copyable(written);

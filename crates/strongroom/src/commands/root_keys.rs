@@ -5,6 +5,7 @@ use std::path::Path;
 use serde_json::json;
 use strongroom_daemon_control::{ControlRequest, KeyCopies, RotatedKeys, call};
 use strongroom_daemon_home::{Home, HomeError, RootKeys, make_directory};
+use strongroom_os::files::PRIVATE_FOLDER;
 
 use crate::args::RootKeysCommand;
 use crate::daemon::{self, refused};
@@ -56,7 +57,7 @@ fn generate(folder: &Home) -> Result<Output, CliError> {
         let message = format!("{} exists, and may protect data: choose another directory", path.display());
         return Err(CliError::new(ErrorCode::FileExists, message));
     }
-    make_directory(folder.path(), 0o700)?;
+    make_directory(folder.path(), PRIVATE_FOLDER)?;
     RootKeys::generate()
         .write(folder.path())
         .map_err(|error| HomeError::io("write keys to", folder.path(), error))?;

@@ -17,7 +17,8 @@ pub(super) fn run(arguments: &SignToken) -> Result<Output, CliError> {
         }
         _ => (TokenFile::read(token)?, format!("{shown} wasn't changed.")),
     };
-    let (subject, approvers) = (file.subject(), file.approvers());
+    let subject = file.subject();
+    let approvers = file.approvers();
     let data = json!({
         "path": token,
         "signed": !dry_run,

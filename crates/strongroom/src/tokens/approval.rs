@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use strongroom_crypto::digest::digest;
+use strongroom_daemon_home::files::PRIVATE;
 use strongroom_model::{Blob, Handle, Hash, Role, Service, UserName};
 use strongroom_wire::{Approval, Signature};
 
@@ -88,7 +89,7 @@ pub(crate) fn write_token(
         signatures: Vec::new(),
         unknown: Map::new(),
     };
-    write_new(path, 0o600, &to_json(&file)?)
+    write_new(path, PRIVATE, &to_json(&file)?)
 }
 
 /// Reads the approvals in files of signed tokens.

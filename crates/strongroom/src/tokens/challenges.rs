@@ -5,6 +5,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use strongroom_crypto::digest::digest;
+use strongroom_daemon_home::files::PRIVATE;
 use strongroom_model::{Blob, Hash};
 use strongroom_wire::SignedChallenge;
 
@@ -82,7 +83,7 @@ pub(crate) fn write_challenges(path: &Path, challenges: &[Blob], form: Form) -> 
         unknown: Map::new(),
     });
     let file = File { version: VERSION.into(), tokens: tokens.collect(), unknown: Map::new() };
-    write_new(path, 0o600, &to_json(&file)?)
+    write_new(path, PRIVATE, &to_json(&file)?)
 }
 
 /// Reads signed challenges. All of them must be signed, in any order. `known` has the challenges for a file that contains only

@@ -19,6 +19,8 @@ use crate::wait::wait_for_end;
 
 const UP_TIMEOUT: Duration = Duration::from_secs(60);
 const DOWN_TIMEOUT: Duration = Duration::from_secs(30);
+/// The time limit for `strongroom trace errors`.
+const TRACE_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Cluster {
     /// Creates a folder, and starts a daemon with a home directory in it.
@@ -127,7 +129,7 @@ impl Cluster {
     ///
     /// When the daemon doesn't answer in time.
     pub fn failed_calls(&self) -> Vec<String> {
-        let finished = run_with(&mut self.on_nodes(&["trace", "errors"]), b"", DOWN_TIMEOUT);
+        let finished = run_with(&mut self.on_nodes(&["trace", "errors"]), b"", TRACE_TIMEOUT);
         if finished.success() { parse(&finished, "lines") } else { Vec::new() }
     }
 

@@ -3,9 +3,9 @@
 //! A twin only changes what the module sends and reports, so it can do nothing that the application couldn't.
 //! Each check returns all refusals of a call, the one that takes effect first.
 
+mod attribute_values;
 mod operations;
 mod protection;
-mod reading;
 mod standard;
 mod templates;
 
@@ -13,7 +13,7 @@ use std::fmt;
 
 use strongroom_model::ReturnCode;
 
-pub use self::reading::{Object, Provenance, Reading};
+pub use self::attribute_values::{Object, Provenance, Reading};
 use self::standard::Standard;
 pub use self::templates::Change;
 use crate::answers::Entry;
@@ -89,7 +89,8 @@ impl Twin {
         self.refusals(Subject::Function(function)).filter(applies).collect()
     }
 
-    /// Returns the device's refusal of the mistake for which `standard` returns `code`, if its code is another.
+    /// Returns the device's refusal of the mistake for which `standard` returns `code`, if its code is
+    /// another.
     pub fn recode(&self, subject: Subject, code: ReturnCode) -> Option<Refusal> {
         let is_cause = |word: &Word| self.standard.get(subject, *word).and_then(Answer::code) == Some(code);
         self.refusal(subject, MISTAKES.into_iter().find(is_cause)?).filter(|refusal| refusal.code != code)

@@ -1,4 +1,5 @@
-//! What the cluster behind a twin would answer. A process needs few of these tables, so each is parsed at its first use.
+//! What the cluster behind a twin would answer. A process needs few of these tables, so each is parsed at its
+//! first use.
 
 use once_cell::race::OnceBox;
 use rustc_hash::FxHashMap;

@@ -10,8 +10,8 @@ use crate::{
 pub type Change = fn(Kind) -> Subject;
 
 impl Twin {
-    /// Checks the templates of one call that creates objects. `holds` gets a template's position, and says whether
-    /// [`Word::LoggedOut`], [`Word::ReadOnly`] or [`Question::Same`] applies to it.
+    /// Checks the templates of one call that creates objects. `holds` gets a template's position, and says
+    /// whether [`Word::LoggedOut`], [`Word::ReadOnly`] or [`Question::Same`] applies to it.
     pub fn check_creation(
         &self,
         origin: Origin,
@@ -58,8 +58,9 @@ impl Twin {
         refusals
     }
 
-    /// Removes the attributes that the device ignores or only `standard` refuses, and adds the device's defaults.
-    /// `inherited` is the template that the unwrapping or base key imposes, which overrides defaults.
+    /// Removes the attributes that the device ignores or only `standard` refuses, and adds the device's
+    /// defaults. `inherited` is the template that the unwrapping or base key imposes, which overrides
+    /// defaults.
     pub fn adapt_creation(
         &self,
         origin: Origin,
@@ -68,8 +69,8 @@ impl Twin {
         inherited: &Attributes,
     ) {
         let storage = storage(template);
-        let (subject, defaults) =
-            (Subject::Template(storage, origin, kind), Subject::Default(storage, origin, kind));
+        let subject = Subject::Template(storage, origin, kind);
+        let defaults = Subject::Default(storage, origin, kind);
         remove_if(template, |attribute, question| {
             let reading = Question::Attribute(attribute);
             let lacks = |default: Option<&Answer>| default.and_then(Answer::code).is_some();
@@ -126,7 +127,8 @@ impl Twin {
         refusals
     }
 
-    /// Returns the table for changes of a kind. Each question needs a new key, so the probe asks one type of each class.
+    /// Returns the table for changes of a kind. Each question needs a new key, so the probe asks one type of
+    /// each class.
     pub fn change_subject(&self, change: Change, kind: Kind) -> Subject {
         let relatives = Kind::all().filter(|other| other.class == kind.class && self.device.is_probed());
         let mut subjects = [kind].into_iter().chain(relatives).map(change);
@@ -162,8 +164,8 @@ impl Twin {
         questions.into_iter().flatten()
     }
 
-    /// Returns the nearest size that has an answer. Those of `standard` count, so that a handwritten file that refuses
-    /// one size doesn't refuse all.
+    /// Returns the nearest size that has an answer. Those of `standard` count, so that a handwritten file
+    /// that refuses one size doesn't refuse all.
     fn nearest_size(&self, subject: Subject, size: u64) -> Option<Question> {
         if self.standard.table(subject).is_empty() {
             return Some(Question::Size(size));

@@ -14,9 +14,9 @@ use serde_json::{Value, json};
 use strongroom_aws::{ApiCall, CallResult, Delivery, Exception, Interceptor};
 use strongroom_client::trace_file;
 use strongroom_daemon_listener::RunningPlan;
-use strongroom_faults::{Break, Call, Outcome, Verdict};
+use strongroom_faults::{Break, InterceptedCall, Outcome, Verdict};
 use strongroom_model::{AWS_NO_REPLY, AWS_OK, AWS_THROTTLING, AwsService};
-use strongroom_monitor::{Call as Listed, Moment, short};
+use strongroom_monitor::{ListedCall, Moment, short};
 use strongroom_wire::recorded_time;
 
 use self::retries::Retries;
@@ -36,7 +36,8 @@ pub(super) struct AwsInterceptor {
 
 impl Interceptor for AwsInterceptor {
     fn intercept(&self, call: &ApiCall<'_>, perform: &mut dyn FnMut(Delivery) -> CallResult) -> CallResult {
-        let (recorder, begun) = (&self.manager.common().recorder, Instant::now());
+        let recorder = &self.manager.common().recorder;
+        let begun = Instant::now();
         let file = self.manager.aws_recording.read().clone();
         let is_watched = recorder.is_watching() || file.is_some();
         let Some(cluster) = is_watched.then(|| self.cluster_for(call)).flatten() else {
@@ -45,10 +46,11 @@ impl Interceptor for AwsInterceptor {
             return result;
         };
         let time = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        let (function, interceptor) = (function(call), cluster.interceptor());
+        let function = function(call);
+        let interceptor = cluster.interceptor();
         let plan = interceptor.plan.read().clone();
         let (outcome, attempt) = self.retries.decide_once(call, plan.as_ref(), || {
-            let call = Call::of_aws(&function, call.resource.as_deref());
+            let call = InterceptedCall::of_aws(&function, call.resource.as_deref());
             interceptor.with_judge(plan.as_deref(), |judge, now| judge.decide(&call, now))
         });
         let result = match &plan {
@@ -87,8 +89,12 @@ impl Interceptor for AwsInterceptor {
 
 impl AwsInterceptor {
     pub(super) fn new(manager: &Arc<ClusterManager>) -> Arc<Self> {
-        let (retries, default_cluster, is_stopping) = Default::default();
-        Arc::new(Self { manager: Arc::clone(manager), retries, default_cluster, is_stopping })
+        Arc::new(Self {
+            manager: Arc::clone(manager),
+            retries: Retries::default(),
+            default_cluster: Mutex::default(),
+            is_stopping: AtomicBool::new(false),
+        })
     }
 
     /// Releases the calls that a plan delays, because the server waits for them before it stops.
@@ -156,12 +162,12 @@ impl AwsInterceptor {
         if (result.is_err() || self.manager.common().is_measured())
             && let Some(cluster) = self.cluster_for(call)
         {
-            let listed = Listed {
+            let listed = ListedCall {
                 aws_result: Some(result_name(result)),
                 fault,
                 key: call.resource.as_deref().map(short),
                 message: result.as_ref().err().map(|exception| short(&exception.message)),
-                ..Listed::of(function(call), None)
+                ..ListedCall::of(function(call), None)
             };
             cluster.interceptor().timeline.add(listed, Moment::now(), Some(begun.elapsed()));
         }

@@ -1,4 +1,5 @@
-//! Decides what is wrong with the AWS APIs: their records, their background work, their calls and their trail.
+//! Decides what is wrong with the AWS APIs: their records, their background work, their calls and their
+//! trail.
 
 use std::time::Instant;
 

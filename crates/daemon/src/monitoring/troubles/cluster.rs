@@ -31,7 +31,8 @@ pub(super) fn troubles(
     service: &ClusterService,
     of_apis: &[ServiceTrouble],
 ) -> Vec<Trouble> {
-    let (now, epoch) = (Moment::now(), manager.common().clock.epoch());
+    let now = Moment::now();
+    let epoch = manager.common().clock.epoch();
     let since = |trouble, moment| begun(manager, trouble, moment);
     let cluster = service.cluster().name();
     let mut troubles: Vec<_> =
@@ -55,7 +56,8 @@ pub(super) fn troubles(
     let clients = &service.interceptor().clients;
     let users = service.cluster().read(Replica::user_overview);
     for user in users.iter().filter(|user| user.is_locked()).take(MAX_OF_KIND) {
-        let (name, role) = (user.name.as_str().to_owned(), user.role.to_string());
+        let name = user.name.as_str().to_owned();
+        let role = user.role.to_string();
         let text = format!("The user {name} is locked");
         let advice = service.cluster().read(|state| state.unlock_advice(cluster, user.role, &user.name));
         let cause = format!("{} logins failed; {advice}", user.failed_logins);

@@ -29,7 +29,8 @@ impl Comparison {
         if let Some((troubles, _)) = last.as_ref().filter(|(_, until)| Instant::now() < *until) {
             return troubles.clone();
         }
-        let (mut troubles, mut keys) = (Vec::new(), 0);
+        let mut troubles = Vec::new();
+        let mut keys = 0;
         for api in manager.hosted_services() {
             let needed = api.key_material();
             keys += needed.len();

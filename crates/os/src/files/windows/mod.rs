@@ -49,13 +49,14 @@ pub(super) const ACCESS_DENIED: i32 = ERROR_ACCESS_DENIED.cast_signed();
 
 /// Others may read, write, rename and delete an open file, as on Unix.
 const SHARE_ALL: u32 = FILE_SHARE_READ | FILE_SHARE_WRITE | FILE_SHARE_DELETE;
-/// The length from which a folder's path needs the prefix `\\?\`: `MAX_PATH` without the room for a name of 8.3.
+/// The length from which a folder's path needs the prefix `\\?\`: `MAX_PATH` without the room for an 8.3
+/// name.
 const LONG_PATH: usize = 248;
-/// The upper half of the offset of the byte that locks cover. Windows keeps others from reading locked bytes, and no
-/// file has this one.
+/// The upper half of the offset of the byte that locks cover. Windows keeps others from reading locked bytes,
+/// and no file has this one.
 const LOCKED_BYTE_HIGH: u32 = 1 << 30;
 /// How long another program or a closing database may keep a file open.
-const PATIENCE: Duration = Duration::from_secs(3);
+const IN_USE_TIMEOUT: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(10);
 
 pub(super) fn create(path: &Path, mode: u32, if_exists: IfExists, is_readable: bool) -> io::Result<File> {
@@ -68,7 +69,8 @@ pub(super) fn create(path: &Path, mode: u32, if_exists: IfExists, is_readable: b
     };
     let path = wide_path(path)?;
     let file = security::with_attributes(mode, false, |attributes| {
-        // SAFETY: the path ends with a zero, the attributes are null or valid, and the call returns a new handle.
+        // SAFETY: the path ends with a zero, the attributes are null or valid, and the call returns a new
+        // handle.
         unsafe {
             owned(CreateFileW(path.as_ptr(), rights, SHARE_ALL, attributes, disposition, flags, null_mut()))
         }
@@ -125,7 +127,9 @@ fn patiently(action: impl Fn() -> io::Result<()>) -> io::Result<()> {
     let in_use = [ERROR_ACCESS_DENIED, ERROR_SHARING_VIOLATION, ERROR_DIR_NOT_EMPTY];
     loop {
         match action() {
-            Err(error) if is_one_of(&error, &in_use) && began.elapsed() < PATIENCE => thread::sleep(PAUSE),
+            Err(error) if is_one_of(&error, &in_use) && began.elapsed() < IN_USE_TIMEOUT => {
+                thread::sleep(PAUSE)
+            }
             done => return done,
         }
     }
@@ -209,7 +213,8 @@ pub(super) fn status_of(file: &File) -> io::Result<Status> {
 }
 
 pub(super) fn stamp(path: &Path) -> io::Result<Stamp> {
-    let (file, mut found) = (open(path, FILE_READ_ATTRIBUTES)?, FILE_BASIC_INFO::default());
+    let file = open(path, FILE_READ_ATTRIBUTES)?;
+    let mut found = FILE_BASIC_INFO::default();
     let size = size_of_val(&found) as u32;
     // SAFETY: the handle is open, and the structure is that of the class.
     check(unsafe {
@@ -222,7 +227,8 @@ pub(super) fn space(path: &Path) -> io::Result<Space> {
     let folder = path.parent().filter(|_| path.is_file()).unwrap_or(path);
     // The root of a network share must end with a backslash.
     let folder = wide_path(&Path::new(".").join(folder).join(""))?;
-    let (mut free, mut size) = (0, 0);
+    let mut free = 0;
+    let mut size = 0;
     // SAFETY: the path ends with a zero, and the last result is optional.
     check(unsafe { GetDiskFreeSpaceExW(folder.as_ptr(), &raw mut free, &raw mut size, null_mut()) })?;
     Ok(Space { size, free, free_files: None })
@@ -230,7 +236,8 @@ pub(super) fn space(path: &Path) -> io::Result<Space> {
 
 pub(super) fn canonical(path: &Path) -> io::Result<PathBuf> {
     let verbatim = match fs::canonicalize(path) {
-        // Some RAM disks and virtual drives don't know the final paths of their files, nor does Wine if they are long.
+        // Some RAM disks and virtual drives don't know the final paths of their files, nor does Wine if they
+        // are long.
         Err(_) if path.exists() => return std::path::absolute(path),
         found => found?,
     };

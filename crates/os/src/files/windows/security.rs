@@ -1,5 +1,5 @@
-//! Translates between modes and access control lists. Lists are written in the Security Descriptor Definition Language
-//! (<https://learn.microsoft.com/windows/win32/secauthz/security-descriptor-string-format>).
+//! Translates between modes and access control lists. Lists are written in the Security Descriptor Definition
+//! Language (<https://learn.microsoft.com/windows/win32/secauthz/security-descriptor-string-format>).
 
 use std::collections::BTreeMap;
 use std::ffi::c_void;
@@ -68,7 +68,8 @@ impl Drop for Local {
     }
 }
 
-/// Calls `create` with the attributes of a new file or folder. They are null if others may read it, so that it inherits.
+/// Calls `create` with the attributes of a new file or folder. They are null if others may read it, so that
+/// it inherits.
 pub(super) fn with_attributes<T>(
     mode: u32,
     is_folder: bool,
@@ -82,10 +83,11 @@ pub(super) fn with_attributes<T>(
     create(&SECURITY_ATTRIBUTES { nLength: length, lpSecurityDescriptor: descriptor.0, bInheritHandle: 0 })
 }
 
-/// Returns a security descriptor that inherits nothing. What is created in a folder is private, unless others may read
-/// the folder.
+/// Returns a security descriptor that inherits nothing. What is created in a folder is private, unless others
+/// may read the folder.
 fn descriptor(mode: u32, is_folder: bool) -> io::Result<Local> {
-    let (user, passed_on) = (current_user(), if is_folder { "OICI" } else { "" });
+    let user = current_user();
+    let passed_on = if is_folder { "OICI" } else { "" };
     let mut text = format!("O:{user}D:P");
     text.extend([&user, "SY", "BA"].map(|trustee| format!("(A;{passed_on};FA;;;{trustee})")));
     let rights = [(0o004, "FR"), (0o002, "FW"), (0o001, "FX")];
@@ -93,7 +95,8 @@ fn descriptor(mode: u32, is_folder: bool) -> io::Result<Local> {
     if !rights.is_empty() {
         text += &format!("(A;{};{rights};;;WD)", if mode & 0o004 == 0 { "" } else { passed_on });
     }
-    let (text, mut made) = (wide(text), Local(null_mut()));
+    let text = wide(text);
+    let mut made = Local(null_mut());
     // SAFETY: the text ends with a zero, and the size is optional.
     check(unsafe {
         ConvertStringSecurityDescriptorToSecurityDescriptorW(
@@ -112,9 +115,11 @@ pub(in crate::files) fn set_mode_of(_: &File, path: &Path, mode: u32) -> io::Res
 }
 
 pub(in crate::files) fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
-    let (file, descriptor) = (open(path, READ_CONTROL | WRITE_DAC)?, descriptor(mode, path.is_dir())?);
+    let file = open(path, READ_CONTROL | WRITE_DAC)?;
+    let descriptor = descriptor(mode, path.is_dir())?;
     let parts = DACL_SECURITY_INFORMATION | PROTECTED_DACL_SECURITY_INFORMATION;
-    // SAFETY: the handle is open, and the descriptor is valid. Like `chmod`, the call leaves a folder's files as they are.
+    // SAFETY: the handle is open, and the descriptor is valid. Like `chmod`, the call leaves a folder's files
+    // as they are.
     check(unsafe { SetKernelObjectSecurity(file.as_raw_handle(), parts, descriptor.0) })
 }
 
@@ -131,11 +136,12 @@ pub(in crate::files) fn access(path: &Path) -> io::Result<Access> {
 /// Reads the list of a file. Entries that a folder only passes on count, too, and entries that deny don't.
 fn grants(path: &Path) -> io::Result<Grants> {
     let file = open(path, READ_CONTROL)?;
-    let (mut owner, mut list, mut descriptor): (PSID, *mut ACL, _) =
-        (null_mut(), null_mut(), Local(null_mut()));
+    let mut owner: PSID = null_mut();
+    let mut list: *mut ACL = null_mut();
+    let mut descriptor = Local(null_mut());
     let parts = OWNER_SECURITY_INFORMATION | DACL_SECURITY_INFORMATION;
-    // SAFETY: the handle is open. The owner and the list are null or point into the descriptor, which outlives them. An
-    // entry of an allowing type has a SID from `SidStart` on.
+    // SAFETY: the handle is open. The owner and the list are null or point into the descriptor, which
+    // outlives them. An entry of an allowing type has a SID from `SidStart` on.
     unsafe {
         check_code(GetSecurityInfo(
             file.as_raw_handle(),
@@ -170,10 +176,14 @@ fn grants(path: &Path) -> io::Result<Grants> {
 
 pub(in crate::files) fn current_user() -> UserId {
     let read = || {
+        let mut token = null_mut();
         // This is aligned for a pointer, and has room for the longest SID, of 68 bytes.
-        let (mut token, mut buffer, mut len) = (null_mut(), [0u64; 16], 0);
-        let (size, found) = (size_of_val(&buffer) as u32, buffer.as_mut_ptr());
-        // SAFETY: the token is a new handle. The buffer has the given size, and gets the structure and its SID.
+        let mut buffer = [0u64; 16];
+        let mut len = 0;
+        let size = size_of_val(&buffer) as u32;
+        let found = buffer.as_mut_ptr();
+        // SAFETY: the token is a new handle. The buffer has the given size, and gets the structure and its
+        // SID.
         unsafe {
             check(OpenProcessToken(GetCurrentProcess(), TOKEN_QUERY, &raw mut token))?;
             let token = OwnedHandle::from_raw_handle(token);
@@ -195,11 +205,15 @@ pub(in crate::files) fn is_current_user(user: &UserId) -> bool {
 
 pub(in crate::files) fn user_name(user: &UserId) -> String {
     let look_up = |sid: Local| {
-        let (mut name, mut domain, mut kind) = ([0; 257], [0; 257], 0);
-        let (mut name_len, mut domain_len) = (name.len() as u32, domain.len() as u32);
+        let mut name = [0; 257];
+        let mut domain = [0; 257];
+        let mut kind = 0;
+        let mut name_len = name.len() as u32;
+        let mut domain_len = domain.len() as u32;
         // SAFETY: the SID is valid, and both buffers have the given lengths.
         check(unsafe {
-            let (name, domain) = (name.as_mut_ptr(), domain.as_mut_ptr());
+            let name = name.as_mut_ptr();
+            let domain = domain.as_mut_ptr();
             LookupAccountSidW(
                 null(),
                 sid.0,
@@ -246,7 +260,8 @@ fn argument(path: &Path) -> String {
 }
 
 fn parse_sid(text: &str) -> io::Result<Local> {
-    let (text, mut sid) = (wide(text), Local(null_mut()));
+    let text = wide(text);
+    let mut sid = Local(null_mut());
     // SAFETY: the text ends with a zero.
     check(unsafe { ConvertStringSidToSidW(text.as_ptr(), &raw mut sid.0) })?;
     Ok(sid)

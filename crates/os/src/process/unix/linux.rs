@@ -38,7 +38,8 @@ impl Handle {
     }
 
     pub(super) fn wait_at_most(&self, limit: Duration) -> bool {
-        let (mut watched, limit) = ([PollFd::new(&self.0, PollFlags::IN)], Timespec::try_from(limit).ok());
+        let mut watched = [PollFd::new(&self.0, PollFlags::IN)];
+        let limit = Timespec::try_from(limit).ok();
         retry_on_intr(|| poll(&mut watched, limit.as_ref())).is_ok_and(|ready| ready > 0)
     }
 }

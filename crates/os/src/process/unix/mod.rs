@@ -85,7 +85,9 @@ fn to_pid(id: u32) -> Option<Pid> {
 pub(super) fn on_stop_signals(mut handle: impl FnMut(StopSignal) + Send + 'static) -> io::Result<()> {
     let mut signals = Signals::new(STOP_SIGNALS)?;
     thread::Builder::new().name("signals".to_owned()).spawn(move || {
-        signals.forever().for_each(|number| handle(StopSignal { number, is_hangup: number == SIGHUP }));
+        for number in signals.forever() {
+            handle(StopSignal { number, is_hangup: number == SIGHUP });
+        }
     })?;
     Ok(())
 }

@@ -1,7 +1,8 @@
-//! The connection to a child: a pipe for each direction, whose handles the child learns from its standard input.
+//! The connection to a child: a pipe for each direction, whose handles the child learns from its standard
+//! input.
 //!
-//! Standard input itself can't be one of them. While a thread waits to read from a handle, all other calls for it wait,
-//! and a library's C runtime looks at standard input when it's loaded.
+//! Standard input itself can't be one of them. While a thread waits to read from a handle, all other calls
+//! for it wait, and a library's C runtime looks at standard input when it's loaded.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, PipeReader, PipeWriter, Read, Write};
@@ -39,7 +40,8 @@ pub(in crate::process) struct ParentChannel {
 
 impl ChildChannel {
     pub(in crate::process) fn spawn(mut command: Command, timeout: Duration) -> io::Result<(Child, Self)> {
-        let ((childs_reader, writer), (mut reader, childs_writer)) = (io::pipe()?, io::pipe()?);
+        let (childs_reader, writer) = io::pipe()?;
+        let (mut reader, childs_writer) = io::pipe()?;
         let mut child = command.creation_flags(DETACHED).stdin(Stdio::piped()).spawn()?;
         // After an error the child ends, because its input does.
         let mut input = child.stdin.take().expect("the input is a pipe");
@@ -93,7 +95,9 @@ impl ParentChannel {
 
 /// Copies a handle into a child, and returns its value there.
 fn give(handle: &OwnedHandle, child: &Child) -> io::Result<usize> {
-    let (source, target, mut copy) = (handle.as_raw_handle(), child.as_raw_handle(), null_mut());
+    let source = handle.as_raw_handle();
+    let target = child.as_raw_handle();
+    let mut copy = null_mut();
     // SAFETY: both handles are open. The copy is only a number in this process.
     check(unsafe {
         DuplicateHandle(GetCurrentProcess(), source, target, &raw mut copy, 0, 0, DUPLICATE_SAME_ACCESS)
@@ -106,7 +110,8 @@ fn receive() -> io::Result<OwnedHandle> {
     let mut value = [0; size_of::<usize>()];
     io::stdin().read_exact(&mut value)?;
     let handle = ptr::without_provenance_mut(usize::from_ne_bytes(value));
-    // SAFETY: the first call takes any value. The parent has created the handle for this process, and names it once.
+    // SAFETY: the first call takes any value. The parent has created the handle for this process, and names
+    // it once.
     unsafe {
         if GetFileType(handle) != FILE_TYPE_PIPE {
             return Err(ErrorKind::InvalidData.into());

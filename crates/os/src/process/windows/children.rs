@@ -27,15 +27,15 @@ use super::{KILLED, add_handler, owned};
 use crate::process::BY_SIGNAL;
 use crate::windows::check;
 
-/// The flags for a process that no event of this console reaches. It gets a hidden console, since without any its
-/// children would open windows.
+/// The flags for a process that no event of this console reaches. It gets a hidden console, since without any
+/// its children would open windows.
 pub(super) const DETACHED: u32 = CREATE_NO_WINDOW | CREATE_NEW_PROCESS_GROUP;
 /// The endings beside `.exe` that a shell tries for a command's name.
 const ENDINGS: [&str; 3] = [".com", ".bat", ".cmd"];
 /// The exit code that a shell of Unix reports after Ctrl-C.
 const INTERRUPTED: u8 = BY_SIGNAL + 2;
-/// The end of the values among which inherited handles are looked for. Handles are multiples of 4, and the lowest free
-/// values are used first.
+/// The end of the values among which inherited handles are looked for. Handles are multiples of 4, and the
+/// lowest free values are used first.
 const HANDLES_END: usize = 0x4000;
 
 #[derive(Debug)]
@@ -59,7 +59,8 @@ impl Foreground {
         program: &OsStr,
         prepare: impl Fn(&mut Command) -> &mut Command,
     ) -> io::Result<Self> {
-        // The console sends its events to the command, too. Without a handler or a job, the command still runs.
+        // The console sends its events to the command, too. Without a handler or a job, the command still
+        // runs.
         let _ = add_handler(Box::new(|_| true));
         let job = OwnJob::enter().ok();
         let child = prepare(&mut Command::new(program)).spawn().or_else(|error| {
@@ -125,7 +126,8 @@ impl Members {
     fn set_limits(&self, flags: u32) -> io::Result<()> {
         let mut limits = JOBOBJECT_EXTENDED_LIMIT_INFORMATION::default();
         limits.BasicLimitInformation.LimitFlags = flags;
-        let (class, size) = (JobObjectExtendedLimitInformation, size_of_val(&limits) as u32);
+        let class = JobObjectExtendedLimitInformation;
+        let size = size_of_val(&limits) as u32;
         // SAFETY: the handle is open, and the structure is that of the class.
         check(unsafe {
             SetInformationJobObject(self.0.as_raw_handle(), class, (&raw const limits).cast(), size)
@@ -134,7 +136,8 @@ impl Members {
 }
 
 impl OwnJob {
-    /// Puts this process into a new job. Adding only the child would miss the processes that it starts at once.
+    /// Puts this process into a new job. Adding only the child would miss the processes that it starts at
+    /// once.
     fn enter() -> io::Result<Self> {
         let members = Members::new()?;
         members.set_limits(JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE | JOB_OBJECT_LIMIT_BREAKAWAY_OK)?;
@@ -183,7 +186,8 @@ pub(in crate::process) fn read_without_waiting(output: ChildStdout) -> io::Resul
 
 impl Read for Available {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let (pipe, mut len) = (self.0.as_raw_handle(), 0);
+        let pipe = self.0.as_raw_handle();
+        let mut len = 0;
         // SAFETY: the handle is open, and all other results are optional.
         match check(unsafe { PeekNamedPipe(pipe, null_mut(), 0, null_mut(), &raw mut len, null_mut()) }) {
             Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(0),

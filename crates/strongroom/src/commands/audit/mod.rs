@@ -12,6 +12,7 @@ use serde_json::json;
 use strongroom_client::Config;
 use strongroom_daemon_audit as audit;
 use strongroom_daemon_home::Home;
+use strongroom_daemon_home::files::PRIVATE;
 use strongroom_model::NodeId;
 
 use crate::args::{AuditCommand, AuditFormat, AuditLogs, Form};
@@ -139,7 +140,7 @@ fn export(location: &LogLocation, to: Option<&Path>) -> Result<Output, CliError>
     let mut written = Vec::new();
     for stream in &streams {
         let path = folder.join(format!("{}-{}.jsonl", location.cluster, stream.node.0));
-        files::replace(&path, 0o600, &stream.export())?;
+        files::replace(&path, PRIVATE, &stream.export())?;
         written.push(path);
     }
     let paths: String = written.iter().map(|path| format!("  {}\n", path.display())).collect();

@@ -50,7 +50,8 @@ fn request<T: FromResponse>(
 ) -> Result<T, CliError> {
     let mut send = || {
         let (source, _staged) = given.source(home)?;
-        let (keys, replace) = (given.keys.clone(), options.replace);
+        let keys = given.keys.clone();
+        let replace = options.replace;
         let request = match options.name.clone() {
             Some(name) => Ask::Restore { source, name, nodes: options.nodes, keys, replace },
             None => Ask::RestoreParts { source, keys, only: options.only.map(Part::from), replace },
@@ -110,7 +111,8 @@ fn restart(home: &Home, was_running: bool, restored: &mut RestoredParts) -> Resu
 
 fn of_parts(home: &Home, module: &Path, done: &RestoredParts, status: &Status) -> Result<Output, CliError> {
     let names = |parts: &[Part]| parts.iter().map(Part::to_string).collect::<Vec<_>>();
-    let (restored, kept) = (names(&done.restored), names(&done.kept));
+    let restored = names(&done.restored);
+    let kept = names(&done.kept);
     if restored.is_empty() && done.files.is_empty() {
         let message = "nothing was restored, because every part of the backup works here, and a restore never overwrites \
                        data: restore a copy of a cluster with --name, or everything into a new directory with --home";
@@ -160,7 +162,8 @@ fn of_cluster(home: &Home, module: &Path, restored: &Restored) -> Result<Output,
     let enter = || client_config::update(home, std::slice::from_ref(cluster), &cluster.name);
     let slot = (!is_service_cluster(&cluster.name)).then(enter).transpose()?;
     let message = message(home, restored);
-    let (nodes, objects) = (count(cluster.nodes.len(), "node"), count(cluster.objects as usize, "object"));
+    let nodes = count(cluster.nodes.len(), "node");
+    let objects = count(cluster.objects as usize, "object");
     let text = say(format!("Restored cluster {} with {nodes} and {objects}. {message}.", cluster.name))
         .fields([
             ("token label", cluster.label.clone()),

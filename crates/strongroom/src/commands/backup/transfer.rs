@@ -48,8 +48,9 @@ impl Given {
     }
 }
 
-/// A file in the home directory that passes an image between a user and the daemon. The daemon may run as another user, and a
-/// service doesn't see all folders. Dropping this deletes the file. The caller has locked the home directory.
+/// A file in the home directory that passes an image between a user and the daemon. The daemon may run as
+/// another user, and a service doesn't see all folders. Dropping this deletes the file. The caller has locked
+/// the home directory.
 pub(super) struct Staged(pub(super) PathBuf);
 
 impl Staged {

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use strongroom_client::{Config, ConfigError};
+use strongroom_daemon_home::files::PUBLIC;
 use strongroom_os::files::set_mode;
 
 use super::{Document, Tool, absolute};
@@ -11,7 +12,7 @@ use crate::error::{CliError, ErrorCode};
 use crate::files;
 
 /// Applications of other users must be able to read the file.
-const MODE: u32 = 0o644;
+const MODE: u32 = PUBLIC;
 const FOLDER_MODE: u32 = 0o755;
 
 /// The file to change.

@@ -59,7 +59,9 @@ impl Agenda {
     /// Makes the optional plans required, and returns their number.
     pub(super) fn require_optional(&mut self) -> usize {
         let count = self.with(Need::Optional).count();
-        self.needs.iter_mut().filter(|need| **need == Need::Optional).for_each(|need| *need = Need::Required);
+        for need in self.needs.iter_mut().filter(|need| **need == Need::Optional) {
+            *need = Need::Required;
+        }
         count
     }
 

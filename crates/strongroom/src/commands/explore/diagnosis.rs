@@ -20,7 +20,9 @@ const WANTS_TERMINAL: [&str; 7] =
 /// Says what the user should know about a baseline, before it runs hundreds of times.
 pub(super) fn add_notes(context: &Context, subject: &Subject) {
     let run = &subject.first.run;
-    subject.baseline.read().notes().iter().for_each(|note| context.note(note));
+    for note in &subject.baseline.read().notes() {
+        context.note(note);
+    }
     note_survivors(context, &run.ended, "The command", "Make it stop the servers that it starts.");
     if subject.first.has_changed_token && context.arguments.setup.is_none() {
         context.note(

@@ -6,6 +6,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf, absolute};
 
 use serde::{Deserialize, Serialize};
+use strongroom_daemon_home::files::{PRIVATE, PUBLIC};
 use strongroom_explore::report::{self, Finding, Report};
 use strongroom_explore::{Judged, Stack};
 
@@ -114,7 +115,7 @@ impl Out {
 
     pub(super) fn save_started(&self, started: &Started) -> Result<(), CliError> {
         // The command line can have passwords of the temporary clusters.
-        files::replace(&self.path.join(STARTED), 0o600, json(started).as_bytes())
+        files::replace(&self.path.join(STARTED), PRIVATE, json(started).as_bytes())
     }
 
     /// Returns the last report.
@@ -144,7 +145,7 @@ impl Out {
 
     /// Replaces the list of runs.
     pub(super) fn save_runs<'a>(&self, runs: impl Iterator<Item = &'a Judged>) -> Result<(), CliError> {
-        files::replace(&self.path.join(RUNS), 0o644, runs.map(json).collect::<String>().as_bytes())
+        files::replace(&self.path.join(RUNS), PUBLIC, runs.map(json).collect::<String>().as_bytes())
     }
 
     /// Adds a finished run.

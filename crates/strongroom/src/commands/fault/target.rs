@@ -55,7 +55,8 @@ pub(super) fn request<T: FromResponse>(
     Ok((config.name, response.map_err(refused(code))?))
 }
 
-/// Returns the cluster's own name if it's needed and known: another cluster at the same address can have the port.
+/// Returns the cluster's own name if it's needed and known: another cluster at the same address can have the
+/// port.
 fn name_at_daemon(config: &ClusterConfig) -> Option<String> {
     config.tls.as_ref()?;
     // The nodes may be stopped, or hang.

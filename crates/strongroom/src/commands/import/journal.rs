@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use strongroom_daemon_control::ClusterStatus;
 use strongroom_daemon_home::Home;
+use strongroom_daemon_home::files::PRIVATE;
 
 use super::source::Source;
 use crate::error::{CliError, ErrorCode};
@@ -70,6 +71,6 @@ impl Journal {
         let content = serde_json::to_vec(&self.entries).map_err(|error| {
             CliError::new(ErrorCode::Internal, format!("the import's journal can't be encoded: {error}"))
         })?;
-        files::replace(&self.path, 0o600, &content)
+        files::replace(&self.path, PRIVATE, &content)
     }
 }

@@ -6,6 +6,7 @@ use std::path::Path;
 use pem_rfc7468::LineEnding;
 use serde_json::json;
 use strongroom_crypto::Key;
+use strongroom_daemon_home::files::PUBLIC;
 use strongroom_model::{AttributeType as A, Attributes, Blob, ObjectClass, ObjectInfo, Role, Value};
 use strongroom_reference_pem::der::element;
 use strongroom_reference_pem::{Encoded, encode, with_public_key};
@@ -63,7 +64,7 @@ pub(super) fn run(
     let pem = pem_rfc7468::encode_string(label, LineEnding::LF, &der).map_err(|error| {
         CliError::new(ErrorCode::Internal, format!("the key can't be written as PEM: {error}"))
     })?;
-    write_new(path, 0o644, pem.as_bytes())?;
+    write_new(path, PUBLIC, pem.as_bytes())?;
     let content = match label {
         "PUBLIC KEY" => "the public key",
         PROVIDER_LABEL => "the PKCS#11 URI of the private key",

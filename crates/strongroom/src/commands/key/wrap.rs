@@ -1,6 +1,7 @@
 //! `strongroom key wrap`.
 
 use serde_json::json;
+use strongroom_daemon_home::files::PRIVATE;
 use strongroom_model::{Blob, Mechanism, MechanismType, ObjectLocation, Params, Role};
 use strongroom_wire::{Extras, Request, UnexpectedResponse};
 
@@ -109,7 +110,7 @@ fn with(
         .fields([("iv", plain(&data["iv"]))]);
     let text = match &arguments.path {
         Some(path) => {
-            write_new(path, 0o600, &wrapped)?;
+            write_new(path, PRIVATE, &wrapped)?;
             data["path"] = json!(path);
             text.say(format!("Wrote the wrapped key to {}.", path.display()))
         }

@@ -21,7 +21,8 @@ pub(super) fn run(devices: [&ProfileArg; 2], shows_all: bool) -> Result<Output, 
         ProfileArg::BuiltIn(profile) => Ok(Answers::of_profile(*profile)),
         ProfileArg::Twin(path) => twin::load(path, false).map(|twin| twin.answers().clone()),
     });
-    let (comparison, [one, other]) = (compare(&first?, &second?), devices);
+    let comparison = compare(&first?, &second?);
+    let [one, other] = devices;
     let differences = &comparison.differences;
     let mut text = say(format!(
         "{one} and {other} differ in {} of {}.",

@@ -11,6 +11,7 @@ use std::time::Duration;
 use std::{env, fs};
 
 use serde_json::json;
+use strongroom_daemon_home::files::PUBLIC;
 use strongroom_explore::report::count;
 use strongroom_os::process::flag_first_stop_signal;
 use strongroom_probe::{Observer, Options, Outcome, ProbeError, Supervisor, TokenDescription, label_prefix};
@@ -26,7 +27,6 @@ use crate::{password, prompt};
 /// The only argument of a child process. It's no part of the command line's grammar.
 pub(crate) const CHILD_ARGUMENT: &str = "--probe-child";
 const PIN_VARIABLE: &str = "STRONGROOM_PIN";
-const MODE: u32 = 0o644;
 /// A smart card can take minutes for an RSA key pair.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(300);
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -170,7 +170,8 @@ fn conclude(
     prefix: &str,
 ) -> Result<Output, CliError> {
     let Outcome { answers, unanswered, objects_before, objects_after } = outcome;
-    let (file, answered) = (quoted(output), count(answers.count(), "answer"));
+    let file = quoted(output);
+    let answered = count(answers.count(), "answer");
     let objects = match objects_before.zip(*objects_after) {
         Some((before, after)) if before == after => {
             format!("The token has {}, as before", count(after, "object"))
@@ -219,7 +220,8 @@ impl Observer for Progress<'_> {
 
     fn progress(&self, number: usize, total: usize, name: &str, answers: &Answers) {
         tell(&format!("{number}/{total}"), name);
-        // Answers that can't be saved aren't worth more load on the device. The last attempt reports the error.
+        // Answers that can't be saved aren't worth more load on the device. The last attempt reports the
+        // error.
         if save(self.output, answers).is_err() {
             self.is_interrupted.store(true, Ordering::Relaxed);
         }
@@ -227,7 +229,7 @@ impl Observer for Progress<'_> {
 }
 
 fn save(output: &Path, answers: &Answers) -> Result<(), CliError> {
-    files::replace(output, MODE, answers.to_string().as_bytes())
+    files::replace(output, PUBLIC, answers.to_string().as_bytes())
 }
 
 fn tell(heading: &str, text: &str) {

@@ -6,8 +6,10 @@ use super::summary::{Refused, Summary};
 
 /// From how many calls on a habit shows.
 const FEW: u64 = 3;
-/// From how many operations on it matters that one thread does them all, or that a key isn't kept.
-const MANY: u64 = 100;
+/// From how many operations on it matters that one thread does them all.
+const MANY_FOR_ONE_THREAD: u64 = 100;
+/// From how many uses on it matters that a session key isn't kept.
+const MANY_SESSION_KEY_USES: u64 = 100;
 
 /// A piece of advice.
 #[derive(Debug, PartialEq, Eq)]
@@ -59,7 +61,7 @@ pub(super) fn advice(summary: &Summary) -> Vec<Advice> {
             "Keep a session for each thread.",
         );
     }
-    if operations >= MANY && summary.threads.len() == 1 {
+    if operations >= MANY_FOR_ONE_THREAD && summary.threads.len() == 1 {
         add(
             "one-thread",
             format!("One thread does all {operations} operations."),
@@ -67,7 +69,7 @@ pub(super) fn advice(summary: &Summary) -> Vec<Advice> {
         );
     }
     let used = summary.session_keys.values().sum::<u64>();
-    if summary.session_keys.values().any(|uses| *uses >= MANY) {
+    if summary.session_keys.values().any(|uses| *uses >= MANY_SESSION_KEY_USES) {
         add(
             "session-keys",
             format!("It uses session keys {used} times."),

@@ -62,7 +62,8 @@ pub(crate) fn request_cluster(
     }
 }
 
-/// Returns the users to create: those of the options, those that an interrupted `up` has saved, or the default ones.
+/// Returns the users to create: those of the options, those that an interrupted `up` has saved, or the
+/// default ones.
 fn new_users(new: &NewCluster, earlier: Option<&ClusterSecrets>) -> Result<ClusterSecrets, CliError> {
     if new.uninitialized || new.own_ca {
         return Ok(ClusterSecrets::default());

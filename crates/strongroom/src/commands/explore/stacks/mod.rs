@@ -62,11 +62,13 @@ pub(super) fn prepare(context: &Context, job: &Job) -> Result<Vec<(OsString, OsS
 /// Gives the calls of a run their stacks, and returns its crashes in the order of their process IDs.
 pub(super) fn read(context: &Context, job: &Job, recording: &mut Recording) -> Vec<Crash> {
     let mut reader = Reader { context, job, binaries: HashMap::new() };
-    let (mut stacks, mut crashes) = (HashMap::new(), Vec::new());
+    let mut stacks = HashMap::new();
+    let mut crashes = Vec::new();
     let folder = job.folder.join(FOLDER);
     for name in tree::list(&folder, |_, file| file.kind == tree::Kind::File && file.size <= MAX_FILE).keys() {
         let bytes = fs::read(folder.join(name)).unwrap_or_default();
-        let (name, text) = (name.to_string_lossy().into_owned(), String::from_utf8_lossy(&bytes));
+        let name = name.to_string_lossy().into_owned();
+        let text = String::from_utf8_lossy(&bytes);
         let signal =
             text.lines().next().filter(|_| name.starts_with(CRASH_PREFIX)).and_then(|line| line.parse().ok());
         // The frame after the signal's number is the one to which the handler would return.

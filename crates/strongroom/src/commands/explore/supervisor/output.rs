@@ -39,14 +39,17 @@ pub(super) fn ended(
     seconds: f64,
     survivors: Vec<String>,
 ) -> Ended {
-    streams.iter_mut().for_each(Stream::read);
+    for stream in &mut streams {
+        stream.read();
+    }
     let is_cut = streams[0].is_cut();
     // Each job has another folder, which programs print.
     let [stdout, stderr] = streams.map(|stream| stream.text().replace(&*folder.to_string_lossy(), "$RUN"));
     Ended { exit, seconds, stdout, stderr, is_cut, survivors }
 }
 
-/// Waits briefly for output or for the end of a process, and reads what there is. Returns false if `explore` has gone.
+/// Waits briefly for output or for the end of a process, and reads what there is. Returns false if `explore`
+/// has gone.
 pub(super) fn read(streams: &mut [Stream; 2], process: Option<&OwnedFd>) -> bool {
     let input = io::stdin();
     let pipes = streams.iter().filter_map(|stream| stream.pipe.as_ref().map(File::as_fd));
@@ -59,7 +62,9 @@ pub(super) fn read(streams: &mut [Stream; 2], process: Option<&OwnedFd>) -> bool
     let _ = poll(&mut watched, Some(&TICK));
     // `explore` sends nothing during a run, so this is the end of the input.
     let has_gone = !watched[0].revents().is_empty();
-    streams.iter_mut().for_each(Stream::read);
+    for stream in streams {
+        stream.read();
+    }
     !has_gone
 }
 

@@ -35,7 +35,9 @@ impl Server {
 
     /// Notes processes that have ended, and reads the output so that the server doesn't block.
     pub(super) fn attend<'a>(&mut self, ended: impl Iterator<Item = &'a (Pid, Exit)>) {
-        self.streams.iter_mut().for_each(Stream::read);
+        for stream in &mut self.streams {
+            stream.read();
+        }
         for (_, exit) in ended.filter(|(pid, exit)| *pid == self.pid || exit.crash().is_some()) {
             self.exit = self.exit.filter(|known| *known != Exit::Code(0)).or(Some(*exit));
         }
@@ -56,9 +58,12 @@ impl Server {
 
     /// Sends SIGTERM, and kills what is left after a time. The survivors are those that had to be killed.
     pub(super) fn stop(mut self, folder: &Path, daemon: Option<Pid>, grace: Duration) -> Ended {
-        let (seconds, asked) = (self.begun.elapsed().as_secs_f64(), Instant::now());
+        let seconds = self.begun.elapsed().as_secs_f64();
+        let asked = Instant::now();
         // What it prints while it stops is no part of the run.
-        self.streams.iter_mut().for_each(Stream::stop_keeping);
+        for stream in &mut self.streams {
+            stream.stop_keeping();
+        }
         for group in children::running(daemon).into_iter().filter_map(|pid| getpgid(Some(pid)).ok()) {
             // It may have ended just now.
             let _ = kill_process_group(group, Signal::TERM);

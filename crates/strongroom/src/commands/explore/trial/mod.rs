@@ -1,4 +1,5 @@
-//! One run: a copy of the cluster and of the working directory, the plan, the command, the check, and the second run.
+//! One run: a copy of the cluster and of the working directory, the plan, the command, the check, and the
+//! second run.
 
 mod server;
 mod test_results;
@@ -45,7 +46,8 @@ pub(super) struct Trial<'a> {
     pub(super) server_times: Option<(f64, f64)>,
 }
 
-/// When the command runs a second time. It never does if the first run has changed nothing, since that would be the baseline.
+/// When the command runs a second time. It never does if the first run has changed nothing, since that would
+/// be the baseline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Again {
     Never,
@@ -110,7 +112,8 @@ impl Run<'_> {
         }
     }
 
-    /// Ends the plan, and collects what a command or a server has done. Also returns whether a file may have changed.
+    /// Ends the plan, and collects what a command or a server has done. Also returns whether a file may have
+    /// changed.
     fn collect(
         &mut self,
         ended: Ended,
@@ -125,16 +128,15 @@ impl Run<'_> {
         let (state, has_written) = self.state()?;
         let cluster = self.cluster_in(daemon::running_status(&self.job.home)?)?;
         let running_nodes = cluster.nodes.iter().filter(|node| node.state == NodeState::Running).count();
-        let (fault_line, (failed_tests, check, second)) = (self.fault_line, Default::default());
         let run = Observation {
             ended,
             recording,
-            fault_line,
+            fault_line: self.fault_line,
             has_happened,
             state,
-            failed_tests,
-            check,
-            second,
+            failed_tests: None,
+            check: None,
+            second: None,
             crashes,
             server,
         };
@@ -261,7 +263,8 @@ impl Run<'_> {
 
     /// Returns the objects and files, and whether any file may have changed.
     fn state(&self) -> Result<(State, bool), CliError> {
-        let (objects, earlier_objects) = (objects(self.context, self.job)?, self.template.objects.clone());
+        let objects = objects(self.context, self.job)?;
+        let earlier_objects = self.template.objects.clone();
         // In place, the files of earlier runs are still there, so they can't be compared.
         let (files, has_written) = if self.context.arguments.in_place {
             (State::default(), true)

@@ -1,4 +1,5 @@
-//! A run with `--server`: requests until the fault happens, some with it, and more until the server works again.
+//! A run with `--server`: requests until the fault happens, some with it, and more until the server works
+//! again.
 
 use std::sync::atomic::Ordering;
 use std::thread;
@@ -13,14 +14,17 @@ use crate::error::CliError;
 
 const DEFAULT_RECOVERY: Duration = Duration::from_secs(10);
 /// So many successes in a row show that a server works. One could come from its only sound worker.
-const IN_A_ROW: usize = 3;
+const SUCCESSES_IN_A_ROW: usize = 3;
+/// So many requests must have failed before a recovery counts as too slow.
+const MIN_FAILED_REQUESTS: usize = 3;
 /// How many more requests are sent during an outage.
 const DURING_OUTAGE: usize = 2;
 /// The fewest requests after which a server stays down. Each session of a pool may fail once.
 const MIN_REQUESTS: usize = 10;
 /// The shortest and the longest pause after a failed request.
 const PAUSES: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(100)];
-/// A request with the fault gets three times the baseline's time and this. The server may be waiting for the HSM.
+/// A request with the fault gets three times the baseline's time and this. The server may be waiting for the
+/// HSM.
 const PATIENCE: Duration = Duration::from_secs(3);
 /// How long a server may take to end after SIGTERM.
 const GRACE: Duration = Duration::from_secs(3);
@@ -37,7 +41,8 @@ struct Requests<'r, 'a> {
 impl Run<'_> {
     pub(super) fn observe_server(&mut self, line: &str) -> Result<Observed, CliError> {
         self.job.ask::<()>(&Request::StartServer(self.recorded(&job::shell(line), Duration::ZERO)))?;
-        let (begun, server) = (Instant::now(), ServerRun::default());
+        let begun = Instant::now();
+        let server = ServerRun::default();
         let mut requests = Requests { run: self, begun, server, successes: 0, pause: Duration::ZERO };
         let (last, early_check) = match requests.run.trial.plan {
             Some(plan) => requests.with_fault(plan.failure)?,
@@ -88,7 +93,7 @@ impl Requests<'_, '_> {
             last = self.send(limit)?;
         }
         let before = objects(self.run.context, self.run.job)?;
-        while (1..IN_A_ROW).contains(&self.successes) {
+        while (1..SUCCESSES_IN_A_ROW).contains(&self.successes) {
             last = self.send(limit)?;
         }
         self.server.keeps_objects = before == objects(self.run.context, self.run.job)?;
@@ -97,13 +102,13 @@ impl Requests<'_, '_> {
 
     /// Returns the last request, and the check of the one that met the fault.
     fn with_fault(&mut self, failure: FailureKind) -> Result<(Ended, Option<Ended>), CliError> {
-        let (limit, (start, request)) =
-            (self.run.trial.time_limit, self.run.trial.server_times.unwrap_or_default());
+        let limit = self.run.trial.time_limit;
+        let (start, request) = self.run.trial.server_times.unwrap_or_default();
         let waits_for_end = failure.is_permanent() && failure != FailureKind::Node;
         let patience = if waits_for_end { Duration::from_secs_f64(3.0 * request) + PATIENCE } else { limit };
         let mut last = self.send(patience)?;
         while !self.run.has_happened()? {
-            if !self.can_go_on(&last) || self.successes > IN_A_ROW || self.begun.elapsed() > limit {
+            if !self.can_go_on(&last) || self.successes > SUCCESSES_IN_A_ROW || self.begun.elapsed() > limit {
                 return Ok((last, None));
             }
             last = self.send(patience)?;
@@ -125,19 +130,20 @@ impl Requests<'_, '_> {
 
     /// Sends requests until enough succeed in a row, or the time is over.
     fn recover(&mut self, mut last: Ended, allowed: Duration) -> Result<Ended, CliError> {
-        let (begun, mut recovery) = (Instant::now(), Recovery::default());
+        let begun = Instant::now();
+        let mut recovery = Recovery::default();
         self.successes = 0;
         while self.can_go_on(&last) && !recovery.works {
             last = self.send(self.run.trial.time_limit)?;
             recovery.requests += 1;
             recovery.failed += usize::from(!last.is_success());
-            recovery.works = self.successes == IN_A_ROW;
+            recovery.works = self.successes == SUCCESSES_IN_A_ROW;
             if self.successes <= 1 {
                 recovery.seconds = begun.elapsed().as_secs_f64();
             }
             // A request with a timeout of its own can take long to fail.
-            let is_slow =
-                recovery.failed >= IN_A_ROW && begun.elapsed() > allowed + self.run.trial.time_limit;
+            let is_slow = recovery.failed >= MIN_FAILED_REQUESTS
+                && begun.elapsed() > allowed + self.run.trial.time_limit;
             let is_enough =
                 recovery.failed >= MIN_REQUESTS || is_slow || matches!(last.exit, Exit::Stopped(_));
             if !last.is_success() && is_enough && begun.elapsed() > allowed {
@@ -153,7 +159,8 @@ impl Requests<'_, '_> {
     }
 
     fn send(&mut self, limit: Duration) -> Result<Ended, CliError> {
-        let (run, server) = (&mut *self.run, &mut self.server);
+        let run = &mut *self.run;
+        let server = &mut self.server;
         thread::sleep(self.pause);
         let ended = run.job.run(run.recorded(run.trial.words, limit))?;
         server.requests += 1;

@@ -148,7 +148,8 @@ fn check_unused(data: &Path) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// Opens sled's data file a second time, and flushes it: an earlier process may have been killed before it did.
+/// Opens sled's data file a second time, and flushes it: an earlier process may have been killed before it
+/// did.
 fn open_durable(path: &Path) -> Result<File, StoreError> {
     let file = File::options()
         .read(true)

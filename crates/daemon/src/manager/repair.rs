@@ -27,7 +27,9 @@ impl ClusterManager {
                 let _ = self.reopen(&name);
             }
         }
-        self.apis().inspect(|apis| apis.retry());
+        if let Some(apis) = self.apis() {
+            apis.retry();
+        }
     }
 
     /// Returns whether an API isn't served, and can come back without a command on this machine.

@@ -31,11 +31,11 @@ const REFUSALS: [&str; 6] = [
 /// A KMS with keys, and calls that succeed.
 pub(crate) struct Keys {
     kms: Kms,
-    calls: Vec<Call>,
+    calls: Vec<SeedRequest>,
 }
 
-/// A call with bytes in one of its members.
-struct Call {
+/// A valid request with bytes in one of its members, which the fuzzer changes.
+struct SeedRequest {
     operation: &'static str,
     request: Value,
     /// The member, as a JSON pointer.
@@ -96,7 +96,7 @@ impl Keys {
     /// If KMS accepts a forgery, refuses the right bytes, or doesn't blame the bytes.
     pub(crate) fn open(&self, input: &[u8]) {
         let Some((choice, mask)) = input.split_first() else { return };
-        let Call { operation, request, member, is_authenticated } =
+        let SeedRequest { operation, request, member, is_authenticated } =
             &self.calls[usize::from(choice / 2) % self.calls.len()];
         let mut request = request.clone();
         let place = request.pointer_mut(member).expect("the member");
@@ -115,7 +115,7 @@ impl Keys {
     }
 }
 
-fn calls(kms: &Kms) -> Vec<Call> {
+fn calls(kms: &Kms) -> Vec<SeedRequest> {
     let done = |operation, request: &Value| call(kms, operation, request.clone()).expect(operation);
     let key = |spec, usage| {
         done("CreateKey", &json!({"KeySpec": spec, "KeyUsage": usage}))["KeyMetadata"]["Arn"].clone()
@@ -129,7 +129,7 @@ fn calls(kms: &Kms) -> Vec<Call> {
     let mut checked = |[first, second]: [&'static str; 2], member: &'static str, mut request: Value| {
         let answer = done(first, &request);
         request[&member[1..]] = answer[&member[1..]].clone();
-        calls.push(Call { operation: second, request, member, is_authenticated: true });
+        calls.push(SeedRequest { operation: second, request, member, is_authenticated: true });
     };
     let (encrypting, blob) = (["Encrypt", "Decrypt"], "/CiphertextBlob");
     checked(
@@ -161,14 +161,14 @@ fn calls(kms: &Kms) -> Vec<Call> {
     checked(["GenerateMac", "VerifyMac"], "/Mac", request);
 
     let agreeing = key("ECC_NIST_P256", "KEY_AGREEMENT");
-    calls.push(Call {
+    calls.push(SeedRequest {
         operation: "DeriveSharedSecret",
         request: json!({"KeyId": agreeing, "KeyAgreementAlgorithm": "ECDH", "PublicKey": public(&agreeing)}),
         member: "/PublicKey",
         is_authenticated: false,
     });
     let document = Base64::encode_string(&attestation(decoded(&public(&rsa))));
-    calls.push(Call {
+    calls.push(SeedRequest {
         operation: "GenerateDataKey",
         request: json!({"KeyId": aes, "NumberOfBytes": 32, "Recipient": {"AttestationDocument": document}}),
         member: "/Recipient/AttestationDocument",

@@ -1,4 +1,4 @@
-//! What fault plans, recordings and the console need from the daemon.
+//! What fault plans, recordings, completion and the console need to know about the daemon and its clusters.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -6,7 +6,8 @@ use super::*;
 
 #[test]
 fn resealed_cluster_opens_only_under_the_new_root_key() {
-    let (fixture, new) = (Fixture::new(), SealingKey::generate());
+    let fixture = Fixture::new();
+    let new = SealingKey::generate();
     let cluster = fixture.create(&empty()).unwrap();
     let before = cluster.info().revision;
     for root in [&fixture.root, &new, &new] {
@@ -22,12 +23,14 @@ fn resealed_cluster_opens_only_under_the_new_root_key() {
 #[test]
 fn interrupted_reseal_opens_with_both_root_keys() {
     for fault in [Fault::Full, Fault::Lost, Fault::Unacknowledged] {
-        let (fixture, new) = (Fixture::new(), SealingKey::generate());
+        let fixture = Fixture::new();
+        let new = SealingKey::generate();
         let cluster = fixture.create(&empty()).unwrap();
         fixture.store.memory.fail(0, fault);
         cluster.reseal(&new).unwrap_err();
         fixture.store.memory.restart();
-        let (store, clock) = (Arc::clone(&fixture.store), Arc::clone(&fixture.clock));
+        let store = Arc::clone(&fixture.store);
+        let clock = Arc::clone(&fixture.clock);
         let cluster = Cluster::open_with(store, &[&new, &fixture.root], clock, HashCost::Fast).unwrap();
         cluster.reseal(&new).unwrap();
         fixture.open_under(&new).unwrap();

@@ -1,7 +1,8 @@
 //! A cluster's masking key, which can be replaced while its nodes run.
 //!
 //! Objects in memory keep their key material as it was sealed, so former keys stay here until the cluster is
-//! closed. Whatever leaves memory, for the store, a backup or a clone, passes [`MaskingKeySet::remask`] first.
+//! closed. Whatever leaves memory, for the store, a backup or a clone, passes [`MaskingKeySet::remask`]
+//! first.
 
 use std::collections::HashSet;
 use std::iter::once;

@@ -6,7 +6,8 @@ use strongroom_model::{AttributeType as A, Attributes, KeyType, MechanismType, O
 
 use super::table::rule;
 
-/// Returns the value of an attribute that an object doesn't store, or `None` if it doesn't have the attribute.
+/// Returns the value of an attribute that an object doesn't store, or `None` if it doesn't have the
+/// attribute.
 pub(crate) fn implied(attribute: A, stored: &Attributes) -> Option<Value> {
     let bits = |number: A| {
         let number = stored.bytes(number)?;

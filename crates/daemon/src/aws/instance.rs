@@ -16,14 +16,14 @@ use super::clock::ServiceClock;
 use super::data_plane::RealPlane;
 use super::error::ApiError;
 use super::interceptor::AwsInterceptor;
-use super::opening::{open_kms, open_private_ca};
 use super::records::{OpenError, has_records, open_records, read_records};
+use super::services::{open_kms, open_private_ca};
 use super::{AwsConfig, AwsError, https};
 use crate::manager::ClusterManager;
 use crate::manager::unserved::{Remedy, Unserved};
 
 /// How long a stop waits for a node that is being made or removed.
-pub(super) const GRACE: Duration = Duration::from_secs(10);
+const WORKER_STOP_GRACE: Duration = Duration::from_secs(10);
 
 /// The APIs that run. CloudHSM's clusters and backups are kept up to date even if the configuration doesn't
 /// enable the APIs.
@@ -45,7 +45,8 @@ impl Running {
     /// Opens the APIs' records if they exist or the APIs are configured, and starts the server if it's
     /// configured.
     pub(super) fn start(manager: &Arc<ClusterManager>, config: Option<&AwsConfig>) -> Result<Self, AwsError> {
-        let (mut aws, home) = (Self::default(), manager.home());
+        let mut aws = Self::default();
+        let home = manager.home();
         let path = home.records_of(AwsApi::CloudHsm);
         // On several machines, each can have HSMs that the API of another creates.
         if config.is_none() && !has_records(manager, AwsApi::CloudHsm) {
@@ -87,7 +88,9 @@ impl Running {
                 Some(interceptor),
             );
             let address = aws.server.insert(server.map_err(|error| AwsError::at(&path, error))?).local_addr();
-            private_ca.inspect(|service| service.listens_at(address));
+            if let Some(service) = private_ca {
+                service.listens_at(address);
+            }
             let scheme = if config.api.https { "https" } else { "http" };
             tracing::info!("serving the AWS APIs of CloudHSM, KMS and Private CA at {scheme}://{address}");
         }
@@ -104,7 +107,8 @@ impl Running {
         self.server.as_ref().map(ApiServer::local_addr)
     }
 
-    /// Opens a service on its records, and makes it follow other machines. Returns `None` if it can't be served.
+    /// Opens a service on its records, and makes it follow other machines. Returns `None` if it can't be
+    /// served.
     fn add<S: HostedService + 'static>(
         &mut self,
         manager: &ClusterManager,
@@ -148,13 +152,17 @@ impl Running {
 impl Drop for Running {
     /// Stops the server, then the workers. What they can't finish in time is repeated after the next start.
     fn drop(&mut self) {
-        self.interceptor.iter().for_each(|interceptor| interceptor.stop());
+        if let Some(interceptor) = &self.interceptor {
+            interceptor.stop();
+        }
         drop(self.server.take());
-        self.services.iter().for_each(|(_, service)| service.worker().stop());
+        for (_, service) in &self.services {
+            service.worker().stop();
+        }
         if self
             .workers
             .as_ref()
-            .is_some_and(|workers| workers.recv_timeout(GRACE) == Err(RecvTimeoutError::Timeout))
+            .is_some_and(|workers| workers.recv_timeout(WORKER_STOP_GRACE) == Err(RecvTimeoutError::Timeout))
         {
             tracing::warn!("an HSM is still being created or deleted: the next start continues with it");
         }
@@ -165,7 +173,8 @@ impl Drop for Running {
 
 /// Starts the thread for a service's background work. It holds `running` until it ends.
 fn start_worker(service: &Arc<dyn HostedService>, running: Sender<()>) -> std::io::Result<()> {
-    let (service, name) = (Arc::clone(service), service.api().name);
+    let name = service.api().name;
+    let service = Arc::clone(service);
     let run = move || {
         let _running = running;
         service.run();

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use strongroom_faults::{Call, Inventory, Judge, MAX_DELAY, MAX_FAULTS, Plan, Verdict};
+use strongroom_faults::{InterceptedCall, Inventory, Judge, MAX_DELAY, MAX_FAULTS, Plan, Verdict};
 use strongroom_model::{MechanismType, NodeId};
 
 /// The calls that meet a plan. Each sixth has no session, user, key and mechanism.
@@ -38,7 +38,7 @@ pub(crate) fn plan(input: &[u8]) {
         }
         let is_bare = at % 6 == 5;
         let outcome = judge.decide(
-            &Call {
+            &InterceptedCall {
                 function: ["C_Sign", "C_Login", "C_GenerateKey", "C_OpenSession"][usize::from(at % 4)],
                 mechanism: (!is_bare).then_some(MechanismType::ECDSA),
                 user: (!is_bare).then_some("app"),

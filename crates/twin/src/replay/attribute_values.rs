@@ -64,8 +64,11 @@ impl Object {
 impl Twin {
     /// Returns the device's answer for an attribute, or `None` if the cluster's stands.
     pub fn read(&self, object: &Object, attribute: A, actual: Result<&Value, ReturnCode>) -> Option<Reading> {
-        let (storage, origin, kind) = (storage(&object.facts), object.origin(), object.kind);
-        let (subject, question) = (Subject::Default(storage, origin, kind), Question::Attribute(attribute));
+        let storage = storage(&object.facts);
+        let origin = object.origin();
+        let kind = object.kind;
+        let subject = Subject::Default(storage, origin, kind);
+        let question = Question::Attribute(attribute);
         let refuse = |subject, question| {
             self.refusal(subject, question)
                 .filter(|refusal| actual != Err(refusal.code))
@@ -76,8 +79,8 @@ impl Twin {
             let protection = Question::protection(object.has(A::SENSITIVE), object.has(A::EXTRACTABLE));
             return refuse(Subject::Secret(storage, origin, kind), protection).filter(|_| !is_missing);
         }
-        let (answer, usual) =
-            (self.device.effective(subject, question)?, self.standard.get(subject, question));
+        let answer = self.device.effective(subject, question)?;
+        let usual = self.standard.get(subject, question);
         let is_usual = Some(answer) == usual && !matches!(answer, Answer::Bool(_));
         if is_usual || actual.is_ok_and(|value| self.keeps(object, attribute, value)) {
             return None;
@@ -121,7 +124,8 @@ impl Twin {
                 || accepts(self.change_subject(Subject::Set, object.kind)))
     }
 
-    /// Reports whether the twin shows the device's value of a flag about a key's history, which no template can set.
+    /// Reports whether the twin shows the device's value of a flag about a key's history, which no template
+    /// can set.
     fn reports(&self, object: &Object, defaults: Subject, attribute: A, value: bool) -> bool {
         let has_default = |flag| {
             object.was_given(flag) != Some(true)

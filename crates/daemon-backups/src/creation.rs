@@ -10,7 +10,7 @@ use strongroom_formats::v2::{ApiRecords, Installation, NestedBackup};
 use strongroom_model::{BackupParts, NodeId, Profile, is_managed_cluster, is_service_cluster};
 
 use super::entry::{Entry, EntryError};
-use super::reading::{backup_roots, wiping_stack};
+use super::opened_image::{backup_roots, wiping_stack};
 use super::{BackupError, Backups, catalogue, images, millis_of};
 
 /// The records of the AWS APIs.
@@ -79,8 +79,8 @@ impl Backups {
     }
 
     /// Reads records and clusters while both change, so that each record has its key material. A service
-    /// creates material before its record, so the clusters are read last. Material that is destroyed meanwhile
-    /// comes from an earlier look. No lock is needed, which other machines wouldn't respect.
+    /// creates material before its record, so the clusters are read last. Material that is destroyed
+    /// meanwhile comes from an earlier look. No lock is needed, which other machines wouldn't respect.
     fn snapshot(
         &self,
         clusters: &[&Cluster],
@@ -105,7 +105,9 @@ impl Backups {
         }
         let later = |(cluster, earlier): (&&Cluster, Option<Backup>)| {
             let mut backup = cluster.snapshot()?;
-            earlier.into_iter().for_each(|earlier| backup.keep_objects_of(earlier));
+            if let Some(earlier) = earlier {
+                backup.keep_objects_of(earlier);
+            }
             Ok(backup)
         };
         clusters.iter().zip(earlier).map(later).collect()
@@ -146,7 +148,8 @@ impl Backups {
         if keys.changed().is_some() {
             return Err(BackupError::ChangedKeys);
         }
-        let (now, first) = (SystemClock::since_epoch(), first.map(Cluster::info));
+        let now = SystemClock::since_epoch();
+        let first = first.map(Cluster::info);
         let (own, others) = clusters.split_at(usize::from(first.is_some()));
         let summary = own.first().map(Backup::summary).unwrap_or_default();
         let emulated = first.as_ref().filter(|info| info.profile == Profile::CloudHsm);
@@ -160,7 +163,8 @@ impl Backups {
             has_data: others.iter().any(|backup| backup.summary().objects > 0)
                 || installation.apis.iter().any(ApiRecords::has_data),
         };
-        let (id, roots) = (catalogue::new_id(), backup_roots(&keys));
+        let id = catalogue::new_id();
+        let roots = backup_roots(&keys);
         let header = BackupHeader { id: id.clone(), created: now.as_secs(), serial: serial.clone() };
         let installation = Installation { key_ring: keys.to_bytes(), ..installation };
         let image = wiping_stack(|| {

@@ -16,7 +16,8 @@ fn meta(fixture: &Fixture) -> Meta {
 
 /// Checks that the store neither has nor needs the masking key of an earlier first record.
 fn check_replaced(fixture: &Fixture, old: &Meta) {
-    let (new, sealer) = (meta(fixture), old.sealer().unwrap());
+    let new = meta(fixture);
+    let sealer = old.sealer().unwrap();
     assert!(new.masking != old.masking && new.former.masking.is_empty());
     assert!(
         fixture.store.load().unwrap().records.iter().all(|(key, value)| sealer.open(key, value).is_err())
@@ -46,7 +47,9 @@ fn new_masking_key_keeps_token_keys_session_keys_and_tls_key() {
 
     let cluster = fixture.open().unwrap();
     let (mut client, _) = Client::app(&cluster, 1);
-    [untouched, renamed, later].into_iter().for_each(|key| client.check(key));
+    for key in [untouched, renamed, later] {
+        client.check(key);
+    }
     assert_eq!(cluster.tls_identity().unwrap().key, tls_key);
 }
 
@@ -78,7 +81,8 @@ fn masking_key_replacement_survives_a_fault_at_each_commit() {
             let fixture =
                 Fixture { store: Arc::new(TestStore { memory, ..Default::default() }), ..Fixture::new() };
             let cluster = fixture.open().unwrap();
-            let (mut client, mut keys) = (Client::new(&cluster, 1), keys.clone());
+            let mut client = Client::new(&cluster, 1);
+            let mut keys = keys.clone();
             assert!(client.attach(&ticket));
             fixture.store.memory.fail(after, fault);
             let Err(error) = cluster.replace_masking_key(&fixture.root, || ()) else {
@@ -98,14 +102,17 @@ fn masking_key_replacement_survives_a_fault_at_each_commit() {
             // This start knows only the new key.
             let mut client = Client::new(&fixture.open().unwrap(), 1);
             assert!(client.attach(&ticket), "{fault:?} after {after} commits");
-            keys.into_iter().for_each(|key| client.check(key));
+            for key in keys {
+                client.check(key);
+            }
         }
     }
 }
 
 #[test]
 fn new_masking_key_keeps_stale_records_and_the_root_key() {
-    let (fixture, new) = (Fixture::new(), SealingKey::generate());
+    let fixture = Fixture::new();
+    let new = SealingKey::generate();
     let cluster = fixture.create(&CreateOptions { profile: Profile::CloudHsm, ..empty() }).unwrap();
     write(&cluster, "a", 1);
     cluster.cut(ONE).unwrap();

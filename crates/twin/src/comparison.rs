@@ -36,8 +36,8 @@ named! {
     }
 }
 
-/// Compares two devices. Where a handwritten file is silent, it has the answers of `standard`, as its twin does.
-/// Where a probed file is silent, the question couldn't be asked, and isn't compared.
+/// Compares two devices. Where a handwritten file is silent, it has the answers of `standard`, as its twin
+/// does. Where a probed file is silent, the question couldn't be asked, and isn't compared.
 pub fn compare(first: &Answers, second: &Answers) -> Comparison {
     let standard = Answers::of_profile(Profile::Standard);
     let questions: BTreeSet<_> =

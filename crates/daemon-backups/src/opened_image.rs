@@ -77,8 +77,8 @@ impl Backups {
     }
 }
 
-/// Calls `work`, and then wipes the stack that it has used. The cipher leaves blocks of plaintext there, and an
-/// image contains saved passwords.
+/// Calls `work`, and then wipes the stack that it has used. The cipher leaves blocks of plaintext there, and
+/// an image contains saved passwords.
 pub(super) fn wiping_stack<T>(work: impl FnOnce() -> T) -> T {
     #[inline(never)]
     fn call<T>(work: impl FnOnce() -> T) -> T {
@@ -109,7 +109,8 @@ fn open(
     own: Option<&KeyRing>,
     given: Option<&Arc<RootKeys>>,
 ) -> Result<OpenedImage, BackupError> {
-    let (sealed, bytes) = (SealedImage::parse(image)?, image.len() as u64);
+    let sealed = SealedImage::parse(image)?;
+    let bytes = image.len() as u64;
     let mut candidates = own.into_iter().flat_map(KeyRing::pairs).chain(given);
     let Some(pair) = candidates.find(|pair| sealed.is_under(&backup_roots(pair))) else {
         return Err(given.map_or(ClusterError::OtherBackupKeys.into(), |keys| wrong_keys(&sealed, keys)));

@@ -84,13 +84,15 @@ impl ClusterManager {
     ) -> Result<Restored, ManagerError> {
         options.check()?;
         let mut opened = self.open_image(source, keys)?;
-        let (name, created) = (&options.name, opened.image.header.created);
+        let name = &options.name;
+        let created = opened.image.header.created;
         if let Some(part) = self.part_of_api(&opened, name) {
             let parts = self.restore_parts(opened, Some(&part), replace)?;
             if parts.restored.is_empty() {
                 return Err(ManagerError::Exists);
             }
-            let (cluster, set_aside) = (self.clusters.get(name)?.status(), parts.set_aside);
+            let cluster = self.clusters.get(name)?.status();
+            let set_aside = parts.set_aside;
             return Ok(Restored {
                 cluster,
                 set_aside,
@@ -113,7 +115,7 @@ impl ClusterManager {
             self.merge_keys(&opened.keys)?;
         }
 
-        let (mut reservation, is_replaced) = self.make_room(name, replace)?;
+        let (mut reservation, is_replaced) = self.reserve_for_restore(name, replace)?;
         // A deleted cluster has left its audit logs.
         let has_files = is_replaced || self.home.audit_of(name).exists();
         let mut aside = has_files.then(|| self.set_aside(name)).transpose()?;
@@ -128,8 +130,10 @@ impl ClusterManager {
             reservation.forget_unserved();
         }
         let set_aside = aside.as_ref().map(|files| files.path().to_owned());
-        let cluster = self.make_restored(reservation, &backup, options).inspect_err(|_| {
-            aside.filter(|_| !adopts).into_iter().for_each(|files| self.put_back(name, files));
+        let cluster = self.restore_and_serve(reservation, &backup, options).inspect_err(|_| {
+            if let Some(files) = aside.filter(|_| !adopts) {
+                self.put_back(name, files);
+            }
         })?;
         self.audit(name, &OwnerAction::RestoreBackup { id: opened.image.header.id.clone() });
         let mut warnings = Vec::new();
@@ -163,13 +167,13 @@ impl ClusterManager {
         Some(Part::Cluster(name.to_owned())).filter(|part| self.problem_of(part).is_some())
     }
 
-    pub(super) fn make_restored(
+    pub(super) fn restore_and_serve(
         &self,
         reservation: NameReservation<'_>,
         backup: &Backup,
         options: &RestoreOptions,
     ) -> Result<ClusterStatus, ManagerError> {
-        self.make(reservation, options.first_node + options.nodes - 1, true, |store| {
+        self.create_and_serve(reservation, options.first_node + options.nodes - 1, true, |store| {
             Cluster::restore(
                 store,
                 backup,
@@ -183,7 +187,7 @@ impl ClusterManager {
 
     /// Reserves the name of a cluster. If `replace` is set, ends the one that has it, unless it has objects.
     /// Returns whether there are files of a former cluster.
-    pub(super) fn make_room<'a>(
+    pub(super) fn reserve_for_restore<'a>(
         &'a self,
         name: &'a str,
         replace: bool,
@@ -234,7 +238,7 @@ impl ClusterManager {
     pub(super) fn put_back(&self, name: &str, files: SetAside) {
         let is_there = self.home.cluster(name).exists();
         let marked = if is_there { ending::mark(&self.home, name) } else { Ok(()) };
-        match marked.and_then(|()| ending::make_way(&self.home, name)) {
+        match marked.and_then(|()| ending::finish_removal(&self.home, name)) {
             Ok(()) => files.undo(),
             Err(error) => tracing::error!(
                 "a restore of cluster {name} failed, and what is left of it can't be deleted: {error}. The former cluster is in {}",
@@ -244,7 +248,8 @@ impl ClusterManager {
     }
 }
 
-/// Takes a cluster out of an image: the one that had this name, or else the one that the backup is listed under.
+/// Takes a cluster out of an image: the one that had this name, or else the one that the backup is listed
+/// under.
 pub(super) fn take_cluster(image: &mut Image, name: Option<&str>) -> Result<Backup, RestoreError> {
     let named = image.clusters.iter().position(|cluster| Some(cluster.layout.name.as_str()) == name);
     let first = || image.clusters.iter().position(|cluster| cluster.serial() == image.header.serial);

@@ -7,7 +7,7 @@ use strongroom_node::state::{Replica, Revision};
 use strongroom_store::{StoreError, Write};
 
 use crate::batch::{Note, Sealed};
-use crate::commit_coordinator::{ATTEMPTS, CommitCoordinator, LeaderState, busy};
+use crate::commit_coordinator::{COMMIT_ATTEMPTS, CommitCoordinator, LeaderState, busy};
 use crate::keys::{self, META, STATE};
 use crate::meta::OpenMeta;
 use crate::record_sealer::{Fingerprint, RecordSealer};
@@ -53,7 +53,7 @@ impl CommitCoordinator {
     ) -> Result<(), ClusterError> {
         let mut leader_state = self.leader_state.lock();
         let store = self.store();
-        for _ in 0..ATTEMPTS {
+        for _ in 0..COMMIT_ATTEMPTS {
             let base = self.read(Replica::revision);
             let mut sealed = Sealed::empty(base, base + 1, leader_state.fingerprint.clone());
             let (mut writes, new) = match prepare(&mut leader_state.open_meta, sealed.to)? {
@@ -105,8 +105,10 @@ impl CommitCoordinator {
 
     /// Seals as many of these records as fit into a commit. Also returns how many keys it has dealt with.
     fn portion(&self, keys: &[Vec<u8>]) -> (Vec<Write>, usize) {
-        let (sealer, limit) = (self.sealer(), self.store().batch_limit());
-        let (mut writes, mut size) = (Vec::new(), 0);
+        let sealer = self.sealer();
+        let limit = self.store().batch_limit();
+        let mut writes = Vec::new();
+        let mut size = 0;
         for (index, key) in keys.iter().enumerate() {
             let Some((version, plain)) = self.plain(key) else { continue };
             let value = sealer.seal(key, version, &plain);

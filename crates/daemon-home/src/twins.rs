@@ -31,6 +31,12 @@ impl Home {
         entries.map(|entry| format!("{FOLDER}/{cluster}/{}", entry.file_name().display())).collect()
     }
 
+    /// Returns whether the file of any cluster's twin is saved here.
+    pub fn has_twin_files(&self) -> bool {
+        let mut clusters = fs::read_dir(self.path().join(FOLDER)).into_iter().flatten().flatten();
+        clusters.any(|cluster| !self.twin_files(&cluster.file_name().to_string_lossy()).is_empty())
+    }
+
     /// Returns the cluster and the name in a path that [`Self::write_twin`] could have returned.
     pub fn parse_twin_path(path: &str) -> Option<(&str, &str)> {
         let is_name = |part: &str| Path::new(part).file_name().is_some_and(|name| name == part);

@@ -265,6 +265,20 @@ fn damaged_cluster_is_isolated_and_restorable() {
 }
 
 #[test]
+fn backup_lists_twins_as_missing_if_client_toml_is_invalid() {
+    let home = TestHome::new();
+    let daemon = home.start();
+    let missing = || match daemon.backup(BackupCommand::CreateWhole) {
+        Ok(ControlResponse::Backup(backup)) => backup.parts.missing,
+        other => panic!("{other:?}"),
+    };
+    fs::write(home.home.client_config(), "[[").unwrap();
+    assert_eq!(missing(), Vec::<String>::new());
+    home.home.write_twin("default", "token.toml", b"").unwrap();
+    assert_eq!(missing(), ["the twins' files (client.toml can't be read)"]);
+}
+
+#[test]
 fn cluster_is_served_only_with_its_root_key() {
     let home = TestHome::new();
     drop(home.start());

@@ -28,7 +28,8 @@ impl ClusterManager {
     ///
     /// # Errors
     ///
-    /// [`ManagerError`]. Then nothing has changed.
+    /// [`ManagerError`]. A restore can fail after it has changed some parts. Then the error is
+    /// `RestoreError::Halfway`, and the same request continues the restore.
     pub fn backup(&self, command: BackupCommand) -> Result<ControlResponse, ManagerError> {
         let backups = &self.backups;
         let now = SystemClock.now();

@@ -5,7 +5,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::sync::Arc;
 
-use strongroom_client::{ClusterConfig, Config};
+use strongroom_client::{ClusterConfig, Config, ConfigError};
 use strongroom_daemon_control::{BackupInfo, BackupReason, Part};
 use strongroom_daemon_home::{AwsApi, Home};
 use strongroom_formats::v2::{Installation, NamedBytes};
@@ -101,7 +101,17 @@ impl ClusterManager {
             }
         }
         let paths = [self.config_file.clone(), self.home.client_config(), self.home.secrets()];
-        let twins: Vec<_> = self.configured_clusters().filter_map(|cluster| cluster.twin).collect();
+        let twins: Vec<_> = match Config::from_file(&self.home.client_config()) {
+            Ok(config) => config.clusters.into_iter().filter_map(|cluster| cluster.twin).collect(),
+            Err(ConfigError::Read { source, .. }) if source.kind() == ErrorKind::NotFound => Vec::new(),
+            Err(_) => {
+                // Only `client.toml` says which of the files are in use.
+                if self.home.has_twin_files() {
+                    installation.missing.push(format!("the twins' files ({CLIENT_CONFIG} can't be read)"));
+                }
+                Vec::new()
+            }
+        };
         let twins = twins.iter().filter_map(|path| {
             let name = path.strip_prefix(self.home.path()).ok()?.to_str()?;
             Home::parse_twin_path(name).map(|_| (name, path.clone()))

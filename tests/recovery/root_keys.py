@@ -20,10 +20,11 @@ class RootKeys(Case):
         self.assertIn("another root.key", home.refusal("backup verify --file new/image --keys old"))
         self.assertIn("earlier keys", home.refusal("root-keys rotate --keys old"))
         home.run("backup restore --file old/image --name clone")
+        home.run("backup delete --id " + home.run("backup create")["id"])
         home.down()
         home.run("audit verify")
         records = home.shell("strongroom audit show --format json --cluster another")
-        for opcode in ("SR_CREATE_BACKUP", "SR_EXPORT_BACKUP", "SR_ROTATE_ROOT_KEYS"):
+        for opcode in ("SR_CREATE_BACKUP", "SR_EXPORT_BACKUP", "SR_DELETE_BACKUP", "SR_ROTATE_ROOT_KEYS"):
             self.assertIn(opcode, records)
 
         home.shell(f"cp old/*.key {home.path} && rm {home.path}/keyring.*")

@@ -69,7 +69,9 @@ impl ClusterManager {
                 Some(_) => self.audited(info, |id| OwnerAction::ExportBackup { id }),
                 None => self.audited(info, |id| OwnerAction::CreateBackup { id }),
             }),
-            BackupCommand::Delete { id } => backups.delete(&id, now),
+            BackupCommand::Delete { id } => {
+                backups.delete(&id, now).map(|info| self.audited(info, |id| OwnerAction::DeleteBackup { id }))
+            }
             BackupCommand::Undelete { id } => backups.undelete(&id),
             BackupCommand::Keep { id, forever } => backups.keep(&id, forever),
         };

@@ -185,6 +185,8 @@ opcodes! {
     REPLACE_MASKING_KEY = SR_REPLACE_MASKING_KEY 0x5116 Generic;
     /// The daemon's owner deletes the cluster.
     DELETE_CLUSTER = SR_DELETE_CLUSTER 0x5117 Generic;
+    /// The daemon's owner deletes a backup.
+    DELETE_BACKUP = SR_DELETE_BACKUP 0x5118 Generic;
     /// Records are deleted at the end of their retention.
     LOG_EXPIRED = SR_LOG_EXPIRED 0x51fd Generic;
     /// Unauthenticated clients caused too many failures to log each one.

@@ -28,6 +28,11 @@ pub enum OwnerAction {
         /// The backup's id.
         id: String,
     },
+    /// A backup was deleted.
+    DeleteBackup {
+        /// The backup's id.
+        id: String,
+    },
     /// The cluster was restored.
     RestoreBackup {
         /// The backup's id.
@@ -51,6 +56,7 @@ impl OwnerAction {
             Self::ResetPassword { role, user, .. } => event(opcode::RESET_PASSWORD).about_user(*role, user),
             Self::CreateBackup { .. } => event(opcode::CREATE_BACKUP),
             Self::ExportBackup { .. } => event(opcode::EXPORT_BACKUP),
+            Self::DeleteBackup { .. } => event(opcode::DELETE_BACKUP),
             Self::RestoreBackup { .. } => event(opcode::RESTORE_BACKUP),
             Self::RenewCertificate => event(opcode::RENEW_CERTIFICATE),
             Self::RotateRootKeys => event(opcode::ROTATE_ROOT_KEYS),
@@ -70,6 +76,7 @@ impl fmt::Display for OwnerAction {
             }
             Self::CreateBackup { id } => write!(f, "created {id}"),
             Self::ExportBackup { id } => write!(f, "exported {id}"),
+            Self::DeleteBackup { id } => write!(f, "deleted {id}"),
             Self::RestoreBackup { id } => write!(f, "restored {id}"),
             Self::RenewCertificate => f.write_str("renewed the cluster's certificate"),
             Self::RotateRootKeys => f.write_str("rotated the root keys"),

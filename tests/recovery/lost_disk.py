@@ -50,6 +50,9 @@ def create_key_store(home):
     wait_until(lambda: "'CONNECTED'" in str(home.api("kms", "DescribeCustomKeyStores")), home.troubles)
     home.create_kms_key(Origin="AWS_CLOUDHSM", **store)
     backup = home.run(f"backup create --cluster {name}")["id"]
+    home.api("cloudhsm", "ModifyBackupAttributes", BackupId=backup, NeverExpires=True)
+    # The first one is then part of the installation's backup only because it never expires.
+    home.run(f"backup create --cluster {name}")
     clone = home.api("cloudhsm", "CreateCluster", HsmType="hsm2m.medium", SubnetIds=subnets, SourceBackupId=backup)
     return wait_for_cluster(home, clone["Cluster"]["ClusterId"], lambda one: one["State"] == "ACTIVE")["ClusterId"]
 
@@ -70,7 +73,9 @@ class LostDisk(Case):
         clone = create_key_store(home)
         # This adds the second HSM to client.toml.
         home.up()
-        newest = home.api("cloudhsm", "DescribeBackups")["Backups"][0]
+        backups = home.api("cloudhsm", "DescribeBackups")["Backups"]
+        newest = backups[0]
+        [kept] = [backup for backup in backups if backup["NeverExpires"]]
         before = home.describe_all(), layout(home), home.run("user list")
         typed(home, "What to store elsewhere")
         lost = home.create_key("late")
@@ -82,6 +87,7 @@ class LostDisk(Case):
         wait_until(lambda: home.serves("kms"), home.describe_kms)
         self.assertEqual((home.describe_all(), layout(home), home.run("user list")), before)
         self.assertIn(newest, home.api("cloudhsm", "DescribeBackups")["Backups"])
+        self.assertIn(kept, home.api("cloudhsm", "DescribeBackups")["Backups"])
         self.assertEqual(home.troubles(), "")
         self.check_files(files, files_of(home.path))
         self.assertGreater(int(home.create_key("new"), 16), int(lost, 16))

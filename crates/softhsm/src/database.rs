@@ -112,20 +112,21 @@ mod tests {
     #[test]
     fn templates_and_mechanisms_are_as_in_memory() {
         let number = u64::to_ne_bytes;
+        // SoftHSM's numbers, so that a mistake in our constants shows.
         let kind = u32::to_ne_bytes;
         let whole = [
             &number(A::CLASS.0)[..],
-            &kind(ULONG),
+            &kind(2),
             &number(4),
             &number(A::LABEL.0),
-            &kind(BYTES),
+            &kind(3),
             &number(2),
             b"hi",
             &number(A::SIGN.0),
-            &kind(BOOL),
+            &kind(1),
             &[1],
             &number(A::ALLOWED_MECHANISMS.0),
-            &kind(MECHANISMS),
+            &kind(5),
             &number(16),
             &number(1),
             &number(2),

@@ -193,4 +193,9 @@ refused("ValidationException", "leave out", kms.update_custom_key_store, CustomK
 kms.update_custom_key_store(CustomKeyStoreId=store, XksProxyUriPath="/vpc/kms/xks/v1", **public)
 assert "VpcEndpointServiceName" not in described(store)["XksProxyConfiguration"], described(store)
 connect(store, "CONNECTED")
+
+# An account has at most ten key stores in a region.
+for number in range(len(kms.describe_custom_key_stores()["CustomKeyStores"]), 10):
+    create(**request("faulty.test", f"/p{number}/kms/xks/v1", CustomKeyStoreName=f"store-{number}"))
+refused("LimitExceededException", "10 custom key stores", create, **request("faulty.test", "/last/kms/xks/v1", CustomKeyStoreName="last"))
 print("every mistake has its name")

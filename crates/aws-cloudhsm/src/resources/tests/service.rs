@@ -8,16 +8,20 @@ use strongroom_aws::{Protocol, Service as _};
 use super::*;
 use crate::{API, OPERATIONS};
 
+fn perform(world: &World, name: &str, input: Value) -> Value {
+    let operation = world.manager.operation(name).unwrap();
+    let input = operation.check(&API, input).unwrap();
+    let body = world.resources().perform(&ann(), operation, input, Protocol::Json).unwrap();
+    serde_json::from_slice(&body).unwrap()
+}
+
 #[test]
 fn each_operation_reaches_its_method_and_answers_with_its_members() {
     let world = World::new();
     let mut called = BTreeSet::new();
     let mut call = |name: &'static str, input: Value, members: &[&str]| {
         called.insert(name);
-        let operation = world.manager.operation(name).unwrap();
-        let input = operation.check(&API, input).unwrap();
-        let body = world.resources().perform(&ann(), operation, input, Protocol::Json).unwrap();
-        let answer: Value = serde_json::from_slice(&body).unwrap();
+        let answer = perform(&world, name, input);
         let found: BTreeSet<_> = answer.as_object().unwrap().keys().map(String::as_str).collect();
         assert_eq!(found, members.iter().copied().collect(), "{name}");
         answer
@@ -55,4 +59,17 @@ fn each_operation_reaches_its_method_and_answers_with_its_members() {
     call("DeleteHsm", json!({"ClusterId": id, "HsmId": hsm["Hsm"]["HsmId"]}), &["HsmId"]);
     call("DeleteCluster", json!({"ClusterId": id}), &["Cluster"]);
     assert_eq!(called, OPERATIONS.iter().map(|operation| operation.name).collect());
+}
+
+#[test]
+fn describe_clusters_returns_pages_of_25_by_default() {
+    let world = World::with(ResourceConfig { clusters_per_account: 26, ..ResourceConfig::default() });
+    let call = |name, input| perform(&world, name, input);
+    for _ in 0..26 {
+        call("CreateCluster", json!({"HsmType": "hsm1.medium", "SubnetIds": ["subnet-01234567"]}));
+    }
+    let first = call("DescribeClusters", json!({}));
+    assert_eq!(first["Clusters"].as_array().unwrap().len(), 25);
+    let rest = call("DescribeClusters", json!({"NextToken": first["NextToken"]}));
+    assert_eq!(rest["Clusters"].as_array().unwrap().len(), 1);
 }

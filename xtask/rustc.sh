@@ -1,26 +1,34 @@
 #!/bin/sh
-# Compiles a crate of the workspace for `cargo xtask test`, and checks it. Cargo passes rustc and its arguments.
+# Compiles and lints a crate of the workspace for `cargo xtask`. Cargo passes rustc and its arguments.
 #
-# Clippy compiles as rustc does, and rustdoc reads the dependencies that are compiled. `cargo clippy` and `cargo doc` would each take
-# another pass through every dependency.
+# Clippy compiles as rustc does, and rustdoc reads the dependencies that are compiled. `cargo clippy` and
+# `cargo doc` would each take another pass through every dependency.
 set -e
 
-# Warns of broken links in the documentation.
-check_documentation() {
+# Writes the command that checks the crate's documentation into a file, as arguments of `env`.
+# `compile::check_documentation` runs it later, so that builds which don't need the check don't wait for it.
+defer_documentation() {
     shift
-    is_value=false
+    option=
     for argument; do
         shift
-        case $is_value:$argument in
-        true:*) is_value=false ;;
-        *:-C | *:-l | *:--out-dir) is_value=true ;;
-        *:--emit=*) ;;
+        case $option:$argument in
+        --out-dir:*) option='' pending=$argument/../rustdoc ;;
+        -*:*) option= ;;
+        :-C | :-l | :--out-dir) option=$argument ;;
+        :--emit=* | :--error-format=* | :--json=*) ;;
         *) set -- "$@" "$argument" ;;
         esac
     done
-    pages=$(mktemp -d)
-    trap 'rm -r "$pages"' EXIT
-    rustdoc "$@" --out-dir "$pages" ${CARGO_BIN_NAME:+--document-private-items --allow rustdoc::private-intra-doc-links}
+    if [ -n "$CARGO_BIN_NAME" ]; then
+        set -- "$@" --document-private-items --allow rustdoc::private-intra-doc-links
+    fi
+    mkdir -p "$pending"
+    {
+        # The variables that the sources read with `env!`.
+        env -0 | grep -zE '^(CARGO_PKG_|CARGO_MANIFEST_DIR=|OUT_DIR=|BUNDLED_FILE=)'
+        printf '%s\0' rustdoc "$@"
+    } >"$pending/$CARGO_PKG_NAME${CARGO_BIN_NAME:+.bin}"
 }
 
 # Compiles and lints. A build that follows a small change keeps data for the next one, unless the crate is optimized: that would take
@@ -33,10 +41,15 @@ compile() {
     if [ -n "$STRONGROOM_INCREMENTAL" ] && [ -n "$CARGO_CRATE_NAME" ] && [ "$level" = 0 ]; then
         set -- "$@" -C "incremental=$STRONGROOM_INCREMENTAL" -C codegen-units=256
     fi
-    clippy-driver "$@"
+    # Errors of Clippy become warnings, so that they fail the tests but not `quickstart`.
+    clippy-driver "$@" --cap-lints warn
 }
 
 case " $* " in
+*" --emit=dep-info,metadata "*)
+    # `cargo check`, whose results a later check may replace before rustdoc reads them.
+    compile "$@"
+    ;;
 *" --test "*)
     # A profile that optimises a crate also optimises its test programs, which takes longer than running them. Only two need it, because
     # they compute much with a second implementation.
@@ -52,7 +65,7 @@ case " $* " in
     ;;
 */src/lib.rs\ * | */src/main.rs\ *)
     compile "$@"
-    check_documentation "$@"
+    defer_documentation "$@"
     ;;
 *) compile "$@" ;;
 esac

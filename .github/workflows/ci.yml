@@ -7,6 +7,9 @@ on:
     branches: [main]
   release:
     types: [published]
+  schedule:
+    - cron: "23 3 * * *"
+  workflow_dispatch:
 
 permissions:
   contents: read
@@ -18,12 +21,46 @@ jobs:
     container:
       image: rust:1.95-bookworm
       options: --privileged --init
-    timeout-minutes: 90
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup component add clippy rustfmt
-      - run: cargo xtask test
+      - name: The default level, and the slow tests that the changes can affect
+        if: github.event_name == 'pull_request' || github.event_name == 'push'
+        # A first or forced push has no earlier commit here.
+        run: |
+          if git cat-file -e "$BASE^{commit}"; then
+            cargo xtask test --since "$BASE"
+          else
+            cargo xtask test --full
+          fi
+        env:
+          BASE: ${{ github.event.pull_request.base.sha || github.event.before }}
+      - name: The full level, daily and before a release
+        if: github.event_name != 'pull_request' && github.event_name != 'push'
+        run: cargo xtask test --full
+
+  oldest-rust:
+    runs-on: ubuntu-24.04
+    container:
+      image: rust:1.90-bookworm
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+      - run: rustup component add clippy
+      - run: cargo xtask oldest-rust
+
+  dependencies:
+    runs-on: ubuntu-24.04
+    container:
+      image: rust:1.95-bookworm
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+      - run: cargo xtask deny
 
   native:
     strategy:
@@ -41,7 +78,7 @@ jobs:
 
   release:
     if: github.event_name == 'release'
-    needs: [linux, native]
+    needs: [linux, oldest-rust, dependencies, native]
     runs-on: ubuntu-24.04
     container:
       image: rust:1.95-bookworm

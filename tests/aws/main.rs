@@ -1,10 +1,6 @@
-//! The AWS APIs, and backups in a bucket, by the clients that people use for AWS.
+//! The AWS APIs, by the clients that people use for AWS. Those of the SDK for Rust are in `tests/sdk`.
 
-mod bucket;
 mod cloudhsm;
-mod https;
 mod kms;
 mod lifecycle;
-mod machines;
 mod private_ca;
-mod service;

@@ -4,7 +4,6 @@
 mod alerts;
 mod calls;
 mod console;
-mod containers;
 mod events;
 mod health;
 mod metrics;

@@ -86,5 +86,5 @@ pub(super) fn program(name: &str) -> Command {
     let running = std::env::current_exe().expect("the path of the running program");
     let mut places = running.ancestors().map(|folder| folder.join("prometheus/usr/bin").join(name));
     let found = places.find(|path| path.is_file());
-    Command::new(found.expect("the target directory has no Prometheus: install it with `cargo xtask tools`"))
+    Command::new(found.unwrap_or_else(|| strongroom_tests::program(name, "prometheus")))
 }

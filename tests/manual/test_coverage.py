@@ -16,7 +16,6 @@ class Coverage(unittest.TestCase):
 
     def test_each_command_is_typed_played_or_exempt(self):
         for file in HERE.glob("test_*.py"):
-            self.assertIn(f'"manual/{file.name}"', (HERE / "main.rs").read_text())
             importlib.import_module(file.stem)
         typed = {reader.page for reader in Reader.__subclasses__()}
         forgotten = [

@@ -11,7 +11,6 @@ use std::time::Duration;
 use serde_json::Value;
 use strongroom_testkit::{Finished, bin_dir, python, run_with, strongroom};
 use strongroom_tests::pages::recoveries;
-use strongroom_tests::unittest::pass;
 use tempfile::TempDir;
 
 const LIMIT: Duration = Duration::from_secs(240);
@@ -179,26 +178,6 @@ fn try_service(package: &Path, more: &str) {
 }
 
 #[test]
-fn ci_guide_github_workflow_tests_and_explores() {
-    pass("packages/test_ci.py -k github");
-}
-
-#[test]
-fn ci_guide_gitlab_pipeline_tests_and_explores() {
-    pass("packages/test_ci.py -k gitlab");
-}
-
-#[test]
-fn ci_guide_package_replaces_the_wheel() {
-    pass("packages/test_ci.py -k package");
-}
-
-#[test]
-fn containers_guide_files_give_an_application_a_token() {
-    pass("packages/test_containers.py");
-}
-
-#[test]
 fn the_archive_works_wherever_it_lies() {
     let package = package("-linux.tar.gz");
     let system = System::with(&package);
@@ -251,7 +230,8 @@ fn the_wheel_brings_the_command_the_module_and_the_engine() {
 /// Without a container engine: the archive's layers are a file system, and its configuration names the command.
 #[test]
 fn the_image_serves_a_client_outside_of_it() {
-    let (archive, root) = (System::empty(), System::empty());
+    let archive = System::empty();
+    let root = System::empty();
     let read = |name: &str| -> Value {
         let text = fs::read(archive.0.path().join(name)).expect("a file of the image");
         serde_json::from_slice(&text).expect("JSON")

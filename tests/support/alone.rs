@@ -38,13 +38,7 @@ pub fn alone<F: FnOnce()>(test: F) {
 ///
 /// As [`alone`], and when the system grants no namespace.
 pub fn alone_with_own_mounts<F: FnOnce()>(test: F) {
-    let name = type_name_of_val(&test);
-    let within = |command: Command| {
-        let mut unshare = unshare("--mount");
-        unshare.arg(command.get_program()).args(command.get_args());
-        unshare
-    };
-    run_alone(name, within, test);
+    run_alone(type_name_of_val(&test), with_own_mounts, test);
 }
 
 /// As [`alone`], in a network namespace of its own, where nobody else has any port of the loopback addresses, and there
@@ -54,14 +48,22 @@ pub fn alone_with_own_mounts<F: FnOnce()>(test: F) {
 ///
 /// As [`alone_with_own_mounts`].
 pub fn alone_with_own_network<F: FnOnce()>(test: F) {
-    let name = type_name_of_val(&test);
-    let within = |command: Command| {
-        let mut unshare = unshare("--net");
-        unshare.args(["sh", "-c", r#""$0" link set lo up && exec "$@""#]);
-        unshare.arg(crate::program("ip", "iproute2")).arg(command.get_program()).args(command.get_args());
-        unshare
-    };
-    run_alone(name, within, test);
+    run_alone(type_name_of_val(&test), with_own_network, test);
+}
+
+/// Returns a command that runs another's program and arguments in a mount namespace of its own.
+pub fn with_own_mounts(command: Command) -> Command {
+    let mut unshare = unshare("--mount");
+    unshare.arg(command.get_program()).args(command.get_args());
+    unshare
+}
+
+/// Returns a command that runs another's program and arguments in a network namespace with only the loopback.
+pub fn with_own_network(command: Command) -> Command {
+    let mut unshare = unshare("--net");
+    unshare.args(["sh", "-c", r#""$0" link set lo up && exec "$@""#]);
+    unshare.arg(crate::program("ip", "iproute2")).arg(command.get_program()).args(command.get_args());
+    unshare
 }
 
 /// `unshare` with a namespace, as root or as somebody who looks like it.

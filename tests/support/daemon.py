@@ -16,7 +16,7 @@ import urllib.request
 from pathlib import Path
 
 BIN = Path(os.environ["STRONGROOM_BIN_DIR"]).resolve()
-# The full level of `cargo xtask test` has more versions and counts. xtask/src/table.rs must list each test that asks.
+# The full level of `cargo xtask test` has more versions and counts. xtask/src/table must list each test that asks.
 FULL = "STRONGROOM_TEST_FULL" in os.environ
 LIMIT = 60
 USER, PASSWORD = "web", "never-print-this"

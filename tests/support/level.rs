@@ -1,6 +1,6 @@
 //! The two levels of `cargo xtask test`. They differ in counts and versions, never in what a test asserts.
 
-/// Returns whether the test runs at the full level. `xtask/src/table.rs` must list each test that asks.
+/// Returns whether the test runs at the full level. `xtask/src/table` must list each test that asks.
 pub fn is_full() -> bool {
     std::env::var_os("STRONGROOM_TEST_FULL").is_some()
 }

@@ -4,6 +4,7 @@
 
 pub mod alone;
 pub mod approver;
+pub mod aws_service;
 pub mod browser;
 pub mod clock;
 pub mod console;
@@ -21,6 +22,7 @@ pub mod pages;
 pub mod pkcs11_tool;
 pub mod process;
 pub mod programs;
+pub mod python_classes;
 pub mod raw;
 pub mod suites;
 pub mod unittest;

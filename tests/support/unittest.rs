@@ -1,48 +1,35 @@
-//! Runs files of tests that use Python's `unittest`.
+//! Runs the tests that are written in Python.
 
+use std::env;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
 use strongroom_testkit::{Finished, bin_dir, python, run_with};
 
-/// Less than the ten minutes of a test process, so that a failure shows the output.
-const LIMIT: Duration = Duration::from_secs(540);
-/// The same for the tests that `xtask/src/table.rs` gives an hour.
-pub const VERY_LONG: Duration = Duration::from_secs(3500);
+/// The variable in which `cargo xtask test` passes the seconds after which it kills a test.
+const TIMEOUT: &str = "STRONGROOM_TEST_TIMEOUT";
+/// The timeout without that variable, which is enough for the longest test.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(3600);
+/// How much sooner than its test a program is stopped, so that the failure shows its output.
+const TIME_TO_REPORT: Duration = Duration::from_secs(60);
 
-/// Runs the tests of a file, which is named by its path from `tests/`. Names of classes may follow, after spaces.
-///
-/// # Panics
-///
-/// When a test fails, or the file has none.
-#[track_caller]
-pub fn pass(file: &str) {
-    pass_within(file, LIMIT);
-}
-
-/// As [`pass`], with another time limit.
-///
-/// # Panics
-///
-/// As [`pass`].
-#[track_caller]
-pub fn pass_within(file: &str, limit: Duration) {
-    let ended = run(file, limit);
-    let said = ended.stderr();
-    assert!(said.contains("\nRan ") && !said.contains("\nRan 0 "), "{}", ended.report());
-}
-
-/// Runs a Python program, which is named by its path from `tests/`.
-///
-/// # Panics
-///
-/// When it fails, or exceeds the limit.
-#[track_caller]
-pub fn run(file: &str, limit: Duration) -> Finished {
+/// Returns the command for a Python program, which is named by its path from `tests/`.
+pub fn command(file: &str) -> Command {
     let mut command = Command::new(python());
-    let (file, arguments) = file.split_once(' ').unwrap_or((file, ""));
-    command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join(file)).args(arguments.split_whitespace());
+    command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join(file));
+    command
+}
+
+/// Runs such a command.
+///
+/// # Panics
+///
+/// When it fails, or exceeds the test's timeout.
+#[track_caller]
+pub fn run(command: &mut Command) -> Finished {
+    let seconds = env::var(TIMEOUT).ok().and_then(|seconds| seconds.parse().ok());
+    let timeout = seconds.map_or(DEFAULT_TIMEOUT, Duration::from_secs).saturating_sub(TIME_TO_REPORT);
     command.env("STRONGROOM_BIN_DIR", bin_dir()).env("PYTHONDONTWRITEBYTECODE", "1");
-    run_with(&mut command, b"", limit).expect_success()
+    run_with(command, b"", timeout).expect_success()
 }

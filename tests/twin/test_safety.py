@@ -259,6 +259,12 @@ class Logins(Case):
         self.assertEqual(self.count("C_Login"), 0)
 
 
+class ForeignKeys(Case):
+    def test_module_that_ignores_search_templates_keeps_foreign_keys(self):
+        self.probe("--token-objects", find_all=1, mechanisms=None)
+        self.assertEqual((self.count("unlabeled"), self.count("stored") > 0), (0, True))
+
+
 class Questions(Case):
     def test_printing_module_gives_clean_output_and_no_token_objects(self):
         data = self.probe("--token", "default", print=1)
@@ -267,10 +273,6 @@ class Questions(Case):
         self.assertEqual((self.count("stored"), self.count("created") > 0), (0, True))
         for private in ("chatter", PASSWORD, "precious", str(self.cluster.root)):
             self.assertNotIn(private, self.output.read_text())
-
-    def test_module_that_ignores_search_templates_keeps_foreign_keys(self):
-        self.probe("--token-objects", find_all=1, mechanisms=None)
-        self.assertEqual((self.count("unlabeled"), self.count("stored") > 0), (0, True))
 
     def test_crash_or_hang_leaves_out_only_its_question(self):
         self.probe()

@@ -4,6 +4,7 @@ mod fuzz;
 mod layers;
 mod macos;
 mod numbers;
+mod python_classes;
 mod sources;
 mod systems;
 mod tidy;

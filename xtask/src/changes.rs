@@ -7,6 +7,8 @@ use crate::nextest::END_TO_END;
 use crate::root;
 use crate::step::{TaskError, metadata, output};
 
+const LOCK_FILE: &str = "Cargo.lock";
+
 /// A package of the workspace.
 #[derive(Debug)]
 pub(crate) struct Crate {
@@ -17,7 +19,7 @@ pub(crate) struct Crate {
     pub(crate) dependencies: Vec<String>,
 }
 
-/// Returns the packages of the workspace, except that of the end-to-end tests.
+/// Returns the packages of the workspace, except those of the end-to-end tests.
 pub(crate) fn crates() -> Result<Vec<Crate>, TaskError> {
     let metadata = metadata()?;
     let root = metadata["workspace_root"].as_str().map_or_else(root, Into::into);
@@ -25,7 +27,7 @@ pub(crate) fn crates() -> Result<Vec<Crate>, TaskError> {
         let folder = Path::new(package["manifest_path"].as_str()?).parent()?.strip_prefix(&root).ok()?;
         let dependencies = package["dependencies"].as_array()?.iter().filter_map(|one| one["name"].as_str());
         Some(Crate {
-            name: package["name"].as_str().filter(|name| *name != END_TO_END)?.to_owned(),
+            name: package["name"].as_str().filter(|name| !END_TO_END.contains(name))?.to_owned(),
             folder: format!("{}/", folder.display()),
             dependencies: dependencies.map(str::to_owned).collect(),
         })
@@ -47,7 +49,22 @@ pub(crate) fn since(commit: &str) -> Result<Vec<String>, TaskError> {
     })?;
     let changed = git(&["diff", "--name-only", "--no-renames", "-z", commit, "--"])?;
     let new = git(&["ls-files", "--others", "--exclude-standard", "-z"])?;
-    Ok(changed.split_terminator('\0').chain(new.split_terminator('\0')).map(str::to_owned).collect())
+    let mut files: Vec<_> = changed.split_terminator('\0').chain(new.split_terminator('\0')).collect();
+    // Otherwise only our own crates use other packages than before, and their manifests have changed, too.
+    if !changes_a_release(&git(&["diff", "--no-color", "--no-ext-diff", commit, "--", LOCK_FILE])?) {
+        files.retain(|file| *file != LOCK_FILE);
+    }
+    Ok(files.into_iter().map(str::to_owned).collect())
+}
+
+/// Returns a file's text at a commit, if it was there.
+pub(crate) fn text_at(commit: &str, file: &str) -> Option<String> {
+    git(&["show", &format!("{commit}:{file}")]).ok()
+}
+
+/// Returns whether a diff of the lock file adds, removes or updates a package from a registry.
+fn changes_a_release(diff: &str) -> bool {
+    diff.lines().any(|line| line.starts_with("+checksum") || line.starts_with("-checksum"))
 }
 
 fn git(arguments: &[&str]) -> Result<String, TaskError> {

@@ -1,13 +1,15 @@
 //! Compiling the workspace and its tests, and linting it in the same pass.
 
+use std::collections::BTreeSet;
+use std::fs;
 use std::io::{BufRead, BufReader, IsTerminal};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
 use serde_json::Value;
 
-use crate::step::{TaskError, announce, cargo, took};
+use crate::step::{TaskError, announce, cannot, cargo, output, took};
 use crate::{root, target};
 
 /// A compiled program that holds tests.
@@ -19,36 +21,138 @@ pub(crate) struct TestProgram {
     pub(crate) path: PathBuf,
 }
 
-/// The features of every build for tests, so that cargo compiles once. `external-tools` adds the tests of a crate that start other
-/// programs.
-pub(crate) const FEATURES: &[&str] = &["--features", "strongroom/etcd,external-tools"];
+/// The variable that makes cargo compile our crates with `rustc.sh`.
+const WRAPPER: &str = "RUSTC_WORKSPACE_WRAPPER";
+/// The packages and features of every build, so that cargo compiles once. Another selection would change the
+/// features of dependencies, and cargo would compile nearly everything again. `external-tools` adds the tests
+/// of a crate that start other programs.
+pub(crate) const WORKSPACE: &[&str] = &["--workspace", "--features", "strongroom/etcd,external-tools"];
+/// The targets that every run of tests builds.
+const TARGETS: &[&str] = &["--lib", "--bins", "--tests", "--examples"];
+/// The targets of `quickstart`. The example makes cargo resolve features as it does for tests.
+const PRODUCT: &[&str] = &["--lib", "--bins", "--example", "hold"];
+/// The most packages that the default level may compile, and the most test programs. Unlike the time of a
+/// build, these counts are the same on every machine.
+const MAX_PACKAGES: usize = 420;
+const MAX_TEST_PROGRAMS: usize = 120;
 
-/// Compiles and lints all targets. Warnings fail it.
-///
-/// Also a run of a few tests builds all packages, since another selection changes the features of dependencies, and cargo would then
-/// compile nearly everything again.
-pub(crate) fn workspace(incremental: bool) -> Result<(), TaskError> {
-    let mut build = cargo(&["build", "--workspace", "--all-targets", "--keep-going"]);
-    // With large pages, the allocator of rustc causes fewer page faults, which are slow in virtual machines.
-    build.args(FEATURES).env("MALLOC_CONF", "thp:always,metadata_thp:always");
-    if incremental {
-        // `rustc.sh` reads it. With cargo's own setting, each change between the two kinds of build would compile all crates again.
-        build.env("STRONGROOM_INCREMENTAL", target().join("debug/incremental"));
-    }
-    test_programs("build and lint", with_lints(&mut build)).map(drop)
+/// What a build has compiled, or found up to date.
+#[derive(Debug, Default)]
+pub(crate) struct Build {
+    pub(crate) test_programs: Vec<TestProgram>,
+    /// Cargo's IDs of the packages.
+    packages: BTreeSet<String>,
+    warnings: usize,
 }
 
-/// Runs a `cargo build` as a step, and returns the programs that hold tests. Warnings fail it.
-pub(crate) fn test_programs(what: &str, build: &mut Command) -> Result<Vec<TestProgram>, TaskError> {
+impl Build {
+    /// Prints the size of the default level's build, and fails if it has outgrown its limits.
+    pub(crate) fn check_size(&self) -> Result<(), TaskError> {
+        let size = format!(
+            "The build has {} of at most {MAX_PACKAGES} packages, and {} of at most {MAX_TEST_PROGRAMS} test \
+             programs.",
+            self.packages.len(),
+            self.test_programs.len()
+        );
+        if self.packages.len() > MAX_PACKAGES || self.test_programs.len() > MAX_TEST_PROGRAMS {
+            return Err(TaskError::new(format!(
+                "\nFailed: budget. {size}\nMove tests with large dependencies to tests/sdk, or merge a crate's \
+                 test programs."
+            )));
+        }
+        eprintln!("{size}");
+        Ok(())
+    }
+}
+
+/// Compiles the command and the libraries as [`workspace`] does, which then has only the tests left.
+///
+/// Lints don't fail it, because each new version of Clippy has more of them.
+pub(crate) fn product() -> Result<(), TaskError> {
+    let mut build = cargo(&["build"]);
+    build.args(WORKSPACE).args(PRODUCT);
+    with_lints(&mut build);
+    if output(Command::new("clippy-driver").arg("--version")).is_err() {
+        build.env_remove(WRAPPER);
+    }
+    run("build", &mut build, false).map(drop)
+}
+
+/// Compiles and lints the workspace with its tests, and then the `further` targets. Warnings fail it.
+/// Returns the first of these builds.
+pub(crate) fn workspace(further: &[&str], incremental: bool) -> Result<Build, TaskError> {
+    let build = |what: &str, targets: &[&str]| {
+        let mut build = cargo(&["build", "--keep-going"]);
+        build.args(WORKSPACE).args(targets);
+        if incremental {
+            // `rustc.sh` reads it. With cargo's own setting, each change between the two kinds of build would
+            // compile all crates again.
+            build.env("STRONGROOM_INCREMENTAL", target().join("debug/incremental"));
+        }
+        without_warnings(what, with_lints(&mut build))
+    };
+    let first = build("build and lint", TARGETS)?;
+    // Beside `--tests`, cargo ignores `--test NAME`.
+    if !further.is_empty() {
+        build(&format!("build and lint {}", further.join(" ")), further)?;
+    }
+    Ok(first)
+}
+
+/// Lints what [`workspace`] compiles without further targets, and generates no code. Warnings fail it.
+pub(crate) fn lint() -> Result<(), TaskError> {
+    let mut check = cargo(&["check", "--locked", "--keep-going"]);
+    without_warnings("lint", with_lints(check.args(WORKSPACE).args(TARGETS))).map(drop)
+}
+
+/// Runs rustdoc on the crates that were compiled into a folder, such as `target/debug`, since they last
+/// passed. Warnings fail it.
+pub(crate) fn check_documentation(binaries: &Path) -> Result<(), TaskError> {
+    let what = "check the crates' documentation";
+    announce(what);
+    let began = Instant::now();
+    let pages = target().join("rustdoc-pages");
+    for entry in fs::read_dir(binaries.join("rustdoc")).into_iter().flatten().flatten() {
+        let file = entry.path();
+        let command = fs::read_to_string(&file).map_err(|error| cannot("read", &file, &error))?;
+        let words: Vec<&str> = command.split_terminator('\0').collect();
+        let was_removed = words.iter().any(|word| word.ends_with(".rs") && !Path::new(word).exists());
+        if !was_removed {
+            let mut rustdoc = Command::new("env");
+            rustdoc.args(words).args(["--deny", "warnings", "--out-dir"]).arg(&pages).stdin(Stdio::null());
+            let passed = rustdoc.status().is_ok_and(|status| status.success());
+            let _ = fs::remove_dir_all(&pages);
+            if !passed {
+                return Err(TaskError::new(format!("\nFailed: rustdoc of {}", entry.file_name().display())));
+            }
+        }
+        fs::remove_file(&file).map_err(|error| cannot("remove", &file, &error))?;
+    }
+    took(what, began);
+    Ok(())
+}
+
+/// Runs a `cargo build` as a step. Warnings fail it.
+pub(crate) fn without_warnings(what: &str, command: &mut Command) -> Result<Build, TaskError> {
+    let build = run(what, command, true)?;
+    if build.warnings > 0 {
+        return Err(TaskError::new(format!("\nFailed: build: {} warnings", build.warnings)));
+    }
+    Ok(build)
+}
+
+fn run(what: &str, command: &mut Command, shows_warnings: bool) -> Result<Build, TaskError> {
     announce(what);
     let began = Instant::now();
     let rendered = if std::io::stderr().is_terminal() { "json-diagnostic-rendered-ansi" } else { "json" };
-    build.args(["--message-format", rendered]).stdin(Stdio::null()).stdout(Stdio::piped());
+    command.args(["--message-format", rendered]).stdin(Stdio::null()).stdout(Stdio::piped());
+    // With large pages, rustc's allocator causes fewer page faults, which are slow in virtual machines.
+    command.env("MALLOC_CONF", "thp:always,metadata_thp:always");
     let mut child =
-        build.spawn().map_err(|error| TaskError::new(format!("cargo can't be started: {error}")))?;
+        command.spawn().map_err(|error| TaskError::new(format!("cargo can't be started: {error}")))?;
     let messages = BufReader::new(child.stdout.take().expect("a pipe"));
 
-    let (mut programs, mut complaints) = (Vec::new(), 0);
+    let mut build = Build::default();
     for line in messages.lines() {
         let line =
             line.map_err(|error| TaskError::new(format!("cargo's messages can't be read: {error}")))?;
@@ -58,10 +162,16 @@ pub(crate) fn test_programs(what: &str, build: &mut Command) -> Result<Vec<TestP
             // Zig links for macOS without Apple's SDK, and rustc has no option to stop looking for that.
             Some("compiler-message") if is_about_missing_sdk(&message) => {}
             Some("compiler-message") => {
-                eprint!("{}", message["message"]["rendered"].as_str().unwrap_or_default());
-                complaints += usize::from(message["message"]["level"] == "warning");
+                let is_warning = message["message"]["level"] == "warning";
+                if shows_warnings || !is_warning {
+                    eprint!("{}", message["message"]["rendered"].as_str().unwrap_or_default());
+                }
+                build.warnings += usize::from(is_warning);
             }
-            Some("compiler-artifact") => programs.extend(test_program(&message)),
+            Some("compiler-artifact") => {
+                build.packages.insert(message["package_id"].to_string());
+                build.test_programs.extend(test_program(&message));
+            }
             _ => {}
         }
     }
@@ -69,20 +179,17 @@ pub(crate) fn test_programs(what: &str, build: &mut Command) -> Result<Vec<TestP
     if !status.success() {
         return Err(TaskError::new("\nFailed: build"));
     }
-    if complaints > 0 {
-        return Err(TaskError::new(format!("\nFailed: build: {complaints} warnings")));
-    }
     took(what, began);
-    Ok(programs)
+    Ok(build)
 }
 
 fn is_about_missing_sdk(message: &Value) -> bool {
     message["message"]["message"].as_str().is_some_and(|text| text.contains("to find MacOSX.sdk failed"))
 }
 
-/// Has cargo lint the crates of the workspace and their documentation while it compiles them.
+/// Has cargo lint the crates of the workspace while it compiles them.
 pub(crate) fn with_lints(command: &mut Command) -> &mut Command {
-    command.env("RUSTC_WORKSPACE_WRAPPER", root().join("xtask/rustc.sh"));
+    command.env(WRAPPER, root().join("xtask/rustc.sh"));
     // Nobody edits between a build and its tests, so data for the next build would be written in vain. Panics name their line
     // without debug information.
     command.envs([

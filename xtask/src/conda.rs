@@ -1,5 +1,5 @@
-//! Programs from conda-forge: the test runner, actionlint, Docker Compose, mdBook, MongoDB, the versions of OpenSSL,
-//! Java and Terraform that Debian lacks, and Java and Python for Windows.
+//! Programs from conda-forge: the test runner, cargo-deny, actionlint, Docker Compose, mdBook, MongoDB, the
+//! versions of OpenSSL, Java and Terraform that Debian lacks, and Java and Python for Windows.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -30,6 +30,9 @@ pub(crate) const NEXTEST: Package = Package {
     folder: "cargo-nextest",
     program: "bin/cargo-nextest",
 };
+
+pub(crate) const CARGO_DENY: Package =
+    Package { name: "cargo-deny", release: "0.19.0", folder: "cargo-deny", program: "bin/cargo-deny" };
 
 pub(crate) const ACTIONLINT: Package =
     Package { name: "actionlint", release: "1.7.12", folder: "actionlint", program: "bin/actionlint" };

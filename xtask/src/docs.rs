@@ -5,21 +5,20 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::conda::MDBOOK;
-use crate::step::{TaskError, cargo, step};
-use crate::{needs, packages, target};
+use crate::step::{TaskError, step};
+use crate::{compile, packages, target};
 
 /// What the screenshots need from Debian: the browser, the header for `kits/explore`, and the compressor.
 pub(crate) const TOOLS: &[&str] = &["chromium", "chromium-driver", "libp11-kit-dev", "pngquant"];
 
 /// Replaces the screenshots in `docs/images`.
 pub(crate) fn pictures() -> Result<(), TaskError> {
-    needs::install_for_build()?;
-    packages::install(TOOLS)?;
+    packages::install(&[packages::BUILD, TOOLS].concat())?;
     packages::install_python()?;
     let binaries = match env::var_os("STRONGROOM_BIN_DIR") {
         Some(folder) => PathBuf::from(folder),
         None => {
-            step("build", &mut cargo(&["build"]))?;
+            compile::product()?;
             target().join("debug")
         }
     };

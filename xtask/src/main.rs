@@ -4,9 +4,13 @@
 // Only `native` is meant for Windows.
 #![cfg_attr(windows, allow(dead_code, unused_imports))]
 
+mod budget;
 mod changes;
+mod comments;
 mod compile;
 mod conda;
+mod cpu_time;
+mod deny;
 mod dist;
 mod docs;
 mod failures;
@@ -14,6 +18,7 @@ mod lint;
 mod native;
 mod needs;
 mod nextest;
+mod oldest_rust;
 mod packages;
 mod portable;
 #[cfg(unix)]
@@ -35,10 +40,14 @@ use step::TaskError;
 const USAGE: &str = "\
 cargo xtask quickstart [--home DIR]   build, bring up a cluster, serve HTTPS with a key in it, say what comes next
                                       (the cluster's home is target/quickstart unless named)
-cargo xtask test                      install what the tests need, then lint, build, and test every feature once
-cargo xtask test --full               the same with all versions, all vectors and the long runs
+cargo xtask test                      install what the tests need, then lint, build, and run the default level
+cargo xtask test --full               the same with the slow tests, other systems, all versions and all vectors
+cargo xtask test --since COMMIT       the default level, and what `check` adds for the changes since a commit
 cargo xtask test NAME [--full]        only a subject, such as `kms`; a crate, such as `node`; or tests whose names begin so
 cargo xtask check [--since COMMIT]    only what the changed files can affect, and the tests that failed last time
+cargo xtask check --list [...]        only print the patterns of those tests
+cargo xtask deny                      check the dependencies' advisories, licenses and sources
+cargo xtask oldest-rust               check that the default level compiles with the oldest supported Rust
 cargo xtask lint                      only check Python files, shell scripts and workflows
 cargo xtask tools [--full]            only install what the tests need
 cargo xtask docs                      take the manual's screenshots again, and build its site in target/site
@@ -55,6 +64,10 @@ cargo xtask windows COMMAND ...       run a command of cargo, such as `build` or
 fn main() -> ExitCode {
     let arguments: Vec<String> = env::args().skip(1).collect();
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
+    #[cfg(target_os = "linux")]
+    if let [cpu_time::TASK, log, program, rest @ ..] = words.as_slice() {
+        return cpu_time::run(Path::new(log), program, rest);
+    }
     // Cargo starts us in the folder it was called in; everything here counts from the workspace.
     let outcome = env::set_current_dir(root())
         .map_err(|error| {
@@ -66,8 +79,9 @@ fn main() -> ExitCode {
             #[cfg(unix)]
             ["quickstart", "--home", home] => quickstart::run(Some(Path::new(home))),
             ["test", rest @ ..] => test::test(rest),
-            ["check"] => test::check(None),
-            ["check", "--since", commit] => test::check(Some(commit)),
+            ["check", rest @ ..] => test::check(rest),
+            ["deny"] => deny::run(),
+            ["oldest-rust"] => oldest_rust::run(),
             ["lint"] => lint::install().and_then(|()| lint::run()),
             ["tools"] => test::tools(false),
             ["tools", "--full"] => test::tools(true),

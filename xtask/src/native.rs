@@ -21,8 +21,8 @@ pub(crate) fn run() -> Result<(), TaskError> {
     step("build", without_nasm(&mut build))?;
 
     let folder = target().join("native");
-    let (system_python, python) =
-        if cfg!(windows) { ("python", "Scripts/python.exe") } else { ("python3", "bin/python3") };
+    let system_python = if cfg!(windows) { "python" } else { "python3" };
+    let python = if cfg!(windows) { "Scripts/python.exe" } else { "bin/python3" };
     step(
         "make a Python environment",
         Command::new(system_python).args(["-m", "venv", "--clear"]).arg(&folder),

@@ -5,9 +5,6 @@ use std::collections::BTreeSet;
 use crate::step::TaskError;
 use crate::{conda, dist, lint, packages, suites, target, windows};
 
-/// What every run needs: the compilers of C and of etcd's protocol, and Python for the client of conda-forge.
-const BUILD: [&[&str]; 2] = [&["gcc", "libc6-dev", "python3-venv"], packages::ETCD];
-
 /// Something that tests need.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Need {
@@ -29,6 +26,10 @@ pub(crate) enum Need {
     RustSuite,
     /// A small Debian system, in which tests install Strongroom's packages.
     System,
+    /// The test program with AWS's SDKs for Rust and a server for S3, which take minutes to compile.
+    SdkTests,
+    /// The benchmarks, which are only compiled and linted.
+    Benchmarks,
     /// The jar of the Java provider, of this build.
     Jar,
     /// All packages, of this build.
@@ -37,6 +38,8 @@ pub(crate) enum Need {
     Wine,
     /// The packages and test programs for Windows, of a build in the tests' profile that Clippy has checked.
     WindowsPackage,
+    /// Clippy's check of the code for Windows, which [`Self::WindowsPackage`] includes.
+    WindowsLints,
     /// The packages for macOS, of such a build.
     MacosPackage,
     /// ruff, mypy and shellcheck.
@@ -60,6 +63,15 @@ impl Need {
         }
     }
 
+    /// Returns the options of cargo that add its targets to the build.
+    fn targets(self) -> &'static [&'static str] {
+        match self {
+            Self::SdkTests => &["--test", "sdk"],
+            Self::Benchmarks => &["--benches"],
+            _ => &[],
+        }
+    }
+
     /// Installs what doesn't come from Debian.
     fn install(self) -> Result<(), TaskError> {
         match self {
@@ -79,33 +91,39 @@ impl Need {
             Self::MacosPackage => dist::macos::install_tools(),
             Self::Linters => lint::install(),
             Self::YamlLinters => lint::install_for_guides(),
-            Self::Debian(_) | Self::Jar => Ok(()),
+            Self::WindowsLints => windows::toolchain::install(),
+            Self::Debian(_) | Self::Jar | Self::SdkTests | Self::Benchmarks => Ok(()),
         }
     }
 }
 
-/// Fails if something is missing that this user or this system can't install.
+/// Returns the options of cargo for the targets that only some runs build.
+pub(crate) fn targets(needs: &BTreeSet<Need>) -> Vec<&'static str> {
+    needs.iter().flat_map(|need| need.targets()).copied().collect()
+}
+
+/// Fails if packages are missing that this user can't install. Without apt-get, only those of the build
+/// count, and a test that lacks a tool fails by itself.
 pub(crate) fn check(needs: &BTreeSet<Need>) -> Result<(), TaskError> {
     let advice = "Plain `cargo test` needs only a C compiler, and runs most tests of the crates.";
-    packages::check(&debian(needs)).map_err(|error| TaskError::new(format!("{error}\n{advice}")))
+    let wanted = [packages::BUILD, &installable(needs)].concat();
+    packages::check(&wanted).map_err(|error| TaskError::new(format!("{error}\n{advice}")))
 }
 
-/// Installs what compiling needs.
-pub(crate) fn install_for_build() -> Result<(), TaskError> {
-    packages::install(&BUILD.concat())
-}
-
-/// Installs the test runner and the needs. After that, nothing needs the network.
+/// Installs the test runner and the needs. After that, nothing needs the network. It goes on after a failure,
+/// so that only the tests with that need fail, and returns all failures.
 pub(crate) fn install(needs: &BTreeSet<Need>) -> Result<(), TaskError> {
-    packages::install(&debian(needs))?;
-    conda::NEXTEST.install()?;
-    needs.iter().try_for_each(|need| need.install())
+    let mut results = vec![packages::install(&installable(needs)), conda::NEXTEST.install()];
+    results.extend(needs.iter().map(|need| need.install()));
+    TaskError::all(results)
 }
 
 /// Makes the packages that are needed, of the last build.
 pub(crate) fn pack(needs: &BTreeSet<Need>) -> Result<(), TaskError> {
     if needs.contains(&Need::WindowsPackage) {
         dist::only_windows(&windows::build()?, &windows::folder())?;
+    } else if needs.contains(&Need::WindowsLints) {
+        windows::lint()?;
     }
     if needs.contains(&Need::MacosPackage) {
         dist::macos::pack_for_tests()?;
@@ -120,7 +138,12 @@ pub(crate) fn pack(needs: &BTreeSet<Need>) -> Result<(), TaskError> {
     }
 }
 
-fn debian(needs: &BTreeSet<Need>) -> Vec<&'static str> {
-    let all: BTreeSet<_> = needs.iter().map(|need| need.debian()).chain(BUILD).flatten().copied().collect();
+/// Returns Debian's names of the packages that the needs include.
+pub(crate) fn debian(needs: &BTreeSet<Need>) -> Vec<&'static str> {
+    let all: BTreeSet<_> = needs.iter().flat_map(|need| need.debian()).copied().collect();
     all.into_iter().collect()
+}
+
+fn installable(needs: &BTreeSet<Need>) -> Vec<&'static str> {
+    if packages::has_apt() { debian(needs) } else { Vec::new() }
 }

@@ -7,17 +7,19 @@ use std::process::Command;
 use crate::step::{TaskError, cannot, create_folder, output, step};
 use crate::target;
 
-/// What `quickstart` uses.
-pub(crate) const QUICKSTART: &[&str] =
-    &["curl", "gcc", "libc6-dev", "libengine-pkcs11-openssl", "nginx", "opensc", "openssl", "python3-venv"];
+/// What every build needs: the compilers of C and of etcd's protocol, and Python for the client of
+/// conda-forge.
+pub(crate) const BUILD: &[&str] =
+    &["gcc", "libc6-dev", "libprotobuf-dev", "protobuf-compiler", "python3-venv"];
 
-/// What compiles the client of etcd.
-pub(crate) const ETCD: &[&str] = &["libprotobuf-dev", "protobuf-compiler"];
+/// What `quickstart` uses beside that.
+pub(crate) const QUICKSTART: &[&str] = &["curl", "libengine-pkcs11-openssl", "nginx", "opensc", "openssl"];
 
 /// The program that shows that this system is Debian, or derived from it.
 const APT_GET: &str = "/usr/bin/apt-get";
 
-/// Commands that succeed if a package's content is there, so that `quickstart` also works on other systems.
+/// Commands that succeed if a package's content is there. On a system without apt-get, the packages that have
+/// no probe count as installed, and whatever needs a missing one fails and names it.
 const PROBES: &[(&str, &str)] = &[
     ("curl", "command -v curl"),
     ("gcc", "command -v cc"),
@@ -26,6 +28,8 @@ const PROBES: &[(&str, &str)] = &[
     ("nginx", "PATH=$PATH:/usr/sbin command -v nginx"),
     ("opensc", "command -v pkcs11-tool"),
     ("openssl", "command -v openssl"),
+    ("protobuf-compiler", "command -v \"${PROTOC:-protoc}\""),
+    ("python3-venv", "python3 -c 'import ensurepip, venv'"),
 ];
 
 /// What the small Debian system has in which the tests install Strongroom's packages.
@@ -84,13 +88,18 @@ const DEBIAN: &str = "bookworm";
 const SERVICES: &[(&str, &str)] =
     &[("etcd-server", "etcd"), ("haproxy", "haproxy"), ("nginx", "nginx"), ("openssh-server", "ssh")];
 
+/// Returns whether this system installs Debian's packages.
+pub(crate) fn has_apt() -> bool {
+    Path::new(APT_GET).is_file()
+}
+
 /// Fails if Debian packages are missing that this user or this system can't install.
 pub(crate) fn check(wanted: &[&str]) -> Result<(), TaskError> {
     let missing = missing(wanted);
     if missing.is_empty() {
         return Ok(());
     }
-    if !Path::new(APT_GET).exists() {
+    if !has_apt() {
         return Err(TaskError::new(format!(
             "this system has no apt-get, so install these packages yourself; the names are Debian's:\n  {}",
             missing.join(" ")
@@ -148,8 +157,11 @@ pub(crate) fn bootstrap(what: &str, options: &[&str], archive: &Path) -> Result<
 }
 
 /// Unpacks Debian's Prometheus in the folder `prometheus` of the target directory. Installing it would start a service that
-/// listens at all addresses.
+/// listens at all addresses. Without apt-get, the tests take the system's own Prometheus.
 pub(crate) fn unpack_prometheus() -> Result<(), TaskError> {
+    if !has_apt() {
+        return Ok(());
+    }
     let folder = target().join("prometheus");
     // The package is deleted last, so that an interrupted run leaves nothing that looks complete.
     let package = || {
@@ -231,9 +243,10 @@ pub(crate) fn install_python_in(folder: &Path, packages: &[&str]) -> Result<(), 
     let python = folder.join("bin/python3");
     if !has_python_packages(&python, packages) {
         // Debian's own interpreter: another one in the path may lack the venv module.
+        let system_python = if has_apt() { "/usr/bin/python3" } else { "python3" };
         step(
             "make a Python environment",
-            Command::new("/usr/bin/python3").args(["-m", "venv", "--clear"]).arg(folder),
+            Command::new(system_python).args(["-m", "venv", "--clear"]).arg(folder),
         )?;
         step(
             &format!("pip install {}", packages.join(" ")),
@@ -293,9 +306,9 @@ fn missing<'a>(wanted: &[&'a str]) -> Vec<&'a str> {
 }
 
 fn is_installed(package: &str) -> bool {
-    if !Path::new(APT_GET).exists() {
+    if !has_apt() {
         let probe = PROBES.iter().find(|(name, _)| *name == package);
-        return probe.is_some_and(|(_, line)| output(Command::new("sh").args(["-c", line])).is_ok());
+        return probe.is_none_or(|(_, line)| output(Command::new("sh").args(["-c", line])).is_ok());
     }
     output(Command::new("dpkg-query").args(["--show", "--showformat=${db:Status-Status}", package]))
         .is_ok_and(|status| status == "installed")

@@ -2,7 +2,7 @@
 
 use crate::table::any_matches;
 
-/// Patterns as in `table.rs`.
+/// Patterns as in the table of tests.
 const TESTS: &[&str] = &[
     "cluster::failover",
     "cluster::restart",

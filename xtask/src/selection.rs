@@ -1,11 +1,12 @@
 //! Which tests a run has, by the table: those of a level, of a name, or of changed files.
 
 use std::collections::BTreeSet;
+use std::fmt;
 
 use crate::changes::Crate;
 use crate::needs::Need;
 use crate::root;
-use crate::table::{Group, Level, TABLE, any_matches, matches};
+use crate::table::{Group, LINTS, Level, any_matches, groups, has_level, is_default, matches};
 
 /// The tests that any file can break.
 const ALWAYS: [&str; 2] = ["workspace::layers", "workspace::tidy"];
@@ -15,24 +16,31 @@ const ALWAYS: [&str; 2] = ["workspace::layers", "workspace::tidy"];
 pub(crate) struct Selection {
     /// Whether it has the whole default level.
     pub(crate) whole: bool,
-    /// Patterns of tests to run at the default level.
+    /// Patterns of tests to run with the counts of the default level, slow ones too.
     default: BTreeSet<String>,
     /// Patterns of tests to run at the full level.
     full: BTreeSet<String>,
+    /// What is only compiled and linted.
+    lints: BTreeSet<Need>,
 }
 
 impl Selection {
     /// Chooses a whole level.
     pub(crate) fn level(full: bool) -> Self {
         let mut selection = Self { whole: true, ..Self::default() };
-        TABLE.iter().filter(|_| full).for_each(|group| selection.add_group(group));
+        if full {
+            for group in groups() {
+                selection.add_group(group);
+            }
+            selection.lints.extend(LINTS.iter().map(|(need, _)| need));
+        }
         selection
     }
 
     /// Chooses the tests of a subject, of a crate, and those whose names begin so.
     pub(crate) fn named(name: &str, full: bool) -> Self {
         let mut selection = Self::default();
-        let of_subject = TABLE.iter().filter(|group| group.subject == name).flat_map(|group| group.tests);
+        let of_subject = groups().filter(|group| group.subject == name).flat_map(|group| group.tests);
         let crates =
             ["strongroom", "strongroom-aws", "strongroom-daemon"].map(|prefix| format!("{prefix}-{name}"));
         for pattern in of_subject.copied().chain([name]).chain(crates.iter().map(String::as_str)) {
@@ -63,43 +71,46 @@ impl Selection {
     pub(crate) fn runs_in_full(&self, test: &str) -> Option<bool> {
         if any_matches(&self.full, test) {
             // So that `check` doesn't repeat a failed test of the default level with the needs of the full one.
-            return Some(
-                TABLE.iter().any(|group| group.level != Level::Default && any_matches(group.tests, test)),
-            );
+            return Some(has_level(test, Level::is_full));
         }
-        ((self.whole || any_matches(&self.default, test)) && !is_only_full(test)).then_some(false)
+        let is_asked_for = any_matches(&self.default, test) && !is_only_full(test);
+        (is_asked_for || (self.whole && is_default(test))).then_some(false)
     }
 
     /// Returns what the chosen tests need.
     pub(crate) fn needs(&self) -> BTreeSet<Need> {
-        let is_chosen = |group: &&Group| {
-            overlaps(&self.full, group) || (group.level == Level::Default && self.has_default_of(group))
-        };
-        TABLE.iter().filter(is_chosen).flat_map(|group| group.needs).copied().collect()
+        let of_groups = groups().filter(|group| self.runs(group)).flat_map(|group| group.needs);
+        of_groups.chain(&self.lints).copied().collect()
     }
 
-    /// Returns the groups of the full level that concern the chosen tests, and don't run.
+    /// Returns the groups beyond the default level that concern the chosen tests, and don't run.
     pub(crate) fn left_out(&self) -> impl Iterator<Item = &'static Group> {
-        let is_left_out = |group: &&Group| self.has_default_of(group) && !overlaps(&self.full, group);
-        TABLE.iter().filter(|group| group.level != Level::Default).filter(is_left_out)
+        groups().filter(|group| (self.whole || overlaps(&self.default, group)) && !self.runs(group))
     }
 
-    fn has_default_of(&self, group: &Group) -> bool {
-        self.whole || overlaps(&self.default, group)
+    /// Returns whether some tests of a group run at its level.
+    fn runs(&self, group: &Group) -> bool {
+        overlaps(&self.full, group)
+            || (!group.level.is_full() && overlaps(&self.default, group))
+            || (self.whole && group.level == Level::Default)
     }
 
     fn add_group(&mut self, group: &Group) {
-        group.tests.iter().for_each(|pattern| self.add(pattern, group.level != Level::Default));
+        for pattern in group.tests {
+            self.add(pattern, group.level.is_full());
+        }
     }
 
     /// Adds the tests that a file can affect. Returns whether they are known.
     fn add_file(&mut self, file: &str, crates: &[Crate]) -> bool {
         let mut is_known = false;
-        for group in TABLE.iter().filter(|group| group.paths.iter().any(|path| covers(path, file))) {
+        for group in groups().filter(|group| group.paths.iter().any(|path| covers(path, file))) {
             self.add_group(group);
-            // The full level only adds to the tests of a file.
+            // Other levels only add to the tests of a file.
             is_known |= group.level == Level::Default;
         }
+        let linted = LINTS.iter().filter(|(_, paths)| paths.iter().any(|path| covers(path, file)));
+        self.lints.extend(linted.map(|(need, _)| need));
         if let Some(pattern) = end_to_end_tests_of(file) {
             self.add(&pattern, false);
             is_known = true;
@@ -110,10 +121,26 @@ impl Selection {
             if ["tests/", "examples/", "benches/"].iter().any(|folder| inner.starts_with(folder)) {
                 return true;
             }
-            let dependents = crates.iter().filter(|other| other.dependencies.contains(&changed.name));
-            dependents.for_each(|dependent| self.add(&dependent.name, false));
+            for dependent in crates.iter().filter(|other| other.dependencies.contains(&changed.name)) {
+                self.add(&dependent.name, false);
+            }
         }
         is_known
+    }
+}
+
+impl fmt::Display for Selection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.whole {
+            writeln!(f, "the default level")?;
+        }
+        for pattern in self.default.difference(&self.full) {
+            writeln!(f, "{pattern}")?;
+        }
+        for pattern in &self.full {
+            writeln!(f, "{pattern} (full)")?;
+        }
+        Ok(())
     }
 }
 
@@ -123,23 +150,22 @@ pub(crate) fn covers(path: &str, file: &str) -> bool {
 }
 
 /// Returns the pattern for the tests that a file in `tests/` belongs to: those of its module, or else those
-/// of its program.
+/// of its folder.
 fn end_to_end_tests_of(file: &str) -> Option<String> {
-    let (program, rest) = file.strip_prefix("tests/")?.split_once('/')?;
-    let folder = root().join("tests").join(program);
-    if !folder.join("main.rs").is_file() {
+    let (folder, rest) = file.strip_prefix("tests/")?.split_once('/')?;
+    if !groups().flat_map(|group| group.tests).any(|pattern| matches(folder, pattern)) {
         return None;
     }
     let first = rest.split('/').next()?;
-    let module = match first.strip_suffix(".rs") {
-        Some(name) => Some(name).filter(|name| *name != "main"),
-        None => Some(first).filter(|name| folder.join(name).join("mod.rs").is_file()),
-    };
-    Some(module.map_or_else(|| program.to_owned(), |module| format!("{program}::{module}::")))
+    let in_rust = first.strip_suffix(".rs").filter(|name| *name != "main");
+    let in_python = first.strip_prefix("test_").and_then(|name| name.strip_suffix(".py"));
+    let is_module = root().join("tests").join(folder).join(first).join("mod.rs").is_file();
+    let module = in_rust.or(in_python).or(is_module.then_some(first));
+    Some(module.map_or_else(|| folder.to_owned(), |module| format!("{folder}::{module}::")))
 }
 
 fn is_only_full(test: &str) -> bool {
-    TABLE.iter().any(|group| matches!(group.level, Level::Full(_)) && any_matches(group.tests, test))
+    has_level(test, |level| matches!(level, Level::Full(_)))
 }
 
 /// Returns whether a test can match one of the patterns and one of a group's.

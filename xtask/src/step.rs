@@ -23,6 +23,12 @@ impl TaskError {
     pub(crate) fn new(sentence: impl Into<String>) -> Self {
         Self(sentence.into())
     }
+
+    /// Fails with the errors of all results that have one.
+    pub(crate) fn all(results: impl IntoIterator<Item = Result<(), Self>>) -> Result<(), Self> {
+        let errors: Vec<String> = results.into_iter().filter_map(Result::err).map(|error| error.0).collect();
+        if errors.is_empty() { Ok(()) } else { Err(Self(errors.join("\n"))) }
+    }
 }
 
 impl fmt::Display for TaskError {

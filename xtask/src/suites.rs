@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::compile::test_programs;
+use crate::compile::without_warnings;
 use crate::packages::{PYTHON_PKCS11, fill_once, python};
 use crate::step::{TaskError, cannot, cargo, json, step};
 use crate::target;
@@ -61,7 +61,7 @@ fn install_cryptoki(folder: &Path, manifest: &Path) -> Result<(), TaskError> {
     let mut build = cargo(&["build", "--test", "*", "--manifest-path"]);
     build.arg(&manifest).arg("--target-dir").arg(target());
     build.envs([("CARGO_INCREMENTAL", "0"), ("CARGO_PROFILE_DEV_DEBUG", "0")]);
-    for program in test_programs("build the tests of cryptoki", &mut build)? {
+    for program in without_warnings("build the tests of cryptoki", &mut build)?.test_programs {
         let copy = folder.join(&program.name);
         fs::copy(&program.path, &copy).map_err(|error| cannot("copy", &copy, &error))?;
     }

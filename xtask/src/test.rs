@@ -1,17 +1,20 @@
 //! `cargo xtask test` and `cargo xtask check`: format, install, build, lint and run the chosen tests.
 
+use std::collections::BTreeSet;
 use std::thread;
 
-use crate::compile::{self, FEATURES, with_lints};
+use crate::compile::{self, WORKSPACE, with_lints};
 use crate::needs::{self, Need};
-use crate::nextest::{Job, Nextest, Outcome, Test};
+use crate::nextest::{Job, Nextest, Outcome, Pass, Test};
 use crate::selection::Selection;
 use crate::step::{self, TaskError, announce, cargo, step};
-use crate::table::{self, Level, any_matches};
-use crate::{USAGE, changes, failures, lint, portable};
+use crate::table::{self, Level};
+use crate::{USAGE, budget, changes, comments, failures, lint, packages, portable, target};
 
 /// How many of the slowest tests are listed at the end.
 const SLOWEST: usize = 10;
+/// How often an unexpectedly slow test is measured again before the budget refuses it.
+const REPETITIONS: usize = 2;
 /// How many of the files that select the whole default level are named.
 const NAMED_FILES: usize = 5;
 /// The only crate with examples in its documentation; a test in `tests/workspace/tidy.rs` checks that.
@@ -24,72 +27,125 @@ struct Plan {
     lint: bool,
     /// Whether it runs the examples in the documentation.
     examples: bool,
+    /// Whether it checks the links in the crates' documentation.
+    rustdoc: bool,
     /// Whether somebody will soon edit and build again.
     incremental: bool,
 }
 
 /// Runs a level, or the tests of some names.
 pub(crate) fn test(arguments: &[&str]) -> Result<(), TaskError> {
-    let (options, names): (Vec<&str>, Vec<&str>) = arguments.iter().partition(|word| word.starts_with('-'));
-    let full = options.contains(&"--full");
-    let selection = match names[..] {
-        _ if options.len() > usize::from(full) => return Err(TaskError::new(USAGE)),
-        [] => Selection::level(full),
-        [name] => Selection::named(name, full),
+    let selection = match *arguments {
+        [] => Selection::level(false),
+        ["--full"] => Selection::level(true),
+        ["--since", commit] => {
+            let mut selection = affected(&changed_files(Some(commit))?)?;
+            selection.whole = true;
+            selection
+        }
+        [name] if !name.starts_with('-') => Selection::named(name, false),
+        [name, "--full"] | ["--full", name] if !name.starts_with('-') => Selection::named(name, true),
         _ => return Err(TaskError::new(USAGE)),
     };
     let whole = selection.whole;
-    run(&Plan { selection, lint: whole, examples: whole, incremental: !whole })
+    let rustdoc = whole && !arguments.is_empty();
+    run(&Plan { selection, lint: whole, examples: whole, rustdoc, incremental: !whole })
 }
 
 /// Runs what the changes since a commit can affect, and the tests that failed last time.
-pub(crate) fn check(since: Option<&str>) -> Result<(), TaskError> {
-    let commit = since.map_or_else(changes::base, str::to_owned);
-    let files = changes::since(&commit)?;
-    announce(&format!("changed files since {commit}: {}", files.len()));
-    let (mut selection, unknown) = Selection::affected(&files, &changes::crates()?);
-    if !unknown.is_empty() {
-        let more = if unknown.len() > NAMED_FILES { " and others" } else { "" };
-        let named = unknown[..unknown.len().min(NAMED_FILES)].join(", ");
-        eprintln!(
-            "The whole default level runs, because xtask/src/table.rs names no tests for {named}{more}."
-        );
-    }
+pub(crate) fn check(arguments: &[&str]) -> Result<(), TaskError> {
+    let options: Vec<&str> = arguments.iter().copied().filter(|word| *word != "--list").collect();
+    let files = match options[..] {
+        [] => changed_files(None)?,
+        ["--since", commit] => changed_files(Some(commit))?,
+        _ => return Err(TaskError::new(USAGE)),
+    };
+    let mut selection = affected(&files)?;
     for (id, full) in failures::read() {
         eprintln!("Failed last time: {id}");
         selection.add(&id, full);
     }
+    if arguments.contains(&"--list") {
+        eprint!("{selection}");
+        return Ok(());
+    }
     let lint = selection.whole || files.iter().any(|file| lint::is_checked(file));
     let examples = selection.whole || files.iter().any(|file| file.starts_with(WITH_EXAMPLES));
-    run(&Plan { selection, lint, examples, incremental: true })
+    let rustdoc = files.iter().any(|file| file.ends_with(".rs"));
+    run(&Plan { selection, lint, examples, rustdoc, incremental: true })
 }
 
 /// Installs what a level needs.
 pub(crate) fn tools(full: bool) -> Result<(), TaskError> {
     let mut needs = Selection::level(full).needs();
     needs.insert(Need::Linters);
+    packages::install(packages::BUILD)?;
     needs::install(&needs)?;
     step("download crates", &mut cargo(&["fetch", "--locked"]))
 }
 
+/// Returns the changed files, unless they have comments that are too wide.
+fn changed_files(since: Option<&str>) -> Result<Vec<String>, TaskError> {
+    let commit = since.map_or_else(changes::base, str::to_owned);
+    let files = changes::since(&commit)?;
+    announce(&format!("changed files since {commit}: {}", files.len()));
+    comments::check(&commit, &files)?;
+    Ok(files)
+}
+
+fn affected(files: &[String]) -> Result<Selection, TaskError> {
+    let (selection, unknown) = Selection::affected(files, &changes::crates()?);
+    if !unknown.is_empty() {
+        let more = if unknown.len() > NAMED_FILES { " and others" } else { "" };
+        let named = unknown[..unknown.len().min(NAMED_FILES)].join(", ");
+        eprintln!("The whole default level runs, because xtask/src/table names no tests for {named}{more}.");
+    }
+    Ok(selection)
+}
+
+/// Runs the plan. Once the build has passed, no failure keeps the tests from running.
 fn run(plan: &Plan) -> Result<(), TaskError> {
     let mut needs = plan.selection.needs();
-    needs.extend(plan.lint.then_some(Need::Linters));
+    if plan.lint {
+        needs.insert(Need::Linters);
+    }
     // Not after the build, which takes minutes.
     needs::check(&needs)?;
     step("formatting", &mut cargo(&["fmt", "--all", "--check"]))?;
-    needs::install_for_build()?;
+    packages::install(packages::BUILD)?;
+    let targets = needs::targets(&needs);
     // Downloads and compilers hardly delay each other.
-    let install = || needs::install(&needs).and_then(|()| if plan.lint { lint::run() } else { Ok(()) });
-    let (installed, built) = side_by_side(install, || compile::workspace(plan.incremental));
-    installed.and(built)?;
-    // Packing keeps one core busy.
-    let (packed, (tests, examples)) =
-        side_by_side(|| needs::pack(&needs), || (list(), if plan.examples { examples() } else { Ok(()) }));
-    packed?;
-    let (nextest, tests) = tests?;
+    let install = || TaskError::all([needs::install(&needs), if plan.lint { lint::run() } else { Ok(()) }]);
+    let (installed, build) = side_by_side(install, || compile::workspace(&targets, plan.incremental));
+    let build = build?;
+    // Each of the two keeps one core busy.
+    let (packed, documented) = side_by_side(|| needs::pack(&needs), || check_documentation(plan));
 
-    let job = |test: &Test| Some(Job { full: plan.selection.runs_in_full(&test.id)?, test: test.clone() });
+    let tested = run_tests(&plan.selection, needs.contains(&Need::SdkTests));
+    TaskError::all([installed, packed, documented, build.check_size(), tested])
+}
+
+fn side_by_side<A: Send, B>(one: impl FnOnce() -> A + Send, other: impl FnOnce() -> B) -> (A, B) {
+    thread::scope(|scope| {
+        let one = scope.spawn(one);
+        let other = other();
+        (one.join().expect("a step doesn't panic"), other)
+    })
+}
+
+fn check_documentation(plan: &Plan) -> Result<(), TaskError> {
+    if plan.examples {
+        let mut examples = cargo(&["test", "--doc", "--quiet"]);
+        step("examples in the documentation", with_lints(examples.args(WORKSPACE)))?;
+    }
+    if plan.rustdoc { compile::check_documentation(&target().join("debug")) } else { Ok(()) }
+}
+
+fn run_tests(selection: &Selection, with_sdk: bool) -> Result<(), TaskError> {
+    let nextest = Nextest::new(with_sdk)?;
+    let tests = nextest.list()?;
+    table::check(&tests, with_sdk, portable::patterns().chain(budget::patterns()))?;
+    let job = |test: &Test| Some(Job { full: selection.runs_in_full(&test.id)?, test: test.clone() });
     let jobs: Vec<Job> = tests.iter().filter_map(job).collect();
     if jobs.is_empty() {
         return Err(TaskError::new(format!(
@@ -97,56 +153,43 @@ fn run(plan: &Plan) -> Result<(), TaskError> {
             table::subjects().join(", ")
         )));
     }
-    let mut outcomes = nextest.run(&jobs, false)?;
-    let again: Vec<Job> = jobs.into_iter().filter(|job| portable::runs(&job.test.id)).collect();
+    let jobs_where = |is_wanted: &dyn Fn(&str) -> bool| -> Vec<Job> {
+        jobs.iter().filter(|job| is_wanted(&job.test.id)).cloned().collect()
+    };
+    let mut outcomes = nextest.run(&jobs, Pass::FIRST)?;
+    let again = jobs_where(&portable::runs);
     if !again.is_empty() {
-        outcomes.extend(nextest.run(&again, true)?);
+        outcomes.extend(nextest.run(&again, Pass::PORTABLE)?);
+    }
+    // The search for an RSA key's primes, for one, sometimes takes several times as long as usual.
+    for _ in 0..REPETITIONS {
+        let slow = budget::Usage::of(&outcomes).unexpectedly_slow();
+        let again = jobs_where(&|id| slow.iter().any(|(slow, _)| slow == id));
+        if !again.is_empty() {
+            keep_cheaper(&mut outcomes, nextest.run(&again, Pass::REPETITION)?);
+        }
     }
     failures::update(&tests, &outcomes)?;
-    conclude(&plan.selection, outcomes)?;
-    // A broken example must not hide what the tests find.
-    examples
+    conclude(selection, outcomes)
 }
 
-fn side_by_side<A: Send, B>(one: impl FnOnce() -> A + Send, other: impl FnOnce() -> B) -> (A, B) {
-    thread::scope(|scope| {
-        let (one, other) = (scope.spawn(one), other());
-        (one.join().expect("a step doesn't panic"), other)
-    })
-}
-
-/// Returns all tests. Fails if the table is out of date, since a renamed test would silently change its level.
-fn list() -> Result<(Nextest, Vec<Test>), TaskError> {
-    let nextest = Nextest::new()?;
-    let tests = nextest.list()?;
-    if let Some(gone) = table::patterns()
-        .chain(portable::patterns())
-        .find(|pattern| !tests.iter().any(|test| table::matches(pattern, &test.id)))
-    {
-        return Err(TaskError::new(format!(
-            "no test is called {gone}, which xtask/src/table.rs or portable.rs lists"
-        )));
+/// Replaces each outcome by its repetition, if that was cheaper or has failed.
+fn keep_cheaper(outcomes: &mut [Outcome], repetitions: Vec<Outcome>) {
+    for again in repetitions {
+        let first = outcomes.iter_mut().find(|first| first.id == again.id).expect("a test that has run");
+        if !again.passed || again.cpu_seconds < first.cpu_seconds {
+            *first = again;
+        }
     }
-    let is_listed = |id: &str| table::TABLE.iter().any(|group| any_matches(group.tests, id));
-    if let Some(new) = tests.iter().find(|test| test.is_end_to_end() && !is_listed(&test.id)) {
-        return Err(TaskError::new(format!("the test {} needs a group in xtask/src/table.rs", new.id)));
-    }
-    Ok((nextest, tests))
 }
 
-fn examples() -> Result<(), TaskError> {
-    step(
-        "examples in the documentation",
-        with_lints(cargo(&["test", "--workspace", "--doc", "--quiet"]).args(FEATURES)),
-    )
-}
-
-/// Prints the slow tests, what was left out, the time of each step, and the sum.
+/// Prints the slow tests, the time of each step, what was left out, the budget, and the sum.
 fn conclude(selection: &Selection, mut outcomes: Vec<Outcome>) -> Result<(), TaskError> {
-    outcomes.sort_by(|one, other| other.seconds.total_cmp(&one.seconds));
-    announce("slowest tests");
+    outcomes.sort_by(|one, other| other.cpu_seconds.total_cmp(&one.cpu_seconds));
+    let list = budget::write_times(&outcomes)?;
+    announce(&format!("tests with the most CPU time; {} has all", list.display()));
     for outcome in outcomes.iter().take(SLOWEST) {
-        eprintln!("{:6.1} s  {}", outcome.seconds, outcome.id);
+        eprintln!("{:6.1} s  {}", outcome.cpu_seconds, outcome.id);
     }
     step::print_times();
     let mut left_out = selection.left_out().peekable();
@@ -154,14 +197,31 @@ fn conclude(selection: &Selection, mut outcomes: Vec<Outcome>) -> Result<(), Tas
         announce("left to `cargo xtask test --full`");
     }
     for group in left_out {
-        if let Level::Full(what) | Level::Larger(what) = group.level {
+        if let Level::Slow(what) | Level::Full(what) | Level::Larger(what) = group.level {
             eprintln!("{}: {what}", group.subject);
         }
     }
-    let failed: Vec<_> = outcomes.iter().filter(|one| !one.passed).map(failures::summary).collect();
+    let usage = budget::Usage::of(&outcomes);
+    announce("budget of the default level, in CPU seconds");
+    eprint!("{usage}");
+    let failed: Vec<&Outcome> = outcomes.iter().filter(|one| !one.passed).collect();
     eprintln!("\n{} passed, {} failed", outcomes.len() - failed.len(), failed.len());
+    TaskError::all([usage.check(), report(&failed)])
+}
+
+fn report(failed: &[&Outcome]) -> Result<(), TaskError> {
     if failed.is_empty() {
         return Ok(());
     }
-    Err(TaskError::new(format!("\nFailed: tests; `cargo xtask check` repeats them\n{}", failed.join("\n"))))
+    let mut lines = vec!["\nFailed: tests; `cargo xtask check` repeats them".to_owned()];
+    lines.extend(failed.iter().copied().map(failures::summary));
+    if !packages::has_apt() {
+        let needs: BTreeSet<Need> =
+            failed.iter().flat_map(|one| Selection::named(&one.id, one.full).needs()).collect();
+        lines.push(format!(
+            "This system has no apt-get, so nothing was installed. These tests can need what Debian has in:\n  {}",
+            needs::debian(&needs).join(" ")
+        ));
+    }
+    Err(TaskError::new(lines.join("\n")))
 }

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 use strongroom_testkit::{Finished, run_any, wait_until};
-
-use crate::service::Service;
+use strongroom_tests::aws_service::Service;
 
 fn call(service: &Service, command: &str, arguments: &[&str]) -> Finished {
     let mut aws = service.client("/usr/bin/aws");

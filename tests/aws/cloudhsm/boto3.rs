@@ -4,8 +4,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use strongroom_testkit::{run, run_with, wait_until};
-
-use crate::service::Service;
+use strongroom_tests::aws_service::Service;
 
 macro_rules! scenarios {
     ($($scenario:ident)*) => {

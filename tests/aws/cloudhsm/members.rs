@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use strongroom_aws::{ApiConfig, ApiServer};
 use strongroom_testkit::{python, run};
+use strongroom_tests::aws_service::{Service, client_at, python_program};
 
 use crate::cloudhsm::echo::Echo;
-use crate::service::{Service, client_at, python_program};
 
 #[test]
 fn boto3_gets_modeled_members() {

@@ -1,4 +1,4 @@
-//! The AWS API by real clients: boto3, Debian's `awscli` and the crate `aws-sdk-cloudhsmv2`.
+//! The AWS API by real clients: boto3 and Debian's `awscli`.
 //!
 //! What each wire protocol does with every single member is in `crates/aws-cloudhsm/tests`, where the
 //! operations in memory are from, too.
@@ -10,5 +10,5 @@ mod boto3;
 mod echo;
 mod exceptions;
 mod members;
-pub(crate) mod rust_sdk;
+mod refusing_server;
 mod terraform;

@@ -4,9 +4,9 @@ use std::path::Path;
 use std::process::Command;
 
 use strongroom_testkit::{free_port, run};
+use strongroom_tests::aws_service::Service;
 
 use crate::kms::{command, play};
-use crate::service::Service;
 
 #[test]
 fn each_failed_connection_has_its_cause() {
@@ -35,7 +35,9 @@ fn with_proxies(program: &str) {
     let certificates = tempfile::Builder::new().prefix("sr").tempdir().expect("a temporary folder");
     let file = |name: &str| certificates.path().join(name).display().to_string();
     certify(certificates.path());
-    let (own, faulty, nobody) = (free_port(), free_port(), free_port());
+    let own = free_port();
+    let faulty = free_port();
+    let nobody = free_port();
     let proxy = |host: &str, port: u16| {
         // The tests wait for the timeout of the faulty proxy only.
         let timeout = if port == faulty { 2000 } else { 20_000 };

@@ -1,7 +1,7 @@
 //! Keys of KMS's own.
 
 use crate::kms::play;
-use crate::service::Service;
+use strongroom_tests::aws_service::Service;
 
 #[test]
 fn other_software_agrees_with_each_kind_of_key() {

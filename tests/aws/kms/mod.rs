@@ -9,8 +9,7 @@ use std::path::Path;
 use std::process::Command;
 
 use strongroom_testkit::{Finished, python, run};
-
-use crate::service::Service;
+use strongroom_tests::aws_service::Service;
 
 /// Runs a program in `tests/aws/kms` with a daemon. The program checks by itself.
 #[track_caller]

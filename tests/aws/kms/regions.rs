@@ -1,7 +1,7 @@
 //! Keys in several regions.
 
 use crate::kms::play;
-use crate::service::Service;
+use strongroom_tests::aws_service::Service;
 
 #[test]
 fn replicas_stay_in_their_partition_and_obey_their_own_policies() {

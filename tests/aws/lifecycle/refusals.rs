@@ -18,7 +18,8 @@ fn delete_hsm_keeps_hsm_if_backup_fails() {
     let (id, hsms) = active(&daemon);
     make_key(&daemon, &id, "letters");
     let before = signature(&daemon, &id, ANN, "letters");
-    let (folder, aside) = (daemon.home().join("backups"), daemon.home().join("aside"));
+    let folder = daemon.home().join("backups");
+    let aside = daemon.home().join("aside");
     let of = json!({"clusterIds": [id]});
     for (place, (hsm, address)) in hsms.iter().enumerate() {
         let count = backups(&daemon, HERE, of.clone()).len();

@@ -12,10 +12,9 @@ use strongroom_model::{
     AttributeType as A, Attributes, Blob, Mechanism, MechanismType, NodeId, ObjectClass, ReturnCode, hex,
 };
 use strongroom_testkit::{run, run_any, strongroom};
+use strongroom_tests::aws_service::Service;
 use strongroom_tests::program;
 use strongroom_wire::{AttributeResult, Request, Response};
-
-use crate::service::Service;
 
 const CLUSTER: &str = "aws-private-ca";
 
@@ -60,7 +59,8 @@ fn after_a_restore_no_other_key_signs_for_a_lost_one() {
     let create = |service: &Service| key(create(service, "EC_prime256v1", "SHA256WITHECDSA"));
     let kept = create(&service);
     let backup = service.strongroom(&["backup", "create", "--cluster", CLUSTER]);
-    let (lost, hsm) = (create(&service), log_in(&home));
+    let lost = create(&service);
+    let hsm = log_in(&home);
     let sign = |key| hsm.sign(key, &Mechanism::plain(MechanismType::ECDSA_SHA256), &Blob::new(), false);
     assert!(sign(&kept).is_ok() && sign(&lost).is_ok());
     let handle = hsm.find(&lost).unwrap().handle;

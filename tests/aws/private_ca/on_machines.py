@@ -1,4 +1,4 @@
-"""Uses an authority through the APIs of one or more machines. `tests/aws/machines.rs` runs this.
+"""Uses an authority through the APIs of one or more machines. `tests/sdk/machines.rs` runs this.
 
 Usage: on_machines.py FILE ENDPOINT...
 

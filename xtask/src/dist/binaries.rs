@@ -46,7 +46,7 @@ impl Binaries {
 
     /// Builds them for old systems. Zig has the old C library's symbols, and compiles C for any processor.
     pub(super) fn build(processor: Processor) -> Result<Self, TaskError> {
-        packages::install(packages::ETCD)?;
+        packages::install(packages::BUILD)?;
         rust_target::add(&processor.triple())?;
         let mut build = zigbuild(&format!("{}.{GLIBC}", processor.triple()));
         build.args(["--release", "--features", "strongroom/etcd"]);

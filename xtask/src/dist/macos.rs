@@ -7,7 +7,7 @@ use std::process::Command;
 
 use super::binaries::{COMMAND, build_folder, zigbuild};
 use super::{LINKER, PACKERS, copy, install_from_pypi, tar, version, wheel};
-use crate::compile::{test_programs, with_lints};
+use crate::compile::{with_lints, without_warnings};
 use crate::step::{TaskError, announce, cannot, create_folder, step};
 use crate::{rust_target, target};
 
@@ -29,7 +29,7 @@ pub(crate) fn install_tools() -> Result<(), TaskError> {
 
 /// Compiles and lints in the tests' profile, and makes the packages in the folder `macos` of the target directory.
 pub(crate) fn pack_for_tests() -> Result<(), TaskError> {
-    test_programs("build and lint for macOS", with_lints(&mut cargo_build()))?;
+    without_warnings("build and lint for macOS", with_lints(&mut cargo_build()))?;
     pack(&target().join(TRIPLE).join("debug"), &target().join("macos"))
 }
 

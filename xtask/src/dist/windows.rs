@@ -116,7 +116,9 @@ mod tests {
     fn only_dlls_for_x86_64_are_accepted() {
         let folder = tempfile::tempdir().unwrap();
         let complaint = |content: &[u8]| {
-            FILES.iter().for_each(|file| fs::write(folder.path().join(file), content).unwrap());
+            for file in FILES {
+                fs::write(folder.path().join(file), content).unwrap();
+            }
             WindowsBinaries::of(folder.path()).err().map(|error| error.to_string())
         };
         let dll = |machine: &[u8]| [b"MZ", &[0; 58][..], &[64, 0, 0, 0], b"PE\0\0", machine].concat();

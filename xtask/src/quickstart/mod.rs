@@ -9,8 +9,8 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::step::{TaskError, announce, cannot, cargo, create_folder, output, step};
-use crate::{packages, target};
+use crate::step::{TaskError, announce, cannot, create_folder, output};
+use crate::{compile, packages, target};
 
 const RSA_KEY: &str = "quickstart-rsa";
 const EC_KEY: &str = "quickstart-ec";
@@ -29,9 +29,8 @@ struct Cluster {
 
 /// Runs it. Doing it again uses the cluster and the keys that are there.
 pub(crate) fn run(home: Option<&Path>) -> Result<(), TaskError> {
-    packages::install(packages::QUICKSTART)?;
-    // The same command as in the manual, which then has nothing left to compile.
-    step("build", &mut cargo(&["build"]))?;
+    packages::install(&[packages::BUILD, packages::QUICKSTART].concat())?;
+    compile::product()?;
     let folder = target().join("quickstart");
     create_folder(&folder)?;
     announce("bring up a cluster of two nodes");
@@ -166,7 +165,8 @@ impl Cluster {
     }
 
     fn say_what_comes_next(&self, folder: &Path) {
-        let (strongroom, home) = (self.strongroom.display(), self.home.display());
+        let strongroom = self.strongroom.display();
+        let home = self.home.display();
         let uri = self.uri(EC_KEY);
         eprintln!(
             "

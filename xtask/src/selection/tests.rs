@@ -2,12 +2,13 @@ use std::io::Write;
 use std::process::Command;
 
 use super::*;
-use crate::conda::{OTHER_JDKS, TERRAFORM};
+use crate::conda::{MDBOOK, OTHER_JDKS, TERRAFORM};
 use crate::step::output;
-use crate::{changes, root, table};
+use crate::{changes, needs, root, table};
 
 const SIMULATOR: &str = "strongroom-cluster simulator no_seed_breaks_an_invariant";
 const SYSTEMD: &str = "packages::systemd_service_of_rpm";
+const SLOW: &str = "twin::safety::Interruptions";
 
 fn affected(file: &str) -> Selection {
     Selection::affected(&[file.to_owned()], &changes::crates().unwrap()).0
@@ -20,18 +21,17 @@ fn default_level_names_all_that_it_leaves_out() {
     assert_eq!(selection.runs_in_full("strongroom-text strongroom_text any"), Some(false));
     assert_eq!(selection.runs_in_full(SYSTEMD), None);
     assert!(!selection.needs().contains(&Need::Conda(OTHER_JDKS)));
-    assert_eq!(
-        selection.left_out().count(),
-        TABLE.iter().filter(|group| group.level != Level::Default).count()
-    );
+    assert_eq!(selection.left_out().count(), groups().filter(|group| group.level != Level::Default).count());
 }
 
 #[test]
 fn full_level_leaves_nothing_out() {
     let selection = Selection::level(true);
     assert_eq!([SIMULATOR, SYSTEMD].map(|test| selection.runs_in_full(test)), [Some(true); 2]);
+    assert_eq!(selection.runs_in_full(SLOW), Some(false));
+    assert!(selection.needs().contains(&Need::Benchmarks));
     assert!(selection.runs_in_full("aws::kms::keys::any").is_some());
-    assert!(TABLE.iter().flat_map(|group| group.needs).all(|need| selection.needs().contains(need)));
+    assert!(groups().flat_map(|group| group.needs).all(|need| selection.needs().contains(need)));
     assert_eq!(selection.left_out().count(), 0);
 }
 
@@ -96,6 +96,54 @@ fn changed_file_selects_tests_of_the_full_level() {
 }
 
 #[test]
+fn default_level_needs_no_large_tool() {
+    let needs = Selection::level(false).needs();
+    for need in [Need::System, Need::Packages, Need::Node, Need::SdkTests, Need::Conda(&[MDBOOK])] {
+        assert!(!needs.contains(&need), "{need:?}");
+    }
+    for package in ["chromium", "golang-go", "mmdebstrap"] {
+        assert!(!needs::debian(&needs).contains(&package), "{package}");
+    }
+}
+
+#[test]
+fn slow_test_runs_for_its_paths_and_its_subject() {
+    for selection in [
+        affected("crates/probe/src/lib.rs"),
+        affected("tests/twin/test_safety.py"),
+        Selection::named("twin", false),
+    ] {
+        assert!(selection.runs_in_full(SLOW).is_some(), "{selection}");
+    }
+    for selection in [Selection::level(false), affected("Cargo.lock")] {
+        assert_eq!(selection.runs_in_full(SLOW), None, "{selection}");
+    }
+    assert!(affected("tests/sdk/bucket.rs").needs().contains(&Need::SdkTests));
+}
+
+#[test]
+fn each_slow_test_has_paths_in_the_product() {
+    let slow = groups().filter(|group| matches!(group.level, Level::Slow(_))).flat_map(|group| group.tests);
+    // The tests of a crate, whose IDs have blanks, run when it changes.
+    for pattern in slow.filter(|pattern| !pattern.contains(' ')) {
+        let mut its_groups = groups().filter(|group| overlaps(&BTreeSet::from([pattern.to_string()]), group));
+        assert!(
+            its_groups.any(|group| group.paths.iter().any(|path| !path.starts_with("tests/"))),
+            "{pattern}"
+        );
+    }
+}
+
+#[test]
+fn module_needs_wine_only_for_its_abi_and_handles() {
+    let selection = affected("pkcs11-shim/src/login.rs");
+    assert!(!selection.whole);
+    assert!(selection.needs().contains(&Need::WindowsLints));
+    assert!(!selection.needs().contains(&Need::Wine));
+    assert!(affected("pkcs11-shim/src/handles.rs").needs().contains(&Need::Wine));
+}
+
+#[test]
 fn unknown_file_selects_the_whole_default_level() {
     for file in ["new/file.rs", "Cargo.lock", "crates/node/src/lib.rs", "tests/support/lib.rs"] {
         let selection = affected(file);
@@ -108,7 +156,7 @@ fn unknown_file_selects_the_whole_default_level() {
 #[test]
 fn each_path_of_the_table_covers_a_file() {
     let files = output(Command::new("git").arg("ls-files").current_dir(root())).unwrap();
-    for path in TABLE.iter().flat_map(|group| group.paths) {
+    for path in groups().map(|group| group.paths).chain(LINTS.iter().map(|(_, paths)| *paths)).flatten() {
         assert!(files.lines().any(|file| covers(path, file)), "no file is {path}");
     }
 }

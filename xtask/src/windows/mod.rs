@@ -6,7 +6,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::compile::{test_programs, with_lints};
+use crate::compile::{check_documentation, with_lints, without_warnings};
 use crate::packages::{self, PYTHON_FOR_WINDOWS, fill_once};
 use crate::step::{TaskError, cannot, create_folder, step};
 use crate::{conda, native, target};
@@ -30,17 +30,26 @@ pub(crate) fn run(subcommand: &str, arguments: &[&str]) -> Result<(), TaskError>
 /// The crates' test programs get links in the folder `tests`.
 pub(crate) fn build() -> Result<PathBuf, TaskError> {
     let mut build = cargo_for_windows("build")?;
-    test_programs("build and lint for Windows", with_lints(build.args(PACKAGES)))?;
+    without_warnings("build and lint for Windows", with_lints(build.args(PACKAGES)))?;
     let mut build = cargo_for_windows("test")?;
-    let programs =
-        test_programs("build the tests for Windows", with_lints(build.arg("--no-run").args(native::TESTS)))?;
+    let built = without_warnings(
+        "build the tests for Windows",
+        with_lints(build.arg("--no-run").args(native::TESTS)),
+    )?;
     let tests = folder().join("tests");
     let _ = fs::remove_dir_all(&tests);
-    for program in programs {
+    for program in built.test_programs {
         let link = create_folder(&tests)?.join(program.name).with_extension("exe");
         fs::hard_link(&program.path, &link).map_err(|error| cannot("create", &link, &error))?;
     }
-    Ok(target().join(TRIPLE).join("debug"))
+    let binaries = target().join(TRIPLE).join("debug");
+    check_documentation(&binaries)?;
+    Ok(binaries)
+}
+
+/// Lints the packages without building them. Warnings fail it.
+pub(crate) fn lint() -> Result<(), TaskError> {
+    without_warnings("lint for Windows", with_lints(cargo_for_windows("check")?.args(PACKAGES))).map(drop)
 }
 
 /// Installs .NET, Java and Python for Windows, and the latter's packages in the folder `site`.
@@ -49,7 +58,8 @@ pub(crate) fn install_clients() -> Result<(), TaskError> {
     conda::WINDOWS_JDK.install()?;
     conda::WINDOWS_PYTHON.install()?;
     packages::install_python()?;
-    let (version, wanted) = (conda::WINDOWS_PYTHON.release, PYTHON_FOR_WINDOWS.join(" "));
+    let version = conda::WINDOWS_PYTHON.release;
+    let wanted = PYTHON_FOR_WINDOWS.join(" ");
     fill_once(&folder().join("site"), &format!("{version} {wanted}"), |site| {
         let mut pip = Command::new(packages::python());
         pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--only-binary=:all:"]);

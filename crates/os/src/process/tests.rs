@@ -26,13 +26,13 @@ fn child_plays_its_role() {
         Ok("exit") => std::process::exit(7),
         Ok("parent") => {
             let mut sleeper = child("sleep").stdout(Stdio::inherit()).spawn().unwrap();
-            writeln!(io::stdout(), "\nstarted").unwrap();
+            writeln!(io::stdout(), "\nstarted").expect("a pipe");
             sleeper.wait().unwrap();
         }
         Ok("starter") => {
             let mut command = child("sleep");
             command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-            writeln!(io::stdout(), "\n{}", spawn_daemon(&mut command).unwrap().id()).unwrap();
+            writeln!(io::stdout(), "\n{}", spawn_daemon(&mut command).unwrap().id()).expect("a pipe");
         }
         Ok("echo") => {
             let channel = ParentChannel::open().unwrap();

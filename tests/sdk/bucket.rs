@@ -118,11 +118,14 @@ fn scheduled_image_in_the_bucket_restores_the_installation() {
     configure(&mut cluster, service.address, SECRET);
     data(&mut cluster.strongroom(&["up", "--cluster", "second", "--nodes", "1"]));
     cluster.stop();
-    let (home, keys) = (cluster.home(), cluster.folder().join("lost"));
+    let home = cluster.home();
+    let keys = cluster.folder().join("lost");
     let config = fs::read_to_string(home.join("config.toml")).unwrap();
     fs::write(home.join("config.toml"), config.replace("every_hours = 0", "")).unwrap();
     fs::remove_dir_all(home.join("backups")).unwrap();
-    service.images().iter().for_each(|image| fs::remove_file(image).unwrap());
+    for image in service.images() {
+        fs::remove_file(image).unwrap();
+    }
     cluster.start_again();
     wait_until("both scheduled images in the bucket", PATIENCE, || service.images().len() == 2);
     let id = data(&mut cluster.strongroom(&["backup", "list"]))["backups"][0]["id"].take();

@@ -18,7 +18,7 @@ use strongroom_tests::etcd::Member;
 use strongroom_tests::installation::{PATIENCE, Site, install};
 use strongroom_tests::{alone, alone_with_own_network};
 
-use crate::cloudhsm::rust_sdk::{block_on, describe_cluster, wait_for_cluster};
+use crate::cloudhsm::{block_on, describe_cluster, wait_for_cluster};
 
 const PORT: u16 = 5556;
 
@@ -169,7 +169,7 @@ async fn use_kms(apis: &[Apis]) -> (String, Blob) {
 #[track_caller]
 fn use_private_ca(apis: &[Apis]) {
     let mut command = Command::new(python());
-    command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("aws/private_ca/on_machines.py"));
+    command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("../aws/private_ca/on_machines.py"));
     command.arg(env::temp_dir().join("authority.json")).args(apis.iter().map(|api| &api.endpoint));
     command.env("STRONGROOM_BIN_DIR", bin_dir()).env("PYTHONDONTWRITEBYTECODE", "1");
     run_with(&mut command, b"", PATIENCE).expect_success();

@@ -14,7 +14,8 @@ use strongroom_testkit::{Background, Finished, free_port, python, run, strongroo
 use tempfile::TempDir;
 
 /// The daemon. Dropping it ends it and removes the home.
-pub(crate) struct Service {
+#[derive(Debug)]
+pub struct Service {
     daemon: Background,
     folder: TempDir,
     port: u16,
@@ -23,19 +24,19 @@ pub(crate) struct Service {
 impl Service {
     /// A daemon with nothing in it.
     #[track_caller]
-    pub(crate) fn start() -> Self {
+    pub fn start() -> Self {
         Self::configured("")
     }
 
     /// A daemon with more in the section `[aws]`, and sections after it.
     #[track_caller]
-    pub(crate) fn configured(more: &str) -> Self {
+    pub fn configured(more: &str) -> Self {
         Self::configured_with("", more)
     }
 
     /// A daemon with more before and in the section `[aws]`.
     #[track_caller]
-    pub(crate) fn configured_with(before: &str, more: &str) -> Self {
+    pub fn configured_with(before: &str, more: &str) -> Self {
         let folder = tempfile::Builder::new().prefix("sr").tempdir().expect("a temporary folder");
         let port = free_port();
         let text = format!("{before}[aws]\nlisten = \"127.0.0.1:{port}\"\n{more}");
@@ -59,7 +60,7 @@ impl Service {
     }
 
     /// Kills the daemon, and starts it again.
-    pub(crate) fn crash(&mut self) {
+    pub fn crash(&mut self) {
         self.daemon.signal(Signal::KILL);
         self.daemon.wait(Duration::from_secs(20));
         self.daemon = serve(self.folder.path());
@@ -67,7 +68,7 @@ impl Service {
     }
 
     /// Stops the daemon, copies its home and the test's files as a backup does, and starts another daemon with the copies.
-    pub(crate) fn restore_elsewhere(&mut self) {
+    pub fn restore_elsewhere(&mut self) {
         self.daemon.signal(Signal::TERM);
         self.daemon.wait(Duration::from_secs(20));
         let copy = tempfile::Builder::new().prefix("sr").tempdir().expect("a temporary folder");
@@ -78,29 +79,30 @@ impl Service {
     }
 
     /// A folder for the test's own files.
-    pub(crate) fn folder(&self) -> &Path {
+    pub fn folder(&self) -> &Path {
         self.folder.path()
     }
 
-    pub(crate) fn home(&self) -> PathBuf {
+    /// Returns its home directory.
+    pub fn home(&self) -> PathBuf {
         self.folder.path().join("h")
     }
 
     /// Where clients are to call.
-    pub(crate) fn endpoint(&self) -> String {
+    pub fn endpoint(&self) -> String {
         format!("http://127.0.0.1:{}", self.port)
     }
 
     /// What the command prints when it succeeds.
     #[track_caller]
-    pub(crate) fn strongroom(&self, arguments: &[&str]) -> Value {
+    pub fn strongroom(&self, arguments: &[&str]) -> Value {
         let printed = run(Command::new(strongroom()).args(arguments).arg("--home").arg(self.home())).stdout();
         let mut printed: Value = serde_json::from_str(&printed).expect("JSON");
         printed["data"].take()
     }
 
     /// A client's program, told by its environment where the API is.
-    pub(crate) fn client(&self, program: impl AsRef<OsStr>) -> Command {
+    pub fn client(&self, program: impl AsRef<OsStr>) -> Command {
         let mut command = client_at(&self.endpoint(), program);
         command
             .current_dir(self.folder())
@@ -110,7 +112,7 @@ impl Service {
     }
 
     /// A program in `tests/aws/cloudhsm`.
-    pub(crate) fn python(&self, program: &str) -> Command {
+    pub fn python(&self, program: &str) -> Command {
         let mut command = self.client(python());
         command.arg(python_program(program));
         command
@@ -118,13 +120,13 @@ impl Service {
 
     /// Plays a scenario of `with_boto3.py`; the program checks by itself.
     #[track_caller]
-    pub(crate) fn play(&self, scenario: &str, protocol: &str) -> Finished {
+    pub fn play(&self, scenario: &str, protocol: &str) -> Finished {
         run(self.python("with_boto3.py").arg(scenario).env("PROTOCOL", protocol))
     }
 }
 
 /// A client's program, told by its environment where the API is.
-pub(crate) fn client_at(endpoint: &str, program: impl AsRef<OsStr>) -> Command {
+pub fn client_at(endpoint: &str, program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new(program);
     command.env_remove("AWS_PROFILE").envs([
         ("AWS_ENDPOINT_URL", endpoint),
@@ -142,7 +144,7 @@ pub(crate) fn client_at(endpoint: &str, program: impl AsRef<OsStr>) -> Command {
 }
 
 /// A program in `tests/aws/cloudhsm`.
-pub(crate) fn python_program(name: &str) -> PathBuf {
+pub fn python_program(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("aws/cloudhsm").join(name)
 }
 

@@ -6,8 +6,7 @@ use aws_sdk_cloudhsmv2::Client;
 use aws_sdk_cloudhsmv2::config::{BehaviorVersion, Config, Credentials, Region};
 use aws_sdk_cloudhsmv2::types::{BackupState, Cluster, ClusterMode, ClusterState, HsmState, Tag};
 use strongroom_testkit::run;
-
-use crate::service::Service;
+use strongroom_tests::aws_service::Service;
 
 /// A client of an endpoint, without TLS.
 pub(crate) fn client(endpoint: &str) -> Client {

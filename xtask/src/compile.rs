@@ -111,7 +111,8 @@ pub(crate) fn check_documentation(binaries: &Path) -> Result<(), TaskError> {
     let what = "check the crates' documentation";
     announce(what);
     let began = Instant::now();
-    let pages = target().join("rustdoc-pages");
+    // Not one folder for all systems, whose checks run at the same time.
+    let pages = binaries.join("rustdoc-pages");
     for entry in fs::read_dir(binaries.join("rustdoc")).into_iter().flatten().flatten() {
         let file = entry.path();
         let command = fs::read_to_string(&file).map_err(|error| cannot("read", &file, &error))?;

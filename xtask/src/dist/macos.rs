@@ -7,7 +7,7 @@ use std::process::Command;
 
 use super::binaries::{COMMAND, build_folder, zigbuild};
 use super::{LINKER, PACKERS, copy, install_from_pypi, tar, version, wheel};
-use crate::compile::{with_lints, without_warnings};
+use crate::compile::{check_documentation, with_lints, without_warnings};
 use crate::step::{TaskError, announce, cannot, create_folder, step};
 use crate::{rust_target, target};
 
@@ -30,7 +30,9 @@ pub(crate) fn install_tools() -> Result<(), TaskError> {
 /// Compiles and lints in the tests' profile, and makes the packages in the folder `macos` of the target directory.
 pub(crate) fn pack_for_tests() -> Result<(), TaskError> {
     without_warnings("build and lint for macOS", with_lints(&mut cargo_build()))?;
-    pack(&target().join(TRIPLE).join("debug"), &target().join("macos"))
+    let binaries = target().join(TRIPLE).join("debug");
+    check_documentation(&binaries)?;
+    pack(&binaries, &target().join("macos"))
 }
 
 /// Returns whether a folder is that of a build for macOS.

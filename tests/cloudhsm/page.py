@@ -1,0 +1,131 @@
+"""Renders the generated part of docs/reference/fidelity.md."""
+
+import re
+
+from evidence import AREAS, KINDS, OBSERVATIONS, SOURCES
+from outcome import REFUSED, WORKS
+
+ALL = list(OBSERVATIONS.values())
+
+
+def render():
+    sections = [summary(), differences(), guesses(), conflicts(), observations(), credits_()]
+    return "\n\n".join(block for section in sections for block in section) + "\n"
+
+
+def summary():
+    yield "## Summary"
+    comparable = [row for row in ALL if row.ours or not row.not_replayed]
+    yield (
+        f"**{sum(map(agrees, ALL))} of {len(comparable)} comparable observations agree.** The others are "
+        f"[different on purpose](#observed-differences). Another {len(ALL) - len(comparable)} can't be compared."
+    )
+    rows = []
+    for name, area in AREAS.items():
+        own = [row for row in ALL if row.area == name]
+        counts = [sum(row.kind in kinds for row in own) for kinds in KINDS.values()]
+        unknown = " ".join(f"{prose(text)}." for text in area["unknown"])
+        rows.append([f"[{area['title']}](#{anchor(area['title'])})", len(own), sum(map(agrees, own)), *counts, unknown])
+    yield table(["area", "observations", "agree", *(f"rest on {heading}" for heading in KINDS), "unknown"], rows)
+
+
+def differences():
+    yield "## Observed differences"
+    rows = [[link(row), answer(row.answer), answer(row.ours), prose(row.reason)] for row in ALL if row.ours]
+    yield table(["observation", "CloudHSM", "Strongroom", "reason"], rows)
+
+
+def guesses():
+    yield "## Guesses"
+    yield "Where the sources leave a part open, Strongroom has to choose. Don't let a program depend on that part."
+    rows = [[link(row), answer(row.answer), prose(row.guess)] for row in ALL if row.guess]
+    yield table(["observation", "known", "guess"], rows)
+
+
+def conflicts():
+    yield "## Conflicting sources"
+    yield "A measurement counts more than a user's output, and that more than prose."
+    rows = [
+        [link(row), f"{answer(row.answer)} ({cite(row.sources)})", f"{prose(other['say'])} ({cite(other['sources'])})"]
+        for row in ALL
+        if (other := row.conflict)
+    ]
+    yield table(["observation", "this page follows", "the other side"], rows)
+
+
+def observations():
+    yield "## All observations"
+    yield (
+        "`works` means that the call succeeds, and `refused` that it fails in a way that the sources don't show. "
+        "Messages are compared by their beginning: Strongroom may add a hint. The kind of evidence, the version of "
+        "the Client SDK, the HSM type and the mode are those of the first source, as far as it states them."
+    )
+    for name, area in AREAS.items():
+        yield f"### {area['title']}"
+        rows = [
+            [f"`{row.id}`", prose(row.call), answer(row.answer), evidence(row), verdict(row)]
+            for row in ALL
+            if row.area == name
+        ]
+        yield table(["observation", "call and input", "CloudHSM", "evidence", "Strongroom"], rows)
+
+
+def credits_():
+    yield "## Credits"
+    yield "These people and projects published what their clusters answered. This page takes only facts from them."
+    by_credit = {}
+    for name, source in SOURCES.items():
+        by_credit.setdefault(source["credit"], []).append(name)
+    yield table(["credit", "sources"], [[credit, cite(names)] for credit, names in by_credit.items()])
+
+
+def agrees(row):
+    """The replays fail unless this holds."""
+    return not row.ours and not row.not_replayed
+
+
+def verdict(row):
+    parts = ["[different](#observed-differences)"] if row.ours else []
+    parts += [f"not replayed. {prose(row.not_replayed)}"] if row.not_replayed else []
+    parts = parts or ["agrees"]
+    parts += ["[guess](#guesses)"] if row.guess else []
+    parts += ["[conflict](#conflicting-sources)"] if row.conflict else []
+    return "; ".join(parts)
+
+
+def evidence(row):
+    mode = "both modes" if row.mode == "both" else row.mode
+    facts = [row.kind, row.sdk and f"SDK {row.sdk}", row.hsm.removesuffix(".medium"), mode]
+    return f"{', '.join(filter(None, facts))}: {cite(row.sources)}"
+
+
+def answer(value):
+    """Returns an answer. Cases with the same answer share it."""
+    if isinstance(value, str):
+        return value if value in (WORKS, REFUSED) else f"`{value}`"
+    cases = {}
+    for case, text in value.items():
+        cases.setdefault(text, []).append(f"`{case}`" if case.startswith(("-", "java-")) else prose(case))
+    return "; ".join(f"{', '.join(names)}: {answer(text)}" for text, names in cases.items())
+
+
+def prose(text):
+    """Marks the names of PKCS#11 as code."""
+    return re.sub(r"`[^`]*`|\b(CK?[A-Z]?_\w+)", lambda found: f"`{found[1]}`" if found[1] else found[0], text)
+
+
+def link(row):
+    return f"[`{row.id}`](#{anchor(AREAS[row.area]['title'])})"
+
+
+def cite(names):
+    return ", ".join(f"[{name}]({SOURCES[name]['address']})" for name in names)
+
+
+def anchor(title):
+    return re.sub(r"[^\w -]", "", title).lower().replace(" ", "-")
+
+
+def table(headings, rows):
+    lines = [f"| {' | '.join(map(str, row))} |" for row in [headings, *rows]]
+    return "\n".join([lines[0], "|---" * len(headings) + "|", *lines[1:]])

@@ -27,6 +27,8 @@ class Case(jvm.Case):
     folder = None
     # Further options of JUnit's launcher.
     selection = ()
+    # These tests expect the JCA's exceptions. clusters/QuirkTest.java has a cluster with AWS's.
+    options = ("--quirk", "vendor-exceptions=off")
 
     @classmethod
     def setUpClass(cls):

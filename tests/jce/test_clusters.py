@@ -19,6 +19,7 @@ class Clusters(suite.Case):
             cls.add_cluster("standard", *more),
         ]
         cls.add_cluster("strict", "--profile", "strict")
+        cls.add_cluster("jca", "--profile", "cloudhsm", "--quirk", "vendor-exceptions=off")
         cls.hosts = [f"-Dtest.host.{up['cluster']}={up['nodes'][0]['address'].split(':')[0]}" for up in clusters]
 
     def test_all_pass_and_no_log_or_recording_has_the_password(self):

@@ -80,7 +80,8 @@ class AttributeTest extends Base {
         }
         assertEquals(
                 new TreeSet<>(Arrays.asList(
-                        "encrypt local private verify wrap",
+                        // Like cloudhsm-cli, the command lists public keys as extractable.
+                        "encrypt extractable local private verify wrap",
                         "decrypt extractable local private sign unwrap",
                         "decrypt encrypt extractable local private sign unwrap verify wrap",
                         "decrypt encrypt extractable private sign unwrap verify wrap")),

@@ -146,7 +146,7 @@ class WrappingTest extends Base {
     @Test
     void keysThatMustNotLeaveOrWrapAreRefused() throws Exception {
         Cipher cipher = hsm.cipher(KWP, WRAP_MODE, wrapping);
-        refused(InvalidKeyException.class, "", () -> cipher.wrap(Software.aes(payload)));
+        refused(InvalidKeyException.class, "Non CloudHsm key", () -> cipher.wrap(Software.aes(payload)));
         refused(InvalidKeyException.class, "", () -> hsm.cipher(KWP, WRAP_MODE, Software.aes(value)));
         refused("EXTRACTABLE", () -> cipher.wrap(hsm.secret("AES", payload, EXTRACTABLE, false)));
         refused("TRUSTED", () -> cipher.wrap(hsm.generate("AES", SIZE, 128, WRAP_WITH_TRUSTED, true)));

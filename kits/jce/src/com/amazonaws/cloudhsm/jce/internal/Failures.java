@@ -1,10 +1,12 @@
 package com.amazonaws.cloudhsm.jce.internal;
 
+import com.amazonaws.cloudhsm.jce.jni.exception.AttributeException;
 import com.amazonaws.cloudhsm.jce.jni.exception.AuthenticationException;
 import com.amazonaws.cloudhsm.jce.jni.exception.InternalException;
 import com.amazonaws.cloudhsm.jce.jni.exception.KeyUsageException;
 import com.amazonaws.cloudhsm.jce.jni.exception.ProviderException;
 import java.security.InvalidKeyException;
+import java.security.spec.InvalidKeySpecException;
 import java.util.Arrays;
 import java.util.function.Function;
 
@@ -21,6 +23,12 @@ final class Failures {
         "CKR_KEY_HANDLE_INVALID", "CKR_OBJECT_HANDLE_INVALID", "CKR_WRAPPING_KEY_HANDLE_INVALID",
         "CKR_UNWRAPPING_KEY_HANDLE_INVALID",
     };
+
+    private static final String PROPERTY = "strongroom.awsExceptions";
+    private static final String QUIRK = "vendor-exceptions";
+    private static final Function<String, RuntimeException> KEY_USAGE = message -> new KeyUsageException(
+            "An attempt has been made to use a key for a cryptographic purpose that the key's attributes are not set "
+                    + "to allow it to do. " + message);
 
     private Failures() {}
 
@@ -41,7 +49,7 @@ final class Failures {
                     message += ": the key was deleted, or it was a session key and has ended with its node or login";
                 }
                 RuntimeException usual = new InternalException("Unexpected error with the Provider: " + message, code);
-                return code.equals("CKR_KEY_FUNCTION_NOT_PERMITTED") ? unlessAws(KeyUsageException::new, usual) : usual;
+                return code.equals("CKR_KEY_FUNCTION_NOT_PERMITTED") ? unlessAws(hsm, KEY_USAGE, usual) : usual;
         }
     }
 
@@ -49,23 +57,36 @@ final class Failures {
         if (error.contains("does not meet the availability requirements")) {
             return "Key does not meet the availability requirements: ";
         }
-        return error.contains("(response code: 187)") ? "The HSM could not queue the request for processing: " : "";
+        return error.contains("(response code: 187)") ? "The HSM could not queue the request for processing. " : "";
     }
 
     /** Returns the exception for a use that a key doesn't allow, or throws as {@link #unlessAws} does. */
-    static InvalidKeyException ofUsage(String message) {
-        return unlessAws(KeyUsageException::new, new InvalidKeyException(message));
+    static InvalidKeyException ofUsage(Hsm hsm, String message) {
+        return unlessAws(hsm, KEY_USAGE, new InvalidKeyException(message));
     }
 
-    /**
-     * Returns {@code usual}, or throws AWS's unchecked exception if the application has asked for those. No
-     * class can be both, and existing programs catch the usual one.
-     */
-    static <T extends Exception> T unlessAws(Function<String, RuntimeException> ofAws, T usual) {
-        if (Boolean.getBoolean("strongroom.awsExceptions")) {
-            throw as(ofAws, usual);
+    /** Returns the exception for an import with too few attributes, or throws as {@link #unlessAws} does. */
+    static InvalidKeySpecException ofIncompleteImport(Hsm hsm, InvalidKeySpecException usual) {
+        String words = "Attributes being specified are incomplete: Incomplete template: ";
+        return unlessAws(hsm, message -> new AttributeException(words + message), usual);
+    }
+
+    /** Reports whether to follow AWS's provider where the JCA differs. The system property overrides the quirk. */
+    static boolean followsAws(Hsm hsm) {
+        String property = System.getProperty(PROPERTY);
+        return property == null ? hsm != null && hsm.has(QUIRK) : Boolean.parseBoolean(property);
+    }
+
+    /** Returns {@code usual}, or throws AWS's unchecked exception if {@link #followsAws}. No class can be both. */
+    static <T extends Exception> T unlessAws(Hsm hsm, Function<String, RuntimeException> ofAws, T usual) {
+        if (!followsAws(hsm)) {
+            return usual;
         }
-        return usual;
+        String remedy = System.getProperty(PROPERTY) == null
+                ? "a cluster with `--quirk " + QUIRK + "=off`"
+                : "-D" + PROPERTY + "=false";
+        String advice = "; " + remedy + " gives " + usual.getClass().getSimpleName() + " instead";
+        throw as(message -> ofAws.apply(message + advice), usual);
     }
 
     /** Returns an exception with the message of another, which becomes its cause. */

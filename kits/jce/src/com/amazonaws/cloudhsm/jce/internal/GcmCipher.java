@@ -79,7 +79,10 @@ final class GcmCipher extends HsmCipher {
 
     @Override
     protected byte[] engineGetIV() {
-        return iv == null ? null : iv.clone();
+        if (iv == null) {
+            return encrypts() && Failures.followsAws(hsm) ? new byte[IV] : null;
+        }
+        return iv.clone();
     }
 
     @Override
@@ -119,11 +122,11 @@ final class GcmCipher extends HsmCipher {
         if (!encrypts() && message.length < TAG) {
             throw badTag("the input is shorter than its tag of " + TAG + " bytes");
         }
-        return crypt(message, GcmCipher::badTag);
+        return crypt(message, this::badTag);
     }
 
-    private static AEADBadTagException badTag(String message) {
-        return Failures.unlessAws(DataException::new, new AEADBadTagException(message));
+    private AEADBadTagException badTag(String message) {
+        return Failures.unlessAws(hsm, DataException::new, new AEADBadTagException(message));
     }
 
     /** Returns the most bytes of input. */

@@ -223,6 +223,10 @@ abstract class HsmCipher extends CipherSpi {
 
     @Override
     protected final byte[] engineWrap(Key given) throws IllegalBlockSizeException, InvalidKeyException {
+        if (given != null && !(given instanceof HsmKey)) {
+            throw new InvalidKeyException("Non CloudHsm key is not supported for this cipher operation: "
+                    + Failures.wrongClass(Keys.MUST_BE_IN_HSM, given));
+        }
         long wrapped = Keys.own(hsm, given).handle();
         try {
             return result(key.use(handle -> hsm.wrap(mechanism(), handle, wrapped)));

@@ -1,6 +1,5 @@
 package com.amazonaws.cloudhsm.jce.internal;
 
-import com.amazonaws.cloudhsm.jce.jni.exception.AttributeException;
 import com.amazonaws.cloudhsm.jce.jni.exception.InternalException;
 import com.amazonaws.cloudhsm.jce.provider.attributes.KeyAttribute;
 import com.amazonaws.cloudhsm.jce.provider.attributes.ObjectClassType;
@@ -12,6 +11,9 @@ import javax.crypto.SecretKey;
 
 /** Creates the objects for keys, and checks the keys that applications pass. */
 final class Keys {
+    static final String MUST_BE_IN_HSM =
+            "the key must be in the HSM (import it with translateKey of the provider's key factory)";
+
     private Keys() {}
 
     /** Returns the object for a key in the cluster. */
@@ -50,7 +52,7 @@ final class Keys {
             return of(hsm, hsm.create(template), algorithm);
         } catch (InternalException e) {
             if (e.hasReturnCode("CKR_TEMPLATE_INCOMPLETE")) {
-                throw Failures.unlessAws(AttributeException::new, Failures.as(InvalidKeySpecException::new, e));
+                throw Failures.ofIncompleteImport(hsm, Failures.as(InvalidKeySpecException::new, e));
             }
             Failures.throwAs(InvalidKeySpecException::new, e, Failures.OF_NEW_KEY);
             throw e;
@@ -94,8 +96,7 @@ final class Keys {
             throw new InvalidKeyException("the key belongs to another CloudHsmProvider: pass that one to getInstance");
         }
         if (!(key instanceof HsmKey)) {
-            String wanted = "the key must be in the HSM (import it with translateKey of the provider's key factory)";
-            throw new InvalidKeyException(Failures.wrongClass(wanted, key));
+            throw new InvalidKeyException(Failures.wrongClass(MUST_BE_IN_HSM, key));
         }
         if (((HsmKey) key).isDestroyed()) {
             throw new InvalidKeyException("the key was destroyed");
@@ -109,7 +110,7 @@ final class Keys {
         checkKind(own.info.kind, kinds);
         // Somebody may have changed the attribute since the key was found.
         if (!own.info.allows(usage) && !hsm.describe(own.handle()).allows(usage)) {
-            throw Failures.ofUsage("the key can't do this, because its attribute " + usage + " is false");
+            throw Failures.ofUsage(hsm, "the key can't do this, because its attribute " + usage + " is false");
         }
         return own;
     }

@@ -51,8 +51,9 @@ public final class Logins {
     /** Throws the exception for a refused login, if it's one. It names no user: the name may be part of a password. */
     static void throwRefusal(InternalException refusal, String source) throws LoginException {
         if (refusal.hasReturnCode("CKR_PIN_INCORRECT", "CKR_PIN_LEN_RANGE", "CKR_USER_PIN_NOT_INITIALIZED")) {
-            throw new FailedLoginException("Incorrect credentials are passed for this operation: the cluster refuses "
-                    + source + "; name a crypto user without a second factor");
+            throw new FailedLoginException("Incorrect credentials are passed for this operation: "
+                    + "Incorrect authentication credentials. Here, the cluster refuses " + source
+                    + "; name a crypto user without a second factor");
         }
         if (refusal.hasReturnCode("CKR_PIN_LOCKED")) {
             throw new AccountLockedException(

@@ -1,6 +1,5 @@
 package com.amazonaws.cloudhsm.jce.internal;
 
-import com.amazonaws.cloudhsm.jce.jni.exception.AttributeException;
 import com.amazonaws.cloudhsm.jce.provider.attributes.KeyAttribute;
 import com.amazonaws.cloudhsm.jce.provider.attributes.KeyAttributesMap;
 import com.amazonaws.cloudhsm.jce.provider.attributes.ObjectClassType;
@@ -280,7 +279,7 @@ final class NewKey {
         if (value == null) {
             InvalidKeySpecException missing = refusal(attribute, "is missing for this " + description());
             // AWS's exception is known only for imports, and those need no size.
-            throw attribute == KeyAttribute.SIZE ? missing : Failures.unlessAws(AttributeException::new, missing);
+            throw attribute == KeyAttribute.SIZE ? missing : Failures.ofIncompleteImport(hsm, missing);
         }
         return checkLength(attribute, value);
     }

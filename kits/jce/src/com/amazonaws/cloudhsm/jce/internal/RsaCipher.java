@@ -57,7 +57,7 @@ final class RsaCipher extends HsmCipher {
             if (isForData) {
                 message += ": to " + (needsPublicKey ? "sign" : "verify") + ", use the Signature NONEwithRSA";
             }
-            throw Failures.ofUsage(message);
+            throw Failures.ofUsage(hsm, message);
         }
         // After this exception, a client wraps the secret in software, and a server decrypts it here.
         if (!isForData && Callers.isTls()) {

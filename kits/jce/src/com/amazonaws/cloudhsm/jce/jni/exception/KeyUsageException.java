@@ -1,6 +1,6 @@
 package com.amazonaws.cloudhsm.jce.jni.exception;
 
-/** A use that a key's attributes forbid. It's thrown only with {@code -Dstrongroom.awsExceptions=true}. */
+/** A use that a key's attributes forbid. It's thrown with the quirk {@code vendor-exceptions}. */
 public class KeyUsageException extends RuntimeException {
     private static final long serialVersionUID = 1L;
 

@@ -6,6 +6,8 @@ nonce can also decrypt, by encrypting the ciphertext.
 
 from __future__ import annotations
 
+import contextlib
+import hmac
 import secrets
 import struct
 from collections.abc import Iterator
@@ -15,6 +17,7 @@ import pkcs11
 from pkcs11 import MGF, Attribute, GCMParams, KeyType, Mechanism, MechanismFlag, ObjectClass
 
 from .errors import CardVaultError
+from .vault import PublicKey
 
 LOOKUP_LABEL = "cardvault-lookup"
 # These are equally strong. A longer AES key would be no safer than the RSA key that wraps it.
@@ -22,6 +25,8 @@ RSA_BITS, AES_BITS = 3072, 128
 NONCE_BYTES = 12
 OAEP = {"mechanism": Mechanism.RSA_PKCS_OAEP, "mechanism_param": (Mechanism.SHA256, MGF.SHA256, None)}
 STAYS_IN_HSM = {Attribute.PRIVATE: True, Attribute.SENSITIVE: True, Attribute.EXTRACTABLE: False}
+# CloudHSM refuses these attributes for an HMAC key even if they're false, so python-pkcs11 must leave them out.
+NO_CIPHER = dict.fromkeys([Attribute.ENCRYPT, Attribute.DECRYPT, Attribute.WRAP, Attribute.UNWRAP], pkcs11.DEFAULT)
 
 
 class Keys:
@@ -30,12 +35,20 @@ class Keys:
     def __init__(self, session: Any, vault_id: bytes) -> None:
         self._session, self._id = session, vault_id
         self._found: dict[tuple[int, str], Any] = {}
+        self._hsm_chooses_nonce = False
 
     def lookup_key(self) -> Any:
         return self._get(ObjectClass.SECRET_KEY, LOOKUP_LABEL, "its owner must share it with `strongroom key share`")
 
-    def public_key(self, generation: int) -> Any:
-        return self._get(ObjectClass.PUBLIC_KEY, pair_label(generation), "is the vault an outdated copy?")
+    def public_key(self, generation: int, copy: PublicKey | None = None) -> Any:
+        label = pair_label(generation)
+        try:
+            return self._get(ObjectClass.PUBLIC_KEY, label, "is the vault an outdated copy?")
+        except pkcs11.NoSuchKey:
+            if copy is None:
+                raise
+        self._found[ObjectClass.PUBLIC_KEY, label] = self._import_public_key(generation, copy)
+        return self._found[ObjectClass.PUBLIC_KEY, label]
 
     def private_key(self, generation: int) -> Any:
         return self._get(ObjectClass.PRIVATE_KEY, pair_label(generation), "only the user who ran `init` has it")
@@ -51,7 +64,7 @@ class Keys:
             label=LOOKUP_LABEL,
             store=True,
             capabilities=MechanismFlag.SIGN,
-            template=STAYS_IN_HSM,
+            template=STAYS_IN_HSM | NO_CIPHER,
         )
 
     def create_key_pair(self, generation: int) -> None:
@@ -68,6 +81,14 @@ class Keys:
             private_template=STAYS_IN_HSM,
         )
 
+    def export_public_key(self, generation: int) -> PublicKey | None:
+        """Returns a copy for the vault if other users can't find the key, as on CloudHSM."""
+        key = self.public_key(generation)
+        if not key[Attribute.PRIVATE]:
+            return None
+        modulus, exponent = key[Attribute.MODULUS], key[Attribute.PUBLIC_EXPONENT]
+        return PublicKey(modulus, exponent, self._mac(generation, modulus, exponent))
+
     def destroy_key_pair(self, generation: int) -> None:
         for object_class in (ObjectClass.PUBLIC_KEY, ObjectClass.PRIVATE_KEY):
             for key in self._search(object_class, pair_label(generation)):
@@ -82,16 +103,15 @@ class Keys:
         while True:
             yield from struct.unpack("64Q", self._session.generate_random(64 * 64))
 
-    def encrypt(self, generation: int, numbers: dict[str, str]) -> tuple[bytes, dict[str, bytes]]:
+    def encrypt(
+        self, generation: int, numbers: dict[str, str], copy: PublicKey | None = None
+    ) -> tuple[bytes, dict[str, bytes]]:
         """Encrypts the number of each token with a new data key. Returns that key, wrapped, and the ciphertexts."""
         key = self._session.generate_key(
             KeyType.AES, AES_BITS, capabilities=MechanismFlag.ENCRYPT, template={Attribute.EXTRACTABLE: True}
         )
-        wrapped_key = self.public_key(generation).wrap_key(key, **OAEP)
-        ciphertexts = {}
-        for token, number in numbers.items():
-            nonce = secrets.token_bytes(NONCE_BYTES)
-            ciphertexts[token] = nonce + key.encrypt(number.encode(), **gcm(nonce, token))
+        wrapped_key = self.public_key(generation, copy).wrap_key(key, **OAEP)
+        ciphertexts = {token: self._seal(key, token, number) for token, number in numbers.items()}
         key.destroy()
         return wrapped_key, ciphertexts
 
@@ -115,6 +135,39 @@ class Keys:
         key.destroy()
         return numbers
 
+    def _seal(self, key: Any, token: str, number: str) -> bytes:
+        """Returns the nonce and the ciphertext. CloudHSM refuses a nonce, and writes its own over one of zeros."""
+        if not self._hsm_chooses_nonce:
+            nonce = bytearray(secrets.token_bytes(NONCE_BYTES))
+            with contextlib.suppress(pkcs11.MechanismParamInvalid):
+                ciphertext = key.encrypt(number.encode(), **gcm(nonce, token))
+                return bytes(nonce + ciphertext)
+            self._hsm_chooses_nonce = True
+        nonce = bytearray(NONCE_BYTES)
+        ciphertext = key.encrypt(number.encode(), **gcm(nonce, token))
+        # Other HSMs encrypt with the zeros, and a repeated nonce breaks GCM.
+        if not any(nonce):
+            raise pkcs11.MechanismParamInvalid("the HSM refuses a nonce, but doesn't choose one")
+        return bytes(nonce + ciphertext)
+
+    def _import_public_key(self, generation: int, copy: PublicKey) -> Any:
+        # Without the MAC, whoever can write to the vault could have new numbers encrypted for a key of their own.
+        if not hmac.compare_digest(copy.mac, self._mac(generation, copy.modulus, copy.exponent)):
+            raise CardVaultError("the vault's public key is damaged or forged: restore it from a backup")
+        return self._session.create_object(
+            {
+                Attribute.CLASS: ObjectClass.PUBLIC_KEY,
+                Attribute.KEY_TYPE: KeyType.RSA,
+                Attribute.MODULUS: copy.modulus,
+                Attribute.PUBLIC_EXPONENT: copy.exponent,
+                Attribute.WRAP: True,
+            }
+        )
+
+    def _mac(self, generation: int, modulus: bytes, exponent: bytes) -> bytes:
+        # No card number begins with a label, so tokenizing never computes this HMAC.
+        return self.fingerprint(f"{pair_label(generation)} {modulus.hex()} {exponent.hex()}")
+
     def _get(self, object_class: int, label: str, advice: str) -> Any:
         if (object_class, label) not in self._found:
             # These errors are retried too: a session that has lost its login finds no private keys.
@@ -135,6 +188,6 @@ def pair_label(generation: int) -> str:
     return f"cardvault-{generation}"
 
 
-def gcm(nonce: bytes, token: str) -> dict[str, Any]:
+def gcm(nonce: Any, token: str) -> dict[str, Any]:
     """The token is the associated data, so a ciphertext can't be moved to another token."""
     return {"mechanism": Mechanism.AES_GCM, "mechanism_param": GCMParams(nonce, aad=token.encode())}

@@ -48,8 +48,13 @@ class Tokenizer:
             # A vault in use never gets a new lookup key, which would give known numbers a second token.
             if self._vault.state().generation == 0:
                 keys.create_lookup_key()
-                keys.create_key_pair(1)
+                self._create_key_pair(keys, 1)
                 self._vault.set_state(1, rotating=False)
+
+    def _create_key_pair(self, keys: Keys, generation: int) -> None:
+        keys.create_key_pair(generation)
+        if copy := keys.export_public_key(generation):
+            self._vault.add_public_key(generation, copy)
 
     def _tokenize(self, keys: Keys, numbers: list[str]) -> list[str]:
         fingerprints = {number: keys.fingerprint(number) for number in dict.fromkeys(numbers)}
@@ -66,7 +71,7 @@ class Tokenizer:
                 tokens[number] = token
             if new_numbers:
                 generation = self._vault.state().generation
-                wrapped_key, ciphertexts = keys.encrypt(generation, new_numbers)
+                wrapped_key, ciphertexts = keys.encrypt(generation, new_numbers, self._vault.public_key(generation))
                 rows = [(token, fingerprints[number], ciphertexts[token]) for token, number in new_numbers.items()]
                 self._vault.add(generation, wrapped_key, rows)
         return [tokens[number] for number in numbers]
@@ -91,7 +96,7 @@ class Tokenizer:
             keys.private_key(generation)
             if not rotating:
                 generation += 1
-                keys.create_key_pair(generation)
+                self._create_key_pair(keys, generation)
                 self._vault.set_state(generation, rotating=True)
         return generation
 

@@ -27,6 +27,12 @@ CREATE INDEX IF NOT EXISTS data_keys_by_generation ON data_keys (generation);
 CREATE INDEX IF NOT EXISTS cards_by_data_key ON cards (data_key);
 COMMIT;
 """
+# A vault has this table only if its HSM hides public keys from other users.
+PUBLIC_KEYS = """
+CREATE TABLE IF NOT EXISTS public_keys (
+    generation INTEGER PRIMARY KEY, modulus BLOB NOT NULL, exponent BLOB NOT NULL, mac BLOB NOT NULL
+)
+"""
 
 
 class State(NamedTuple):
@@ -35,6 +41,14 @@ class State(NamedTuple):
     generation: int
     # Whether the pair before it may still exist.
     rotating: bool
+
+
+class PublicKey(NamedTuple):
+    """A copy of a pair's public key, with an HMAC by the lookup key."""
+
+    modulus: bytes
+    exponent: bytes
+    mac: bytes
 
 
 class Batch(NamedTuple):
@@ -73,6 +87,16 @@ class Vault:
 
     def set_state(self, generation: int, rotating: bool) -> None:
         self._db.execute("UPDATE state SET generation = ?, rotating = ?", (generation, rotating))
+
+    def public_key(self, generation: int) -> PublicKey | None:
+        if not self._first("SELECT 1 FROM sqlite_master WHERE name = 'public_keys'"):
+            return None
+        row = self._first("SELECT modulus, exponent, mac FROM public_keys WHERE generation = ?", generation)
+        return PublicKey(*row) if row else None
+
+    def add_public_key(self, generation: int, key: PublicKey) -> None:
+        self._db.execute(PUBLIC_KEYS)
+        self._db.execute("INSERT INTO public_keys VALUES (?, ?, ?, ?)", (generation, *key))
 
     def token_of(self, fingerprint: bytes) -> str | None:
         row = self._first("SELECT token FROM cards WHERE fingerprint = ?", fingerprint)

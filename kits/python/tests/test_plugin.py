@@ -77,6 +77,8 @@ def test_the_marker_chooses_scope_and_settings(pytester: pytest.Pytester) -> Non
             assert strongroom.home not in homes
             assert (len(strongroom.nodes), list(strongroom.users)) == (2, ["a", "b"])
             assert strongroom.strongroom("status")["clusters"][0]["profile"] == "cloudhsm"
+            assert strongroom.token_label == "hsm1"
+            assert strongroom.slot == 0x2000000000000001
 
         def test_last(strongroom):
             homes.add(strongroom.home)

@@ -77,9 +77,9 @@ class Cluster:
         profile: standard (default), cloudhsm, strict, or the path of a twin's file
         users: names of crypto users, or a dictionary of names and passwords; default: app
         name: the cluster's name; default: default
-        token_label: the token's label, such as "My Token"; default: the name
+        token_label: the token's label, such as "My Token"; default: the name, or hsm1 for default under cloudhsm
         client: settings of the module in ``client.toml``, such as {"retry": "off"}
-        options: more options of ``strongroom up``, such as ["--quirk", "no-read-only-sessions=off"]
+        options: more options of ``strongroom up``, such as ["--quirk", "zero-iv=off"]
         """
         self._arguments = arguments(nodes, profile, users, name, client, options, token_label)
         self._run: Run | None = None

@@ -11,6 +11,9 @@ class Readme(Reader):
         (test,) = self.blocks("python")
         self.save("test_failover.py", test)
         self.through("pytest -q")
+        marker = '@pytest.mark.strongroom(profile="cloudhsm", nodes=3)'
+        self.save("test_cloudhsm.py", test.replace("def test_", f"import pytest\n{marker}\ndef test_"))
+        self.type("pytest -q test_cloudhsm.py", "1 passed")
         # Otherwise the test could pass without a failover.
         stop = "strongroom.stop_node(0)"
         self.save("test_outage.py", test.replace(stop, f"{stop}; strongroom.stop_node(1)"))

@@ -1,0 +1,59 @@
+"""The commands and the tests of docs/guides/testing-for-cloudhsm.md."""
+
+import os
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+
+import pages
+from reader import BIN, Reader
+
+sys.path.append(str(pages.ROOT / "tests/jce"))
+import jvm
+
+PAGE = "docs/guides/testing-for-cloudhsm.md"
+
+
+class InPython(Reader):
+    page = PAGE
+
+    def follow(self):
+        # Unlike an installation, which the README's test covers, this takes no time.
+        names = ("pytest", "pluggy", "iniconfig", "pygments")
+        wheels = [wheel for name in names for wheel in BIN.parent.glob(f"wheels/{name}-*.whl")]
+        path = os.pathsep.join(map(str, [pages.ROOT / "kits/python/src", *wheels]))
+        self.type(f"export PATH={Path(sys.executable).parent}:$PATH STRONGROOM_BIN_DIR={BIN} PYTHONPATH={path}")
+        self.type('pytest() { python3 -m pytest -p strongroom.pytest_plugin "$@"; }')
+        test, program = self.blocks("python")
+        self.save("test_orders.py", test)
+        self.save("own_iv.py", program)
+        self.through("pytest -q")
+        self.save("test_two_nodes.py", test.replace("nodes=3", "nodes=2"))
+        self.save("test_own_iv.py", test.replace("bytearray(12)", "bytearray(range(12))"))
+        self.type("pytest -q test_two_nodes.py test_own_iv.py", "FunctionFailed", "zero-iv=off", "2 failed", ok=False)
+        self.through("STRONGROOM_LOG", "--quirk zero-iv=off", "MechanismParamInvalid", ok=False)
+
+
+class InJava(unittest.TestCase):
+    def test_junit_test_of_the_page_passes(self):
+        folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (test,) = [block for language, block in pages.blocks(PAGE) if language == "java"]
+        (folder / "OrdersTest.java").write_text(test)
+        extension = jvm.jar().with_name(jvm.jar().name.replace("-jce-", "-junit-"))
+        path = jvm.class_path(folder, extension, *jvm.debian_jars("junit-platform-console-standalone"))
+        launcher = ["org.junit.platform.console.ConsoleLauncher", "--select-class", "OrdersTest", "--fail-if-no-tests"]
+        for line in (
+            [*jvm.JDK17.tool("javac"), "-Xlint:all,-path", "-Werror", "-cp", path, "OrdersTest.java"],
+            [jvm.JDK17.program(), *jvm.JDK17.options, "-cp", path, *launcher],
+        ):
+            env = os.environ | {"STRONGROOM_BIN_DIR": str(BIN)}
+            ended = subprocess.run(
+                line, cwd=folder, env=env, capture_output=True, text=True, timeout=3 * jvm.LIMIT, check=False
+            )
+            self.assertEqual(ended.returncode, 0, ended.stdout + ended.stderr)
+
+
+if __name__ == "__main__":
+    unittest.main(defaultTest=["InPython", "InJava"], verbosity=2)

@@ -27,11 +27,13 @@ class Case(jvm.Case):
     folder = None
     # Further options of JUnit's launcher.
     selection = ()
-    # These tests expect the JCA's exceptions. clusters/QuirkTest.java has a cluster with AWS's.
-    options = ("--quirk", "vendor-exceptions=off")
+    expects_checked_exceptions = False
 
     @classmethod
     def setUpClass(cls):
+        # The tests in services/ expect the JCA's exceptions. clusters/QuirkTest.java has AWS's.
+        if cls.profile == "cloudhsm" and (cls.folder == "services" or cls.expects_checked_exceptions):
+            cls.options = (*cls.options, "--quirk", "vendor-exceptions=off")
         super().setUpClass()
         sources = [*HERE.glob("support/*.java"), *HERE.glob(f"{cls.folder}/*.java")]
         resources = cls.cluster.file(name="resources")

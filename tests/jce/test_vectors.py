@@ -27,6 +27,7 @@ def is_right(call, test, answer):
 
 class Vectors(suite.Case):
     folder = "programs"
+    expects_checked_exceptions = True
 
     def test_each_vector_gets_its_result_or_a_checked_exception(self):
         self.write_config("cloudhsm", self.cluster.up)

@@ -4,12 +4,14 @@
 //!
 //! These handles have 64 bits. Where the application's have 32, [`HandleTable`] translates them at the entry points.
 
+mod rotation;
 mod table;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use strongroom_model::{Handle, ObjectInfo, ObjectLocation};
 
+pub(crate) use self::rotation::Rotation;
 pub(crate) use self::table::{HandleTable, is_unknown};
 
 /// The number of logouts.

@@ -7,6 +7,7 @@
 //! the log is on, has no exit handlers, and works also after `main` has returned.
 
 mod abi;
+mod cloudhsm;
 mod events;
 // Its layouts assume that numbers and pointers have the same size.
 #[cfg(all(any(test, fuzzing), not(windows)))]

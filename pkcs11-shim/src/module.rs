@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, RwLock};
 
 use cryptoki_sys::{CK_FLAGS, CK_SESSION_HANDLE, CK_SLOT_ID};
-use strongroom_model::{Error, Result, ReturnCode};
+use strongroom_model::{Error, Quirk, Result, ReturnCode};
 
-use crate::abi::{Dest, IS_NARROW, length, narrow, widen};
+use crate::abi::{Dest, IS_NARROW, narrow, widen};
 use crate::session::Session;
 use crate::slot::Slot;
 use crate::sync::{HandleHasher, read, write};
@@ -35,7 +35,7 @@ impl Module {
     ///
     /// # Errors
     ///
-    /// `GENERAL_ERROR` if a twin's file can't be used.
+    /// `GENERAL_ERROR` if a twin's file can't be used, or if no cluster can be reached although all must.
     pub(crate) fn new(config: Option<Arc<Path>>) -> Result<Self> {
         Ok(Self::with(Slot::from_config(config)?.into_iter().map(Arc::new).collect(), false))
     }
@@ -48,7 +48,7 @@ impl Module {
         }
     }
 
-    /// Returns the slots in the order of the configuration. The index of a slot is its id.
+    /// Returns the slots in the order of the configuration.
     pub(crate) fn slots(&self) -> &[Arc<Slot>] {
         &self.slots
     }
@@ -64,10 +64,20 @@ impl Module {
     ///
     /// `SLOT_ID_INVALID`.
     pub(crate) fn slot(&self, id: CK_SLOT_ID) -> Result<&Arc<Slot>> {
-        self.slots.get(length(id)).ok_or_else(|| {
-            let message =
-                format!("there is no slot {id}; slots are numbered from 0 in the order of the configuration");
-            Error::new(ReturnCode::SLOT_ID_INVALID, message)
+        self.slots.iter().find(|slot| slot.id() == widen(id)).ok_or_else(|| {
+            let code = ReturnCode::SLOT_ID_INVALID;
+            match self.slots.iter().find(|slot| slot.id() != slot.index() as u64) {
+                Some(slot) => Quirk::VendorSlotIds.refusal(
+                    code,
+                    format!("there is no slot {id}: CloudHSM's IDs have 64 bits, such as {:#x}", slot.id()),
+                ),
+                None => Error::new(
+                    code,
+                    format!(
+                        "there is no slot {id}; slots are numbered from 0 in the order of the configuration"
+                    ),
+                ),
+            }
         })
     }
 
@@ -161,7 +171,7 @@ impl Module {
         for (old, new) in parent.sessions.iter().zip(&child.sessions) {
             let Ok(old) = old.0.try_read() else { continue };
             let sessions = old.iter().filter_map(|(handle, session)| {
-                let slot = child.slots.get(session.slot().id())?;
+                let slot = child.slots.get(session.slot().index())?;
                 Some((*handle, Arc::new(session.in_child(slot)?)))
             });
             write(&new.0).extend(sessions);

@@ -15,6 +15,7 @@ use strongroom_model::{
 use strongroom_wire::{Destination, Request, Response};
 
 use crate::abi::{Dest, narrow};
+use crate::cloudhsm::plain_ecdh;
 use crate::module::Module;
 use crate::objects::{Answered, Search};
 use crate::operations::{Operations, RandomBlock};
@@ -54,8 +55,8 @@ impl Session {
     ///
     /// # Errors
     ///
-    /// `SESSION_PARALLEL_NOT_SUPPORTED`, `SESSION_ASYNC_NOT_SUPPORTED` and `TOKEN_NOT_PRESENT`; `FUNCTION_FAILED` for
-    /// a read-only session under `cloudhsm`.
+    /// `SESSION_PARALLEL_NOT_SUPPORTED`, `SESSION_ASYNC_NOT_SUPPORTED` and `TOKEN_NOT_PRESENT`; under
+    /// `cloudhsm`, `ARGUMENTS_BAD` for a callback, and by a quirk `FUNCTION_FAILED` for a read-only session.
     pub(crate) fn open(slot: &Arc<Slot>, flags: CK_FLAGS, has_callback: bool, handle: u64) -> Result<Self> {
         if flags & CKF_ASYNC_SESSION != 0 {
             let message = "asynchronous sessions aren't supported: remove CKF_ASYNC_SESSION";
@@ -69,16 +70,20 @@ impl Session {
         if client.cluster().is_none() {
             client.probe()?;
         }
-        if has_callback && slot.profile_settings().profile == Profile::CloudHsm {
-            let message = "the profile cloudhsm has no callbacks: pApplication and Notify must be NULL";
-            return Err(Error::new(ReturnCode::ARGUMENTS_BAD, message));
+        let profile_settings = slot.profile_settings();
+        if has_callback
+            && profile_settings.profile == Profile::CloudHsm
+            && !profile_settings.has(Quirk::SessionCallbacks)
+        {
+            let why = "CloudHSM has no callbacks: pApplication and Notify must be NULL";
+            return Err(Quirk::SessionCallbacks.refusal(ReturnCode::ARGUMENTS_BAD, why));
         }
         let read_write = flags & CKF_RW_SESSION != 0;
-        if !read_write && slot.profile_settings().has(Quirk::NoReadOnlySessions) {
-            let message = "the profile cloudhsm has read-write sessions only: set CKF_RW_SESSION, or switch the quirk \
-                           no-read-only-sessions off";
-            return Err(Error::new(ReturnCode::FUNCTION_FAILED, message));
+        if !read_write && profile_settings.has(Quirk::NoReadOnlySessions) {
+            let why = "this cluster has read-write sessions only: set CKF_RW_SESSION";
+            return Err(Quirk::NoReadOnlySessions.refusal(ReturnCode::FUNCTION_FAILED, why));
         }
+        slot.rotation.set(profile_settings.has(Quirk::PerProcessHandles));
         Ok(Self::with(handle, slot.clone(), client.clone(), read_write, Box::default()))
     }
 
@@ -154,7 +159,9 @@ impl Session {
         if request.leaves_session_state() {
             self.has_node_state.store(true, Ordering::SeqCst);
         }
+        let extras = plain_ecdh::extras(&self.slot, request)?;
         let options = SendOptions {
+            extras: extras.as_ref(),
             route: self.authenticated_route(request).unwrap_or(route),
             session: self.handle,
             long_data,
@@ -238,9 +245,18 @@ impl Session {
     ///
     /// # Errors
     ///
-    /// `SESSION_READ_ONLY` for a token object in a read-only session.
+    /// `SESSION_READ_ONLY` for a token object in a read-only session, and under `cloudhsm` for any object.
     pub(crate) fn check_can_create(&self, template: &Attributes) -> Result<()> {
-        self.check_can_change(template.bool(AttributeType::TOKEN) == Some(true))
+        self.check_can_change(template.bool(AttributeType::TOKEN) == Some(true))?;
+        if self.read_write {
+            return Ok(());
+        }
+        if self.slot.profile_settings().has(Quirk::ReadOnlyCreatesNothing) {
+            let why = "on CloudHSM, even a session object needs a session with CKF_RW_SESSION";
+            return Err(Quirk::ReadOnlyCreatesNothing.refusal(ReturnCode::SESSION_READ_ONLY, why));
+        }
+        self.note_cloudhsm(|| Some(ReturnCode::SESSION_READ_ONLY));
+        Ok(())
     }
 
     /// Checks that the session can create or change a token object, or a session object.

@@ -14,8 +14,9 @@ use strongroom_model::{
 use strongroom_wire::{ClusterInfo, MechanismEntry, Request, Response, UnexpectedResponse};
 
 use crate::abi::{narrow, widen};
+use crate::cloudhsm::startup::Startup;
 use crate::events::ReportedPresence;
-use crate::handles::{HandleTable, Logouts, Marked};
+use crate::handles::{HandleTable, Logouts, Marked, Rotation};
 use crate::log::{self, Level};
 use crate::login_state::{LoginState, User};
 use crate::object_cache::ObjectCache;
@@ -25,7 +26,10 @@ use crate::twin::SlotTwin;
 
 /// A slot.
 pub(crate) struct Slot {
-    id: usize,
+    /// The cluster's position in the configuration.
+    index: usize,
+    /// The profile as `C_Initialize` knew it.
+    initial_profile: ProfileSettings,
     /// The file that the application has named.
     config: Option<Arc<Path>>,
     /// Empty as long as there is no configuration.
@@ -36,6 +40,8 @@ pub(crate) struct Slot {
     logouts: Logouts,
     /// Present if the application gets handles of 32 bits.
     handles: Option<HandleTable>,
+    /// The offset of the application's handles.
+    pub(crate) rotation: Rotation,
     /// The sessions and the login.
     pub(crate) login_state: LoginState,
     /// Held while a thread logs in or out, also during the request. A forked child gets a new one.
@@ -58,15 +64,7 @@ impl Slot {
     /// one, returns a slot that has no token yet.
     pub(crate) fn from_config(named: Option<Arc<Path>>) -> Result<Vec<Self>> {
         match configuration(named.as_deref()) {
-            Ok(config) => config
-                .clusters
-                .into_iter()
-                .enumerate()
-                .map(|(id, cluster)| {
-                    let twin = SlotTwin::load(&cluster)?.map(OnceLock::from).unwrap_or_default();
-                    Ok(Self { twin, ..Self::new(id, named.clone(), OnceLock::from(client_for(cluster))) })
-                })
-                .collect(),
+            Ok(config) => Self::of_clusters(config.clusters, named.as_ref()),
             Err(error) => {
                 log::write(Level::Error, format_args!("no configuration: {error}"));
                 Ok(vec![Self::new(0, named, OnceLock::new())])
@@ -74,9 +72,25 @@ impl Slot {
         }
     }
 
-    fn new(id: usize, config: Option<Arc<Path>>, client: OnceLock<Arc<Client>>) -> Self {
+    fn of_clusters(clusters: Vec<ClusterConfig>, named: Option<&Arc<Path>>) -> Result<Vec<Self>> {
+        let mut slots = Vec::new();
+        let mut startups = Vec::new();
+        for (index, cluster) in clusters.into_iter().enumerate() {
+            let twin = SlotTwin::load(&cluster)?.map(OnceLock::from).unwrap_or_default();
+            let client = client_for(cluster);
+            let startup = Startup::of(&client);
+            let slot = Self::new(index, named.cloned(), OnceLock::from(client));
+            slots.push(Self { twin, initial_profile: startup.profile_settings, ..slot });
+            startups.push(startup);
+        }
+        Startup::check_any(&startups).map(|()| slots)
+    }
+
+    fn new(index: usize, config: Option<Arc<Path>>, client: OnceLock<Arc<Client>>) -> Self {
         Self {
-            id,
+            index,
+            initial_profile: ProfileSettings::default(),
+            rotation: Rotation::default(),
             config,
             client,
             twin: OnceLock::new(),
@@ -92,8 +106,13 @@ impl Slot {
     }
 
     /// Returns the slot's id.
-    pub(crate) fn id(&self) -> usize {
-        self.id
+    pub(crate) fn id(&self) -> u64 {
+        self.initial_profile.slot_id(self.index)
+    }
+
+    /// Returns the cluster's position in the configuration.
+    pub(crate) fn index(&self) -> usize {
+        self.index
     }
 
     /// Returns the cluster's client. If there was no configuration when the module was initialised, it searches again.
@@ -107,11 +126,11 @@ impl Slot {
         }
         let mut config = configuration(self.config.as_deref())
             .map_err(|error| Error::new(ReturnCode::TOKEN_NOT_PRESENT, error.to_string()))?;
-        if self.id >= config.clusters.len() {
+        if self.index >= config.clusters.len() {
             return Err(ReturnCode::TOKEN_NOT_PRESENT.into());
         }
-        let twin = SlotTwin::load(&config.clusters[self.id])?;
-        let client = client_for(config.clusters.swap_remove(self.id));
+        let twin = SlotTwin::load(&config.clusters[self.index])?;
+        let client = client_for(config.clusters.swap_remove(self.index));
         let _changing = state::changing();
         if let Some(twin) = twin {
             self.twin.get_or_init(|| twin);
@@ -157,7 +176,7 @@ impl Slot {
         let present = match self.find() {
             Ok(cluster) => Some(Arc::from(&*cluster.serial)),
             Err(error) => {
-                log::write(Level::Warn, format_args!("slot {} has no token: {error}", self.id));
+                log::write(Level::Warn, format_args!("slot {} has no token: {error}", self.id()));
                 None
             }
         };
@@ -206,7 +225,9 @@ impl Slot {
         match self.client()?.send(&Request::Object { handle }, options).map(|answer| answer.response) {
             Ok(Response::Object(info)) => Ok(info),
             Ok(_) => Err(UnexpectedResponse.into()),
-            Err(error) if error.code == ReturnCode::OBJECT_HANDLE_INVALID => Err(no_key(error.message)),
+            Err(error) if error.code == ReturnCode::OBJECT_HANDLE_INVALID => {
+                Err(self.rotation.explain(handle, no_key(error.message)))
+            }
             Err(error) => Err(error),
         }
     }
@@ -273,7 +294,7 @@ impl Slot {
     /// Returns the object that the application means by a handle.
     #[inline]
     pub(crate) fn object(&self, handle: CK_OBJECT_HANDLE) -> Handle {
-        let handle = widen(handle);
+        let handle = self.rotation.for_cluster(widen(handle));
         self.handles.as_ref().map_or(Handle(handle), |handles| handles.object(handle))
     }
 
@@ -283,7 +304,8 @@ impl Slot {
     ///
     /// Those of [`HandleTable::number`].
     pub(crate) fn handle_of(&self, object: Handle) -> Result<CK_OBJECT_HANDLE> {
-        narrow(self.handles.as_ref().map_or(Ok(object.0), |handles| handles.number(object))?)
+        let number = self.handles.as_ref().map_or(Ok(object.0), |handles| handles.number(object))?;
+        narrow(self.rotation.for_application(number))
     }
 
     fn is_public(&self, handle: Handle) -> Result<bool> {
@@ -372,10 +394,11 @@ impl Slot {
         })
     }
 
-    /// Returns the cluster's profile with its options; those of `standard` before the client has reached the cluster.
+    /// Returns the cluster's profile with its options; those that `C_Initialize` knew before the client has
+    /// reached the cluster.
     pub(crate) fn profile_settings(&self) -> ProfileSettings {
         let cluster = self.client.get().and_then(|client| client.cluster());
-        cluster.map_or_else(ProfileSettings::default, |cluster| cluster.profile_settings())
+        cluster.map_or(self.initial_profile, |cluster| cluster.profile_settings())
     }
 
     /// Rejects a function that AWS CloudHSM's library doesn't have, if the profile emulates that (AWS CloudHSM User
@@ -388,7 +411,7 @@ impl Slot {
         if !self.profile_settings().has(Quirk::MissingFunctions) {
             return Ok(());
         }
-        Err(Error::new(
+        Err(Quirk::MissingFunctions.refusal(
             ReturnCode::FUNCTION_NOT_SUPPORTED,
             format!("the profile cloudhsm doesn't support {function}"),
         ))
@@ -465,7 +488,9 @@ impl Slot {
             logouts: self.logouts.in_child(),
             handles: self.handles.as_ref().map(HandleTable::in_child),
             twin: self.twin().map(|twin| twin.in_child().into()).unwrap_or_default(),
-            ..Self::new(self.id, self.config.clone(), client)
+            initial_profile: self.initial_profile,
+            rotation: self.rotation.in_child(),
+            ..Self::new(self.index, self.config.clone(), client)
         }
     }
 }

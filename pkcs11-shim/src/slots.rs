@@ -8,11 +8,13 @@ use cryptoki_sys::{
 };
 use strongroom_model::{Error, Limits, MechanismType, Profile, Quirk, Result, ReturnCode};
 use strongroom_twin::Word;
-use strongroom_wire::ClusterInfo;
+use strongroom_wire::{ClusterInfo, MechanismEntry};
 
 use crate::abi::{Dest, List, narrow, narrow_limit, widen};
+use crate::cloudhsm::{identity, mechanism_list, parameters};
 use crate::login::MAX_PIN;
 use crate::module::Module;
+use crate::slot::Slot;
 use crate::twin;
 
 const MANUFACTURER: &str = "Strongroom";
@@ -24,6 +26,9 @@ const VERSION: CK_VERSION = CK_VERSION {
 
 /// Returns the result of `C_GetInfo`.
 pub(crate) fn module_info() -> CK_INFO {
+    if identity::is_for_module() {
+        return identity::library();
+    }
     let (major, minor) = twin::cryptoki_version().unwrap_or((3, 2));
     CK_INFO {
         cryptokiVersion: CK_VERSION { major, minor },
@@ -52,13 +57,17 @@ pub(crate) fn slot_info(module: &Module, slot: CK_SLOT_ID, info: Dest<CK_SLOT_IN
     // Software isn't a hardware slot. The other profiles claim to be one, like AWS CloudHSM.
     let hardware = if slot.profile_settings().profile == Profile::Standard { 0 } else { CKF_HW_SLOT };
     let hardware = slot.twin().map_or(hardware, |twin| twin.with_flag(hardware, Word::Hardware, CKF_HW_SLOT));
-    info.put(CK_SLOT_INFO {
+    let mut described = CK_SLOT_INFO {
         slotDescription: padded(&slot.description()),
         manufacturerID: padded(MANUFACTURER),
         flags: hardware | presence,
         hardwareVersion: VERSION,
         firmwareVersion: VERSION,
-    })
+    };
+    if slot.profile_settings().has(Quirk::VendorIdentity) {
+        identity::describe_slot(module, slot, &mut described);
+    }
+    info.put(described)
 }
 
 /// `C_GetTokenInfo`.
@@ -89,6 +98,9 @@ pub(crate) fn token_info(module: &Module, slot: CK_SLOT_ID, info: Dest<CK_TOKEN_
         // There is no CKF_CLOCK_ON_TOKEN.
         utcTime: padded(""),
     };
+    if cluster.profile_settings().has(Quirk::VendorIdentity) {
+        identity::describe_token(module, slot, &cluster, &mut token);
+    }
     if let Some(twin) = slot.twin() {
         twin.describe_token(&mut token);
     }
@@ -98,7 +110,7 @@ pub(crate) fn token_info(module: &Module, slot: CK_SLOT_ID, info: Dest<CK_TOKEN_
 /// `C_GetMechanismList`.
 pub(crate) fn mechanisms(module: &Module, slot: CK_SLOT_ID, list: List<CK_MECHANISM_TYPE>) -> Result<()> {
     list.check()?;
-    let entries = module.slot(slot)?.mechanisms()?;
+    let entries = listed(module.slot(slot)?)?;
     let kinds = entries.iter().map(|entry| narrow(entry.kind)).collect::<Result<Vec<_>>>()?;
     list.fill(&kinds)
 }
@@ -111,9 +123,14 @@ pub(crate) fn mechanism_info(
     info: Dest<CK_MECHANISM_INFO>,
 ) -> Result<()> {
     info.check()?;
-    let (entries, kind) = (module.slot(slot)?.mechanisms()?, widen(kind));
+    let entries = listed(module.slot(slot)?)?;
+    let kind = widen(kind);
     let Some(entry) = entries.iter().find(|entry| entry.kind == kind) else {
         module.slot(slot)?.twin().map_or(Ok(()), |twin| twin.check_listed(MechanismType(kind)))?;
+        if module.slot(slot)?.profile_settings().has(Quirk::VendorMechanismList) {
+            let why = format!("CloudHSM doesn't list {}", MechanismType(kind));
+            return Err(Quirk::VendorMechanismList.refusal(ReturnCode::MECHANISM_INVALID, why));
+        }
         let message = format!("the cluster's profile doesn't have mechanism {kind:#x}");
         return Err(Error::new(ReturnCode::MECHANISM_INVALID, message));
     };
@@ -122,6 +139,19 @@ pub(crate) fn mechanism_info(
         ulMaxKeySize: narrow_limit(entry.max_key),
         flags: narrow(entry.flags)?,
     })
+}
+
+/// Returns the mechanisms that a slot lists.
+fn listed(slot: &Slot) -> Result<Vec<MechanismEntry>> {
+    let of_nodes = slot.mechanisms()?;
+    let profile_settings = slot.profile_settings();
+    if profile_settings.has(Quirk::VendorMechanismList) {
+        return Ok(mechanism_list::entries());
+    }
+    let is_offered = |entry: &MechanismEntry| {
+        parameters::check_number(profile_settings, MechanismType(entry.kind)).is_ok()
+    };
+    Ok(of_nodes.iter().copied().filter(is_offered).collect())
 }
 
 /// Returns the token's flags. Some applications decide by them which functions to call.

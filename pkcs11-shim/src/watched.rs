@@ -256,7 +256,8 @@ pub(crate) fn note_twin_refusal(text: &str) {
 /// Reports a failed call to the consoles that run, unless a node has seen it fail. A call without a slot concerns all clusters.
 #[cold]
 pub(crate) fn report_refusal(function: &'static str, described: &dyn Fn() -> Arguments, error: &Error) {
-    if take_request_failure() || error.code.is_expected() {
+    // Applications try the interfaces from the newest on, so a missing one is no failure.
+    if take_request_failure() || error.code.is_expected() || function == "C_GetInterface" {
         return;
     }
     let Ok(module) = state::module() else { return };

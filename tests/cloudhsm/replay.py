@@ -16,7 +16,7 @@ from outcome import WORKS, Refusal, differences, unmet_guesses
 sys.path.append(str(HERE.parent / "support"))
 from daemon import BIN, LIMIT, PASSWORD, PIN, USER, AwsDaemon, Daemon, end, main, wait_until
 
-__all__ = ["BIN", "LIMIT", "PASSWORD", "PIN", "USER", "AwsDaemon", "end", "main", "wait_until"]
+__all__ = ["BIN", "LIMIT", "PASSWORD", "PIN", "USER", "AwsDaemon", "Daemon", "end", "main", "wait_until"]
 
 PREFIX = "replay_"
 

@@ -21,7 +21,11 @@ class ByDefault(cryptoki.ModuleCase):
 
 
 class WithoutKdfInBothModes:
-    options = ("--quirk", "kdf-required=off")
+    @classmethod
+    def start_daemon(cls):
+        cluster = super().start_daemon()
+        cluster.strongroom("configure", "--enable-ecdh-without-kdf")
+        return cluster
 
     def replay_ecdh_with_option(self):
         return each(self.derive, CURVES)

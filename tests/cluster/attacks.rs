@@ -12,6 +12,8 @@ use strongroom_tests::conversation::{Approver, Conversation};
 use strongroom_tests::raw::{Mechanism, P256, Raw, Rv, Session, Template, Word, ZERO_PAD};
 use strongroom_twin::{Answer, Answers, Question, Subject};
 
+use crate::lenient::lenient;
+
 /// Stands for the profile of [`lax_twin`].
 const TWIN: &str = "twin";
 
@@ -43,7 +45,7 @@ fn two(profile: &str) -> Cluster {
         .secure_password_hashes()
         .officer_password("officers-secret")
         .crypto_user("alice", "alices-secret");
-    people.crypto_user("bob", "bobs-secret").crypto_user("carol", "carols-secret").profile(profile).start()
+    lenient(people.crypto_user("bob", "bobs-secret").crypto_user("carol", "carols-secret"), profile).start()
 }
 
 fn user(cluster: &Cluster, name: &str) -> Conversation {

@@ -9,6 +9,8 @@ use strongroom_tests::raw::{
     Mechanism, P256, Raw, Rv, Session, Template, Word, ZERO_PAD, call, gcm, gcm_message,
 };
 
+use crate::lenient::lenient;
+
 const PROFILES: [&str; 3] = ["standard", "cloudhsm", "strict"];
 /// CloudHSM's `CKM_CLOUDHSM_AES_GCM`.
 const CLOUDHSM_AES_GCM: CK_MECHANISM_TYPE = CKM_VENDOR_DEFINED | 0x1087;
@@ -18,7 +20,7 @@ const X25519: [u8; 5] = [6, 3, 0x2b, 0x65, 0x6e];
 
 fn under_each(attack: impl Fn(&str, &Raw, &Session<'_>)) {
     for profile in PROFILES {
-        let cluster = Cluster::builder().secure_password_hashes().profile(profile).start();
+        let cluster = lenient(Cluster::builder().secure_password_hashes(), profile).start();
         let raw = Raw::start(&cluster);
         attack(profile, &raw, &raw.logged_in(&cluster));
         raw.finalize().expect("C_Finalize");

@@ -10,6 +10,7 @@ mod durability;
 mod failover;
 mod hostile;
 mod key_rules;
+mod lenient;
 mod permissions;
 mod quorum_rules;
 mod restart;

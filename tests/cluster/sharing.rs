@@ -13,7 +13,9 @@ const MINE: &str = "--filter attr.label=shared";
 
 fn two(profile: &str) -> Cluster {
     let people = Cluster::builder().crypto_user("alice", "alices-secret").crypto_user("bob", "bobs-secret");
-    people.profile(profile).start()
+    let builder = people.profile(profile);
+    // These tests take the references that the command prints for handles.
+    if profile == "cloudhsm" { builder.option("--quirk", "per-process-handles=off") } else { builder }.start()
 }
 
 /// What `strongroom WORDS` prints for a user, or the sentence it fails with.
@@ -188,7 +190,7 @@ fn an_application_has_as_many_sessions_as_the_profile_allows() {
     alone(|| {
         let cluster = two("cloudhsm");
         let raw = Raw::start(&cluster);
-        assert_eq!(raw.token_info(0).expect("C_GetTokenInfo").ulMaxSessionCount, 1024);
+        assert_eq!(raw.token_info(cluster.slot()).expect("C_GetTokenInfo").ulMaxSessionCount, 1024);
         let sessions: Vec<_> = (0..1024).map(|_| raw.open().expect("C_OpenSession")).collect();
         assert_eq!(raw.open().map(drop), Err(ReturnCode::SESSION_COUNT));
         sessions[5].close().expect("C_CloseSession");

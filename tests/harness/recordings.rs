@@ -14,8 +14,7 @@ fn an_application_learns_what_cloudhsm_would_refuse() {
     run(application(&cluster, &["old_habits"]).env("STRONGROOM_TRACE", &calls));
     let summary =
         run(cluster.command(strongroom()).args(["trace", "summary", "--human"]).arg(&calls)).stdout();
-    for refused in
-        ["C_CopyObject with CKR_FUNCTION_NOT_SUPPORTED", "C_GenerateKey with CKR_MECHANISM_INVALID"]
+    for refused in ["C_CopyObject with CKR_FUNCTION_NOT_SUPPORTED", "C_GenerateKey with CKR_FUNCTION_FAILED"]
     {
         assert!(summary.contains(refused), "{summary}");
     }

@@ -70,14 +70,13 @@ class Profiles(Reader):
     def follow(self):
         self.through("NON_FIPS", "profile cloudhsm")
         self.type("strongroom up --cluster fips --profile cloudhsm")
-        mechanisms = f"pkcs11-tool --module {MODULE} --list-mechanisms --token-label"
-        for added in ["EDDSA", "DES3-KEY-GEN"]:
-            self.type(f"{mechanisms} staging | grep {added}")
-            self.assertNotIn(added, self.type(f"{mechanisms} fips", "ECDSA"))
+        generate = "strongroom key generate-asymmetric-pair ec --curve ed25519 --public-label a --private-label a"
+        self.type(f"{generate} --cluster staging", "Generated")
+        self.type(f"{generate} --cluster fips", "NON_FIPS", ok=False)
         for change in ["strict", "cloudhsm --quirk unique-ids=on"]:
             self.type(f"strongroom up --cluster fips --profile {change}", "SR-CLUSTER-EXISTS", ok=False)
-        self.through("strongroom run", "C_OpenSession", "CKR_FUNCTION_FAILED", ok=False)
-        self.through("no-read-only-sessions=off")
+        self.through("strongroom run", "CKR_SLOT_ID_INVALID", "vendor-slot-ids=off", ok=False)
+        self.through("vendor-slot-ids=off", "ECDSA")
 
 
 if __name__ == "__main__":

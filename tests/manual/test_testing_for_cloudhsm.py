@@ -32,7 +32,8 @@ class InPython(Reader):
         self.through("pytest -q")
         self.save("test_two_nodes.py", test.replace("nodes=3", "nodes=2"))
         self.save("test_own_iv.py", test.replace("bytearray(12)", "bytearray(range(12))"))
-        self.type("pytest -q test_two_nodes.py test_own_iv.py", "FunctionFailed", "zero-iv=off", "2 failed", ok=False)
+        reasons = ["FunctionFailed", "nodes=3 in a test", "zero-iv=off"]
+        self.type("pytest -q test_two_nodes.py test_own_iv.py", *reasons, "2 failed", ok=False)
         self.through("STRONGROOM_LOG", "--quirk zero-iv=off", "MechanismParamInvalid", ok=False)
 
 

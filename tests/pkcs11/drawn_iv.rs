@@ -1,5 +1,5 @@
-//! AES-GCM under the profile `cloudhsm`: the node generates each initialisation vector, whatever the application has in `pIv`
-//! (docs/reference/attacks.md A25).
+//! AES-GCM under the profile `cloudhsm`: the node generates each initialisation vector, and writes it to
+//! `pIv` (docs/reference/attacks.md A25).
 
 use std::collections::BTreeSet;
 
@@ -66,6 +66,7 @@ fn a_node_draws_the_initialisation_vectors_of_gcm() {
         let mut iv = [0; 12];
         session.encrypt_init(&gcm(&mut iv), key).expect("C_EncryptInit");
         assert_eq!(session.encrypt(&[0; MOST]).expect("C_Encrypt").len(), MOST + 16);
+        iv.fill(0);
         session.encrypt_init(&gcm(&mut iv), key).expect("C_EncryptInit");
         assert_eq!(session.encrypt(&[0; MOST + 1]), Err(ReturnCode::DATA_LEN_RANGE));
         let refused = session.encrypt_init(&gcm(&mut [0; 16]), key);

@@ -59,7 +59,11 @@ fn cloudhsm_restricts_sessions_secrets_and_oaep() {
     alone(|| {
         for profile in ["cloudhsm", "standard"] {
             let refused = |code| if profile == "cloudhsm" { Err(code) } else { Ok(()) };
-            let cluster = Cluster::builder().profile(profile).start();
+            let mut builder = Cluster::builder().profile(profile);
+            if profile == "cloudhsm" {
+                builder = builder.option("--quirk", "no-read-only-sessions=on");
+            }
+            let cluster = builder.start();
             let raw = Raw::start(&cluster);
             assert_eq!(
                 raw.open_with(CKF_SERIAL_SESSION).map(drop),
@@ -100,7 +104,7 @@ fn cloudhsm_restricts_sessions_secrets_and_oaep() {
                 let odd =
                     Template::new().number(CKA_MODULUS_BITS, 2056).bytes(CKA_PUBLIC_EXPONENT, [1, 0, 1]);
                 let made = session.generate_pair(CKM_RSA_PKCS_KEY_PAIR_GEN, &odd, &Template::new());
-                assert_eq!(made.map(drop), Err(ReturnCode::KEY_SIZE_RANGE), "not a multiple of 256");
+                assert_eq!(made.map(drop), Err(ReturnCode::ATTRIBUTE_VALUE_INVALID), "not a multiple of 256");
             }
             raw.finalize().expect("C_Finalize");
         }

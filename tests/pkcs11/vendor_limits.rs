@@ -12,6 +12,7 @@ use strongroom_tests::raw::{Mechanism, Pair, Raw, Rv, Session, Template, Word, c
 /// CloudHSM's own numbers.
 const VENDORS_KDF: CK_MECHANISM_TYPE = CKM_VENDOR_DEFINED | 1;
 const VENDORS_GCM: CK_MECHANISM_TYPE = CKM_VENDOR_DEFINED | 0x1087;
+const VENDORS_EDDSA: CK_MECHANISM_TYPE = CKM_VENDOR_DEFINED | 0x1057;
 /// The most data for one call, in bytes.
 const LIMITS: [(CK_MECHANISM_TYPE, usize); 10] = [
     (CKM_SHA_1_HMAC, 16_288),
@@ -46,10 +47,11 @@ fn keys(session: &Session<'_>, kind: CK_MECHANISM_TYPE) -> Pair {
         Pair { public: key, private: key }
     };
     match kind {
-        CKM_EDDSA => {
+        CKM_EDDSA | VENDORS_EDDSA => {
+            let generator = if kind == CKM_EDDSA { CKM_EC_EDWARDS_KEY_PAIR_GEN } else { CKM_EC_KEY_PAIR_GEN };
             let public = Template::new().bytes(CKA_EC_PARAMS, ED25519).may(&[CKA_VERIFY]);
             let private = Template::new().may(&[CKA_SIGN]);
-            session.generate_pair(CKM_EC_EDWARDS_KEY_PAIR_GEN, &public, &private).expect("a pair")
+            session.generate_pair(generator, &public, &private).expect("a pair")
         }
         CKM_DES3_CBC => of(CKM_DES3_KEY_GEN, 0, &usages),
         CKM_AES_CBC | CKM_AES_GCM | VENDORS_GCM => of(CKM_AES_KEY_GEN, 32, &usages),
@@ -96,13 +98,14 @@ fn eddsa_keys_follow_vendor_samples_without_callbacks() {
             .generate_pair(CKM_EC_KEY_PAIR_GEN, &public, &Template::new().may(&[CKA_SIGN]))
             .expect("a pair");
         let kind = session.attribute(pair.private, CKA_KEY_TYPE).expect("its type");
-        assert_eq!(kind, CKK_EC_EDWARDS.to_ne_bytes());
+        assert_eq!(kind, CKK_EC.to_ne_bytes());
 
         let mut application = 7;
         let (mut handle, flags) = (0, CKF_SERIAL_SESSION | CKF_RW_SESSION);
         let open = raw.functions().C_OpenSession.expect("C_OpenSession");
         // SAFETY: both pointers are valid for the call.
-        let code = unsafe { open(0, flags, (&raw mut application).cast(), None, &raw mut handle) };
+        let code =
+            unsafe { open(cluster.slot(), flags, (&raw mut application).cast(), None, &raw mut handle) };
         assert_eq!(code, CKR_ARGUMENTS_BAD);
     });
 }
@@ -112,6 +115,7 @@ fn mechanism(kind: CK_MECHANISM_TYPE, iv: &mut [u8; 16]) -> Mechanism {
         CKM_AES_CBC => Mechanism::with_bytes(kind, iv),
         CKM_DES3_CBC => Mechanism::with_bytes(kind, &iv[..8]),
         CKM_AES_GCM => {
+            iv.fill(0);
             let room = Word::Number(iv.as_mut_ptr() as u64);
             let rest = [12, 96, 0, 0, 128].map(Word::Number);
             Mechanism::structured(kind, &[&[room][..], &rest].concat())
@@ -126,7 +130,9 @@ fn data_for_one_call_end_at_the_vendors_limit() {
     alone(|| {
         for profile in ["cloudhsm", "standard"] {
             under(profile, |session| {
+                let eddsa = if profile == "cloudhsm" { VENDORS_EDDSA } else { CKM_EDDSA };
                 for (kind, most) in LIMITS {
+                    let kind = if kind == CKM_EDDSA { eddsa } else { kind };
                     let spec = MechanismType(kind).spec().expect("a mechanism");
                     let pair = keys(session, kind);
                     let mut iv = [1; 16];
@@ -157,9 +163,9 @@ fn data_for_one_call_end_at_the_vendors_limit() {
                     assert!(one(16, &mut iv).is_ok(), "{profile} {}", spec.name);
                 }
                 // Ed25519ph signs a digest: any number of bytes.
-                let pair = keys(session, CKM_EDDSA);
+                let pair = keys(session, eddsa);
                 let prehashed =
-                    Mechanism::structured(CKM_EDDSA, &[Word::Number(1), Word::Number(0), Word::Number(0)]);
+                    Mechanism::structured(eddsa, &[Word::Number(1), Word::Number(0), Word::Number(0)]);
                 session.sign_init(&prehashed, pair.private).expect("C_SignInit");
                 assert_eq!(session.sign(&[7; 16_001]).map(|signature| signature.len()), Ok(64), "{profile}");
             });

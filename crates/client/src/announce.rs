@@ -140,17 +140,15 @@ impl Client {
     /// Returns the code with which AWS CloudHSM would refuse a request; `None` if it would carry it out, or
     /// nobody knows.
     pub fn rehearse(&self, request: &Request, node: NodeId, options: SendOptions<'_>) -> Option<ReturnCode> {
+        self.refusal_of(request, SendOptions { route: Route::Node(node), ..options }).map(|error| error.code)
+    }
+
+    /// Returns the error with which AWS CloudHSM would refuse a request, if it would and a node answers at
+    /// once.
+    pub fn refusal_of(&self, request: &Request, options: SendOptions<'_>) -> Option<Error> {
         let library = options.extras.map(|extras| extras.library).unwrap_or_default();
         let extras = Extras { is_rehearsal: true, library, ..Extras::default() };
-        let options = SendOptions {
-            extras: Some(&extras),
-            route: Route::Node(node),
-            patience: Patience::TryOnce,
-            ..options
-        };
-        match self.send(request, options) {
-            Err(error) if error.code != ReturnCode::DEVICE_ERROR => Some(error.code),
-            _ => None,
-        }
+        let options = SendOptions { extras: Some(&extras), patience: Patience::TryOnce, ..options };
+        self.send(request, options).err().filter(|error| error.code != ReturnCode::DEVICE_ERROR)
     }
 }

@@ -7,7 +7,10 @@ use std::thread;
 use strongroom_crypto::password::{HashCost, typed};
 use strongroom_crypto::random;
 use strongroom_crypto::seal::SealingKey;
-use strongroom_model::{Blob, CloudHsmOptions, NodeId, Profile, Role, UserName, limits};
+use strongroom_model::{
+    Blob, CLOUDHSM_TOKEN_LABEL, CloudHsmOptions, NodeId, Profile, ProfileSettings, Quirk, Role, UserName,
+    limits,
+};
 use strongroom_node::state::{Change, Expect, Policy, Record, RecordKey, Replica, User};
 use strongroom_node::{PasswordLimits, check_name};
 use strongroom_store::{Store, Write};
@@ -98,6 +101,13 @@ impl CreateOptions {
         Ok(())
     }
 
+    /// Returns the token's label. Clusters with a name of their own keep it, so that labels tell them apart.
+    fn token_label(&self) -> &str {
+        let has_vendor_label = self.name == "default"
+            && ProfileSettings::new(self.profile, self.cloudhsm_options).has(Quirk::VendorIdentity);
+        self.label.as_deref().unwrap_or(if has_vendor_label { CLOUDHSM_TOKEN_LABEL } else { &self.name })
+    }
+
     /// Returns the first records: the policy, the users, and the cluster's key.
     fn records(
         &self,
@@ -107,7 +117,7 @@ impl CreateOptions {
         hash_cost: HashCost,
     ) -> Result<Change, ClusterError> {
         let policy = Policy {
-            label: self.label.as_ref().unwrap_or(&self.name).clone(),
+            label: self.token_label().to_owned(),
             profile: self.profile,
             cloudhsm_options: self.cloudhsm_options,
             default_user: self.crypto_users.first().map(|(name, _)| name.clone()),

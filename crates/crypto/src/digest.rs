@@ -85,6 +85,13 @@ impl DigestStream {
 /// AWS-LC's hash functions fail only without memory. Rust's own allocations panic then, too.
 const OUT_OF_MEMORY: &str = "no memory for a digest";
 
+/// Returns the check value that AWS CloudHSM gives both keys of a pair: three bytes of the SHA-1 of the
+/// `SubjectPublicKeyInfo`.
+pub fn check_value_of_public_key(info: &[u8]) -> [u8; 3] {
+    let hash = digest(Hash::Sha1, &[info]);
+    [hash[0], hash[1], hash[2]]
+}
+
 #[cfg(test)]
 mod tests {
     use strongroom_model::hex;

@@ -88,7 +88,7 @@ impl From<&BackupInfo> for Entry {
 mod variant {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
     use strongroom_formats::v2;
-    use strongroom_model::{CloudHsmOptions, HsmType, Mode, Quirk, Quirks};
+    use strongroom_model::{CloudHsmOptions, HsmType, Mode, Quirks};
 
     #[derive(Serialize, Deserialize)]
     struct Variant {
@@ -111,8 +111,8 @@ mod variant {
         to: S,
     ) -> Result<S::Ok, S::Error> {
         let variant = options.map(|CloudHsmOptions { hsm, mode, quirks }| {
-            let on = Quirk::ALL.iter().filter(|quirk| quirks.has(**quirk));
-            Variant { hsm, mode, quirks: StoredQuirks::On(on.map(|quirk| quirk.word().to_owned()).collect()) }
+            let words = quirks.words().into_iter().map(str::to_owned);
+            Variant { hsm, mode, quirks: StoredQuirks::On(words.collect()) }
         });
         variant.serialize(to)
     }
@@ -122,9 +122,7 @@ mod variant {
     ) -> Result<Option<CloudHsmOptions>, D::Error> {
         let Some(Variant { hsm, mode, quirks }) = Option::deserialize(from)? else { return Ok(None) };
         let quirks = match quirks {
-            StoredQuirks::On(words) => Quirk::ALL.iter().fold(Quirks::default(), |all, quirk| {
-                all.with(*quirk, words.iter().any(|word| word == quirk.word()))
-            }),
+            StoredQuirks::On(words) => Quirks::from_words(words.iter().map(String::as_str)),
             StoredQuirks::Differences(bits) => (&v2::Quirks::from_differences(bits)).into(),
         };
         Ok(Some(CloudHsmOptions { hsm, mode, quirks }))
@@ -145,9 +143,9 @@ mod tests {
     /// The same in format 2.
     const SECOND: &str = r#"{"format":2,"id":"backup-2ps67vsjsyopbtfx","state":"PENDING_DELETION","cluster":"cloud","serial":"714c4dcd66f8483b","created":1797852881,"millis":878,"reason":"node-removed","never_expires":true,"delete_at":1798457687,"source":"backup-ijuqyvf4tstfhywk","bytes":2719,"users":3,"objects":2,"number":7,"variant":{"hsm":"Hsm1","mode":"NonFips","quirks":["vendor-templates","missing-functions","vendor-sizes","data-limits","oaep-same-hash","derived-is-local","certificate-storage","unique-ids","drawn-iv","one-part"]},"origin":{"account":"111111111111","region":"eu-west-1","source_region":"us-east-1","source_cluster":"cluster-nfuhuxdxnt7","copied":5,"seed_of":"cluster-aaaaaaaaaaa"}}"#;
 
-    /// The entry of a single cluster's backup has the same members in format 3.
+    /// The entry of a single cluster's backup has the same members in the newest format.
     fn newest(entry: &str) -> String {
-        entry.replace("\"format\":2", "\"format\":3")
+        entry.replace("\"format\":2", &format!("\"format\":{HOME}"))
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The words that a plan may contain: functions, mechanisms and return codes; and the nearest one to a misspelt word.
 
-use strongroom_model::{AwsService, MECHANISMS, MechanismType, ReturnCode, ck};
+use strongroom_model::{AwsService, CLOUDHSM_ALIASES, MECHANISMS, MechanismType, ReturnCode, ck};
 
 use crate::exceptions::{AwsException, EXCEPTIONS};
 
@@ -70,8 +70,9 @@ pub(crate) fn function(text: &str) -> Result<&'static str, String> {
 
 /// Finds a mechanism by its name.
 pub(crate) fn mechanism(text: &str) -> Result<MechanismType, String> {
-    let names = || MECHANISMS.iter().map(|spec| spec.name);
-    let found = find(names(), text).and_then(|name| MECHANISMS.iter().find(|spec| spec.name == name));
+    let specs = || MECHANISMS.iter().chain(CLOUDHSM_ALIASES);
+    let names = || specs().map(|spec| spec.name);
+    let found = find(names(), text).and_then(|name| specs().find(|spec| spec.name == name));
     found.map(|spec| spec.kind).ok_or_else(|| unknown("mechanism", text, names()))
 }
 

@@ -56,6 +56,7 @@ fn quirks(on: impl Fn(usize) -> bool) -> Quirks {
         unique_ids: on(10),
         drawn_iv: on(11),
         one_part: on(12),
+        ..Quirks::default()
     }
 }
 
@@ -86,6 +87,15 @@ fn policies() {
         };
         check(&format!("policy-{name}"), &Record::Policy(policy));
     }
+}
+
+#[test]
+fn quirks_of_format_4_keep_their_numbers() {
+    let usual = Quirks::from(strongroom_model::Quirks::USUAL);
+    let line = BYTES.lines().find_map(|line| line.strip_prefix("quirks-of-format-4 - "));
+    assert_eq!(Some(&*hex(&write(&usual))), line);
+    let of_format_3 = strongroom_model::Quirks::from(&quirks(|_| true));
+    assert_eq!(of_format_3.words().len(), 13);
 }
 
 #[test]

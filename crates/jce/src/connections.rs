@@ -8,7 +8,7 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
 use strongroom_client::{
     CLOUDHSM_JCE_FILE, ClusterConfig, Config, Endpoint, Logging, Tls, TlsFiles, process_log, trace_file,
 };
-use strongroom_model::{Error, Mode, Profile, Quirk, Result, ReturnCode};
+use strongroom_model::{Error, Quirk, Result, ReturnCode};
 use strongroom_wire::Availability;
 
 use crate::connection::Connection;
@@ -38,7 +38,7 @@ pub(crate) fn open(earlier: u64, message: &mut Reader<'_>) -> Result<Writer> {
         .number(number)
         .number(config.clear_key_extraction)
         .number(config.ecdh_without_kdf)
-        .number(settings.profile == Profile::CloudHsm && settings.cloudhsm_options.mode == Mode::Fips)
+        .number(settings.is_fips())
         .bytes(settings.profile.to_string().as_bytes())
         .bytes(quirks.collect::<Vec<_>>().join(" ").as_bytes()))
 }

@@ -19,6 +19,7 @@ pub mod limits;
 mod mechanism;
 mod object;
 mod profile_settings;
+mod quirks;
 mod quorum;
 mod time;
 mod user;
@@ -37,11 +38,12 @@ pub use hex::{hex, parse_hex, unhex};
 pub use integer::without_leading_zeros;
 pub use limits::{DEFAULT_PORT, Limits};
 pub use mechanism::{
-    AgreementKdf, Algorithm, ConnectionSizes, Family, Hash, Hedge, Hkdf, Ike, Kbkdf, KbkdfField, MECHANISMS,
-    Mechanism, MechanismSpec, MechanismType, NumberFormat, Params, PasswordBased, Prf, Purposes, Randoms,
-    ResultLength, Salt, SignContext, Tls, algorithm_sizes,
+    AgreementKdf, Algorithm, CLOUDHSM_ALIASES, ConnectionSizes, Family, Hash, Hedge, Hkdf, Ike, Kbkdf,
+    KbkdfField, MECHANISMS, Mechanism, MechanismSpec, MechanismType, NumberFormat, Params, PasswordBased,
+    Prf, Purposes, Randoms, ResultLength, Salt, SignContext, Tls, algorithm_sizes,
 };
 pub use object::{KeyType, ObjectClass, ObjectInfo, Usage};
-pub use profile_settings::{CloudHsmOptions, HsmType, Library, Mode, ProfileSettings, Quirk, Quirks};
+pub use profile_settings::{CLOUDHSM_TOKEN_LABEL, CloudHsmOptions, HsmType, Library, Mode, ProfileSettings};
+pub use quirks::{Quirk, Quirks};
 pub use quorum::{KeyTerms, MtlsEnforcement, Service};
 pub use user::{FIRST_OFFICER, Profile, Role, UserName};

@@ -108,6 +108,9 @@ pub const CLOUDHSM_RSA_BITS: RangeInclusive<u64> = 2048..=4096;
 /// The lengths of CloudHSM's generic secrets in bytes.
 pub const CLOUDHSM_SECRET_LENGTHS: RangeInclusive<u64> = 1..=800;
 
+/// The most characters in one of CloudHSM's labels.
+pub const CLOUDHSM_LABEL: usize = 127;
+
 /// The most keys on `hsm1.medium` ("AWS CloudHSM Quotas", as above).
 pub const HSM1_KEYS: usize = 3_300;
 /// The most users on `hsm1.medium`, according to newer versions of that page.

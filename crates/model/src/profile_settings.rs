@@ -1,11 +1,17 @@
 //! A cluster's profile and, under `cloudhsm`, its HSM type, mode and quirks.
 
+use std::ffi::c_ulong;
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Error, Profile, Result, ReturnCode};
+use crate::{Error, Profile, Quirk, Quirks, Result, ReturnCode};
+
+/// The label of the token of AWS's PKCS#11 library.
+pub const CLOUDHSM_TOKEN_LABEL: &str = "hsm1";
+/// The ID of the slot of AWS's PKCS#11 library.
+const FIRST_CLOUDHSM_SLOT: u64 = 0x2000_0000_0000_0001;
 
 /// The profile of a cluster and its options.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -59,74 +65,10 @@ pub enum Mode {
     NonFips,
 }
 
-macro_rules! quirks {
-    ($($(#[doc = $doc:literal])* $name:ident = $word:literal, $default:literal;)*) => {
-        /// A behavior of AWS CloudHSM that can be turned on and off, because it isn't known exactly or hinders clients of other
-        /// HSMs.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-        pub enum Quirk {
-            $($(#[doc = $doc])* $name,)*
-        }
-
-        impl Quirk {
-            /// All quirks.
-            pub const ALL: &'static [Self] = &[$(Self::$name,)*];
-
-            /// Returns its name on the command line.
-            pub const fn word(self) -> &'static str {
-                match self { $(Self::$name => $word,)* }
-            }
-
-            /// Returns whether it's on by default.
-            pub const fn is_usual(self) -> bool {
-                match self { $(Self::$name => $default,)* }
-            }
-
-            /// Returns a description for the documentation.
-            pub const fn meaning(self) -> &'static str {
-                match self { $(Self::$name => concat!($($doc),*),)* }
-            }
-        }
-    };
-}
-
-quirks! {
-    /// Attribute templates must follow AWS's tables of allowed, required and default attributes.
-    VendorTemplates = "vendor-templates", true;
-    /// PKCS#11 functions that AWS's library lacks return `CKR_FUNCTION_NOT_SUPPORTED`.
-    MissingFunctions = "missing-functions", true;
-    /// Opening a read-only session fails with `CKR_FUNCTION_FAILED`.
-    NoReadOnlySessions = "no-read-only-sessions", true;
-    /// Only CloudHSM's key types and sizes are allowed.
-    VendorSizes = "vendor-sizes", true;
-    /// One call with a key accepts at most about 16 kB of data; the exact limit depends on the mechanism.
-    DataLimits = "data-limits", true;
-    /// ECDH requires an X9.63 key derivation function and rejects `CKD_NULL`. The Java provider has its own setting for this.
-    KdfRequired = "kdf-required", true;
-    /// RSA-OAEP and its mask generation function (MGF1) must use the same hash.
-    OaepSameHash = "oaep-same-hash", true;
-    /// Derived keys have `CKA_LOCAL` set to true, as generated keys do.
-    DerivedIsLocal = "derived-is-local", true;
-    /// A cluster can store up to 60 certificates in addition to keys.
-    CertificateStorage = "certificate-storage", false;
-    /// The wrapping mechanisms of Client SDK 3 are available: `CKM_AES_KEY_WRAP` and `CKM_AES_KEY_WRAP_PAD`.
-    Sdk3Wraps = "sdk3-wraps", true;
-    /// Two keys can't have the same `CKA_ID`, unless they form a key pair or the ID is empty.
-    UniqueIds = "unique-ids", false;
-    /// When AES-GCM encrypts or wraps, the HSM generates the IV, and the operation must be single-part.
-    DrawnIv = "drawn-iv", true;
-    /// `CKM_ECDSA`, `CKM_RSA_PKCS` and `CKM_RSA_PKCS_PSS` sign and verify only in single-part operations.
-    OnePart = "one-part", true;
-}
-
-/// A set of quirks. What is kept are the differences from what is usual.
-#[derive(Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Quirks(u32);
-
 impl ProfileSettings {
     /// Returns a profile with its default options.
     pub const fn of(profile: Profile) -> Self {
-        Self::new(profile, CloudHsmOptions { hsm: HsmType::Hsm2m, mode: Mode::Fips, quirks: Quirks(0) })
+        Self::new(profile, CloudHsmOptions::of(HsmType::Hsm2m, Mode::Fips))
     }
 
     /// Returns a profile with options.
@@ -139,36 +81,43 @@ impl ProfileSettings {
         self.profile == Profile::CloudHsm && self.cloudhsm_options.quirks.has(quirk)
     }
 
+    /// Returns whether the profile is `cloudhsm` in FIPS mode.
+    pub fn is_fips(self) -> bool {
+        self.profile == Profile::CloudHsm && self.cloudhsm_options.mode == Mode::Fips
+    }
+
+    /// Returns whether refusals have the codes of AWS's PKCS#11 library.
+    pub fn has_vendor_codes(self) -> bool {
+        self.has(Quirk::VendorCodes) && self.library == Library::Pkcs11
+    }
+
+    /// Gives a refusal the code that AWS's PKCS#11 library has for it, if that applies.
+    #[must_use]
+    pub fn recode(self, error: Error, vendor_code: ReturnCode) -> Error {
+        if !self.has_vendor_codes() || error.code == vendor_code {
+            return error;
+        }
+        let message = format!("{} (`--quirk vendor-codes=off` makes it {})", error.message, error.code);
+        Error::new(vendor_code, message.trim_start())
+    }
+
+    /// Returns the ID of the slot at a position in the client's configuration. AWS's IDs don't fit where
+    /// `CK_ULONG` has 32 bits, as on Windows.
+    pub fn slot_id(self, index: usize) -> u64 {
+        let is_large = self.has(Quirk::VendorSlotIds) && size_of::<c_ulong>() == size_of::<u64>();
+        index as u64 + if is_large { FIRST_CLOUDHSM_SLOT } else { 0 }
+    }
+
     /// Returns whether the profile is `strict`.
     pub fn is_strict(self) -> bool {
         self.profile == Profile::Strict
     }
 }
 
-impl Quirks {
-    /// Returns whether a quirk is on.
-    pub fn has(self, quirk: Quirk) -> bool {
-        quirk.is_usual() != (self.0 & Self::bit(quirk) != 0)
-    }
-
-    /// Returns the set with a quirk on or off.
-    #[must_use]
-    pub fn with(self, quirk: Quirk, on: bool) -> Self {
-        if on == quirk.is_usual() {
-            Self(self.0 & !Self::bit(quirk))
-        } else {
-            Self(self.0 | Self::bit(quirk))
-        }
-    }
-
-    const fn bit(quirk: Quirk) -> u32 {
-        1 << quirk as u32
-    }
-}
-
-impl fmt::Debug for Quirks {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_set().entries(Quirk::ALL.iter().filter(|quirk| self.has(**quirk))).finish()
+impl CloudHsmOptions {
+    /// Returns the options of a new cluster. Only `hsm1.medium` is known to need unique IDs.
+    pub const fn of(hsm: HsmType, mode: Mode) -> Self {
+        Self { hsm, mode, quirks: Quirks::USUAL.with(Quirk::UniqueIds, matches!(hsm, HsmType::Hsm1)) }
     }
 }
 
@@ -214,17 +163,6 @@ impl FromStr for Mode {
     }
 }
 
-impl FromStr for Quirk {
-    type Err = Error;
-
-    fn from_str(text: &str) -> Result<Self> {
-        Self::ALL.iter().copied().find(|quirk| quirk.word() == text).ok_or_else(|| {
-            let words: Vec<_> = Self::ALL.iter().map(|quirk| quirk.word()).collect();
-            bad(format!("unknown quirk {text:?}: use one of {}", words.join(", ")))
-        })
-    }
-}
-
 fn bad(message: String) -> Error {
     Error::new(ReturnCode::ARGUMENTS_BAD, message)
 }
@@ -234,20 +172,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quirks_are_switched_one_by_one() {
-        for &quirk in Quirk::ALL {
-            assert_eq!(quirk.word().parse(), Ok(quirk));
-            assert_eq!(Quirks::default().has(quirk), quirk.is_usual());
-            for on in [true, false] {
-                let quirks = Quirks::default().with(quirk, on);
-                assert_eq!(quirks.has(quirk), on);
-                let others = Quirk::ALL.iter().filter(|other| **other != quirk);
-                assert!(others.into_iter().all(|other| quirks.has(*other) == other.is_usual()));
-                assert_eq!(quirks.with(quirk, quirk.is_usual()), Quirks::default());
-            }
-        }
+    fn quirks_apply_only_under_cloudhsm() {
         assert!(!ProfileSettings::of(Profile::Standard).has(Quirk::VendorTemplates));
         assert!(ProfileSettings::of(Profile::CloudHsm).has(Quirk::VendorTemplates));
+    }
+
+    #[test]
+    fn only_the_pkcs11_library_gets_the_vendors_code() {
+        let code = |settings: ProfileSettings| {
+            settings.recode(ReturnCode::KEY_SIZE_RANGE.into(), ReturnCode::FUNCTION_FAILED).code
+        };
+        let cloudhsm = ProfileSettings::of(Profile::CloudHsm);
+        assert_eq!(code(cloudhsm), ReturnCode::FUNCTION_FAILED);
+        assert_eq!(code(ProfileSettings { library: Library::Jce, ..cloudhsm }), ReturnCode::KEY_SIZE_RANGE);
+        assert_eq!(code(ProfileSettings::of(Profile::Strict)), ReturnCode::KEY_SIZE_RANGE);
     }
 
     #[test]

@@ -122,6 +122,10 @@ pub struct KeyTerms {
 }
 
 impl KeyTerms {
+    /// The refusal of AWS's cloudhsm-cli for a quorum value of 0 or 1.
+    pub const QUORUM_TOO_LOW: &str =
+        "The manage key and use key quorum values must be set to a value greater than 1";
+
     /// Returns whether the key is neither shared nor quorum-protected.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()

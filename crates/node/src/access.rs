@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use strongroom_model::{
-    AttributeType as A, Error, Handle, ObjectClass, ObjectLocation, Profile, ProfileSettings, Result,
+    AttributeType as A, Error, Handle, ObjectClass, ObjectLocation, Profile, ProfileSettings, Quirk, Result,
     ReturnCode, Role, UserName,
 };
 use strongroom_wire::{Extras, Hello};
@@ -142,6 +142,11 @@ impl Caller<'_> {
         } else {
             Err(Error::new(ReturnCode::ACTION_PROHIBITED, "only the owner of the object can do this"))
         }
+    }
+
+    /// Gives a refusal the text of AWS's cloudhsm-cli, where commands imitate that. Scripts compare it.
+    pub(crate) fn worded_as(&self, text: &str, error: Error) -> Error {
+        if self.profile_settings.has(Quirk::VendorCli) { Error::verbatim(error.code, text) } else { error }
     }
 
     /// Returns what the attribute rules need to know about an object of a class and type.

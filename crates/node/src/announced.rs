@@ -30,7 +30,8 @@ impl Connection {
         self.caller(0, &Extras::default()).logout()
     }
 
-    /// Decides by the rules of AWS CloudHSM whether the caller could send a request, and changes nothing.
+    /// Decides by the rules of AWS CloudHSM whether the caller could send a request, and changes nothing. A
+    /// cluster of the profile `cloudhsm` applies its own options.
     pub(crate) fn rehearse(
         &mut self,
         properties: &RequestProperties,
@@ -42,8 +43,10 @@ impl Connection {
             return Ok(Response::Done);
         }
         let actual = self.staleness.profile_settings;
-        self.staleness.profile_settings =
-            ProfileSettings { library: actual.library, ..ProfileSettings::of(Profile::CloudHsm) };
+        if actual.profile != Profile::CloudHsm {
+            self.staleness.profile_settings =
+                ProfileSettings { library: actual.library, ..ProfileSettings::of(Profile::CloudHsm) };
+        }
         let result = self.dispatch(properties, session, extras, request);
         self.staleness.profile_settings = actual;
         match result {

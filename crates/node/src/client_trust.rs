@@ -42,13 +42,14 @@ impl Caller<'_> {
                 return Err(bad("Invalid Certificate: Trust anchor already exists."));
             }
             if trust.anchors.len() >= limits::MAX_TRUST_ANCHORS {
-                return Err(Error::new(
+                let error = Error::new(
                     ReturnCode::ACTION_PROHIBITED,
                     format!(
                         "the cluster has reached its limit of {} trust anchors: deregister one first",
                         limits::MAX_TRUST_ANCHORS
                     ),
-                ));
+                );
+                return Err(self.worded_as("Maximum number of certificates registered.", error));
             }
             trust.last += 1;
             let anchor = TrustAnchor { reference: trust.last, certificate: der.to_vec() };
@@ -84,10 +85,11 @@ impl Caller<'_> {
     pub(crate) fn set_mtls_enforcement(&self, level: MtlsEnforcement) -> Result<Response> {
         self.must_have_mtls()?;
         if self.principal.is_none_or(|principal| principal.user.as_str() != FIRST_OFFICER) {
-            return Err(Error::new(
+            let error = Error::new(
                 ReturnCode::ACTION_PROHIBITED,
                 "only the officer `admin` can set the enforcement of mutual TLS: log in as admin",
-            ));
+            );
+            return Err(self.worded_as("An Admin must be logged in to set policy on an HSM", error));
         }
         self.change_trust(|trust| {
             if level == MtlsEnforcement::Cluster && trust.anchors.is_empty() {

@@ -35,6 +35,9 @@ pub(crate) struct AuthorizedKey {
 /// synchronization and durability settings in AWS CloudHSM":
 /// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/manage-key-sync.html>).
 const ENOUGH_NODES: usize = 2;
+/// How AWS's clients begin the refusal if fewer have it.
+const TOO_FEW_NODES: &str =
+    "Cannot perform the requested key operation as the key must be available on at least 2 HSMs.";
 
 impl Caller<'_> {
     /// Checks that the caller can use a key with a mechanism: its class, type, usage and allowed mechanisms.
@@ -89,6 +92,9 @@ impl Caller<'_> {
             }
             _ => {}
         }
+        if usage == A::SIGN {
+            rules::check_signing_hash(self.profile_settings, spec, || object.strength().size)?;
+        }
         self.must_be_available(handle, &located)?;
         let mut key = object.key(&self.node.masking)?;
         if is_aes_for_hmac && let Key::Secret(secret) = &*key {
@@ -120,8 +126,8 @@ impl Caller<'_> {
             return Err(Error::new(
                 ReturnCode::FUNCTION_FAILED,
                 format!(
-                    "Key {:#018x} does not meet the availability requirements - must be on at least {ENOUGH_NODES} HSMs \
-                     before being used",
+                    "{TOO_FEW_NODES} Key {:#018x} does not meet the availability requirements. To survive the loss of a \
+                     node, a cluster needs three: `--nodes 3`, or nodes=3 in a test",
                     handle.0
                 ),
             ));
@@ -137,7 +143,7 @@ impl Caller<'_> {
         Err(Error::verbatim(
             ReturnCode::FUNCTION_FAILED,
             format!(
-                "cannot perform the operation as the key must be available on at least {ENOUGH_NODES} HSMs"
+                "{TOO_FEW_NODES} Either increase the number of HSMs in the cluster, or disable the key availability check."
             ),
         ))
     }

@@ -50,7 +50,14 @@ impl Caller<'_> {
         template.set(A::KEY_TYPE, key_type.to_ck());
         let terms = self.check_creation(class, &template)?;
         self.end_rehearsal()?;
-        let made = crypto::generate_key(mechanism, len.map_err(|_| ReturnCode::KEY_SIZE_RANGE)?)?;
+        let made = crypto::generate_key(mechanism, len.map_err(|_| ReturnCode::KEY_SIZE_RANGE)?).map_err(
+            |error| match error.code {
+                ReturnCode::KEY_SIZE_RANGE => {
+                    self.profile_settings.recode(error, ReturnCode::ATTRIBUTE_VALUE_INVALID)
+                }
+                _ => error,
+            },
+        )?;
         let mut value = made.keys.into_iter().next().ok_or(ReturnCode::GENERAL_ERROR)?;
         if matches!(key_type, KeyType::Des | KeyType::Des2 | KeyType::Des3) {
             set_parity(&mut value);
@@ -104,7 +111,14 @@ impl Caller<'_> {
         let is_for_edwards = mechanism.kind == MechanismType::EC_KEY_PAIR_GEN
             && public.bytes(A::EC_PARAMS).is_some_and(is_edwards);
         let mechanism = if is_for_edwards { &for_edwards } else { mechanism };
-        let spec = self.generator(mechanism, ck::CKF_GENERATE_KEY_PAIR)?;
+        let spec = self.generator(mechanism, ck::CKF_GENERATE_KEY_PAIR).map_err(|error| {
+            if !is_for_edwards {
+                return error;
+            }
+            // The caller has named the curve, and not this mechanism.
+            let why = error.message.replace(&for_edwards.kind.to_string(), "an Edwards curve");
+            self.profile_settings.recode(Error::new(error.code, why), ReturnCode::ATTRIBUTE_VALUE_INVALID)
+        })?;
         let key_type = spec.key_type.ok_or(ReturnCode::MECHANISM_INVALID)?;
         let halves = [(ObjectClass::PublicKey, &public), (ObjectClass::PrivateKey, &private)];
         for (class, template) in halves {

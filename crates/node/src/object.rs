@@ -180,6 +180,11 @@ impl StoredObject {
                 .get(attribute)
                 .cloned()
                 .or_else(|| rules::implied(attribute, &self.attributes))
+                // On CloudHSM, public keys have these too.
+                .or_else(|| {
+                    matches!(attribute, A::ALWAYS_SENSITIVE | A::NEVER_EXTRACTABLE)
+                        .then_some(Value::Bool(false))
+                })
                 .map_or(AttributeResult::Invalid, AttributeResult::Value));
         }
         if !reveals || !self.is(A::EXTRACTABLE) || self.is(A::SENSITIVE) {

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use strongroom_crypto::Key;
 use strongroom_model::{
-    AttributeType as A, Attributes, Error, Handle, Hash, KeyType, ObjectClass, Result, ReturnCode, Service,
-    ck, limits,
+    AttributeType as A, Attributes, Error, Handle, Hash, KeyType, ObjectClass, Quirk, Result, ReturnCode,
+    Service, ck, limits,
 };
 use strongroom_wire::{Found, Response};
 
@@ -16,8 +16,16 @@ use crate::state::{Change, Expect, Record, RecordKey};
 use crate::users::permissions::Permission;
 
 impl Caller<'_> {
-    pub(crate) fn create(&self, template: Attributes) -> Result<Response> {
+    pub(crate) fn create(&self, mut template: Attributes) -> Result<Response> {
         let class = class_of(&template)?;
+        // The checks of limits and of the node's state need this default of CloudHSM before the others are
+        // added.
+        if class == ObjectClass::Certificate
+            && self.profile_settings.has(Quirk::VendorTemplates)
+            && !template.contains(A::TOKEN)
+        {
+            template.set(A::TOKEN, true);
+        }
         let typed = class.is_key() || class == ObjectClass::DomainParameters;
         let key_type = typed.then(|| key_type_of(&template)).transpose()?;
         let subject = self.subject(class, key_type);

@@ -88,10 +88,7 @@ impl Caller<'_> {
             return Err(invalid_value());
         }
         if BOTH_VALUES_OR_NONE && self.profile == Profile::CloudHsm && *larger > 1 && *smaller <= 1 {
-            return Err(Error::verbatim(
-                ReturnCode::ARGUMENTS_BAD,
-                "The manage key and use key quorum values must be set to a value greater than 1",
-            ));
+            return Err(Error::verbatim(ReturnCode::ARGUMENTS_BAD, KeyTerms::QUORUM_TOO_LOW));
         }
         let replica = self.node.replica.read();
         for (at, user) in share_with.iter().enumerate() {

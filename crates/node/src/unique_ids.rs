@@ -76,7 +76,7 @@ impl Caller<'_> {
 }
 
 fn refusal() -> Error {
-    Error::new(
+    Quirk::UniqueIds.refusal(
         ReturnCode::ATTRIBUTE_VALUE_INVALID,
         "another key has this CKA_ID: choose another, or leave it empty",
     )

@@ -80,12 +80,12 @@ fn availability_check_requires_two_nodes() {
             }
             let refusal = answer.unwrap_err();
             assert_eq!(refusal.code, ReturnCode::FUNCTION_FAILED, "{request:?}");
-            let named = format!(
-                "Key 0x{:016x} does not meet the availability requirements - must be on at least 2 HSMs before being used",
-                key.0
+            let rule = "Cannot perform the requested key operation as the key must be available on at least 2 HSMs. ";
+            let named = format!("{rule}Key 0x{:016x} does not meet the availability requirements.", key.0);
+            let making = format!(
+                "{rule}Either increase the number of HSMs in the cluster, or disable the key availability check."
             );
-            let making = "cannot perform the operation as the key must be available on at least 2 HSMs";
-            assert!([named.as_str(), making].contains(&refusal.message.as_str()), "{refusal}");
+            assert!(refusal.message.starts_with(&named) || refusal.message == making, "{refusal}");
         }
         // The check doesn't apply to session keys, to reading attributes and to deleting keys.
         assert_eq!(client.code(generate(false)), ReturnCode::OK);

@@ -53,15 +53,15 @@ fn only_java_unwraps_with_cbc_and_counts_in_8_bits_under_cloudhsm() {
 }
 
 #[test]
-fn only_java_has_ml_dsa_under_cloudhsm_but_every_client_sees_the_keys() {
+fn every_library_has_ml_dsa_on_hsm2m_and_none_on_hsm1() {
     let mut app = world(Profile::CloudHsm).app(1);
-    assert_eq!(codes(&mut app, &ml_dsa_pair()), [ReturnCode::MECHANISM_INVALID, ReturnCode::OK]);
-    let [key] = app.find(Attributes::new().with(A::LABEL, &b"quantum"[..]))[..] else {
-        panic!("not one key")
+    assert_eq!(codes(&mut app, &ml_dsa_pair()), [ReturnCode::OK; 2]);
+    let [_, key] = app.find(Attributes::new().with(A::LABEL, &b"quantum"[..]))[..] else {
+        panic!("not two keys")
     };
-    assert_eq!(app.attribute(key, A::VALUE), AttributeResult::Sensitive);
+    assert_eq!(app.attribute(key, A::VALUE), AttributeResult::Invalid);
     let sign = Request::Sign { operation: operation(M::ML_DSA, key, b"data"), digested: false };
-    assert_eq!(codes(&mut app, &sign), [ReturnCode::MECHANISM_INVALID, ReturnCode::OK]);
+    assert_eq!(codes(&mut app, &sign), [ReturnCode::OK; 2]);
     assert!(matches!(app.ask(Request::Destroy { handle: key }), Ok(Response::Done)));
 
     let older = CloudHsmOptions { hsm: HsmType::Hsm1, ..CloudHsmOptions::default() };

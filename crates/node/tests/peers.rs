@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use strongroom_model::{MECHANISMS, MechanismSpec, Profile, ProfileSettings, ck};
+use strongroom_model::{CLOUDHSM_ALIASES, MECHANISMS, MechanismSpec, Profile, ProfileSettings, ck};
 use strongroom_node::rules::allowed;
 
 const PEERS: [(&str, &str); 4] = [
@@ -28,7 +28,8 @@ const LETTERS: [(char, u64); 8] = [
 
 #[test]
 fn peer_mechanisms_are_supported_or_explained() {
-    let ours: BTreeMap<&str, &MechanismSpec> = MECHANISMS.iter().map(|row| (row.name, row)).collect();
+    let ours: BTreeMap<&str, &MechanismSpec> =
+        MECHANISMS.iter().chain(CLOUDHSM_ALIASES).map(|row| (row.name, row)).collect();
     let (absent, unused) =
         (explained("## Not supported", 0), explained("## Operations that are not supported", 1));
     let mut unexplained = Vec::new();
@@ -43,7 +44,8 @@ fn peer_mechanisms_are_supported_or_explained() {
                 }
                 continue;
             };
-            let here = allowed(ProfileSettings::of(Profile::Standard), row.kind).expect("`standard` has all");
+            let profile = if row.kind.is_cloudhsm_alias() { Profile::CloudHsm } else { Profile::Standard };
+            let here = allowed(ProfileSettings::of(profile), row.kind).expect("the profile has it");
             for letter in uses.chars() {
                 let (_, flags) = LETTERS
                     .iter()

@@ -6,8 +6,8 @@ mod generated;
 use std::fmt::Write as _;
 
 use strongroom_model::{
-    CloudHsmOptions, HsmType, KeyType, MECHANISMS, MechanismType, Mode, ObjectClass, Profile,
-    ProfileSettings, Purposes, Quirk, ck,
+    CLOUDHSM_ALIASES, CloudHsmOptions, HsmType, KeyType, MECHANISMS, MechanismType, Mode, ObjectClass,
+    Profile, ProfileSettings, Purposes, Quirk, ck,
 };
 use strongroom_node::audit::{LogType, opcode};
 use strongroom_node::rules::{
@@ -117,7 +117,7 @@ fn attributes() -> String {
     page += ".\n\n\
              | letter | meaning |\n|---|---|\n\
              | Y | The template can have the attribute |\n\
-             | N | It isn't supported: `CKR_TEMPLATE_INCONSISTENT`; when read `CKR_ATTRIBUTE_TYPE_INVALID` |\n\
+             | N | It isn't supported: `CKR_ATTRIBUTE_TYPE_INVALID` |\n\
              | R | It's read-only: `CKR_ATTRIBUTE_READ_ONLY` |\n\
              | 1 | Only the default value is allowed: `CKR_ATTRIBUTE_VALUE_INVALID` |\n\
              | 2 | The template must have it: `CKR_TEMPLATE_INCOMPLETE` |\n\
@@ -146,7 +146,10 @@ fn attributes() -> String {
     }
     page += "\n`CKA_PRIVATE`, `CKA_SENSITIVE` and `CKA_EXTRACTABLE` are true by default. So are `CKA_SIGN` and `CKA_VERIFY` of generated secret keys.\n\
              `CKA_DERIVE` of public keys can't change. Like AWS's library, the module can't change keys: `C_SetAttributeValue` only\n\
-             works for certificates.\n\n\
+             works for certificates. A label has at most 127 characters.\n\n\
+             Ed25519 keys count as EC keys: they have the type `CKK_EC`, and their `CKA_EC_POINT` is the whole `SubjectPublicKeyInfo`.\n\
+             Neither they nor ML-DSA keys can be imported or unwrapped. The standard's `CKA_PARAMETER_SET` and its values stand in for\n\
+             `CKA_CLOUDHSM_PARAMETER_SET`, whose number isn't public.\n\n\
              [Quirks](../guides/profiles.md#quirks) turn individual behaviors of CloudHSM on or off, including these rules.\n";
     page
 }
@@ -156,7 +159,8 @@ fn mechanisms() -> String {
         "# Mechanisms\n\n\
          This page lists the mechanisms of each profile. It's generated from the tables in `crates/model/src/mechanism/` and\n\
          `crates/node/src/rules/mechanisms.rs`, which the nodes use. Don't edit it: `CONTRIBUTING.md` says how to regenerate\n\
-         it. `C_GetMechanismList` and `C_GetMechanismInfo` return the same.\n\n\
+         it. `C_GetMechanismList` and `C_GetMechanismInfo` return the same, except under `cloudhsm`: there they return\n\
+         AWS's list, which has mechanisms that don't work and lacks some that do.\n\n\
          | letter | the mechanism |\n|---|---|\n\
          | G | generates keys |\n| S | signs and verifies |\n| R | signs and verifies with recovery |\n| D | digests |\n\
          | E | encrypts and decrypts |\n| W | wraps and unwraps |\n| V | derives keys |\n| K | encapsulates and decapsulates |\n\n\
@@ -170,8 +174,8 @@ fn mechanisms() -> String {
     let cloudhsm = |mode| {
         ProfileSettings::new(Profile::CloudHsm, CloudHsmOptions { mode, ..CloudHsmOptions::default() })
     };
-    for spec in MECHANISMS {
-        let standard = uses(spec.purposes);
+    for spec in MECHANISMS.iter().chain(CLOUDHSM_ALIASES) {
+        let standard = if spec.kind.is_cloudhsm_alias() { "-".to_owned() } else { uses(spec.purposes) };
         let under = |profile_settings| match allowed(profile_settings, spec.kind) {
             None => "-".to_owned(),
             Some(allowed) if uses(allowed.purposes) == standard => "=".to_owned(),
@@ -192,7 +196,10 @@ fn mechanisms() -> String {
         );
     }
     page += "\nThe [Java provider](../guides/java-provider.md#profiles) supports a few more mechanisms under `cloudhsm`.\n";
-    page += "\nUnder `cloudhsm` only `hsm2m.medium` has EdDSA. `CKM_EC_KEY_PAIR_GEN_W_EXTRA_BITS` generates private keys with the same\n\
+    page += "\nUnder `cloudhsm` only `hsm2m.medium` has EdDSA and ML-DSA, and the module accepts them only by AWS's numbers. It generates\n\
+             Ed25519 keys with `CKM_EC_KEY_PAIR_GEN`. In FIPS mode, ECDSA signs only with a hash that is as strong as the key. ECDH takes\n\
+             the standard's `CKD_SHA*_KDF` in place of `CKD_CLOUDHSM_X963_*`, whose numbers aren't public.\n\n\
+             `CKM_EC_KEY_PAIR_GEN_W_EXTRA_BITS` generates private keys with the same\n\
              distribution as `CKM_EC_KEY_PAIR_GEN`. GCM decrypts at most 16 MiB in one operation (`CKR_ENCRYPTED_DATA_LEN_RANGE`),\n\
              because the node must verify the tag before it returns data.\n\n\
              RSA public keys of 512 to 1,023 bits can only verify. Diffie-Hellman groups have at least 1,024 bits, because anybody can\n\
@@ -302,10 +309,7 @@ const UNSUPPORTED: &[(&str, &str)] = &[
          ML-DSA",
     ),
     ("`KRM_SSHKDF_DERIVE`", "It's specific to kryoptic, and no known client uses it"),
-    (
-        "`CKM_CLOUDHSM_ML_DSA*`, `CKM_CLOUDHSM_DES3_NIST_WRAP`",
-        "AWS hasn't published the numbers of the first; under `standard` use `CKM_ML_DSA`. Client SDK 5 doesn't have the second any more",
-    ),
+    ("`CKM_CLOUDHSM_DES3_NIST_WRAP`", "Client SDK 5 doesn't have it any more"),
 ];
 
 fn uses(purposes: Purposes) -> String {
@@ -334,8 +338,9 @@ fn uses(purposes: Purposes) -> String {
 }
 
 fn sizes(kind: MechanismType) -> String {
-    let standard = allowed(ProfileSettings::of(Profile::Standard), kind).expect("`standard` has all");
-    match standard.stated_sizes(Profile::Standard) {
+    let standard = allowed(ProfileSettings::of(Profile::Standard), kind);
+    let of_table = kind.spec().map(|spec| (spec.min_key, spec.max_key)).expect("a known mechanism");
+    match standard.map_or(of_table, |standard| standard.stated_sizes(Profile::Standard)) {
         (0, 0) => "-".to_owned(),
         (min, max) if min == max => min.to_string(),
         (min, max) => format!("{min} to {max}"),

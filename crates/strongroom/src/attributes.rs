@@ -1,7 +1,7 @@
 //! Attributes with the names and formats of cloudhsm-cli.
 
 use serde_json::{Value as Json, json};
-use strongroom_model::{AttributeType, Attributes, Blob, KeyType, ObjectClass, ObjectInfo, Profile, Value};
+use strongroom_model::{AttributeType, Attributes, Blob, KeyType, ObjectClass, ObjectInfo, Value};
 
 use crate::error::{CliError, ErrorCode};
 
@@ -214,16 +214,6 @@ pub(crate) fn bits(info: &ObjectInfo) -> Option<u32> {
         (_, Some(KeyType::MlDsa | KeyType::MlKem | KeyType::SlhDsa)) => None,
         (ObjectClass::SecretKey, _) => Some(info.size * 8),
         _ => Some(info.size),
-    }
-}
-
-/// Returns the length of a key in bytes: of the modulus, the curve's field or the secret.
-pub(crate) fn key_length(info: &ObjectInfo, profile: Profile) -> Option<u32> {
-    let length = bits(info)?.div_ceil(8);
-    match (info.class, info.key_type, profile) {
-        // AWS CloudHSM stores the exponent in as many bytes as the modulus.
-        (ObjectClass::PublicKey, Some(KeyType::Rsa), Profile::CloudHsm) => Some(2 * length),
-        _ => Some(length),
     }
 }
 

@@ -1,5 +1,5 @@
-//! `client.toml`, the configuration of the module. A cluster's slot is the position of its table, so this code only appends
-//! tables.
+//! `client.toml`, the configuration of the module. A cluster's slot follows from the position of its table,
+//! so this code only appends tables.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use strongroom_daemon_control::{ClusterCertificates, ClusterStatus, ControlRequest, NodeStatus, call};
 use strongroom_daemon_home::Home;
 use strongroom_daemon_home::files::PUBLIC;
-use strongroom_model::is_service_cluster;
+use strongroom_model::{ProfileSettings, is_service_cluster};
 use toml::{Table, Value};
 
 use crate::error::{CliError, ErrorCode};
@@ -16,8 +16,8 @@ use crate::{daemon, files, secrets};
 /// The authority that certifies clusters, in the home directory. Programs need it for the nodes of other machines.
 const CUSTOMER_CA: &str = "authorities/customerCA.crt";
 
-/// Writes the addresses of all clusters of a home directory, and leaves other settings alone. Returns the slot of the cluster
-/// `wanted`.
+/// Writes the addresses of all clusters of a home directory, and leaves other settings alone. Returns the
+/// position of the cluster `wanted`.
 pub(crate) fn update(home: &Home, clusters: &[ClusterStatus], wanted: &str) -> Result<usize, CliError> {
     let before = read(home)?;
     let mut after = before.clone().unwrap_or_default();
@@ -35,6 +35,11 @@ pub(crate) fn update(home: &Home, clusters: &[ClusterStatus], wanted: &str) -> R
         write(home, &after)?;
     }
     Ok(slot)
+}
+
+/// Returns the ID of the slot of a cluster at a position.
+pub(crate) fn slot_id(cluster: &ClusterStatus, index: usize) -> u64 {
+    ProfileSettings::new(cluster.profile, cluster.cloudhsm_options).slot_id(index)
 }
 
 /// Returns a file with a cluster's trust anchor, or `None` until it has one. Writes the file if the anchor

@@ -87,6 +87,11 @@ impl KeyFile {
         Ok(Self { parts: parts.collect(), path, encoding })
     }
 
+    /// Returns whether the file is binary instead of PEM.
+    pub(crate) fn is_der(&self) -> bool {
+        self.encoding == FileEncoding::Der
+    }
+
     /// Returns the path for messages.
     pub(crate) fn path(&self) -> &str {
         &self.path

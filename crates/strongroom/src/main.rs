@@ -16,6 +16,7 @@ mod input;
 #[cfg(test)]
 mod interface;
 mod key_file;
+mod key_length;
 mod module_path;
 mod output;
 mod password;

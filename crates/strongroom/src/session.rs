@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use strongroom_client::{Client, ClusterConfig, Patience, Route, SendOptions};
 use strongroom_daemon_control::NodeState;
 use strongroom_daemon_home::Home;
-use strongroom_model::{Error, Handle, NodeId, Profile, ReturnCode, Role, UserName};
+use strongroom_model::{Error, Handle, NodeId, ProfileSettings, Quirk, ReturnCode, Role, UserName};
 use strongroom_wire::{Extras, Login, Request, Response, SignedChallenge};
 
 use self::identity::{Identity, Password};
@@ -409,11 +409,16 @@ impl Session {
     }
 
     /// Returns the profile of the cluster.
-    pub(crate) fn profile(&self) -> Result<Profile, CliError> {
+    pub(crate) fn profile_settings(&self) -> Result<ProfileSettings, CliError> {
         match self.0.client.cluster() {
-            Some(known) => Ok(known.profile),
-            None => Ok(self.0.client.probe()?.profile),
+            Some(known) => Ok(known.profile_settings()),
+            None => Ok(self.0.client.probe()?.profile_settings()),
         }
+    }
+
+    /// Returns whether commands refuse and show what cloudhsm-cli does, where they would otherwise do more.
+    pub(crate) fn is_like_cloudhsm_cli(&self) -> Result<bool, CliError> {
+        Ok(self.profile_settings()?.has(Quirk::VendorCli))
     }
 
     /// Returns the nodes that have session objects of this process.

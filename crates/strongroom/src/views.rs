@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value as Json, json};
+use strongroom_crypto::digest::check_value_of_public_key;
 use strongroom_crypto::from_public_key_info;
 use strongroom_model::{
     AttributeType, Error, Handle, KeyType, NodeId, ObjectClass, ObjectInfo, ObjectLocation, ReturnCode,
@@ -11,9 +12,9 @@ use strongroom_model::{
 };
 use strongroom_wire::{AttributeResult, Ownership, Request, Response, UnexpectedResponse, UserInfo};
 
-use crate::attributes;
 use crate::error::CliError;
 use crate::session::Session;
+use crate::{attributes, key_length};
 
 /// The word of cloudhsm-cli for a value that differs between nodes.
 pub(crate) const INCONSISTENT: &str = "inconsistent";
@@ -99,7 +100,7 @@ struct KeyView {
 /// Describes a key as the verbose `key list` does.
 pub(crate) fn key(session: &Session, key: &ObjectInfo) -> Result<Json, CliError> {
     let mut types = attributes::all();
-    types.extend((key.class == ObjectClass::PrivateKey).then_some(AttributeType::PUBLIC_HALF));
+    types.extend((key.class != ObjectClass::SecretKey).then_some(AttributeType::PUBLIC_HALF));
     let views = key_views(session, key.handle, &types)?;
     let known: Vec<&KeyView> = views.iter().flatten().collect();
     let everywhere = known.len() == views.len();
@@ -108,7 +109,9 @@ pub(crate) fn key(session: &Session, key: &ObjectInfo) -> Result<Json, CliError>
         let answers = known.iter().map(|view| view.attributes.get(at));
         match agreed(answers) {
             Some(Some(AttributeResult::Value(value))) if *attribute == AttributeType::PUBLIC_HALF => {
-                shown.extend(public_half(key, value));
+                for (name, value) in public_half(key, value) {
+                    shown.entry(name).or_insert(value);
+                }
             }
             Some(Some(AttributeResult::Value(value))) => {
                 if let Some((name, value)) = attributes::shown(*attribute, value) {
@@ -125,7 +128,14 @@ pub(crate) fn key(session: &Session, key: &ObjectInfo) -> Result<Json, CliError>
             }
         }
     }
-    if let Some(length) = attributes::key_length(key, session.profile()?) {
+    if session.is_like_cloudhsm_cli()? {
+        if key.class == ObjectClass::PublicKey {
+            shown.insert("extractable".into(), true.into());
+        }
+        shown.extend(key_length::ml_dsa(key).map(|(name, ..)| ("mldsa-algorithm".to_owned(), name.into())));
+    }
+    let curve = shown.get("curve").and_then(Json::as_str);
+    if let Some(length) = key_length::of(key, curve, session.profile_settings()?) {
         shown.insert("key-length-bytes".into(), length.into());
     }
     let users = |of: fn(&Ownership) -> &[UserName]| -> Vec<Json> {
@@ -167,7 +177,11 @@ fn public_half(key: &ObjectInfo, info: &Value) -> Vec<(String, Json)> {
     if let Some(bits) = attributes::bits(key).filter(|_| key_type == KeyType::Rsa) {
         material.set(AttributeType::MODULUS_BITS, u64::from(bits));
     }
-    let wanted = [AttributeType::EC_POINT, AttributeType::MODULUS_BITS];
+    // Under `cloudhsm`, the nodes don't tell the check value of an ML-DSA key.
+    if key_type == KeyType::MlDsa {
+        material.set(AttributeType::CHECK_VALUE, &check_value_of_public_key(info)[..]);
+    }
+    let wanted = [AttributeType::EC_POINT, AttributeType::MODULUS_BITS, AttributeType::CHECK_VALUE];
     let described = wanted.into_iter().filter_map(|wanted| attributes::shown(wanted, material.get(wanted)?));
     described.map(|(name, value)| (name.to_string(), value)).collect()
 }

@@ -22,6 +22,7 @@ mod long;
 mod message;
 mod previous;
 mod protocol;
+pub mod quirks_file;
 mod quorum;
 mod reply;
 mod request;

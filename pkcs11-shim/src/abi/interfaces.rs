@@ -9,6 +9,7 @@ use strongroom_model::{Result, ReturnCode};
 
 use super::lists::{FUNCTIONS, FUNCTIONS_3_0, FUNCTIONS_3_2};
 use super::{Dest, List, Src, bare};
+use crate::cloudhsm::identity;
 use crate::twin;
 
 /// The name of the standard's interface.
@@ -99,9 +100,10 @@ fn get(
     output.put((&raw const interface.0).cast_mut())
 }
 
-/// Returns the interfaces. A twin has none that is newer than its device, except that of 2.40.
+/// Returns the interfaces. A twin has none that is newer than its device, except that of 2.40, and AWS's
+/// library has only that.
 fn offered() -> impl Iterator<Item = &'static Interface> {
-    let newest = twin::cryptoki_version();
+    let newest = identity::is_for_module().then_some(identity::CRYPTOKI).or_else(twin::cryptoki_version);
     INTERFACES.iter().filter(move |interface| {
         let CK_VERSION { major, minor } = interface.version();
         major == 2 || newest.is_none_or(|newest| (major, minor) <= newest)

@@ -89,8 +89,7 @@ pub(crate) fn set_attributes(
     let handle = existing(&session, object)?;
     check_can_set_attributes(&session, handle)?;
     let template = template.attributes()?;
-    session.check_can_change(is_token_object(handle))?;
-    session.check_can_create(&template)?;
+    session.check_can_change(is_token_object(handle) || template.bool(AttributeType::TOKEN) == Some(true))?;
     session.slot().forget(handle);
     ask(&session, handle, &Request::SetAttributes { handle, template })?;
     // Another thread may have cached the old values in the meantime.
@@ -124,7 +123,8 @@ fn put_object(session: &Session, result: Result<Response>, object: &Dest<CK_OBJE
 
 /// Sends a request about an object.
 fn ask(session: &Session, handle: Handle, request: &Request) -> Result<Response> {
-    session.call(Route::Of(handle), request).map_err(object_error)
+    let result = session.call(Route::Of(handle), request);
+    result.map_err(|error| session.slot().rotation.explain(handle, object_error(error)))
 }
 
 /// Converts an error for a missing key: functions for objects have another code for that.

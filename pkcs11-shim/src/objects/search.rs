@@ -4,9 +4,10 @@ use std::collections::VecDeque;
 
 use cryptoki_sys::{CK_OBJECT_HANDLE, CK_SESSION_HANDLE, CK_ULONG};
 use strongroom_client::{Patience, SendOptions};
-use strongroom_model::{Error, Handle, Profile, Result, ReturnCode};
+use strongroom_model::{Error, Handle, Profile, Quirk, Result, ReturnCode};
 
 use crate::abi::{Dest, length, narrow};
+use crate::cloudhsm::edwards;
 use crate::module::Module;
 use crate::session::Session;
 use crate::sync::lock;
@@ -19,8 +20,8 @@ const REMEMBERED: usize = 64;
 pub(crate) struct Search {
     /// The found objects that the application hasn't got yet.
     found: VecDeque<Handle>,
-    /// The search for the other objects.
-    rest: strongroom_client::Search,
+    /// The searches for the other objects.
+    rest: Vec<strongroom_client::Search>,
 }
 
 /// `C_FindObjectsInit`: asks the first node.
@@ -31,8 +32,15 @@ pub(crate) fn find_init(module: &Module, session: CK_SESSION_HANDLE, template: T
         let message = "another search is active; end it with C_FindObjectsFinal";
         return Err(Error::new(ReturnCode::OPERATION_ACTIVE, message));
     }
-    let rest = template.wanted()?.map(|template| strongroom_client::Search::new(session.client(), template));
-    let mut search = Search { found: VecDeque::new(), rest: rest.unwrap_or_default() };
+    let templates = match template.wanted()? {
+        Some(template) if session.slot().profile_settings().has(Quirk::VendorEddsa) => {
+            edwards::searches(template)
+        }
+        wanted => Vec::from_iter(wanted),
+    };
+    let rest =
+        templates.into_iter().map(|template| strongroom_client::Search::new(session.client(), template));
+    let mut search = Search { found: VecDeque::new(), rest: rest.collect() };
     search.ask(&session)?;
     *current = Some(search);
     Ok(())
@@ -57,13 +65,13 @@ pub(crate) fn find(
     let search = search.as_mut().ok_or_else(no_search)?;
     let room = length(room);
     if counts {
-        while search.found.len() < room && search.rest.has_more() {
+        while search.found.len() < room && search.has_more() {
             search.ask(&session)?;
         }
         return count.put(narrow(search.found.len().min(room))?);
     }
     let mut batch: Vec<CK_OBJECT_HANDLE> = Vec::new();
-    while batch.len() < room && (!search.found.is_empty() || search.rest.has_more()) {
+    while batch.len() < room && (!search.found.is_empty() || search.has_more()) {
         if search.found.is_empty() {
             search.ask(&session)?;
         }
@@ -85,9 +93,14 @@ pub(crate) fn find_final(module: &Module, session: CK_SESSION_HANDLE) -> Result<
 }
 
 impl Search {
+    fn has_more(&self) -> bool {
+        self.rest.iter().any(strongroom_client::Search::has_more)
+    }
+
     /// Asks the next node, if there is one.
     fn ask(&mut self, session: &Session) -> Result<()> {
-        let mut objects = self.rest.ask(|request, route, patience| {
+        let Some(rest) = self.rest.iter_mut().find(|rest| rest.has_more()) else { return Ok(()) };
+        let mut objects = rest.ask(|request, route, patience| {
             if patience == Patience::Reconnect {
                 return session.call(route, request);
             }

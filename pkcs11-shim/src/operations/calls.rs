@@ -13,6 +13,7 @@ use super::{
     After, Field, Nodes, Operations, Running, begin, begin_unparsed, parsed, parsed_to_verify, step,
 };
 use crate::abi::Src;
+use crate::cloudhsm::parameters::check_iv_buffer;
 use crate::module::Module;
 use crate::params::Parsed;
 use crate::sync::lock;
@@ -106,6 +107,7 @@ pub(crate) fn encrypt_init(
     let session = module.session(session)?;
     let nodes: &dyn Nodes = &*session;
     begin_unparsed(&mut lock(&session.ops).encrypt, nodes, mechanism, |mechanism| {
+        check_iv_buffer(session.slot().profile_settings(), mechanism)?;
         let mut parsed = parsed(mechanism)?;
         // SAFETY: the parameters were just read. An application of AWS CloudHSM knows that the module writes to pIv.
         let iv_writeback =

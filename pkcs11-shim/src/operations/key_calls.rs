@@ -1,15 +1,18 @@
 //! The functions behind the entry points that create keys from mechanisms, and wrap, unwrap and derive them.
 
 use cryptoki_sys::{CK_MECHANISM, CK_OBJECT_HANDLE, CK_SESSION_HANDLE};
-use strongroom_model::{Blob, Result, ReturnCode, limits};
+use strongroom_model::algorithm_sizes::GENERATED_IV;
+use strongroom_model::{Blob, Quirk, Result, ReturnCode, limits};
 use strongroom_twin::Operation;
 use strongroom_wire::UnexpectedResponse;
 
 use super::authenticated::WrapParams;
 use super::hsm_iv::IvWriteback;
 use super::keys::CreatedKeys;
-use super::{authenticated, keys, parsed, parsed_with_outputs};
+use super::{Nodes, authenticated, keys, parsed, parsed_with_outputs};
 use crate::abi::{Dest, In, Out, Src, narrow};
+use crate::cloudhsm::edwards;
+use crate::cloudhsm::parameters::check_iv_buffer;
 use crate::module::Module;
 use crate::params::ParamOutputs;
 use crate::slot::Slot;
@@ -44,9 +47,15 @@ pub(crate) fn generate_key_pair(
     let slot = session.slot();
     public_key.check()?;
     private_key.check()?;
-    let mechanism = parsed(mechanism.demand()?)?;
-    let (public, private) =
-        keys::generate_pair(&*session, mechanism, public.attributes()?, private.attributes()?)?;
+    let mechanism = mechanism.demand()?;
+    session.check_mechanism(mechanism)?;
+    let mechanism = parsed(mechanism)?;
+    let mut public = public.attributes()?;
+    let mut private = private.attributes()?;
+    if slot.profile_settings().has(Quirk::VendorEddsa) {
+        edwards::convert_pair(&mut public, &mut private)?;
+    }
+    let (public, private) = keys::generate_pair(&*session, mechanism, public, private)?;
     public_key.put(slot.handle_of(public)?)?;
     private_key.put(slot.handle_of(private)?)
 }
@@ -64,14 +73,20 @@ pub(crate) fn wrap_key(
     let slot = session.slot();
     out.capacity()?;
     let mechanism = mechanism.demand()?;
+    session.check_mechanism(mechanism)?;
     if let Some(params) = WrapParams::of(&mechanism)? {
         return params.wrap(&*session, (slot.object(wrapping), slot.object(key)), &out);
     }
+    check_iv_buffer(slot.profile_settings(), mechanism)?;
     let mut parsed = parsed(mechanism)?;
     // SAFETY: the parameters were just read. An application of AWS CloudHSM knows that the module writes to pIv.
     let iv_writeback = unsafe { IvWriteback::of(slot, Operation::Wrap, &mut parsed, mechanism)? };
     let mut wrapped = keys::wrap(&*session, parsed, slot.object(wrapping), slot.object(key))?;
     if let Some(iv_writeback) = iv_writeback {
+        // A query for the length leaves the zeros in `pIv`, which the next call needs.
+        if !out.size(wrapped.len().saturating_sub(GENERATED_IV))? {
+            return Ok(());
+        }
         wrapped = iv_writeback.deliver(&wrapped)?;
     }
     out.fill(&wrapped)
@@ -91,6 +106,7 @@ pub(crate) fn unwrap_key(
     let slot = session.slot();
     key.check()?;
     let mechanism = mechanism.demand()?;
+    session.check_mechanism(mechanism)?;
     let mechanism = match WrapParams::of(&mechanism)? {
         Some(params) => params.to_unwrap()?,
         None => parsed(mechanism)?,

@@ -69,6 +69,7 @@ impl Keyed {
             },
         };
         sizes::check_key(purpose, spec, &mechanism.params, &key)?;
+        nodes.validate_key(purpose, &key, mechanism.kind)?;
         Ok(Self { key, mechanism })
     }
 
@@ -147,6 +148,17 @@ impl Purpose {
             Self::VerifyRecover => {
                 (CKF_VERIFY_RECOVER, AttributeType::VERIFY_RECOVER, "verify with recovery")
             }
+        }
+    }
+
+    /// Returns the kind of multi-part operation for this use, if there is one.
+    pub(super) const fn stream_kind(self) -> Option<StreamKind> {
+        match self {
+            Self::Encrypt => Some(StreamKind::Encrypt),
+            Self::Decrypt => Some(StreamKind::Decrypt),
+            Self::Sign => Some(StreamKind::Sign),
+            Self::Verify => Some(StreamKind::Verify),
+            Self::SignRecover | Self::VerifyRecover => None,
         }
     }
 

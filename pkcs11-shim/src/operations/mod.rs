@@ -31,11 +31,15 @@ mod verify_signature;
 use std::sync::Arc;
 
 use cryptoki_sys::{CK_FLAGS, CK_MECHANISM, CK_OBJECT_HANDLE};
-use strongroom_client::{NodeResponse, Route};
-use strongroom_model::{Attributes, Handle, MechanismType, ObjectInfo, Profile, Quirk, Result, ReturnCode};
-use strongroom_wire::{Destination, MechanismEntry, Request, Response};
+use strongroom_client::{NodeResponse, Route, SendOptions};
+use strongroom_model::{
+    Attributes, Blob, Handle, Mechanism, MechanismType, ObjectInfo, Profile, ProfileSettings, Quirk, Result,
+    ReturnCode, ck,
+};
+use strongroom_wire::{Destination, MechanismEntry, Operation, Request, Response};
 
 use crate::abi::{Src, widen};
+use crate::cloudhsm::parameters;
 use crate::params::{self, ParamOutputs, Parsed};
 use crate::session::Session;
 use crate::sync::lock;
@@ -188,6 +192,24 @@ pub(crate) trait Nodes {
         false
     }
 
+    /// Checks a mechanism by the rules of AWS's library, where they apply.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`parameters::check`].
+    fn check_mechanism(&self, _mechanism: CK_MECHANISM) -> Result<()> {
+        Ok(())
+    }
+
+    /// Checks that a token key is on enough nodes, if the profile does that when an operation begins.
+    ///
+    /// # Errors
+    ///
+    /// `CKR_FUNCTION_FAILED`.
+    fn validate_key(&self, _purpose: Purpose, _key: &ObjectInfo, _mechanism: MechanismType) -> Result<()> {
+        Ok(())
+    }
+
     /// Reports whether mechanisms that sign digests accept them in one part only.
     fn wants_one_part(&self) -> bool {
         false
@@ -279,7 +301,10 @@ fn begin_unparsed<T: Running>(
     new: impl FnOnce(CK_MECHANISM) -> Result<T>,
 ) -> Result<()> {
     match (mechanism.get(), slot.as_mut()) {
-        (Some(mechanism), None) => *slot = Some(new(mechanism)?),
+        (Some(mechanism), None) => {
+            nodes.check_mechanism(mechanism)?;
+            *slot = Some(new(mechanism)?);
+        }
         (Some(_), Some(_)) => return Err(ReturnCode::OPERATION_ACTIVE.into()),
         (None, Some(running)) => {
             running.abandon(nodes);
@@ -360,11 +385,40 @@ impl Nodes for Session {
 
     fn lacks(&self, mechanism: MechanismType, purpose: u64) -> bool {
         // `standard` has all mechanisms of this module, so there's no need to ask.
-        if self.slot().profile_settings().profile == Profile::Standard {
+        let profile_settings = self.slot().profile_settings();
+        if profile_settings.profile == Profile::Standard {
+            return false;
+        }
+        // In FIPS mode, CloudHSM refuses this only in `C_Decrypt`.
+        if (mechanism, purpose) == (MechanismType::RSA_PKCS, ck::CKF_DECRYPT)
+            && profile_settings.has_vendor_codes()
+        {
             return false;
         }
         let has = |entry: &MechanismEntry| entry.kind == mechanism.0 && entry.flags & purpose != 0;
         self.slot().mechanisms().is_ok_and(|known| !known.iter().any(has))
+    }
+
+    fn check_mechanism(&self, mechanism: CK_MECHANISM) -> Result<()> {
+        parameters::check(self.slot().profile_settings(), mechanism)?;
+        self.note_cloudhsm(|| {
+            parameters::check(ProfileSettings::of(Profile::CloudHsm), mechanism).err().map(|error| error.code)
+        });
+        Ok(())
+    }
+
+    fn validate_key(&self, purpose: Purpose, key: &ObjectInfo, mechanism: MechanismType) -> Result<()> {
+        let applies = key.token && self.slot().profile_settings().has(Quirk::ValidateKeyAtInit);
+        let Some(kind) = purpose.stream_kind().filter(|_| applies) else { return Ok(()) };
+        let operation =
+            Operation { key: key.handle, mechanism: Mechanism::plain(mechanism), data: Blob::new() };
+        let options =
+            SendOptions { route: Route::Of(key.handle), session: self.handle(), ..SendOptions::default() };
+        let refusal = self.client().refusal_of(&Request::Open { kind, operation }, options);
+        // Nodes don't list a rehearsal among their failed calls, so the module must report this one.
+        strongroom_client::take_request_failure();
+        // The operation itself reports any other refusal.
+        refusal.filter(|error| error.code == ReturnCode::FUNCTION_FAILED).map_or(Ok(()), Err)
     }
 
     fn wants_one_part(&self) -> bool {

@@ -1,6 +1,8 @@
 //! Signatures and MACs. If the mechanism hashes the data, the module does that, and sends only the digest to a node.
 
-use strongroom_model::{Algorithm, Blob, Error, Handle, Hash, KeyType, MechanismType, Result, ReturnCode};
+use strongroom_model::{
+    Algorithm, Blob, Error, Handle, Hash, KeyType, MechanismType, Params, Result, ReturnCode,
+};
 use strongroom_wire::{Request, StreamKind};
 
 use super::hasher::Hasher;
@@ -84,6 +86,10 @@ impl Signing {
             // AWS CloudHSM accepts the digests for these mechanisms in one part only. Its rule doesn't include CKM_RSA_X_509.
             Algorithm::Ecdsa | Algorithm::RsaPkcs | Algorithm::RsaPss => {
                 matches!(takes, Takes::Whole) && nodes.wants_one_part()
+            }
+            Algorithm::Eddsa if spec.kind == MechanismType::CLOUDHSM_EDDSA => {
+                !matches!(keyed.mechanism.params, Params::Eddsa { prehash: true, .. })
+                    && nodes.wants_one_part()
             }
             _ => false,
         };

@@ -32,7 +32,7 @@ use strongroom_model::{
 use crate::abi::{In, Src, length, widen};
 
 pub(crate) use outputs::ParamOutputs;
-pub(crate) use symmetric::iv_room;
+pub(crate) use symmetric::{gcm_iv, iv_room};
 
 /// The most additional authenticated data in bytes.
 pub(crate) const MAX_AAD: usize = 4 * 1024 * 1024;

@@ -21,6 +21,23 @@ struct GcmParamsWithoutIvBits {
     tag_bits: CK_ULONG,
 }
 
+/// Returns the content of the application's buffer for the initialization vector of AES-GCM.
+///
+/// # Errors
+///
+/// `CKR_MECHANISM_PARAM_INVALID`.
+///
+/// # Safety
+///
+/// As for [`super::parse`].
+pub(crate) unsafe fn gcm_iv(ck: CK_MECHANISM) -> Result<Blob> {
+    // SAFETY: guaranteed by the caller.
+    unsafe {
+        let gcm = Parameter::of(ck).gcm_structure()?;
+        bytes(gcm.iv, gcm.iv_len, MAX_IV)
+    }
+}
+
 /// Returns the application's buffer for the initialisation vector of AES-GCM.
 ///
 /// # Errors

@@ -33,7 +33,9 @@ fn aws_cli_creates_cluster_and_backup() {
         "create-cluster",
         &[
             "--hsm-type",
-            "hsm1.medium",
+            "hsm2m.medium",
+            "--mode",
+            "FIPS",
             "--subnet-ids",
             "subnet-0123456789abcdef0",
             "--tag-list",

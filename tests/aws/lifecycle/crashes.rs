@@ -9,7 +9,7 @@ use strongroom_tests::output::data;
 use crate::lifecycle::api::*;
 
 /// How long states take: long enough that they're seen, and that a kill comes before their end.
-const SLOW: &str = "[aws]\ntransition_delay_seconds = 3\n";
+const SLOW: &str = "[aws]\ntransition_delay_seconds = 3\nallow_hsm1 = true\n";
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Kills the daemon while something is in a state, and waits for the one behind it. In between nothing else is seen.

@@ -60,13 +60,12 @@ fn guards_are_not_lowered() {
             let kept =
                 session.destroy(aes(session, Template::new().flag(CKA_DESTROYABLE, false)).expect("a key"));
             assert_eq!(kept, Err(ReturnCode::ACTION_PROHIBITED), "{profile}");
-            let fixed = aes(session, Template::new().flag(CKA_MODIFIABLE, false));
+            let fixed = aes(session, Template::new().flag(CKA_MODIFIABLE, false)).expect("a key");
+            let label = Template::new().bytes(CKA_LABEL, "x");
             if profile == "cloudhsm" {
-                assert_eq!(fixed, Err(ReturnCode::ATTRIBUTE_VALUE_INVALID));
+                assert_eq!(session.set(fixed, &label), Err(ReturnCode::FUNCTION_NOT_SUPPORTED));
                 return;
             }
-            let fixed = fixed.expect("a key");
-            let label = Template::new().bytes(CKA_LABEL, "x");
             assert_eq!(session.set(fixed, &label), Err(ReturnCode::ACTION_PROHIBITED), "{profile}");
             let single = aes(session, Template::new().flag(CKA_COPYABLE, false)).expect("a key");
             assert_eq!(session.copy(single, &label), Err(ReturnCode::ACTION_PROHIBITED), "{profile}");
@@ -154,7 +153,7 @@ fn neither_trust_nor_history_is_claimed() {
                 let absent = profile == "cloudhsm" && claim == CKA_ALWAYS_SENSITIVE;
                 assert_eq!(
                     generated.map(drop),
-                    if absent { REFUSED } else { read_only.map(drop) },
+                    if absent { Err(ReturnCode::ATTRIBUTE_TYPE_INVALID) } else { read_only.map(drop) },
                     "{profile} {claim:#x}"
                 );
                 let unwrapped = session.unwrap(&kwp(), kek, &wrapped, &secret().may(&[claim]));

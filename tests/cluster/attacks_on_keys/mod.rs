@@ -11,13 +11,15 @@ use strongroom_testkit::Cluster;
 use strongroom_tests::alone;
 use strongroom_tests::raw::{Mechanism, P256, Raw, Rv, Session, Template, Word, ZERO_PAD};
 
+use crate::lenient::lenient;
+
 const PROFILES: [&str; 3] = ["standard", "cloudhsm", "strict"];
 const REFUSED: Rv<()> = Err(ReturnCode::TEMPLATE_INCONSISTENT);
 
 /// Runs `attack` under each profile, in a session of the crypto user's.
 fn under_each(attack: impl Fn(&str, &Session<'_>)) {
     for profile in PROFILES {
-        let cluster = Cluster::builder().secure_password_hashes().profile(profile).start();
+        let cluster = lenient(Cluster::builder().secure_password_hashes(), profile).start();
         let raw = Raw::start(&cluster);
         attack(profile, &raw.logged_in(&cluster));
         raw.finalize().expect("C_Finalize");

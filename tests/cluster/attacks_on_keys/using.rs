@@ -88,7 +88,7 @@ fn keys_do_only_what_they_list() {
             let public = Template::new().number(CKA_MODULUS_BITS, 2048).bytes(CKA_PUBLIC_EXPONENT, [1, 0, 1]);
             let pair = session.generate_pair(CKM_RSA_PKCS_KEY_PAIR_GEN, &public, &private);
             if profile == "cloudhsm" {
-                assert_eq!(pair, Err(ReturnCode::TEMPLATE_INCONSISTENT));
+                assert_eq!(pair, Err(ReturnCode::ATTRIBUTE_TYPE_INVALID));
                 return;
             }
             let key = pair.expect("a pair").private;

@@ -292,13 +292,10 @@ fn aws_tool_names_write_library_config() {
     });
     assert_eq!(read(&file)["clusters"][0]["cluster"]["options"], options);
     assert!(java(&["--version"]).expect_success().stdout().starts_with("strongroom "));
-    for (option, advice) in [
-        ("--enable-ecdh-without-kdf", "--quirk kdf-required=off"),
-        ("--enable-clear-key-extraction-in-software", "SunPKCS11"),
-    ] {
-        let refused =
-            tool(&cluster, "configure-pkcs11", &file, &endpoint, &[option]).expect_failure().stdout();
-        assert!(refused.contains(advice), "{refused}");
-    }
+    let module = |option| tool(&cluster, "configure-pkcs11", &file, &endpoint, &[option]);
+    let refused = module("--enable-clear-key-extraction-in-software").expect_failure().stdout();
+    assert!(refused.contains("SunPKCS11"), "{refused}");
+    data(module("--enable-ecdh-without-kdf"));
+    assert_eq!(read(&file)["clusters"][0]["cluster"]["options"]["enable_ecdh_without_kdf"], true);
     assert_eq!(fs::read(cluster.config()).expect("a file"), own_before);
 }

@@ -147,8 +147,11 @@ fn neither_keys_nor_operations_claim_a_validation() {
                 // It came with 3.2.
                 let told = session.attribute(key, CKA_OBJECT_VALIDATION_FLAGS);
                 assert_eq!(told, Err(ReturnCode::ATTRIBUTE_TYPE_INVALID));
-                assert_eq!(claimed, Err(ReturnCode::TEMPLATE_INCONSISTENT));
-                assert_eq!(flags(CKS_LAST_VALIDATION_OK), Err(ReturnCode::FUNCTION_NOT_SUPPORTED));
+                assert_eq!(claimed, Err(ReturnCode::ATTRIBUTE_TYPE_INVALID));
+                assert_eq!(
+                    raw.interface(Some(c"PKCS 11"), Some((3, 2)), 0).err(),
+                    Some(ReturnCode::ARGUMENTS_BAD)
+                );
                 return;
             }
             for object in [key, pair.public, pair.private] {

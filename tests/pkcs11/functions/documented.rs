@@ -23,7 +23,12 @@ fn lacking_under_cloudhsm() -> BTreeSet<String> {
 
 /// Asks every function whether it's there: with nonsense, which whatever is there refuses otherwise.
 fn compare(profile: &str, promised: &BTreeSet<String>) {
-    let cluster = Cluster::builder().profile(profile).start();
+    let mut builder = Cluster::builder().profile(profile);
+    if profile == "cloudhsm" {
+        // The test needs the interface of 3.2, and its arguments name slot 0.
+        builder = builder.option("--quirk", "vendor-identity=off").option("--quirk", "vendor-slot-ids=off");
+    }
+    let cluster = builder.start();
     let raw = Raw::start(&cluster);
     let mut memory = Memory::new();
     let all = functions(raw.newest());

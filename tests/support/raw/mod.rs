@@ -31,6 +31,8 @@ pub const AT_ONCE: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub struct Raw {
     module: Module,
+    /// The slot of the cluster.
+    slot: CK_SLOT_ID,
 }
 
 /// A call of a function of the 2.40 list; `Ok` for `CKR_OK`.
@@ -78,7 +80,7 @@ impl Raw {
     #[track_caller]
     pub fn load(cluster: &Cluster) -> Self {
         cluster.configure_this_process();
-        Self { module: Module::load(cluster.module()) }
+        Self { module: Module::load(cluster.module()), slot: cluster.slot() }
     }
 
     /// As [`Self::load`], and initialises it.
@@ -113,7 +115,7 @@ impl Raw {
     /// When either fails.
     #[track_caller]
     pub fn other(path: &Path) -> Self {
-        let raw = Self { module: Module::load(path) };
+        let raw = Self { module: Module::load(path), slot: 0 };
         raw.initialize().expect("C_Initialize");
         raw
     }
@@ -234,16 +236,16 @@ impl Raw {
         Ok(list)
     }
 
-    /// `C_CloseAllSessions` of slot 0.
+    /// `C_CloseAllSessions` of the cluster's slot.
     ///
     /// # Errors
     ///
     /// What it answers.
     pub fn close_all(&self) -> Rv<()> {
-        call!(self.functions(), C_CloseAllSessions(0))
+        call!(self.functions(), C_CloseAllSessions(self.slot))
     }
 
-    /// A read-write session in slot 0. It isn't closed when it's dropped.
+    /// A read-write session in the cluster's slot. It isn't closed when it's dropped.
     ///
     /// # Errors
     ///
@@ -252,13 +254,13 @@ impl Raw {
         self.open_with(CKF_SERIAL_SESSION | CKF_RW_SESSION)
     }
 
-    /// A session in slot 0.
+    /// A session in the cluster's slot.
     ///
     /// # Errors
     ///
     /// What `C_OpenSession` answers.
     pub fn open_with(&self, flags: CK_FLAGS) -> Rv<Session<'_>> {
-        self.open_at(0, flags)
+        self.open_at(self.slot, flags)
     }
 
     /// A session in any slot.

@@ -54,9 +54,9 @@ class Dotnet(Case):
             self.assertEqual(cluster.labels(), [])
 
     def test_imported_key_of_a_ca_is_opened_by_its_label(self):
-        for profile in ("standard", "cloudhsm"):
+        for profile, options in (("standard", []), ("cloudhsm", ["--quirk", "vendor-cli=off"])):
             with self.subTest(profile):
-                self.check_imports(self.new_cluster(profile=profile))
+                self.check_imports(self.new_cluster(*options, profile=profile))
 
     def check_imports(self, cluster):
         kinds = {"rsa-ca": (["RSA"], KEYS[0]), "ec-ca": (["EC", "-pkeyopt", "ec_paramgen_curve:P-384"], KEYS[3])}

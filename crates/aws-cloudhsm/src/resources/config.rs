@@ -26,6 +26,8 @@ pub struct ResourceConfig {
     pub limit_error: LimitError,
     /// The available regions. If this is empty, these are all that the API's model allows.
     pub regions: Vec<Region>,
+    /// Whether clusters of `hsm1.medium` can be created, which AWS has ended.
+    pub allow_hsm1: bool,
 }
 
 /// The exception for an account that has reached a limit. The API's model has none for this purpose.
@@ -50,6 +52,7 @@ impl Default for ResourceConfig {
             clusters_per_account: 4,
             limit_error: LimitError::default(),
             regions: Vec::new(),
+            allow_hsm1: false,
         }
     }
 }

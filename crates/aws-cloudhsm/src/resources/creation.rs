@@ -92,6 +92,12 @@ impl ResourceManager {
                 "hsm1.medium has only the mode FIPS: choose that mode, or hsm2m.medium",
             ));
         }
+        if kind.hsm == HsmType::Hsm1Medium && !self.config.allow_hsm1 {
+            return Err(errors::invalid(
+                "Provided HsmType is not supported. AWS has ended hsm1.medium: use hsm2m.medium, or set allow_hsm1 = true in \
+                 the section [aws] of the daemon's configuration",
+            ));
+        }
         let own = resources.clusters.values();
         let count =
             own.filter(|record| record.owner == owner && record.state != ClusterState::Deleted).count();
@@ -140,7 +146,7 @@ fn new_kind(hsm: HsmType, mode: Option<ClusterMode>) -> Result<Kind, Exception> 
         (_, Some(mode)) => Ok(Kind { hsm, mode }),
         (HsmType::Hsm1Medium, None) => Ok(Kind { hsm, mode: ClusterMode::Fips }),
         (HsmType::Hsm2mMedium, None) => Err(errors::invalid(
-            "a cluster of hsm2m.medium needs a Mode, which can't change later: set it to FIPS or NON_FIPS",
+            "Mode is a required argument for this hsm type. It can't change later: set it to FIPS or NON_FIPS",
         )),
     }
 }

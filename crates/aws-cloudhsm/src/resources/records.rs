@@ -114,17 +114,15 @@ impl Kind {
 
     /// Returns the options of a cluster of this kind, with the usual quirks.
     pub(super) fn options(self) -> CloudHsmOptions {
-        CloudHsmOptions {
-            hsm: match self.hsm {
-                HsmType::Hsm1Medium => model::HsmType::Hsm1,
-                HsmType::Hsm2mMedium => model::HsmType::Hsm2m,
-            },
-            mode: match self.mode {
-                ClusterMode::Fips => model::Mode::Fips,
-                ClusterMode::NonFips => model::Mode::NonFips,
-            },
-            ..CloudHsmOptions::default()
-        }
+        let hsm = match self.hsm {
+            HsmType::Hsm1Medium => model::HsmType::Hsm1,
+            HsmType::Hsm2mMedium => model::HsmType::Hsm2m,
+        };
+        let mode = match self.mode {
+            ClusterMode::Fips => model::Mode::Fips,
+            ClusterMode::NonFips => model::Mode::NonFips,
+        };
+        CloudHsmOptions::of(hsm, mode)
     }
 }
 

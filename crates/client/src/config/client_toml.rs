@@ -14,7 +14,7 @@
 //! # create and use token keys only if at least two nodes have them; default: only under `cloudhsm`
 //! key_availability_check = true
 //! clear_key_extraction = false # true: the Java provider returns the values of extractable keys
-//! ecdh_without_kdf = false     # true: the Java provider offers ECDH without a KDF
+//! ecdh_without_kdf = false     # true: the module and the Java provider offer ECDH without a KDF
 //! twin = "device.toml"         # the module imitates the device of this file from `strongroom probe`
 //! weak_defaults = false        # true: also where the device protects keys less
 //!
@@ -26,6 +26,7 @@
 //! client_key = "client.key"
 //! tls12 = false              # true: allow TLS 1.2, too
 //! cluster_id = "far"         # reject nodes of clusters with another name
+//! connect_at_initialize = false # true: learn the quirks of `cloudhsm` in C_Initialize
 //! ```
 
 use std::collections::BTreeSet;
@@ -104,6 +105,8 @@ struct Table {
     twin: Option<PathBuf>,
     #[serde(default)]
     weak_defaults: bool,
+    #[serde(default)]
+    connect_at_initialize: bool,
 }
 
 /// A node that the client reaches over TLS.
@@ -154,6 +157,7 @@ impl Table {
             ecdh_without_kdf: self.ecdh_without_kdf,
             twin: self.twin.map(|file| resolve(folder, &file)).transpose()?,
             weak_defaults: self.weak_defaults,
+            connect_at_initialize: self.connect_at_initialize,
             availability: match self.key_availability_check {
                 None => Availability::ByProfile,
                 Some(true) => Availability::TwoNodes,

@@ -50,6 +50,8 @@ struct Options {
     retry_mode: Retry,
     enable_clear_key_extraction_in_software: bool,
     enable_ecdh_without_kdf: bool,
+    /// AWS's client doesn't have this option.
+    connect_at_initialize: Option<bool>,
 }
 
 #[derive(Deserialize)]
@@ -134,6 +136,7 @@ impl Cluster {
             tls: Some(tls),
             clear_key_extraction: self.options.enable_clear_key_extraction_in_software,
             ecdh_without_kdf: self.options.enable_ecdh_without_kdf,
+            connect_at_initialize: self.options.connect_at_initialize.unwrap_or(true),
             ..ClusterConfig::new(name, nodes)
         })
     }

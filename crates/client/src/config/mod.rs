@@ -15,7 +15,8 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use serde::Deserialize;
-use strongroom_wire::Availability;
+use strongroom_model::{CloudHsmOptions, Profile, ProfileSettings};
+use strongroom_wire::{Availability, quirks_file};
 
 pub use error::ConfigError;
 pub use logging::Logging;
@@ -75,12 +76,15 @@ pub struct ClusterConfig {
     pub tls: Option<Tls>,
     /// True if the Java provider returns the values of extractable keys.
     pub clear_key_extraction: bool,
-    /// True if the Java provider offers ECDH without a KDF.
+    /// True if the module and the Java provider offer ECDH without a KDF.
     pub ecdh_without_kdf: bool,
     /// The file of the device that the module imitates.
     pub twin: Option<PathBuf>,
     /// True if the twin also applies the device's defaults that protect keys less.
     pub weak_defaults: bool,
+    /// True if the module asks for the cluster's quirks in `C_Initialize`, and assumes the usual ones if no
+    /// node answers. AWS CloudHSM's file sets this, because its nodes are on other machines.
+    pub connect_at_initialize: bool,
 }
 
 /// The policy for repeating a request.
@@ -139,7 +143,26 @@ impl ClusterConfig {
             ecdh_without_kdf: false,
             twin: None,
             weak_defaults: false,
+            connect_at_initialize: false,
         }
+    }
+
+    /// Returns the profile that the cluster is known to have before a node is reached: `cloudhsm` if a daemon
+    /// on this machine says so, and otherwise `standard`.
+    pub fn local_profile(&self) -> ProfileSettings {
+        let socket = self.nodes.iter().find_map(|node| match node {
+            Endpoint::Unix(socket) => Some(socket),
+            Endpoint::Tcp { .. } => None,
+        });
+        socket.and_then(|socket| quirks_file::read_beside(socket)).map_or_else(
+            ProfileSettings::default,
+            |quirks| {
+                ProfileSettings::new(
+                    Profile::CloudHsm,
+                    CloudHsmOptions { quirks, ..CloudHsmOptions::default() },
+                )
+            },
+        )
     }
 
     /// Returns how long a request waits for a node's answer.

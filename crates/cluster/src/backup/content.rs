@@ -177,7 +177,9 @@ impl Content {
     ) -> impl Iterator<Item = (RecordKey, Record)> {
         let kept = self.records.iter().map(move |(key, record)| match record {
             Record::Policy(policy) => {
-                let cloudhsm_options = cloudhsm_options.unwrap_or(policy.cloudhsm_options);
+                // Slots and verdicts depend on the quirks, so they stay when the HSM type changes.
+                let CloudHsmOptions { hsm, mode, .. } = cloudhsm_options.unwrap_or(policy.cloudhsm_options);
+                let cloudhsm_options = CloudHsmOptions { hsm, mode, ..policy.cloudhsm_options };
                 (key.clone(), Record::Policy(Arc::new(Policy { cloudhsm_options, ..(**policy).clone() })))
             }
             Record::User(user) => {

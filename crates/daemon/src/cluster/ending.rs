@@ -57,6 +57,7 @@ impl ClusterService {
             return Err(error);
         }
         change_lock.has_ended = true;
+        self.publish_quirks(false);
         if self.is_being_deleted.load(Ordering::Acquire) {
             self.record(&OwnerAction::DeleteCluster);
         }

@@ -14,6 +14,7 @@ mod test_client;
 pub(crate) mod tls_policy;
 
 use std::collections::BTreeMap;
+use std::fs;
 use std::net::SocketAddrV4;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -25,12 +26,12 @@ use strongroom_cluster::{Certificates, Cluster};
 use strongroom_daemon_audit::Logs;
 use strongroom_daemon_backups::Backups;
 use strongroom_daemon_control::{BackupInfo, BackupReason, ClusterStatus, NodeState, NodeStatus};
-use strongroom_daemon_home::{Home, HomeError, check_socket_path};
+use strongroom_daemon_home::{Home, HomeError, check_socket_path, files};
 use strongroom_daemon_listener::{ClusterInterceptor, Interceptor, Listener, SharedState, TlsPolicy};
-use strongroom_model::NodeId;
+use strongroom_model::{NodeId, Profile};
 use strongroom_monitor::{Mark, MarkKind, Moment};
 use strongroom_node::Node;
-use strongroom_wire::Member;
+use strongroom_wire::{Member, quirks_file};
 
 use crate::cluster::addresses::Addresses;
 
@@ -129,6 +130,7 @@ impl ClusterService {
             is_being_deleted: AtomicBool::default(),
         };
         service.publish();
+        service.publish_quirks(true);
         for node in nodes {
             service.start_listening(node)?;
         }
@@ -148,6 +150,29 @@ impl ClusterService {
         });
         if let Err(error) = published {
             tracing::warn!("other machines don't know the addresses of the nodes here: {error}");
+        }
+    }
+
+    /// Writes the quirks for modules that haven't reached a node yet. Removes them if the cluster has none,
+    /// or `exists` no more. They stay while the daemon is down, because a module must then fail as the
+    /// profile says.
+    fn publish_quirks(&self, exists: bool) {
+        let info = self.cluster.info();
+        let path = quirks_file::path(&self.home.sockets(), &info.name);
+        let wanted = (exists && info.profile == Profile::CloudHsm)
+            .then(|| quirks_file::content(info.cloudhsm_options.quirks));
+        if fs::read_to_string(&path).ok() == wanted {
+            return;
+        }
+        let changed = match wanted {
+            Some(content) => files::replace(&path, content.as_bytes(), files::PUBLIC),
+            None => files::remove(&path),
+        };
+        if let Err(error) = changed {
+            tracing::warn!(
+                "modules may number their slots wrongly, because {} is outdated: {error}",
+                path.display()
+            );
         }
     }
 

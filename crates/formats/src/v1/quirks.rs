@@ -15,7 +15,7 @@ impl From<Quirks> for v2::Quirks {
 
 impl v2::Quirks {
     /// The quirks of a cluster that differs from the defaults of Strongroom 0.1 in these bits.
-    pub const fn from_differences(differs: u32) -> Self {
+    pub fn from_differences(differs: u32) -> Self {
         const fn value(differs: u32, bit: u32, default: bool) -> bool {
             default != (differs & 1 << bit != 0)
         }
@@ -33,6 +33,7 @@ impl v2::Quirks {
             unique_ids: value(differs, 10, false),
             drawn_iv: value(differs, 11, true),
             one_part: value(differs, 12, true),
+            ..Self::default()
         }
     }
 }

@@ -92,29 +92,36 @@ pub struct QuorumSettings {
 }
 
 macro_rules! quirks {
-    ($($number:literal $field:ident = $quirk:ident),* $(,)?) => {
-        /// Every quirk with its value, so that another default doesn't change clusters that there are.
-        #[derive(Clone, Debug, PartialEq, Encode, Decode)]
+    ($($number:literal $field:ident = $quirk:ident),*; $($later_number:literal $later_field:ident = $later:ident,)*) => {
+        /// Every quirk with its value, so that another default doesn't change clusters that there are. One
+        /// from format 4 on is off unless it's there.
+        #[derive(Clone, Debug, Default, PartialEq, Encode, Decode)]
         #[allow(missing_docs, reason = "`strongroom_model::Quirk` describes them")]
         pub struct Quirks {
             $(#[n($number)] pub $field: bool,)*
+            $(#[n($later_number)] pub $later_field: Option<bool>,)*
         }
 
         impl Quirks {
-            const fn get(&self, quirk: Quirk) -> bool {
-                match quirk { $(Quirk::$quirk => self.$field,)* }
+            fn get(&self, quirk: Quirk) -> bool {
+                match quirk {
+                    $(Quirk::$quirk => self.$field,)*
+                    $(Quirk::$later => self.$later_field.unwrap_or(false),)*
+                }
             }
         }
 
         impl From<model::Quirks> for Quirks {
             fn from(quirks: model::Quirks) -> Self {
-                Self { $($field: quirks.has(Quirk::$quirk),)* }
+                Self {
+                    $($field: quirks.has(Quirk::$quirk),)*
+                    $($later_field: quirks.has(Quirk::$later).then_some(true),)*
+                }
             }
         }
     };
 }
 
-// A quirk that is added later has a `#[cbor(default)]`, and is off in clusters from before.
 quirks! {
     0 vendor_templates = VendorTemplates,
     1 missing_functions = MissingFunctions,
@@ -128,7 +135,25 @@ quirks! {
     9 sdk3_wraps = Sdk3Wraps,
     10 unique_ids = UniqueIds,
     11 drawn_iv = DrawnIv,
-    12 one_part = OnePart,
+    12 one_part = OnePart;
+    13 vendor_identity = VendorIdentity,
+    14 vendor_slot_ids = VendorSlotIds,
+    15 connect_at_initialize = ConnectAtInitialize,
+    16 vendor_mechanism_list = VendorMechanismList,
+    17 vendor_codes = VendorCodes,
+    18 vendor_eddsa = VendorEddsa,
+    19 fips_strength = FipsStrength,
+    20 sensitive_keys = SensitiveKeys,
+    21 extractable_ecdh = ExtractableEcdh,
+    22 short_labels = ShortLabels,
+    23 zero_iv = ZeroIv,
+    24 exact_parameters = ExactParameters,
+    25 read_only_creates_nothing = ReadOnlyCreatesNothing,
+    26 session_callbacks = SessionCallbacks,
+    27 per_process_handles = PerProcessHandles,
+    28 validate_key_at_init = ValidateKeyAtInit,
+    29 vendor_cli = VendorCli,
+    30 vendor_exceptions = VendorExceptions,
 }
 
 impl From<&Quirks> for model::Quirks {

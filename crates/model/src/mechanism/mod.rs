@@ -27,7 +27,7 @@ pub use hash::Hash;
 pub use params::Params;
 pub use result_length::ResultLength;
 pub use signing::{Hedge, SignContext};
-pub use table::MECHANISMS;
+pub use table::{CLOUDHSM_ALIASES, MECHANISMS};
 
 /// The type of a mechanism (`CK_MECHANISM_TYPE`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -149,7 +149,7 @@ mod tests {
 
     #[test]
     fn every_row_finds_itself() {
-        for row in MECHANISMS {
+        for row in MECHANISMS.iter().chain(CLOUDHSM_ALIASES) {
             assert!(std::ptr::eq(row.kind.spec().unwrap(), row), "{}", row.name);
         }
         assert!(MechanismType(0xdead).spec().is_none());

@@ -17,6 +17,16 @@ pub(super) const CKM_CLOUDHSM_AES_KEY_WRAP_PKCS5_PAD: u64 = CKM_VENDOR_DEFINED |
 /// AES key wrap with zero padding (RFC 5649).
 pub(super) const CKM_CLOUDHSM_AES_KEY_WRAP_ZERO_PAD: u64 = CKM_VENDOR_DEFINED | 0x216f;
 
-/// ML-DSA of mu, 64 bytes that the caller computes (FIPS 204 algorithm 7, line 6). AWS hasn't published the number of CloudHSM's
-/// mechanism, so Strongroom has its own.
+/// Ed25519, and with `CK_EDDSA_PARAMS` Ed25519ph.
+pub(super) const CKM_CLOUDHSM_EDDSA: u64 = CKM_VENDOR_DEFINED | 0x1057;
+/// Generates an ML-DSA key pair.
+pub(super) const CKM_CLOUDHSM_ML_DSA_KEY_PAIR_GEN: u64 = CKM_VENDOR_DEFINED | 0x1c;
+/// Pure ML-DSA. Real clusters list this number and the next for signatures; the standard has 0x1d for this
+/// one.
+pub(super) const CKM_CLOUDHSM_ML_DSA: u64 = CKM_VENDOR_DEFINED | 0x1d;
+/// ML-DSA of mu.
+pub(super) const CKM_CLOUDHSM_EXT_MU_ML_DSA: u64 = CKM_VENDOR_DEFINED | 0x1e;
+
+/// ML-DSA of mu, 64 bytes that the caller computes (FIPS 204 algorithm 7, line 6). The standard has no
+/// mechanism for it.
 pub(super) const CKM_STRONGROOM_ML_DSA_EXTERNAL_MU: u64 = CKM_VENDOR_DEFINED | 0x5352_0001;

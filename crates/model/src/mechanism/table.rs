@@ -19,13 +19,16 @@ const EC: u64 =
 const NAMED: u64 = ck::CKF_EC_F_P | ck::CKF_EC_OID | ck::CKF_EC_CURVENAME | ck::CKF_EC_COMPRESS;
 
 macro_rules! mechanisms {
-    ($($name:ident = $source:ident: $algorithm:ident, $hash:expr, $key:expr, $min:literal..=$max:literal, $flags:expr;)*) => {
+    (
+        $(#[$doc:meta])* $table:ident, $find:ident;
+        $($name:ident = $source:ident: $algorithm:ident, $hash:expr, $key:expr, $min:literal..=$max:literal, $flags:expr;)*
+    ) => {
         impl MechanismType {
             $(#[doc = concat!("`", stringify!($source), "`.")] pub const $name: Self = Self(numbers::$source);)*
         }
 
-        /// The mechanism table, in the order of `C_GetMechanismList`.
-        pub static MECHANISMS: &[MechanismSpec] = &[$(MechanismSpec {
+        $(#[$doc])*
+        pub static $table: &[MechanismSpec] = &[$(MechanismSpec {
             kind: MechanismType::$name,
             name: stringify!($source),
             algorithm: Algorithm::$algorithm,
@@ -36,17 +39,26 @@ macro_rules! mechanisms {
             purposes: Purposes($flags),
         },)*];
 
-        impl MechanismType {
-            /// Returns the mechanism's row in the table.
-            pub fn spec(self) -> Option<&'static MechanismSpec> {
-                // A chain of comparisons that the compiler turns into a search.
-                let mut at = 0;
-                $(if self == Self::$name { return Some(&MECHANISMS[at]); } at += 1;)*
-                let _ = at;
-                None
-            }
+        fn $find(kind: MechanismType) -> Option<&'static MechanismSpec> {
+            // A chain of comparisons that the compiler turns into a search.
+            let mut at = 0;
+            $(if kind == MechanismType::$name { return Some(&$table[at]); } at += 1;)*
+            let _ = at;
+            None
         }
     };
+}
+
+impl MechanismType {
+    /// Returns the mechanism's row in either table.
+    pub fn spec(self) -> Option<&'static MechanismSpec> {
+        find_mechanism(self).or_else(|| find_alias(self))
+    }
+
+    /// Returns whether only the profile `cloudhsm` has this number.
+    pub fn is_cloudhsm_alias(self) -> bool {
+        find_alias(self).is_some()
+    }
 }
 
 const RSA: Option<KeyType> = Some(KeyType::Rsa);
@@ -93,6 +105,17 @@ const HMAC_SHA3_384: Option<KeyType> = Some(KeyType::Hmac(Hash::Sha3_384));
 const HMAC_SHA3_512: Option<KeyType> = Some(KeyType::Hmac(Hash::Sha3_512));
 
 mechanisms! {
+    /// AWS's numbers for mechanisms of [`MECHANISMS`]. Only the profile `cloudhsm` has them.
+    CLOUDHSM_ALIASES, find_alias;
+    CLOUDHSM_EDDSA = CKM_CLOUDHSM_EDDSA: Eddsa, None, EDW, 255..=255, SIGN;
+    CLOUDHSM_ML_DSA_KEY_PAIR_GEN = CKM_CLOUDHSM_ML_DSA_KEY_PAIR_GEN: MlDsaKeyPairGen, None, MLDSA, 1312..=2592, PAIR;
+    CLOUDHSM_ML_DSA = CKM_CLOUDHSM_ML_DSA: MlDsa, None, MLDSA, 1312..=2592, SIGN;
+    CLOUDHSM_EXT_MU_ML_DSA = CKM_CLOUDHSM_EXT_MU_ML_DSA: MlDsaMu, None, MLDSA, 1312..=2592, SIGN;
+}
+
+mechanisms! {
+    /// The mechanism table, in the order of `C_GetMechanismList`.
+    MECHANISMS, find_mechanism;
     RSA_PKCS_KEY_PAIR_GEN = CKM_RSA_PKCS_KEY_PAIR_GEN: RsaKeyPairGen, None, RSA, 1024..=8192, PAIR;
     RSA_X9_31_KEY_PAIR_GEN = CKM_RSA_X9_31_KEY_PAIR_GEN: RsaKeyPairGen, None, RSA, 1024..=8192, PAIR;
     RSA_PKCS = CKM_RSA_PKCS: RsaPkcs, None, RSA, 1024..=8192, ENCRYPT | SIGN | RECOVER | WRAP;

@@ -160,6 +160,7 @@ impl Caller<'_> {
             plan.template = imposed(base, A::DERIVE_TEMPLATE, plan.template)?;
         }
         expect_class(&plan.template, plan.class)?;
+        rules::check_agreement(self.profile_settings, params, &plan.template)?;
         let given = plan.template.clone();
         let template = &mut plan.template;
         template.set(A::CLASS, plan.class.to_ck());

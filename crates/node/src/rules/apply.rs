@@ -7,7 +7,7 @@ use strongroom_model::{
 
 use super::cell::{Cell, cell, cells, difference, exists, is_default, motion};
 use super::table::{Fallback, Motion, Supply};
-use super::{certificates, strict};
+use super::{certificates, cloudhsm_restrictions, strict};
 use crate::users::permissions::Permission;
 
 /// The functions that create an object.
@@ -92,6 +92,7 @@ pub(crate) fn build(
             attributes.set(attribute, in_standard_form(subject, attribute, value));
         }
     }
+    cloudhsm_restrictions::replace_check_value(profile_settings, &mut attributes);
     if unchecked {
         attributes.set(A::CHECK_VALUE, Value::from(Vec::new()));
     }
@@ -155,13 +156,12 @@ pub(crate) fn check_template(subject: Subject, origin: Origin, template: &Attrib
             Supply::Must | Supply::May => check_value(subject, attribute, value)?,
             Supply::Same => check_shape(attribute, value)?,
             Supply::Default if is_default(cell, attribute, template) => {}
-            Supply::Default => {
-                return Err(invalid(attribute, "must have its default value under this profile"));
-            }
+            Supply::Default => return Err(not_default(attribute, cell)),
             Supply::Never => return Err(read_only(attribute, "is set by the token: leave it out")),
             Supply::Unsupported => return Err(unsupported(attribute, subject)),
         }
     }
+    cloudhsm_restrictions::check_label(profile_settings, template)?;
     let missing = cells(profile_settings, class, key, origin)
         .find(|(attribute, cell)| cell.supply == Supply::Must && !template.contains(*attribute));
     match (missing, class) {
@@ -183,21 +183,20 @@ pub(crate) fn check_template(subject: Subject, origin: Origin, template: &Attrib
 pub(crate) fn must_exist(subject: Subject) -> Result<()> {
     let Subject { profile_settings, class, key, .. } = subject;
     if exists(profile_settings, class, key) {
-        return Ok(());
+        return cloudhsm_restrictions::check_import(profile_settings, key);
     }
     if class.is_built_in() {
         // PKCS#11 3.2 section 4.1.1.
         let message = format!("objects of class {class:?} are built in and can't be created");
         return Err(Error::new(ReturnCode::ATTRIBUTE_VALUE_INVALID, message));
     }
-    let remedy = match class {
-        ObjectClass::Certificate => ": create the cluster with `--quirk certificate-storage=on`",
-        _ => "",
+    let (quirk, vendor_code) = match class {
+        ObjectClass::Certificate => (Quirk::CertificateStorage, ReturnCode::FUNCTION_FAILED),
+        ObjectClass::Data => (Quirk::VendorTemplates, ReturnCode::TEMPLATE_INCOMPLETE),
+        _ => (Quirk::VendorTemplates, ReturnCode::ATTRIBUTE_VALUE_INVALID),
     };
-    Err(Error::new(
-        ReturnCode::ATTRIBUTE_VALUE_INVALID,
-        format!("the profile {} has no {}{remedy}", profile_settings.profile, subject.name()),
-    ))
+    let why = format!("the profile {} has no {}", profile_settings.profile, subject.name());
+    Err(profile_settings.recode(quirk.refusal(ReturnCode::ATTRIBUTE_VALUE_INVALID, why), vendor_code))
 }
 
 /// Returns an object's attributes after a change.
@@ -282,9 +281,17 @@ fn check_always_authenticate(attributes: &Attributes) -> Result<()> {
     Ok(())
 }
 
-/// The message of AWS's cloudhsm-cli.
-const STAYS_INSIDE: &str =
-    "Attribute extractable cannot be set to the value true by the user for this operation";
+/// Returns the refusal of AWS's cloudhsm-cli for a change, if its text is known.
+fn verbatim_refusal(attribute: A, value: &Value) -> Option<Error> {
+    let (name, value) = match (attribute, value) {
+        (A::EXTRACTABLE, Value::Bool(true)) => ("extractable", true),
+        (A::NEVER_EXTRACTABLE, Value::Bool(false)) => ("never-extractable", false),
+        _ => return None,
+    };
+    let message =
+        format!("Attribute {name} cannot be set to the value {value} by the user for this operation");
+    Some(Error::verbatim(ReturnCode::ATTRIBUTE_READ_ONLY, message))
+}
 
 /// Applies a template to the attributes of an object, if `motion` allows the changes.
 fn apply_changes(
@@ -296,6 +303,7 @@ fn apply_changes(
     let mut new = old.clone();
     let only_marks = subject.may(Permission::MarkTrusted);
     let vendors = subject.profile_settings.has(Quirk::VendorTemplates);
+    cloudhsm_restrictions::check_label(subject.profile_settings, template)?;
     if subject.profile_settings.is_strict() && !only_marks {
         strict::check_added(old, template)?;
     }
@@ -321,10 +329,7 @@ fn apply_changes(
             Motion::Free | Motion::Up | Motion::Down => None,
         };
         if let Some(refusal) = refusal {
-            if (attribute, value) == (A::EXTRACTABLE, &Value::Bool(true)) {
-                return Err(Error::verbatim(ReturnCode::ATTRIBUTE_READ_ONLY, STAYS_INSIDE));
-            }
-            return Err(read_only(attribute, refusal));
+            return Err(verbatim_refusal(attribute, value).unwrap_or_else(|| read_only(attribute, refusal)));
         }
         check_shape(attribute, value)?;
         new.set(attribute, value.clone());
@@ -376,13 +381,22 @@ fn check_shape(attribute: A, value: &Value) -> Result<()> {
 }
 
 fn foreign(attribute: A, subject: Subject) -> Error {
-    Error::new(ReturnCode::TEMPLATE_INCONSISTENT, format!("a {} has no {attribute}", subject.name()))
+    let error =
+        Error::new(ReturnCode::TEMPLATE_INCONSISTENT, format!("a {} has no {attribute}", subject.name()));
+    subject.profile_settings.recode(error, ReturnCode::ATTRIBUTE_TYPE_INVALID)
 }
 
 fn unsupported(attribute: A, subject: Subject) -> Error {
     let (profile, name) = (subject.profile_settings.profile, subject.name());
     let message = format!("the profile {profile} doesn't allow {attribute} in a template for a {name}");
-    Error::new(ReturnCode::TEMPLATE_INCONSISTENT, message)
+    let error = Quirk::VendorTemplates.refusal(ReturnCode::TEMPLATE_INCONSISTENT, message);
+    subject.profile_settings.recode(error, ReturnCode::ATTRIBUTE_TYPE_INVALID)
+}
+
+fn not_default(attribute: A, cell: Cell) -> Error {
+    let quirk = if attribute == A::SENSITIVE { Quirk::SensitiveKeys } else { Quirk::VendorTemplates };
+    let why = format!("{attribute} must be {} on CloudHSM", cell.fallback == Fallback::True);
+    quirk.refusal(ReturnCode::ATTRIBUTE_VALUE_INVALID, why)
 }
 
 /// Separates the words of a name in camel case.

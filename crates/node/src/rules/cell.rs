@@ -46,10 +46,19 @@ pub(super) fn of_rule(
         _ => default_of(profile_settings, rule, key),
     };
     let able = Cell { supply, fallback };
+    if class == ObjectClass::Certificate && profile_settings.has(Quirk::VendorTemplates) {
+        let fixed = cloudhsm_attributes::fixed_in_certificates(rule.attribute);
+        return fixed.map_or(able, |fallback| Cell { supply: Supply::Default, fallback });
+    }
     let Some(key) = in_vendor_tables(profile_settings, key) else { return able };
     let supply = match cloudhsm_attributes::letter(rule.attribute, class, key, origin) {
         Letter::Unsupported => Supply::Unsupported,
         Letter::ReadOnly => Supply::Never,
+        Letter::OnlyDefault
+            if rule.attribute == AttributeType::SENSITIVE && !must_be_sensitive(profile_settings, origin) =>
+        {
+            Supply::May
+        }
         Letter::OnlyDefault => Supply::Default,
         Letter::Mandatory => Supply::Must,
         // CloudHSM accepts an attribute that follows from the others.
@@ -61,6 +70,13 @@ pub(super) fn of_rule(
         supply,
         fallback: cloudhsm_attributes::fallback(rule.attribute, class, origin).unwrap_or(able.fallback),
     }
+}
+
+/// Returns whether `CKA_SENSITIVE` must be true where AWS's tables say so. The Java provider reads the secret
+/// of a key agreement.
+fn must_be_sensitive(profile_settings: ProfileSettings, origin: Origin) -> bool {
+    profile_settings.has(Quirk::SensitiveKeys)
+        && (origin, profile_settings.library) != (Origin::Derive, Library::Jce)
 }
 
 /// Returns whether unwrapped and decapsulated keys are extractable by default (PKCS#11 3.2 section 5.18). The client could have
@@ -105,17 +121,20 @@ pub fn is_told(
     class: ObjectClass,
     key: Option<KeyType>,
 ) -> bool {
-    rule(attribute, class, key).is_some()
-        && in_vendor_tables(profile_settings, key)
-            .is_none_or(|key| cloudhsm_attributes::is_told(attribute, class, key))
+    match in_vendor_tables(profile_settings, key) {
+        Some(key) => cloudhsm_attributes::is_told(attribute, class, key),
+        None => rule(attribute, class, key).is_some(),
+    }
 }
 
-/// Returns the type of a key if AWS's tables of attributes apply to it. They have no column for ML-DSA.
+/// Returns the type of a key if AWS's tables of attributes apply to it. The Java provider reads more of
+/// ML-DSA keys than they allow.
 fn in_vendor_tables(profile_settings: ProfileSettings, key: Option<KeyType>) -> Option<KeyType> {
-    key.filter(|key| *key != KeyType::MlDsa && profile_settings.has(Quirk::VendorTemplates))
+    let is_exempt = |key| (key, profile_settings.library) == (KeyType::MlDsa, Library::Jce);
+    key.filter(|key| !is_exempt(*key) && profile_settings.has(Quirk::VendorTemplates))
 }
 
-/// Returns whether a profile has objects of a class, and keys of a type.
+/// Returns whether a profile has objects of a class, and can import keys of a type.
 pub fn exists(profile_settings: ProfileSettings, class: ObjectClass, key: Option<KeyType>) -> bool {
     if class.is_built_in() {
         return false;

@@ -1,5 +1,6 @@
-//! The attributes of keys under `cloudhsm`, as in AWS's tables (AWS CloudHSM User Guide, "Supported key attributes for the PKCS #11
-//! library": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/pkcs11-attributes.html>).
+//! The attributes of keys under `cloudhsm`, as in AWS's tables for Client SDK 5 (AWS CloudHSM User Guide,
+//! "Supported key attributes for the PKCS #11 library":
+//! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/pkcs11-attributes-interpreting.html>).
 //!
 //! Keys don't have attributes that aren't here.
 
@@ -31,12 +32,21 @@ pub struct Letters {
     /// The attribute.
     pub attribute: AttributeType,
     /// `C_CreateObject`, `C_GenerateKey` and `C_GenerateKeyPair`, `C_UnwrapKey`, `C_DeriveKey`, `C_GetAttributeValue`.
-    pub of: [&'static [u8; 7]; 5],
+    pub of: [&'static [u8; COLUMNS.len()]; 5],
 }
 
 /// The kinds of keys that the letters are for, in their order.
-pub const COLUMNS: [&str; 7] =
-    ["private EC", "public EC", "private RSA", "public RSA", "AES", "triple DES", "generic secret"];
+pub const COLUMNS: [&str; 9] = [
+    "private EC",
+    "public EC",
+    "private RSA",
+    "public RSA",
+    "AES",
+    "triple DES",
+    "generic secret",
+    "private ML-DSA",
+    "public ML-DSA",
+];
 
 /// Returns the letters of all attributes.
 pub fn letters() -> impl Iterator<Item = Letters> {
@@ -49,49 +59,55 @@ pub fn letters() -> impl Iterator<Item = Letters> {
 /// Attributes with one letter for each of [`COLUMNS`].
 struct Row {
     attributes: &'static [AttributeType],
-    generate: &'static [u8; 7],
-    create: &'static [u8; 7],
-    unwrap: &'static [u8; 7],
-    derive: &'static [u8; 7],
+    generate: &'static [u8; COLUMNS.len()],
+    create: &'static [u8; COLUMNS.len()],
+    unwrap: &'static [u8; COLUMNS.len()],
+    derive: &'static [u8; COLUMNS.len()],
     /// Whether `C_GetAttributeValue` returns it: Y and R, S (unless the key is sensitive), or N.
-    get: &'static [u8; 7],
+    get: &'static [u8; COLUMNS.len()],
 }
 
 use AttributeType as A;
 
 #[rustfmt::skip]
 static ROWS: &[Row] = &[
-    //                                    generate    create      unwrap      derive      get
-    row(&[A::CLASS, A::KEY_TYPE],         b"YYYYYYY", b"2222222", b"2N2N222", b"NNNN222", b"YYYYYYY"),
-    row(&[A::LABEL, A::ID, A::TOKEN],     b"YYYYYYY", b"YYYYYYY", b"YNYNYYY", b"NNNNYYY", b"YYYYYYY"),
-    row(&[A::LOCAL],                      b"RRRRRRR", b"RRRRRRR", b"RNRNRRR", b"NNNNRRR", b"YYYYYYY"),
-    row(&[A::PRIVATE, A::MODIFIABLE],     b"1111111", b"1111111", b"1N1N111", b"NNNN111", b"YYYYYYY"),
-    row(&[A::DESTROYABLE],                b"YYYYYYY", b"YYYYYYY", b"YNYNYYY", b"NNNN111", b"YYYYYYY"),
-    row(&[A::DERIVE],                     b"YYYYYYY", b"YYYYYYY", b"YNYNYYY", b"NNNNYYY", b"YYYYYYY"),
-    row(&[A::ENCRYPT],                    b"NYNYYYN", b"NNNYYYN", b"NNNNYYN", b"NNNNYYN", b"NNNYYYN"),
-    row(&[A::DECRYPT],                    b"YNYNYYN", b"NNYNYYN", b"NNYNYYN", b"NNNNYYN", b"NNYNYYN"),
-    row(&[A::SIGN],                       b"YNYNYYY", b"YNYNYYY", b"YNYNYYY", b"NNNNYYY", b"YNYNYYY"),
-    row(&[A::VERIFY],                     b"NYNYYYY", b"NYNYYYY", b"NNNNYYY", b"NNNNYYY", b"NYNYYYY"),
-    row(&[A::WRAP],                       b"NYNYYYN", b"NNNYYYN", b"NNNNYYN", b"NNNNYYN", b"NNNYYYN"),
-    row(&[A::UNWRAP],                     b"YNYNYYN", b"NNYNYYN", b"NNYNYYN", b"NNNNYYN", b"NNYNYYN"),
-    row(&[A::WRAP_TEMPLATE],              b"NYNYYYN", b"NYNYYYN", b"NNNN--N", b"NNNN--N", b"NYNYYYN"),
-    row(&[A::UNWRAP_TEMPLATE],            b"YNYNYYN", b"YNYNYYN", b"-N-N--N", b"NNNN--N", b"YNYNYYN"),
-    row(&[A::TRUSTED],                    b"NYNYYYN", b"NYNYYYN", b"NNNN---", b"NNNN---", b"NYNYYYY"),
-    row(&[A::WRAP_WITH_TRUSTED],          b"YNYNYYY", b"YNYNYYY", b"-N-N---", b"NNNN---", b"YNYNYYY"),
-    row(&[A::SENSITIVE, A::EXTRACTABLE],  b"YNYNYYY", b"YNYNYYY", b"YNYNYYY", b"NNNNYYY", b"YNYNYYY"),
-    row(&[A::ALWAYS_SENSITIVE],           b"RNRNNNN", b"RNRNRRR", b"RNRNRRR", b"NNNNRRR", b"RNRNRRR"),
-    row(&[A::NEVER_EXTRACTABLE],          b"RNRNRRR", b"RNRNRRR", b"RNRNRRR", b"NNNNRRR", b"YNYNYYY"),
-    row(&[A::CHECK_VALUE],                b"RRRRRRR", b"RRRRRRR", b"RNRNRRR", b"NNNNRRR", b"YYYYYYN"),
-    row(&[A::EC_PARAMS],                  b"N2NNNNN", b"22NNNNN", b"NNNNNNN", b"NNNNNNN", b"YYNNNNN"),
-    row(&[A::EC_POINT],                   b"NNNNNNN", b"N2NNNNN", b"NNNNNNN", b"NNNNNNN", b"NYNNNNN"),
-    row(&[A::MODULUS_BITS],               b"NNN2NNN", b"NNNNNNN", b"NNNNNNN", b"NNNNNNN", b"NNNYNNN"),
-    row(&[A::PUBLIC_EXPONENT],            b"NNN2NNN", b"NN22NNN", b"NNNNNNN", b"NNNNNNN", b"NNYYNNN"),
-    row(&[A::MODULUS],                    b"NNNNNNN", b"NN22NNN", b"NNNNNNN", b"NNNNNNN", b"NNYYNNN"),
-    row(&[A::PRIVATE_EXPONENT],           b"NNNNNNN", b"NN2NNNN", b"NNNNNNN", b"NNNNNNN", b"NNSNNNN"),
+    //                                      generate      create        unwrap        derive        get
+    row(&[A::CLASS, A::KEY_TYPE],           b"YYYYYYYYY", b"2222222NN", b"2N2N222NN", b"NNNN222NN", b"YYYYYYYYY"),
+    row(&[A::LABEL, A::ID, A::TOKEN],       b"YYYYYYYYY", b"YYYYYYYNN", b"YNYNYYYNN", b"NNNNYYYNN", b"YYYYYYYYY"),
+    row(&[A::LOCAL],                        b"RRRRRRRRR", b"RRRRRRRNN", b"RNRNRRRNN", b"NNNNRRRNN", b"YYYYYYYRR"),
+    row(&[A::PRIVATE],                      b"111111111", b"1111111NN", b"1N1N111NN", b"NNNN111NN", b"YYYYYYYYY"),
+    row(&[A::MODIFIABLE, A::DESTROYABLE],   b"YYYYYYYYY", b"YYYYYYYNN", b"YNYNYYYNN", b"NNNNYYYNN", b"YYYYYYYYY"),
+    row(&[A::DERIVE],                       b"YYYYYYYNN", b"YYYYYYYNN", b"YNYNYYYNN", b"NNNNYYYNN", b"YYYYYYYNN"),
+    row(&[A::ENCRYPT],                      b"NYNYYYNNN", b"NNNYYYNNN", b"NNNNYYNNN", b"NNNNYYNNN", b"NNNYYYNNN"),
+    row(&[A::DECRYPT],                      b"YNYNYYNNN", b"NNYNYYNNN", b"NNYNYYNNN", b"NNNNYYNNN", b"NNYNYYNNN"),
+    row(&[A::SIGN],                         b"YNYNYYYYN", b"YNYNYYYNN", b"YNYNYYYNN", b"NNNNYYYNN", b"YNYNYYYYN"),
+    row(&[A::VERIFY],                       b"NYNYYYYNY", b"NYNYYYYNN", b"NNNNYYYNN", b"NNNNYYYNN", b"NYNYYYYNY"),
+    row(&[A::SIGN_RECOVER],                 b"NNNNNNNNN", b"NNNNNNNNN", b"NNNNNNNNN", b"NNNNNNNNN", b"NNYNNNNNN"),
+    row(&[A::VERIFY_RECOVER],               b"NNNNNNNNN", b"NNNNNNNNN", b"NNNNNNNNN", b"NNNNNNNNN", b"NNNYNNNNN"),
+    row(&[A::WRAP],                         b"NYNYYYNNN", b"NNNYYYNNN", b"NNNNYYNNN", b"NNNNYYNNN", b"NNNYYYNNN"),
+    row(&[A::UNWRAP],                       b"YNYNYYNNN", b"NNYNYYNNN", b"NNYNYYNNN", b"NNNNYYNNN", b"NNYNYYNNN"),
+    row(&[A::WRAP_TEMPLATE],                b"NYNYYYNNN", b"NYNYYYNNN", b"NNNN--NNN", b"NNNN--NNN", b"NYNYYYNNN"),
+    row(&[A::UNWRAP_TEMPLATE],              b"YNYNYYNNN", b"YNYNYYNNN", b"-N-N--NNN", b"NNNN--NNN", b"YNYNYYNNN"),
+    row(&[A::TRUSTED],                      b"NYNYYYNNY", b"NYNYYYNNN", b"NNNN---NN", b"NNNN---NN", b"NYNYYYYNY"),
+    row(&[A::WRAP_WITH_TRUSTED],            b"YNYNYYYYN", b"YNYNYYYNN", b"-N-N---NN", b"NNNN---NN", b"YNYNYYYYN"),
+    // The guide has R for derived keys, but a real cluster accepted true, and called false an invalid value.
+    row(&[A::SENSITIVE],                    b"1N1NYYYYN", b"YNYNYYYNN", b"YNYNYYYNN", b"NNNN111NN", b"YNYNYYYYN"),
+    row(&[A::EXTRACTABLE],                  b"YNYNYYYYN", b"YNYNYYYNN", b"YNYNYYYNN", b"NNNNYYYNN", b"YNYNYYYYN"),
+    row(&[A::ALWAYS_SENSITIVE],             b"RNRNNNNNN", b"RNRNRRRNN", b"RNRNRRRNN", b"NNNNRRRNN", b"RRRRRRRRR"),
+    row(&[A::NEVER_EXTRACTABLE],            b"RNRNRRRNN", b"RNRNRRRNN", b"RNRNRRRNN", b"NNNNRRRNN", b"YNYNYYYRR"),
+    row(&[A::CHECK_VALUE],                  b"RRRRRRRNN", b"RRRRRRRNN", b"RNRNRRRNN", b"NNNNRRRNN", b"YYYYYYNNN"),
+    row(&[A::EC_PARAMS],                    b"N2NNNNNNN", b"22NNNNNNN", b"NNNNNNNNN", b"NNNNNNNNN", b"YYNNNNNNN"),
+    row(&[A::EC_POINT],                     b"NNNNNNNNN", b"N2NNNNNNN", b"NNNNNNNNN", b"NNNNNNNNN", b"NYNNNNNNN"),
+    row(&[A::MODULUS_BITS],                 b"NNN2NNNNN", b"NNNNNNNNN", b"NNNNNNNNN", b"NNNNNNNNN", b"NNNYNNNNN"),
+    row(&[A::PUBLIC_EXPONENT],              b"NNN2NNNNN", b"NN22NNNNN", b"NNNNNNNNN", b"NNNNNNNNN", b"NNYYNNNNN"),
+    row(&[A::MODULUS],                      b"NNNNNNNNN", b"NN22NNNNN", b"NNNNNNNNN", b"NNNNNNNNN", b"NNYYNNNNN"),
+    row(&[A::PRIVATE_EXPONENT],             b"NNNNNNNNN", b"NN2NNNNNN", b"NNNNNNNNN", b"NNNNNNNNN", b"NNSNNNNNN"),
     row(&[A::PRIME_1, A::PRIME_2, A::EXPONENT_1, A::EXPONENT_2, A::COEFFICIENT],
-                                          b"NNNNNNN", b"NNYNNNN", b"NNNNNNN", b"NNNNNNN", b"NNSNNNN"),
-    row(&[A::VALUE],                      b"NNNNNNN", b"2NNN222", b"NNNNNNN", b"NNNNNNN", b"SNNNYYY"),
-    row(&[A::VALUE_LEN],                  b"NNNN2N2", b"NNNNNNN", b"NNNNNNN", b"NNNN2N2", b"NNNNYNY"),
+                                            b"NNNNNNNNN", b"NNYNNNNNN", b"NNNNNNNNN", b"NNNNNNNNN", b"NNSNNNNNN"),
+    row(&[A::VALUE],                        b"NNNNNNNNN", b"2NNN222NN", b"NNNNNNNNN", b"NNNNNNNNN", b"SNNNYYYNN"),
+    row(&[A::VALUE_LEN],                    b"NNNN2N2NN", b"NNNNNNNNN", b"NNNNNNNNN", b"NNNN2N2NN", b"NNNNYNYNN"),
+    // It stands in for `CKA_CLOUDHSM_PARAMETER_SET`, whose number isn't public.
+    row(&[A::PARAMETER_SET],                b"NNNNNNNY2", b"NNNNNNNNN", b"NNNNNNNNN", b"NNNNNNNNN", b"NNNNNNNRR"),
 ];
 
 /// Returns the letter for an attribute in a template.
@@ -136,6 +152,16 @@ pub(super) fn fallback(attribute: A, class: ObjectClass, origin: Origin) -> Opti
     }
 }
 
+/// Returns the only value that an attribute of a new certificate can have, if it has just one (AWS CloudHSM
+/// User Guide, "Certificate storage attributes").
+pub(super) const fn fixed_in_certificates(attribute: A) -> Option<Fallback> {
+    match attribute {
+        A::TOKEN | A::MODIFIABLE | A::DESTROYABLE => Some(Fallback::True),
+        A::PRIVATE | A::COPYABLE | A::TRUSTED => Some(Fallback::False),
+        _ => None,
+    }
+}
+
 /// Returns how cloudhsm-cli can change an attribute; AWS's library can't change any (AWS CloudHSM User Guide, "Key attributes for
 /// CloudHSM CLI": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/cloudhsm_cli-key-attributes.html>).
 pub(super) fn motion(attribute: A, class: ObjectClass, cloudhsm_options: CloudHsmOptions) -> Motion {
@@ -145,6 +171,7 @@ pub(super) fn motion(attribute: A, class: ObjectClass, cloudhsm_options: CloudHs
         A::WRAP_TEMPLATE | A::UNWRAP_TEMPLATE => Motion::Free,
         A::ID if newer => Motion::Free,
         A::DERIVE if newer && class != ObjectClass::PublicKey => Motion::Free,
+        A::EXTRACTABLE if newer => Motion::Down,
         A::MODIFIABLE | A::DESTROYABLE => Motion::Down,
         A::WRAP_WITH_TRUSTED => Motion::Up,
         A::TRUSTED => Motion::Officer,
@@ -161,17 +188,19 @@ fn column(class: ObjectClass, key: KeyType) -> Option<usize> {
         (ObjectClass::SecretKey, KeyType::Aes) => Some(4),
         (ObjectClass::SecretKey, KeyType::Des3) => Some(5),
         (ObjectClass::SecretKey, KeyType::GenericSecret) => Some(6),
+        (ObjectClass::PrivateKey, KeyType::MlDsa) => Some(7),
+        (ObjectClass::PublicKey, KeyType::MlDsa) => Some(8),
         _ => None,
     }
 }
 
 const fn row(
     attributes: &'static [A],
-    generate: &'static [u8; 7],
-    create: &'static [u8; 7],
-    unwrap: &'static [u8; 7],
-    derive: &'static [u8; 7],
-    get: &'static [u8; 7],
+    generate: &'static [u8; COLUMNS.len()],
+    create: &'static [u8; COLUMNS.len()],
+    unwrap: &'static [u8; COLUMNS.len()],
+    derive: &'static [u8; COLUMNS.len()],
+    get: &'static [u8; COLUMNS.len()],
 ) -> Row {
     Row { attributes, generate, create, unwrap, derive, get }
 }

@@ -7,9 +7,9 @@
 use strongroom_model::algorithm_sizes::GENERATED_IV;
 use strongroom_model::limits::{CLOUDHSM_RSA_BITS, CLOUDHSM_SECRET_LENGTHS};
 use strongroom_model::{
-    Error, Hash, HsmType, Kbkdf, KbkdfField, KeyType, Library, MECHANISMS, Mechanism, MechanismSpec,
-    MechanismType, Mode, NumberFormat, Params, Profile, ProfileSettings, Purposes, Quirk, Result, ReturnCode,
-    ck,
+    CLOUDHSM_ALIASES, CloudHsmOptions, Error, Hash, HsmType, Kbkdf, KbkdfField, KeyType, Library, MECHANISMS,
+    Mechanism, MechanismSpec, MechanismType, Mode, NumberFormat, Params, Profile, ProfileSettings, Purposes,
+    Quirk, Result, ReturnCode, ck,
 };
 
 use super::derived_attributes::is_reducing;
@@ -71,6 +71,8 @@ const USES: u64 = CIPHER
     | ck::CKF_MESSAGE_SIGN
     | ck::CKF_MESSAGE_VERIFY;
 
+/// What the HSMs can do. The command, OpenSSL and Java ask for Ed25519 and ML-DSA by the standard's numbers,
+/// which the module refuses, as AWS's PKCS#11 library does.
 #[rustfmt::skip]
 static CLOUDHSM: &[CloudHsmMechanism] = {
     use strongroom_model::ck::*;
@@ -102,6 +104,13 @@ static CLOUDHSM: &[CloudHsmMechanism] = {
         both(CKM_ECDSA_SHA512, SIGN),
         CloudHsmMechanism { fips: 0, newer: true, ..both(CKM_EC_EDWARDS_KEY_PAIR_GEN, PAIR) },
         CloudHsmMechanism { fips: 0, newer: true, ..limited(CKM_EDDSA, SIGN, 16_000) },
+        CloudHsmMechanism { fips: 0, newer: true, ..limited(MechanismType::CLOUDHSM_EDDSA.0, SIGN, 16_000) },
+        newer(MechanismType::CLOUDHSM_ML_DSA_KEY_PAIR_GEN.0, PAIR),
+        newer(MechanismType::CLOUDHSM_ML_DSA.0, SIGN),
+        newer(MechanismType::CLOUDHSM_EXT_MU_ML_DSA.0, SIGN),
+        newer(CKM_ML_DSA_KEY_PAIR_GEN, PAIR),
+        newer(CKM_ML_DSA, SIGN),
+        newer(MechanismType::STRONGROOM_ML_DSA_EXTERNAL_MU.0, SIGN),
         limited(CKM_SHA_1_HMAC, SIGN, 16_288),
         limited(CKM_SHA224_HMAC, SIGN, 16_256),
         limited(CKM_SHA256_HMAC, SIGN, 16_288),
@@ -139,9 +148,6 @@ static CLOUDHSM: &[CloudHsmMechanism] = {
 #[rustfmt::skip]
 static CLOUDHSM_JCE: &[CloudHsmMechanism] = &[
     limited(MechanismType::AES_CBC.0, CIPHER | Purposes::UNWRAP, 16_272),
-    CloudHsmMechanism { newer: true, ..both(MechanismType::ML_DSA_KEY_PAIR_GEN.0, PAIR) },
-    CloudHsmMechanism { newer: true, ..both(MechanismType::ML_DSA.0, SIGN) },
-    CloudHsmMechanism { newer: true, ..both(MechanismType::STRONGROOM_ML_DSA_EXTERNAL_MU.0, SIGN) },
 ];
 
 /// The mechanisms that wrap under `strict`. They detect changed wrapped keys, and their padding reveals nothing (docs/reference/attacks.md,
@@ -165,7 +171,7 @@ pub fn allowed(profile_settings: ProfileSettings, kind: MechanismType) -> Option
 
 /// Returns all mechanisms of a profile, in the order of the mechanism table.
 pub fn all_allowed(profile_settings: ProfileSettings) -> impl Iterator<Item = Allowed> {
-    MECHANISMS.iter().filter_map(move |spec| allowed_row(profile_settings, spec))
+    MECHANISMS.iter().chain(CLOUDHSM_ALIASES).filter_map(move |spec| allowed_row(profile_settings, spec))
 }
 
 /// Checks that a profile allows a mechanism with its parameters for a purpose.
@@ -178,23 +184,11 @@ pub(crate) fn check_mechanism(
     mechanism: &Mechanism,
     purpose: u64,
 ) -> Result<Allowed> {
-    let for_purpose =
-        |settings| allowed(settings, mechanism.kind).filter(|row| row.purposes.contains(purpose));
-    let allowed = for_purpose(profile_settings).ok_or_else(|| {
-        let known = mechanism.kind.spec().is_some_and(|spec| spec.purposes.contains(purpose));
-        let mut other_mode = profile_settings;
-        other_mode.cloudhsm_options.mode = Mode::NonFips;
-        let why = if for_purpose(other_mode).is_some() {
-            "the profile cloudhsm doesn't allow it in FIPS mode; create the cluster with `--mode NON_FIPS`"
-                .into()
-        } else if known {
-            format!("the profile {} doesn't allow it", profile_settings.profile)
-        } else {
-            "it has other purposes".into()
-        };
-        Error::new(ReturnCode::MECHANISM_INVALID, format!("{} can't be used for this: {why}", mechanism.kind))
-    })?;
+    let allowed = allowed(profile_settings, mechanism.kind)
+        .filter(|row| row.purposes.contains(purpose))
+        .ok_or_else(|| missing(profile_settings, mechanism.kind, purpose))?;
     let is_jce = profile_settings.library == Library::Jce;
+    let by_quirk = |quirk: Quirk, why| Err(quirk.refusal(ReturnCode::MECHANISM_PARAM_INVALID, why));
     let refusal = match &mechanism.params {
         Params::Kbkdf(params)
             if mechanism.kind == MechanismType::CLOUDHSM_SP800_108_COUNTER_KDF
@@ -202,9 +196,12 @@ pub(crate) fn check_mechanism(
         {
             "CloudHSM's KDF derives one key from a counter of 16 or 32 bits, bytes, and the key's length in 8 to 64 bits"
         }
-        // The Java provider has a setting for this.
+        // Clients have an option for this.
         Params::Ecdh { kdf: None, .. } if profile_settings.has(Quirk::KdfRequired) && !is_jce => {
-            "the profile cloudhsm needs an X9.63 KDF, not CKD_NULL"
+            return by_quirk(
+                Quirk::KdfRequired,
+                "CloudHSM needs an X9.63 KDF, or the client's option --enable-ecdh-without-kdf for CKD_NULL",
+            );
         }
         // docs/reference/attacks.md, A25.
         Params::Gcm { iv, .. }
@@ -212,7 +209,7 @@ pub(crate) fn check_mechanism(
                 && purpose & (Purposes::ENCRYPT | Purposes::WRAP) != 0
                 && profile_settings.has(Quirk::DrawnIv) =>
         {
-            "under the profile cloudhsm the HSM generates the initialization vector: leave it empty"
+            return by_quirk(Quirk::DrawnIv, "CloudHSM generates the initialization vector: leave it empty");
         }
         // Two keys that are wrapped with the same vector reveal each other, if one of them is known (docs/reference/attacks.md, A25).
         Params::Gcm { iv, .. }
@@ -242,13 +239,53 @@ pub(crate) fn check_mechanism(
         Params::Oaep { hash, mgf, .. } | Params::RsaAesWrap { hash, mgf, .. }
             if hash != mgf && profile_settings.has(Quirk::OaepSameHash) =>
         {
-            "under the profile cloudhsm OAEP and its mask generation must use the same hash"
+            return by_quirk(
+                Quirk::OaepSameHash,
+                "on CloudHSM, OAEP and its mask generation must use the same hash",
+            );
         }
         // AWS's guide recommends Ed25519ph for messages of any length.
         Params::Eddsa { prehash: true, .. } => return Ok(Allowed { max_data: None, ..allowed }),
         _ => return Ok(allowed),
     };
     Err(Error::new(ReturnCode::MECHANISM_PARAM_INVALID, refusal))
+}
+
+/// Returns the error for a mechanism that a profile doesn't have for a purpose.
+fn missing(profile_settings: ProfileSettings, kind: MechanismType, purpose: u64) -> Error {
+    let works_with = |cloudhsm_options| {
+        let settings = ProfileSettings { cloudhsm_options, ..profile_settings };
+        allowed(settings, kind).is_some_and(|row| row.purposes.contains(purpose))
+    };
+    let options = profile_settings.cloudhsm_options;
+    let refusal = |why: &str| {
+        Error::new(ReturnCode::MECHANISM_INVALID, format!("{kind} can't be used for this: {why}"))
+    };
+    if works_with(CloudHsmOptions { mode: Mode::NonFips, ..options }) {
+        let error = refusal(
+            "the profile cloudhsm doesn't allow it in FIPS mode; create the cluster with `--mode NON_FIPS`",
+        );
+        return match (kind, purpose) {
+            (MechanismType::DES3_KEY_GEN, _) => profile_settings.recode(error, ReturnCode::FUNCTION_FAILED),
+            (MechanismType::RSA_PKCS, Purposes::DECRYPT) => {
+                profile_settings.recode(error, ReturnCode::ENCRYPTED_DATA_INVALID)
+            }
+            _ => error,
+        };
+    }
+    if works_with(CloudHsmOptions { quirks: options.quirks.with(Quirk::Sdk3Wraps, true), ..options }) {
+        let instead = if kind == MechanismType::AES_KEY_WRAP {
+            MechanismType::CLOUDHSM_AES_KEY_WRAP_NO_PAD
+        } else {
+            MechanismType::CLOUDHSM_AES_KEY_WRAP_ZERO_PAD
+        };
+        let why = format!("CloudHSM lists {kind}, but refuses it: use {instead} ({:#x})", instead.0);
+        return Quirk::Sdk3Wraps.refusal(ReturnCode::MECHANISM_INVALID, why);
+    }
+    if kind.spec().is_some_and(|spec| spec.purposes.contains(purpose)) {
+        return refusal(&format!("the profile {} doesn't allow it", profile_settings.profile));
+    }
+    refusal("it has other purposes")
 }
 
 /// Returns the length of the tag in bits, if the caller can choose it.
@@ -308,7 +345,7 @@ impl Allowed {
     /// `CKR_DATA_LEN_RANGE`.
     pub(crate) fn check_data(&self, len: usize) -> Result<()> {
         match self.max_data {
-            Some(most) if len > most => Err(Error::new(
+            Some(most) if len > most => Err(Quirk::DataLimits.refusal(
                 ReturnCode::DATA_LEN_RANGE,
                 format!(
                     "{} accepts at most {most} bytes in one call under the profile cloudhsm, not {len}",
@@ -335,6 +372,7 @@ fn allowed_row(profile_settings: ProfileSettings, spec: &'static MechanismSpec) 
     };
     let without = |flags: u64| Purposes(spec.purposes.0 & !flags);
     match profile_settings.profile {
+        Profile::Standard | Profile::Strict if spec.kind.is_cloudhsm_alias() => None,
         Profile::Standard => Some(all),
         Profile::Strict if STRICT_WRAPS.contains(&spec.kind.0) => Some(all),
         Profile::Strict if is_broken(spec) || is_reducing(spec.algorithm) => None,
@@ -366,14 +404,16 @@ const fn both(kind: u64, purposes: u64) -> CloudHsmMechanism {
     CloudHsmMechanism { kind, fips: purposes, non_fips: purposes, newer: false, max_data: None, quirk: None }
 }
 
+const fn newer(kind: u64, purposes: u64) -> CloudHsmMechanism {
+    CloudHsmMechanism { newer: true, ..both(kind, purposes) }
+}
+
 const fn limited(kind: u64, purposes: u64, most: usize) -> CloudHsmMechanism {
     CloudHsmMechanism { max_data: Some(most), ..both(kind, purposes) }
 }
 
 #[cfg(test)]
 mod tests {
-    use strongroom_model::CloudHsmOptions;
-
     use super::*;
 
     fn cloudhsm(hsm: HsmType, mode: Mode) -> ProfileSettings {

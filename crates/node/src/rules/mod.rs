@@ -7,6 +7,7 @@ mod apply;
 mod cell;
 mod certificates;
 mod cloudhsm_attributes;
+mod cloudhsm_restrictions;
 mod derived_attributes;
 mod implied_attributes;
 mod mechanisms;
@@ -19,6 +20,7 @@ pub(crate) use apply::{Subject, build, change, check_template, copy, must_exist,
 pub(crate) use cell::may_leave_again;
 pub use cell::{Cell, cell, difference, exists, is_told, motion};
 pub use cloudhsm_attributes::{COLUMNS, Letters, letters};
+pub(crate) use cloudhsm_restrictions::{check_agreement, check_signing_hash};
 pub(crate) use derived_attributes::{AttributeInheritance, keeps_bytes};
 pub(crate) use implied_attributes::implied;
 pub use mechanisms::{Allowed, all_allowed, allowed};

@@ -1,5 +1,7 @@
 //! Checks key sizes, RSA exponents and curves. Small exponents don't protect data (docs/reference/attacks.md, A12).
 
+use std::ops::Range;
+
 use strongroom_model::algorithm_sizes::{DH_PRIME_BITS, DSA_PRIME_BITS};
 use strongroom_model::limits::{CLOUDHSM_RSA_BITS, CLOUDHSM_SECRET_LENGTHS};
 use strongroom_model::{
@@ -18,6 +20,13 @@ const CURVES: [&[u8]; 6] = [
 ];
 /// The usual RSA exponent, 65,537.
 const F4: u64 = 65_537;
+/// The steps between the sizes of CloudHSM's RSA keys, in bits.
+const RSA_STEP: u64 = 256;
+/// The sizes of private RSA keys that CloudHSM doesn't generate, but imports outside FIPS mode.
+const SHORT_IMPORTED_RSA_BITS: Range<u64> = 1024..2048;
+/// The shortest secret that CloudHSM generates in FIPS mode, in bytes. It was seen to refuse 1 and accept 16;
+/// this is the 112 bits of NIST SP 800-131A.
+const MIN_FIPS_SECRET: u64 = 14;
 
 /// What the profile doesn't allow about a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,14 +46,15 @@ pub(crate) fn check_generated(
     key: KeyType,
     template: &Attributes,
 ) -> Result<()> {
-    defect(profile_settings, key, template).map_or(Ok(()), |defect| {
-        let code = match defect {
-            KeyDefect::Exponent => ReturnCode::ATTRIBUTE_VALUE_INVALID,
-            KeyDefect::Size => ReturnCode::KEY_SIZE_RANGE,
-            KeyDefect::Curve => ReturnCode::CURVE_NOT_SUPPORTED,
-        };
-        Err(refusal(code, profile_settings, defect))
-    })
+    let Some(defect) = defect(profile_settings, key, template) else {
+        return check_fips_secret(profile_settings, key, template);
+    };
+    let code = match defect {
+        KeyDefect::Exponent => ReturnCode::ATTRIBUTE_VALUE_INVALID,
+        KeyDefect::Size => ReturnCode::KEY_SIZE_RANGE,
+        KeyDefect::Curve => ReturnCode::CURVE_NOT_SUPPORTED,
+    };
+    Err(profile_settings.recode(refusal(code, profile_settings, defect), ReturnCode::ATTRIBUTE_VALUE_INVALID))
 }
 
 /// Checks the attributes of a key that wasn't generated here.
@@ -57,13 +67,37 @@ pub(crate) fn check_imported(
     key: KeyType,
     attributes: &Attributes,
 ) -> Result<()> {
-    defect(profile_settings, key, attributes).map_or(Ok(()), |defect| {
-        let code = match defect {
-            KeyDefect::Curve => ReturnCode::CURVE_NOT_SUPPORTED,
-            KeyDefect::Exponent | KeyDefect::Size => ReturnCode::ATTRIBUTE_VALUE_INVALID,
-        };
-        Err(refusal(code, profile_settings, defect))
-    })
+    let Some(defect) = defect(profile_settings, key, attributes) else { return Ok(()) };
+    let code = match defect {
+        KeyDefect::Curve => ReturnCode::CURVE_NOT_SUPPORTED,
+        KeyDefect::Exponent | KeyDefect::Size => ReturnCode::ATTRIBUTE_VALUE_INVALID,
+    };
+    let error = refusal(code, profile_settings, defect);
+    if !(profile_settings.has(Quirk::VendorSizes)
+        && defect == KeyDefect::Size
+        && attributes.contains(A::PRIVATE_EXPONENT))
+    {
+        return Err(profile_settings.recode(error, ReturnCode::ATTRIBUTE_VALUE_INVALID));
+    }
+    // AWS's library leaves the size of a private RSA key to the HSM, which has its own limits and code.
+    let bits = attributes.bytes(A::MODULUS).map_or(0, bits);
+    if !profile_settings.is_fips() && SHORT_IMPORTED_RSA_BITS.contains(&bits) && bits.is_multiple_of(RSA_STEP)
+    {
+        return Ok(());
+    }
+    Err(profile_settings.recode(error, ReturnCode::FUNCTION_FAILED))
+}
+
+fn check_fips_secret(profile_settings: ProfileSettings, key: KeyType, template: &Attributes) -> Result<()> {
+    if key == KeyType::GenericSecret
+        && profile_settings.is_fips()
+        && profile_settings.has(Quirk::FipsStrength)
+        && template.ulong(A::VALUE_LEN).is_some_and(|len| len < MIN_FIPS_SECRET)
+    {
+        let why = format!("in FIPS mode, CloudHSM generates no secret of fewer than {MIN_FIPS_SECRET} bytes");
+        return Err(Quirk::FipsStrength.refusal(ReturnCode::FUNCTION_FAILED, why));
+    }
+    Ok(())
 }
 
 fn refusal(code: ReturnCode, profile_settings: ProfileSettings, defect: KeyDefect) -> Error {
@@ -72,7 +106,12 @@ fn refusal(code: ReturnCode, profile_settings: ProfileSettings, defect: KeyDefec
         KeyDefect::Size => "keys or groups of this size",
         KeyDefect::Curve => "keys on this curve",
     };
-    Error::new(code, format!("the profile {} has no {what}", profile_settings.profile))
+    let why = format!("the profile {} has no {what}", profile_settings.profile);
+    if profile_settings.has(Quirk::VendorSizes) {
+        Quirk::VendorSizes.refusal(code, why)
+    } else {
+        Error::new(code, why)
+    }
 }
 
 fn defect(profile_settings: ProfileSettings, key: KeyType, attributes: &Attributes) -> Option<KeyDefect> {
@@ -90,7 +129,8 @@ fn defect(profile_settings: ProfileSettings, key: KeyType, attributes: &Attribut
                 return Some(KeyDefect::Exponent);
             }
             let bits = attributes.bytes(A::MODULUS).map(bits).or_else(|| attributes.ulong(A::MODULUS_BITS));
-            bits.filter(|bits| !CLOUDHSM_RSA_BITS.contains(bits) || bits % 256 != 0).map(|_| KeyDefect::Size)
+            bits.filter(|bits| !CLOUDHSM_RSA_BITS.contains(bits) || !bits.is_multiple_of(RSA_STEP))
+                .map(|_| KeyDefect::Size)
         }
         KeyType::Ec | KeyType::EcEdwards if cloudhsm => {
             attributes.bytes(A::EC_PARAMS).filter(|curve| !CURVES.contains(curve)).map(|_| KeyDefect::Curve)
@@ -151,7 +191,7 @@ mod tests {
         for bits in [1024, 2176, 4352] {
             assert_eq!(
                 code(cloudhsm, KeyType::Rsa, rsa(bits, usual)),
-                Some(ReturnCode::KEY_SIZE_RANGE),
+                Some(ReturnCode::ATTRIBUTE_VALUE_INVALID),
                 "{bits}"
             );
             assert_eq!(code(Profile::Standard, KeyType::Rsa, rsa(bits, &[3])), None);
@@ -167,8 +207,11 @@ mod tests {
         assert_eq!(code(strict, KeyType::Rsa, rsa(2048, &[0, 1, 0, 1])), None);
         let len = |len: u64| Attributes::new().with(A::VALUE_LEN, len);
         assert_eq!(code(cloudhsm, KeyType::GenericSecret, len(800)), None);
-        assert_eq!(code(cloudhsm, KeyType::GenericSecret, len(801)), Some(ReturnCode::KEY_SIZE_RANGE));
+        assert_eq!(
+            code(cloudhsm, KeyType::GenericSecret, len(801)),
+            Some(ReturnCode::ATTRIBUTE_VALUE_INVALID)
+        );
         let curve = Attributes::new().with(A::EC_PARAMS, &[6, 9, 0x2b, 0x24, 3, 3, 2, 8, 1, 1, 7][..]);
-        assert_eq!(code(cloudhsm, KeyType::Ec, curve), Some(ReturnCode::CURVE_NOT_SUPPORTED));
+        assert_eq!(code(cloudhsm, KeyType::Ec, curve), Some(ReturnCode::ATTRIBUTE_VALUE_INVALID));
     }
 }

@@ -8,6 +8,8 @@ use strongroom_wire::Response;
 use crate::access::Caller;
 use crate::state::{Change, Policy, User};
 
+const ALREADY_ACTIVE: &str = "Cluster has already been activated";
+
 impl Caller<'_> {
     /// Sets the password of the unactivated admin, which makes it the officer `admin` (AWS CloudHSM User Guide, "Activate the
     /// cluster": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/activate-cluster.html>).
@@ -20,7 +22,7 @@ impl Caller<'_> {
             Error::new(ReturnCode::ACTION_PROHIBITED, "the cluster is already active: log in as an officer")
         };
         if self.node.replica.read().is_initialized() {
-            return Err(active());
+            return Err(self.worded_as(ALREADY_ACTIVE, active()));
         }
         if self.node.replica.read().identity().is_some_and(|identity| identity.is_awaiting()) {
             return Err(Error::new(
@@ -35,7 +37,7 @@ impl Caller<'_> {
         let first = self.first_policy();
         self.commit(|replica| {
             if replica.is_initialized() {
-                return Err(active());
+                return Err(self.worded_as(ALREADY_ACTIVE, active()));
             }
             let change = Change::default().and_user(Role::Admin, &officer, None, Some(Arc::clone(&user)));
             // Only a cluster that was created without a policy lacks one.

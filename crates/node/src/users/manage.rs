@@ -67,7 +67,9 @@ impl Caller<'_> {
         self.check_logged_out(role, name)?;
         self.commit(|replica| {
             let approval = self.officers_approval(replica, Service::User)?;
-            let user = self.user(replica, role, name)?;
+            let user = self
+                .user(replica, role, name)
+                .map_err(|error| self.worded_as("Specified user does not exist", error))?;
             let refused = |why| Err(Error::new(ReturnCode::ACTION_PROHIBITED, why));
             let officers = replica.users().filter(|(role, ..)| *role == Role::Admin).count();
             if role == Role::Admin && officers == 1 {

@@ -59,7 +59,7 @@ impl Caller<'_> {
     /// Checks that a new user can have a name. Two users never have the same name, even with different roles.
     fn check_new_name(&self, replica: &Replica, name: &UserName) -> Result<()> {
         if replica.users().any(|(_, taken, _)| taken == name) {
-            return Err(taken(name));
+            return Err(self.worded_as("User already exists", taken(name)));
         }
         check_name(replica.profile(), name)
     }

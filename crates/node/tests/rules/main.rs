@@ -72,6 +72,15 @@ fn describes(attribute: A) -> bool {
         .contains(&attribute)
 }
 
+/// The code for an attribute that an object doesn't have.
+fn foreign(profile_settings: ProfileSettings) -> ReturnCode {
+    if profile_settings.has_vendor_codes() {
+        ReturnCode::ATTRIBUTE_TYPE_INVALID
+    } else {
+        ReturnCode::TEMPLATE_INCONSISTENT
+    }
+}
+
 /// The possible return codes for a template with one more attribute.
 fn expected(
     profile_settings: ProfileSettings,
@@ -81,10 +90,10 @@ fn expected(
     template: &Attributes,
 ) -> Vec<ReturnCode> {
     let Some(cell) = cell(profile_settings, attribute, way.class, way.key, way.origin) else {
-        return vec![ReturnCode::TEMPLATE_INCONSISTENT];
+        return vec![foreign(profile_settings)];
     };
     match cell.supply {
-        Supply::Unsupported => return vec![ReturnCode::TEMPLATE_INCONSISTENT],
+        Supply::Unsupported => return vec![foreign(profile_settings)],
         Supply::Never => return vec![ReturnCode::ATTRIBUTE_READ_ONLY],
         Supply::Default => {
             let default = matches!(
@@ -97,7 +106,7 @@ fn expected(
     }
     // Wrong lengths have their own codes.
     if cell.supply == Supply::Same || describes(attribute) {
-        return vec![
+        let mut codes = vec![
             ReturnCode::OK,
             ReturnCode::ATTRIBUTE_VALUE_INVALID,
             ReturnCode::TEMPLATE_INCONSISTENT,
@@ -107,6 +116,11 @@ fn expected(
             ReturnCode::WRAPPED_KEY_INVALID,
             ReturnCode::WRAPPED_KEY_LEN_RANGE,
         ];
+        // The template is then one for a data object or an RSA key.
+        if profile_settings.has_vendor_codes() && matches!(attribute, A::CLASS | A::KEY_TYPE) {
+            codes.extend([ReturnCode::TEMPLATE_INCOMPLETE, ReturnCode::ATTRIBUTE_TYPE_INVALID]);
+        }
+        return codes;
     }
     if attribute == A::TRUSTED && *value == Value::Bool(true) {
         return vec![ReturnCode::ATTRIBUTE_READ_ONLY];
@@ -136,12 +150,12 @@ fn templates_hold_what_the_table_says() {
             }
             let made = kit.make(&way, way.base.clone());
             if !exists(profile_settings, way.class, way.key) {
-                assert_eq!(
-                    made,
-                    Err(ReturnCode::ATTRIBUTE_VALUE_INVALID),
-                    "{profile_settings:?} {:?}",
-                    way.base
-                );
+                let code = match way.class {
+                    ObjectClass::Data => ReturnCode::TEMPLATE_INCOMPLETE,
+                    ObjectClass::Certificate => ReturnCode::FUNCTION_FAILED,
+                    _ => ReturnCode::ATTRIBUTE_VALUE_INVALID,
+                };
+                assert_eq!(made, Err(code), "{profile_settings:?} {:?}", way.base);
                 continue;
             }
             let plain = made.unwrap_or_else(|code| {
@@ -203,14 +217,16 @@ fn check_default(kit: &mut Kit, profile_settings: ProfileSettings, way: &Way, ob
         "{profile_settings:?} {:?} {:?} {:?}: {attribute} is {answer:?}",
         way.origin, way.class, way.key
     );
-    let Some(cell) = cell(profile_settings, attribute, way.class, way.key, way.origin) else {
-        assert_eq!(answer, AttributeResult::Invalid, "{place}");
-        return;
-    };
     if !is_told(profile_settings, attribute, way.class, way.key) {
         assert_eq!(answer, AttributeResult::Invalid, "{place}");
         return;
     }
+    let Some(cell) = cell(profile_settings, attribute, way.class, way.key, way.origin) else {
+        // CloudHSM's public keys have flags that the standard gives only to others.
+        assert!(profile_settings.has(Quirk::VendorTemplates), "{place}");
+        assert_eq!(answer, AttributeResult::Value(Value::Bool(false)), "{place}");
+        return;
+    };
     let wanted = match cell.fallback {
         Fallback::True => Value::Bool(true),
         Fallback::False => Value::Bool(false),
@@ -244,17 +260,21 @@ fn attributes_change_as_the_table_says() {
                     let hidden = before == AttributeResult::Invalid
                         && difference(profile_settings, attribute, way.class, way.key).is_some();
                     let copied = kit.app.code(Request::Copy { handle: object, template: template.clone() });
-                    check_move(
-                        profile_settings,
-                        difference(profile_settings, attribute, way.class, way.key),
-                        attribute,
-                        &value,
-                        same,
-                        hidden,
-                        false,
-                        copied,
-                        &format!("copy, {place}"),
-                    );
+                    if way.class == ObjectClass::Certificate && profile_settings.has(Quirk::VendorTemplates) {
+                        assert_eq!(copied, ReturnCode::ACTION_PROHIBITED, "copy, {place}");
+                    } else {
+                        check_move(
+                            profile_settings,
+                            difference(profile_settings, attribute, way.class, way.key),
+                            attribute,
+                            &value,
+                            same,
+                            hidden,
+                            false,
+                            copied,
+                            &format!("copy, {place}"),
+                        );
+                    }
                     if way.class != ObjectClass::Data {
                         let token = way.base.clone().with(A::TOKEN, true);
                         let shared = kit.make(way, token).expect("a token object");
@@ -308,7 +328,7 @@ fn check_move(
 ) {
     let strict = profile_settings.profile == Profile::Strict;
     let wanted = match motion {
-        None => vec![ReturnCode::TEMPLATE_INCONSISTENT],
+        None => vec![foreign(profile_settings)],
         Some(_) if same => vec![ReturnCode::OK],
         Some(Motion::Officer) if officer => vec![ReturnCode::OK],
         // `attributes.rs` has the exact codes.

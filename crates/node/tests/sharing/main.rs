@@ -279,7 +279,7 @@ fn an_officer_finds_keys_but_neither_material_nor_data() {
         let create = Request::Create { template: data.with(A::VALUE, b"diary".as_slice()) };
         if profile == Profile::CloudHsm {
             // CloudHSM has no data objects.
-            assert_eq!(ann.code(create), ReturnCode::ATTRIBUTE_VALUE_INVALID);
+            assert_eq!(ann.code(create), ReturnCode::TEMPLATE_INCOMPLETE);
             continue;
         }
         let data = ann.object(create).handle;

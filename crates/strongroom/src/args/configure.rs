@@ -104,7 +104,7 @@ pub(crate) struct Settings {
     #[arg(long, value_name = "INTERVAL")]
     pub(crate) log_rotation: Option<LogRotation>,
     #[command(flatten)]
-    pub(crate) java: JavaOptions,
+    pub(crate) library: LibraryOptions,
     #[command(flatten)]
     pub(crate) fixed: IneffectiveOptions,
     /// File to change
@@ -112,16 +112,16 @@ pub(crate) struct Settings {
     pub(crate) config: Option<PathBuf>,
 }
 
-/// Options that only the Java provider obeys.
+/// Options that let libraries do what CloudHSM forbids by default.
 #[derive(Debug, Args)]
-pub(crate) struct JavaOptions {
+pub(crate) struct LibraryOptions {
     /// Let the Java provider return the bytes of extractable keys
     #[arg(long, conflicts_with = "disable_clear_key_extraction_in_software")]
     pub(crate) enable_clear_key_extraction_in_software: bool,
     /// Forbid that, which is the default
     #[arg(long)]
     pub(crate) disable_clear_key_extraction_in_software: bool,
-    /// Let the Java provider return the secret of ECDH without a KDF
+    /// Let the module and the Java provider do ECDH without a KDF
     #[arg(long, conflicts_with = "disable_ecdh_without_kdf")]
     pub(crate) enable_ecdh_without_kdf: bool,
     /// Forbid that, which is the default
@@ -129,18 +129,14 @@ pub(crate) struct JavaOptions {
     pub(crate) disable_ecdh_without_kdf: bool,
 }
 
-impl JavaOptions {
-    /// Returns, for an option that was given, what users of other libraries do instead.
+impl LibraryOptions {
+    /// Returns, for an option that was given, what users of other libraries than the Java provider do
+    /// instead.
     pub(crate) fn only_for_java(&self) -> Option<&'static str> {
-        const KDF: &str = "only the Java provider honors the option for ECDH without a KDF. For other libraries it's a setting of the \
-             cluster: create the cluster with `strongroom up --profile cloudhsm --quirk kdf-required=off`";
         const EXTRACTION: &str = "only the Java provider CloudHSM honors the option for key extraction. Other libraries, such as \
              SunPKCS11, read the value of a key that is extractable and not sensitive";
-        let extraction =
-            self.enable_clear_key_extraction_in_software || self.disable_clear_key_extraction_in_software;
-        (self.enable_ecdh_without_kdf || self.disable_ecdh_without_kdf)
-            .then_some(KDF)
-            .or(extraction.then_some(EXTRACTION))
+        (self.enable_clear_key_extraction_in_software || self.disable_clear_key_extraction_in_software)
+            .then_some(EXTRACTION)
     }
 }
 

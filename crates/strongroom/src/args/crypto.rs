@@ -55,7 +55,12 @@ pub(crate) enum SignCommand {
         prehash: Prehash,
     },
     /// Use ML-DSA with an empty context and hedged signatures
-    MlDsa(SignWhole),
+    MlDsa {
+        #[command(flatten)]
+        sign: SignWhole,
+        #[command(flatten)]
+        _hash: MlDsaHash,
+    },
 }
 
 #[derive(Debug, Subcommand)]
@@ -81,7 +86,12 @@ pub(crate) enum VerifyCommand {
         prehash: Prehash,
     },
     /// Use ML-DSA with an empty context
-    MlDsa(VerifyWhole),
+    MlDsa {
+        #[command(flatten)]
+        verify: VerifyWhole,
+        #[command(flatten)]
+        _hash: MlDsaHash,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -125,6 +135,14 @@ pub(crate) struct VerifyWhole {
     pub(crate) signature: SignatureOption,
 }
 
+/// The option with which cloudhsm-cli names the only hash of ML-DSA.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct MlDsaHash {
+    /// Hash function: shake256
+    #[arg(long = "hash-function", value_name = "HASH", value_parser = ["shake256"], hide_possible_values = true)]
+    _name: Option<String>,
+}
+
 /// Which hash Ed25519ph takes; there is one.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct Prehash {
@@ -151,7 +169,7 @@ pub(crate) struct WholeMessage {
     pub(crate) key_filter: Vec<String>,
     #[command(flatten)]
     pub(crate) data: DataOption,
-    /// raw: data is the message; digest: its SHA-512, or mu for ML-DSA
+    /// raw: data is the message; digest or external-mu: its SHA-512, or mu for ML-DSA
     #[arg(long, value_name = "TYPE", default_value = "raw")]
     pub(crate) data_type: DataType,
 }
@@ -187,6 +205,7 @@ pub(crate) enum DataType {
     /// The message
     Raw,
     /// Its digest
+    #[value(alias = "external-mu")]
     Digest,
 }
 

@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 use strongroom_model::UserName;
 
 use super::names::MlDsaName;
+use super::quorum_value::{QuorumValue, QuorumValueParser};
 use super::{Access, KeyTypeClass, parse};
 
 #[derive(Debug, Subcommand)]
@@ -34,7 +35,7 @@ pub(crate) enum PairCommand {
         #[command(flatten)]
         pair: Pair,
         /// Parameter set: ml-dsa-44, ml-dsa-65 or ml-dsa-87
-        #[arg(long, value_name = "SET")]
+        #[arg(long, value_name = "SET", ignore_case = true)]
         mldsa_algorithm: MlDsaName,
     },
 }
@@ -62,11 +63,11 @@ pub(crate) struct Pair {
     #[arg(long, value_name = "NAME", num_args = 1.., value_parser = parse::<UserName>)]
     pub(crate) share_crypto_users: Vec<UserName>,
     /// Approvals for wrapping, sharing or changing the private key
-    #[arg(long, value_name = "M", default_value_t = 0)]
-    pub(crate) manage_private_key_quorum_value: u8,
+    #[arg(long, value_name = "M", default_value = "0", value_parser = QuorumValueParser)]
+    pub(crate) manage_private_key_quorum_value: QuorumValue,
     /// Approvals for each use of the private key
-    #[arg(long, value_name = "M", default_value_t = 0)]
-    pub(crate) use_private_key_quorum_value: u8,
+    #[arg(long, value_name = "M", default_value = "0", value_parser = QuorumValueParser)]
+    pub(crate) use_private_key_quorum_value: QuorumValue,
 }
 
 #[derive(Debug, Subcommand)]
@@ -111,11 +112,11 @@ pub(crate) struct KeyTermsArgs {
     #[arg(long, value_name = "NAME", num_args = 1.., value_parser = parse::<UserName>)]
     pub(crate) share_crypto_users: Vec<UserName>,
     /// Approvals for wrapping, sharing or changing the key
-    #[arg(long, value_name = "M", default_value_t = 0)]
-    pub(crate) manage_key_quorum_value: u8,
+    #[arg(long, value_name = "M", default_value = "0", value_parser = QuorumValueParser)]
+    pub(crate) manage_key_quorum_value: QuorumValue,
     /// Approvals for each use of the key
-    #[arg(long, value_name = "M", default_value_t = 0)]
-    pub(crate) use_key_quorum_value: u8,
+    #[arg(long, value_name = "M", default_value = "0", value_parser = QuorumValueParser)]
+    pub(crate) use_key_quorum_value: QuorumValue,
 }
 
 #[derive(Debug, Subcommand)]

@@ -27,6 +27,7 @@ mod new_cluster;
 mod node;
 mod probe;
 mod quorum;
+mod quorum_value;
 mod root_keys;
 mod run;
 mod trace;

@@ -17,7 +17,7 @@ pub(crate) struct NewCluster {
     /// Name of the cluster
     #[arg(long, value_name = "NAME", default_value = "default")]
     pub(crate) cluster: String,
-    /// Label of the token, such as "My Token" [default: the name]
+    /// Label of the token, such as "My Token" [default: the name, or hsm1]
     #[arg(long, value_name = "LABEL")]
     pub(crate) token_label: Option<String>,
     /// Number of nodes, 1 to 28 [default: 2]
@@ -79,6 +79,11 @@ impl NewCluster {
 
     pub(crate) fn twin_file(&self) -> Option<&Path> {
         if let Some(ProfileArg::Twin(path)) = &self.profile { Some(path) } else { None }
+    }
+
+    /// Returns the options of a new cluster. The usual quirks depend on the type of its HSMs.
+    pub(crate) fn new_cloudhsm_options(&self) -> CloudHsmOptions {
+        self.cloudhsm_options(CloudHsmOptions::of(self.hsm_type.unwrap_or_default(), Mode::default()))
     }
 
     /// Returns the cluster's options for the profile `cloudhsm`: those that are given, and the others as in `otherwise`.

@@ -7,7 +7,7 @@ use strongroom_client::Config;
 use strongroom_daemon_control::{BackupInfo, ClusterStatus, ControlRequest, Renewal, Status, call};
 use strongroom_daemon_home::Home;
 use strongroom_explore::report::count;
-use strongroom_model::NodeId;
+use strongroom_model::{NodeId, Quirk};
 use strongroom_wire::{ClusterInfo, Extras, Request, Response};
 
 use super::{certificates, mtls};
@@ -118,7 +118,8 @@ fn hsm_info(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Out
     let row = |hsm: &Value| {
         let [serial, vendor, model, firmware] =
             ["serial-number", "vendor", "model", "firmware-id"].map(|name| plain(&hsm[name]));
-        Row::new(&[&serial, &firmware, &"non-FIPS", &vendor, &model])
+        let state = if hsm["fips-state"] == FIPS_STATE { "FIPS" } else { "non-FIPS" };
+        Row::new(&[&serial, &firmware, &state, &vendor, &model])
     };
     let columns =
         [Whole("serial-number"), Whole("firmware-id"), Extra("fips-state"), Extra("vendor"), Extra("model")];
@@ -129,8 +130,12 @@ fn hsm_info(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Out
     Ok(text.with(json!({"hsms": hsms})))
 }
 
-/// Describes a node. It's software without a FIPS 140 validation, and says so.
+const FIPS_STATE: &str = "2 [FIPS mode with single factor authentication]";
+const NON_FIPS_STATE: &str = "0 [non-FIPS mode with single factor authentication]";
+
+/// Describes a node. Vendor and model say that it's software, which has no FIPS 140 validation in any mode.
 fn described(node: NodeId, info: &ClusterInfo) -> Value {
+    let is_fips = info.profile_settings().is_fips() && info.profile_settings().has(Quirk::VendorCli);
     json!({
         "vendor": "Strongroom",
         "model": "software HSM",
@@ -141,6 +146,6 @@ fn described(node: NodeId, info: &ClusterInfo) -> Value {
         "firmware-version-minor": env!("CARGO_PKG_VERSION_MINOR"),
         "firmware-build-number": env!("CARGO_PKG_VERSION_PATCH"),
         "firmware-id": concat!("strongroom-", env!("CARGO_PKG_VERSION")),
-        "fips-state": "0 [non-FIPS mode with single factor authentication]",
+        "fips-state": if is_fips { FIPS_STATE } else { NON_FIPS_STATE },
     })
 }

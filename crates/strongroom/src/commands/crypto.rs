@@ -32,14 +32,16 @@ pub(crate) fn run(sessions: &SessionManager, command: &CryptoCommand) -> Result<
         CryptoCommand::Sign(SignCommand::RsaPkcsPss { sign: arguments, pss }) => {
             sign(sessions, arguments, Algorithm::RsaPss, Some(*pss))
         }
-        CryptoCommand::Sign(SignCommand::MlDsa(arguments)) => sign_whole(sessions, arguments, Scheme::MlDsa),
+        CryptoCommand::Sign(SignCommand::MlDsa { sign: arguments, .. }) => {
+            sign_whole(sessions, arguments, Scheme::MlDsa)
+        }
         CryptoCommand::Sign(SignCommand::Ed25519(arguments)) => {
             sign_whole(sessions, arguments, Scheme::Ed25519)
         }
         CryptoCommand::Sign(SignCommand::Ed25519ph { sign: arguments, prehash }) => {
             sign_whole(sessions, arguments, Scheme::Ed25519ph(prehash.hash_function))
         }
-        CryptoCommand::Verify(VerifyCommand::MlDsa(arguments)) => {
+        CryptoCommand::Verify(VerifyCommand::MlDsa { verify: arguments, .. }) => {
             verify_whole(sessions, arguments, Scheme::MlDsa)
         }
         CryptoCommand::Verify(VerifyCommand::Ed25519(arguments)) => {

@@ -5,11 +5,11 @@ use std::path::Path;
 
 use pem_rfc7468::LineEnding;
 use serde_json::{Value, json};
-use strongroom_model::{Blob, MtlsEnforcement, Role};
+use strongroom_model::{Blob, MtlsEnforcement, Quirk, Role};
 use strongroom_wire::{Extras, Request, Response, TrustAnchorInfo, UnexpectedResponse};
 
 use crate::args::{Access, ApprovalOption, ClusterSelector, MtlsCommand};
-use crate::error::CliError;
+use crate::error::{CliError, ErrorCode};
 use crate::key_file::KeyFile;
 use crate::output::{Output, Text, plain, say};
 use crate::session::{Session, SessionManager};
@@ -58,8 +58,17 @@ fn register(
     path: &Path,
     approval: &ApprovalOption,
 ) -> Result<Output, CliError> {
-    let certificate = Blob::from(KeyFile::read(path)?.certificate()?.der());
+    let file = KeyFile::read(path)?;
+    let certificate = Blob::from(file.certificate()?.der());
     let (session, extras) = officer(sessions, access, approval)?;
+    if file.is_der() && session.is_like_cloudhsm_cli()? {
+        let message = format!(
+            "cloudhsm-cli takes trust anchors only as PEM: convert it with `openssl x509 -inform DER -in {}`; {}",
+            file.path(),
+            Quirk::VendorCli.remedy()
+        );
+        return Err(CliError::new(ErrorCode::FileContent, message));
+    }
     let request = Request::RegisterTrustAnchor { certificate };
     let added = session.call_with(None, &extras, &request)?.into_trust_anchors()?;
     let added = added.into_iter().next().ok_or(UnexpectedResponse)?;

@@ -10,7 +10,7 @@ use strongroom_daemon_control::{
     UnservedCluster, call,
 };
 use strongroom_daemon_home::Home;
-use strongroom_model::{CloudHsmOptions, Profile, Quirk};
+use strongroom_model::{CloudHsmOptions, Profile};
 
 use super::node;
 use crate::error::{CliError, ErrorCode};
@@ -180,10 +180,9 @@ pub(super) fn cloudhsm_options(cluster: &ClusterStatus) -> Value {
         return Value::Null;
     }
     let CloudHsmOptions { hsm, mode, quirks } = cluster.cloudhsm_options;
-    let quirks = Quirk::ALL.iter().filter(|quirk| quirks.has(**quirk));
     json!({
         "hsm_type": hsm.to_string(),
         "mode": mode.to_string(),
-        "quirks": quirks.map(|quirk| quirk.word()).collect::<Vec<_>>(),
+        "quirks": quirks.words(),
     })
 }

@@ -82,7 +82,11 @@ pub(crate) fn write_challenges(path: &Path, challenges: &[Blob], form: Form) -> 
         signed: String::new(),
         unknown: Map::new(),
     });
-    let file = File { version: VERSION.into(), tokens: tokens.collect(), unknown: Map::new() };
+    // cloudhsm-cli writes this member too.
+    let unknown = Map::from_iter(
+        (form == Form::Registration).then(|| ("signatures".to_owned(), Value::Array(Vec::new()))),
+    );
+    let file = File { version: VERSION.into(), tokens: tokens.collect(), unknown };
     write_new(path, PRIVATE, &to_json(&file)?)
 }
 

@@ -39,6 +39,27 @@ pub(super) const GROUPS: &[Group] = &[
     },
     Group {
         subject: "cloudhsm", level: Level::Default,
+        tests: &["cloudhsm"],
+        needs: &[BASICS, Python],
+        paths: &[
+            "crates/aws-cloudhsm/src/resources/creation.rs", "crates/strongroom/src/commands/key/",
+            "docs/reference/fidelity.md", "pkcs11-shim/", "tests/jce/jvm.py", "tests/pkcs11/mechanisms/",
+        ],
+    },
+    Group {
+        subject: "cloudhsm", level: Level::Slow("the observations of CloudHSM's Java provider and of large RSA keys"),
+        tests: &["cloudhsm::java", "cloudhsm::keys::LargeRsa"],
+        needs: &[JAVA, Jar],
+        paths: &["crates/jce/", "crates/node/src/rules/", "kits/jce/", "tests/jce/support/"],
+    },
+    Group {
+        subject: "cloudhsm", level: Level::Slow("the guide to testing code for CloudHSM"),
+        tests: &["manual::testing_for_cloudhsm"],
+        needs: &[JAVA, Python, Wheels, Debian(&["junit5"]), Packages],
+        paths: &["docs/guides/testing-for-cloudhsm.md", "kits/java/", "kits/python/", "pkcs11-shim/src/cloudhsm/"],
+    },
+    Group {
+        subject: "cloudhsm", level: Level::Default,
         tests: &["manual::cloudhsm"],
         needs: &[],
         paths: &["docs/guides/cloudhsm-api.md"],

@@ -132,8 +132,8 @@ pub(super) const GROUPS: &[Group] = &[
         paths: &[],
     },
     Group {
-        subject: "twin", level: Level::Slow("the probe of the profiles `standard` and `strict`"),
-        tests: &["twin::profiles::standard_answers", "twin::profiles::strict_answers"],
+        subject: "twin", level: Level::Slow("the probe of the three profiles"),
+        tests: &["twin::profiles::cloudhsm_answers", "twin::profiles::standard_answers", "twin::profiles::strict_answers"],
         needs: &[],
         paths: &["crates/model/src/mechanism/", "crates/node/src/rules/"],
     },

@@ -179,14 +179,21 @@ fn only_the_older_type_of_hsm_has_a_mode_of_its_own() {
     let world = World::new();
     let without = |hsm_type| CreateClusterInput { hsm_type, mode: None, ..create_input() };
     let create = |input| world.resources().create_cluster(&ann(), input);
-    refused(create(without(HsmType::Hsm2mMedium)), INVALID, "needs a Mode");
+    refused(create(without(HsmType::Hsm2mMedium)), INVALID, "Mode is a required argument");
     let older = create(without(HsmType::Hsm1Medium)).unwrap();
     assert_eq!(older.mode, Some(ClusterMode::Fips));
 }
 
 #[test]
+fn create_cluster_refuses_hsm1_by_default() {
+    let world = World::with(ResourceConfig::default());
+    let older = CreateClusterInput { hsm_type: HsmType::Hsm1Medium, ..create_input() };
+    refused(world.resources().create_cluster(&ann(), older), INVALID, "Provided HsmType is not supported.");
+}
+
+#[test]
 fn modify_cluster_changes_hsm_type_and_can_roll_back() {
-    let world = World::with(ResourceConfig { transition_delay_seconds: 10, ..ResourceConfig::default() });
+    let world = World::slow();
     let older = CreateClusterInput { hsm_type: HsmType::Hsm1Medium, ..create_input() };
     let odd = CreateClusterInput { mode: Some(ClusterMode::NonFips), ..older.clone() };
     refused(world.resources().create_cluster(&ann(), odd), INVALID, "only the mode FIPS");

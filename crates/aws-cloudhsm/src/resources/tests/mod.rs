@@ -44,11 +44,15 @@ struct World {
 
 impl World {
     fn new() -> Self {
-        Self::with(ResourceConfig::default())
+        Self::with(ResourceConfig { allow_hsm1: true, ..ResourceConfig::default() })
     }
 
     fn slow() -> Self {
-        Self::with(ResourceConfig { transition_delay_seconds: 10, ..ResourceConfig::default() })
+        Self::with(ResourceConfig {
+            transition_delay_seconds: 10,
+            allow_hsm1: true,
+            ..ResourceConfig::default()
+        })
     }
 
     fn with(config: ResourceConfig) -> Self {

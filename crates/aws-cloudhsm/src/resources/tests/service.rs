@@ -63,7 +63,11 @@ fn each_operation_reaches_its_method_and_answers_with_its_members() {
 
 #[test]
 fn describe_clusters_returns_pages_of_25_by_default() {
-    let world = World::with(ResourceConfig { clusters_per_account: 26, ..ResourceConfig::default() });
+    let world = World::with(ResourceConfig {
+        clusters_per_account: 26,
+        allow_hsm1: true,
+        ..ResourceConfig::default()
+    });
     let call = |name, input| perform(&world, name, input);
     for _ in 0..26 {
         call("CreateCluster", json!({"HsmType": "hsm1.medium", "SubnetIds": ["subnet-01234567"]}));

@@ -74,6 +74,7 @@ fn an_operation_in_a_wrong_state_is_refused_and_changes_nothing() {
         transition_delay_seconds: 10,
         clusters_per_account: 50,
         hsms_per_account: 50,
+        allow_hsm1: true,
         ..ResourceConfig::default()
     };
     let world = World::with(config);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use strongroom_aws::ServiceTrouble;
 use strongroom_daemon_control::{About, NodeState, Severity, Trouble};
 use strongroom_faults::Event;
-use strongroom_model::{NodeId, ReturnCode};
+use strongroom_model::{NodeId, Profile, ReturnCode};
 use strongroom_monitor::{Errors, Moment, short};
 use strongroom_node::state::Replica;
 
@@ -35,8 +35,10 @@ pub(super) fn troubles(
     let epoch = manager.common().clock.epoch();
     let since = |trouble, moment| begun(manager, trouble, moment);
     let cluster = service.cluster().name();
-    let mut troubles: Vec<_> =
-        of_nodes(service.conditions()).into_iter().map(|(trouble, moment)| since(trouble, moment)).collect();
+    let conditions = service.conditions();
+    let unavailable = of_availability(service.cluster().read(Replica::profile), &conditions);
+    let of_nodes = unavailable.into_iter().chain(of_nodes(conditions));
+    let mut troubles: Vec<_> = of_nodes.map(|(trouble, moment)| since(trouble, moment)).collect();
 
     let plan = service.interceptor().plan.read().clone();
     for (event, begun, cause) in plan.iter().flat_map(|plan| plan.lasting()) {
@@ -90,6 +92,23 @@ pub(super) fn troubles(
     }
     troubles.sort_by_key(|trouble| std::cmp::Reverse(trouble.severity));
     troubles
+}
+
+/// Returns the trouble of a cluster that has lost all nodes but one, where clients by default need a key on
+/// two.
+fn of_availability(
+    profile: Profile,
+    conditions: &BTreeMap<NodeId, Condition>,
+) -> Option<(Trouble, Option<Moment>)> {
+    let running = conditions.values().filter(|node| node.state == NodeState::Running).count();
+    if profile != Profile::CloudHsm || running != 1 || conditions.len() == 1 {
+        return None;
+    }
+    let trouble = Trouble::new(Severity::Bad, "No token key can be used".to_owned(), About::Nodes).because(
+        "CloudHSM's clients need each on two nodes, and only one is up: start another, or add a third"
+            .to_owned(),
+    );
+    Some((trouble, conditions.values().filter_map(|node| node.since).max()))
 }
 
 fn of_nodes(conditions: BTreeMap<NodeId, Condition>) -> Vec<(Trouble, Option<Moment>)> {

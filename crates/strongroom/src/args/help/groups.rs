@@ -50,7 +50,7 @@ const CONFIGURE: &[Group] = &[
     ("Failures of nodes", "default-retry-mode disable-key-availability-check enable-key-availability-check"),
     ("Log of the module", "log-level log-type log-file log-rotation"),
     (
-        "Java provider",
+        "Keys and secrets",
         "enable-clear-key-extraction-in-software disable-clear-key-extraction-in-software \
          enable-ecdh-without-kdf disable-ecdh-without-kdf",
     ),

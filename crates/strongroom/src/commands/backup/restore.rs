@@ -161,6 +161,7 @@ fn of_cluster(home: &Home, module: &Path, restored: &Restored) -> Result<Output,
     let cluster = &restored.cluster;
     let enter = || client_config::update(home, std::slice::from_ref(cluster), &cluster.name);
     let slot = (!is_service_cluster(&cluster.name)).then(enter).transpose()?;
+    let slot = slot.map(|index| client_config::slot_id(cluster, index));
     let message = message(home, restored);
     let nodes = count(cluster.nodes.len(), "node");
     let objects = count(cluster.objects as usize, "object");

@@ -95,7 +95,7 @@ fn change(settings: &Settings, adds: bool) -> Result<Output, CliError> {
         text = text.gap().warn(format!("But {missing}"));
         written["missing"] = missing.into();
     }
-    if let Some(note) = settings.java.only_for_java().filter(|_| Tool::invoked().is_none()) {
+    if let Some(note) = settings.library.only_for_java().filter(|_| Tool::invoked().is_none()) {
         text = text.gap().say(format!("Note: {note}"));
         written["note"] = note.into();
     }
@@ -105,7 +105,7 @@ fn change(settings: &Settings, adds: bool) -> Result<Output, CliError> {
 /// Returns the change that the command line asks for.
 fn wanted(settings: &Settings, document: &Document) -> Result<Change, CliError> {
     let tool = Tool::invoked();
-    let misplaced = settings.java.only_for_java().filter(|_| tool.is_some_and(|tool| !tool.is_for_java()));
+    let misplaced = settings.library.only_for_java().filter(|_| tool.is_some_and(|tool| !tool.is_for_java()));
     if let Some(problem) = settings.fixed.problem(tool.is_some()).or(misplaced) {
         return Err(CliError::new(ErrorCode::Usage, problem));
     }
@@ -115,7 +115,7 @@ fn wanted(settings: &Settings, document: &Document) -> Result<Change, CliError> 
     };
     let named = settings.addresses.iter().map(|address| server(address)).collect::<Result<Vec<_>, _>>()?;
     let switch = |enable: bool, disable: bool| (enable || disable).then_some(enable);
-    let java = &settings.java;
+    let library = &settings.library;
     let mut change = Change {
         cluster_id: settings.cluster_id.clone(),
         servers: (!named.is_empty()).then_some(named),
@@ -127,10 +127,10 @@ fn wanted(settings: &Settings, document: &Document) -> Result<Change, CliError> 
             settings.disable_key_availability_check,
         ),
         clear_key_extraction: switch(
-            java.enable_clear_key_extraction_in_software,
-            java.disable_clear_key_extraction_in_software,
+            library.enable_clear_key_extraction_in_software,
+            library.disable_clear_key_extraction_in_software,
         ),
-        ecdh_without_kdf: switch(java.enable_ecdh_without_kdf, java.disable_ecdh_without_kdf),
+        ecdh_without_kdf: switch(library.enable_ecdh_without_kdf, library.disable_ecdh_without_kdf),
         retry: settings.default_retry_mode.map(word),
         log_level: settings.log_level.map(word),
         log_file: settings.log_file.as_deref().map(absolute).transpose()?,

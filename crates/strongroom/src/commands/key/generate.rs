@@ -5,7 +5,7 @@ use strongroom_model::{
     AttributeType as A, Attributes, KeyType, Mechanism, MechanismType, ObjectClass, Role,
     without_leading_zeros,
 };
-use strongroom_wire::{Extras, Request};
+use strongroom_wire::Request;
 
 use super::describe;
 use super::template::{self, KeyOrigin};
@@ -27,7 +27,7 @@ pub(super) fn symmetric(sessions: &SessionManager, command: &SymmetricCommand) -
         .with(A::VALUE_LEN, u64::from(*key_length_bytes));
     let session = sessions.login(&new_key.access, Role::CryptoUser)?;
     let request = Request::GenerateKey { mechanism: Mechanism::plain(mechanism), template };
-    super::made("Generated", &session, session.call_with(None, &template::terms(terms), &request)?)
+    super::made("Generated", &session, session.call_with(None, &template::terms(&session, terms)?, &request)?)
 }
 
 /// Generates a key pair.
@@ -72,11 +72,9 @@ fn make_pair(
     for (attribute, value) in material {
         public.set(attribute, value);
     }
-    let mut extras = Extras::default();
-    extras.terms.share_with.clone_from(&pair.share_crypto_users);
-    extras.terms.manage_quorum = pair.manage_private_key_quorum_value;
-    extras.terms.use_quorum = pair.use_private_key_quorum_value;
     let session = sessions.login(&pair.access, Role::CryptoUser)?;
+    let quorums = [pair.manage_private_key_quorum_value.0, pair.use_private_key_quorum_value.0];
+    let extras = template::terms_of_parts(&session, &pair.share_crypto_users, quorums)?;
     let request = Request::GeneratePair { mechanism: Mechanism::plain(mechanism), public, private };
     let (public, private) = session.call_with(None, &extras, &request)?.into_pair()?;
     let (public, private) = (views::key(&session, &public)?, views::key(&session, &private)?);

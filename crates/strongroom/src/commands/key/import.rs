@@ -4,7 +4,7 @@ use clap::ValueEnum;
 use strongroom_crypto::{Key, from_pkcs8, from_public_key_info};
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, Hash, KeyType, Mechanism, MechanismType, ObjectClass, ObjectInfo,
-    Params, ReturnCode, Role, Value,
+    Params, Quirk, ReturnCode, Role, Value,
 };
 use strongroom_wire::{Extras, Operation, Request};
 
@@ -17,6 +17,7 @@ use crate::key_file::KeyFile;
 use crate::output::Output;
 use crate::session::{Session, SessionManager};
 
+pub(super) const VERB: &str = "Imported";
 /// The mechanism that wraps a private key under an AES key. It accepts any length (RFC 5649).
 const BY: MechanismType = MechanismType::AES_KEY_WRAP_KWP;
 
@@ -51,10 +52,15 @@ pub(super) fn run(
     if let Some(der) = to_wrap {
         return by_unwrapping(&session, wrapping_filter, &der, template);
     }
+    if class == ObjectClass::PrivateKey && session.is_like_cloudhsm_cli()? {
+        let why = "cloudhsm-cli imports only public keys from files, and private keys must be unwrapped: name an RSA \
+                   private key with unwrap=true in --wrapping-filter";
+        return Err(CliError::new(ErrorCode::Usage, format!("{why}; {}", Quirk::VendorCli.remedy())));
+    }
     for (attribute, value) in material {
         template.set(attribute, value);
     }
-    made("Imported", &session, session.call_with(None, &Extras::default(), &Request::Create { template })?)
+    made(VERB, &session, session.call_with(None, &Extras::default(), &Request::Create { template })?)
 }
 
 /// Imports a private key under a wrapping key, whose `CKA_UNWRAP_TEMPLATE` then applies.
@@ -78,7 +84,7 @@ fn by_unwrapping(
         }
     };
     let request = Request::Unwrap { mechanism, unwrapping: wrapping.handle, wrapped, template };
-    made("Imported", session, session.call_with(Some(wrapping.handle), &Extras::default(), &request)?)
+    made(VERB, session, session.call_with(Some(wrapping.handle), &Extras::default(), &request)?)
 }
 
 fn by_aes(session: &Session, wrapping: &ObjectInfo, der: &Blob) -> Result<(Mechanism, Blob), CliError> {

@@ -24,6 +24,14 @@ pub(super) struct Page<'a> {
     pub(super) starting_token: Option<&'a str>,
 }
 
+/// The two meanings of a starting token.
+struct Start {
+    /// The last key of the previous page, so that a deletion in between makes no key be skipped.
+    reference: u64,
+    /// The number of keys on the previous pages, as cloudhsm-cli has it.
+    count: Option<usize>,
+}
+
 pub(super) fn run(
     sessions: &SessionManager,
     access: &Access,
@@ -37,16 +45,24 @@ pub(super) fn run(
         false => "No key matches.",
     };
     let filter = Filter::parse(filter)?;
-    let after = page.starting_token.map(parse_reference).transpose()?;
+    let start = page.starting_token.map(Start::parse).transpose()?;
     let session = sessions.login(access, Role::CryptoUser)?;
     let found = find(&session, &filter)?;
-    let rest: Vec<&ObjectInfo> =
-        found.iter().filter(|key| after.is_none_or(|after| key.handle.0 > after)).collect();
+    let counts = session.is_like_cloudhsm_cli()?;
+    let skipped = match start {
+        None => 0,
+        Some(Start { count: Some(count), .. }) if counts => count.min(found.len()),
+        Some(Start { reference, .. }) => found.iter().take_while(|key| key.handle.0 <= reference).count(),
+    };
+    let rest = &found[skipped..];
     let mut text = Text::new();
     let in_table = text.width().map_or(usize::MAX, |_| TABLE);
     let most = page.max_items.unwrap_or(if is_text && !verbose { in_table } else { PAGE });
     let shown = &rest[..rest.len().min(most)];
-    let next = shown.last().filter(|_| shown.len() < rest.len()).map(|last| last.handle.reference());
+    let next = shown
+        .last()
+        .filter(|_| shown.len() < rest.len())
+        .map(|last| if counts { (skipped + shown.len()).to_string() } else { last.handle.reference() });
     if is_text {
         if verbose && !shown.is_empty() {
             for key in shown {
@@ -116,11 +132,14 @@ fn values(session: &Session, handle: Handle, types: &[AttributeType]) -> Result<
     Ok(shown.map(|(name, value)| (name.to_string(), value)).collect())
 }
 
-fn parse_reference(text: &str) -> Result<u64, CliError> {
-    u64::from_str_radix(text.trim_start_matches("0x"), 16).map_err(|_| {
-        CliError::new(
-            ErrorCode::Usage,
-            format!("{text:?} isn't a starting token: give next_token of the previous page"),
-        )
-    })
+impl Start {
+    fn parse(text: &str) -> Result<Self, CliError> {
+        let reference = u64::from_str_radix(text.trim_start_matches("0x"), 16).map_err(|_| {
+            CliError::new(
+                ErrorCode::Usage,
+                format!("{text:?} isn't a starting token: give next_token of the previous page"),
+            )
+        })?;
+        Ok(Self { reference, count: text.parse().ok() })
+    }
 }

@@ -101,6 +101,9 @@ pub(crate) fn find_one(
             format!("no key matches the filter, {consequence}: run `strongroom key list`"),
         )),
         1 => Ok(keys.remove(0)),
+        several if session.is_like_cloudhsm_cli()? => Err(CliError::verbatim(format!(
+            "Key selection criteria matched {several} keys. Refine selection criteria to select a single key."
+        ))),
         several => {
             let references: Vec<String> = keys.iter().take(5).map(|key| key.handle.reference()).collect();
             Err(CliError::new(
@@ -120,7 +123,11 @@ pub(crate) fn find_one(
 fn made(verb: &str, session: &Session, response: Response) -> Result<Output, CliError> {
     let key = response.into_object()?;
     let key = views::key(session, &key)?;
-    Ok(describe::new_key(Text::new(), verb, &key).with(json!({"key": key})))
+    let mut data = json!({"key": key});
+    if verb == import::VERB {
+        data["message"] = "Successfully imported key".into();
+    }
+    Ok(describe::new_key(Text::new(), verb, &key).with(data))
 }
 
 fn delete(sessions: &SessionManager, OneKey { access, filter }: &OneKey) -> Result<Output, CliError> {

@@ -1,13 +1,13 @@
 //! Templates of new keys, with the defaults of cloudhsm-cli (AWS CloudHSM User Guide, "Key attributes for CloudHSM CLI":
 //! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/cloudhsm_cli-key-attributes.html>).
 
-use strongroom_model::{AttributeType as A, Attributes, KeyType, ObjectClass};
+use strongroom_model::{AttributeType as A, Attributes, KeyTerms, KeyType, ObjectClass, UserName};
 use strongroom_wire::Extras;
 
 use crate::args::{KeyTermsArgs, NewKeyArgs};
 use crate::attributes;
 use crate::error::{CliError, ErrorCode};
-use crate::session::SessionManager;
+use crate::session::{Session, SessionManager};
 
 /// How a key is created. AWS CloudHSM accepts other attributes for each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,12 +73,30 @@ const DECIDED: [(A, &str); 4] = [
 ];
 
 /// Returns the users and quorum values of a new key.
-pub(super) fn terms(terms: &KeyTermsArgs) -> Extras {
-    let mut extras = Extras::default();
-    extras.terms.share_with.clone_from(&terms.share_crypto_users);
-    extras.terms.manage_quorum = terms.manage_key_quorum_value;
-    extras.terms.use_quorum = terms.use_key_quorum_value;
-    extras
+pub(super) fn terms(session: &Session, terms: &KeyTermsArgs) -> Result<Extras, CliError> {
+    terms_of_parts(
+        session,
+        &terms.share_crypto_users,
+        [terms.manage_key_quorum_value.0, terms.use_key_quorum_value.0],
+    )
+}
+
+/// Does the same as [`terms`] for separate options. `quorums` are the values for managing and for using the
+/// key.
+pub(super) fn terms_of_parts(
+    session: &Session,
+    users: &[UserName],
+    quorums: [Option<u8>; 2],
+) -> Result<Extras, CliError> {
+    let [manage_quorum, use_quorum] = quorums.map(Option::unwrap_or_default);
+    // A node can't tell a given zero from a missing option.
+    if quorums != [None, None] && manage_quorum.max(use_quorum) <= 1 && session.is_like_cloudhsm_cli()? {
+        return Err(CliError::verbatim(KeyTerms::QUORUM_TOO_LOW));
+    }
+    Ok(Extras {
+        terms: KeyTerms { share_with: users.to_vec(), manage_quorum, use_quorum },
+        ..Extras::default()
+    })
 }
 
 fn defaults(class: ObjectClass, key_type: KeyType, origin: KeyOrigin) -> Attributes {
@@ -95,6 +113,8 @@ fn defaults(class: ObjectClass, key_type: KeyType, origin: KeyOrigin) -> Attribu
             };
             (off, vec![A::SIGN, A::VERIFY, A::SENSITIVE, A::EXTRACTABLE])
         }
+        ObjectClass::PrivateKey if key_type == KeyType::MlDsa => (vec![A::SIGN], vec![A::EXTRACTABLE]),
+        ObjectClass::PublicKey if key_type == KeyType::MlDsa => (vec![A::VERIFY], Vec::new()),
         ObjectClass::PrivateKey => {
             let mut off = vec![A::SIGN, A::DERIVE];
             if is_rsa || generated {

@@ -77,9 +77,10 @@ fn with(
         .with(A::CLASS, class.to_ck())
         .with(A::KEY_TYPE, key_type.to_ck());
     let filter = Filter::parse(&arguments.filter)?;
-    let mut extras = template::terms(&arguments.terms);
-    extras.approvals = read_approvals([&arguments.approval])?;
+    let approvals = read_approvals([&arguments.approval])?;
     let session = sessions.login(&arguments.new_key.access, Role::CryptoUser)?;
+    let mut extras = template::terms(&session, &arguments.terms)?;
+    extras.approvals = approvals;
     let unwrapping = find_one(&session, &filter, "so there is nothing to unwrap with")?.handle;
     let mut refused = None;
     for wrapped in wrapped {

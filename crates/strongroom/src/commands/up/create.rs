@@ -2,7 +2,7 @@
 
 use strongroom_daemon_control::{ControlError, ControlRequest, CreateCluster, call};
 use strongroom_daemon_home::Home;
-use strongroom_model::{CloudHsmOptions, Profile, UserName};
+use strongroom_model::{Profile, UserName};
 
 use super::DEFAULT_NODES;
 use crate::args::{CryptoUser, NewCluster};
@@ -23,7 +23,7 @@ pub(super) fn create(new: &NewCluster, home: &Home, secrets: &mut Secrets) -> Re
         name: new.cluster.clone(),
         nodes: new.nodes.unwrap_or(DEFAULT_NODES),
         profile: new.node_profile().unwrap_or(Profile::Standard),
-        cloudhsm_options: new.cloudhsm_options(CloudHsmOptions::default()),
+        cloudhsm_options: new.new_cloudhsm_options(),
         officer_password: users.officer.as_ref().map(|officer| blob(&officer.password)),
         crypto_users: users
             .crypto_users

@@ -190,10 +190,10 @@ pub(super) fn activate(
             .map_err(refused(ErrorCode::Cluster))?;
         status = daemon::running_status(home)?;
     }
-    let slot = client_config::update(home, &status.clusters, &new.cluster)?;
+    let slot_index = client_config::update(home, &status.clusters, &new.cluster)?;
     let cluster = find(&status, &new.cluster).ok_or(ControlError::UnexpectedResponse)?;
     let secrets = secrets.of(&cluster.name);
-    let mut described = describe(home, module, slot, cluster, secrets, status.pid);
+    let mut described = describe(home, module, slot_index, cluster, secrets, status.pid);
     if cluster.nodes.iter().any(|node| node.address.is_some()) {
         described["hsm_ca_cert"] = json!(client_config::anchor_file(home, &cluster.name)?);
     }
@@ -246,7 +246,7 @@ fn find<'a>(status: &'a Status, name: &str) -> Option<&'a ClusterStatus> {
 fn describe(
     home: &Home,
     module: &Path,
-    slot: usize,
+    slot_index: usize,
     cluster: &ClusterStatus,
     secrets: Option<&ClusterSecrets>,
     pid: u32,
@@ -258,7 +258,8 @@ fn describe(
         "module": module,
         "config": home.client_config(),
         "cluster": cluster.name,
-        "slot": slot,
+        "slot": client_config::slot_id(cluster, slot_index),
+        "slot_index": slot_index,
         "token_label": cluster.label,
         "profile": cluster.profile.to_string(),
         "variant": super::status::cloudhsm_options(cluster),

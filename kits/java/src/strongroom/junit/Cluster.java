@@ -125,6 +125,11 @@ public final class Cluster implements AutoCloseable {
         return (Long) started.get("slot");
     }
 
+    /** Returns the slot's position in the list of slots. SunPKCS11 needs it, since CloudHSM's IDs are too large for it. */
+    long slotIndex() {
+        return (Long) started.get("slot_index");
+    }
+
     /** Returns the label of the token. */
     public String tokenLabel() {
         return text("token_label");

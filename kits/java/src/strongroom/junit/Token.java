@@ -34,7 +34,7 @@ final class Token {
         String text = "name = Strongroom-" + LAST.incrementAndGet()
                 + "\nlibrary = \"" + copyModule(cluster)
                 + "\"\nnssArgs = \"config=" + cluster.config()
-                + "\"\nslot = " + cluster.slot()
+                + "\"\nslotListIndex = " + cluster.slotIndex()
                 + KEYS_CAN_SIGN
                 + "\n" + String.join("\n", options) + "\n";
         configuration = cluster.home().resolve("java.cfg");

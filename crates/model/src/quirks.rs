@@ -1,0 +1,221 @@
+//! The behaviors of AWS CloudHSM that a cluster can have or lack.
+
+use std::fmt;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Error, Result, ReturnCode};
+
+macro_rules! quirks {
+    ($($(#[doc = $doc:literal])* $name:ident = $word:literal, $default:literal;)*) => {
+        /// A behavior of AWS CloudHSM that can be turned on and off, because it isn't known exactly or hinders clients of other
+        /// HSMs.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+        pub enum Quirk {
+            $($(#[doc = $doc])* $name,)*
+        }
+
+        impl Quirk {
+            /// All quirks.
+            pub const ALL: &'static [Self] = &[$(Self::$name,)*];
+
+            /// Returns its name on the command line.
+            pub const fn word(self) -> &'static str {
+                match self { $(Self::$name => $word,)* }
+            }
+
+            /// Returns whether it's on by default.
+            pub const fn is_usual(self) -> bool {
+                match self { $(Self::$name => $default,)* }
+            }
+
+            /// Returns a description for the documentation.
+            pub const fn meaning(self) -> &'static str {
+                match self { $(Self::$name => concat!($($doc),*),)* }
+            }
+        }
+
+        impl Quirks {
+            /// The quirks that are on by default.
+            pub const USUAL: Self = Self(0)$(.with(Quirk::$name, $default))*;
+        }
+    };
+}
+
+// A quirk's position is its bit in messages, so a new one goes to the end. It's off in clusters from before.
+quirks! {
+    /// Attribute templates must follow AWS's tables of allowed, required and default attributes.
+    VendorTemplates = "vendor-templates", true;
+    /// PKCS#11 functions that AWS's library lacks return `CKR_FUNCTION_NOT_SUPPORTED`.
+    MissingFunctions = "missing-functions", true;
+    /// Opening a read-only session fails with `CKR_FUNCTION_FAILED`, as before Client SDK 5.5.
+    NoReadOnlySessions = "no-read-only-sessions", false;
+    /// Only CloudHSM's key types and sizes are allowed.
+    VendorSizes = "vendor-sizes", true;
+    /// One call with a key accepts at most about 16 kB of data; the exact limit depends on the mechanism.
+    DataLimits = "data-limits", true;
+    /// ECDH requires an X9.63 key derivation function and rejects `CKD_NULL`, unless the client has
+    /// `ecdh_without_kdf`.
+    KdfRequired = "kdf-required", true;
+    /// RSA-OAEP and its mask generation function (MGF1) must use the same hash.
+    OaepSameHash = "oaep-same-hash", true;
+    /// Derived keys have `CKA_LOCAL` set to true, as generated keys do.
+    DerivedIsLocal = "derived-is-local", true;
+    /// A cluster can store up to 60 certificates in addition to keys.
+    CertificateStorage = "certificate-storage", false;
+    /// The wrapping mechanisms of Client SDK 3 work: `CKM_AES_KEY_WRAP` and `CKM_AES_KEY_WRAP_PAD`.
+    Sdk3Wraps = "sdk3-wraps", false;
+    /// Two keys can't have the same `CKA_ID`, unless they form a key pair or the ID is empty. It's on for
+    /// `hsm1.medium`.
+    UniqueIds = "unique-ids", false;
+    /// When AES-GCM encrypts or wraps, the HSM generates the IV, and the operation must be single-part.
+    DrawnIv = "drawn-iv", true;
+    /// `CKM_ECDSA`, `CKM_RSA_PKCS`, `CKM_RSA_PKCS_PSS` and pure `CKM_CLOUDHSM_EDDSA` work only in single-part
+    /// operations.
+    OnePart = "one-part", true;
+    /// Library, slot and token have AWS's names, versions and flags, and the token of the cluster `default`
+    /// has the label `hsm1`.
+    VendorIdentity = "vendor-identity", true;
+    /// Slot IDs begin at `0x2000000000000001` instead of 0, except on Windows.
+    VendorSlotIds = "vendor-slot-ids", true;
+    /// `C_Initialize` fails with `CKR_GENERAL_ERROR` if no node can be reached.
+    ConnectAtInitialize = "connect-at-initialize", true;
+    /// The list of mechanisms is AWS's. It has some that don't work, and lacks some that do.
+    VendorMechanismList = "vendor-mechanism-list", true;
+    /// Refusals have the return codes of AWS's library instead of the standard's.
+    VendorCodes = "vendor-codes", true;
+    /// Ed25519 keys have the type `CKK_EC`, sign only with `CKM_CLOUDHSM_EDDSA`, and can't be imported.
+    VendorEddsa = "vendor-eddsa", true;
+    /// In FIPS mode, ECDSA doesn't sign with a hash that is weaker than the key, and a generated secret has
+    /// at least 14 bytes.
+    FipsStrength = "fips-strength", true;
+    /// Generated RSA and EC private keys, and derived keys, must have `CKA_SENSITIVE`.
+    SensitiveKeys = "sensitive-keys", true;
+    /// A key from ECDH without a key derivation function must have `CKA_EXTRACTABLE`.
+    ExtractableEcdh = "extractable-ecdh", true;
+    /// A label has at most 127 characters.
+    ShortLabels = "short-labels", true;
+    /// Where the HSM generates the IV of AES-GCM, the application's buffer for it must be all zeros.
+    ZeroIv = "zero-iv", true;
+    /// `CK_GCM_PARAMS` must have the member `ulIvBits`, and OAEP's `pSourceData` must be NULL.
+    ExactParameters = "exact-parameters", true;
+    /// A read-only session can't create session objects either.
+    ReadOnlyCreatesNothing = "read-only-creates-nothing", true;
+    /// `C_OpenSession` accepts a callback, which AWS's library refuses.
+    SessionCallbacks = "session-callbacks", false;
+    /// The handle of a token key differs in each process.
+    PerProcessHandles = "per-process-handles", true;
+    /// A token key that is on too few nodes fails already in `C_SignInit` and the other `Init` functions,
+    /// which costs a request.
+    ValidateKeyAtInit = "validate-key-at-init", true;
+    /// Commands refuse what cloudhsm-cli refuses, and show its values for key lengths, check values, pages
+    /// and the FIPS state.
+    VendorCli = "vendor-cli", true;
+    /// The Java provider throws AWS's own exceptions where the JCA specifies others, and GCM's IV reads as
+    /// zeros until it's known.
+    VendorExceptions = "vendor-exceptions", true;
+}
+
+/// A set of quirks.
+///
+/// It has a bit for each difference from `ON_WITHOUT_BITS`, because released libraries read it so.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Quirks(u32);
+
+/// The defaults of Strongroom 0.3.
+const ON_WITHOUT_BITS: u32 = 0b1_1010_1111_1111;
+
+impl Quirk {
+    /// Returns a refusal that says how to get rid of this rule.
+    pub fn refusal(self, code: ReturnCode, why: impl fmt::Display) -> Error {
+        Error::new(code, format!("{why}; {}", self.remedy()))
+    }
+
+    /// Returns the advice for a call that fails because of this quirk, or for lack of it.
+    pub fn remedy(self) -> String {
+        let permits = matches!(self, Self::CertificateStorage | Self::Sdk3Wraps | Self::SessionCallbacks);
+        let state = if permits { "on" } else { "off" };
+        format!("a cluster with `--quirk {}={state}` doesn't have this rule", self.word())
+    }
+}
+
+impl Quirks {
+    /// Returns the set in which only the quirks with these names are on. It ignores unknown names.
+    pub fn from_words<'a>(words: impl Iterator<Item = &'a str> + Clone) -> Self {
+        let is_on = |quirk: Quirk| words.clone().any(|word| word == quirk.word());
+        Quirk::ALL.iter().fold(Self::USUAL, |all, quirk| all.with(*quirk, is_on(*quirk)))
+    }
+
+    /// Returns the names of the quirks that are on.
+    pub fn words(self) -> Vec<&'static str> {
+        Quirk::ALL.iter().filter(|quirk| self.has(**quirk)).map(|quirk| quirk.word()).collect()
+    }
+
+    /// Returns whether a quirk is on.
+    pub const fn has(self, quirk: Quirk) -> bool {
+        (self.0 ^ ON_WITHOUT_BITS) & Self::bit(quirk) != 0
+    }
+
+    /// Returns the set with a quirk on or off.
+    #[must_use]
+    pub const fn with(self, quirk: Quirk, on: bool) -> Self {
+        if self.has(quirk) == on { self } else { Self(self.0 ^ Self::bit(quirk)) }
+    }
+
+    const fn bit(quirk: Quirk) -> u32 {
+        1 << quirk as u32
+    }
+}
+
+impl Default for Quirks {
+    fn default() -> Self {
+        Self::USUAL
+    }
+}
+
+impl fmt::Debug for Quirks {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_set().entries(Quirk::ALL.iter().filter(|quirk| self.has(**quirk))).finish()
+    }
+}
+
+impl FromStr for Quirk {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<Self> {
+        Self::ALL.iter().copied().find(|quirk| quirk.word() == text).ok_or_else(|| {
+            let words: Vec<_> = Self::ALL.iter().map(|quirk| quirk.word()).collect();
+            let message = format!("unknown quirk {text:?}: use one of {}", words.join(", "));
+            Error::new(ReturnCode::ARGUMENTS_BAD, message)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quirks_are_switched_one_by_one() {
+        for &quirk in Quirk::ALL {
+            assert_eq!(quirk.word().parse(), Ok(quirk));
+            assert_eq!(Quirks::default().has(quirk), quirk.is_usual());
+            for on in [true, false] {
+                let quirks = Quirks::default().with(quirk, on);
+                assert_eq!(quirks.has(quirk), on);
+                let others = Quirk::ALL.iter().filter(|other| **other != quirk);
+                assert!(others.into_iter().all(|other| quirks.has(*other) == other.is_usual()));
+                assert_eq!(quirks.with(quirk, quirk.is_usual()), Quirks::default());
+                assert_eq!(Quirks::from_words(quirks.words().into_iter()), quirks);
+            }
+        }
+    }
+
+    #[test]
+    fn set_without_bits_has_the_defaults_of_released_libraries() {
+        let released = "vendor-templates missing-functions no-read-only-sessions vendor-sizes data-limits \
+                        kdf-required oaep-same-hash derived-is-local sdk3-wraps drawn-iv one-part";
+        assert_eq!(Quirks(0).words().join(" "), released);
+    }
+}

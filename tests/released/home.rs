@@ -9,6 +9,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 use strongroom_testkit::{Background, bin_dir, python, run, run_any, run_with, strongroom, wait_until};
 use strongroom_tests::clock::at_another_time;
+use strongroom_tests::level::is_full;
 use tempfile::TempDir;
 
 /// The home directory that `make.py` used, which stands in the clients' configuration.
@@ -30,7 +31,8 @@ pub(super) struct Released {
     _alone: File,
 }
 
-/// Every released home directory, by its format.
+/// Every released home directory, by its format. Only the full level opens the newest, whose format all other
+/// tests use.
 pub(super) fn all() -> Vec<(String, PathBuf)> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("released");
     let mut found: Vec<_> = fs::read_dir(folder)
@@ -40,6 +42,9 @@ pub(super) fn all() -> Vec<(String, PathBuf)> {
         .map(|entry| (entry.file_name().into_string().expect("a number"), entry.path()))
         .collect();
     found.sort();
+    if !is_full() {
+        found.pop();
+    }
     assert!(!found.is_empty(), "there are no released homes");
     found
 }

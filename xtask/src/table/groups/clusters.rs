@@ -21,6 +21,12 @@ pub(super) const GROUPS: &[Group] = &[
         ],
     },
     Group {
+        subject: "daemon", level: Level::Larger("the home directory of the newest format"),
+        tests: &["released::contents", "released::interrupted"],
+        needs: &[],
+        paths: &["crates/formats/"],
+    },
+    Group {
         subject: "security", level: Level::Default,
         tests: &[
             "cluster::accounts", "cluster::attacks", "cluster::attacks_on_keys",

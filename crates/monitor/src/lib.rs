@@ -19,7 +19,7 @@ pub use clock::{Clock, Epoch, Moment};
 pub use console::Console;
 pub use figures::*;
 pub use metrics::Metrics;
-pub use request::{Action, Part, Search, SourceError, short};
+pub use request::{Action, Part, Search, SourceError, short, short_reason};
 pub use timeline::{CallFilter, Errors, ListedCall, Mark, MarkKind, Recent, Timeline, Totals};
 
 /// What the console and the metrics show.

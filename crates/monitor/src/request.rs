@@ -11,6 +11,8 @@ use crate::timeline::KEPT;
 
 /// The most characters of a user's text in a list. Labels can have thousands.
 const MAX_TEXT: usize = 200;
+/// The most characters of the reason for a failed call. Its end says what to do.
+const MAX_REASON: usize = 400;
 /// The number of lines in a list, unless the page asks for another, and the most that it can ask for.
 const LINES: usize = 100;
 const MAX_LINES: usize = 500;
@@ -191,7 +193,16 @@ fn handle(text: &str) -> Option<Handle> {
 
 /// Returns the beginning of a user's text, for a list.
 pub fn short(text: &str) -> String {
-    match text.char_indices().nth(MAX_TEXT) {
+    beginning(text, MAX_TEXT)
+}
+
+/// Returns the beginning of the reason for a failed call, which can quote a user's text.
+pub fn short_reason(reason: &str) -> String {
+    beginning(reason, MAX_REASON)
+}
+
+fn beginning(text: &str, characters: usize) -> String {
+    match text.char_indices().nth(characters) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text.to_owned(),
     }

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use strongroom_model::{Error, Handle, Library, MechanismType, NodeId, ReturnCode, Role, UserName};
-use strongroom_monitor::{ListedCall, Moment, short};
+use strongroom_monitor::{ListedCall, Moment, short, short_reason};
 use strongroom_node::Connection;
 use strongroom_node::audit::is_failed_login;
 use strongroom_wire::{CallRecord, Envelope, Readiness, Reply, Request, Response, Work};
@@ -184,7 +184,7 @@ impl Conversation<'_> {
         call.key = call.key.or_else(|| object.as_ref().map(|object| short(&object.label(LABEL_BYTES))));
         let Some(error) = error else { return call };
         call.result = error.code;
-        call.message = Some(short(&error.message)).filter(|message| !message.is_empty());
+        call.message = Some(short_reason(&error.message)).filter(|message| !message.is_empty());
         let is_invalid = error.is_missing_object();
         let Some(handle) = call.handle.filter(|_| is_invalid && call.fault.is_none()) else { return call };
         match (object, self.interceptor.cluster.destroyed(handle)) {

@@ -27,15 +27,13 @@ fn cluster(service: &Service, name: &str) -> Value {
 /// The vendor's guide, by its own commands.
 #[test]
 fn aws_cli_creates_cluster_and_backup() {
-    let service = Service::start();
+    let service = Service::configured("allow_hsm1 = true\n");
     let made = aws(
         &service,
         "create-cluster",
         &[
             "--hsm-type",
-            "hsm2m.medium",
-            "--mode",
-            "FIPS",
+            "hsm1.medium",
             "--subnet-ids",
             "subnet-0123456789abcdef0",
             "--tag-list",

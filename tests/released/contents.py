@@ -59,7 +59,7 @@ def describe(home, module, status):
         "certificates": command("cluster certificates"),
         "client certificates": [command("cluster mtls list-trust-anchors"), command("cluster mtls get-enforcement")],
         "keys": {user: key_info(command("key list --verbose --max-items 100", user)) for user in users},
-        "objects": objects(module, status["serial"], users),
+        "objects": objects(module, status["serial"], users, (status.get("variant") or {}).get("quirks", [])),
     }
 
 
@@ -68,8 +68,11 @@ def key_info(answer):
     return answer if isinstance(answer, str) else {key["key-reference"]: key["key-info"] for key in answer["matched_keys"]}
 
 
-def objects(module, serial, users):
-    """The token objects by their handles: attributes, and what each user who sees one makes with it."""
+def objects(module, serial, users, quirks):
+    """The token objects by their handles: attributes, and what each user who sees one makes with it.
+
+    Where handles differ in each process, class and label stand for them.
+    """
     found = {}
     for user in users:
         try:
@@ -79,6 +82,8 @@ def objects(module, serial, users):
             continue
         for one in session.findObjects([(token_objects.CKA_TOKEN, True)]):
             handle = str(one.value())
+            if "per-process-handles" in quirks:
+                handle = "{CLASS} {LABEL}".format(**token_objects.read(session, one))
             if handle not in found:
                 found[handle] = {"attributes": token_objects.read(session, one), "use": {}}
             if made := token_objects.use(session, one):

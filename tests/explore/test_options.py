@@ -120,6 +120,23 @@ class Runs(Case):
         self.assertGreaterEqual(fresh, 2 + report["counts"]["runs"], self.box.lines("seen"))
         self.assertEqual(tree(self.box.work), before)
 
+    def test_links_into_the_working_directory_lead_into_the_copy(self):
+        (self.box.work / "releases").mkdir()
+        (self.box.work / "releases/mine").write_text("the user's\n")
+        (self.box.work / "absolute").symlink_to(self.box.work / "releases")
+        (self.box.work / "around").symlink_to(f"../{self.box.work.name}/releases")
+        before = tree(self.box.work)
+        script = f"echo changed | tee absolute/mine around/new; grep changed releases/new; {api_token('correct')}"
+        self.explore(*TWO_PLANS, *shell(script))
+        self.assertEqual(tree(self.box.work), before)
+
+    def test_copy_is_as_private_as_the_working_directory(self):
+        for parent, own, expected in (0o755, 0o700, "700"), (0o700, 0o755, "700"), (0o755, 0o755, "755"):
+            self.box.root.chmod(parent)
+            self.box.work.chmod(own)
+            self.explore("--list", *shell(f"stat -c %a . > $ROOT/mode; {api_token('correct')}"))
+            self.assertEqual(self.box.lines("mode"), [expected])
+
     def test_check_has_a_working_hsm_and_counts_only_if_the_command_succeeded(self):
         options = ["--calls", "C_GenerateRandom,C_CloseSession", "--failures", "outage"]
         check = f"test -s token.bin; {api_token('correct')}"

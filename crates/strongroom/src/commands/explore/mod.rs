@@ -8,6 +8,7 @@ mod diagnosis;
 mod earlier;
 mod exploration;
 mod job;
+mod links;
 mod out;
 pub(super) mod own_clusters;
 mod progress;
@@ -155,7 +156,7 @@ impl Context {
         }
         let mut words = arguments.command.clone();
         // The copy of the working directory has other neighbours.
-        if workdir::leaves(Path::new(&words[0])) {
+        if links::leaves(Path::new(&words[0])) {
             words[0] = directory.join(&words[0]).into();
         }
         // `--setup` often runs `strongroom`, which needn't be installed.

@@ -16,6 +16,7 @@ use super::{file_failure, tree};
 use crate::args::Explore;
 use crate::error::{CliError, ErrorCode};
 use crate::files;
+use crate::output::visible;
 
 /// The file that says how the exploration was started. It marks the folder as ours.
 const STARTED: &str = "exploration.json";
@@ -169,10 +170,12 @@ impl Out {
         differences: &[String],
         observed: Option<&Observed>,
     ) -> Result<Vec<String>, CliError> {
-        let differences: String = differences.iter().map(|line| format!("{line}\n")).collect();
+        // People print these files, and the program has chosen some of their words.
+        let lines = |text: &str| text.lines().map(|line| visible(line) + "\n").collect::<String>();
+        let differences = lines(&differences.join("\n"));
         let mut files =
             vec![("plan.toml", finding.plan.as_bytes()), ("differences.txt", differences.as_bytes())];
-        let stacks = stack_lines(&finding.stack, &finding.crash_stack);
+        let stacks = lines(&stack_lines(&finding.stack, &finding.crash_stack));
         files.extend((!stacks.is_empty()).then_some(("stack.txt", stacks.as_bytes())));
         files.extend(observed.into_iter().flat_map(files_of));
         save(&self.path.join(FINDINGS).join(&finding.name), &files)

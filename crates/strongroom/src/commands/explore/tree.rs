@@ -1,13 +1,15 @@
 //! Lists, copies and deletes folders with all that is in them.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File, Metadata, Permissions};
+use std::fs::{self, DirBuilder, File, Metadata, Permissions};
 use std::io;
-use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
 /// What the owner needs to work in a folder.
 const OWNER: u32 = 0o700;
+/// The bits setuid and setgid.
+const SET_ID: u32 = 0o6000;
 
 /// The entries below a folder, by their paths in it. A folder comes before its entries.
 pub(super) type Listing = BTreeMap<PathBuf, Stamp>;
@@ -76,6 +78,21 @@ pub(super) fn size(folder: &Path) -> u64 {
     list_all(folder).values().map(|stamp| stamp.size).sum()
 }
 
+/// Creates a folder that others can use no more than an existing one, whose path has no links.
+pub(super) fn create_as_private_as(original: &Path, copy: &Path) -> io::Result<()> {
+    DirBuilder::new().mode(OWNER).create(copy)?;
+    let group = fs::metadata(copy)?.gid();
+    let mut mode = fs::metadata(original)?.mode() & 0o077;
+    // A closed folder also protects all that is below it.
+    for folder in original.ancestors() {
+        let found = fs::metadata(folder)?;
+        let for_group = if found.gid() == group { found.mode() >> 3 } else { found.mode() };
+        mode &= if for_group & 1 == 0 { 0o007 } else { 0o077 };
+        mode &= if found.mode() & 1 == 0 { 0o070 } else { 0o077 };
+    }
+    fs::set_permissions(copy, Permissions::from_mode(OWNER | mode))
+}
+
 /// Copies a folder to a new one.
 pub(super) fn copy_all(from: &Path, to: &Path) -> io::Result<()> {
     copy(from, to, Stamp::of(&fs::metadata(from)?))?;
@@ -90,7 +107,14 @@ pub(super) fn copy(from: &Path, to: &Path, stamp: Stamp) -> io::Result<()> {
             fs::set_permissions(to, Permissions::from_mode(stamp.mode | OWNER))
         }
         Kind::File => {
-            fs::copy(from, to)?;
+            // The copy is this user's, so it must not lend this user's rights.
+            if stamp.mode & SET_ID == 0 {
+                fs::copy(from, to)?;
+            } else {
+                let mut copy =
+                    File::options().write(true).create_new(true).mode(stamp.mode & 0o777).open(to)?;
+                io::copy(&mut File::open(from)?, &mut copy)?;
+            }
             File::open(to)?.set_modified(fs::metadata(from)?.modified()?)
         }
         Kind::Link => symlink(fs::read_link(from)?, to),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::symlink;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use strongroom_explore::{FileState, State};
@@ -12,7 +12,7 @@ use strongroom_explore::{FileState, State};
 use super::stop::Stop;
 use super::supervisor::{self, MAX_WRITTEN};
 use super::tree::{self, Kind, Listing, Stamp};
-use super::{file_failure, out};
+use super::{file_failure, links, out};
 use crate::error::{CliError, ErrorCode};
 
 /// The most entries in a working directory.
@@ -77,15 +77,13 @@ impl Workdir {
             );
             return Err(CliError::new(ErrorCode::Explore, message));
         }
-        fs::create_dir(&self.path).map_err(file_failure("made", &self.path))?;
+        let real = fs::canonicalize(source).map_err(file_failure("read", source))?;
+        tree::create_as_private_as(&real, &self.path).map_err(file_failure("made", &self.path))?;
         for (path, stamp) in listing {
             stop.check()?;
             let (from, to) = (source.join(&path), self.path.join(&path));
             let copied = match fs::read_link(&from) {
-                // A link that leads out of the directory must still arrive.
-                Ok(target) if leaves(&path.with_file_name(&target)) => {
-                    symlink(from.with_file_name(target), &to)
-                }
+                Ok(target) => symlink(links::target_in_copy(&real, &path, target), &to),
                 _ => tree::copy(&from, &to, stamp),
             };
             copied.map_err(|error| {
@@ -111,7 +109,9 @@ impl Workdir {
     /// Makes the directory equal to the template.
     pub(super) fn restore(&mut self, template: &Template, stop: &Stop) -> Result<(), CliError> {
         if !self.path.is_dir() {
-            fs::create_dir(&self.path).map_err(file_failure("made", &self.path))?;
+            let folder = fs::metadata(&template.folder).map(|found| Stamp::of(&found));
+            let made = folder.and_then(|stamp| tree::copy(&template.folder, &self.path, stamp));
+            made.map_err(file_failure("made", &self.path))?;
         }
         let mut present = tree::list_all(&self.path);
         let mut removed: Option<PathBuf> = None;
@@ -208,15 +208,4 @@ fn content(path: &Path) -> Option<Vec<u8>> {
 
 fn place(content: &[u8], part: &[u8]) -> Option<usize> {
     content.windows(part.len()).position(|window| window == part)
-}
-
-/// Reports whether a relative path leads out of the folder where it begins.
-pub(super) fn leaves(path: &Path) -> bool {
-    let mut components = path.components();
-    let depth = components.try_fold(0_usize, |depth, component| match component {
-        Component::ParentDir => depth.checked_sub(1),
-        Component::Normal(_) => Some(depth + 1),
-        _ => Some(depth),
-    });
-    path.is_relative() && depth.is_none()
 }

@@ -11,10 +11,19 @@
  *   FAULTY_PRINT       each event prints to both standard streams
  *   FAULTY_STORE       all objects are token objects
  *   FAULTY_FIND_ALL    searches ignore their templates
+ *   FAULTY_QUIRKS      some of these words:
+ *       pair           deleting half of a pair deletes the other, whose handle then means a foreign key
+ *       shared-login   another application has logged in
+ *       short-labels   labels are cut to 16 bytes
+ *       keeps          C_DestroyObject succeeds, and deletes nothing
+ *       no-large-aes   there is no space for a key of 32 bytes
+ *       short-ids      IDs have at most 8 bytes
+ *       hmac-types     no key has the type CKK_GENERIC_SECRET
+ *       short-gcm      CK_GCM_PARAMS must lack ulIvBits
  *
  * Events are the names of functions, and load, officer, pin, pad, login-failed, created, stored (a token
- * object was created), unlabeled (neither its label nor its ID is the probe's), and foreign:FUNCTION, for a
- * use of an object whose CKA_ID is "foreign". */
+ * object was created), unlabeled (neither its label nor its ID is the probe's), freed (by the quirk pair), and
+ * foreign:FUNCTION, for a use of an object whose CKA_ID is "foreign". */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>
@@ -174,6 +183,44 @@ static void store(Word *arguments, CK_ATTRIBUTE *copy) {
     arguments[1] = count;
 }
 
+static bool has_quirk(const char *word) { return lists("FAULTY_QUIRKS", word); }
+
+static bool has_number(const CK_ATTRIBUTE *attribute, CK_ATTRIBUTE_TYPE type, Word number) {
+    return attribute->type == type && attribute->ulValueLen == sizeof number &&
+           memcmp(attribute->pValue, &number, sizeof number) == 0;
+}
+
+/* Applies the quirks to two arguments, a template and its length. */
+static CK_RV check_template(Word *arguments) {
+    CK_ATTRIBUTE *given = (CK_ATTRIBUTE *)arguments[0];
+    for (CK_ATTRIBUTE *one = given; one < given + arguments[1]; one++) {
+        if (has_quirk("short-labels") && one->type == CKA_LABEL && one->ulValueLen > 16)
+            one->ulValueLen = 16;
+        if (has_quirk("no-large-aes") && has_number(one, CKA_VALUE_LEN, 32))
+            return CKR_DEVICE_MEMORY;
+        if ((has_quirk("short-ids") && one->type == CKA_ID && one->ulValueLen > 8) ||
+            (has_quirk("hmac-types") && has_number(one, CKA_KEY_TYPE, CKK_GENERIC_SECRET)))
+            return CKR_ATTRIBUTE_VALUE_INVALID;
+    }
+    return CKR_OK;
+}
+
+/* Plays the quirk pair, for a function whose second argument is an object. */
+static void reuse_handles(int function, Word *a, const Word *pair) {
+    static Word freed, foreign;
+    CK_FUNCTION_LIST *list = (CK_FUNCTION_LIST *)real;
+    if (a[1] == freed && freed) {
+        a[1] = foreign;
+    } else if (function == DestroyObject && (a[1] == pair[0] || a[1] == pair[1])) {
+        CK_ATTRIBUTE id = {CKA_ID, "foreign", 7};
+        Word count;
+        freed = a[1] == pair[0] ? pair[1] : pair[0];
+        if (list->C_DestroyObject(a[0], freed) == CKR_OK && list->C_FindObjectsInit(a[0], &id, 1) == CKR_OK &&
+            list->C_FindObjects(a[0], &foreign, 1, &count) == CKR_OK && list->C_FindObjectsFinal(a[0]) == CKR_OK)
+            event("freed");
+    }
+}
+
 static void before_login(Word *a) {
     if (a[1] == CKU_SO)
         event("officer");
@@ -185,6 +232,7 @@ static void before_login(Word *a) {
 }
 
 static CK_RV forward(int function, const char *name, Word *a) {
+    static Word last_pair[2];
     CK_ATTRIBUTE copies[2][MAX_ATTRIBUTES];
     CK_RV code = event(name);
     if (code != CKR_OK)
@@ -194,6 +242,14 @@ static CK_RV forward(int function, const char *name, Word *a) {
     bool has_mechanism = function == GenerateKey || function == GenerateKeyPair || POSITIONS[function].used[0] == 2;
     if (has_mechanism && a[1] && !offers(*(Word *)a[1]))
         return CKR_MECHANISM_INVALID;
+    const CK_MECHANISM *mechanism = has_mechanism ? (CK_MECHANISM *)a[1] : NULL;
+    if (has_quirk("short-gcm") && mechanism && mechanism->mechanism == CKM_AES_GCM &&
+        mechanism->ulParameterLen == sizeof(CK_GCM_PARAMS))
+        return CKR_MECHANISM_PARAM_INVALID;
+    if (has_quirk("keeps") && function == DestroyObject)
+        return CKR_OK;
+    if (has_quirk("pair") && (function == DestroyObject || function == GetAttributeValue))
+        reuse_handles(function, a, last_pair);
     if (function == Login || function == LoginUser)
         before_login(a);
     if (function == FindObjectsInit && getenv("FAULTY_FIND_ALL"))
@@ -204,12 +260,18 @@ static CK_RV forward(int function, const char *name, Word *a) {
     for (int n = 0; n < 2; n++) {
         if (POSITIONS[function].used[n])
             note_use(name, a[0], a[POSITIONS[function].used[n]]);
+        if (POSITIONS[function].templates[n] && (code = check_template(&a[POSITIONS[function].templates[n]])))
+            return code;
         if (POSITIONS[function].templates[n] && getenv("FAULTY_STORE"))
             store(&a[POSITIONS[function].templates[n]], copies[n]);
     }
 
     code = real->functions[function](a[0], a[1], a[2], a[3], a[4], a[5], a[6], a[7], a[8], a[9]);
 
+    if (code == CKR_OK && function == Login && has_quirk("shared-login"))
+        return CKR_USER_ALREADY_LOGGED_IN;
+    if (code == CKR_OK && function == GenerateKeyPair)
+        last_pair[0] = *(Word *)a[6], last_pair[1] = *(Word *)a[7];
     if (code == CKR_PIN_INCORRECT)
         event("login-failed");
     if (code == CKR_OK && function == GetTokenInfo && getenv("FAULTY_FLAGS"))

@@ -1,7 +1,4 @@
-"""`strongroom probe` leaves a device as it was, whatever its module does. faulty.c plays the module.
-
-main.rs runs the classes by name, so a new one needs a line there.
-"""
+"""`strongroom probe` leaves a device as it was, whatever its module does. faulty.c plays the module."""
 
 import contextlib
 import json
@@ -23,6 +20,7 @@ PREFIX = "strongroom-probe-"
 # A token with few mechanisms has few questions.
 MECHANISMS = (p11.CKM_AES_KEY_GEN, p11.CKM_AES_CBC_PAD, p11.CKM_EC_KEY_PAIR_GEN, p11.CKM_ECDSA, p11.CKM_SHA256)
 CREATIONS = "C_CreateObject C_CopyObject C_GenerateKey C_GenerateKeyPair C_UnwrapKey C_DeriveKey"
+READING = ("C_Get", "C_Find", "C_Initialize", "C_Finalize", "C_OpenSession", "C_CloseSession", "C_Login")
 FORBIDDEN = ("C_InitToken", "C_InitPIN", "C_SetPIN", "officer", "foreign:")
 # The last one belongs to a colleague's probe, which may still run.
 LABELS = ("precious", "", f"{PREFIX}0badcafe-1")
@@ -72,6 +70,7 @@ class Case(DaemonCase):
 
     daemon = Device
     profile = "standard"
+    permissions = ("--allow-non-empty",)
 
     @classmethod
     def setUpClass(cls):
@@ -91,16 +90,17 @@ class Case(DaemonCase):
         self.assertEqual([event for event in events if event.startswith(FORBIDDEN)], [])
         self.assertEqual(self.cluster.objects(), self.before)
 
-    def start(self, *options, module=None, pin=PIN, typed=None, **faults):
+    def start(self, *options, module=None, pin=PIN, other_pin=None, typed=None, **faults):
         """Starts a probe without a terminal. `faults` are faulty.c's variables, and `typed` replaces --yes."""
         self.logs.append(self.cluster.file(""))
         self.errors = self.cluster.file()
         faults = {"module": MODULE, "log": self.logs[-1], "mechanisms": " ".join(map(str, MECHANISMS))} | faults
         variables = {f"FAULTY_{name.upper()}": value for name, value in faults.items()}
-        variables |= {"STRONGROOM_CONFIG": self.cluster.config, "STRONGROOM_PIN": pin}
+        variables |= {"STRONGROOM_CONFIG": self.cluster.config, "STRONGROOM_PROBE_PIN": pin}
+        variables |= {"STRONGROOM_PIN": other_pin}
         env = self.cluster.plain | {name: str(value) for name, value in variables.items() if value is not None}
         line = [BIN / "strongroom", "probe", "--module", module or self.module, "--output", self.output, "--quick"]
-        line += [*options, *(["--yes"] if typed is None else [])]
+        line += [*self.permissions, *options, *(["--yes"] if typed is None else [])]
         with self.errors.open("w") as errors, self.cluster.file(typed or "").open() as answer:
             streams = {"stdin": answer, "stdout": subprocess.PIPE, "stderr": errors}
             process = subprocess.Popen(line, cwd=self.cluster.root, env=env, start_new_session=True, **streams)
@@ -227,6 +227,83 @@ class Beginning(Case):
         self.refused("30 s in C_Initialize", at="C_Initialize", do="hang")
 
 
+class ReadOnly(Case):
+    permissions = ()
+
+    def read(self, *options, **settings):
+        data = self.finish(self.start(*options, **settings))
+        self.assertTrue(data["read_only"])
+        self.assertEqual(set(self.written()), {"format", "token", "mechanisms"})
+        self.assertEqual([name for name in self.calls() if not name.startswith(READING)], [])
+        return data
+
+    def calls(self):
+        return {word for word in self.logs[-1].read_text().split() if word.startswith("C_")}
+
+    def test_token_with_objects_is_only_read_despite_yes(self):
+        self.read("--token-objects")
+        self.assertRegex(self.stderr, r"3\s+objects(?s:.*)--allow-non-empty")
+
+    def test_read_only_probe_needs_no_pin_and_its_file_makes_a_twin(self):
+        self.read("--read-only", pin=None, flags=p11.CKF_USER_PIN_FINAL_TRY)
+        self.assertEqual(self.count("C_Login"), 0)
+        script = 'pkcs11-tool --module "$PKCS11_MODULE" --list-mechanisms'
+        listed = self.cluster.run("strongroom", "run", "--nodes", "1", "--profile", self.output, "sh", "-c", script)
+        self.assertEqual(listed.stdout.count(b"\n  "), len(MECHANISMS), listed.said)
+
+    def test_write_protected_token_is_only_read(self):
+        self.read("--allow-non-empty", flags=p11.CKF_WRITE_PROTECTED)
+
+    def test_pin_of_a_cluster_is_not_sent_to_another_module(self):
+        self.refused("STRONGROOM_PROBE_PIN", pin=None, other_pin=PIN)
+        self.assertEqual(self.count("C_Login"), 0)
+        self.refused("PIN", pin=None, other_pin="device-pin")
+        self.assertEqual(self.count("pin"), 1)
+        self.assertIn("comes from STRONGROOM_PIN", self.stderr)
+
+    def test_pin_of_an_impossible_length_is_not_sent(self):
+        self.refused("PINs of .* bytes", pin="x" * 2000)
+        self.assertEqual(self.count("C_Login"), 0)
+
+
+class Deviations(Case):
+    """Devices that don't follow PKCS#11, or that other applications use."""
+
+    def test_freed_handle_of_a_pair_is_not_deleted(self):
+        self.probe(quirks="pair")
+        self.assertGreater(self.count("freed"), 0)
+
+    def test_login_of_another_application_is_not_ended(self):
+        self.probe(quirks="shared-login")
+        self.assertEqual(self.count("C_Logout"), 0)
+
+    def test_token_that_cuts_labels_is_left_as_it_was(self):
+        self.refused("labels", "--token-objects", quirks="short-labels", store=1)
+
+    def test_deletion_without_effect_stops_the_probe(self):
+        self.refused("still there", "--token-objects", quirks="keeps", store=1)
+        self.assertLess(self.count("stored"), 5)
+        self.probe("--token-objects")
+
+    def test_one_key_that_is_too_large_is_an_answer(self):
+        self.probe(quirks="no-large-aes")
+        self.assertEqual(self.answers()["size generate aes", "32"], "DEVICE_MEMORY")
+
+    def test_twin_accepts_what_a_second_sample_has_shown(self):
+        mechanisms = " ".join(map(str, (*MECHANISMS, p11.CKM_AES_GCM)))
+        self.probe(quirks="short-ids hmac-types short-gcm", mechanisms=mechanisms)
+        answers = self.answers()
+        questions = [("generate aes", "ID"), ("create generic", "hmac-type"), ("encrypt AES_GCM", "plain")]
+        self.assertEqual([answers.get(question) for question in questions], ["ok"] * 3)
+        self.assertEqual(self.written()["format"], 2)
+        with Daemon(profile=str(self.output), nodes=1) as twin, Device.session(twin) as session:
+            session.generateKey([(p11.CKA_ID, b"1"), (p11.CKA_VALUE_LEN, 32)])
+            secret = [(p11.CKA_CLASS, p11.CKO_SECRET_KEY), (p11.CKA_VALUE, bytes(32))]
+            session.createObject([*secret, (p11.CKA_KEY_TYPE, p11.CKK_SHA256_HMAC)])
+            with self.assertRaisesRegex(p11.PyKCS11Error, "ATTRIBUTE_VALUE_INVALID"):
+                session.createObject([*secret, (p11.CKA_KEY_TYPE, p11.CKK_GENERIC_SECRET)])
+
+
 class Logins(Case):
     def test_wrong_pin_is_sent_once(self):
         self.refused("PIN", pin=f"{USER}:{PASSWORD}-not")
@@ -235,7 +312,7 @@ class Logins(Case):
     def test_missing_or_empty_pin_is_not_sent(self):
         for pin in (None, ""):
             with self.subTest(pin=pin):
-                self.refused("STRONGROOM_PIN", pin=pin)
+                self.refused("STRONGROOM_PROBE_PIN", pin=pin)
                 self.assertEqual(self.count("C_Login"), 0)
 
     def test_token_with_failed_logins_gets_no_pin(self):
@@ -255,7 +332,7 @@ class Logins(Case):
         self.assertEqual((self.count("pin"), self.count("pad") > 0), (0, True))
 
     def test_pin_pad_with_a_pin_in_the_environment_is_refused(self):
-        self.refused("STRONGROOM_PIN", flags=p11.CKF_PROTECTED_AUTHENTICATION_PATH, pad=PIN)
+        self.refused("STRONGROOM_PROBE_PIN", flags=p11.CKF_PROTECTED_AUTHENTICATION_PATH, pad=PIN)
         self.assertEqual(self.count("C_Login"), 0)
 
 
@@ -269,7 +346,7 @@ class Questions(Case):
     def test_printing_module_gives_clean_output_and_no_token_objects(self):
         data = self.probe("--token", "default", print=1)
         counts = {"answers": len(self.answers()), "objects_before": len(LABELS), "objects_after": len(LABELS)}
-        self.assertEqual(data, {"output": str(self.output), "unanswered": [], **counts})
+        self.assertEqual(data, {"output": str(self.output), "unanswered": [], "read_only": False, **counts})
         self.assertEqual((self.count("stored"), self.count("created") > 0), (0, True))
         for private in ("chatter", PASSWORD, "precious", str(self.cluster.root)):
             self.assertNotIn(private, self.output.read_text())

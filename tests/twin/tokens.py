@@ -3,7 +3,7 @@
 usage: tokens.py NAME COMMAND...
 
 NAME is softhsm, nss, opencryptoki (which needs root), tpm, or the name or file of a profile. The command gets the
-variables MODULE, TOKEN, STRONGROOM_PIN and, for NSS, INIT_ARGS. The token is removed when the command ends.
+variables MODULE, TOKEN, STRONGROOM_PROBE_PIN and, for NSS, INIT_ARGS. The token is removed when the command ends.
 """
 
 import contextlib
@@ -61,7 +61,7 @@ class Token:
     def environment(self):
         """Returns the variables of a program that uses the token."""
         system = {"PATH": f"{BIN}:{os.environ['PATH']}:/usr/sbin", "HOME": str(self.folder)}
-        access = {"MODULE": str(self.module), "TOKEN": self.label, "STRONGROOM_PIN": self.pin}
+        access = {"MODULE": str(self.module), "TOKEN": self.label, "STRONGROOM_PROBE_PIN": self.pin}
         return system | access | self.variables | ({"INIT_ARGS": self.init_args} if self.init_args else {})
 
     def command(self, line, folder):

@@ -30,7 +30,7 @@ WITHOUT_TOKEN = "RSAUtilTests"
 # The commands are lines for the shell, after these functions. Later ones use the objects of earlier ones.
 FUNCTIONS = """
 anonymous() { pkcs11-tool --module "$PKCS11_MODULE" "$@"; }
-tool() { anonymous --login --pin "$STRONGROOM_PIN" "$@"; }
+tool() { anonymous --login --pin "$STRONGROOM_PROBE_PIN" "$@"; }
 sign() { tool --sign "$@" -o signature && tool --verify "$@" --signature-file signature | grep 'is valid'; }
 encrypt() {
     input=$1; shift

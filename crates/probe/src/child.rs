@@ -6,18 +6,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::{process, thread};
 
 use cryptoki_sys::{
-    CK_TOKEN_INFO, CKF_LOGIN_REQUIRED, CKF_PROTECTED_AUTHENTICATION_PATH, CKF_TOKEN_INITIALIZED,
-    CKF_USER_PIN_COUNT_LOW, CKF_USER_PIN_FINAL_TRY, CKF_USER_PIN_LOCKED,
+    CK_TOKEN_INFO, CKF_LOGIN_REQUIRED, CKF_PROTECTED_AUTHENTICATION_PATH, CKF_SERIAL_SESSION,
+    CKF_TOKEN_INITIALIZED, CKF_USER_PIN_COUNT_LOW, CKF_USER_PIN_FINAL_TRY, CKF_USER_PIN_LOCKED,
+    CKF_WRITE_PROTECTED,
 };
 use strongroom_model::{Blob, ReturnCode};
 use strongroom_os::process::ParentChannel;
-use strongroom_twin::{Answers, Subject};
+use strongroom_twin::{Answer, Answers, Question, Subject};
 
-use crate::ffi::{Module, Token};
+use crate::ffi::{Module, Token, widen_value};
 use crate::prober::Prober;
 use crate::protocol::{Order, Report, Task};
 use crate::questions::{self, Group};
-use crate::{ProbeError, TokenDescription, watchdog};
+use crate::{ProbeError, TokenDescription, survey, watchdog};
 
 /// Set when the supervisor has closed the channel, on purpose or by its death.
 static MUST_STOP: AtomicBool = AtomicBool::new(false);
@@ -75,6 +76,10 @@ impl Channel {
         let _ = (&*self.0).write_all(line.as_bytes());
     }
 
+    pub(crate) fn answer(&self, subject: Subject, question: Question, answer: &Answer) {
+        self.send(&Report::Answer([subject.to_string(), question.to_string(), answer.to_string()]));
+    }
+
     pub(crate) fn step(&self, name: &str) {
         self.send(&Report::Step(name.to_owned()));
     }
@@ -95,7 +100,9 @@ fn initialize(channel: &Channel, order: &Order) -> Result<Module, ProbeError> {
 fn work(channel: &Channel, module: &Module, order: Order, pin: Blob) -> Result<(), ProbeError> {
     channel.step("the search for the token");
     let (token, info) = find_token(module, order.options.token.as_deref())?;
-    if info.flags & (CKF_USER_PIN_COUNT_LOW | CKF_USER_PIN_FINAL_TRY | CKF_USER_PIN_LOCKED) != 0 {
+    let may_log_in = !order.options.read_only || !pin.is_empty();
+    if may_log_in && info.flags & (CKF_USER_PIN_COUNT_LOW | CKF_USER_PIN_FINAL_TRY | CKF_USER_PIN_LOCKED) != 0
+    {
         return Err(ProbeError::FailedLogins);
     }
     let answers: Answers = order.answers.parse().expect("the supervisor wrote it");
@@ -111,6 +118,10 @@ fn work(channel: &Channel, module: &Module, order: Order, pin: Blob) -> Result<(
         model: format!("{} {}", text(&info.manufacturerID), text(&info.model)),
         needs_login: info.flags & CKF_LOGIN_REQUIRED != 0,
         has_pin_pad: info.flags & CKF_PROTECTED_AUTHENTICATION_PATH != 0,
+        is_read_only: info.flags & CKF_WRITE_PROTECTED != 0
+            || [info.ulMaxSessionCount, info.ulMaxRwSessionCount].contains(&1),
+        pin_lengths: Some(widen_value(info.ulMinPinLen)..=widen_value(info.ulMaxPinLen))
+            .filter(|lengths| !lengths.is_empty() && *lengths.end() > 0),
     };
     if let Task::Inspect = order.task {
         channel.send(&Report::Token(description));
@@ -119,18 +130,34 @@ fn work(channel: &Channel, module: &Module, order: Order, pin: Blob) -> Result<(
 
     channel.step("C_Login");
     // This session stays open, so that the login outlasts all others.
-    let session = token.open().map_err(ProbeError::call("C_OpenSession"))?;
-    if description.has_pin_pad || !pin.is_empty() {
-        match session.login(&pin) {
-            Ok(()) | Err(ReturnCode::USER_ALREADY_LOGGED_IN) => {}
-            Err(code) => return Err(ProbeError::Login(code)),
-        }
-    }
+    let session =
+        if order.options.read_only { token.open_with(CKF_SERIAL_SESSION, false) } else { token.open() };
+    // Some devices have only read-write sessions.
+    let session = session.or_else(|_| token.open()).map_err(ProbeError::call("C_OpenSession"))?;
+    let owns_login =
+        match (may_log_in && (description.has_pin_pad || !pin.is_empty())).then(|| session.login(&pin)) {
+            Some(Ok(())) => true,
+            // Applications can share a login, so that one entry on the PIN pad serves them all.
+            None | Some(Err(ReturnCode::USER_ALREADY_LOGGED_IN)) => false,
+            Some(Err(code)) => return Err(ProbeError::Login(code)),
+        };
     drop(pin);
     channel.send(&Report::LoggedIn);
+    if order.options.read_only {
+        return survey::run(channel, token);
+    }
 
-    let mut prober = Prober::new(channel, token, order.options, answers)?;
+    let is_continued = answers.count() > 0;
+    let mut prober = Prober::new(channel, token, order.options, answers, owns_login)?;
     let Task::Ask { first_group, skipped } = order.task else { return Ok(()) };
+    // Nobody knows what a new key does to the others. A card can have one place for both.
+    if !prober.options.allow_non_empty && !prober.is_token_empty() {
+        if is_continued {
+            return Err(ProbeError::NotEmpty);
+        }
+        channel.send(&Report::ReadsOnly);
+        return survey::run(channel, token);
+    }
     prober.begin(skipped)?;
     for (number, group) in Group::all(prober.options.quick).into_iter().enumerate().skip(first_group) {
         channel.send(&Report::Group(number));

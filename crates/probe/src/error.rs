@@ -32,20 +32,34 @@ pub enum ProbeError {
     OtherDevice,
     #[error("the token stores objects even if CKA_TOKEN is false; add --token-objects to allow that")]
     StoresObjects,
-    #[error("the token creates no session object ({0}); if it has only token objects, add --token-objects")]
+    #[error(
+        "the token creates no session object ({0}); add --read-only, or if it has only token objects, --token-objects"
+    )]
     NoSessionObjects(ReturnCode),
-    #[error("the token creates no object ({0}); check that the user may create keys")]
+    #[error("the token creates no object ({0}); check that the user may create keys, or add --read-only")]
     NoObjects(ReturnCode),
     #[error(
         "the token has no space for another object (CKR_DEVICE_MEMORY); free some, or use an empty partition"
     )]
     NoSpace,
+    #[error(
+        "the token doesn't keep the labels of objects, so the probe couldn't find its own after a crash; add --read-only"
+    )]
+    LosesLabels,
+    #[error(
+        "the token isn't empty, so the unfinished file can't be continued; add --allow-non-empty, or name another --output"
+    )]
+    NotEmpty,
     #[error("the token stopped working ({0})")]
     Unhealthy(ReturnCode),
     #[error("the token returned the handle of an existing object for a new one; use an empty partition")]
     ForeignHandle,
     #[error("the probe's object {0} can't be deleted ({1}); delete it with the device's own tools")]
     Undeletable(String, ReturnCode),
+    #[error(
+        "the probe's object {0} is still there after C_DestroyObject; delete it with the device's own tools"
+    )]
+    Undeleted(String),
     #[error("the module crashed ({0})")]
     Crash(String),
     #[error("the module didn't return within the --timeout of {0} s")]

@@ -1,8 +1,8 @@
 //! Questions any PKCS#11 module, for `strongroom probe`.
 //!
 //! Only child processes load the module, since it may crash, hang or print. [`Supervisor`] starts them and
-//! collects their answers; each runs [`serve`]. `questions/` has the catalog, and `prober.rs` the rules that
-//! keep somebody's device safe.
+//! collects their answers; each runs [`serve`]. `questions/` has the catalog. `prober.rs` and
+//! `own_objects.rs` have the rules that keep somebody's device safe, and `survey.rs` is the read-only probe.
 
 #![deny(unsafe_code)]
 
@@ -12,11 +12,13 @@ mod error;
 mod ffi;
 mod material;
 mod objects;
+mod own_objects;
 mod prober;
 mod process;
 mod protocol;
 mod questions;
 mod supervisor;
+mod survey;
 mod watchdog;
 
 pub use child::serve;

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use strongroom_crypto::x509::{CertificateOrder, Issuer, Usage};
 use strongroom_crypto::{KeyPair, generate_pair, generate_parameters, generate_secret, random};
 use strongroom_model::{
-    AttributeType as A, Attributes, Blob, KeyType, Mechanism, MechanismType, ObjectClass, Value, ck, unhex,
-    without_leading_zeros,
+    AttributeType as A, Attributes, Blob, KeyType, MECHANISMS, Mechanism, MechanismType, ObjectClass, Value,
+    ck, hex, unhex, without_leading_zeros,
 };
 use strongroom_twin::{Curve, Kind, Measure, Origin, Question, Word, point};
 
@@ -141,6 +141,38 @@ impl Material {
             }
             _ => vec![b'x'; 20].into(),
         }
+    }
+
+    /// Returns another valid value, for a device that has refused the [sample](Self::sample). It's shorter, or
+    /// fits the kind better.
+    pub(crate) fn second_sample(attribute: A, kind: Kind) -> Option<Value> {
+        Some(match attribute {
+            A::ID => random::blob(4).into(),
+            A::APPLICATION => b"p"[..].into(),
+            A::SUBJECT | A::ISSUER => {
+                let common_name =
+                    [b"\x06\x03\x55\x04\x03".to_vec(), der(0x0c, hex(&random::blob(3)).as_bytes())];
+                der(0x30, &der(0x31, &der(0x30, &common_name.concat()))).into()
+            }
+            A::ALLOWED_MECHANISMS => Value::Mechanisms(vec![match kind.key_type? {
+                KeyType::Rsa => MechanismType::SHA256_RSA_PKCS_PSS.0,
+                KeyType::Aes => MechanismType::AES_GCM.0,
+                KeyType::GenericSecret => MechanismType::SHA256_HMAC.0,
+                KeyType::EcEdwards => MechanismType::EDDSA.0,
+                _ => {
+                    MECHANISMS
+                        .iter()
+                        .rev()
+                        .find(|spec| kind.key_type.is_some_and(|of| spec.takes(of)))?
+                        .kind
+                        .0
+                }
+            }]),
+            A::WRAP_TEMPLATE | A::UNWRAP_TEMPLATE => {
+                Value::Template(Attributes::new().with(A::CLASS, ObjectClass::SecretKey.to_ck()))
+            }
+            _ => return None,
+        })
     }
 
     /// Returns what the template of a generated public key needs.

@@ -26,6 +26,8 @@ pub(crate) struct Cache {
     templates: BTreeMap<(Origin, Vec<Kind>), Option<Vec<Attributes>>>,
     creations: BTreeMap<(Origin, Kind), Option<Creation>>,
     keys: BTreeMap<KeySpec, Option<[u64; 2]>>,
+    /// Whether the device takes only the `CK_GCM_PARAMS` without `ulIvBits`, once that is known.
+    pub(crate) omits_iv_bits: Option<bool>,
 }
 
 /// A key or key pair for operations.
@@ -134,8 +136,12 @@ impl Prober<'_> {
 
     /// Returns the public and the private key, or a secret key twice. They stay until the end of the group.
     pub(crate) fn key(&mut self, spec: &KeySpec) -> Option<[u64; 2]> {
-        if let Some(known) = self.cache.keys.get(spec) {
-            return *known;
+        if let Some(&known) = self.cache.keys.get(spec) {
+            // The halves of a pair go together.
+            if let Some([_, key]) = known {
+                self.check_key(key);
+            }
+            return known;
         }
         let key =
             [Origin::Generate, Origin::Create].into_iter().find_map(|origin| self.new_key(origin, spec));

@@ -1,18 +1,21 @@
 //! Asks single questions, and keeps the device safe meanwhile.
 //!
-//! Every object comes from [`Prober::create`], which labels it and has it deleted after its question. An
-//! object that a search finds is deleted only if it shows one of this run's labels.
+//! Every object comes from [`Prober::create`], which labels it and has it deleted after its question. No
+//! object is deleted before it has shown that it's the probe's.
+
+mod deletion;
 
 use std::collections::BTreeSet;
 use std::process;
 
-use strongroom_model::{AttributeType as A, Attributes, KeyType, ReturnCode};
+use strongroom_model::{AttributeType as A, Attributes, KeyType, ObjectClass, ReturnCode};
 use strongroom_twin::{Answer, Answers, Kind, Origin, Question, Storage, Subject};
 
 use crate::child::Channel;
 use crate::ffi::{Creation, Rv, Session, Token};
 use crate::material::Material;
 use crate::objects::Cache;
+use crate::own_objects::OwnObject;
 use crate::protocol::Report;
 use crate::{Options, ProbeError, label_prefix};
 
@@ -35,6 +38,14 @@ const VAGUE: [ReturnCode; 11] = [
     ReturnCode::SESSION_CLOSED,
     ReturnCode::USER_NOT_LOGGED_IN,
     ReturnCode::CRYPTOKI_NOT_INITIALIZED,
+];
+
+/// The codes that refuse token objects as well as session objects.
+const FORBIDDEN: [ReturnCode; 4] = [
+    ReturnCode::FUNCTION_NOT_SUPPORTED,
+    ReturnCode::TOKEN_WRITE_PROTECTED,
+    ReturnCode::ACTION_PROHIBITED,
+    ReturnCode::USER_NOT_LOGGED_IN,
 ];
 
 /// A logged-in token, with what is known about it.
@@ -60,14 +71,10 @@ pub(crate) struct Prober<'m> {
     stores_all: bool,
     /// True while the session must show a login.
     has_login: bool,
-}
-
-struct OwnObject {
-    handle: u64,
-    label: usize,
-    is_stored: bool,
-    /// True if it stays until the end of the group.
-    is_kept: bool,
+    /// True if this child's `C_Login` has logged the user in, so that it may log out.
+    pub(crate) owns_login: bool,
+    /// The beginning of the run's labels.
+    prefix: String,
 }
 
 impl<'m> Prober<'m> {
@@ -77,8 +84,11 @@ impl<'m> Prober<'m> {
         token: Token<'m>,
         options: Options,
         answers: Answers,
+        owns_login: bool,
     ) -> Result<Self, ProbeError> {
         let mut prober = Self {
+            prefix: label_prefix(answers.unfinished.unwrap_or_default()),
+            owns_login,
             material: Material::new(answers.unfinished.unwrap_or_default()),
             options,
             answers,
@@ -105,6 +115,14 @@ impl<'m> Prober<'m> {
         Ok(prober)
     }
 
+    /// Returns whether the token has no objects but those that describe it.
+    pub(crate) fn is_token_empty(&self) -> bool {
+        self.foreign.iter().all(|handle| {
+            let class = self.session.get(*handle, A::CLASS).ok().and_then(|class| class.try_into().ok());
+            class.map(u64::from_ne_bytes).and_then(ObjectClass::from_ck).is_some_and(ObjectClass::is_built_in)
+        })
+    }
+
     /// Creates a first object, and checks whether it ends with its session.
     pub(crate) fn begin(&mut self, skipped: BTreeSet<Vec<String>>) -> Result<(), ProbeError> {
         self.skipped = skipped;
@@ -127,10 +145,13 @@ impl<'m> Prober<'m> {
             match self.find_templates(&creation, origin, kind) {
                 Ok(templates) => {
                     self.health_check = Some((creation, templates));
-                    let session = self.token.open().map_err(ProbeError::Unhealthy)?;
-                    let labels: Vec<_> = self.own.drain(..).map(|object| object.label).collect();
-                    self.session = session;
-                    if self.sweep(labels[0])? > 0 {
+                    let keeps_labels = self.own.iter().any(OwnObject::is_labeled);
+                    self.session = self.token.open().map_err(ProbeError::Unhealthy)?;
+                    let is_stored = self.delete_survivors(0)?;
+                    if !keeps_labels && (is_stored || self.options.token_objects) {
+                        return Err(ProbeError::LosesLabels);
+                    }
+                    if is_stored {
                         self.note_unwanted_storage();
                     }
                     return Ok(());
@@ -140,7 +161,7 @@ impl<'m> Prober<'m> {
         }
         Err(match first_code.expect("each kind was refused") {
             code if self.answers.count() > 0 && VAGUE.contains(&code) => ProbeError::Unhealthy(code),
-            code if self.options.token_objects => ProbeError::NoObjects(code),
+            code if self.options.token_objects || FORBIDDEN.contains(&code) => ProbeError::NoObjects(code),
             code => ProbeError::NoSessionObjects(code),
         })
     }
@@ -157,11 +178,7 @@ impl<'m> Prober<'m> {
         if self.answers.get(subject, question).is_none()
             && let Some(answer) = self.during(subject, question, ask)
         {
-            self.channel.send(&Report::Answer([
-                subject.to_string(),
-                question.to_string(),
-                answer.to_string(),
-            ]));
+            self.channel.answer(subject, question, &answer);
             self.answers.insert(subject, question, answer);
         }
         self.answers.accepts(subject, question)
@@ -234,6 +251,29 @@ impl<'m> Prober<'m> {
         result
     }
 
+    /// Returns whether the objects that `create` makes were seen to end with their session. Stops if they are
+    /// stored, unless the user allows that.
+    pub(crate) fn end_with_session(&mut self, create: impl FnOnce(&mut Self) -> bool) -> bool {
+        let Ok(session) = self.token.open() else { return false };
+        let usual = std::mem::replace(&mut self.session, session);
+        let earlier = self.own.len();
+        let is_created = create(self);
+        self.session = usual;
+        let is_stored = self.delete_survivors(earlier).unwrap_or_else(|error| self.halt(error));
+        if is_stored {
+            self.note_unwanted_storage();
+        }
+        is_created && !is_stored
+    }
+
+    /// Stops if a kept key has gone, because its handle may mean another application's key by now.
+    pub(crate) fn check_key(&mut self, handle: u64) {
+        let own = self.own.iter().find(|object| object.handle == handle);
+        if own.is_some_and(|object| !object.is_there(&self.session, &self.prefix)) {
+            self.halt(ProbeError::Unhealthy(ReturnCode::OBJECT_HANDLE_INVALID));
+        }
+    }
+
     /// Creates an object for each template. An empty label or ID in them stands for one of this run.
     pub(crate) fn create(&mut self, creation: &Creation, templates: &[Attributes]) -> Rv<Vec<u64>> {
         self.create_with_output(creation, templates).map(|(handles, _)| handles)
@@ -260,9 +300,15 @@ impl<'m> Prober<'m> {
             }
         }
         let is_stored = templates.iter().any(|template| self.is_stored(template));
+        if let Creation::Derive(_, key) | Creation::Unwrap(_, key, _) = creation {
+            self.check_key(*key);
+        }
+        // `call` has then created the health check's key, so only this object is too large.
+        let has_space =
+            self.health_check.as_ref().is_some_and(|(_, usual)| !is_stored || self.is_stored(&usual[0]));
         let (handles, output) = match self.call(|session| session.create(creation, &templates)) {
             Ok(created) => created,
-            Err(ReturnCode::DEVICE_MEMORY) => self.halt(ProbeError::NoSpace),
+            Err(ReturnCode::DEVICE_MEMORY) if !has_space => self.halt(ProbeError::NoSpace),
             Err(code) => {
                 // A failed call can leave half a key pair.
                 if is_stored && let Err(error) = self.sweep(label) {
@@ -276,7 +322,7 @@ impl<'m> Prober<'m> {
         }
         for &handle in &handles {
             if self.own.iter().all(|object| object.handle != handle) {
-                self.own.push(OwnObject { handle, label, is_stored, is_kept: false });
+                self.own.push(OwnObject::new(&self.session, &self.prefix, handle, label, is_stored));
             }
         }
         Ok((handles, output))
@@ -312,7 +358,7 @@ impl<'m> Prober<'m> {
     }
 
     pub(crate) fn label(&self, number: usize) -> String {
-        format!("{}-{number}", label_prefix(self.answers.unfinished.unwrap_or_default()))
+        format!("{}-{number}", self.prefix)
     }
 
     /// Logs out for the rest of this child's life.
@@ -342,7 +388,10 @@ impl<'m> Prober<'m> {
     pub(crate) fn halt(&mut self, error: ProbeError) -> ! {
         self.channel.send(&Report::End(Err(error)));
         self.health_check = None;
-        // A device that has restarted may have given the handles to other objects, so only the labels count.
+        // No later child finds these.
+        for object in self.own.iter().filter(|object| object.looks_like(&self.session, object.handle)) {
+            let _ = self.session.destroy(object.handle);
+        }
         for label in 0..self.used_labels {
             // The next child tries again, and reports what stays.
             let _ = self.sweep(label);
@@ -370,40 +419,5 @@ impl<'m> Prober<'m> {
         }
         self.delete_from(earlier);
         self.health_check = Some((creation, templates));
-    }
-
-    /// Deletes the objects from this position on, except those that are kept.
-    fn delete_from(&mut self, first: usize) {
-        for at in (first..self.own.len()).rev() {
-            if self.own[at].is_kept {
-                continue;
-            }
-            match self.session.destroy(self.own[at].handle) {
-                Ok(()) => drop(self.own.remove(at)),
-                Err(code) if self.own[at].is_stored => self.halt(ProbeError::Unhealthy(code)),
-                Err(_) => self.own[at].is_kept = true,
-            }
-        }
-    }
-
-    /// Deletes the objects that have a label as their `CKA_LABEL` or `CKA_ID`, and returns their number.
-    fn sweep(&mut self, label: usize) -> Result<usize, ProbeError> {
-        let label = self.label(label);
-        let mut deleted = 0;
-        for attribute in [A::LABEL, A::ID] {
-            let template = Attributes::new().with(attribute, label.as_bytes());
-            // A device that refuses the search has no such attribute. The final count shows anything else.
-            for handle in self.call(|session| session.find(&template)).unwrap_or_default() {
-                // Some modules ignore parts of a search's template.
-                if !self.foreign.contains(&handle)
-                    && self.session.get(handle, attribute).is_ok_and(|value| value == label.as_bytes())
-                {
-                    self.call(|session| session.destroy(handle))
-                        .map_err(|code| ProbeError::Undeletable(label.clone(), code))?;
-                    deleted += 1;
-                }
-            }
-        }
-        Ok(deleted)
     }
 }

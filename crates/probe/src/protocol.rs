@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -19,6 +20,10 @@ pub struct Options {
     pub init_args: Option<String>,
     /// True if the probe may create token objects.
     pub token_objects: bool,
+    /// True to only read what the token says about itself.
+    pub read_only: bool,
+    /// True if the probe may create objects on a token that has others.
+    pub allow_non_empty: bool,
     /// True to leave out most questions that need a new key.
     pub quick: bool,
     /// The time limit of one question.
@@ -38,6 +43,10 @@ pub struct TokenDescription {
     pub needs_login: bool,
     /// `CKF_PROTECTED_AUTHENTICATION_PATH`.
     pub has_pin_pad: bool,
+    /// `CKF_WRITE_PROTECTED`, or a limit of one session. Then only a read-only probe is possible.
+    pub is_read_only: bool,
+    /// `ulMinPinLen` to `ulMaxPinLen`, if the token states them.
+    pub pin_lengths: Option<RangeInclusive<u64>>,
 }
 
 /// A child's only input. Its length precedes it, and the PIN's bytes follow it, so that no parser copies
@@ -69,6 +78,8 @@ pub(crate) enum Report {
     LoggedIn,
     /// The number of objects that aren't the probe's.
     Objects(usize),
+    /// The token isn't empty, so the child only reads.
+    ReadsOnly,
     Group(usize),
     /// The subject and the question of the next calls.
     Asking([String; 2]),

@@ -38,11 +38,13 @@ pub struct Outcome {
     pub objects_before: Option<usize>,
     /// The same afterward; `None` if the probe couldn't clean up.
     pub objects_after: Option<usize>,
+    /// True if the probe has only read: by its options, or because the token isn't empty.
+    pub is_read_only: bool,
 }
 
 /// A probe of one token.
 pub struct Supervisor<'a> {
-    options: &'a Options,
+    options: Options,
     observer: &'a dyn Observer,
     outcome: Outcome,
     group: usize,
@@ -61,11 +63,11 @@ struct ChildState {
 
 impl<'a> Supervisor<'a> {
     /// Prepares a probe that continues unfinished answers.
-    pub fn new(options: &'a Options, answers: Answers, observer: &'a dyn Observer) -> Self {
+    pub fn new(options: &Options, answers: Answers, observer: &'a dyn Observer) -> Self {
         Self {
-            options,
+            options: options.clone(),
             observer,
-            outcome: Outcome { answers, ..Outcome::default() },
+            outcome: Outcome { answers, is_read_only: options.read_only, ..Outcome::default() },
             group: 0,
             child: ChildState::default(),
         }
@@ -92,7 +94,7 @@ impl<'a> Supervisor<'a> {
     pub fn run(mut self, pin: &[u8]) -> (Outcome, Result<(), ProbeError>) {
         let mut result = self.ask_all(pin).map_err(|error| self.located(error));
         // Unless the last login is known to have succeeded, the PIN isn't sent again.
-        if self.child.is_logged_in {
+        if self.child.is_logged_in && !self.outcome.is_read_only {
             // Only a new process sees what has really stayed on the token.
             let cleaned =
                 self.start(Task::CleanUp, pin).and_then(|mut process| self.follow(&mut process, false));
@@ -118,6 +120,7 @@ impl<'a> Supervisor<'a> {
             let has_died = matches!(error, ProbeError::Crash(_) | ProbeError::Timeout(_));
             let may_pass = has_died || matches!(error, ProbeError::Unhealthy(_) | ProbeError::NoSpace);
             if !may_pass
+                || self.outcome.is_read_only
                 || !self.child.is_logged_in
                 || futile == MAX_FUTILE_CHILDREN
                 || self.observer.must_stop()
@@ -168,7 +171,10 @@ impl<'a> Supervisor<'a> {
                     self.child.objects = Some(count);
                     self.outcome.objects_before.get_or_insert(count);
                 }
+                Report::ReadsOnly => self.outcome.is_read_only = true,
                 Report::Group(group) => {
+                    // What a later child finds may be the leftover of a refused call.
+                    self.options.allow_non_empty = true;
                     self.group = group;
                     let name = groups.get(group).map(Group::to_string).unwrap_or_default();
                     self.observer.progress(group + 1, groups.len(), &name, &self.outcome.answers);

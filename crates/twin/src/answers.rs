@@ -140,9 +140,11 @@ impl Answers {
         self.lookup(subject, question).map(|(_, entry)| &entry.answer)
     }
 
-    /// Reports whether the probe wrote the file, judging by a fact that nobody needs in a handwritten one.
+    /// Reports whether the probe wrote the file, judging by a set of facts that no handwritten one needs.
     pub(crate) fn is_probed(&self) -> bool {
-        self.get(Subject::Token, Word::Firmware).is_some()
+        [Word::Manufacturer, Word::Model, Word::Firmware, Word::MaxSessions, Word::Rng, Word::DualOperations]
+            .into_iter()
+            .all(|fact| self.get(Subject::Token, fact).is_some())
     }
 }
 

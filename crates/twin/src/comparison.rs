@@ -37,7 +37,8 @@ named! {
 }
 
 /// Compares two devices. Where a handwritten file is silent, it has the answers of `standard`, as its twin
-/// does. Where a probed file is silent, the question couldn't be asked, and isn't compared.
+/// does. Where a probed file is silent, the question couldn't be asked, and isn't compared, unless the other
+/// file refuses it by hand: the probe has no such question, but that twin refuses the call.
 pub fn compare(first: &Answers, second: &Answers) -> Comparison {
     let standard = Answers::of_profile(Profile::Standard);
     let questions: BTreeSet<_> =
@@ -51,7 +52,13 @@ pub fn compare(first: &Answers, second: &Answers) -> Comparison {
             };
             answer(file).or_else(|| answer(&standard).filter(|_| !file.is_probed()))
         });
-        let [Some(one), Some(other)] = answers else { continue };
+        let is_handwritten_refusal = |file: &Answers| !file.is_probed() && file.refuses(subject, question);
+        let [one, other] = match answers {
+            [Some(one), Some(other)] => [one, other],
+            [Some(one), None] if is_handwritten_refusal(first) => [one, in_general(second, subject)],
+            [None, Some(other)] if is_handwritten_refusal(second) => [in_general(first, subject), other],
+            _ => continue,
+        };
         comparison.compared += 1;
         let kind = match (one.code(), other.code()) {
             (Some(_), None) => DifferenceKind::OnlyFirstRefuses,
@@ -64,4 +71,9 @@ pub fn compare(first: &Answers, second: &Answers) -> Comparison {
     }
     comparison.differences.sort_by_key(|difference| difference.kind);
     comparison
+}
+
+/// Returns a device's answer to a subject's simplest call.
+fn in_general(file: &Answers, subject: Subject) -> Answer {
+    file.get(subject, Question::PLAIN).cloned().unwrap_or(Answer::Ok)
 }

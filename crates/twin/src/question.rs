@@ -47,7 +47,7 @@ named! {
         MaxSessions = "max-sessions", Hardware = "hardware", Rng = "rng", DualOperations = "dual-operations",
         LoggedOut = "logged-out", ReadOnly = "read-only", Callback = "callback", DuringSearch = "during-search",
         DuringDigest = "during-digest", NotSerial = "not-serial", Idle = "idle", Twice = "twice", NoObject = "no-object",
-        Prohibited = "prohibited", RawPoint = "raw-point",
+        Prohibited = "prohibited", RawPoint = "raw-point", HmacType = "hmac-type",
         MultiPart = "multi-part", MaxData = "max-data", TooLong = "too-long", OtherMgf = "other-mgf", Label = "label",
         NoSource = "no-source", NoSalt = "salt=0", ShortSalt = "salt=short", LongSalt = "salt=long", Aad = "aad",
         ZeroIv = "zero-iv", OwnIv = "own-iv", GeneratesIv = "generates-iv", Parameters = "parameters",

@@ -143,7 +143,7 @@ impl<'t> Reader<'t> {
         self.expect(TokenKind::Equals, "=")?;
         let value = self.text("a value")?;
         match (&*name, value.parse::<u32>(), u32::from_str_radix(&value, 16)) {
-            ("format", Ok(FORMAT), _) => {}
+            ("format", Ok(1..=FORMAT), _) => {}
             ("format", Ok(format), _) if format > FORMAT => {
                 return Err(format!(
                     "format {format} is newer than format {FORMAT}, which this version reads; upgrade Strongroom"

@@ -140,7 +140,13 @@ impl Subject {
                         question,
                         Q::Without(_)
                             | Q::Same(AttributeType::LABEL | AttributeType::ID)
-                            | Q::Word(Word::LoggedOut | Word::ReadOnly | Word::DerPoint | Word::RawPoint)
+                            | Q::Word(
+                                Word::LoggedOut
+                                    | Word::ReadOnly
+                                    | Word::DerPoint
+                                    | Word::RawPoint
+                                    | Word::HmacType
+                            )
                     )
             }
             Self::Together(..) => matches!(question, Q::Both(..) | Q::Word(Word::All)),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::{Answers, FORMAT};
+use crate::{Answers, FORMAT, Word};
 
 /// The columns after which a list continues in the next line.
 const WIDTH: usize = 140;
@@ -14,7 +14,8 @@ impl fmt::Display for Answers {
             f,
             "# A PKCS#11 token's answers to `strongroom probe`. `strongroom probe compare FILE` summarizes them."
         )?;
-        writeln!(f, "format = {FORMAT}")?;
+        let is_latest = self.iter().any(|(_, question, _)| question == Word::HmacType.into());
+        writeln!(f, "format = {}", if is_latest { FORMAT } else { 1 })?;
         if let Some(run) = self.unfinished {
             writeln!(f, "unfinished = \"{run:08x}\"")?;
         }

@@ -25,10 +25,10 @@ pub(super) const ALLOWANCES: &[Allowance] = &[
     Allowance { name: "cluster", seconds: 295, tests: &["cluster"] },
     Allowance { name: "command", seconds: 120, tests: &["command", "manual", "workspace"] },
     Allowance { name: "faults", seconds: 85, tests: &["explore", "harness"] },
-    Allowance { name: "module", seconds: 110, tests: &["pkcs11"] },
+    Allowance { name: "module", seconds: 100, tests: &["pkcs11"] },
     Allowance { name: PORTABLE, seconds: 50, tests: &[] },
     Allowance { name: "recovery", seconds: 140, tests: &["recovery", "released"] },
-    Allowance { name: "twin", seconds: 36, tests: &["twin"] },
+    Allowance { name: "twin", seconds: 46, tests: &["twin"] },
     Allowance { name: "crates", seconds: 290, tests: &[] },
 ];
 
@@ -62,5 +62,5 @@ pub(super) const SLOW_TESTS: &[(&str, u16)] = &[
     ("strongroom-daemon-audit strongroom_daemon_audit tests::a_killed_daemon_leaves_a_clean_stream", 18),
     ("strongroom-store damage damage_is_refused_or_without_effect", 37),
     ("strongroom-store kill kill_keeps_acknowledged_commits", 7),
-    ("twin::safety::ForeignKeys", 25),
+    ("twin::safety::ForeignKeys", 28),
 ];

@@ -16,6 +16,20 @@ pub(crate) struct Parameters {
     pub(crate) mechanism: Mechanism,
     /// True to send OAEP's `source` as 0, which many applications do if there is no label.
     pub(crate) omits_source: bool,
+    /// True to send `CK_GCM_PARAMS` without `ulIvBits`, as the text of PKCS#11 2.40 has it.
+    pub(crate) omits_iv_bits: bool,
+}
+
+/// `CK_GCM_PARAMS` without `ulIvBits`. It's packed where that is.
+#[derive(Default)]
+#[repr(C)]
+#[cfg_attr(target_family = "windows", repr(packed))]
+struct ShortGcmParams {
+    iv: *mut u8,
+    iv_length: CK_ULONG,
+    aad: *mut u8,
+    aad_length: CK_ULONG,
+    tag_bits: CK_ULONG,
 }
 
 /// Owns the memory that the arguments of calls point to. A module may write to all of it.
@@ -28,7 +42,7 @@ pub(super) struct Arena {
 
 impl From<Mechanism> for Parameters {
     fn from(mechanism: Mechanism) -> Self {
-        Self { mechanism, omits_source: false }
+        Self { mechanism, omits_source: false, omits_iv_bits: false }
     }
 }
 
@@ -82,7 +96,8 @@ impl Arena {
         }
     }
 
-    fn parameter(&mut self, Parameters { mechanism, omits_source }: &Parameters) -> (*mut c_void, usize) {
+    fn parameter(&mut self, parameters: &Parameters) -> (*mut c_void, usize) {
+        let Parameters { mechanism, omits_source, omits_iv_bits } = parameters;
         match &mechanism.params {
             Params::None => (null_mut(), 0),
             Params::Data(data) if mechanism.kind != MechanismType::DH_PKCS_DERIVE => {
@@ -107,13 +122,20 @@ impl Arena {
                 let room = self.array([&iv[..], &[0; 16]].concat());
                 let length = iv.len() as CK_ULONG;
                 let (aad, aad_length) = self.optional(aad);
+                let tag_bits = (*tag_bits).into();
+                if *omits_iv_bits {
+                    let short = ShortGcmParams { iv: room, iv_length: length, aad, aad_length, tag_bits };
+                    // A module that ignores the length reads the zeros behind it.
+                    let both = self.array(vec![short, ShortGcmParams::default()]);
+                    return (both.cast(), size_of::<ShortGcmParams>());
+                }
                 self.structure(CK_GCM_PARAMS {
                     pIv: room,
                     ulIvLen: length,
                     ulIvBits: length * 8,
                     pAAD: aad,
                     ulAADLen: aad_length,
-                    ulTagBits: (*tag_bits).into(),
+                    ulTagBits: tag_bits,
                 })
             }
             Params::Pss { hash, mgf, salt } => self.structure(CK_RSA_PKCS_PSS_PARAMS {

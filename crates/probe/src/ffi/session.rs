@@ -17,6 +17,8 @@ use super::{Module, Parameters, Rv, filled, narrow, widen, widen_value, written}
 const OUTPUT_ROOM: usize = 50_000;
 /// The most bytes that are read of an attribute's value, whatever length the module states.
 const MAX_ATTRIBUTE_LEN: usize = 50_000;
+/// The room for a label, an ID or a flag.
+const SHORT_ATTRIBUTE_LEN: usize = 256;
 /// The handles that one call of a search returns.
 const BATCH: usize = 256;
 
@@ -161,6 +163,22 @@ impl Session<'_> {
             (Some(Shape::Ulong), Ok(number)) => widen_value(number).to_ne_bytes().to_vec(),
             _ => value,
         })
+    }
+
+    /// Reads an attribute of a few bytes in one call.
+    pub(crate) fn get_short(&self, object: u64, attribute: AttributeType) -> Rv<Vec<u8>> {
+        let mut value = vec![0u8; SHORT_ATTRIBUTE_LEN];
+        let mut entry = CK_ATTRIBUTE {
+            type_: narrow(attribute.0),
+            pValue: value.as_mut_ptr().cast(),
+            ulValueLen: length(&value),
+        };
+        call!(self.module, C_GetAttributeValue(self.handle, narrow(object), &raw mut entry, 1))?;
+        if entry.ulValueLen == CK_UNAVAILABLE_INFORMATION {
+            return Err(ReturnCode::ATTRIBUTE_TYPE_INVALID);
+        }
+        value.truncate(entry.ulValueLen as usize);
+        Ok(value)
     }
 
     pub(crate) fn set(&self, object: u64, template: &Attributes) -> Rv<()> {

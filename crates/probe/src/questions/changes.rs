@@ -3,7 +3,7 @@
 use strongroom_model::{AttributeType as A, Attributes, ObjectClass, ReturnCode, Value};
 use strongroom_twin::{Answer, Kind, Origin, Question, Storage, Subject, Word};
 
-use super::templates::{kept, settable};
+use super::templates::{kept, settable, with_second_sample};
 use crate::ffi::Creation;
 use crate::objects::Recipe;
 use crate::prober::{Prober, SPARE_LABEL};
@@ -48,7 +48,9 @@ pub(super) fn ask(prober: &mut Prober<'_>, class: ObjectClass) {
                 if *attribute == A::TOKEN && opposite.is_none() {
                     return None;
                 }
-                change(prober, subject, opposite.as_ref().unwrap_or(&recipe), *attribute, value)
+                with_second_sample(prober, recipe.kind, *attribute, value, |prober, value| {
+                    change(prober, subject, opposite.as_ref().unwrap_or(&recipe), *attribute, value)
+                })
             });
         }
         prober.ask(subject, Word::Prohibited, |prober| {

@@ -15,7 +15,7 @@ use strongroom_model::{KeyType, ObjectClass};
 use strongroom_twin::{Kind, Origin};
 
 use self::mechanisms::{FAMILIES, Family};
-pub(crate) use self::token::identity;
+pub(crate) use self::token::{identity, mechanism_answer, module_facts, token_facts};
 use crate::prober::Prober;
 
 /// Questions that share their keys. No object outlasts its group.

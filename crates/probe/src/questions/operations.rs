@@ -19,7 +19,7 @@ type Output = Result<Vec<u8>, Answer>;
 
 pub(super) fn ask(prober: &mut Prober<'_>, family: &Family) {
     for &mechanism in family.mechanisms {
-        let baselines = family.baselines(mechanism, &mut prober.material);
+        let baselines = prober.baselines(family, mechanism);
         for &operation in family.operations {
             ask_operation(prober, operation, mechanism, &baselines);
         }
@@ -90,11 +90,34 @@ impl Prober<'_> {
             .flat_map(|family| family.mechanisms.iter().map(move |mechanism| (family, *mechanism)));
         let (family, mechanism) =
             all.find(|(_, mechanism)| self.answers.accepts(Subject::Use(operation, *mechanism), question))?;
-        let baselines = family.baselines(mechanism, &mut self.material);
+        let baselines = self.baselines(family, mechanism);
         let baseline = baselines
             .iter()
             .find(|trial| self.answers.accepts(Subject::Use(operation, mechanism), trial.question))?;
         self.creation_by(operation, &mut baseline.asking(question))
+    }
+
+    /// Returns the usual ways to use a mechanism, with the layout of `CK_GCM_PARAMS` that the device takes.
+    fn baselines(&mut self, family: &Family, mechanism: MechanismType) -> Vec<Trial> {
+        let usual = family.baselines(mechanism, &mut self.material);
+        if mechanism != MechanismType::AES_GCM {
+            return usual;
+        }
+        let mut short = usual.clone();
+        for trial in &mut short {
+            trial.parameters.omits_iv_bits = true;
+        }
+        if self.cache.omits_iv_bits.is_none() {
+            let subject = Subject::Use(Operation::Encrypt, mechanism);
+            let omits = self.during(subject, Question::PLAIN, |prober| {
+                let mut works = |trials: &[Trial]| {
+                    trials.iter().any(|trial| prober.answer(Operation::Encrypt, trial) == Some(Answer::Ok))
+                };
+                Some(!works(&usual) && works(&short))
+            });
+            self.cache.omits_iv_bits = Some(omits == Some(true));
+        }
+        if self.cache.omits_iv_bits == Some(true) { short } else { usual }
     }
 
     fn answer(&mut self, operation: Operation, trial: &Trial) -> Option<Answer> {

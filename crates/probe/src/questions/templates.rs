@@ -1,10 +1,12 @@
 //! Questions about new objects: their sizes, their defaults, and each attribute of their templates.
 
-use strongroom_model::{AttributeType as A, Blob, KeyType, MechanismType, ObjectClass, Shape, Value};
+use strongroom_model::{
+    AttributeType as A, Blob, Hash, KeyType, MechanismType, ObjectClass, Shape, Usage, Value,
+};
 use strongroom_twin::{Answer, Kind, Operation, Origin, Question, Setting, Storage, Subject, Word, point};
 
 use crate::ffi::Rv;
-use crate::material::sizes;
+use crate::material::{Material, sizes};
 use crate::objects::Recipe;
 use crate::prober::{Prober, SPARE_LABEL};
 
@@ -36,8 +38,10 @@ const SIZES: [A; 5] = [A::VALUE_LEN, A::VALUE_BITS, A::MODULUS_BITS, A::PRIME_BI
 const ECDH: Subject = Subject::Use(Operation::Derive, MechanismType::ECDH1_DERIVE);
 
 pub(super) fn ask(prober: &mut Prober<'_>, origin: Origin, kind: Kind) {
-    let Some(recipe) = prober.recipe(origin, kind) else { return };
     let subject = Subject::Template(Storage::Any, origin, kind);
+    let Some(recipe) = prober.recipe(origin, kind) else {
+        return ask_hmac_type(prober, subject, origin, kind);
+    };
     ask_defaults(prober, Storage::Any, &recipe);
     for size in sizes(origin, kind).into_iter().filter(|_| recipe.position == 0) {
         prober.ask(Subject::Size(origin, kind), size, |prober| {
@@ -74,7 +78,9 @@ pub(super) fn ask(prober: &mut Prober<'_>, origin: Origin, kind: Kind) {
             Some(Answer::Bool(default)) => *value != Value::Bool(*default),
             default => default.and_then(Answer::code).is_none(),
         };
-        if is_telling || !(prober.options.quick || is_new) {
+        // `ask_together` combines the usages that are accepted one by one.
+        let is_usage = Usage::ATTRIBUTES.contains(attribute) && *value == Value::Bool(true);
+        if is_telling || (!prober.options.quick && (is_usage || !is_new)) {
             ask_value(prober, subject, &recipe, *attribute, value);
         }
     }
@@ -83,24 +89,33 @@ pub(super) fn ask(prober: &mut Prober<'_>, origin: Origin, kind: Kind) {
         prober.ask(subject, Word::ReadOnly, |prober| prober.read_only(|prober| prober.try_recipe(&recipe)));
     }
     ask_secret(prober, Storage::Any, &recipe);
-    if prober.options.quick || !is_common {
+    if prober.options.quick {
         return;
     }
     if recipe.position + 1 == recipe.templates.len() {
         ask_together(prober, &recipe);
     }
-    if matches!(origin, Origin::Generate | Origin::Create) {
+    if is_common && matches!(origin, Origin::Generate | Origin::Create) {
         ask_stored(prober, &recipe, &values);
     }
 }
 
 /// Returns the optional attributes with the values to try. None of them can make an object stay on the
 /// device.
-pub(super) fn settable(prober: &Prober<'_>, recipe: &Recipe) -> Vec<(A, Value)> {
+pub(super) fn settable(prober: &mut Prober<'_>, recipe: &Recipe) -> Vec<(A, Value)> {
+    // A device can store one kind, and have no attribute that shows it.
+    let subject = Subject::Template(Storage::Any, recipe.origin, recipe.kind);
+    let vanishes = |prober: &mut Prober<'_>| {
+        // This may need keys, which must not be in the other session.
+        prober.creation(recipe.origin, recipe.kind)?;
+        Some(prober.end_with_session(|prober| prober.try_recipe(recipe) == Some(Answer::Ok)))
+    };
+    let may_be_indestructible = !prober.is_stored(recipe.template())
+        && prober.during(subject, Question::Flag(A::DESTROYABLE, false), vanishes) == Some(true);
     let flags =
         FLAGS.into_iter().flat_map(|flag| [(flag, true), (flag, false)]).filter(|setting| match setting {
             (A::TOKEN, true) => prober.options.token_objects,
-            (A::DESTROYABLE, false) => !prober.is_stored(recipe.template()),
+            (A::DESTROYABLE, false) => may_be_indestructible,
             _ => true,
         });
     let others = optional(recipe.kind)
@@ -155,8 +170,38 @@ fn redundant(prober: &Prober<'_>, recipe: &Recipe) -> Vec<(A, Value)> {
 
 fn ask_value(prober: &mut Prober<'_>, subject: Subject, recipe: &Recipe, attribute: A, value: &Value) {
     prober.ask(subject, Question::of(attribute, value), |prober| {
-        let object = prober.make(&recipe.with(attribute, value.clone()))?;
-        Some(kept(prober, object, attribute, value))
+        with_second_sample(prober, recipe.kind, attribute, value, |prober, value| {
+            let object = prober.make(&recipe.with(attribute, value.clone()))?;
+            Some(kept(prober, object, attribute, value))
+        })
+    });
+}
+
+/// Answers a question about an attribute. A twin refuses all values of a refused attribute, so a refusal counts
+/// only if another value is refused, too.
+pub(super) fn with_second_sample(
+    prober: &mut Prober<'_>,
+    kind: Kind,
+    attribute: A,
+    value: &Value,
+    answer: impl Fn(&mut Prober<'_>, &Value) -> Option<Answer>,
+) -> Option<Answer> {
+    let first = answer(prober, value)?;
+    let sample = first.code().and_then(|_| Material::second_sample(attribute, kind));
+    let second = sample.and_then(|sample| answer(prober, &sample));
+    Some(second.filter(|second| second.code().is_none()).unwrap_or(first))
+}
+
+/// Asks whether a device that refuses generic secrets takes them with the key type of an HMAC.
+fn ask_hmac_type(prober: &mut Prober<'_>, subject: Subject, origin: Origin, kind: Kind) {
+    if kind.key_type != Some(KeyType::GenericSecret) || !prober.answers.refuses(subject, Word::Plain) {
+        return;
+    }
+    prober.ask(subject, Word::HmacType, |prober| {
+        let creation = prober.creation(origin, kind).filter(|_| origin != Origin::Generate)?;
+        let hmac = Kind { key_type: Some(KeyType::Hmac(Hash::Sha256)), ..kind };
+        // A refusal says no more than that of `plain`.
+        prober.find_templates(&creation, origin, hmac).ok().map(|_| Answer::Ok)
     });
 }
 
@@ -225,7 +270,13 @@ fn ask_required(prober: &mut Prober<'_>, subject: Subject, recipe: &Recipe) {
                 if !prober.answers.accepts(subject, Question::Attribute(A::ID)) {
                     continue;
                 }
-                recipe.without(A::LABEL).with(A::ID, Blob::new())
+                let with_id = recipe.with(A::ID, Blob::new());
+                // The device may take only shorter IDs.
+                let works = |prober: &mut Prober<'_>| prober.try_recipe(&with_id);
+                if prober.during(subject, Question::Without(attribute), works) != Some(Answer::Ok) {
+                    continue;
+                }
+                with_id.without(A::LABEL)
             }
             _ => recipe.without(attribute),
         };

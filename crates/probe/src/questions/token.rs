@@ -1,7 +1,8 @@
 //! Questions about the token, its list of mechanisms, its sessions and its functions.
 
 use cryptoki_sys::{
-    CK_TOKEN_INFO, CKF_DUAL_CRYPTO_OPERATIONS, CKF_HW_SLOT, CKF_RNG, CKF_RW_SESSION, CKF_SERIAL_SESSION,
+    CK_MECHANISM_INFO, CK_TOKEN_INFO, CKF_DUAL_CRYPTO_OPERATIONS, CKF_HW_SLOT, CKF_RNG, CKF_RW_SESSION,
+    CKF_SERIAL_SESSION,
 };
 use strongroom_crypto::random;
 use strongroom_model::{AttributeType as A, Attributes, KeyType, ReturnCode};
@@ -9,7 +10,7 @@ use strongroom_twin::Subject::Function;
 use strongroom_twin::{Answer, Kind, MechanismInfo, Origin, Question, Storage, Subject, Word};
 
 use crate::ffi::{
-    FunctionCall, NEEDING_AN_OBJECT, NEEDING_AN_OPERATION, OPTIONAL, Rv, Session, widen, widen_value,
+    FunctionCall, NEEDING_AN_OBJECT, NEEDING_AN_OPERATION, OPTIONAL, Rv, Session, Token, widen, widen_value,
 };
 use crate::prober::Prober;
 
@@ -46,6 +47,9 @@ pub(super) fn ask(prober: &mut Prober<'_>) {
 }
 
 pub(super) fn ask_logged_out(prober: &mut Prober<'_>) {
+    if !prober.owns_login {
+        return;
+    }
     let [aes, ec, rsa] =
         [KeyType::Aes, KeyType::Ec, KeyType::Rsa].map(|key_type| Kind::key(key_type).generated()[0]);
     let wanted = [
@@ -73,26 +77,43 @@ pub(super) fn ask_logged_out(prober: &mut Prober<'_>) {
     }
 }
 
+/// Returns all that `CK_TOKEN_INFO` contributes to the file.
+pub(crate) fn token_facts(info: &CK_TOKEN_INFO) -> Vec<(Word, Answer)> {
+    let flag = |flag| Answer::Bool(info.flags & flag != 0);
+    let stated = [
+        (Word::MaxSessions, Answer::Number(widen_value(info.ulMaxSessionCount))),
+        (Word::Rng, flag(CKF_RNG)),
+        (Word::DualOperations, flag(CKF_DUAL_CRYPTO_OPERATIONS)),
+    ];
+    identity(info).into_iter().chain(stated).collect()
+}
+
+/// Returns what the slot and the module say, as far as they answer.
+pub(crate) fn module_facts(token: Token<'_>) -> impl Iterator<Item = (Word, Answer)> {
+    let hardware =
+        token.slot_info().map(|info| (Word::Hardware, Answer::Bool(info.flags & CKF_HW_SLOT != 0)));
+    let version = token.module().info().map(|info| info.cryptokiVersion);
+    let version = version.map(|version| (Word::Cryptoki, Answer::Version(version.major, version.minor)));
+    [hardware, version].into_iter().flatten()
+}
+
+/// Returns the answer for a listed mechanism.
+pub(crate) fn mechanism_answer(info: Rv<CK_MECHANISM_INFO>) -> Answer {
+    let Ok(info) = info else { return Answer::Ok };
+    Answer::Mechanism(Box::new(MechanismInfo {
+        min_key: widen_value(info.ulMinKeySize),
+        max_key: widen_value(info.ulMaxKeySize),
+        flags: widen(info.flags),
+    }))
+}
+
 fn ask_facts(prober: &mut Prober<'_>) {
     let token = prober.token;
-    if let Ok(info) = prober.call(|_| token.info()) {
-        let flag = |flag| Answer::Bool(info.flags & flag != 0);
-        let stated = [
-            (Word::MaxSessions, Answer::Number(widen_value(info.ulMaxSessionCount))),
-            (Word::Rng, flag(CKF_RNG)),
-            (Word::DualOperations, flag(CKF_DUAL_CRYPTO_OPERATIONS)),
-        ];
-        for (word, fact) in identity(&info).into_iter().chain(stated) {
-            prober.ask(Subject::Token, word, |_| Some(fact));
-        }
+    let of_token = prober.call(|_| token.info()).map(|info| token_facts(&info)).unwrap_or_default();
+    let of_module = prober.during(Subject::Token, Word::Cryptoki.into(), |_| Some(module_facts(token)));
+    for (word, fact) in of_token.into_iter().chain(of_module.into_iter().flatten()) {
+        prober.ask(Subject::Token, word, |_| Some(fact));
     }
-    prober.ask(Subject::Token, Word::Hardware, |_| {
-        Some(Answer::Bool(token.slot_info().ok()?.flags & CKF_HW_SLOT != 0))
-    });
-    prober.ask(Subject::Token, Word::Cryptoki, |_| {
-        let version = token.module().info().ok()?.cryptokiVersion;
-        Some(Answer::Version(version.major, version.minor))
-    });
 }
 
 fn ask_mechanisms(prober: &mut Prober<'_>) {
@@ -100,14 +121,7 @@ fn ask_mechanisms(prober: &mut Prober<'_>) {
     prober.ask(Subject::Mechanisms, Word::Others, |prober| {
         for mechanism in prober.call(|_| token.mechanisms()).ok()? {
             prober.ask(Subject::Mechanisms, Question::Mechanism(mechanism), |prober| {
-                let Ok(info) = prober.call(|_| token.mechanism_info(mechanism)) else {
-                    return Some(Answer::Ok);
-                };
-                Some(Answer::Mechanism(Box::new(MechanismInfo {
-                    min_key: widen_value(info.ulMinKeySize),
-                    max_key: widen_value(info.ulMaxKeySize),
-                    flags: widen(info.flags),
-                })))
+                Some(mechanism_answer(prober.call(|_| token.mechanism_info(mechanism))))
             });
         }
         Some(Answer::Refused(ReturnCode::MECHANISM_INVALID))

@@ -11,13 +11,13 @@ use super::{ProfileArg, parse};
 pub(super) const HELP: &str = "\
 Examples:
   strongroom probe --module libvendor.so --token test --output device.toml
-      probes the token; the PIN comes from STRONGROOM_PIN or a prompt
+      probes the token; the PIN comes from STRONGROOM_PROBE_PIN or a prompt
   strongroom probe compare device.toml
       shows how it differs from the profile standard
   strongroom run --profile device.toml pytest
       runs tests with its twin
 
-The probe creates and deletes thousands of objects. Use an empty test partition.";
+On an empty token, the probe creates and deletes thousands of objects. Any other token is only read.";
 
 #[derive(Debug, Args)]
 #[command(subcommand_negates_reqs = true)]
@@ -36,6 +36,12 @@ pub(crate) struct Probe {
     /// Also create token objects, and delete them again
     #[arg(long)]
     pub(crate) token_objects: bool,
+    /// Only read the token's description and mechanisms; needs no PIN
+    #[arg(long, conflicts_with_all = ["token_objects", "allow_non_empty"])]
+    pub(crate) read_only: bool,
+    /// Create objects on a token that has others; a card may overwrite keys
+    #[arg(long)]
+    pub(crate) allow_non_empty: bool,
     /// Ask fewer questions, for slow devices
     #[arg(long)]
     pub(crate) quick: bool,

@@ -1,6 +1,8 @@
 //! Checks templates, and adapts them so that the cluster creates what the device would.
 
-use strongroom_model::{AttributeType as A, Attributes, KeyType, ObjectClass, Usage, without_leading_zeros};
+use strongroom_model::{
+    AttributeType as A, Attributes, KeyType, ObjectClass, ReturnCode, Usage, without_leading_zeros,
+};
 
 use crate::{
     Answer, Curve, Kind, Measure, Origin, Question, Refusal, Setting, Storage, Subject, Twin, Word, point,
@@ -22,7 +24,16 @@ impl Twin {
         for (at, (kind, template)) in templates.iter().enumerate() {
             let subject = Subject::Template(storage(template), origin, *kind);
             let applies = |refusal: &Refusal| match refusal.question {
-                Question::PLAIN => true,
+                // Another mechanism than the usual one may generate such keys. `check_mechanism` refuses that.
+                Question::PLAIN
+                    if origin == Origin::Generate && refusal.code == ReturnCode::MECHANISM_INVALID =>
+                {
+                    !self.device.is_probed()
+                }
+                Question::PLAIN => {
+                    !(is_hmac(template) && self.device.accepts(refusal.subject, Word::HmacType))
+                }
+                Question::Word(Word::HmacType) => is_hmac(template),
                 Question::Without(attribute) => !template.contains(attribute),
                 Question::Flag(attribute, value) => template.bool(attribute) == Some(value),
                 Question::Attribute(attribute) => template.contains(attribute),
@@ -179,6 +190,10 @@ impl Twin {
 
 pub(super) fn storage(attributes: &Attributes) -> Storage {
     if attributes.bool(A::TOKEN) == Some(true) { Storage::Token } else { Storage::Any }
+}
+
+fn is_hmac(template: &Attributes) -> bool {
+    matches!(template.ulong(A::KEY_TYPE).and_then(KeyType::from_ck), Some(KeyType::Hmac(_)))
 }
 
 fn remove_if(template: &mut Attributes, mut is_removed: impl FnMut(A, Question) -> bool) {

@@ -125,8 +125,8 @@ pub(super) const GROUPS: &[Group] = &[
     Group {
         subject: "twin", level: Level::Slow("real tokens, and the probe with failing modules"),
         tests: &[
-            "twin::safety::Interruptions", "twin::safety::Logins", "twin::safety::Questions", "twin::tokens",
-            "manual::twins",
+            "twin::safety::Deviations", "twin::safety::Interruptions", "twin::safety::Logins",
+            "twin::safety::Questions", "twin::tokens", "manual::twins",
         ],
         needs: &[],
         paths: &[],

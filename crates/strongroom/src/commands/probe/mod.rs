@@ -1,6 +1,7 @@
 //! `strongroom probe`: tells the user what will happen, and saves the answers that `crates/probe` collects.
 
 mod compare;
+mod pin;
 
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
@@ -14,19 +15,18 @@ use serde_json::json;
 use strongroom_daemon_home::files::PUBLIC;
 use strongroom_explore::report::count;
 use strongroom_os::process::flag_first_stop_signal;
-use strongroom_probe::{Observer, Options, Outcome, ProbeError, Supervisor, TokenDescription, label_prefix};
+use strongroom_probe::{Observer, Options, Outcome, ProbeError, Supervisor, label_prefix};
 use strongroom_twin::{Answers, FileError};
-use zeroize::Zeroizing;
 
+use self::pin::PinSource;
 use crate::args::{Probe, ProbeCommand};
 use crate::error::{CliError, ErrorCode};
 use crate::files::{self, quoted};
 use crate::output::{Output, Text, beside, say, visible};
-use crate::{password, prompt};
+use crate::prompt;
 
 /// The only argument of a child process. It's no part of the command line's grammar.
 pub(crate) const CHILD_ARGUMENT: &str = "--probe-child";
-const PIN_VARIABLE: &str = "STRONGROOM_PIN";
 /// A smart card can take minutes for an RSA key pair.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(300);
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -46,12 +46,14 @@ pub(crate) fn run(arguments: &Probe) -> Result<Output, CliError> {
 }
 
 fn probe(arguments: &Probe, module: &Path, output: &Path) -> Result<Output, CliError> {
-    let options = Options {
+    let mut options = Options {
         // The loader would look for a bare name only in the system's directories.
         module: if module.exists() { Path::new(".").join(module) } else { module.to_owned() }.into(),
         token: arguments.token.clone(),
         init_args: arguments.init_args.clone(),
         token_objects: arguments.token_objects,
+        read_only: arguments.read_only,
+        allow_non_empty: arguments.allow_non_empty,
         quick: arguments.quick,
         timeout: arguments.timeout.unwrap_or(QUESTION_TIMEOUT),
         call_timeout: arguments.timeout.unwrap_or(CALL_TIMEOUT),
@@ -64,26 +66,47 @@ fn probe(arguments: &Probe, module: &Path, output: &Path) -> Result<Output, CliE
     );
     let progress =
         Progress { program: env::current_exe().map_err(failure)?, output, is_interrupted: Arc::default() };
-    let mut supervisor = Supervisor::new(&options, answers.clone(), &progress);
-    let token = supervisor
+    let token = Supervisor::new(&options, answers.clone(), &progress)
         .inspect()
         .map_err(|error| failure(format!("{} can't be probed: {error}", module.display())))?;
-    announce(&options, &token, &prefix, answers.count());
-    if !arguments.yes
-        && !prompt::ask("Continue? (yes/no)")
-            .is_ok_and(|answer| ["y", "yes"].contains(&&*answer.to_lowercase()))
-    {
+    options.read_only |= token.is_read_only;
+    if options.read_only && !is_new {
+        let message = format!(
+            "a read-only probe can't continue or clean up {}: name another --output",
+            output.display()
+        );
+        return Err(CliError::new(ErrorCode::FileExists, message));
+    }
+    let source = PinSource::choose(&options, &token)?;
+    tell("token", &format!("{:?}, {}", token.label, token.model));
+    if options.read_only {
+        let why = if arguments.read_only {
+            ""
+        } else {
+            ", because the token is write-protected or has one session"
+        };
+        tell(
+            "reads",
+            &format!("only the token's description and its mechanisms{why}. It creates and changes nothing."),
+        );
+    } else {
+        announce(&options, &prefix, answers.count());
+    }
+    tell("PIN", &source.describe());
+    if !arguments.yes && !confirm("Continue?") {
         return Err(CliError::new(ErrorCode::Input, "nothing was done: answer yes, or add --yes"));
     }
-    let pin = pin(&token)?;
+    let pin = source.read(&token)?;
     // After a crash, only the file knows the labels of what is left.
     save(output, &answers)?;
     // A second signal ends this process at once, and the child cleans up alone.
     flag_first_stop_signal(&progress.is_interrupted).map_err(failure)?;
-    let (outcome, result) = supervisor.run(pin.as_bytes());
+    let (outcome, result) = Supervisor::new(&options, answers, &progress).run(pin.as_bytes());
     match result {
         Err(error)
-            if is_new && outcome.answers.count() == 0 && outcome.objects_before == outcome.objects_after =>
+            if is_new
+                && (outcome.is_read_only
+                    || outcome.answers.count() == 0 && outcome.objects_before == outcome.objects_after) =>
         {
             // An empty file that stays is continued like any other.
             let _ = fs::remove_file(output);
@@ -111,25 +134,36 @@ fn unfinished(output: &Path) -> Result<Option<Answers>, CliError> {
     Err(CliError::new(ErrorCode::FileExists, message))
 }
 
-fn announce(options: &Options, token: &TokenDescription, prefix: &str, known: usize) {
+fn confirm(question: &str) -> bool {
+    prompt::ask(&format!("{question} (yes/no)"))
+        .is_ok_and(|answer| ["y", "yes"].contains(&&*answer.to_lowercase()))
+}
+
+fn announce(options: &Options, prefix: &str, known: usize) {
     // Counted in recordings of the profile `standard`.
     let (calls, objects, rsa, slow) = if options.quick {
-        ("21,000", "1,300", 80, "15 minutes")
+        ("27,000", "1,300", 80, "15 minutes")
     } else {
-        ("36,000", "4,200", 140, "25 minutes; --quick shortens that")
+        ("45,000", "4,200", 140, "25 minutes; --quick shortens that")
     };
     let kinds = if options.token_objects { "session and token objects" } else { "session objects" };
-    tell("token", &format!("{:?}, {}", token.label, token.model));
     tell(
         "creates",
         &format!(
-            "about {objects} {kinds}, a few at a time, with labels that begin with {prefix}. It deletes them again, and changes no other object."
+            "about {objects} {kinds}, a few at a time, with labels that begin with {prefix}. It deletes them again."
         ),
+    );
+    tell(
+        "others",
+        match options.allow_non_empty {
+            true => "It uses and deletes no other object, but a card with fixed key slots may overwrite one.",
+            false => "If the token has any object, the probe only reads its description and its mechanisms.",
+        },
     );
     tell(
         "calls",
         &format!(
-            "about {calls}, of which many are refused. They may fill the device's audit log. Use an empty test partition."
+            "about {calls}, of which many are refused. They may fill the device's audit log, and one that crashes a shared device hits all its users. They include C_SeedRandom, and C_Logout after its own login."
         ),
     );
     tell(
@@ -138,29 +172,9 @@ fn announce(options: &Options, token: &TokenDescription, prefix: &str, known: us
             "about a minute on a software token. It generates about {rsa} RSA key pairs: at 10 s each, that takes {slow}."
         ),
     );
-    if token.has_pin_pad {
-        tell("PIN", "The PIN pad asks at the start, at the end, and after each crash of the module.");
-    }
     if known > 0 {
         tell("continues", &format!("an unfinished file with {}", count(known, "answer")));
     }
-}
-
-/// Returns the user's PIN, or an empty one if the token takes none.
-fn pin(token: &TokenDescription) -> Result<Zeroizing<String>, CliError> {
-    let given = env::var(PIN_VARIABLE).ok().map(Zeroizing::new).filter(|pin| !pin.is_empty());
-    let refuse = |message: String| Err(CliError::new(ErrorCode::Password, message));
-    let pin = match given {
-        Some(_) if token.has_pin_pad => {
-            return refuse(format!(
-                "the token has a PIN pad, and could count any other PIN as wrong: unset {PIN_VARIABLE}"
-            ));
-        }
-        Some(pin) => password::typed(&pin),
-        None if token.has_pin_pad || !token.needs_login => return Ok(Zeroizing::default()),
-        None => password::ask(&format!("User PIN (or set {PIN_VARIABLE})"))?,
-    };
-    if pin.is_empty() { refuse("the PIN is empty, so nothing was done".to_owned()) } else { Ok(pin) }
 }
 
 fn conclude(
@@ -169,10 +183,11 @@ fn conclude(
     output: &Path,
     prefix: &str,
 ) -> Result<Output, CliError> {
-    let Outcome { answers, unanswered, objects_before, objects_after } = outcome;
+    let Outcome { answers, unanswered, objects_before, objects_after, is_read_only } = outcome;
     let file = quoted(output);
     let answered = count(answers.count(), "answer");
     let objects = match objects_before.zip(*objects_after) {
+        _ if *is_read_only => "Nothing on the token was created or changed".to_owned(),
         Some((before, after)) if before == after => {
             format!("The token has {}, as before", count(after, "object"))
         }
@@ -187,10 +202,19 @@ fn conclude(
             "{error}. {objects}. The same command cleans up and continues {file}, which has {answered}"
         )));
     }
-    if objects_before != objects_after {
+    if !is_read_only && objects_before != objects_after {
         return Err(failure(format!("{file} is complete, but the number of objects has changed. {objects}")));
     }
     let mut text = say(format!("Wrote {answered} to {}. {objects}.", output.display()));
+    if let Some(objects) = objects_before.filter(|_| *is_read_only) {
+        let warning = format!(
+            "The token has {}, so the probe has only read its description and its mechanisms. For all answers, use an \
+             empty partition, or add --allow-non-empty",
+            count(objects, "object")
+        );
+        // Standard output may be JSON that nobody reads.
+        tell("read-only", &format!("{warning}."));
+    }
     if !unanswered.is_empty() {
         text = unanswered.iter().fold(text.gap().warn("These questions have no answer:"), Text::explain);
     }
@@ -204,13 +228,15 @@ fn conclude(
             "unanswered": unanswered,
             "objects_before": objects_before,
             "objects_after": objects_after,
+            "read_only": is_read_only,
         })))
 }
 
 impl Observer for Progress<'_> {
     fn child(&self) -> Command {
         let mut command = Command::new(&self.program);
-        command.arg(CHILD_ARGUMENT).env_remove(PIN_VARIABLE);
+        command.arg(CHILD_ARGUMENT);
+        pin::hide_variables(&mut command);
         command
     }
 

@@ -129,6 +129,14 @@ def test_what_the_command_refuses_fails_the_test_with_its_message(pytester: pyte
     result.stdout.fnmatch_lines(["*strongroom run` failed: *99 is not in 1..=28*"])
 
 
+def test_twin_is_found_from_another_directory(pytester: pytest.Pytester) -> None:
+    folder = pytester.mkdir("project")
+    (folder / "device.toml").write_text('["size generate rsa"]\nKEY_SIZE_RANGE = ["1024"]\n')
+    test = 'import pytest\n@pytest.mark.strongroom(profile="device.toml")\ndef test_it(strongroom): pass\n'
+    (folder / "test_twin.py").write_text(test)
+    pytester.runpytest("project").assert_outcomes(passed=1)
+
+
 def test_the_environment_is_restored(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PKCS11_PIN", "mine")
     monkeypatch.setenv("CLOUDHSM_PIN", "mine")

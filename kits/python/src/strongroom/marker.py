@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import difflib
 import inspect
+from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
 import pytest
@@ -24,12 +25,14 @@ class Wanted(NamedTuple):
     arguments: tuple[str, ...] = ()
 
 
-def read(marker: pytest.Mark, default_scope: Scope) -> Wanted:
+def read(marker: pytest.Mark, default_scope: Scope, test_file: Path) -> Wanted:
     """Returns what a marker says. Raises TypeError if it's wrong."""
     settings = dict(inspect.signature(Cluster).parameters)
     _check_names(marker, ["scope", *settings], "nodes=3")
     scope = check_scope(marker.kwargs.get("scope", default_scope))
     given = {name: marker.kwargs.get(name, setting.default) for name, setting in settings.items()}
+    if isinstance(given["profile"], (str, Path)):
+        given["profile"] = _find_profile(given["profile"], test_file)
     return Wanted(scope, tuple(arguments(**given)))
 
 
@@ -50,6 +53,13 @@ def check_scope(scope: Any) -> Scope:
         if scope == known:
             return known
     raise TypeError(f"scope={scope!r} isn't valid: use {', '.join(SCOPES)}")
+
+
+def _find_profile(profile: str | Path, test_file: Path) -> str | Path:
+    """Looks for a twin's file in the working directory, and then in the test's directory and those above it."""
+    if not Path(profile).suffix or Path(profile).exists():
+        return profile
+    return next((folder / profile for folder in test_file.parents if (folder / profile).is_file()), profile)
 
 
 def _check_names(marker: pytest.Mark, known: list[str], example: str) -> None:

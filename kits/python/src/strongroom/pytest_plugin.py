@@ -52,7 +52,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     marker = metafunc.definition.get_closest_marker("strongroom")
     if marker is not None:
         try:
-            wanted = read(marker, wanted.scope)
+            wanted = read(marker, wanted.scope, metafunc.definition.path)
         except TypeError as error:
             raise refusal("strongroom", metafunc.definition, str(error)) from None
     if metafunc.definition.get_closest_marker(pytest_exploration.MARKER) is not None:
